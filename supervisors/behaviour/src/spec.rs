@@ -8,6 +8,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use ractor::concurrency::JoinHandle;
 use ractor::{ActorCell, ActorProcessingErr, ActorRef, Message, SpawnErr};
+use tokio::runtime::Handle;
 
 use crate::task::spawn_task;
 use crate::{Backoff, ChildContext, Observe, Restart, RestartIntensity, RestartStrategy};
@@ -35,6 +36,8 @@ pub struct ChildSpec {
     /// failures do not count against the supervisor's restart intensity.
     pub quarantine_after: Option<u32>,
     pub(crate) start: StartFn,
+    /// None for the runtime of the supervisor.
+    pub(crate) runtime: Option<Handle>,
 }
 
 /// Sends `Observe` to a child. Returns false when the child has ended.
@@ -76,6 +79,29 @@ impl ChildSpec {
         Fut: Future<Output = Result<(ActorRef<M>, JoinHandle<()>), SpawnErr>> + Send + 'static,
     {
         let start = move |context| start(context).map(|pair| pair.map(StartedChild::new)).boxed();
+        let start = StartFn::Worker(Arc::new(start));
+        ChildSpec::with_defaults(id.into(), kind, WORKER_SHUTDOWN_TIMEOUT, start)
+    }
+
+    /// Like [`new`](ChildSpec::new), for an actor whose messages do not include [`Observe`].
+    /// Listings show `context.vitals()`.
+    pub fn unobserved<M, F, Fut>(id: impl Into<String>, kind: &'static str, start: F) -> ChildSpec
+    where
+        M: Message,
+        F: Fn(ChildContext) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Result<(ActorRef<M>, JoinHandle<()>), SpawnErr>> + Send + 'static,
+    {
+        let start = move |context: ChildContext| {
+            let vitals = context.vitals();
+            let observe: ObserveFn =
+                Arc::new(move |Observe(reply)| reply.send(vitals.snapshot()).is_ok());
+            let started = |(child, join): (ActorRef<M>, _)| StartedChild {
+                cell: child.get_cell(),
+                join,
+                observe,
+            };
+            start(context).map(|pair| pair.map(started)).boxed()
+        };
         let start = StartFn::Worker(Arc::new(start));
         ChildSpec::with_defaults(id.into(), kind, WORKER_SHUTDOWN_TIMEOUT, start)
     }
@@ -123,6 +149,7 @@ impl ChildSpec {
             backoff: Backoff::default(),
             quarantine_after: None,
             start,
+            runtime: None,
         }
     }
 
@@ -144,6 +171,12 @@ impl ChildSpec {
     /// Stops restarting the child after this many consecutive failures (at least one).
     pub fn quarantine_after(self, failures: u32) -> ChildSpec {
         ChildSpec { quarantine_after: Some(failures.max(1)), ..self }
+    }
+
+    /// Runs the child, and everything that it starts, on this runtime. The runtime must outlive
+    /// the child.
+    pub fn on_runtime(self, runtime: Handle) -> ChildSpec {
+        ChildSpec { runtime: Some(runtime), ..self }
     }
 
     pub(crate) fn is_supervisor(&self) -> bool {

@@ -16,6 +16,7 @@ use std::sync::Arc;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use ractor::{Actor, ActorCell, ActorRef, ActorStatus, SpawnErr};
+use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 
 use super::message::RunEvent;
@@ -58,7 +59,8 @@ impl ChildRun {
     pub(super) fn spawn(arguments: RunArguments) -> ChildRun {
         let (start_guard, cancelled) = oneshot::channel();
         let (stage, watched) = watch::channel(RunStage::Starting);
-        tokio::spawn(arguments.run(cancelled, stage));
+        let runtime = arguments.spec.runtime.clone().unwrap_or_else(Handle::current);
+        runtime.spawn(arguments.run(cancelled, stage));
         ChildRun { start_guard: Some(start_guard), stage: watched }
     }
 

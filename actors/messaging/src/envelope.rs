@@ -1,0 +1,151 @@
+//! Encoded messages and replies.
+
+use pyralog_model::{ApiError, ErrorCode};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::any::type_name;
+
+/// The longest encoded message or reply. It fits into one call of a link.
+pub const MESSAGE_BYTES_MAX: usize = 1_000_000;
+
+/// The encoding of a message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum BodyFormat {
+    /// Compact and fast, but not self-describing. Both sides must have the same type.
+    Postcard,
+    /// For HTTP, and for callers whose types differ from those of the actor.
+    Json,
+}
+
+/// An encoded message or reply.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Envelope {
+    /// The encoding of `body`.
+    pub format: BodyFormat,
+    /// The encoded value.
+    #[serde(with = "byte_string")]
+    pub body: Vec<u8>,
+}
+
+impl Envelope {
+    /// Encodes a value.
+    ///
+    /// # Errors
+    /// `message-invalid` if the format cannot represent the value, or if the result is longer than
+    /// [`MESSAGE_BYTES_MAX`].
+    pub fn encode<T: Serialize + ?Sized>(
+        format: BodyFormat,
+        value: &T,
+    ) -> Result<Envelope, ApiError> {
+        let body = match format {
+            BodyFormat::Postcard => postcard::to_stdvec(value).map_err(|error| error.to_string()),
+            BodyFormat::Json => serde_json::to_vec(value).map_err(|error| error.to_string()),
+        };
+        let body = body.map_err(|cause| {
+            invalid(format!("a {} cannot be encoded: {cause}", short_name(type_name::<T>())))
+        })?;
+        let envelope = Envelope { format, body };
+        envelope.check_size()?;
+        Ok(envelope)
+    }
+
+    /// Decodes the value.
+    ///
+    /// # Errors
+    /// `message-invalid` if the body is not exactly one value of this type.
+    pub fn decode<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
+        let value = match self.format {
+            BodyFormat::Postcard => match postcard::take_from_bytes(&self.body) {
+                Ok((value, [])) => Ok(value),
+                Ok((_, rest)) => {
+                    Err(format!("{} bytes are left over; {POSTCARD_HELP}", rest.len()))
+                }
+                Err(error) => Err(format!("{error}; {POSTCARD_HELP}")),
+            },
+            BodyFormat::Json => {
+                serde_json::from_slice(&self.body).map_err(|error| error.to_string())
+            }
+        };
+        value.map_err(|cause| {
+            invalid(format!("the message is not a {}: {cause}", short_name(type_name::<T>())))
+        })
+    }
+
+    pub(crate) fn check_size(&self) -> Result<(), ApiError> {
+        match self.body.len() {
+            0..=MESSAGE_BYTES_MAX => Ok(()),
+            bytes => Err(invalid(format!(
+                "a message or reply may have {MESSAGE_BYTES_MAX} bytes, and this one has {bytes}; \
+                 append large data to a log and send its offset"
+            ))),
+        }
+    }
+}
+
+const POSTCARD_HELP: &str = "use the same type on both sides, or call `.json()` on the handle";
+
+fn invalid(message: String) -> ApiError {
+    ApiError::new(ErrorCode::MessageInvalid, message)
+}
+
+/// The types of an actor's messages and replies without module paths, such as
+/// `Transfer -> Result<i64, String>`.
+///
+/// Postcard would decode a `u32` as a different `i32` without an error. So a caller uses postcard
+/// only if the actor has the caller's signature, and JSON otherwise.
+pub fn signature<Q, A>() -> String {
+    format!("{} -> {}", short_name(type_name::<Q>()), short_name(type_name::<A>()))
+}
+
+/// Removes the module paths from the name of a type.
+fn short_name(name: &str) -> String {
+    let mut parts: Vec<&str> = name.split("::").collect();
+    let last = parts.pop().unwrap_or_default();
+    let is_in_identifier = |c: char| c.is_alphanumeric() || c == '_';
+    parts.iter().map(|part| part.trim_end_matches(is_in_identifier)).chain([last]).collect()
+}
+
+/// Copies a body at once. serde would treat it as a sequence of single bytes.
+mod byte_string {
+    use serde::{Deserialize, Deserializer, Serializer};
+
+    pub fn serialize<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(bytes)
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u8>, D::Error> {
+        <&[u8]>::deserialize(deserializer).map(<[u8]>::to_vec)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeMap;
+
+    #[test]
+    fn signatures_have_no_module_paths() {
+        assert_eq!(signature::<String, Result<i64, String>>(), "String -> Result<i64, String>");
+        assert_eq!(
+            signature::<(Envelope, Vec<u8>), BTreeMap<String, ()>>(),
+            "(Envelope, Vec<u8>) -> BTreeMap<String, ()>"
+        );
+    }
+
+    #[test]
+    fn a_body_of_another_type_is_refused_with_the_cause() {
+        let pair = Envelope::encode(BodyFormat::Postcard, &(1_u8, 2_u8)).unwrap();
+        let error = pair.decode::<u8>().unwrap_err();
+        assert_eq!(error.code, ErrorCode::MessageInvalid);
+        assert!(error.message.contains("not a u8: 1 bytes are left over"), "{error}");
+        let text = Envelope::encode(BodyFormat::Json, "seven").unwrap();
+        assert!(text.decode::<u64>().unwrap_err().message.contains("expected u64"));
+    }
+
+    #[test]
+    fn a_body_over_the_limit_is_refused() {
+        let encode = |bytes| Envelope::encode(BodyFormat::Json, &"x".repeat(bytes));
+        assert!(encode(MESSAGE_BYTES_MAX - 2).is_ok());
+        assert!(encode(MESSAGE_BYTES_MAX - 1).unwrap_err().message.contains("has 1000001"));
+    }
+}

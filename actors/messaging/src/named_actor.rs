@@ -1,0 +1,186 @@
+//! The typed handle on an actor with a name.
+
+use crate::envelope::{BodyFormat, Envelope, signature};
+use crate::lock;
+use crate::messaging::Messaging;
+use crate::registry::ActorAddress;
+use crate::request::{ActorRequest, ReplySender, actor_failed};
+use crate::routing::{CallProgress, CallStage, MessageRoute};
+use crate::slot::SlotState;
+use pyralog_model::{ApiError, NodeNumber};
+use ractor::{ActorRef, MessagingErr};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::any::Any;
+use std::fmt;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::sync::oneshot;
+
+/// A handle on the actor with a name, wherever it runs. `Q` is the type of its requests, and `A`
+/// that of its replies.
+///
+/// The handle stays valid when the actor restarts or another node serves the name.
+pub struct NamedActor<Q, A> {
+    messaging: Messaging,
+    address: ActorAddress,
+    /// `None` if the handle always sends JSON.
+    signature: Option<String>,
+    /// The last actor on this node that had these types. Messages to it are not encoded.
+    local: Mutex<Option<LocalActor<Q, A>>>,
+}
+
+struct LocalActor<Q, A> {
+    slot: Arc<SlotState>,
+    actor: ActorRef<ActorRequest<Q, A>>,
+}
+
+/// A request, and its caller if it has one.
+type TypedMessage<Q, A> = (Q, Option<oneshot::Sender<Result<A, ApiError>>>);
+
+impl<Q, A> NamedActor<Q, A> {
+    pub(crate) fn new(messaging: Messaging, address: ActorAddress) -> NamedActor<Q, A> {
+        let signature = Some(signature::<Q, A>());
+        NamedActor { messaging, address, signature, local: Mutex::new(None) }
+    }
+
+    /// Sends only to the actor on this node, if several nodes serve the name.
+    pub fn on_node(self, node: NodeNumber) -> NamedActor<Q, A> {
+        let address = ActorAddress { node: Some(node), ..self.address };
+        NamedActor { address, local: Mutex::new(None), ..self }
+    }
+
+    /// Encodes messages for other nodes as JSON instead of postcard. Use it if the two programs may
+    /// have different versions of a type, or if a type needs a self-describing format, as
+    /// `#[serde(untagged)]` and `#[serde(flatten)]` do.
+    pub fn json(self) -> NamedActor<Q, A> {
+        NamedActor { signature: None, ..self }
+    }
+
+    /// Waits until a node serves the name.
+    pub async fn wait_until_served(&self) {
+        self.messaging.wait_until_served(&self.address).await;
+    }
+}
+
+impl<Q, A> NamedActor<Q, A>
+where
+    Q: Serialize + Send + 'static,
+    A: DeserializeOwned + Send + 'static,
+{
+    /// Sends a message that takes no reply. Returns when it is queued. Waits while the actor
+    /// restarts or its mailbox is full.
+    ///
+    /// # Errors
+    /// `actor-not-found`; `message-invalid` if the message is too large.
+    pub async fn send(&self, body: Q) -> Result<(), ApiError> {
+        match self.try_send_local((body, None)) {
+            Ok(()) => Ok(()),
+            // Boxed, so that the future of the common case is small.
+            Err((body, _)) => Box::pin(self.resolve_and_send(body)).await,
+        }
+    }
+
+    /// Sends a message and waits at most `time_max` for the reply.
+    ///
+    /// # Errors
+    /// The actor did not get the message after `actor-not-found`, `unavailable` and `overloaded`.
+    /// It may have handled it after `timeout` and `actor-failed`. `message-invalid` names a request
+    /// or reply of the wrong type.
+    pub async fn call(&self, body: Q, time_max: Duration) -> Result<A, ApiError> {
+        let progress = CallProgress::default();
+        let call = self.resolve_and_call(body, &progress);
+        self.messaging.within(time_max, &self.address, &progress, call).await
+    }
+
+    async fn resolve_and_send(&self, mut body: Q) -> Result<(), ApiError> {
+        loop {
+            let route = self.messaging.resolve(&self.address).await?;
+            if self.remember_local(&route).await.is_some() {
+                match self.try_send_local((body, None)) {
+                    Ok(()) => return Ok(()),
+                    Err((unsent, _)) => body = unsent,
+                }
+                continue;
+            }
+            let envelope = Envelope::encode(self.format_for(&route), &body)?;
+            if self.messaging.send_by(route, &self.address.name, envelope).await.is_ok() {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn resolve_and_call(&self, body: Q, progress: &CallProgress) -> Result<A, ApiError> {
+        let (caller, reply) = oneshot::channel();
+        let (mut message, name) = ((body, Some(caller)), &self.address.name);
+        while let Err(unsent) = self.try_send_local(message) {
+            message = unsent;
+            if let Some(status) = self.messaging.call_partition(name, progress).await {
+                return status?.decode();
+            }
+            let route = self.messaging.resolve(&self.address).await?;
+            progress.set(CallStage::Queueing);
+            if self.remember_local(&route).await.is_some() {
+                continue;
+            }
+            let envelope = Envelope::encode(self.format_for(&route), &message.0)?;
+            if let Some(reply) = self.messaging.call_by(route, name, envelope, progress).await {
+                return reply?.decode();
+            }
+        }
+        progress.set(CallStage::Sent);
+        reply.await.unwrap_or_else(|_| Err(actor_failed()))
+    }
+
+    /// Returns the message if no local actor is known, it has ended, or its mailbox is full.
+    fn try_send_local(&self, message: TypedMessage<Q, A>) -> Result<(), TypedMessage<Q, A>> {
+        let local = lock(&self.local);
+        let Some(LocalActor { slot, actor }) = &*local else { return Err(message) };
+        let Some(permit) = slot.counter.try_acquire(0).filter(|_| !slot.is_closed()) else {
+            return Err(message);
+        };
+        let request =
+            ActorRequest { body: message.0, reply: ReplySender::typed(message.1, permit) };
+        match actor.send_message(request) {
+            Err(MessagingErr::SendErr(ActorRequest { body, reply })) => {
+                Err((body, reply.into_typed_caller()))
+            }
+            // The other errors are for remote actors and for wrong types.
+            _ => Ok(()),
+        }
+    }
+
+    /// If the route leads to this node, waits until the actor runs and has room. Remembers the
+    /// actor if it has the types of this handle. Returns `None` otherwise.
+    async fn remember_local(&self, route: &MessageRoute) -> Option<()> {
+        let MessageRoute::Here(slot) = route else { return None };
+        let inbox: Arc<dyn Any + Send + Sync> = slot.reserve(0).await?.inbox;
+        let actor = inbox.downcast_ref::<ActorRef<ActorRequest<Q, A>>>()?.clone();
+        *lock(&self.local) = Some(LocalActor { slot: Arc::clone(slot), actor });
+        Some(())
+    }
+
+    fn format_for(&self, route: &MessageRoute) -> BodyFormat {
+        match self.signature.as_deref().is_some_and(|own| route.signature() == Some(own)) {
+            true => BodyFormat::Postcard,
+            false => BodyFormat::Json,
+        }
+    }
+}
+
+impl<Q, A> Clone for NamedActor<Q, A> {
+    fn clone(&self) -> NamedActor<Q, A> {
+        NamedActor {
+            messaging: self.messaging.clone(),
+            address: self.address.clone(),
+            signature: self.signature.clone(),
+            local: Mutex::new(None),
+        }
+    }
+}
+
+impl<Q, A> fmt::Debug for NamedActor<Q, A> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("NamedActor").field("address", &self.address).finish_non_exhaustive()
+    }
+}

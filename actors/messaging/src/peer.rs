@@ -1,0 +1,213 @@
+//! The work for one other node: send it batches, and follow its list of names.
+
+use crate::calls::CallOutcome;
+use crate::envelope::Envelope;
+use crate::lock;
+use crate::messaging::Messaging;
+use crate::protocol::{
+    self, ACTORS_SERVICE, BatchOrigin, GroupOutcome, MessageBatch, MessagingRequest, QueuedMessage,
+    QueuedReply,
+};
+use crate::registry::ListPage;
+use crate::send_queue::SendQueue;
+use futures::future::BoxFuture;
+use pyralog_cluster::{LinkCallError, PeerHandle};
+use pyralog_model::{ApiError, NodeNumber};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep, timeout_at};
+
+/// The names of a node are removed after it has not answered for this long.
+pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(3);
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+/// For a peer of a release without named actors.
+const UNSUPPORTED_RETRY_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The way to another node.
+pub(crate) trait MessagingLink: Send + Sync {
+    fn call(&self, request: Vec<u8>) -> BoxFuture<'_, Result<Vec<u8>, LinkCallError>>;
+}
+
+impl MessagingLink for PeerHandle {
+    fn call(&self, request: Vec<u8>) -> BoxFuture<'_, Result<Vec<u8>, LinkCallError>> {
+        Box::pin(PeerHandle::call(self, ACTORS_SERVICE, request, SILENCE_TIMEOUT))
+    }
+}
+
+/// What this node has for another one. It outlives the task that sends.
+pub(crate) struct PeerSender {
+    pub node: NodeNumber,
+    queue: Mutex<SendQueue>,
+    queued: Notify,
+    is_sending: AtomicBool,
+    batches: AtomicU64,
+    /// The last batch that the peer has sent to this node.
+    last_received: Mutex<Option<BatchOrigin>>,
+}
+
+impl PeerSender {
+    pub(crate) fn new(node: NodeNumber) -> PeerSender {
+        PeerSender {
+            node,
+            queue: Mutex::default(),
+            queued: Notify::new(),
+            is_sending: AtomicBool::new(false),
+            batches: AtomicU64::new(0),
+            last_received: Mutex::new(None),
+        }
+    }
+
+    /// Queues a message. Waits while the queue of the name is full.
+    pub(crate) async fn queue(&self, name: &str, call: Option<u64>, envelope: Envelope) {
+        loop {
+            let counter = {
+                let mut queue = lock(&self.queue);
+                let counter = queue.counter(name);
+                if let Some(permit) = counter.try_acquire(envelope.body.len()) {
+                    queue.push(name, QueuedMessage { call, envelope, _permit: Some(permit) });
+                    break;
+                }
+                counter
+            };
+            counter.wait_for_room().await;
+        }
+        self.queued.notify_one();
+    }
+
+    pub(crate) fn queue_reply(&self, call: u64, result: Result<Envelope, ApiError>) {
+        if !lock(&self.queue).push_reply(QueuedReply { call, result }) {
+            tracing::debug!(node = self.node.0, "dropping a reply: too many wait for the node");
+        }
+        self.queued.notify_one();
+    }
+
+    /// True if nothing is queued or in flight.
+    pub(crate) fn is_idle(&self) -> bool {
+        let queue = lock(&self.queue);
+        queue.is_empty() && !self.is_sending.load(Ordering::Relaxed)
+    }
+
+    /// Runs `deliver` for a batch of the peer, unless a later batch has arrived. The peer has given
+    /// up the earlier one then, and delivering it would break the order.
+    pub(crate) fn receive_in_order<T>(
+        &self,
+        origin: BatchOrigin,
+        deliver: impl FnOnce() -> T,
+    ) -> Option<T> {
+        let mut last = lock(&self.last_received);
+        if last.is_some_and(|last| last.run == origin.run && last.number >= origin.number) {
+            return None;
+        }
+        *last = Some(origin);
+        Some(deliver())
+    }
+
+    /// Sends batches and follows the peer's list, for ever.
+    pub(crate) async fn run(&self, messaging: &Messaging, link: &dyn MessagingLink) {
+        tokio::join!(self.send_batches(messaging, link), self.follow_list(messaging, link));
+    }
+
+    async fn send_batches(&self, messaging: &Messaging, link: &dyn MessagingLink) {
+        let mut down_since = None;
+        loop {
+            let batch = self.next_batch(messaging).await;
+            let number = self.batches.fetch_add(1, Ordering::Relaxed);
+            let origin = BatchOrigin { node: messaging.node(), run: messaging.run(), number };
+            let request = protocol::encode(&MessagingRequest::Deliver(origin, &batch));
+            match link.call(request).await {
+                Ok(response) => {
+                    down_since = None;
+                    self.complete(messaging, batch, protocol::decode(&response));
+                }
+                Err(LinkCallError::Unknown) => self.complete(messaging, batch, None),
+                Err(_) => {
+                    let since = *down_since.get_or_insert_with(Instant::now);
+                    let gives_up = since.elapsed() >= SILENCE_TIMEOUT;
+                    self.take_back(messaging, batch, gives_up);
+                    if lock(&self.queue).is_empty() {
+                        down_since = None;
+                    }
+                    sleep(RETRY_INTERVAL).await;
+                }
+            }
+        }
+    }
+
+    async fn next_batch(&self, messaging: &Messaging) -> MessageBatch {
+        loop {
+            let retry = {
+                let mut queue = lock(&self.queue);
+                let is_awaited = |call| messaging.calls().is_awaited(call);
+                let batch = queue.take_batch(Instant::now(), is_awaited);
+                self.is_sending.store(batch.is_some(), Ordering::Relaxed);
+                match batch {
+                    Some(batch) => return batch,
+                    None => queue.next_retry(),
+                }
+            };
+            match retry {
+                Some(retry) => drop(timeout_at(retry, self.queued.notified()).await),
+                None => self.queued.notified().await,
+            }
+        }
+    }
+
+    /// `outcomes` is `None` if it is not known what the peer has done. The batch is not repeated
+    /// then, because delivery is at most once.
+    fn complete(
+        &self,
+        messaging: &Messaging,
+        batch: MessageBatch,
+        outcomes: Option<Vec<GroupOutcome>>,
+    ) {
+        let Some(outcomes) = outcomes.filter(|outcomes| outcomes.len() == batch.groups.len())
+        else {
+            let messages = batch.groups.into_iter().flat_map(|group| group.messages).collect();
+            return messaging.give_up(messages, || CallOutcome::node_lost(self.node));
+        };
+        for (group, outcome) in batch.groups.into_iter().zip(outcomes) {
+            let not_found = lock(&self.queue).complete(Instant::now(), group, outcome);
+            messaging.give_up(not_found, || CallOutcome::NotDelivered);
+        }
+    }
+
+    /// Handles a batch that was not sent. Callers may choose another node, so calls do not wait here.
+    fn take_back(&self, messaging: &Messaging, batch: MessageBatch, gives_up: bool) {
+        let mut queue = lock(&self.queue);
+        queue.put_back(Instant::now(), batch);
+        for call in queue.take_calls() {
+            messaging.calls().finish(call, CallOutcome::NotDelivered);
+        }
+        if gives_up {
+            messaging.give_up(queue.clear(), || CallOutcome::NotDelivered);
+        }
+    }
+
+    async fn follow_list(&self, messaging: &Messaging, link: &dyn MessagingLink) {
+        // `None` while the names of the peer are removed.
+        let mut silent_at = Some(Instant::now() + SILENCE_TIMEOUT);
+        loop {
+            let position = messaging.position_of(self.node);
+            let request = protocol::encode(&MessagingRequest::<()>::List(position));
+            let deadline = silent_at.unwrap_or_else(|| Instant::now() + SILENCE_TIMEOUT);
+            let response = timeout_at(deadline, link.call(request)).await;
+            let response = response.unwrap_or(Err(LinkCallError::Unknown));
+            if let Some(page) = response.as_deref().ok().and_then(protocol::decode::<ListPage>) {
+                if position.run != 0 && position.run != page.position.run {
+                    messaging.calls().fail_all(self.node);
+                }
+                messaging.apply_page(self.node, page);
+                silent_at = Some(Instant::now() + SILENCE_TIMEOUT);
+                continue;
+            }
+            let is_unsupported = response == Err(LinkCallError::NoSuchService);
+            if silent_at.take_if(|at| is_unsupported || Instant::now() >= *at).is_some() {
+                messaging.forget(self.node);
+            }
+            messaging.set_unreachable(self.node);
+            sleep(if is_unsupported { UNSUPPORTED_RETRY_INTERVAL } else { RETRY_INTERVAL }).await;
+        }
+    }
+}
