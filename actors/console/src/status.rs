@@ -48,7 +48,7 @@ pub async fn status(State(context): State<ConsoleContext>) -> Json<StatusRespons
     // While no Obelisk responds, the copy of the directory still has the number of this node.
     let known = directory.node_of_store(info.store);
     let number = membership.map(|member| member.node).or(known.map(|node| node.number));
-    let logs: Vec<_> = directory.logs().filter(|log| !log.internal).collect();
+    let logs: Vec<_> = directory.logs().filter(|log| !log.name.is_internal()).collect();
     let partitions = logs.iter().map(|log| u64::from(log.partitions)).sum();
     let has_logs = context.shen.is_some();
     let now = LogicalTime::from_unix_ms(u64::try_from(context.clock.wall().0).unwrap_or(0));

@@ -196,7 +196,19 @@ impl PartitionAppender {
         loop {
             let slot = self.store.reserve(durability).await?;
             self.check_open()?;
-            match self.try_queue(slot, &mut batches, session_batch, has_waited)? {
+            let attempt = match self.try_queue(slot, &mut batches, session_batch, has_waited) {
+                Err(error) if error.code == ErrorCode::SequenceDuplicate => {
+                    // The producer takes this answer as an acknowledgement, so all copies must
+                    // have the batch. Its offset is unknown, but before the end of the log.
+                    let end = self.log.end();
+                    let stored = Appended { base: end, end };
+                    let pending = PendingAppend::stored(stored, (log_start, durability), admitted);
+                    pending.with_copies(self.committed.as_ref()).await?;
+                    return Err(error);
+                }
+                attempt => attempt?,
+            };
+            match attempt {
                 AppendAttempt::Queued(response) => {
                     let pending =
                         PendingAppend::queued(response, (log_start, durability), admitted);

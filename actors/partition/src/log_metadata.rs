@@ -2,7 +2,7 @@
 //! request looks one up.
 
 use pyralog_directory::{Directory, LogEntry};
-use pyralog_model::LogName;
+use pyralog_model::{LogName, LogSettings};
 use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::{Arc, RwLock};
@@ -26,8 +26,14 @@ impl Deref for LogMetadata {
 impl LogMetadata {
     pub(crate) fn new(directory: &Directory, log: &LogEntry) -> LogMetadata {
         let cluster = directory.cluster().expect("a cluster is founded before its first log");
-        LogMetadata { entry: log.clone(), topic_id: log.number.topic_id(cluster) }
+        let entry = LogEntry { internal: log.name.is_internal(), ..log.clone() };
+        LogMetadata { entry, topic_id: log.number.topic_id(cluster) }
     }
+}
+
+/// True if the log has a key index. An internal log only has one if it is compacted.
+pub(crate) fn has_key_index(name: &LogName, settings: &LogSettings) -> bool {
+    settings.has_key_index() && (!name.is_internal() || settings.cleanup.policy.compacts())
 }
 
 /// All logs of one version of the directory.

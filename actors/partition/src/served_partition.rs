@@ -1,6 +1,7 @@
 //! A partition that this node serves, as the façade uses it.
 
 use crate::appender::PartitionAppender;
+use crate::log_metadata::has_key_index;
 use crate::services::PartitionServices;
 use crate::store::{HighWatermark, StartRequest, StoreHandle};
 use pyralog_directory::{Directory, LogEntry};
@@ -154,7 +155,8 @@ fn apply_log_settings(
 ) {
     let Some(LogEntry { settings, .. }) = directory.log_by_number(log.id().log) else { return };
     log.set_segment_bytes(settings.segment_bytes);
-    store.set_key_index(log, settings.has_key_index() && !name.is_internal());
+    log.set_has_deltas(name.has_deltas());
+    store.set_key_index(log, has_key_index(name, settings));
     if log.set_cleanup_settings(settings.cleanup) {
         store.wake_cleanup();
     }

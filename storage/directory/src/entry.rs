@@ -87,7 +87,7 @@ pub struct LogEntry {
     pub replication_factor: u16,
     /// Its settings.
     pub settings: LogSettings,
-    /// True for internal logs.
+    /// The result of [`LogName::is_internal_in_directory`]. Some internal logs lack this mark.
     pub internal: bool,
     /// The columns, if the values are JSON documents.
     pub schema: Option<Schema>,
@@ -106,7 +106,7 @@ pub enum PartitionAssignment {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Placement {
     /// Starts at 1 and increases with every change of the replicas, so that different sets with
-    /// the same nodes can be distinguished.
+    /// the same nodes can be distinguished. No epoch of these nodes is lower than this number.
     pub generation: u64,
     /// The nodes in chain order. The first one accepts writes.
     pub replicas: Vec<NodeNumber>,

@@ -38,7 +38,7 @@ fn register(name: &str, store: u128) -> DirectoryCommand {
 
 fn create(name: &str, partitions: u32, replication_factor: u16) -> DirectoryCommand {
     let name: LogName = name.parse().unwrap();
-    let internal = name.is_internal();
+    let internal = name.is_internal_in_directory();
     let settings = LogSettings::default();
     DirectoryCommand::CreateLog { name, partitions, replication_factor, settings, internal }
 }
@@ -279,6 +279,14 @@ fn impossible_logs_are_refused() {
     }
     assert!(matches!(refused(&directory, sly), DirectoryError::InternalName(_)));
     apply(&mut directory.clone(), &create("__groups", 1, 1)).unwrap();
+    // Earlier releases accept this name only without the mark, and all nodes must agree.
+    let mut later = create("__actors", 1, 1);
+    assert!(matches!(later, DirectoryCommand::CreateLog { internal: false, .. }));
+    apply(&mut directory.clone(), &later).unwrap();
+    if let DirectoryCommand::CreateLog { internal, .. } = &mut later {
+        *internal = true;
+    }
+    assert!(matches!(refused(&directory, later), DirectoryError::InternalName(_)));
 }
 
 #[test]

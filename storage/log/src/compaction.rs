@@ -25,6 +25,9 @@
 //! not reappear: in both runs, and after a crash, groups are rewritten in order, so all older
 //! segments are finished first.
 //!
+//! In a log with deltas, a delta does not enter the map. So a key keeps its last record that is not a
+//! delta, and all deltas after it.
+//!
 //! Records without a key and batches that cannot be read are kept.
 //!
 //! This module decides and writes. A [`CompactionHost`] controls when and how fast it runs, and

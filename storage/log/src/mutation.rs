@@ -40,6 +40,8 @@ pub enum LogMutation {
     TombstoneTooEarly,
     /// Keep the record with the newest timestamp of each key.
     CompactionByTime,
+    /// Let a delta supersede the earlier records of its key.
+    DeltasSupersede,
     /// Compact records above the high watermark.
     CompactionAboveWatermark,
     /// Show readers a new file together with some of the files that it replaces (B18).

@@ -12,6 +12,7 @@ mod log_name;
 mod log_settings;
 mod mutation;
 mod numbers;
+mod partitioner;
 mod records;
 mod scarab;
 mod schema;
@@ -31,11 +32,12 @@ pub use finding::{Corruption, Finding, Severity};
 pub use identity::{
     BootNumber, ClusterId, LogNumber, NodeName, NodeNumber, PartitionId, PartitionNumber, StoreId,
 };
-pub use log_name::{LogName, LogNameError};
+pub use log_name::{ACTORS_LOG, LogName, LogNameError};
 pub use log_settings::{
     CleanupPolicy, CleanupSettings, LogSettings, MIN_IN_SYNC_REPLICAS, SettingError, SettingRow,
 };
 pub use numbers::{LeaderEpoch, Lsn, Offset};
+pub use partitioner::partition_of;
 pub use records::{
     BATCH_RECORDS_BYTES_MAX, BatchBuilder, COMPACTED_BATCH_BYTES_MAX, COMPACTED_BATCH_RECORDS_MAX,
     RawRecord, RawRecordIter, Record, RecordHeader, RecordIter, RecordsError, RecordsSummary,

@@ -25,9 +25,15 @@ pub enum LogNameError {
     #[error("{0:?} is not allowed in a log name; use letters, digits, '.', '_' and '-'")]
     Character(char),
     /// A user chose the name of an internal log.
-    #[error("the names {} are reserved for internal logs", RESERVED.join(", "))]
+    #[error(
+        "the names {} are reserved for internal logs",
+        [&RESERVED[..], &RESERVED_LATER].concat().join(", ")
+    )]
     Reserved,
 }
+
+/// The internal log of keyed and durable actors.
+pub const ACTORS_LOG: &str = "__actors";
 
 /// Names of internal logs, Kafka's and our own. Other names that begin with `__` are allowed:
 /// tools such as Debezium use them.
@@ -38,6 +44,9 @@ const RESERVED: [&str; 5] = [
     "__share_group_state",
     "__transaction_state",
 ];
+
+/// Names of internal logs that earlier releases do not reserve.
+const RESERVED_LATER: [&str; 2] = [ACTORS_LOG, "__programs"];
 
 impl LogName {
     /// The maximum length in bytes.
@@ -54,7 +63,20 @@ impl LogName {
 
     /// True for internal logs, which only the cluster creates.
     pub fn is_internal(&self) -> bool {
+        self.is_internal_in_directory() || RESERVED_LATER.contains(&self.0.as_str())
+    }
+
+    /// True if the directory marks the log as internal. A node rejects a command with that mark for
+    /// a name that it does not reserve, and its directory would then differ from all others. So
+    /// only the names that every release reserves have the mark.
+    pub fn is_internal_in_directory(&self) -> bool {
         RESERVED.contains(&self.0.as_str())
+    }
+
+    /// True if the log has deltas, which do not supersede earlier records in compaction. In all
+    /// other logs the attributes of a record have no meaning.
+    pub fn has_deltas(&self) -> bool {
+        self.0 == ACTORS_LOG
     }
 
     /// The name as text.
@@ -127,7 +149,7 @@ mod tests {
         check("../etc", Err(LogNameError::Character('/')));
         check("a\0b", Err(LogNameError::Character('\0')));
         check("ä", Err(LogNameError::Character('ä')));
-        for reserved in RESERVED {
+        for reserved in RESERVED.into_iter().chain(RESERVED_LATER) {
             check(reserved, Err(LogNameError::Reserved));
         }
         for free in ["__debezium-heartbeat.flights", "__groups2", "_schemas", "__", "__amazon_msk"]

@@ -10,6 +10,8 @@
 //!   └────────┴────────┴─────────┴────────┴─────────┴───────────┴─────────┘
 //! ```
 //!
+//! The second field holds attributes, which Kafka leaves at 0. Bit 0 marks a delta in `__actors`.
+//!
 //! A valid checksum does not prove that the records are well-formed. So every length is checked
 //! against the bytes that are present.
 
@@ -32,6 +34,9 @@ pub use raw::{
 pub use rewrite::{rewrite_batch, with_append_time};
 pub use single::find_record;
 pub use validation::{BATCH_RECORDS_BYTES_MAX, RecordsSummary, validate_records};
+
+/// The attribute bit of a record that is a delta.
+const DELTA_BIT: u8 = 1;
 
 /// Why the records of a batch cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]

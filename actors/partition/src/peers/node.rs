@@ -186,8 +186,13 @@ impl PeerNode {
         &self,
         partition: PartitionId,
         batches: Vec<Bytes>,
+        is_internal: bool,
     ) -> Result<AppendResponse, ApiError> {
-        match self.call_once(PeerRequest::Append(partition), batches).await? {
+        let request = match is_internal {
+            true => PeerRequest::AppendInternal(partition),
+            false => PeerRequest::Append(partition),
+        };
+        match self.call_once(request, batches).await? {
             (PeerResponse::Appended { base_offset, log_start, durability, append_time }, _) => {
                 Ok(AppendResponse { base_offset, log_start, durability, append_time })
             }

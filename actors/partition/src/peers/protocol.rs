@@ -65,6 +65,8 @@ pub(super) enum PeerRequest {
     },
     /// Asks for the offsets of the copies on the node. With a log number, only of that log.
     DescribeCopies(Option<LogNumber>),
+    /// Like `Append`, for the cluster's own records in an internal log.
+    AppendInternal(PartitionId),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

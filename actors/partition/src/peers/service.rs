@@ -149,6 +149,9 @@ async fn acquire(
 pub(super) async fn handle(shen: &Shen, request: PeerRequest, payload: Bytes) -> Answer {
     match request {
         PeerRequest::Append(partition) => append(shen, partition, payload).await,
+        PeerRequest::AppendInternal(partition) => {
+            append(&shen.for_cluster(), partition, payload).await
+        }
         PeerRequest::Read { partition, from, bytes_max } => {
             let bytes_max = (bytes_max as usize).min(READ_BYTES_MAX);
             let read = shen.read(partition, from, bytes_max).await?;

@@ -3,7 +3,7 @@
 //! record.
 
 use super::Shen;
-use crate::log_metadata::LogMetadata;
+use crate::log_metadata::{LogMetadata, has_key_index};
 use crate::store::{FoundRecord, KeyLookup};
 use bytes::Bytes;
 use pyralog_env::MonotonicTime;
@@ -48,7 +48,7 @@ impl Shen {
         log: &LogMetadata,
         find: &FindKey,
     ) -> Result<Vec<FoundRecord>, ApiError> {
-        if !log.settings.has_key_index() || log.name.is_internal() {
+        if !has_key_index(&log.name, &log.settings) {
             return Err(no_index(log));
         }
         let partitions = match find.partition {

@@ -278,7 +278,7 @@ fn create_command(
     settings: LogSettings,
     schema: Option<Schema>,
 ) -> DirectoryCommand {
-    let (replication_factor, internal) = (1, name.is_internal());
+    let (replication_factor, internal) = (1, name.is_internal_in_directory());
     match schema {
         None => {
             DirectoryCommand::CreateLog { name, partitions, replication_factor, settings, internal }

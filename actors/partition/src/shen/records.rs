@@ -131,6 +131,7 @@ impl Shen {
         partition: PartitionId,
         batches: Vec<(BatchHeader, Bytes)>,
     ) -> Result<PendingAppend, ApiError> {
+        let is_internal = self.changeable(partition.log)?.name.is_internal();
         let peers = self.peers().ok_or_else(|| ApiError::unavailable("the other node"))?;
         let admitted = peers.admit(batches.iter().map(|(_, batch)| batch.len()).sum()).await?;
         let shen = self.clone();
@@ -144,7 +145,7 @@ impl Shen {
                     }
                     PartitionHost::Peer(node) => {
                         let batches = batches.iter().map(|(_, batch)| batch.clone()).collect();
-                        shen.peer(node)?.append(partition, batches).await
+                        shen.peer(node)?.append(partition, batches, is_internal).await
                     }
                 }
             };

@@ -17,7 +17,7 @@ impl Directory {
         internal: bool,
     ) -> Result<(), DirectoryError> {
         self.check_is_founded()?;
-        if name.is_internal() != internal {
+        if name.is_internal_in_directory() != internal {
             return Err(DirectoryError::InternalName(name.clone()));
         }
         if self.names.contains_key(name) {

@@ -117,12 +117,14 @@ impl CompactionRun<'_> {
         let mut keys = KeyOffsetMap::new(options.key_bytes_max);
         let mut times = LatestTimes::new(self.log.mutation);
         let mut full_at = None;
+        let skips_deltas =
+            self.log.has_deltas() && !self.log.mutation.is(LogMutation::DeltasSupersede);
         let dirty = sources.iter().filter(|segment| segment.extent(|e| e.end) > range.from);
         for segment in dirty {
             segment.walk(range.from, |header, batch| {
                 self.count_read(header.frame_bytes())?;
                 let records = readable_records(batch).map_or(Vec::new(), |(_, records)| records);
-                for record in records {
+                for record in records.into_iter().filter(|it| !(skips_deltas && it.is_delta())) {
                     let offset = header.base_offset.plus(record.offset_delta as u64);
                     let Some(key) = record.key.filter(|_| offset >= range.from) else { continue };
                     if !times.is_older(&key, record.timestamp) && !keys.insert(&key, offset) {

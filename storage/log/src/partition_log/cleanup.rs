@@ -18,6 +18,7 @@ use std::time::Duration;
 #[derive(Debug, Default)]
 pub(super) struct CleanupState {
     settings: Option<CleanupSettings>,
+    has_deltas: bool,
     first_dirty_offset: Offset,
     /// Records that compaction has removed since the store was opened.
     records_removed: u64,
@@ -52,6 +53,15 @@ impl PartitionLog {
     /// Sets the cleanup settings. Returns true if they have changed.
     pub fn set_cleanup_settings(&self, settings: CleanupSettings) -> bool {
         self.cleanup().settings.replace(settings) != Some(settings)
+    }
+
+    /// Lets compaction tell deltas from other records. Call it before `set_cleanup_settings`.
+    pub fn set_has_deltas(&self, has_deltas: bool) {
+        self.cleanup().has_deltas = has_deltas;
+    }
+
+    pub(crate) fn has_deltas(&self) -> bool {
+        self.cleanup().has_deltas
     }
 
     /// Call this when the store has been opened.
@@ -95,7 +105,7 @@ impl PartitionLog {
         }
     }
 
-    /// Before this offset, no two records have the same key.
+    /// Before this offset, no two records have the same key, except for deltas.
     pub fn first_dirty_offset(&self) -> Offset {
         self.cleanup().first_dirty_offset
     }

@@ -2,6 +2,7 @@
 //! offset, and no other records appear.
 
 mod cases;
+mod deltas;
 mod model;
 mod power_cuts;
 mod random_histories;

@@ -1,11 +1,12 @@
 //! Builds batches for the HTTP API, the command line and benchmarks.
 
+use super::DELTA_BIT;
 use crate::batch::{field, write_crc, write_length};
 use crate::compression::compress;
 use crate::{BATCH_HEADER_BYTES, Compression};
 use bytes::Bytes;
 
-/// Builds one batch with base offset 0 and without a producer id.
+/// Builds one batch with base offset 0.
 #[derive(Debug)]
 pub struct BatchBuilder {
     /// Space for the header, followed by the encoded records.
@@ -36,6 +37,22 @@ impl BatchBuilder {
         value: Option<&[u8]>,
         headers: &[(&str, Option<&[u8]>)],
     ) {
+        self.push_with_attributes(0, timestamp, key, value, headers);
+    }
+
+    /// Appends a delta: a record that adds to the earlier records of its key.
+    pub fn push_delta(&mut self, timestamp: i64, key: &[u8], value: &[u8]) {
+        self.push_with_attributes(DELTA_BIT, timestamp, Some(key), Some(value), &[]);
+    }
+
+    fn push_with_attributes(
+        &mut self,
+        attributes: u8,
+        timestamp: i64,
+        key: Option<&[u8]>,
+        value: Option<&[u8]>,
+        headers: &[(&str, Option<&[u8]>)],
+    ) {
         if self.count == 0 {
             self.base_timestamp = timestamp;
             self.max_timestamp = timestamp;
@@ -43,7 +60,7 @@ impl BatchBuilder {
         self.max_timestamp = self.max_timestamp.max(timestamp);
         let time_delta = timestamp.wrapping_sub(self.base_timestamp);
         let fields = |out: &mut dyn FnMut(RecordField<'_>)| {
-            out(RecordField::Bytes(&[0]));
+            out(RecordField::Bytes(&[attributes]));
             out(RecordField::Number(time_delta));
             out(RecordField::Number(i64::from(self.count)));
             out(RecordField::NullableBytes(key));
@@ -88,6 +105,19 @@ impl BatchBuilder {
 
     /// Like `finish`, but compresses the records.
     pub fn finish_compressed(&mut self, compression: Compression) -> Option<Bytes> {
+        self.finish_batch(compression, (-1, -1, -1))
+    }
+
+    /// Like `finish`, for a producer session. `sequence` is the number of the first record.
+    pub fn finish_for(&mut self, session: i64, epoch: i16, sequence: i32) -> Option<Bytes> {
+        self.finish_batch(Compression::None, (session, epoch, sequence))
+    }
+
+    fn finish_batch(
+        &mut self,
+        compression: Compression,
+        (session, epoch, sequence): (i64, i16, i32),
+    ) -> Option<Bytes> {
         let built = std::mem::take(self);
         if built.is_empty() {
             return None;
@@ -105,8 +135,9 @@ impl BatchBuilder {
         bytes[field::LAST_OFFSET_DELTA].copy_from_slice(&(built.count - 1).to_be_bytes());
         bytes[field::BASE_TIMESTAMP].copy_from_slice(&built.base_timestamp.to_be_bytes());
         bytes[field::MAX_TIMESTAMP].copy_from_slice(&built.max_timestamp.to_be_bytes());
-        // Producer id, producer epoch and base sequence are -1.
-        bytes[field::PRODUCER_ID.start..field::BASE_SEQUENCE.end].fill(0xff);
+        bytes[field::PRODUCER_ID].copy_from_slice(&session.to_be_bytes());
+        bytes[field::PRODUCER_EPOCH].copy_from_slice(&epoch.to_be_bytes());
+        bytes[field::BASE_SEQUENCE].copy_from_slice(&sequence.to_be_bytes());
         bytes[field::RECORD_COUNT].copy_from_slice(&built.count.to_be_bytes());
         write_crc(&mut bytes);
         Some(Bytes::from(bytes))

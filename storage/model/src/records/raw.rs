@@ -1,7 +1,7 @@
 //! Records in their encoded form, for compaction. Records that are kept are copied byte for
 //! byte, because header names may be invalid UTF-8.
 
-use super::{BATCH_RECORDS_BYTES_MAX, RecordIter, RecordsError, decode_records};
+use super::{BATCH_RECORDS_BYTES_MAX, DELTA_BIT, RecordIter, RecordsError, decode_records};
 use crate::BatchHeader;
 use bytes::{Buf, Bytes};
 
@@ -25,6 +25,13 @@ pub struct RawRecord {
     pub(super) attributes: u8,
     /// The encoded record from the key length on.
     pub(super) rest: Bytes,
+}
+
+impl RawRecord {
+    /// True if the record is marked as a delta. The mark only counts in logs that have deltas.
+    pub fn is_delta(&self) -> bool {
+        self.attributes & DELTA_BIT != 0
+    }
 }
 
 /// Iterates over the records of a batch. Stops after the record count of the batch or after the
