@@ -119,10 +119,22 @@ pub struct Delivery {
     pub reply: EncodedReply,
 }
 
+impl Delivery {
+    /// A message outside any mailbox, for an inbox that passes messages on. The receiver gets the
+    /// reply.
+    pub fn detached(
+        envelope: Envelope,
+    ) -> (Delivery, oneshot::Receiver<Result<Envelope, ApiError>>) {
+        let (caller, replied) = oneshot::channel();
+        let reply = EncodedReply { caller: Some(ActorCaller::Here(caller)), _permit: None };
+        (Delivery { envelope, reply }, replied)
+    }
+}
+
 /// Sends an encoded reply. If it is dropped, the caller gets `actor-failed`.
 pub struct EncodedReply {
     caller: Option<ActorCaller>,
-    _permit: MailboxPermit,
+    _permit: Option<MailboxPermit>,
 }
 
 /// Where a caller waits.
@@ -133,7 +145,7 @@ pub(crate) enum ActorCaller {
 
 impl EncodedReply {
     pub(crate) fn new(caller: Option<ActorCaller>, permit: MailboxPermit) -> EncodedReply {
-        EncodedReply { caller, _permit: permit }
+        EncodedReply { caller, _permit: Some(permit) }
     }
 
     /// False if the message came from `send`, which takes no reply.

@@ -1,0 +1,250 @@
+//! The handle of a node's keyed and durable actors: the kinds that it hosts, and the log `__actors`.
+
+use crate::calls::CommandLanes;
+use crate::identity::check_kind;
+use crate::keyed::KeyedKind;
+use crate::metrics::ShardCounters;
+use crate::mutation::ActiveMutation;
+use crate::protocol::signature_hash;
+use crate::{ActorOutput, DurableKind, DurableMetrics, SHARDS};
+use pyralog_env::{Clock, Entropy};
+use pyralog_messaging::Messaging;
+use pyralog_model::{
+    ACTORS_LOG, ApiError, CleanupPolicy, CleanupSettings, ErrorCode, LogSettings, NodeNumber,
+    PartitionId,
+};
+use pyralog_partition::{Leadership, LogMetadata, Shen};
+use std::collections::HashMap;
+use std::fmt;
+use std::sync::{Arc, RwLock};
+use std::time::Duration;
+
+/// The entry in its advertised addresses by which a node says that it can keep a copy of
+/// `__actors`. An earlier release would compact the snapshots away.
+pub const ACTORS_CAPABILITY: (&str, &str) = ("actors", "1");
+
+/// The largest batch of `__actors`.
+pub(crate) const BATCH_BYTES_MAX: usize = 8 << 20;
+
+/// Limits of the actors of a node.
+#[derive(Debug, Clone, Copy)]
+pub struct DurableSettings {
+    /// An actor leaves the memory after so long without a message.
+    pub idle_timeout: Duration,
+    /// The most idle actors of a shard.
+    pub idle_actors_max: usize,
+    /// The most bytes of the idle durable actors of a shard.
+    pub idle_bytes_max: usize,
+    /// The time after which a partition forgets an idle producer session.
+    pub producer_id_expiration: Duration,
+    /// The size of the segments of `__actors`, if this node creates it.
+    pub segment_bytes: u64,
+}
+
+impl Default for DurableSettings {
+    fn default() -> DurableSettings {
+        DurableSettings {
+            idle_timeout: Duration::from_secs(60),
+            idle_actors_max: 10_000,
+            idle_bytes_max: 16 << 20,
+            producer_id_expiration: Duration::from_secs(24 * 60 * 60),
+            segment_bytes: 16 << 20,
+        }
+    }
+}
+
+/// Hosts kinds of actors, and sends messages to actors on all nodes. Clones share everything. The
+/// shards must run: see [`durable_child`](crate::durable_child).
+#[derive(Clone)]
+pub struct DurableActors(pub(crate) Arc<DurableNode>);
+
+pub(crate) struct DurableNode {
+    /// For the logs of users, on all nodes.
+    pub(crate) shen: Shen,
+    pub(crate) messaging: Messaging,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) settings: DurableSettings,
+    pub(crate) lanes: CommandLanes,
+    pub(crate) counters: [ShardCounters; SHARDS as usize],
+    pub(crate) mutation: ActiveMutation,
+    kinds: RwLock<HashMap<String, HostedKind>>,
+}
+
+/// A kind that this node hosts.
+#[derive(Clone)]
+pub(crate) struct HostedKind {
+    pub(crate) code: KindCode,
+    /// The hash of the types of its messages, if they are Rust types.
+    pub(crate) signature: Option<u64>,
+}
+
+#[derive(Clone)]
+pub(crate) enum KindCode {
+    Durable(Arc<dyn DurableKind>),
+    Keyed(Arc<KeyedKind>),
+}
+
+impl DurableActors {
+    /// The actors of the node with this façade.
+    pub fn new(
+        shen: &Shen,
+        messaging: Messaging,
+        clock: Arc<dyn Clock>,
+        entropy: &dyn Entropy,
+        settings: DurableSettings,
+    ) -> DurableActors {
+        DurableActors(Arc::new(DurableNode {
+            shen: shen.for_all_nodes(),
+            messaging,
+            clock,
+            settings,
+            lanes: CommandLanes::new(entropy.next_u64()),
+            counters: Default::default(),
+            mutation: ActiveMutation::default(),
+            kinds: RwLock::default(),
+        }))
+    }
+
+    /// Plants a bug. Call this before the handle is cloned.
+    #[cfg(any(test, feature = "mutants"))]
+    pub fn with_mutation(mut self, mutation: Option<crate::DurableMutation>) -> DurableActors {
+        let node = Arc::get_mut(&mut self.0).expect("the handle has no clones");
+        node.mutation = ActiveMutation::new(mutation);
+        self
+    }
+
+    /// Hosts a durable kind on this node, or replaces its code from the next command on. Then
+    /// creates `__actors`, if it is missing.
+    ///
+    /// # Errors
+    /// `request-invalid` for the name; the errors of [`create_log`](DurableActors::create_log).
+    pub async fn host_kind(&self, kind: &str, code: Arc<dyn DurableKind>) -> Result<(), ApiError> {
+        let signature = code.signature();
+        self.register(kind, KindCode::Durable(code), signature).await
+    }
+
+    pub(crate) async fn register(
+        &self,
+        kind: &str,
+        code: KindCode,
+        signature: Option<String>,
+    ) -> Result<(), ApiError> {
+        check_kind(kind)?;
+        let hosted = HostedKind { code, signature: signature.as_deref().map(signature_hash) };
+        self.0.kinds.write().expect("no one panics with the kinds").insert(kind.into(), hosted);
+        self.create_log().await
+    }
+
+    /// Stops hosting a kind. Its stored states stay. Returns false if it was not hosted.
+    pub fn remove_kind(&self, kind: &str) -> bool {
+        self.0.kinds.write().expect("no one panics with the kinds").remove(kind).is_some()
+    }
+
+    /// Creates `__actors`, unless it exists. With three Pyramids or more it gets three copies.
+    ///
+    /// # Errors
+    /// `obelisk-away`; `not-supported` while a Pyramid runs a release without actors.
+    pub async fn create_log(&self) -> Result<(), ApiError> {
+        let shen = &self.0.shen;
+        if let Some(log) = shen.log(ACTORS_LOG) {
+            return check_log(&log);
+        }
+        let (directory, here) = (shen.directory(), shen.node());
+        let mut others = directory.pyramids().filter(|node| node.number != here);
+        if let Some(old) = others.find(|node| !node.advertised.contains_key(ACTORS_CAPABILITY.0)) {
+            let message = format!(
+                "node '{}' last ran a release without keyed and durable actors; upgrade it first",
+                old.name
+            );
+            return Err(ApiError::new(ErrorCode::NotSupported, message));
+        }
+        let settings = LogSettings {
+            segment_bytes: self.0.settings.segment_bytes,
+            max_message_bytes: BATCH_BYTES_MAX as u32,
+            scarab_ids: false,
+            cleanup: CleanupSettings { policy: CleanupPolicy::Compact, ..Default::default() },
+            ..LogSettings::default()
+        };
+        let name = ACTORS_LOG.parse().expect("it is a valid name");
+        check_log(&*shen.create_internal_log(name, SHARDS, settings).await?)
+    }
+
+    /// Checks whether the log of this output would accept it now.
+    ///
+    /// # Errors
+    /// `log-not-found`, `log-name-invalid`, `partition-not-found`, `key-missing`,
+    /// `record-too-large`.
+    pub fn check_output(&self, output: &ActorOutput) -> Result<(), ApiError> {
+        output.check(&self.0.shen).map(|_| ())
+    }
+
+    /// The node that leads a shard, as this node knows it. `None` during a failover, and while
+    /// `__actors` does not exist.
+    pub fn leader(&self, shard: u32) -> Option<NodeNumber> {
+        self.0.shen.partition_copies(self.0.partition(shard)?)?.leader
+    }
+
+    /// Waits until `__actors` exists and this node leads the shard.
+    pub async fn wait_until_led(&self, shard: u32) -> Leadership {
+        let log = self.0.wait_for_log().await;
+        self.0.shen.wait_until_led(PartitionId::new(log.number.0, shard)).await
+    }
+
+    /// The counters of this node.
+    pub fn metrics(&self) -> DurableMetrics {
+        DurableMetrics::sum(&self.0.counters)
+    }
+}
+
+impl fmt::Debug for DurableActors {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("DurableActors").finish_non_exhaustive()
+    }
+}
+
+impl DurableNode {
+    pub(crate) fn kind(&self, kind: &str) -> Option<HostedKind> {
+        self.kinds.read().expect("no one panics with the kinds").get(kind).cloned()
+    }
+
+    /// The partition of a shard, if `__actors` exists.
+    pub(crate) fn partition(&self, shard: u32) -> Option<PartitionId> {
+        self.log().map(|log| PartitionId::new(log.number.0, shard))
+    }
+
+    pub(crate) async fn wait_for_log(&self) -> Arc<LogMetadata> {
+        let mut directory = self.shen.watch_directory();
+        loop {
+            if let Some(log) = self.log() {
+                return log;
+            }
+            directory.changed().await.expect("the façade has the sender");
+        }
+    }
+
+    fn log(&self) -> Option<Arc<LogMetadata>> {
+        self.shen.log(ACTORS_LOG).filter(|log| check_log(log).is_ok())
+    }
+
+    /// True if the log of this partition existed and was deleted. A log that this node does not
+    /// know yet has a higher number.
+    pub(crate) fn is_deleted(&self, partition: PartitionId) -> bool {
+        let directory = self.shen.directory();
+        partition.log < directory.next_log_number()
+            && directory.log_by_number(partition.log).is_none()
+    }
+}
+
+/// Earlier releases let users create a log with this name. Its records are not ours.
+fn check_log(log: &LogMetadata) -> Result<(), ApiError> {
+    let LogSettings { cleanup, max_message_bytes, .. } = log.settings;
+    let is_ours = log.partitions == SHARDS
+        && cleanup.policy == CleanupPolicy::Compact
+        && max_message_bytes as usize == BATCH_BYTES_MAX;
+    if is_ours {
+        return Ok(());
+    }
+    let message = "a user created the log '__actors' under an earlier release, so this cluster \
+                   cannot store actors";
+    Err(ApiError::new(ErrorCode::LogExists, message))
+}

@@ -1,0 +1,369 @@
+//! Sends a request to the leader of a shard, and repeats it over restarts and failover.
+//!
+//! An attempt that was not delivered is simply repeated. After an attempt with an unknown outcome,
+//! further attempts are marked as repeats. A durable actor answers these from its reply cache. A
+//! keyed actor has none, and refuses them.
+
+use crate::actors::KindCode;
+use crate::protocol::{
+    ShardCommand, ShardOperation, ShardRequest, ShardResponse, shard_name, signature_hash,
+};
+use crate::reply_cache::CommandId;
+use crate::{ActorIdentity, DurableActors};
+use bytes::Bytes;
+use pyralog_messaging::{ActorAddress, BodyFormat, Envelope, signature};
+use pyralog_model::{ApiError, ErrorCode, NodeNumber};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Instant, sleep, timeout_at};
+
+/// The unanswered commands of a process for one durable actor. Each has an entry in the reply cache.
+const LANES: usize = 5;
+const IDEMPOTENCY_KEY_BYTES_MAX: usize = 255;
+/// The pause between attempts doubles from the first value to the second.
+const RETRY_PAUSES: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(50));
+/// How often a waiting caller checks that the node still leads the shard. A frozen node closes no
+/// connection.
+const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(50);
+/// How long a node that has just started may take to host a kind that the caller does not host.
+const HOSTING_GRACE: Duration = Duration::from_secs(1);
+/// Longer timeouts would overflow the clock.
+const TIMEOUT_MAX: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+
+/// How a command is sent.
+#[derive(Debug, Clone)]
+pub struct CommandOptions {
+    /// How long the command is repeated.
+    pub timeout: Duration,
+    /// A later call with the same key gets the first reply, and the command does not run again.
+    pub idempotency_key: Option<String>,
+    /// Commit also if nothing changes, so that a deposed node cannot answer.
+    pub latest: bool,
+}
+
+impl CommandOptions {
+    /// A plain command with this timeout.
+    pub fn within(timeout: Duration) -> CommandOptions {
+        CommandOptions { timeout, idempotency_key: None, latest: false }
+    }
+}
+
+/// How a command is executed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CallMode {
+    Durable,
+    KeyedCall,
+    KeyedSend,
+}
+
+impl DurableActors {
+    /// Sends a command to a durable or keyed actor on any node, and returns its reply. The command
+    /// runs at most once.
+    ///
+    /// # Errors
+    /// `timeout` if the outcome is unknown; `actor-not-found` if the node of the actor does not host
+    /// its kind; the error of [`DurableKind::decide`](crate::DurableKind::decide).
+    pub async fn call(
+        &self,
+        actor: &ActorIdentity,
+        command: Envelope,
+        options: CommandOptions,
+    ) -> Result<Envelope, ApiError> {
+        let mode = match self.0.kind(actor.kind()).map(|kind| kind.code) {
+            Some(KindCode::Keyed(_)) => CallMode::KeyedCall,
+            Some(KindCode::Durable(_)) | None => CallMode::Durable,
+        };
+        reply_of(self.command(actor, command, None, &options, mode).await?)
+    }
+
+    /// The committed state of a durable actor. A deposed node may answer with an earlier one.
+    ///
+    /// # Errors
+    /// As [`call`](DurableActors::call).
+    pub async fn state(
+        &self,
+        actor: &ActorIdentity,
+        timeout: Duration,
+    ) -> Result<Option<Bytes>, ApiError> {
+        match self.request(actor, ShardOperation::ReadState, deadline_after(timeout)).await? {
+            ShardResponse::State(state) => Ok(state.map(|state| state.0)),
+            _ => Err(unexpected_response()),
+        }
+    }
+
+    /// Sends postcard if the kind has the same types, and JSON otherwise.
+    pub(crate) async fn command_typed<Q: Serialize, A: DeserializeOwned>(
+        &self,
+        actor: &ActorIdentity,
+        command: Q,
+        options: &CommandOptions,
+        mode: CallMode,
+    ) -> Result<ShardResponse, ApiError> {
+        // With an idempotency key, a repeat may come over HTTP. It must have the same bytes.
+        if options.idempotency_key.is_none() {
+            let body = Envelope::encode(BodyFormat::Postcard, &command)?;
+            let signature = Some(signature_hash(&signature::<Q, A>()));
+            match self.command(actor, body, signature, options, mode).await? {
+                ShardResponse::OtherSignature => {}
+                response => return Ok(response),
+            }
+        }
+        let body = Envelope::encode(BodyFormat::Json, &command)?;
+        self.command(actor, body, None, options, mode).await
+    }
+
+    async fn command(
+        &self,
+        actor: &ActorIdentity,
+        body: Envelope,
+        signature: Option<u64>,
+        options: &CommandOptions,
+        mode: CallMode,
+    ) -> Result<ShardResponse, ApiError> {
+        let deadline = deadline_after(options.timeout);
+        let keyed_id = options.idempotency_key.as_deref().map(|key| id_of_key(key, &body));
+        let keyed_id = keyed_id.transpose()?;
+        let lane = match mode {
+            CallMode::Durable => {
+                let lane = timeout_at(deadline, self.0.lanes.acquire(actor)).await;
+                Some(lane.map_err(|_| overloaded(actor))?)
+            }
+            CallMode::KeyedCall | CallMode::KeyedSend => None,
+        };
+        let command = ShardCommand {
+            body,
+            signature,
+            id: keyed_id.or_else(|| lane.as_ref().map(CommandLane::next_id)),
+            repeated_after_ms: None,
+            latest: options.latest,
+            awaits_reply: mode != CallMode::KeyedSend,
+        };
+        self.request(actor, ShardOperation::Command(command), deadline).await
+    }
+
+    async fn request(
+        &self,
+        actor: &ActorIdentity,
+        operation: ShardOperation,
+        deadline: Instant,
+    ) -> Result<ShardResponse, ApiError> {
+        let (kind, key) = (actor.kind().to_owned(), actor.key().to_owned());
+        let mut request = ShardRequest { kind, key, operation };
+        let (started, shard) = (Instant::now(), actor.shard());
+        let (mut pause, mut is_unknown) = (RETRY_PAUSES.0, false);
+        loop {
+            if let (true, ShardOperation::Command(command)) = (is_unknown, &mut request.operation) {
+                command.repeated_after_ms = Some(started.elapsed().as_millis() as u64);
+            }
+            let message = Envelope::encode(BodyFormat::Postcard, &request)?;
+            let error = match self.attempt(actor, shard, message, deadline).await {
+                Ok(ShardResponse::Failed(error)) => return Err(error),
+                Ok(ShardResponse::Refused(error)) => error,
+                Ok(ShardResponse::NotHosted) => self.not_hosted(actor, shard),
+                Ok(ShardResponse::OtherSignature) if is_unknown => {
+                    return Err(unknown_outcome(actor, "its types have changed"));
+                }
+                Ok(response) => return Ok(response),
+                Err(error) => match error.code {
+                    ErrorCode::Unavailable | ErrorCode::Overloaded => error,
+                    ErrorCode::ActorNotFound => ApiError::unavailable("the shard of the actor"),
+                    ErrorCode::Timeout | ErrorCode::ActorFailed => {
+                        is_unknown = true;
+                        error
+                    }
+                    _ => return Err(error),
+                },
+            };
+            let is_missing = error.code == ErrorCode::ActorNotFound
+                && started.elapsed() >= HOSTING_GRACE
+                && self.0.kind(actor.kind()).is_none();
+            if Instant::now() + pause >= deadline || is_missing && !is_unknown {
+                return Err(if is_unknown {
+                    unknown_outcome(actor, &error.message)
+                } else {
+                    error
+                });
+            }
+            sleep(pause).await;
+            pause = (pause * 2).min(RETRY_PAUSES.1);
+        }
+    }
+
+    async fn attempt(
+        &self,
+        actor: &ActorIdentity,
+        shard: u32,
+        message: Envelope,
+        deadline: Instant,
+    ) -> Result<ShardResponse, ApiError> {
+        if self.0.partition(shard).is_none() {
+            return Ok(ShardResponse::NotHosted);
+        }
+        let Some(leader) = self.leader(shard) else {
+            let message = format!("a node is being chosen for actor '{actor}'; try again");
+            return Err(ApiError::new(ErrorCode::Unavailable, message));
+        };
+        let messaging = &self.0.messaging;
+        // Messaging may not know the number of this node yet.
+        let node = if leader == self.0.shen.node() { messaging.node() } else { leader };
+        let address = ActorAddress { name: shard_name(shard), node: Some(node) };
+        // While the node is not reachable, it is certain that the message was not delivered.
+        let served = deadline.min(Instant::now() + LEADER_CHECK_INTERVAL);
+        if timeout_at(served, messaging.wait_until_served(&address)).await.is_err() {
+            let message = format!(
+                "the shard of actor '{actor}' does not answer on node {}; see `pyralog status`",
+                leader.0
+            );
+            return Err(ApiError::new(ErrorCode::Unavailable, message));
+        }
+        let timeout = deadline.saturating_duration_since(Instant::now());
+        tokio::select! {
+            biased;
+            response = messaging.call(&address, message, timeout) => response?.decode(),
+            () = self.wait_until_deposed(shard, leader) => {
+                Err(ApiError::new(ErrorCode::Timeout, "another node took over its shard"))
+            }
+        }
+    }
+
+    async fn wait_until_deposed(&self, shard: u32, leader: NodeNumber) {
+        loop {
+            sleep(LEADER_CHECK_INTERVAL).await;
+            if self.leader(shard).is_some_and(|present| present != leader) {
+                return;
+            }
+        }
+    }
+
+    fn not_hosted(&self, actor: &ActorIdentity, shard: u32) -> ApiError {
+        let (kind, directory) = (actor.kind(), self.0.shen.directory());
+        let message = match self.leader(shard).and_then(|leader| directory.node(leader)) {
+            Some(node) => format!(
+                "node '{}' has the shard of actor '{actor}' and does not host the kind '{kind}'; \
+                 check the name, and host the kind on every Pyramid",
+                node.name
+            ),
+            None => format!("no node hosts actors of the kind '{kind}'; check the name"),
+        };
+        ApiError::new(ErrorCode::ActorNotFound, message)
+    }
+}
+
+pub(crate) fn reply_of(response: ShardResponse) -> Result<Envelope, ApiError> {
+    match response {
+        ShardResponse::Reply(reply) => Ok(reply),
+        _ => Err(unexpected_response()),
+    }
+}
+
+fn deadline_after(timeout: Duration) -> Instant {
+    Instant::now() + timeout.min(TIMEOUT_MAX)
+}
+
+fn id_of_key(key: &str, command: &Envelope) -> Result<CommandId, ApiError> {
+    if !(1..=IDEMPOTENCY_KEY_BYTES_MAX).contains(&key.len()) {
+        let message = format!(
+            "an idempotency key has 1 to {IDEMPOTENCY_KEY_BYTES_MAX} bytes, not {}",
+            key.len()
+        );
+        return Err(ApiError::new(ErrorCode::RequestInvalid, message));
+    }
+    let digest = twox_hash::XxHash3_64::oneshot(&command.body);
+    Ok(CommandId::Key { key: key.to_owned(), digest })
+}
+
+pub(crate) fn unknown_outcome(actor: &ActorIdentity, cause: &str) -> ApiError {
+    let message = format!("actor '{actor}' may or may not have handled the message: {cause}");
+    ApiError::new(ErrorCode::Timeout, message)
+}
+
+pub(crate) fn overloaded(actor: &ActorIdentity) -> ApiError {
+    let message = format!("too many messages wait for actor '{actor}'; this one was not handled");
+    ApiError::new(ErrorCode::Overloaded, message)
+}
+
+fn unexpected_response() -> ApiError {
+    ApiError::new(ErrorCode::Internal, "a shard gave an unexpected response; please report it")
+}
+
+/// The lanes of this process, for each actor that has unanswered commands.
+#[derive(Debug)]
+pub(crate) struct CommandLanes {
+    /// A random number for this process.
+    session: u64,
+    sequence: AtomicU64,
+    actors: Mutex<HashMap<ActorIdentity, ActorLanes>>,
+}
+
+#[derive(Debug)]
+struct ActorLanes {
+    permits: Arc<Semaphore>,
+    is_used: [bool; LANES],
+    /// The commands that have a lane or wait for one.
+    commands: usize,
+}
+
+/// The right to send one command. `lane` is `None` while it waits.
+struct CommandLane<'a> {
+    lanes: &'a CommandLanes,
+    actor: &'a ActorIdentity,
+    lane: Option<(usize, OwnedSemaphorePermit)>,
+}
+
+impl CommandLanes {
+    pub(crate) fn new(session: u64) -> CommandLanes {
+        CommandLanes { session, sequence: AtomicU64::new(0), actors: Mutex::default() }
+    }
+
+    async fn acquire<'a>(&'a self, actor: &'a ActorIdentity) -> CommandLane<'a> {
+        let permits = {
+            let mut actors = self.actors();
+            let lanes = actors.entry(actor.clone()).or_insert_with(|| ActorLanes {
+                permits: Arc::new(Semaphore::new(LANES)),
+                is_used: [false; LANES],
+                commands: 0,
+            });
+            lanes.commands += 1;
+            Arc::clone(&lanes.permits)
+        };
+        let mut acquired = CommandLane { lanes: self, actor, lane: None };
+        let permit = permits.acquire_owned().await.expect("the semaphore is never closed");
+        let mut actors = self.actors();
+        let is_used = &mut actors.get_mut(actor).expect("this command is counted").is_used;
+        let lane = is_used.iter().position(|is_used| !is_used).expect("a permit has a free lane");
+        is_used[lane] = true;
+        acquired.lane = Some((lane, permit));
+        acquired
+    }
+
+    fn actors(&self) -> MutexGuard<'_, HashMap<ActorIdentity, ActorLanes>> {
+        self.actors.lock().expect("no one panics with the lanes")
+    }
+}
+
+impl CommandLane<'_> {
+    fn next_id(&self) -> CommandId {
+        let (lane, _) = self.lane.as_ref().expect("the lane is acquired");
+        let sequence = self.lanes.sequence.fetch_add(1, Ordering::Relaxed);
+        CommandId::Lane { session: self.lanes.session, lane: *lane as u8, sequence }
+    }
+}
+
+impl Drop for CommandLane<'_> {
+    fn drop(&mut self) {
+        let mut actors = self.lanes.actors();
+        let lanes = actors.get_mut(self.actor).expect("this command is counted");
+        if let Some((lane, _)) = &self.lane {
+            lanes.is_used[*lane] = false;
+        }
+        lanes.commands -= 1;
+        if lanes.commands == 0 {
+            actors.remove(self.actor);
+        }
+    }
+}

@@ -1,0 +1,130 @@
+//! Keyed actors: ractor actors that start with their first message and keep their state in memory.
+
+use crate::actors::KindCode;
+use crate::calls::{CallMode, reply_of};
+use crate::identity::check_kind_of_application;
+use crate::{ActorIdentity, CommandOptions, DurableActors};
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use pyralog_messaging::{ActorRequest, Delivery, signature};
+use pyralog_model::ApiError;
+use ractor::concurrency::JoinHandle;
+use ractor::{ActorCell, ActorRef, SpawnErr};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::fmt;
+use std::marker::PhantomData;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long `send` waits for the node of the actor and for room in its mailbox.
+const SEND_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The argument of the function that starts a keyed actor.
+#[derive(Debug, Clone)]
+pub struct KeyedContext {
+    pub(crate) actor: ActorIdentity,
+    pub(crate) supervisor: ActorCell,
+}
+
+impl KeyedContext {
+    /// The key of the actor.
+    pub fn key(&self) -> &str {
+        self.actor.key()
+    }
+
+    /// The supervisor, to which the actor must be linked.
+    pub fn supervisor(&self) -> ActorCell {
+        self.supervisor.clone()
+    }
+}
+
+/// Starts the actors of a kind.
+pub(crate) type KeyedKind =
+    dyn Fn(KeyedContext) -> BoxFuture<'static, Result<StartedKeyedActor, SpawnErr>> + Send + Sync;
+
+pub(crate) struct StartedKeyedActor {
+    pub(crate) cell: ActorCell,
+    /// Decodes a message and puts it into the mailbox.
+    pub(crate) deliver: Box<dyn Fn(Delivery) + Send + Sync>,
+}
+
+/// Sends messages to one keyed actor, on whichever node it runs. A message is delivered at most
+/// once.
+pub struct KeyedHandle<Q, A> {
+    actors: DurableActors,
+    /// An invalid kind or key is reported by the calls.
+    actor: Result<ActorIdentity, ApiError>,
+    types: PhantomData<fn(Q) -> A>,
+}
+
+impl DurableActors {
+    /// Hosts a kind of keyed actors on this node. Every Pyramid must do so. `start` must spawn the
+    /// actor linked to `context.supervisor()` and return what ractor returns.
+    ///
+    /// # Errors
+    /// As [`host_kind`](DurableActors::host_kind).
+    pub async fn serve_keyed<Q, A, F, Fut>(&self, kind: &str, start: F) -> Result<(), ApiError>
+    where
+        Q: DeserializeOwned + Send + 'static,
+        A: Serialize + Send + 'static,
+        F: Fn(KeyedContext) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Result<(ActorRef<ActorRequest<Q, A>>, JoinHandle<()>), SpawnErr>>
+            + Send
+            + 'static,
+    {
+        check_kind_of_application(kind)?;
+        let started = |(actor, _): (ActorRef<ActorRequest<Q, A>>, _)| StartedKeyedActor {
+            cell: actor.get_cell(),
+            deliver: Box::new(move |delivery| {
+                // If the actor has ended, the reply is dropped, and the caller gets `actor-failed`.
+                let _ = ActorRequest::decode(delivery).map(|request| actor.send_message(request));
+            }),
+        };
+        let start = move |context| start(context).map(move |pair| pair.map(started)).boxed();
+        self.register(kind, KindCode::Keyed(Arc::new(start)), Some(signature::<Q, A>())).await
+    }
+
+    /// The keyed actor of this kind with this key.
+    pub fn keyed_actor<Q, A>(&self, kind: &str, key: &str) -> KeyedHandle<Q, A> {
+        let actor = ActorIdentity::new(kind, key);
+        KeyedHandle { actors: self.clone(), actor, types: PhantomData }
+    }
+}
+
+impl<Q: Serialize, A: DeserializeOwned> KeyedHandle<Q, A> {
+    /// Returns when the message is in the mailbox of the actor. Waits while that is full.
+    ///
+    /// # Errors
+    /// As `call`, with a timeout of 30 s.
+    pub async fn send(&self, message: Q) -> Result<(), ApiError> {
+        let (actor, options) = (self.actor.clone()?, CommandOptions::within(SEND_TIMEOUT));
+        let sent =
+            self.actors.command_typed::<Q, A>(&actor, message, &options, CallMode::KeyedSend);
+        sent.await.map(|_| ())
+    }
+
+    /// Sends a message and returns the reply. Waits during a failover.
+    ///
+    /// # Errors
+    /// `timeout` and `actor-failed` if the actor may have handled the message; `actor-not-found` if
+    /// its node does not host the kind.
+    pub async fn call(&self, message: Q, timeout: Duration) -> Result<A, ApiError> {
+        let (actor, options) = (self.actor.clone()?, CommandOptions::within(timeout));
+        let sent =
+            self.actors.command_typed::<Q, A>(&actor, message, &options, CallMode::KeyedCall);
+        reply_of(sent.await?)?.decode()
+    }
+}
+
+impl<Q, A> Clone for KeyedHandle<Q, A> {
+    fn clone(&self) -> KeyedHandle<Q, A> {
+        KeyedHandle { actors: self.actors.clone(), actor: self.actor.clone(), types: PhantomData }
+    }
+}
+
+impl<Q, A> fmt::Debug for KeyedHandle<Q, A> {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_tuple("KeyedHandle").field(&self.actor).finish()
+    }
+}

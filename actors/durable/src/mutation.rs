@@ -1,0 +1,19 @@
+//! Planted bugs, to check that the tests detect them. Builds without the feature `mutants` do not
+//! contain them.
+
+/// A planted bug of durable actors.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DurableMutation {
+    /// Deltas lack their mark, so they supersede earlier records in compaction.
+    DeltasSupersede,
+    /// Outputs are appended before their commit.
+    OutputsBeforeCommit,
+    /// A shard reads while an append of its previous run is undecided.
+    ReadBeforeBarrier,
+    /// A snapshot lacks the reply cache.
+    SnapshotLosesReplies,
+    /// A start of a shard delivers the remaining outputs under a new producer session.
+    SessionForgotten,
+}
+
+pyralog_model::active_mutation!(DurableMutation);

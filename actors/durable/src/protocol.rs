@@ -1,0 +1,60 @@
+//! The messages between a caller and a shard. New variants are appended, so that nodes of two
+//! versions understand each other.
+
+use crate::record::Blob;
+use crate::reply_cache::CommandId;
+use pyralog_messaging::Envelope;
+use pyralog_model::ApiError;
+use serde::{Deserialize, Serialize};
+
+/// The name under which the leader of a shard receives its messages.
+pub(crate) fn shard_name(shard: u32) -> String {
+    format!("$shard-{shard}")
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct ShardRequest {
+    pub(crate) kind: String,
+    pub(crate) key: String,
+    pub(crate) operation: ShardOperation,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) enum ShardOperation {
+    Command(ShardCommand),
+    ReadState,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct ShardCommand {
+    pub(crate) body: Envelope,
+    /// The hash of the caller's types, if the body is only valid for them.
+    pub(crate) signature: Option<u64>,
+    /// `None` for a command that must not be repeated.
+    pub(crate) id: Option<CommandId>,
+    /// Milliseconds since the first attempt, if the outcome of an earlier attempt is unknown.
+    pub(crate) repeated_after_ms: Option<u64>,
+    /// Commit also if nothing changes.
+    pub(crate) latest: bool,
+    /// False if a keyed actor only has to accept the message.
+    pub(crate) awaits_reply: bool,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) enum ShardResponse {
+    Reply(Envelope),
+    /// The message is in the mailbox of a keyed actor.
+    Accepted,
+    State(Option<Blob>),
+    /// The final result of the request.
+    Failed(ApiError),
+    /// Nothing was committed, and a later attempt may succeed.
+    Refused(ApiError),
+    NotHosted,
+    /// The kind has other types than the caller. Nothing was executed.
+    OtherSignature,
+}
+
+pub(crate) fn signature_hash(signature: &str) -> u64 {
+    twox_hash::XxHash3_64::oneshot(signature.as_bytes())
+}

@@ -1,0 +1,166 @@
+//! The records of the internal log `__actors`.
+//!
+//! ```text
+//!  key             value: version (1 byte), then a ShardRecord in postcard
+//!  ──────────────  ─────────────────────────────────────────────────────────────────────────
+//!  <kind>/<key>    0 Snapshot  revision, state, reply cache
+//!  <kind>/<key>    1 Delta     revision, events, reply        (attribute bit 0 of the record)
+//!  outbox/<slot>   2 Outputs   slot, time, for each target: first number, records
+//!  shard/progress  3 Progress  offset, for each target: delivered outputs, producer session
+//!  shard/start     4 Start     nothing: the barrier of a starting shard
+//! ```
+//!
+//! A group commit is one batch, which is stored entirely or not at all. It has the snapshots and
+//! deltas of its decisions, and one `Outputs` record with all their outputs.
+//!
+//! Compaction keeps the last snapshot of an actor and the deltas after it. The slot of an `Outputs`
+//! record is used again only after a `Progress` record says that its outputs are delivered. So
+//! compaction never removes an output that is not delivered.
+//!
+//! Version 1 is the only one. `fixtures/v1.records` has a record of each type.
+
+use crate::reply_cache::{CachedReply, ReplyCache};
+use bytes::Bytes;
+use pyralog_model::{ApiError, ErrorCode, Offset, PartitionId};
+use serde::de::Visitor;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use std::fmt;
+use std::ops::Deref;
+
+#[cfg(test)]
+mod tests;
+
+const VERSION: u8 = 1;
+
+pub(crate) const OUTBOX_KEY_PREFIX: &str = "outbox/";
+pub(crate) const PROGRESS_KEY: &str = "shard/progress";
+pub(crate) const START_KEY: &str = "shard/start";
+
+/// The value of a record.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum ShardRecord {
+    /// `revision` counts the commits of the actor, from 1.
+    Snapshot {
+        revision: u64,
+        state: Option<Blob>,
+        replies: ReplyCache,
+    },
+    Delta {
+        revision: u64,
+        events: Vec<Blob>,
+        reply: Option<CachedReply>,
+    },
+    Outputs(OutputsRecord),
+    Progress(OutboxProgress),
+    Start,
+}
+
+/// The outputs of one group commit.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct OutputsRecord {
+    pub(crate) slot: u32,
+    /// The timestamp of the outputs, in milliseconds since 1970.
+    pub(crate) timestamp: i64,
+    pub(crate) runs: Vec<OutputRun>,
+}
+
+/// Consecutive outputs for one partition.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct OutputRun {
+    pub(crate) target: PartitionId,
+    /// A shard numbers its outputs for each target, from 0.
+    pub(crate) first: u64,
+    pub(crate) outputs: Vec<StoredOutput>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StoredOutput {
+    pub(crate) key: Option<Blob>,
+    pub(crate) value: Option<Blob>,
+    pub(crate) headers: Vec<(String, Option<Blob>)>,
+}
+
+/// How far the outputs of a shard are delivered.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct OutboxProgress {
+    /// The outputs of all records before this offset are delivered.
+    pub(crate) from: Offset,
+    pub(crate) targets: Vec<TargetProgress>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct TargetProgress {
+    pub(crate) target: PartitionId,
+    /// All outputs with lower numbers are delivered.
+    pub(crate) delivered: u64,
+    /// The producer session under which further outputs are appended.
+    pub(crate) session: Option<u64>,
+}
+
+impl ShardRecord {
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        postcard::to_extend(self, vec![VERSION]).expect("a record can be encoded")
+    }
+
+    pub(crate) fn decode(value: &[u8]) -> Result<ShardRecord, ApiError> {
+        match value.split_first() {
+            Some((&VERSION, body)) => match postcard::take_from_bytes(body) {
+                Ok((record, [])) => Ok(record),
+                Ok(_) => Err(malformed("it has bytes after its end")),
+                Err(error) => Err(malformed(error)),
+            },
+            Some((version, _)) => Err(ApiError::new(
+                ErrorCode::NotSupported,
+                format!(
+                    "a record of __actors has version {version}, and this node reads version \
+                     {VERSION}; upgrade the node"
+                ),
+            )),
+            None => Err(malformed("it is empty")),
+        }
+    }
+}
+
+/// The error for records that no shard can have written.
+pub(crate) fn malformed(cause: impl fmt::Display) -> ApiError {
+    let message = format!("a record of __actors is not valid: {cause}; see `pyralog verify`");
+    ApiError::new(ErrorCode::StorageCorrupt, message)
+}
+
+/// Bytes that are encoded as their length and their content, and not one by one.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Blob(pub(crate) Bytes);
+
+impl Deref for Blob {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+impl Serialize for Blob {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(self)
+    }
+}
+
+impl<'de> Deserialize<'de> for Blob {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Blob, D::Error> {
+        deserializer.deserialize_bytes(BlobVisitor)
+    }
+}
+
+struct BlobVisitor;
+
+impl Visitor<'_> for BlobVisitor {
+    type Value = Blob;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("bytes")
+    }
+
+    fn visit_bytes<E>(self, bytes: &[u8]) -> Result<Blob, E> {
+        Ok(Blob(Bytes::copy_from_slice(bytes)))
+    }
+}

@@ -1,0 +1,73 @@
+//! Holds the format of the records. `PYRALOG_WRITE_FIXTURES=1` creates a missing fixture.
+
+use super::*;
+use crate::reply_cache::CommandId;
+use pyralog_messaging::{BodyFormat, Envelope};
+use std::path::Path;
+
+fn blob(text: &'static str) -> Blob {
+    Blob(Bytes::from_static(text.as_bytes()))
+}
+
+fn records() -> Vec<ShardRecord> {
+    let reply = |id, format| {
+        CachedReply::new(id, 1_750_000_000_000, &Envelope { format, body: b"70".to_vec() })
+    };
+    let lane =
+        reply(CommandId::Lane { session: 1 << 60, lane: 4, sequence: 300 }, BodyFormat::Postcard);
+    let key = reply(CommandId::Key { key: "order-1".to_owned(), digest: 9 }, BodyFormat::Json);
+    let mut replies = ReplyCache::default();
+    replies.insert(lane);
+    let target = PartitionId::new(7, 2);
+    let headers = vec![("by".to_owned(), Some(blob("ada"))), ("none".to_owned(), None)];
+    let outputs = vec![StoredOutput { key: None, value: Some(blob("30")), headers }];
+    vec![
+        ShardRecord::Snapshot { revision: 33, state: Some(blob("state")), replies },
+        ShardRecord::Delta { revision: 34, events: vec![blob("a"), blob("")], reply: Some(key) },
+        ShardRecord::Outputs(OutputsRecord {
+            slot: 3,
+            timestamp: 1_750_000_000_001,
+            runs: vec![OutputRun { target, first: 1 << 32, outputs }],
+        }),
+        ShardRecord::Progress(OutboxProgress {
+            from: Offset(500),
+            targets: vec![TargetProgress { target, delivered: 129, session: Some(1_000) }],
+        }),
+        ShardRecord::Start,
+    ]
+}
+
+/// The fixture has one value in each line, in hexadecimal.
+#[test]
+fn records_of_version_1_keep_their_bytes() {
+    let hex = |record: &ShardRecord| {
+        record.encode().iter().map(|byte| format!("{byte:02x}")).collect::<String>() + "\n"
+    };
+    let written: String = records().iter().map(hex).collect();
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/v1.records");
+    if !path.exists() && std::env::var_os("PYRALOG_WRITE_FIXTURES").is_some() {
+        std::fs::write(&path, &written).unwrap();
+    }
+    let fixture = std::fs::read_to_string(path).unwrap();
+    assert_eq!(written, fixture);
+    let decode = |line: &str| {
+        let byte = |at| u8::from_str_radix(&line[at..at + 2], 16).unwrap();
+        ShardRecord::decode(&(0..line.len()).step_by(2).map(byte).collect::<Vec<_>>()).unwrap()
+    };
+    assert_eq!(fixture.lines().map(decode).collect::<Vec<_>>(), records());
+}
+
+#[test]
+fn cut_extended_and_newer_records_are_refused() {
+    for record in records() {
+        let mut value = record.encode();
+        for length in 0..value.len() {
+            let error = ShardRecord::decode(&value[..length]).unwrap_err();
+            assert_eq!(error.code, ErrorCode::StorageCorrupt, "{record:?} cut at {length}");
+        }
+        value.push(0);
+        assert!(ShardRecord::decode(&value).unwrap_err().message.contains("after its end"));
+        value[0] = 2;
+        assert!(ShardRecord::decode(&value).unwrap_err().message.contains("upgrade the node"));
+    }
+}

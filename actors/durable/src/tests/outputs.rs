@@ -1,0 +1,138 @@
+//! Outputs that cannot be appended, and targets that forget sessions.
+
+use super::commands::assert_error;
+use super::node::Machine;
+use super::{Account, TIMEOUT, Transfer, eventually};
+use crate::{ActorOutput, CommandEffects, DurableActor, OUTPUTS_BYTES_MAX};
+use pyralog_directory::DirectoryCommand;
+use pyralog_model::{CleanupPolicy, ErrorCode, PartitionId, partition_of};
+use pyralog_pharaoh::simulated::SimBehaviour;
+use std::time::Duration;
+
+/// Counts its commands, and appends what they say: log, partition, key, bytes of the value.
+struct Writer;
+
+type Write = (String, Option<u32>, Option<String>, usize);
+
+impl DurableActor for Writer {
+    const KIND: &'static str = "writer";
+    type State = u32;
+    type Command = Vec<Write>;
+    type Event = ();
+    type Reply = u32;
+
+    fn decide(count: &u32, writes: Vec<Write>, effects: &mut CommandEffects<()>) -> u32 {
+        for (log, partition, key, bytes) in writes {
+            let output =
+                ActorOutput::new(log, key.as_deref().map(str::as_bytes), "x".repeat(bytes));
+            let headers = vec![("by".to_owned(), Some(effects.key().to_owned().into()))];
+            effects.output(ActorOutput { partition, headers, ..output });
+        }
+        effects.event(());
+        count + 1
+    }
+
+    fn apply(count: &mut u32, (): &()) {
+        *count += 1;
+    }
+}
+
+fn write(log: &str, key: Option<&str>, bytes: usize) -> Write {
+    (log.to_owned(), None, key.map(str::to_owned), bytes)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_impossible_output_fails_its_command_before_the_commit() {
+    let node = Machine::new(1).start().await;
+    node.create_log("plain", 4, &[]).await;
+    let settings = [("cleanup.policy", "compact"), ("max.message.bytes", "1024")];
+    node.create_log("table", 1, &settings).await;
+    node.actors.host::<Writer>().await.unwrap();
+    let writer = node.actors.durable::<Writer>("w");
+    for (wrong, code, part) in [
+        (write("none", None, 1), ErrorCode::LogNotFound, "create it first"),
+        (write("__actors", Some("k"), 1), ErrorCode::LogNameInvalid, "own logs"),
+        (("plain".to_owned(), Some(4), None, 1), ErrorCode::PartitionNotFound, "partition 4"),
+        (write("table", None, 1), ErrorCode::KeyMissing, "needs a key"),
+        (write("table", Some("k"), 1_000), ErrorCode::RecordTooLarge, "max.message.bytes"),
+        (write("plain", None, OUTPUTS_BYTES_MAX), ErrorCode::RecordTooLarge, "the outputs"),
+    ] {
+        assert_error(writer.call(vec![write("plain", None, 1), wrong], TIMEOUT).await, code, part);
+    }
+    let mut writes = vec![write("table", Some("k"), 900); 3];
+    writes.push(write("plain", Some("21"), 2));
+    assert_eq!(writer.call(writes, TIMEOUT).await, Ok(1));
+    assert_eq!(node.delivered("plain").await, ["xx"]);
+    let id = PartitionId::new(node.shen.log("plain").unwrap().number.0, partition_of(b"21", 4));
+    assert_eq!(node.shen.watermarks(id).unwrap().high.0, 1);
+    let table = node.records("table").await;
+    assert_eq!((table.len(), table[0].headers[0].value.as_deref()), (3, Some(&b"w"[..])));
+    node.kill().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_blocked_log_refuses_commands_with_the_cause_until_it_is_repaired_or_deleted() {
+    let machine = Machine::new(1);
+    let node = machine.start().await;
+    for log in ["repaired", "deleted", "other"] {
+        node.create_log(log, 1, &[]).await;
+    }
+    node.actors.host::<Writer>().await.unwrap();
+    let writer = node.actors.durable::<Writer>("w");
+    // Without an Obelisk the shard gets no producer session, so the outputs wait.
+    machine.obelisk.set_behaviour(SimBehaviour::Unavailable);
+    writer.call(vec![write("deleted", None, 1)], TIMEOUT).await.unwrap();
+    for _ in 0..5 {
+        writer.call(vec![write("repaired", None, 900_000)], TIMEOUT).await.unwrap();
+    }
+    let (deleted, repaired) =
+        (node.shen.log("deleted").unwrap(), node.shen.log("repaired").unwrap());
+    node.kill().await;
+    machine.obelisk.set_behaviour(SimBehaviour::Healthy);
+    let mut settings = repaired.settings.clone();
+    settings.cleanup.policy = CleanupPolicy::Compact;
+    let alter = |settings| DirectoryCommand::AlterLog { number: repaired.number, settings };
+    machine.obelisk.apply(alter(settings)).unwrap();
+    machine.obelisk.apply(DirectoryCommand::DeleteLog { number: deleted.number }).unwrap();
+    let node = machine.start().await;
+    node.actors.host::<Writer>().await.unwrap();
+    let writer = node.actors.durable::<Writer>("w");
+    let more = || writer.call(vec![write("repaired", Some("k"), 1)], Duration::from_millis(200));
+    eventually("the cause is named", async || {
+        let error = more().await.unwrap_err();
+        error.code == ErrorCode::Overloaded && error.message.contains("has no key")
+    })
+    .await;
+    assert_eq!(writer.call(vec![write("other", None, 1)], TIMEOUT).await, Ok(7));
+    eventually("other logs go on", async || node.records("other").await.len() == 1).await;
+    eventually("the drop is counted", async || node.actors.metrics().outputs_dropped == 1).await;
+    machine.obelisk.apply(alter(repaired.settings.clone())).unwrap();
+    assert_eq!(node.delivered("repaired").await.len(), 5);
+    node.kill().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn outputs_are_not_appended_again_to_a_log_that_forgot_their_session() {
+    let mut machine = Machine::new(1);
+    machine.settings.producer_id_expiration = Duration::from_millis(10);
+    let node = machine.start_bank().await;
+    let ada = node.actors.durable::<Account>("ada");
+    for id in 1..=3 {
+        ada.call(Transfer { id, cents: 1 }, TIMEOUT).await.unwrap();
+    }
+    assert_eq!(node.delivered("ledger").await.len(), 3);
+    let id = PartitionId::new(node.shen.log("ledger").unwrap().number.0, partition_of(b"ada", 2));
+    let ledger = node.store.partition(id).unwrap();
+    eventually("the session expires", async || {
+        let now = node.store.clock().monotonic();
+        ledger.expire_idle_sessions(now, machine.settings.producer_id_expiration);
+        ledger.session_count() == 0
+    })
+    .await;
+    // The progress is saved once a second, so the next run finds the outputs undelivered.
+    node.kill_shards().await;
+    eventually("the shard ends", async || node.actors.metrics().active == 0).await;
+    ada.call(Transfer { id: 4, cents: 1 }, TIMEOUT).await.unwrap();
+    assert_eq!(node.delivered("ledger").await, ["1 1 1", "2 2 1", "3 3 1", "4 4 1"]);
+    node.kill().await;
+}
