@@ -26,18 +26,9 @@ pub struct Configuration {
     pub chain: Vec<StoreId>,
     /// The commit offset advances only if the chain has at least this many members.
     pub min_in_sync: u8,
-    /// True if the chain never changes. The members then learn the epoch from their predecessor.
-    pub is_fixed: bool,
 }
 
 impl Configuration {
-    /// The configuration of a partition whose head never changes. `chain` has the stores of the
-    /// placement in the directory, in order. The head gives the epoch of its present opening. The
-    /// other members give the epoch of their last record, and learn the present one from the head.
-    pub fn fixed(chain: Vec<StoreId>, epoch: LeaderEpoch) -> Configuration {
-        Configuration { epoch, start: Offset::ZERO, chain, min_in_sync: 1, is_fixed: true }
-    }
-
     /// The store that takes the writes.
     pub fn head(&self) -> StoreId {
         self.chain[0]

@@ -21,11 +21,12 @@
 //! ```
 //! # use pyralog_model::{LeaderEpoch, Offset, StoreId};
 //! # use pyralog_ouroboros::*;
-//! // The head of a partition with two copies and a fixed head, opened in epoch 5.
+//! // The head of a partition with two copies begins epoch 5.
 //! let (head, follower) = (StoreId(1), StoreId(2));
 //! let log = LogEnd { epoch: LeaderEpoch(4), end: Offset(100) };
 //! let mut member = Member::new(head, MemberIncarnation::default(), log, Offset(0), 1 << 20);
-//! let configuration = Configuration::fixed(vec![head, follower], LeaderEpoch(5));
+//! let (epoch, start, chain) = (LeaderEpoch(5), Offset(100), vec![head, follower]);
+//! let configuration = Configuration { epoch, start, chain, min_in_sync: 1 };
 //! let mut effects: Vec<MemberEffect<Vec<u8>>> = Vec::new();
 //! member.step(MemberEvent::Assigned(Assignment::Active(configuration)), &mut effects);
 //! assert_eq!(effects[0], MemberEffect::Lead { epoch: LeaderEpoch(5) });
@@ -243,13 +244,6 @@ impl Member {
     }
 
     fn assign<P>(&mut self, assignment: Assignment, effects: &mut Vec<MemberEffect<P>>) {
-        if let (Some(old), Assignment::Active(new)) = (self.configuration(), &assignment)
-            && new.is_fixed
-            && new.chain == old.chain
-            && new.epoch <= old.epoch
-        {
-            return; // This member may have learned a later epoch from its predecessor.
-        }
         if let Assignment::Sealing { epoch, .. } = assignment
             && self.mutation.is(OuroborosMutation::SealIgnored)
             && self.stage == Stage::Matched
@@ -318,7 +312,7 @@ impl Member {
         if !self.mutation.is(OuroborosMutation::SessionContinues) {
             self.session += 1; // Records of the previous session may still arrive.
         }
-        match &mut self.assignment {
+        match &self.assignment {
             Assignment::Idle => {}
             Assignment::Replaced { epoch } => {
                 effects.push(MemberEffect::ProposeSeal { epoch: *epoch })
@@ -336,9 +330,6 @@ impl Member {
                 }
             }
             Assignment::Active(active) if active.head() == self.store => {
-                if active.is_fixed {
-                    active.start = self.log.end;
-                }
                 if active.start > self.log.end {
                     return self.fail("the head has lost records before its epoch", effects);
                 }
@@ -381,7 +372,6 @@ impl Member {
             MemberMessage::MatchRequest { session, epoch, mode, last_epoch } => {
                 if !self.serves(from, epoch, mode) {
                     self.followers.end_before(from, session);
-                    self.correct_epoch(from, epoch, effects);
                 } else if self.followers.begin(from, session, mode) {
                     let ticket = Ticket { follower: from, session };
                     effects.push(MemberEffect::FindEpochEnd { ticket, epoch: last_epoch });

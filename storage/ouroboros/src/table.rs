@@ -9,6 +9,8 @@
 //!                   │                          │
 //!                   └──────────Leave───────────┴─▶ left ──Tombstone──▶ tombstone
 //! ```
+//!
+//! `Abandon` turns a row that has not left into a tombstone.
 
 mod command;
 
@@ -104,7 +106,6 @@ impl PartitionRow {
             start: self.start,
             chain: self.chain.iter().map(|member| member.store).collect(),
             min_in_sync: self.min_in_sync,
-            is_fixed: false,
         }
     }
 
@@ -298,13 +299,10 @@ impl ConfigurationTable {
                 }))
             }
             TableCommand::Tombstone { partition, generation } => {
-                let has_left = self
-                    .row(*partition)
-                    .is_some_and(|row| row.left.is_some() && row.generation == *generation);
-                if has_left {
-                    self.entries.insert(*partition, TableEntry::Tombstone(*generation));
-                }
-                Ok(has_left.then_some(*partition).into_iter().collect())
+                Ok(self.remove_row(*partition, *generation, |row| row.left.is_some()))
+            }
+            TableCommand::Abandon { partition, generation } => {
+                Ok(self.remove_row(*partition, *generation, |row| row.left.is_none()))
             }
             TableCommand::Delete { log } => Ok(self.delete(*log)),
             TableCommand::Label { labels } => {
@@ -333,6 +331,20 @@ impl ConfigurationTable {
             }
         }
         changed
+    }
+
+    /// Replaces the row of this placement generation by a tombstone, if `may_go` accepts it.
+    fn remove_row(
+        &mut self,
+        partition: PartitionId,
+        generation: u64,
+        may_go: impl Fn(&PartitionRow) -> bool,
+    ) -> Vec<PartitionId> {
+        if !self.row(partition).is_some_and(|row| row.generation == generation && may_go(row)) {
+            return Vec::new();
+        }
+        self.entries.insert(partition, TableEntry::Tombstone(generation));
+        vec![partition]
     }
 
     fn seal_rows(&mut self, is_affected: impl Fn(&PartitionRow) -> bool) -> Vec<PartitionId> {

@@ -3,7 +3,6 @@
 mod cluster;
 mod controller;
 mod encodings;
-mod fixed_head;
 mod flow_control;
 mod log_matching;
 mod network;

@@ -76,14 +76,7 @@ impl Member {
         effects: &mut Vec<MemberEffect<P>>,
     ) {
         let Some(source) = self.source().filter(|source| source.store == from) else { return };
-        if let Assignment::Active(active) = &mut self.assignment
-            && active.is_fixed
-            && epoch > active.epoch
-        {
-            active.epoch = epoch;
-            self.followers.clear();
-            self.stop(effects);
-        } else if epoch == source.epoch {
+        if epoch == source.epoch {
             match self.stage {
                 // The source was not ready for the first request.
                 Stage::Asking { last_epoch } => self.send_request(last_epoch, effects),

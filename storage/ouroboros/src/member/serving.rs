@@ -114,23 +114,6 @@ impl Member {
         }
     }
 
-    /// Tells a member of a fixed chain the present epoch, if it asks in an earlier one.
-    pub(super) fn correct_epoch<P>(
-        &self,
-        from: StoreId,
-        epoch: LeaderEpoch,
-        effects: &mut Vec<MemberEffect<P>>,
-    ) {
-        if let Some(active) = self.configuration()
-            && active.is_fixed
-            && epoch < active.epoch
-            && self.stage == Stage::Matched
-            && active.successor(self.store) == Some(from)
-        {
-            self.send_ready(from, effects);
-        }
-    }
-
     pub(super) fn send_ready<P>(&self, to: StoreId, effects: &mut Vec<MemberEffect<P>>) {
         let epoch = match &self.assignment {
             Assignment::Active(active) => active.epoch,

@@ -167,6 +167,14 @@ pub enum TableCommand {
         /// The partitions with their epochs and labels.
         labels: Vec<(PartitionId, LeaderEpoch, u64)>,
     },
+    /// Turns the row of a partition into a tombstone, although it has not left: an operator has given
+    /// the partition to a single store. No store may lead it by this row any more.
+    Abandon {
+        /// The partition.
+        partition: PartitionId,
+        /// Its placement generation in this circle.
+        generation: u64,
+    },
 }
 
 impl TableCommand {

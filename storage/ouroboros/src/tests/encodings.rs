@@ -60,6 +60,7 @@ fn encoding_of_commands_is_stable() {
     check(TableCommand::Delete { log: LogNumber(300) }, "0107ac02");
     let labels = vec![(partition, epoch, 9)];
     check(TableCommand::Label { labels }, "010801ac02050209");
+    check(TableCommand::Abandon { partition, generation: 1 }, "0109ac020501");
 }
 
 #[test]

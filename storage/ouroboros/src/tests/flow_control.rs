@@ -40,7 +40,8 @@ fn a_slow_follower_gets_a_window_of_records() {
     let (head, tail) = (StoreId(1), StoreId(2));
     let (incarnation, log) = (MemberIncarnation::default(), LogEnd::default());
     let mut member = Member::new(head, incarnation, log, Offset::ZERO, WINDOW_BYTES);
-    let configuration = Configuration::fixed(vec![head, tail], LeaderEpoch(1));
+    let (start, chain) = (Offset::ZERO, vec![head, tail]);
+    let configuration = Configuration { epoch: LeaderEpoch(1), start, chain, min_in_sync: 1 };
     step(&mut member, MemberEvent::Assigned(Assignment::Active(configuration)));
     let session = Session { incarnation, number: 1 };
     let (epoch, last_epoch) = (LeaderEpoch(1), LeaderEpoch(0));

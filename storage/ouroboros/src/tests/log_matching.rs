@@ -4,7 +4,7 @@ use super::replica::{Output, Record, Replica};
 use super::seeds;
 use crate::{Assignment, Configuration, MemberEvent};
 use pyralog_env::sim::SeededRandom;
-use pyralog_model::{LeaderEpoch, StoreId};
+use pyralog_model::{LeaderEpoch, Offset, StoreId};
 
 const CHAIN: [StoreId; 2] = [StoreId(0), StoreId(1)];
 
@@ -32,7 +32,11 @@ fn run(seed: u64) -> Result<(), String> {
     for (parity, replica) in (0..).zip(&mut replicas) {
         let log_start = random.below(committed + 1);
         replica.restore(diverge(&common, parity, random), log_start, committed);
-        let configuration = Configuration::fixed(CHAIN.to_vec(), LeaderEpoch(100));
+    }
+    let start = Offset(replicas[0].end());
+    for replica in &mut replicas {
+        let configuration =
+            Configuration { epoch: LeaderEpoch(100), start, chain: CHAIN.to_vec(), min_in_sync: 1 };
         replica.step(MemberEvent::Assigned(Assignment::Active(configuration)));
     }
     for _ in 0..10_000 {

@@ -79,8 +79,4 @@ impl Network {
     pub fn forget_late(&mut self) {
         self.late.clear();
     }
-
-    pub fn is_idle(&self) -> bool {
-        self.queues.values().all(VecDeque::is_empty)
-    }
 }

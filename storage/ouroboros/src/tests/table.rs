@@ -160,3 +160,19 @@ fn labels_belong_to_epochs() {
     assert!(activate(&mut table, activation(2, &[2])));
     assert_eq!(table.row(PARTITION).unwrap().label, None);
 }
+
+#[test]
+fn an_abandoned_partition_has_no_leader_until_it_enters_again() {
+    let abandon = |generation| TableCommand::Abandon { partition: PARTITION, generation };
+    let mut table = active_table();
+    assert!(!changes(&mut table, &enter(9, 9, &[2])), "the row is still in use");
+    assert!(!changes(&mut table, &abandon(2)));
+    assert!(changes(&mut table, &abandon(1)));
+    assert_eq!(table.assignment(PARTITION, StoreId(1), incarnation(1)), None);
+    assert!(!changes(&mut table, &enter(1, 1, &[1, 2, 3])), "a late command");
+    assert!(changes(&mut table, &enter(9, 9, &[2])));
+    assert!(!changes(&mut table, &abandon(1)), "a late command");
+    // Its new circle needs a row that has left.
+    assert!(changes(&mut table, &leave(10, &[2, 4])));
+    assert!(!changes(&mut table, &abandon(9)));
+}

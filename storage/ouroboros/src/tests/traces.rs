@@ -319,8 +319,9 @@ fn one_copy_remains() {
     assert_eq!(trace.cluster.committed.len(), 1);
 
     let epoch = trace.cluster.row_of(one).unwrap().next_epoch();
-    let configuration = Configuration::fixed(vec![one], epoch);
     let replica = trace.cluster.replica(one);
+    let start = Offset(replica.end());
+    let configuration = Configuration { epoch, start, chain: vec![one], min_in_sync: 1 };
     replica.step(MemberEvent::Assigned(Assignment::Active(configuration)));
     while replica.leads.is_none() {
         replica.work(&mut SeededRandom::new(1));
