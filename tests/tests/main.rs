@@ -36,4 +36,5 @@ mod stored_bytes;
 mod supervision;
 mod three_pyramids;
 mod tiers;
+mod unclean_recovery;
 mod workload;

@@ -30,7 +30,7 @@ const PAUSE: Duration = Duration::from_millis(5);
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 
 /// Runs a command against one node. It must succeed.
-fn run(http: SocketAddr, arguments: &[&str]) -> String {
+pub(crate) fn run(http: SocketAddr, arguments: &[&str]) -> String {
     let server = format!("--server=http://{http}");
     let finished = binary::run(arguments.iter().copied().chain([server.as_str()]));
     assert_eq!(finished.code, 0, "{arguments:?}: {}{}", finished.stdout, finished.stderr);
@@ -38,7 +38,7 @@ fn run(http: SocketAddr, arguments: &[&str]) -> String {
 }
 
 /// True when no copy is being made or removed.
-fn is_settled(http: SocketAddr) -> bool {
+pub(crate) fn is_settled(http: SocketAddr) -> bool {
     let nodes = http::get(http, "/v1/nodes").unwrap().json().unwrap();
     let nodes = nodes["nodes"].as_array().unwrap();
     nodes.iter().all(|node| node["incomplete"] == 0 && node["leaving"] == 0)
@@ -129,6 +129,38 @@ fn a_log_gets_three_copies_and_one_again_under_load() {
     }
     load.stop(cluster.kafka(0));
     check_equal_copies(&cluster.stop().unwrap(), [0, 1, 2]);
+}
+
+/// A node that is still deleting other copies does not see each version of the directory. Then its
+/// replica becomes the only copy and a replica again without noticing it.
+#[test]
+fn epochs_do_not_go_back_when_copies_change_in_quick_succession() {
+    const MANY: usize = 24;
+    let folder = tempfile::tempdir().unwrap();
+    let cluster = PyramidProcesses::start(folder.path()).unwrap();
+    let body = json!({ "name": LOG, "partitions": MANY, "replication_factor": 1 });
+    assert_eq!(http::post(cluster.http(0), "/v1/logs", &body).unwrap().status, 201);
+    let alter = |copies: usize| {
+        let (path, body) = (format!("/v1/logs/{LOG}"), json!({ "replication_factor": copies }));
+        let request =
+            || http::request(cluster.http(0), "PATCH", &path, Some(body.to_string())).unwrap();
+        assert!(wait::holds(EVENTUALLY, || request().status == 200), "{}", request().body);
+    };
+    let mut epochs = [0; MANY];
+    for round in 0..3 {
+        alter(3);
+        wait_for_copies(cluster.kafka(0), cluster.http(0), 3);
+        let states = KafkaClient::connect(cluster.kafka(0)).unwrap().partitions(LOG).unwrap();
+        for (partition, (state, last)) in states.iter().zip(&mut epochs).enumerate() {
+            assert!(state.epoch > *last, "round {round}: {state:?} after epoch {last}");
+            *last = state.epoch;
+            let body = json!({ "value": "x", "partition": partition });
+            let path = format!("/v1/logs/{LOG}/records");
+            let appended = http::post(cluster.http(0), &path, &body).unwrap();
+            assert_eq!(appended.status, 200, "{}", appended.body);
+        }
+        alter(1);
+    }
 }
 
 #[test]

@@ -38,7 +38,10 @@ pub use log::{
     AlterLogRequest, ColumnDescription, CreateLogRequest, LogDescription, LogList, LogSummary,
     PartitionDescription, SchemaDescription, ValidatedLog,
 };
-pub use node::{NodeList, NodeSummary, ReplaceNodeRequest, ReplaceNodeResponse};
+pub use node::{
+    NodeList, NodeSummary, OtherCopy, RecoverNodeRequest, RecoverNodeResponse, RecoveredPartition,
+    ReplaceNodeRequest, ReplaceNodeResponse,
+};
 pub use obelisk::{ObeliskDescription, ObeliskList, ObeliskRoleName};
 pub use record::{
     AppendedPartition, ConsumedRecord, JsonHeader, ProduceProgress, ProduceRecord, ProduceSummary,

@@ -4,7 +4,7 @@ mod assignment;
 mod forwarding;
 mod reset;
 
-pub use forwarding::{forward_to_coordinator, peer_handler};
+pub use forwarding::{forward, forward_to_coordinator, peer_handler};
 pub use reset::reset_offsets;
 
 use crate::api::{GroupDetails, GroupList, GroupListEntry, GroupMember, GroupOffset};

@@ -1,13 +1,21 @@
-//! `/v1/nodes`: list the nodes with the copies that they still make, replace a Pyramid, remove one.
+//! `/v1/nodes`: list the nodes with the copies that they still make, replace a Pyramid, recover
+//! partitions from one, remove one.
 
-use crate::api::{NodeDescription, NodeList, NodeSummary, ReplaceNodeRequest, ReplaceNodeResponse};
+use crate::api::{
+    NodeDescription, NodeList, NodeSummary, OtherCopy, RecoverNodeRequest, RecoverNodeResponse,
+    RecoveredPartition, ReplaceNodeRequest, ReplaceNodeResponse,
+};
 use crate::cluster::describe_nodes;
 use crate::error::HttpError;
+use crate::groups::forward;
+use crate::logs::find_log;
 use crate::request::{JsonBody, PathName};
 use crate::routes::{LogContext, WithLogs};
 use axum::Json;
+use axum::http::Uri;
+use axum::response::{IntoResponse, Response};
 use pyralog_model::{ErrorCode, NodeNumber};
-use pyralog_partition::ReplicaChange;
+use pyralog_partition::{ForwardedRequest, RecoverablePartition, ReplicaChange, ReplicaState};
 
 /// `GET /v1/nodes`.
 pub async fn list(WithLogs(context): WithLogs) -> Json<NodeList> {
@@ -40,6 +48,49 @@ pub async fn replace(
     }
     let copies = context.shen.replace_node(old, new).await? as u64;
     Ok(Json(ReplaceNodeResponse { copies }))
+}
+
+/// `POST /v1/nodes/{name}/recover`. That node answers, because only it knows its copies.
+pub async fn recover(
+    WithLogs(context): WithLogs,
+    PathName(name): PathName,
+    uri: Uri,
+    JsonBody(request): JsonBody<RecoverNodeRequest>,
+) -> Result<Response, HttpError> {
+    let (shen, node) = (&context.shen, find_node(&context, &name)?);
+    if !shen.directory().pyramids().any(|pyramid| pyramid.number == node) {
+        return Err(HttpError::invalid(format!(
+            "node '{name}' is no Pyramid, so it has no copies"
+        )));
+    }
+    if node != shen.node() {
+        if context.is_for_peer {
+            return Err(HttpError::invalid(format!("another node has the address of '{name}'")));
+        }
+        let body = serde_json::to_vec(&request).expect("a request can be encoded").into();
+        let request = ForwardedRequest { method: "POST".to_owned(), path: uri.to_string(), body };
+        return forward(shen, node, request).await;
+    }
+    let log = request.log.as_deref().map(|log| find_log(shen, log)).transpose()?;
+    let partitions = shen.recoverable_partitions(log.map(|log| log.number)).await?;
+    let recovered = request.accept_data_loss && !partitions.is_empty();
+    if recovered {
+        shen.recover(&partitions).await?;
+    }
+    let partitions = partitions.into_iter().map(describe_recovered).collect();
+    Ok(Json(RecoverNodeResponse { recovered, partitions }).into_response())
+}
+
+fn describe_recovered(partition: RecoverablePartition) -> RecoveredPartition {
+    let other =
+        |copy: ReplicaState| OtherCopy { node: copy.name.0, end: copy.end.map(|end| end.0) };
+    RecoveredPartition {
+        log: partition.log.name.as_str().to_owned(),
+        partition: partition.partition.partition.0,
+        end: partition.end.0,
+        was_in_sync: partition.was_in_sync,
+        others: partition.others.into_iter().map(other).collect(),
+    }
 }
 
 /// `DELETE /v1/nodes/{name}`: removes a Pyramid that has stopped and has no partitions.

@@ -129,6 +129,7 @@ pub fn router(context: ConsoleContext) -> Router {
         .route("/v1/nodes", get(nodes::list))
         .route("/v1/nodes/{name}", delete(nodes::remove))
         .route("/v1/nodes/{name}/replace", post(nodes::replace))
+        .route("/v1/nodes/{name}/recover", post(nodes::recover))
         .route("/v1/obelisks", get(obelisks::list))
         .route("/v1/obelisks/{name}", post(obelisks::add).delete(obelisks::remove))
         .route("/v1/counters", get(counters::list).post(counters::create))
@@ -159,7 +160,10 @@ fn group_routes() -> Router<ConsoleContext> {
 /// requests are limited where they come from.
 pub fn peer_router(context: ConsoleContext) -> Router {
     let context = ConsoleContext { is_for_peer: true, ..context };
-    group_routes().route("/v1/groups", get(groups::list)).with_state(context)
+    group_routes()
+        .route("/v1/groups", get(groups::list))
+        .route("/v1/nodes/{name}/recover", post(nodes::recover))
+        .with_state(context)
 }
 
 /// Counts every request. Requests of the API must also come from an allowed origin, and wait for a

@@ -167,6 +167,7 @@ impl ObeliskShared {
             | DirectoryCommand::AddPlacedPartitions { .. }
             | DirectoryCommand::ChangeReplicas { .. }
             | DirectoryCommand::ContinueMoves { .. }
+            | DirectoryCommand::RecoverPartitions { .. }
             | DirectoryCommand::ForgetNode { .. } => {
                 if let DirectoryCommand::ForgetNode { number } = &command {
                     self.check_is_no_obelisk(*number)?;

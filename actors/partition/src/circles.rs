@@ -106,6 +106,8 @@ pub(crate) struct JoinedMember {
     pub(crate) incarnation: MemberIncarnation,
     /// The highest epoch that this node has used for the partition.
     pub(crate) last_epoch: LeaderEpoch,
+    /// The actor ignores rows of earlier placements. See [`first_generation`].
+    pub(crate) first_generation: u64,
 }
 
 impl std::fmt::Debug for Circles {
@@ -251,11 +253,20 @@ impl Circles {
         }
     }
 
+    /// True if the circle of a partition has had a majority since this node started. Otherwise its table
+    /// says nothing about the time in which this node was down.
+    pub(crate) fn knows_this_start(&self, partition: PartitionId) -> bool {
+        let has_booted = |table: &ConfigurationTable| table.has_booted(self.0.store, self.boot());
+        self.acting_circle(partition).is_some_and(|circle| circle.table.read(has_booted))
+    }
+
     /// True if an epoch has begun in which this store has no part. It then need not keep its copy.
     pub(crate) fn go_on_without_this_store(&self, partition: PartitionId) -> bool {
+        let first_generation = first_generation(&self.hub().directory(), partition);
         self.acting_circle(partition).is_some_and(|circle| {
             let is_left_out = |table: &ConfigurationTable| {
                 let row = table.row(partition).filter(|row| row.left.is_none() && !row.is_sealing);
+                let row = row.filter(|row| row.generation >= first_generation);
                 let is_known = table.has_booted(self.0.store, self.boot());
                 is_known && row.is_some_and(|row| !row.is_eligible(self.0.store))
             };
@@ -268,6 +279,7 @@ impl Circles {
         let members = self.members();
         match circle.table.take_changes() {
             TableChanges::All => members.iter().for_each(|(id, member)| self.assign(*id, member)),
+            TableChanges::Some(partitions) if partitions.is_empty() => return,
             TableChanges::Some(partitions) => {
                 let present = partitions.iter().filter_map(|id| Some((id, members.get(id)?)));
                 present.for_each(|(id, member)| self.assign(*id, member));
@@ -279,14 +291,23 @@ impl Circles {
 
     fn assign(&self, id: PartitionId, member: &JoinedMember) {
         let circles = self.0.circles.read().unwrap_or_else(PoisonError::into_inner);
-        let role = |table: &ConfigurationTable| {
-            let assignment = table.assignment(id, self.0.store, member.incarnation)?;
-            let row = table.row(id)?;
-            Some((row.generation, assignment, row.is_left_by(self.0.store)))
+        let role = |circle: &Arc<Circle>| {
+            circle.table.read(|table| {
+                let assignment = table.assignment(id, self.0.store, member.incarnation)?;
+                let row = table.row(id).filter(|row| row.generation >= member.first_generation)?;
+                Some((
+                    row.generation,
+                    assignment,
+                    row.is_left_by(self.0.store),
+                    circle.is_isolated(),
+                ))
+            })
         };
-        let roles = circles.values().filter_map(|circle| circle.table.read(role));
-        let latest = roles.max_by_key(|(generation, ..)| *generation);
-        let (_, assignment, is_left) = latest.unwrap_or((0, Assignment::Idle, false));
+        let latest = circles.values().filter_map(role).max_by_key(|(generation, ..)| *generation);
+        let (_, assignment, is_left, is_isolated) =
+            latest.unwrap_or((0, Assignment::Idle, false, false));
+        // The actor may have heard this last from another circle.
+        let _ = member.actor.cast(PartitionMessage::Replicate(ReplicaEvent::Isolated(is_isolated)));
         if is_left {
             let _ = member.actor.cast(PartitionMessage::Replicate(ReplicaEvent::LeftOut));
         }
@@ -463,6 +484,15 @@ pub(crate) fn earlier_stores_of(directory: &Directory, partition: PartitionId) -
 pub(crate) fn is_replicated(directory: &Directory, partition: PartitionId) -> bool {
     let copies = directory.placement(partition).map_or(0, |placement| placement.replicas.len());
     copies > 1 || directory.partition_move(partition).is_some()
+}
+
+/// The earliest placement generation whose row can decide about a partition. That is the present one,
+/// unless the partition is leaving another circle.
+pub(crate) fn first_generation(directory: &Directory, partition: PartitionId) -> u64 {
+    let present = directory.placement(partition).map_or(0, |placement| placement.generation);
+    let change = directory.partition_move(partition);
+    let is_leaving = change.is_some_and(|change| change.earlier_nodes().len() > 1);
+    present.saturating_sub(u64::from(is_leaving))
 }
 
 /// The number of copies that commits can require. While further copies are being made, these do not

@@ -25,8 +25,8 @@
 //!
 //! [`Shen::for_all_nodes`] sends requests for partitions of other nodes there: see `peers`.
 //!
-//! Each partition has one replica. So its high watermark is the end of the records that the
-//! committer has acknowledged.
+//! With one copy, the high watermark of a partition is the end of the records that the committer has
+//! acknowledged. With several copies it is the commit offset: see `replication` and `circles`.
 
 mod appender;
 mod circles;
@@ -57,8 +57,8 @@ pub use served_partition::Watermarks;
 pub use services::{EpochLabelSource, PartitionServices, ScarabIdSource};
 pub use shen::{
     BrokerAddress, CreateLog, FindKey, Leadership, NodeIdentity, PartitionCopies,
-    PartitionReplicas, PartitionView, ReadResponse, ReplicaChange, ReplicaState, Shen,
-    ShenSettings, StartedRead, StorageSpace,
+    PartitionReplicas, PartitionView, ReadResponse, RecoverablePartition, ReplicaChange,
+    ReplicaState, Shen, ShenSettings, StartedRead, StorageSpace,
 };
 pub use store::{
     CleanupMetrics, CleanupOptions, ClusterTime, CommitSlot, FoundRecord, HighWatermark,

@@ -68,6 +68,8 @@ pub struct PartitionArguments {
     pub store_id: StoreId,
     /// True if a circle decides who leads the partition.
     pub is_replicated: bool,
+    /// The earliest placement generation that counts for this run. No later epoch is lower.
+    pub first_generation: u64,
     /// The streams to the other copies, and the circles. `None` if the node has no links.
     pub replication: Option<(ReplicaLinks, Circles)>,
     /// The counters that the supervisor reads.
@@ -107,6 +109,9 @@ impl Actor for Partition {
         let durability = directory.log_by_number(id.log).map(|log| log.settings.durability);
         let durability = durability.ok_or("the log of this partition is not in the directory")?;
         let log = store.create_partition(*id, durability).await?;
+        // After a recovery, this skips the epochs that the lost copies may have used.
+        let below = u32::try_from(arguments.first_generation.saturating_sub(1))?;
+        store.raise_epoch(&log, LeaderEpoch(below)).await?;
         // The last copy goes on after the epochs of its circle.
         if let Some((_, circles)) =
             arguments.replication.as_ref().filter(|_| !arguments.is_replicated)
@@ -161,6 +166,7 @@ impl Actor for Partition {
                 store: store.clone(),
                 links,
                 circles,
+                first_generation: arguments.first_generation,
                 actor: myself.clone(),
             };
             Some(Replica::start(replica, opened))

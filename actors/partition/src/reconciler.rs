@@ -8,7 +8,7 @@
 //! and the directory does not list them. If the store has a number that the directory never gave
 //! out, the directory is older than the data, or another one. Then nothing is started or removed.
 
-use crate::circles::{Circles, earlier_stores_of, is_replicated, stores_of};
+use crate::circles::{Circles, earlier_stores_of, first_generation, is_replicated, stores_of};
 use crate::partition::{Partition, PartitionArguments};
 use crate::registry::PartitionRegistry;
 use crate::replication::ReplicaLinks;
@@ -87,8 +87,7 @@ pub struct Reconciler;
 /// The state of the actor.
 pub struct ReconcilerState {
     arguments: ReconcilerArguments,
-    /// The running partitions, and whether a circle decides about them.
-    running: BTreeMap<PartitionId, bool>,
+    running: BTreeMap<PartitionId, CopyKind>,
     running_circles: BTreeSet<CircleNumber>,
     watcher: JoinHandle<()>,
 }
@@ -179,13 +178,14 @@ impl ReconcilerState {
                 waiting += 1;
                 continue;
             }
-            let running = self.running.get(&wanted.id);
-            if running == Some(&false) && wanted.is_replicated && !self.is_ready_for(&stores[0]) {
+            let running = self.running.get(&wanted.id).copied();
+            let is_single = running == Some(CopyKind::Single);
+            if is_single && wanted.is_replicated && !self.is_ready_for(&stores[0]) {
                 // Until its circle can choose a leader, the only copy goes on alone.
                 waiting += 1;
                 continue;
             }
-            if running.is_some_and(|known| *known != wanted.is_replicated) {
+            if running.is_some_and(|running| !wanted.can_continue(running)) {
                 self.stop(wanted.id).await?;
             }
             // Only the next start of the node can open a damaged partition that has no other copy.
@@ -267,7 +267,8 @@ impl ReconcilerState {
 
     /// Returns true if the partition runs.
     async fn start(&mut self, wanted: WantedPartition) -> Result<bool, ActorProcessingErr> {
-        let WantedPartition { id, log_name, is_replicated } = wanted;
+        let WantedPartition { id, is_replicated, first_generation, .. } = wanted;
+        let log_name = wanted.log_name.clone();
         let ReconcilerArguments { hub, store_id, store, registry, services, replication, .. } =
             self.arguments.clone();
         let replication = replication.map(|replication| (replication.links, replication.circles));
@@ -281,6 +282,7 @@ impl ReconcilerState {
                 services: services.clone(),
                 store_id,
                 is_replicated,
+                first_generation,
                 replication: replication.clone(),
                 vitals: context.vitals(),
             };
@@ -290,15 +292,16 @@ impl ReconcilerState {
         let partitions = &self.arguments.partitions;
         match call_t!(partitions, SupervisorMessage::StartChild, START_TIMEOUT_MS, spec)? {
             Ok(_) => {
-                self.running.insert(id, is_replicated);
+                self.running.insert(id, wanted.kind());
                 Ok(true)
             }
             Err(StartChildError::AlreadyExists(_)) => {
                 // It was started by a previous run of the reconciler, maybe in another role.
                 let replication = self.arguments.replication.as_ref();
-                let has_joined = replication.is_some_and(|some| some.circles.has_joined(id));
-                self.running.insert(id, has_joined);
-                Ok(has_joined == is_replicated)
+                let joined = replication.and_then(|some| some.circles.joined_generation(id));
+                let running = joined.map_or(CopyKind::Single, CopyKind::Replica);
+                self.running.insert(id, running);
+                Ok(wanted.can_continue(running))
             }
             Err(error) => {
                 self.arguments.vitals.set_last_error(&error.to_string());
@@ -375,10 +378,40 @@ fn child_id(id: PartitionId) -> String {
     id.to_string().replace('/', "-")
 }
 
+/// How the actor of a partition runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum CopyKind {
+    /// It has the only copy, and numbers the epochs itself.
+    Single,
+    /// Circles decide about it, from this placement generation on.
+    Replica(u64),
+}
+
 struct WantedPartition {
     id: PartitionId,
     log_name: LogName,
     is_replicated: bool,
+    first_generation: u64,
+    /// This node had the only copy, and brings it into a circle.
+    is_only_source: bool,
+}
+
+impl WantedPartition {
+    fn kind(&self) -> CopyKind {
+        match self.is_replicated {
+            true => CopyKind::Replica(self.first_generation),
+            false => CopyKind::Single,
+        }
+    }
+
+    /// False if the actor must be started again. The reconciler does not see every version of the
+    /// directory: a replica may have become the only copy and a replica again since the last one.
+    fn can_continue(&self, running: CopyKind) -> bool {
+        match running {
+            CopyKind::Replica(_) if !self.is_only_source => self.is_replicated,
+            _ => running == self.kind(),
+        }
+    }
 }
 
 /// The partitions that the directory places on a node, and those that are leaving it.
@@ -388,7 +421,14 @@ fn wanted_partitions(directory: &Directory, node: NodeNumber) -> Vec<WantedParti
     let ids: BTreeSet<PartitionId> = here.chain(leaving.map(|(id, _)| id)).collect();
     let wanted = |id: PartitionId| {
         let log_name = directory.log_by_number(id.log)?.name.clone();
-        Some(WantedPartition { id, log_name, is_replicated: is_replicated(directory, id) })
+        let change = directory.partition_move(id);
+        Some(WantedPartition {
+            id,
+            log_name,
+            is_replicated: is_replicated(directory, id),
+            first_generation: first_generation(directory, id),
+            is_only_source: change.is_some_and(|change| change.earlier_nodes() == [node]),
+        })
     };
     ids.into_iter().filter_map(wanted).collect()
 }

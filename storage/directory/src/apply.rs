@@ -137,6 +137,10 @@ impl Directory {
                 self.check_change_replicas(*number, partitions, lost)
             }
             DirectoryCommand::ContinueMoves { number, .. } => self.check_log_exists(*number),
+            DirectoryCommand::RecoverPartitions { number, partitions, node, epoch } => {
+                check_bytes(command)?;
+                self.check_recover_partitions(*number, partitions, *node, *epoch)
+            }
         }
     }
 
@@ -260,6 +264,10 @@ impl Directory {
             }
             DirectoryCommand::ContinueMoves { number, partitions, are_copied } => {
                 self.continue_moves(*number, partitions, *are_copied);
+                DirectoryOutcome::LogAltered(*number)
+            }
+            DirectoryCommand::RecoverPartitions { number, partitions, node, epoch } => {
+                self.recover_partitions(*number, partitions, *node, *epoch);
                 DirectoryOutcome::LogAltered(*number)
             }
         }

@@ -9,8 +9,9 @@ use crate::codec;
 use crate::entry::{PartitionAssignment, Roles};
 use crate::error::DecodeError;
 use pyralog_model::{
-    ClusterId, CounterMode, CounterName, CounterNumber, Incarnation, Lane, LogName, LogNumber,
-    LogSettings, LogicalTime, NodeName, NodeNumber, PartitionNumber, Schema, StartToken, StoreId,
+    ClusterId, CounterMode, CounterName, CounterNumber, Incarnation, Lane, LeaderEpoch, LogName,
+    LogNumber, LogSettings, LogicalTime, NodeName, NodeNumber, PartitionNumber, Schema, StartToken,
+    StoreId,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -18,7 +19,7 @@ use std::collections::BTreeMap;
 /// Maximum length of an encoded command in bytes.
 pub(crate) const COMMAND_BYTES_MAX: usize = 64 * 1024;
 /// The newest and the oldest supported version.
-const VERSION: u16 = 7;
+const VERSION: u16 = 8;
 const OLDEST_VERSION: u16 = 2;
 
 /// A change of the directory.
@@ -220,6 +221,18 @@ pub enum DirectoryCommand {
         /// nodes leave then.
         are_copied: bool,
     },
+    /// Makes one copy of these partitions the only one, without the consent of the other nodes.
+    /// Records that it lacks are lost.
+    RecoverPartitions {
+        /// The log.
+        number: LogNumber,
+        /// The partitions with their placement generations. One that has changed since stays as it is.
+        partitions: Vec<(PartitionNumber, u64)>,
+        /// The node with the remaining copy.
+        node: NodeNumber,
+        /// The lowest epoch in which the node goes on. It becomes the placement generation.
+        epoch: LeaderEpoch,
+    },
 }
 
 /// The result of an accepted command.
@@ -277,6 +290,7 @@ impl DirectoryCommand {
             DirectoryCommand::CreatePlacedLog { .. }
             | DirectoryCommand::AddPlacedPartitions { .. } => 6,
             DirectoryCommand::ChangeReplicas { .. } | DirectoryCommand::ContinueMoves { .. } => 7,
+            DirectoryCommand::RecoverPartitions { .. } => 8,
             _ => 2,
         }
     }

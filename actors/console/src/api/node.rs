@@ -42,3 +42,49 @@ pub struct ReplaceNodeResponse {
     /// The number of copies that are being made.
     pub copies: u64,
 }
+
+/// `POST /v1/nodes/{name}/recover`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RecoverNodeRequest {
+    /// Only partitions of this log.
+    #[serde(default)]
+    pub log: Option<String>,
+    /// Without this, nothing changes, and the response says what would.
+    #[serde(default)]
+    pub accept_data_loss: bool,
+}
+
+/// The response to a [`RecoverNodeRequest`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecoverNodeResponse {
+    /// True if the node now has the only copy of the partitions.
+    pub recovered: bool,
+    /// The partitions of the node that cannot go on without nodes that are down.
+    pub partitions: Vec<RecoveredPartition>,
+}
+
+/// A partition in a [`RecoverNodeResponse`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecoveredPartition {
+    /// The name of the log.
+    pub log: String,
+    /// The number of the partition.
+    pub partition: u32,
+    /// The offset after the last record that is kept.
+    pub end: u64,
+    /// The copy was in sync when its node last heard from the other ones, and the node has not restarted
+    /// since.
+    pub was_in_sync: bool,
+    /// The copies that are given up.
+    pub others: Vec<OtherCopy>,
+}
+
+/// A copy that a recovery gives up.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OtherCopy {
+    /// The name of its node.
+    pub node: String,
+    /// The offset after its last record. `null` if the node does not answer.
+    pub end: Option<u64>,
+}

@@ -47,7 +47,8 @@ pub async fn forward_to_coordinator(
     }
 }
 
-async fn forward(
+/// The response of another node to a request.
+pub async fn forward(
     shen: &Shen,
     node: NodeNumber,
     request: ForwardedRequest,

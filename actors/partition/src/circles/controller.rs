@@ -2,7 +2,7 @@
 //! controller while this node leads.
 
 use super::circle::leader_of;
-use super::{Circle, Circles, partition_placement, stores_of};
+use super::{Circle, Circles, first_generation, partition_placement, stores_of};
 use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream;
@@ -285,8 +285,8 @@ impl ControllerTask {
         }
     }
 
-    /// Adds new partitions to the table, and removes deleted logs. Returns false if that must be
-    /// repeated.
+    /// Adds new partitions to the table. Removes deleted logs, and partitions that an operator has
+    /// recovered. Returns false if that must be repeated.
     async fn follow_directory(&self, directory: &Directory) -> bool {
         let next_log = directory.next_log_number();
         let node = directory.node_of_store(self.circle.store);
@@ -311,7 +311,17 @@ impl ControllerTask {
             eligible: self.circle.stores.clone(),
         });
         let delete = deleted.into_iter().map(|log| TableCommand::Delete { log });
-        let commands: Vec<TableCommand> = enter.chain(delete).collect();
+        let abandon: Vec<TableCommand> = self.circle.table.read(|table| {
+            let rows = table.rows().filter(|(_, row)| row.left.is_none());
+            let outdated =
+                rows.filter(|(id, row)| row.generation < first_generation(directory, *id));
+            let commands = outdated.map(|(partition, row)| TableCommand::Abandon {
+                partition,
+                generation: row.generation,
+            });
+            commands.collect()
+        });
+        let commands: Vec<TableCommand> = enter.chain(delete).chain(abandon).collect();
         self.propose_all(commands).await
     }
 

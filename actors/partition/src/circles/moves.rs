@@ -172,9 +172,8 @@ impl MovesTask {
         let is_only_copy = *from == [self.circle.store];
         match row {
             None if is_only_copy => {
-                // The actor must run as that of a replica, so that it does not write in an epoch of its
-                // own.
-                let enter = self.circles.next_epoch(*id).map(|epoch| TableCommand::Enter {
+                let epoch = self.circles.entering_epoch(*id, *generation);
+                let enter = epoch.map(|epoch| TableCommand::Enter {
                     partition: *id,
                     generation: *generation,
                     epoch,
@@ -253,8 +252,19 @@ impl Circles {
         circle.table.read(|table| table.row(partition).map(|row| row.epoch))
     }
 
-    /// True if the actor of the partition runs as that of a replica.
-    pub(crate) fn has_joined(&self, partition: PartitionId) -> bool {
-        self.members().contains_key(&partition)
+    /// The epoch with which the only copy enters a circle. `None` until its actor was started for this
+    /// placement. An earlier actor may still write in an epoch of its own, or be that of an earlier time
+    /// in a circle, which does not know the last epoch.
+    fn entering_epoch(&self, partition: PartitionId, generation: u64) -> Option<LeaderEpoch> {
+        self.joined_generation(partition).filter(|joined| *joined == generation)?;
+        let next = self.next_epoch(partition)?;
+        // The last epochs in a circle may have no records, but clients have seen them.
+        let last = self.last_epoch_in_circle(partition);
+        Some(last.map_or(next, |last| next.max(LeaderEpoch(last.0 + 1))))
+    }
+
+    /// The first placement generation of the partition's actor, if it runs as that of a replica.
+    pub(crate) fn joined_generation(&self, partition: PartitionId) -> Option<u64> {
+        self.members().get(&partition).map(|member| member.first_generation)
     }
 }

@@ -66,6 +66,8 @@ pub(crate) struct ReplicaArguments {
     pub(crate) store: StoreHandle,
     pub(crate) links: ReplicaLinks,
     pub(crate) circles: Circles,
+    /// Rows of earlier placements give this copy no role.
+    pub(crate) first_generation: u64,
     /// The actor that passes events to the replica.
     pub(crate) actor: ActorRef<PartitionMessage>,
 }
@@ -150,6 +152,7 @@ impl Replica {
             actor: actor.clone(),
             incarnation: self.member.incarnation(),
             last_epoch: self.epoch.max(log.highest_epoch()),
+            first_generation: self.arguments.first_generation,
         };
         circles.join(log.id(), member);
     }
@@ -298,7 +301,9 @@ impl Replica {
         is_isolated: bool,
         server: &mut PartitionServer,
     ) -> Result<(), ActorProcessingErr> {
-        self.is_isolated = is_isolated;
+        if std::mem::replace(&mut self.is_isolated, is_isolated) == is_isolated {
+            return Ok(());
+        }
         if is_isolated {
             self.end_service(server);
         } else if let Some(epoch) = self.leads {

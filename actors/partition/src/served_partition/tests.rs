@@ -91,6 +91,7 @@ impl TestPartition {
             store_id: StoreId(1),
             replication: None,
             is_replicated: false,
+            first_generation: 1,
             id: P,
             log_name: LogName::for_user("flights").unwrap(),
             hub: hub(scarab_ids),

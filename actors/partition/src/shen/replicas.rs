@@ -11,7 +11,7 @@ use pyralog_model::{ApiError, ErrorCode, LogNumber, NodeNumber, PartitionId, Par
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Partitions in one command of the directory.
-const PARTITIONS_PER_COMMAND: usize = 2_000;
+pub(super) const PARTITIONS_PER_COMMAND: usize = 2_000;
 
 /// A partition with its new nodes, the preferred leader first.
 type NewReplicas = (PartitionNumber, Vec<NodeNumber>);
@@ -213,7 +213,7 @@ fn check_nodes_are_up(
         if answering * 2 <= nodes.len() {
             return refuse(format!(
                 "{answering} of {} nodes of partition {partition} are up, which is no majority; bring one \
-                 of them back first",
+                 of them back first, or see `pyralog node recover`",
                 nodes.len()
             ));
         }

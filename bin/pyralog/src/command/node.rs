@@ -1,11 +1,17 @@
-//! `pyralog node`: lists nodes, moves the copies of one to another, and removes Pyramids.
+//! `pyralog node`: lists nodes, moves the copies of one to another, recovers partitions, and removes
+//! Pyramids.
+
+mod recovery;
 
 use crate::client::{block_on, encode_path_segment};
 use crate::failure::Failure;
 use crate::flags::ApiFlags;
 use crate::output::{format_count, or_dash, table};
 use clap::Subcommand;
-use pyralog_console::api::{NodeList, NodeSummary, ReplaceNodeRequest, ReplaceNodeResponse};
+use pyralog_console::api::{
+    NodeList, NodeSummary, RecoverNodeRequest, RecoverNodeResponse, ReplaceNodeRequest,
+    ReplaceNodeResponse,
+};
 
 #[derive(Debug, Subcommand)]
 pub enum NodeCommand {
@@ -21,6 +27,19 @@ pub enum NodeCommand {
         /// Name of the Pyramid that gets them
         #[arg(long, value_name = "NEW")]
         with: String,
+        #[command(flatten)]
+        api: ApiFlags,
+    },
+    /// Let one Pyramid go on alone with partitions whose other nodes are lost; this can lose records
+    Recover {
+        /// Name of the Pyramid whose copies are kept
+        name: String,
+        /// Recover only the partitions of this log
+        #[arg(long)]
+        log: Option<String>,
+        /// Give up the other copies; without this flag the command only shows what may be lost
+        #[arg(long)]
+        accept_data_loss: bool,
         #[command(flatten)]
         api: ApiFlags,
     },
@@ -47,6 +66,12 @@ pub fn run(command: NodeCommand) -> Result<(), Failure> {
                     request.with
                 )
             })
+        }
+        NodeCommand::Recover { name, log, accept_data_loss, api } => {
+            let path = format!("{}/recover", path(&name));
+            let request = RecoverNodeRequest { log, accept_data_loss };
+            let response: RecoverNodeResponse = block_on(api.client()?.post(&path, &request))?;
+            api.print(&response, || recovery::describe(&name, &response))
         }
         NodeCommand::Remove { name, api } => {
             print_list(&api, &block_on(api.client()?.delete(&path(&name)))?)

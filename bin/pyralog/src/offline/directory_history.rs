@@ -131,6 +131,10 @@ pub fn describe_command(command: &DirectoryCommand) -> String {
             let what = if *are_copied { "completely copied to" } else { "taken over by" };
             format!("{count} of log {} {what} the new nodes", number.0)
         }
+        DirectoryCommand::RecoverPartitions { number, partitions, node, .. } => {
+            let count = count(partitions.len() as u32);
+            format!("recover {count} of log {} from the copy on node {}", number.0, node.0)
+        }
     }
 }
 

@@ -9,12 +9,14 @@
 //! If new nodes join, the present ones stay until the new ones have all records. So there are never
 //! fewer copies than before. After each change of the replicas, the present nodes first take the
 //! partition over from the earlier ones. Until then, the replicas cannot change again.
+//!
+//! `RecoverPartitions` is the exception: it leaves a single node at once, and ends any move.
 
-use crate::directory::Directory;
+use crate::directory::{Directory, PlacedLog};
 use crate::entry::{PartitionMove, Placement, REPLICAS_MAX};
 use crate::error::DirectoryError;
-use pyralog_model::{Durability, LogNumber, NodeNumber, PartitionId, PartitionNumber};
-use std::collections::BTreeSet;
+use pyralog_model::{Durability, LeaderEpoch, LogNumber, NodeNumber, PartitionId, PartitionNumber};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 type NewReplicas = [(PartitionNumber, Vec<NodeNumber>)];
@@ -79,10 +81,7 @@ impl Directory {
                     change.to.clone_from(to);
                 }
             }
-            let copies = (0..).map(PartitionNumber).zip(&log.placements).map(|(at, placement)| {
-                moves.get(&id(at)).map_or(placement.replicas.len(), |change| change.to.len())
-            });
-            log.entry.replication_factor = copies.max().unwrap_or(1) as u16;
+            count_copies(log, moves);
         });
         self.moves = moves;
     }
@@ -119,6 +118,59 @@ impl Directory {
         });
         self.moves = moves;
     }
+
+    pub(super) fn check_recover_partitions(
+        &self,
+        number: LogNumber,
+        partitions: &[(PartitionNumber, u64)],
+        node: NodeNumber,
+        epoch: LeaderEpoch,
+    ) -> Result<(), DirectoryError> {
+        self.log_by_number(number).ok_or(DirectoryError::LogNotFound(number))?;
+        let has_copy = |(partition, _): &(PartitionNumber, u64)| {
+            let id = PartitionId { log: number, partition: *partition };
+            let change = self.partition_move(id);
+            self.placement(id).is_some_and(|placement| placement.replicas.contains(&node))
+                || change.is_some_and(|change| change.earlier_nodes().contains(&node))
+        };
+        match epoch <= LeaderEpoch::MAX && partitions.iter().all(has_copy) {
+            true => Ok(()),
+            false => Err(DirectoryError::Assignment),
+        }
+    }
+
+    pub(super) fn recover_partitions(
+        &mut self,
+        number: LogNumber,
+        partitions: &[(PartitionNumber, u64)],
+        node: NodeNumber,
+        epoch: LeaderEpoch,
+    ) {
+        let mut moves = std::mem::take(&mut self.moves);
+        self.change_log(number, |log| {
+            let moves = Arc::make_mut(&mut moves);
+            for (partition, generation) in partitions {
+                let placement = &mut log.placements[partition.0 as usize];
+                if placement.generation == *generation {
+                    replace(placement, vec![node]);
+                    placement.generation = placement.generation.max(u64::from(epoch.0));
+                    moves.remove(&PartitionId { log: number, partition: *partition });
+                }
+            }
+            count_copies(log, moves);
+        });
+        self.moves = moves;
+    }
+}
+
+/// Sets the replication factor to the most copies that a partition has at the end of its move.
+fn count_copies(log: &mut PlacedLog, moves: &BTreeMap<PartitionId, PartitionMove>) {
+    let number = log.entry.number;
+    let copies = (0..).map(PartitionNumber).zip(&log.placements).map(|(partition, placement)| {
+        let change = moves.get(&PartitionId { log: number, partition });
+        change.map_or(placement.replicas.len(), |change| change.to.len())
+    });
+    log.entry.replication_factor = copies.max().unwrap_or(1) as u16;
 }
 
 /// The nodes that have a partition until `to` have all records. While a partition moves, some of the

@@ -59,6 +59,7 @@ fn encoding_of_commands_is_stable() {
     check(add_placed(spread_over(&[1]), 400, 9), "0610000101900309");
     check(moves::change(300, &[(1, &[2, 400])], &[3]), "0711ac020101020290030103");
     check(moves::go_on(300, &[(1, 2)], true), "0712ac0201010201");
+    check(moves::recover(300, &[(1, 2)], 3, 400), "0813ac02010102039003");
 }
 
 /// Each variant is only accepted with the version that introduced it.
@@ -111,8 +112,8 @@ const SNAPSHOT: [&str; 20] = [
 fn invalid_encodings_are_rejected() {
     let good = delete(1).encode();
     assert_eq!(
-        DirectoryCommand::decode(&[8, 3, 1]),
-        Err(DecodeError::Version { found: 8, known: 7 }),
+        DirectoryCommand::decode(&[9, 3, 1]),
+        Err(DecodeError::Version { found: 9, known: 8 }),
         "a newer version"
     );
     assert_eq!(
@@ -125,7 +126,7 @@ fn invalid_encodings_are_rejected() {
     assert!(matches!(unknown, Err(DecodeError::Malformed(_))));
     for found in [0, 1] {
         let old = DirectoryCommand::decode(&[found, 0]);
-        assert_eq!(old, Err(DecodeError::Version { found: found.into(), known: 7 }));
+        assert_eq!(old, Err(DecodeError::Version { found: found.into(), known: 8 }));
     }
     assert!(matches!(DirectoryCommand::decode(&good[..2]), Err(DecodeError::Malformed(_))));
     let long = vec![1; 65_537];

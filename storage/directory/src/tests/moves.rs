@@ -1,7 +1,7 @@
 //! Changes of the replicas of existing partitions.
 
 use super::*;
-use pyralog_model::{Durability, PartitionNumber};
+use pyralog_model::{Durability, LeaderEpoch, PartitionNumber};
 
 pub(super) fn change(log: u64, partitions: &[(u32, &[u32])], lost: &[u32]) -> DirectoryCommand {
     let numbers = |nodes: &[u32]| nodes.iter().copied().map(NodeNumber).collect::<Vec<_>>();
@@ -14,6 +14,18 @@ pub(super) fn go_on(log: u64, partitions: &[(u32, u64)], are_copied: bool) -> Di
     let partitions = partitions.iter().map(|(at, generation)| (PartitionNumber(*at), *generation));
     let (number, partitions) = (LogNumber(log), partitions.collect());
     DirectoryCommand::ContinueMoves { number, partitions, are_copied }
+}
+
+pub(super) fn recover(
+    log: u64,
+    partitions: &[(u32, u64)],
+    node: u32,
+    epoch: u32,
+) -> DirectoryCommand {
+    let partitions = partitions.iter().map(|(at, generation)| (PartitionNumber(*at), *generation));
+    let (number, partitions) = (LogNumber(log), partitions.collect());
+    let (node, epoch) = (NodeNumber(node), LeaderEpoch(epoch));
+    DirectoryCommand::RecoverPartitions { number, partitions, node, epoch }
 }
 
 /// The placement generation, the present nodes, and the nodes that are still needed besides them.
@@ -136,4 +148,30 @@ fn impossible_changes_are_refused() {
     ] {
         assert_eq!(apply(&mut directory, &command), Err(error));
     }
+}
+
+#[test]
+fn a_recovery_leaves_one_copy_and_ends_a_move() {
+    let mut directory = cluster(4);
+    apply(&mut directory, &create_placed(explicitly_on(&[1, 1]), "a", 2, None)).unwrap();
+    apply(&mut directory, &change(1, &[(0, &[1, 2, 3]), (1, &[1, 2])], &[])).unwrap();
+    apply(&mut directory, &go_on(1, &[(0, 2)], true)).unwrap();
+    for wrong in
+        [recover(1, &[(0, 2)], 4, 9), recover(1, &[(2, 2)], 1, 9), recover(1, &[], 1, u32::MAX)]
+    {
+        assert_eq!(apply(&mut directory, &wrong), Err(DirectoryError::Assignment));
+    }
+    // The operator has seen an earlier placement.
+    apply(&mut directory, &recover(1, &[(0, 1)], 3, 500)).unwrap();
+    assert_eq!(placed(&directory, 0), (2, vec![1, 2, 3], vec![]));
+    for _ in 0..2 {
+        apply(&mut directory, &recover(1, &[(0, 2)], 3, 500)).unwrap();
+        apply(&mut directory, &recover(1, &[(1, 2)], 1, 1)).unwrap();
+        assert_eq!(placed(&directory, 0), (500, vec![3], vec![]));
+        assert_eq!(placed(&directory, 1), (3, vec![1], vec![]));
+    }
+    assert_eq!(directory.moves().count(), 0);
+    assert_eq!(directory.log_by_number(LogNumber(1)).unwrap().replication_factor, 1);
+    apply(&mut directory, &DirectoryCommand::ForgetNode { number: NodeNumber(2) }).unwrap();
+    assert_eq!(Directory::restore(&directory.snapshot()).unwrap(), directory);
 }

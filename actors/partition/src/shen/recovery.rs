@@ -1,0 +1,170 @@
+//! Unclean recovery: an operator makes the copy on this node the only one.
+//!
+//! A circle never chooses a leader that may lack acknowledged records, and it decides nothing without a
+//! majority. If the missing nodes are lost for good, the directory takes the partition away from its
+//! circle. The node then serves it as a single copy, and the other nodes delete theirs.
+
+use super::replicas::PARTITIONS_PER_COMMAND;
+use super::{PartitionReplicas, ReplicaState, Shen};
+use crate::circles::is_replicated;
+use crate::log_metadata::LogMetadata;
+use pyralog_directory::DirectoryCommand;
+use pyralog_model::{ApiError, LeaderEpoch, LogNumber, NodeNumber, Offset, PartitionId};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// The lost nodes may have begun epochs that this one never saw. Clients ignore a leader with an
+/// earlier epoch, and copies take records with equal epochs and offsets for equal.
+const SKIPPED_EPOCHS: u32 = 100_000;
+
+/// A partition that cannot go on without nodes that are down, with its copy on this node.
+#[derive(Debug, Clone)]
+pub struct RecoverablePartition {
+    /// The log.
+    pub log: Arc<LogMetadata>,
+    /// The partition.
+    pub partition: PartitionId,
+    /// The offset after the last record of the copy. Later records are lost by a recovery.
+    pub end: Offset,
+    /// The copy was in sync when this node last heard from the other ones, and it has not restarted
+    /// since.
+    pub was_in_sync: bool,
+    /// The copies that a recovery gives up.
+    pub others: Vec<ReplicaState>,
+    generation: u64,
+    /// The highest epoch that this node knows.
+    epoch: LeaderEpoch,
+}
+
+impl Shen {
+    /// The partitions that this node could recover. With `log`, only of that log.
+    ///
+    /// # Errors
+    /// This node is stopping.
+    pub async fn recoverable_partitions(
+        &self,
+        log: Option<LogNumber>,
+    ) -> Result<Vec<RecoverablePartition>, ApiError> {
+        let up = self.answering_pyramids().await;
+        let all = self.replicas(log).await?.into_iter();
+        Ok(all.filter_map(|replicas| self.recoverable(replicas, &up)).collect())
+    }
+
+    /// Makes the copies on this node the only ones.
+    ///
+    /// # Errors
+    /// The Obelisks cannot be reached. Some partitions may be recovered then.
+    pub async fn recover(&self, partitions: &[RecoverablePartition]) -> Result<(), ApiError> {
+        let logs = partitions.chunk_by(|one, next| one.partition.log == next.partition.log);
+        for chunk in logs.flat_map(|of_log| of_log.chunks(PARTITIONS_PER_COMMAND)) {
+            let known = chunk.iter().map(|one| one.epoch.0).max().unwrap_or(0);
+            let command = DirectoryCommand::RecoverPartitions {
+                number: chunk[0].partition.log,
+                partitions: chunk
+                    .iter()
+                    .map(|one| (one.partition.partition, one.generation))
+                    .collect(),
+                node: self.node(),
+                epoch: LeaderEpoch(known.saturating_add(SKIPPED_EPOCHS)),
+            };
+            self.propose(command).await?;
+            for one in chunk {
+                tracing::warn!(
+                    log = one.log.name.as_str(),
+                    partition = one.partition.partition.0,
+                    end = one.end.0,
+                    was_in_sync = one.was_in_sync,
+                    "an operator has made this copy the only one; records after its end are lost"
+                );
+            }
+        }
+        Ok(())
+    }
+
+    fn recoverable(
+        &self,
+        replicas: PartitionReplicas,
+        up: &BTreeSet<NodeNumber>,
+    ) -> Option<RecoverablePartition> {
+        let (directory, here, id) = (self.hub.directory(), self.node(), replicas.partition);
+        let copy = self.registry.store()?.partition(id)?;
+        let (placement, copies) = (directory.placement(id)?, self.partition_copies(id)?);
+        let earlier = directory.partition_move(id).map_or(&[][..], |change| change.earlier_nodes());
+        let nodes = PartitionNodes {
+            present: &placement.replicas,
+            earlier,
+            in_sync: &copies.in_sync,
+            leader: copies.leader,
+        };
+        let knows_this_start = self.circles.as_ref().is_some_and(|all| all.knows_this_start(id));
+        let is_known = knows_this_start || earlier == [here];
+        let has_copy = placement.replicas.contains(&here) || earlier.contains(&here);
+        let is_recoverable = has_copy && is_replicated(&directory, id) && nodes.is_stuck(here, up);
+        is_recoverable.then(|| RecoverablePartition {
+            log: replicas.log,
+            partition: id,
+            end: copy.end(),
+            was_in_sync: copies.in_sync.contains(&here) && is_known,
+            others: replicas.replicas.into_iter().filter(|other| other.node != here).collect(),
+            generation: placement.generation,
+            epoch: copy.highest_epoch().max(copies.epoch.unwrap_or_default()),
+        })
+    }
+}
+
+/// The nodes of a partition, as this node knows them.
+struct PartitionNodes<'a> {
+    present: &'a [NodeNumber],
+    /// The nodes from which the present ones are taking it over.
+    earlier: &'a [NodeNumber],
+    in_sync: &'a [NodeNumber],
+    leader: Option<NodeNumber>,
+}
+
+impl PartitionNodes<'_> {
+    /// True if the partition waits for nodes that are down.
+    fn is_stuck(&self, here: NodeNumber, up: &BTreeSet<NodeNumber>) -> bool {
+        let count_up = |nodes: &[NodeNumber]| nodes.iter().filter(|node| up.contains(node)).count();
+        let lacks_majority =
+            |nodes: &[NodeNumber]| !nodes.is_empty() && count_up(nodes) * 2 <= nodes.len();
+        if self.earlier == [here] {
+            // The only copy may still serve, but its move cannot end.
+            return lacks_majority(self.present);
+        }
+        let has_leader = self.leader.is_some_and(|leader| up.contains(&leader));
+        let has_no_source = !self.in_sync.is_empty() && count_up(self.in_sync) == 0;
+        !has_leader
+            && (lacks_majority(self.present) || lacks_majority(self.earlier) || has_no_source)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_partitions_that_wait_for_lost_nodes_are_recovered() {
+        let nodes = |numbers: &[u32]| numbers.iter().copied().map(NodeNumber).collect::<Vec<_>>();
+        let up = nodes(&[1, 2]).into_iter().collect();
+        for (present, earlier, in_sync, leader, expect) in [
+            (&[1, 2, 8][..], &[][..], &[1, 2][..], Some(2), false),
+            // The circle is about to choose a leader.
+            (&[1, 2, 8], &[], &[8, 2], Some(8), false),
+            (&[1, 2, 8], &[], &[], None, false),
+            (&[1, 2, 8], &[], &[8], None, true),
+            (&[1, 8, 9], &[], &[1, 8, 9], None, true),
+            (&[1, 8], &[], &[8, 1], Some(8), true),
+            (&[1, 8], &[1], &[1], Some(1), true),
+            (&[1, 2], &[1], &[1], None, false),
+            (&[1, 2, 8], &[1, 8], &[1, 8], None, true),
+            // The earlier circle still takes writes.
+            (&[8], &[1, 2, 8], &[2, 1], Some(2), false),
+        ] {
+            let (present, earlier, in_sync) = (&nodes(present), &nodes(earlier), &nodes(in_sync));
+            let partition =
+                PartitionNodes { present, earlier, in_sync, leader: leader.map(NodeNumber) };
+            let is_stuck = partition.is_stuck(NodeNumber(1), &up);
+            assert_eq!(is_stuck, expect, "{present:?} from {earlier:?}, in sync {in_sync:?}");
+        }
+    }
+}
