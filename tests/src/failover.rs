@@ -11,11 +11,13 @@
 //! - [`readers`], [`read_ledger`]: consumers, and the check of their reads.
 //! - [`figures`]: the time without a successful write.
 //! - [`group_offsets`]: a consumer group that commits offsets.
+//! - [`librdkafka`]: a producer of a real client library.
 
 pub mod cluster;
 pub mod faults;
 pub mod figures;
 pub mod group_offsets;
+pub mod librdkafka;
 pub mod read_ledger;
 pub mod readers;
 
@@ -27,6 +29,7 @@ use anyhow::{Context, Result, ensure};
 use cluster::{BULK_LOG, HealingCluster};
 use faults::{ClusterFault, FaultTarget};
 use figures::{FaultPeriod, WriteFigures};
+use librdkafka::{LIBRDKAFKA_LOG, LibrdkafkaProducer};
 use readers::ContinuousReaders;
 use std::time::{Duration, Instant};
 
@@ -50,6 +53,7 @@ pub struct FailoverRun {
     /// The nodes.
     pub cluster: HealingCluster,
     load: IdempotentLoad,
+    librdkafka: LibrdkafkaProducer,
     readers: ContinuousReaders,
     faults: Vec<FaultPeriod>,
 }
@@ -61,7 +65,9 @@ impl FailoverRun {
         cluster.create_log(LOG, PARTITIONS)?;
         // No log can be created while the Obelisks are dead.
         cluster.create_log(BULK_LOG, 1)?;
+        cluster.create_log(LIBRDKAFKA_LOG, 1)?;
         let brokers = cluster.brokers();
+        let librdkafka = LibrdkafkaProducer::start(brokers[0])?;
         let load = IdempotentLoad::start_in_cluster(
             &brokers,
             LOG,
@@ -70,7 +76,7 @@ impl FailoverRun {
             WRITE_INTERVAL,
         );
         let readers = ContinuousReaders::start(&brokers, LOG, PARTITIONS);
-        let run = FailoverRun { cluster, load, readers, faults: Vec::new() };
+        let run = FailoverRun { cluster, load, librdkafka, readers, faults: Vec::new() };
         run.wait_written("at the start")?;
         Ok(run)
     }
@@ -126,10 +132,11 @@ impl FailoverRun {
     /// A record was lost, doubled, reordered or changed, or a watermark went back.
     #[track_caller]
     pub fn finish(self) -> Result<WriteFigures> {
-        let FailoverRun { cluster, load, readers, faults } = self;
+        let FailoverRun { cluster, load, librdkafka, readers, faults } = self;
         let outcome = load.stop_within(WRITE_TIMEOUT).with_context(|| cluster.log_tails())?;
         let figures = WriteFigures::new(&faults, &outcome.writes);
-        println!("{}", figures.table());
+        let [half, most, max] = [50, 99, 100].map(|percent| figures.pause(percent).as_millis());
+        println!("{}all faults: p50 {half} ms, p99 {most} ms, max {max} ms", figures.table());
         println!("{} batches sent again; error codes {:?}", outcome.resent, outcome.codes);
         let leaders = KafkaClient::connect(cluster.kafka(0))?.leaders(LOG)?;
         let leaders = leaders.into_iter().collect::<Option<Vec<_>>>().context("no leader")?;
@@ -147,6 +154,7 @@ impl FailoverRun {
             }
             assert_none(ledger.anomalies(), format!("reads of partition {partition}"));
         }
+        assert_none(&librdkafka.finish(cluster.kafka(0))?, "records of librdkafka");
         Ok(figures)
     }
 }

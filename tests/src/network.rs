@@ -95,6 +95,14 @@ impl ClusterProcesses {
         &self.members[at].plan
     }
 
+    /// Gives a stopped node another name.
+    pub fn rename(&mut self, at: usize, name: String) {
+        let member = &mut self.members[at];
+        member.plan.arguments.retain(|argument| !argument.starts_with("--node-id="));
+        member.plan.arguments.push(format!("--node-id={name}"));
+        member.name = name;
+    }
+
     /// Starts a stopped node without waiting for it.
     pub fn spawn(&mut self, at: usize) -> Result<()> {
         self.members[at].node = Some(self.members[at].plan.spawn()?);

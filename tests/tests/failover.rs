@@ -58,10 +58,10 @@ fn assert_short_pauses(figures: &WriteFigures, percent: usize) {
 }
 
 /// Runs faults from a seed. The time without a successful write must be short.
-fn run_faults(mut run: FailoverRun) {
+fn run_faults(mut run: FailoverRun, kinds: &[ClusterFault]) {
     let count = if is_full_run() { 200 } else { 20 };
     let mut rng = SeededRng::new(rng::seed());
-    for (fault, target) in choose_faults(&mut rng, count, PARTITIONS) {
+    for (fault, target) in choose_faults(&mut rng, (kinds, count), PARTITIONS) {
         run.inject(fault, target).unwrap();
     }
     assert_short_pauses(&run.finish().unwrap(), 99);
@@ -70,7 +70,7 @@ fn run_faults(mut run: FailoverRun) {
 #[test]
 fn writes_go_on_after_every_fault() {
     let Some(_turn) = turn() else { return };
-    run_faults(FailoverRun::start(1).unwrap());
+    run_faults(FailoverRun::start(1).unwrap(), &ClusterFault::ALL);
 }
 
 #[test]
@@ -78,7 +78,9 @@ fn writes_go_on_after_every_fault_without_obelisks() {
     let Some(_turn) = turn() else { return };
     let mut run = FailoverRun::start(3).unwrap();
     run.cluster.kill_obelisks().unwrap();
-    run_faults(run);
+    let mut kinds = ClusterFault::ALL.to_vec();
+    kinds.retain(|kind| *kind != ClusterFault::EmptyDisk);
+    run_faults(run, &kinds);
 }
 
 /// The leaders before, during and after a pause of one Pyramid.

@@ -2,7 +2,7 @@
 
 use crate::batch::{PlainRecord, encode};
 use crate::broker_search::{BrokerSearch, SearchedService};
-use crate::http;
+use crate::http::{self, HttpResponse};
 use crate::kafka::{KafkaClient, PartitionState};
 use crate::network::ClusterProcesses;
 use crate::network::hosts::{self, NetworkHosts};
@@ -12,7 +12,7 @@ use crate::volume::{self, Volume};
 use crate::wait;
 use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::fs;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -20,6 +20,8 @@ use tempfile::TempDir;
 
 /// The time until all copies are in sync again.
 const IN_SYNC_TIMEOUT: Duration = Duration::from_secs(60);
+/// The pause between two questions about the copies. More questions would slow down the nodes.
+const ASK_INTERVAL: Duration = Duration::from_millis(20);
 /// The time until a node notices that its disk is full.
 const DISK_FULL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The size of each disk. Its image is sparse.
@@ -39,6 +41,8 @@ pub struct HealingCluster {
     pub hosts: NetworkHosts,
     disks: Vec<Volume>,
     obelisks: usize,
+    /// The number of Pyramids that were replaced.
+    replaced: usize,
     _folder: TempDir,
 }
 
@@ -69,7 +73,8 @@ impl HealingCluster {
             hosts.configure(at, plan)
         });
         let processes = processes.start()?;
-        let cluster = HealingCluster { processes, hosts, disks, obelisks, _folder: folder };
+        let cluster =
+            HealingCluster { processes, hosts, disks, obelisks, replaced: 0, _folder: folder };
         let are_brokers = || {
             (0..PYRAMIDS).all(|at| {
                 let client = KafkaClient::connect(cluster.kafka(at));
@@ -127,12 +132,22 @@ impl HealingCluster {
         coordinator.with_context(|| format!("{group} has no coordinator: code {code}"))
     }
 
+    /// The Pyramid that leads the Raft group of the three.
+    pub fn controller(&self) -> Result<usize> {
+        let leads = |pyramid: &usize| {
+            let tree = http::get(self.plan(*pyramid).http(), "/v1/actors");
+            tree.and_then(|tree| tree.json()).is_ok_and(|tree| has_leading_controller(&tree))
+        };
+        wait::until(IN_SYNC_TIMEOUT, || (0..PYRAMIDS).find(leads)).context("no controller")
+    }
+
     /// Waits until every Pyramid says that each partition has a leader and all copies are in sync.
     pub fn wait_in_sync(&self, log: &str) -> Result<()> {
         let is_whole = |state: &PartitionState| {
             state.leader.is_some() && state.copies > 0 && state.in_sync == state.copies
         };
         let are_whole = || {
+            std::thread::sleep(ASK_INTERVAL);
             (0..PYRAMIDS).all(|pyramid| {
                 self.partitions(pyramid, log).is_ok_and(|all| all.iter().all(is_whole))
             })
@@ -156,6 +171,34 @@ impl HealingCluster {
     pub fn start_again(&mut self, pyramid: usize) -> Result<()> {
         self.processes.spawn(self.obelisks + pyramid)?;
         self.processes.wait_ready(self.obelisks + pyramid)
+    }
+
+    /// Empties the disk of a dead Pyramid, and starts a new node there. Gives it the copies of the old
+    /// one, as an operator would.
+    pub fn replace(&mut self, pyramid: usize) -> Result<()> {
+        let at = self.obelisks + pyramid;
+        fs::remove_dir_all(&self.plan(pyramid).data_dir)?;
+        self.replaced += 1;
+        let old = format!("/v1/nodes/{}", self.processes.name(at));
+        let new = format!("pyramid-{}", PYRAMIDS + self.replaced);
+        self.processes.rename(at, new.clone());
+        self.start_again(pyramid)?;
+        let witness = self.plan((pyramid + 1) % PYRAMIDS).http();
+        // The first request waits until the new node is known, the second one until the old one is no
+        // longer needed.
+        let replace = || http::post(witness, &format!("{old}/replace"), &json!({ "with": new }));
+        self.repeat_until_accepted(replace)?;
+        self.repeat_until_accepted(|| http::request(witness, "DELETE", &old, None))
+    }
+
+    fn repeat_until_accepted(&self, request: impl Fn() -> Result<HttpResponse>) -> Result<()> {
+        let mut last = None;
+        let is_accepted = wait::holds(IN_SYNC_TIMEOUT, || {
+            std::thread::sleep(ASK_INTERVAL);
+            last.insert(request()).as_ref().is_ok_and(|response| response.status == 200)
+        });
+        ensure!(is_accepted, "{last:?}\n{}", self.log_tails());
+        Ok(())
     }
 
     /// SIGTERM. The process must exit successfully.
@@ -215,4 +258,11 @@ impl HealingCluster {
     fn plan(&self, pyramid: usize) -> &crate::node::NodePlan {
         self.processes.at(self.obelisks + pyramid)
     }
+}
+
+/// True if this actor or one below it leads a circle with partitions.
+fn has_leading_controller(actor: &Value) -> bool {
+    let details = &actor["details"];
+    actor["kind"] == "controller" && details["leads"] == "true" && details["partitions"] != "0"
+        || actor["children"].as_array().is_some_and(|all| all.iter().any(has_leading_controller))
 }

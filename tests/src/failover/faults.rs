@@ -26,11 +26,14 @@ pub enum ClusterFault {
     LoseNeighbour,
     /// The disk is full.
     FullDisk,
+    /// SIGKILL, and the disk is lost. A new node on the same host replaces the old one. This needs an
+    /// Obelisk.
+    EmptyDisk,
 }
 
 impl ClusterFault {
     /// All faults.
-    pub const ALL: [ClusterFault; 10] = [
+    pub const ALL: [ClusterFault; 11] = [
         ClusterFault::Kill,
         ClusterFault::Restart,
         ClusterFault::Pause(Duration::from_millis(150)),
@@ -41,6 +44,7 @@ impl ClusterFault {
         ClusterFault::LoseSent,
         ClusterFault::LoseNeighbour,
         ClusterFault::FullDisk,
+        ClusterFault::EmptyDisk,
     ];
 }
 
@@ -55,6 +59,7 @@ impl fmt::Display for ClusterFault {
             ClusterFault::LoseSent => f.write_str("its packets are lost"),
             ClusterFault::LoseNeighbour => f.write_str("disconnected from a neighbour"),
             ClusterFault::FullDisk => f.write_str("full disk"),
+            ClusterFault::EmptyDisk => f.write_str("replaced, with an empty disk"),
         }
     }
 }
@@ -66,26 +71,26 @@ pub enum FaultTarget {
     Head(usize),
     /// The Pyramid that comes so many places after the leader of this partition.
     Member(usize, usize),
-    /// This Pyramid.
-    Any(usize),
+    /// The Pyramid that leads the Raft group of the three.
+    Controller,
 }
 
 /// Chooses faults. Each kind comes equally often.
 pub fn choose_faults(
     rng: &mut SeededRng,
-    count: usize,
+    (all, count): (&[ClusterFault], usize),
     partitions: usize,
 ) -> Vec<(ClusterFault, FaultTarget)> {
     let mut kinds = Vec::new();
     let choose = |_| {
         if kinds.is_empty() {
-            kinds.extend(ClusterFault::ALL);
+            kinds.extend_from_slice(all);
         }
         let fault = kinds.swap_remove(rng.below(kinds.len()));
         let target = match rng.below(4) {
             0 | 1 => FaultTarget::Head(rng.below(partitions)),
             2 => FaultTarget::Member(rng.below(partitions), 1 + rng.below(PYRAMIDS - 1)),
-            _ => FaultTarget::Any(rng.below(PYRAMIDS)),
+            _ => FaultTarget::Controller,
         };
         (fault, target)
     };
@@ -98,7 +103,7 @@ impl FaultTarget {
         let (partition, distance) = match self {
             FaultTarget::Head(partition) => (partition, 0),
             FaultTarget::Member(partition, distance) => (partition, distance),
-            FaultTarget::Any(pyramid) => return Ok(pyramid),
+            FaultTarget::Controller => return cluster.controller(),
         };
         let leaders = cluster.leaders(0, log)?;
         let leader = leaders.get(partition).copied().flatten().context("no leader")?;
@@ -111,7 +116,7 @@ impl ClusterFault {
     pub fn begin(self, cluster: &mut HealingCluster, pyramid: usize) -> Result<()> {
         let host = cluster.host(pyramid);
         match self {
-            ClusterFault::Kill => cluster.kill(pyramid),
+            ClusterFault::Kill | ClusterFault::EmptyDisk => cluster.kill(pyramid),
             ClusterFault::Restart => {
                 cluster.kill(pyramid)?;
                 cluster.start_again(pyramid)
@@ -147,6 +152,7 @@ impl ClusterFault {
             ClusterFault::Kill => cluster.start_again(pyramid),
             ClusterFault::Restart | ClusterFault::Pause(_) => Ok(()),
             ClusterFault::FullDisk => cluster.free_disk(pyramid),
+            ClusterFault::EmptyDisk => cluster.replace(pyramid),
             _ => cluster.hosts.heal(),
         }
     }
@@ -158,7 +164,7 @@ mod tests {
 
     #[test]
     fn each_kind_comes_equally_often_and_a_seed_repeats_the_run() {
-        let choose = |seed| choose_faults(&mut SeededRng::new(seed), 20, 3);
+        let choose = |seed| choose_faults(&mut SeededRng::new(seed), (&ClusterFault::ALL, 22), 3);
         for fault in ClusterFault::ALL {
             assert_eq!(choose(7).iter().filter(|(chosen, _)| *chosen == fault).count(), 2);
         }
