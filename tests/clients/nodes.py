@@ -1,0 +1,121 @@
+"""An Obelisk and three Pyramids in processes of their own, on free ports of this host."""
+
+import json
+import os
+import socket
+import subprocess
+import time
+import urllib.request
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+TIMEOUT_S = 90
+
+
+def wait_until(condition, what, interval_s=0.02):
+    """Returns the first true result of `condition`."""
+    deadline = time.monotonic() + TIMEOUT_S
+    while not (result := condition()):
+        if time.monotonic() > deadline:
+            raise TimeoutError(f"{what}: not within {TIMEOUT_S} s")
+        time.sleep(interval_s)
+    return result
+
+
+def free_addresses(count):
+    with ExitStack() as stack:
+        sockets = [
+            stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)
+        ]
+        return [f"127.0.0.1:{one.getsockname()[1]}" for one in sockets]
+
+
+class Node:
+    """A process with its data below `folder`. It keeps its addresses over restarts."""
+
+    def __init__(self, binary, folder, name, role, addresses, obelisk=None):
+        self.kafka, self.http, self.link = addresses
+        self.output = Path(folder) / f"{name}.out"
+        self.log = Path(folder) / f"{name}.log"
+        listen = {"--listen-addr": self.kafka, "--link-addr": self.link}
+        flags = {
+            "--role": role,
+            "--node-id": name,
+            "--data-dir": Path(folder) / name,
+            "--cookie-file": Path(folder) / "cookie",
+            "--http-addr": self.http,
+            "--end-with": os.getpid(),
+            **({"--listen-addr": self.link} if role == "obelisk" else listen),
+            **({"--pharaoh-endpoints": obelisk.link} if obelisk else {}),
+        }
+        self.command = [binary, *(f"{flag}={value}" for flag, value in flags.items())]
+        self.process = None
+
+    def start(self):
+        with self.output.open("w") as output, self.log.open("a") as log:
+            self.process = subprocess.Popen(self.command, stdout=output, stderr=log)
+        wait_until(self._is_ready, "the start of a node")
+        return self
+
+    def _is_ready(self):
+        if self.process.poll() is not None:
+            raise RuntimeError(f"a node has ended:\n{self.log.read_text()[-2000:]}")
+        return "ready" in self.output.read_text().splitlines()
+
+    def kill(self):
+        if self.process:
+            self.process.kill()
+            self.process.wait()
+
+    def request(self, path, body=None):
+        data = None if body is None else json.dumps(body).encode()
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with opener.open(f"http://{self.http}{path}", data, TIMEOUT_S) as response:
+            return json.load(response)
+
+    def number(self):
+        """Its Kafka broker id."""
+        nodes = self.request("/v1/cluster")["nodes"]
+        return next(node["number"] for node in nodes if node["kafka"] == self.kafka)
+
+    def processor_s(self):
+        fields = Path(f"/proc/{self.process.pid}/stat").read_text().rsplit(") ", 1)[1].split()
+        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+    def peak_memory_mb(self):
+        status = Path(f"/proc/{self.process.pid}/status").read_text()
+        return int(status.split("VmHWM:")[1].split()[0]) * 1024 / 1e6
+
+
+@contextmanager
+def single_node(binary, folder):
+    """A node with both roles."""
+    node = Node(binary, folder, "node", "obelisk,pyramid", free_addresses(3))
+    try:
+        yield node.start()
+    finally:
+        node.kill()
+
+
+@contextmanager
+def three_pyramids(binary, folder):
+    """The Pyramids, once each of them sees the other ones."""
+    addresses = free_addresses(12)
+    obelisk = Node(binary, folder, "obelisk", "obelisk", addresses[:3])
+    pyramids = [
+        Node(binary, folder, f"pyramid-{at}", "pyramid", addresses[3 * at : 3 * at + 3], obelisk)
+        for at in (1, 2, 3)
+    ]
+
+    def sees_all(pyramid):
+        nodes = pyramid.request("/v1/nodes")["nodes"]
+        return sum(node["role"] == "pyramid" and node["up"] is True for node in nodes) == 3
+
+    try:
+        for node in [obelisk, *pyramids]:
+            node.start()
+        wait_until(lambda: all(map(sees_all, pyramids)), "the links between the Pyramids")
+        yield pyramids
+    finally:
+        for node in [*pyramids, obelisk]:
+            node.kill()
