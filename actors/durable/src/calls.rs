@@ -5,6 +5,7 @@
 //! keyed actor has none, and refuses them.
 
 use crate::actors::KindCode;
+use crate::identity::check_kind_of_application;
 use crate::protocol::{
     ShardCommand, ShardOperation, ShardRequest, ShardResponse, shard_name, signature_hash,
 };
@@ -74,11 +75,35 @@ impl DurableActors {
         command: Envelope,
         options: CommandOptions,
     ) -> Result<Envelope, ApiError> {
-        let mode = match self.0.kind(actor.kind()).map(|kind| kind.code) {
-            Some(KindCode::Keyed(_)) => CallMode::KeyedCall,
-            Some(KindCode::Durable(_)) | None => CallMode::Durable,
-        };
+        let mode = if self.is_keyed(actor) { CallMode::KeyedCall } else { CallMode::Durable };
         reply_of(self.command(actor, command, None, &options, mode).await?)
+    }
+
+    /// Like `call`, without the reply. Returns when a keyed actor has the message in its mailbox, or
+    /// a durable actor has committed it.
+    ///
+    /// # Errors
+    /// As [`call`](DurableActors::call).
+    pub async fn send(
+        &self,
+        actor: &ActorIdentity,
+        command: Envelope,
+        options: CommandOptions,
+    ) -> Result<(), ApiError> {
+        let mode = if self.is_keyed(actor) { CallMode::KeyedSend } else { CallMode::Durable };
+        self.command(actor, command, None, &options, mode).await.map(|_| ())
+    }
+
+    /// The actor of an address `kind/key` from outside the cluster. `None` if it cannot be a keyed or
+    /// durable actor: the cluster has none, or the kind is not one that applications can host.
+    pub fn parse_address(&self, address: &str) -> Option<Result<ActorIdentity, ApiError>> {
+        let (kind, key) = address.split_once('/')?;
+        check_kind_of_application(kind).ok().and(self.0.partition(0))?;
+        Some(ActorIdentity::new(kind, key))
+    }
+
+    fn is_keyed(&self, actor: &ActorIdentity) -> bool {
+        self.0.kind(actor.kind()).is_some_and(|kind| matches!(kind.code, KindCode::Keyed(_)))
     }
 
     /// The committed state of a durable actor. A deposed node may answer with an earlier one.
@@ -162,6 +187,12 @@ impl DurableActors {
             }
             let message = Envelope::encode(BodyFormat::Postcard, &request)?;
             let error = match self.attempt(actor, shard, message, deadline).await {
+                // This attempt has failed, which says nothing about the earlier one.
+                Ok(ShardResponse::Failed(error))
+                    if is_unknown && error.code != ErrorCode::Timeout =>
+                {
+                    return Err(unknown_outcome(actor, &error.message));
+                }
                 Ok(ShardResponse::Failed(error)) => return Err(error),
                 Ok(ShardResponse::Refused(error)) => error,
                 Ok(ShardResponse::NotHosted) => self.not_hosted(actor, shard),
