@@ -1,8 +1,8 @@
 //! The handle of a node's keyed and durable actors: the kinds that it hosts, and the log `__actors`.
 
-use crate::calls::CommandLanes;
 use crate::identity::check_kind;
 use crate::keyed::KeyedKind;
+use crate::lanes::CommandLanes;
 use crate::metrics::ShardCounters;
 use crate::mutation::ActiveMutation;
 use crate::protocol::signature_hash;

@@ -52,9 +52,8 @@ pub(crate) struct StartedKeyedActor {
 /// Sends messages to one keyed actor, on whichever node it runs. A message is delivered at most
 /// once.
 pub struct KeyedHandle<Q, A> {
-    actors: DurableActors,
-    /// An invalid kind or key is reported by the calls.
-    actor: Result<ActorIdentity, ApiError>,
+    /// An error, such as an invalid key, is reported by the calls.
+    target: Result<(DurableActors, ActorIdentity), ApiError>,
     types: PhantomData<fn(Q) -> A>,
 }
 
@@ -87,8 +86,16 @@ impl DurableActors {
 
     /// The keyed actor of this kind with this key.
     pub fn keyed_actor<Q, A>(&self, kind: &str, key: &str) -> KeyedHandle<Q, A> {
-        let actor = ActorIdentity::new(kind, key);
-        KeyedHandle { actors: self.clone(), actor, types: PhantomData }
+        let target = ActorIdentity::new(kind, key).map(|actor| (self.clone(), actor));
+        KeyedHandle { target, types: PhantomData }
+    }
+}
+
+impl<Q, A> KeyedHandle<Q, A> {
+    /// A handle whose calls all fail with this error, for a node that cannot reach actors.
+    #[doc(hidden)]
+    pub fn failing(error: ApiError) -> KeyedHandle<Q, A> {
+        KeyedHandle { target: Err(error), types: PhantomData }
     }
 }
 
@@ -98,9 +105,9 @@ impl<Q: Serialize, A: DeserializeOwned> KeyedHandle<Q, A> {
     /// # Errors
     /// As `call`, with a timeout of 30 s.
     pub async fn send(&self, message: Q) -> Result<(), ApiError> {
-        let (actor, options) = (self.actor.clone()?, CommandOptions::within(SEND_TIMEOUT));
-        let sent =
-            self.actors.command_typed::<Q, A>(&actor, message, &options, CallMode::KeyedSend);
+        let (actors, actor) = self.target.as_ref().map_err(ApiError::clone)?;
+        let options = CommandOptions::within(SEND_TIMEOUT);
+        let sent = actors.command_typed::<Q, A>(actor, message, &options, CallMode::KeyedSend);
         sent.await.map(|_| ())
     }
 
@@ -110,21 +117,21 @@ impl<Q: Serialize, A: DeserializeOwned> KeyedHandle<Q, A> {
     /// `timeout` and `actor-failed` if the actor may have handled the message; `actor-not-found` if
     /// its node does not host the kind.
     pub async fn call(&self, message: Q, timeout: Duration) -> Result<A, ApiError> {
-        let (actor, options) = (self.actor.clone()?, CommandOptions::within(timeout));
-        let sent =
-            self.actors.command_typed::<Q, A>(&actor, message, &options, CallMode::KeyedCall);
+        let (actors, actor) = self.target.as_ref().map_err(ApiError::clone)?;
+        let options = CommandOptions::within(timeout);
+        let sent = actors.command_typed::<Q, A>(actor, message, &options, CallMode::KeyedCall);
         reply_of(sent.await?)?.decode()
     }
 }
 
 impl<Q, A> Clone for KeyedHandle<Q, A> {
     fn clone(&self) -> KeyedHandle<Q, A> {
-        KeyedHandle { actors: self.actors.clone(), actor: self.actor.clone(), types: PhantomData }
+        KeyedHandle { target: self.target.clone(), types: PhantomData }
     }
 }
 
 impl<Q, A> fmt::Debug for KeyedHandle<Q, A> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_tuple("KeyedHandle").field(&self.actor).finish()
+        formatter.debug_tuple("KeyedHandle").field(&self.target).finish()
     }
 }

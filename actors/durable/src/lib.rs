@@ -26,6 +26,7 @@ mod identity;
 mod instances;
 mod keyed;
 mod kind;
+mod lanes;
 mod metrics;
 mod mutation;
 mod outbox;

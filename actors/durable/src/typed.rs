@@ -97,9 +97,8 @@ impl<E> CommandEffects<E> {
 
 /// Sends commands to one durable actor, on whichever node it runs.
 pub struct DurableHandle<K> {
-    actors: DurableActors,
-    /// An invalid key is reported by the calls.
-    actor: Result<ActorIdentity, ApiError>,
+    /// An error, such as an invalid key, is reported by the calls.
+    target: Result<(DurableActors, ActorIdentity), ApiError>,
     kind: PhantomData<fn() -> K>,
 }
 
@@ -115,12 +114,18 @@ impl DurableActors {
 
     /// The actor of this kind with this key.
     pub fn durable<K: DurableActor>(&self, key: &str) -> DurableHandle<K> {
-        let actor = ActorIdentity::new(K::KIND, key);
-        DurableHandle { actors: self.clone(), actor, kind: PhantomData }
+        let target = ActorIdentity::new(K::KIND, key).map(|actor| (self.clone(), actor));
+        DurableHandle { target, kind: PhantomData }
     }
 }
 
 impl<K: DurableActor> DurableHandle<K> {
+    /// A handle whose calls all fail with this error, for a node that cannot reach actors.
+    #[doc(hidden)]
+    pub fn failing(error: ApiError) -> DurableHandle<K> {
+        DurableHandle { target: Err(error), kind: PhantomData }
+    }
+
     /// Executes a command once and returns its reply, also if nodes fail meanwhile. The reply to a
     /// command without effects may come from a node that was just deposed.
     ///
@@ -163,7 +168,8 @@ impl<K: DurableActor> DurableHandle<K> {
     /// # Errors
     /// As `call`.
     pub async fn state(&self, timeout: Duration) -> Result<K::State, ApiError> {
-        let state = self.actors.state(&self.actor.clone()?, timeout).await?;
+        let (actors, actor) = self.target.as_ref().map_err(ApiError::clone)?;
+        let state = actors.state(actor, timeout).await?;
         decode_state::<K>(state.as_deref())
     }
 
@@ -172,21 +178,22 @@ impl<K: DurableActor> DurableHandle<K> {
         command: K::Command,
         options: CommandOptions,
     ) -> Result<K::Reply, ApiError> {
-        let (actor, mode) = (self.actor.clone()?, CallMode::Durable);
-        let response = self.actors.command_typed::<_, K::Reply>(&actor, command, &options, mode);
+        let (actors, actor) = self.target.as_ref().map_err(ApiError::clone)?;
+        let response =
+            actors.command_typed::<_, K::Reply>(actor, command, &options, CallMode::Durable);
         reply_of(response.await?)?.decode()
     }
 }
 
 impl<K> Clone for DurableHandle<K> {
     fn clone(&self) -> DurableHandle<K> {
-        DurableHandle { actors: self.actors.clone(), actor: self.actor.clone(), kind: PhantomData }
+        DurableHandle { target: self.target.clone(), kind: PhantomData }
     }
 }
 
 impl<K> fmt::Debug for DurableHandle<K> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_tuple("DurableHandle").field(&self.actor).finish()
+        formatter.debug_tuple("DurableHandle").field(&self.target).finish()
     }
 }
 
