@@ -1,2 +1,7 @@
-//! What using Pyralog feels like: the scripts beside this package, and the year
-//! of flights in `data/`. The whole-system tests run every one of them.
+//! Examples: the programs in `src/bin`, the scripts beside this package, and the year of flights in
+//! `data/`. The tests run every one of them.
+
+/// Compiles the code in the guide.
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/actors.md")]
+struct ActorsGuide;

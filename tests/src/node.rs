@@ -9,7 +9,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::process::{Child, ExitStatus};
+use std::process::{Child, Command, ExitStatus};
 use std::time::Duration;
 
 /// The time limit for a start on a busy machine.
@@ -51,6 +51,8 @@ pub struct NodePlan {
     pub host: Ipv4Addr,
     /// A command that runs the node, such as `ip netns exec NAME`.
     pub launcher: Vec<String>,
+    /// A program that embeds a node and runs instead of `pyralog`. See [`NodePlan::embedded`].
+    pub program: Option<PathBuf>,
     /// Further arguments.
     pub arguments: Vec<String>,
     /// Further environment variables.
@@ -69,6 +71,7 @@ impl NodePlan {
             link_port: ports::free(),
             host: Ipv4Addr::LOCALHOST,
             launcher: Vec::new(),
+            program: None,
             arguments: Vec::new(),
             environment: Vec::new(),
         }
@@ -94,6 +97,30 @@ impl NodePlan {
             .argument(format!("--pharaoh-endpoints={}", endpoints.join(",")))
     }
 
+    /// A program that embeds a node at `data` in its working directory, and prints `ready`. It joins
+    /// the Obelisks at these ports, or is a cluster of its own without any. Its settings come from
+    /// the environment.
+    pub fn embedded(program: &str, folder: &Path, name: &str, obelisks: &[u16]) -> NodePlan {
+        let output = folder.join(name);
+        let plan = NodePlan {
+            program: Some(program.into()),
+            ..NodePlan::new(&output.join("data"), &output)
+        };
+        let endpoints: Vec<_> = obelisks.iter().map(|port| format!("127.0.0.1:{port}")).collect();
+        let settings = [
+            ("NODE_ID", name.to_owned()),
+            ("COOKIE_FILE", folder.join("cookie").display().to_string()),
+            ("PHARAOH_ENDPOINTS", endpoints.join(",")),
+            ("LISTEN_ADDR", plan.kafka().to_string()),
+            ("HTTP_ADDR", plan.http().to_string()),
+            ("LINK_ADDR", plan.link().to_string()),
+        ];
+        let settings = settings.into_iter().filter(|(_, value)| !value.is_empty());
+        settings.fold(plan, |plan, (key, value)| {
+            plan.variable(&format!("PYRALOG_PYRAMID_{key}"), value)
+        })
+    }
+
     /// `pyralog dev` with only these arguments.
     pub fn bare(output_dir: &Path, arguments: &[&str]) -> NodePlan {
         NodePlan {
@@ -105,6 +132,7 @@ impl NodePlan {
             link_port: 0,
             host: Ipv4Addr::LOCALHOST,
             launcher: Vec::new(),
+            program: None,
             arguments: arguments.iter().map(|argument| (*argument).to_owned()).collect(),
             environment: Vec::new(),
         }
@@ -146,6 +174,23 @@ impl NodePlan {
     pub fn spawn(&self) -> Result<ServerProcess> {
         fs::create_dir_all(&self.output_dir)?;
         let (stdout, stderr) = (self.output_dir.join("stdout"), self.output_dir.join("stderr"));
+        let mut command = match &self.program {
+            Some(program) => {
+                let mut command = Command::new(program);
+                command.current_dir(&self.output_dir);
+                command
+            }
+            None => self.pyralog_command(),
+        };
+        command.args(&self.arguments);
+        let mut command = binary::launched(&self.launcher, command);
+        command.envs(self.environment.iter().cloned());
+        command.stdout(File::create(&stdout)?).stderr(File::create(&stderr)?);
+        let child = command.spawn().context("cannot start pyralog")?;
+        Ok(ServerProcess { plan: self.clone(), child, stdout, stderr })
+    }
+
+    fn pyralog_command(&self) -> Command {
         let mut command = match self.role {
             Role::Dev => binary::command(["dev"]),
             Role::Obelisk => binary::command(["--role", "obelisk"]),
@@ -163,12 +208,7 @@ impl NodePlan {
             command.args(["--http-addr".to_owned(), self.http().to_string()]);
             command.args(link.map(|link| format!("--link-addr={link}")));
         }
-        command.args(&self.arguments);
-        let mut command = binary::launched(&self.launcher, command);
-        command.envs(self.environment.iter().cloned());
-        command.stdout(File::create(&stdout)?).stderr(File::create(&stderr)?);
-        let child = command.spawn().context("cannot start pyralog")?;
-        Ok(ServerProcess { plan: self.clone(), child, stdout, stderr })
+        command
     }
 
     /// Starts the process and waits until it is ready.
@@ -223,6 +263,11 @@ impl ServerProcess {
     /// Sends SIGTERM.
     pub fn terminate(&self) -> Result<()> {
         self.signal(Signal::TERM)
+    }
+
+    /// Sends SIGINT, as Ctrl-C does.
+    pub fn interrupt(&self) -> Result<()> {
+        self.signal(Signal::INT)
     }
 
     /// Sends a signal.

@@ -1,5 +1,7 @@
 //! `/v1/actors` and `/v1/debug/kill`: the supervision tree, and killing an actor on purpose.
 
+pub mod messages;
+
 use crate::api::KillRequest;
 use crate::error::HttpError;
 use crate::request::JsonBody;

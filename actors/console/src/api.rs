@@ -1,5 +1,6 @@
 //! The JSON documents of `/v1`. The server in this crate and the client in `bin/` share these types.
 
+mod actor;
 mod cluster;
 mod counter;
 mod decimal;
@@ -14,6 +15,7 @@ mod record;
 mod sql;
 mod status;
 
+pub use actor::{NamedActorList, NamedActorSummary};
 pub use cluster::{
     ClusterResponse, NodeDescription, PartitionCopiesDescription, ReplicaDescription,
 };

@@ -70,11 +70,13 @@ fn status_of_code(code: ErrorCode) -> StatusCode {
         ErrorCode::LogNotFound
         | ErrorCode::PartitionNotFound
         | ErrorCode::ActorNotFound
+        | ErrorCode::ProgramNotFound
         | ErrorCode::GroupNotFound
         | ErrorCode::CounterNotFound
         | ErrorCode::KeyNotFound => StatusCode::NOT_FOUND,
         ErrorCode::LogExists
         | ErrorCode::CounterExists
+        | ErrorCode::ActorExists
         | ErrorCode::NodeNameTaken
         | ErrorCode::NodeCopied
         | ErrorCode::GroupNotEmpty
@@ -89,7 +91,10 @@ fn status_of_code(code: ErrorCode) -> StatusCode {
         ErrorCode::RecordTooLarge => StatusCode::PAYLOAD_TOO_LARGE,
         ErrorCode::Overloaded => StatusCode::TOO_MANY_REQUESTS,
         ErrorCode::DiskFull | ErrorCode::CountersExhausted => StatusCode::INSUFFICIENT_STORAGE,
-        ErrorCode::QueryOutOfMemory | ErrorCode::QueryFailed => StatusCode::UNPROCESSABLE_ENTITY,
+        ErrorCode::QueryOutOfMemory | ErrorCode::QueryFailed | ErrorCode::ProgramFault => {
+            StatusCode::UNPROCESSABLE_ENTITY
+        }
+        ErrorCode::ActorFailed => StatusCode::BAD_GATEWAY,
         ErrorCode::Timeout | ErrorCode::QueryOutOfTime => StatusCode::GATEWAY_TIMEOUT,
         ErrorCode::Unavailable
         | ErrorCode::ObeliskAway
@@ -116,6 +121,8 @@ fn status_of_code(code: ErrorCode) -> StatusCode {
         | ErrorCode::GroupNameInvalid
         | ErrorCode::LeaseNameInvalid
         | ErrorCode::QueryInvalid
+        | ErrorCode::MessageInvalid
+        | ErrorCode::ProgramInvalid
         | ErrorCode::RequestInvalid => StatusCode::BAD_REQUEST,
     }
 }

@@ -26,7 +26,6 @@ mod ids;
 mod leases;
 mod logs;
 mod metrics;
-mod murmur2;
 mod nodes;
 mod obelisks;
 mod records;

@@ -141,6 +141,7 @@ pub fn router(context: ConsoleContext) -> Router {
         )))
         .route("/v1/groups", get(groups::list))
         .route("/v1/actors", get(actors::tree))
+        .route("/v1/actors/{*name}", get(actors::messages::list).post(actors::messages::send))
         .route("/v1/debug/kill", post(actors::kill))
         .method_not_allowed_fallback(method_not_allowed)
         .fallback(not_found)
@@ -193,7 +194,7 @@ async fn not_found(uri: Uri) -> HttpError {
          /v1/leases/{{name}}, /v1/leases/{{name}}/acquire, /v1/leases/{{name}}/renew, \
          /v1/leases/{{name}}/release, /v1/obelisks, /v1/obelisks/{{name}}, /v1/counters, \
          /v1/counters/{{name}}, /v1/groups, /v1/groups/{{name}}, /v1/groups/{{name}}/offsets, \
-         /v1/sql, /v1/actors, /v1/debug/kill, /livez, /readyz, /startupz and \
+         /v1/sql, /v1/actors, /v1/actors/{{name}}, /v1/debug/kill, /livez, /readyz, /startupz and \
          /metrics",
         uri.path()
     );

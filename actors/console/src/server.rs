@@ -11,8 +11,10 @@ use crate::metrics::AdditionalMetrics;
 use crate::routes::{ConsoleContext, peer_router, router};
 use crate::status::NodeInfo;
 use pyralog_behaviour::{ChildContext, ChildSpec, Observe, SupervisionTree, Vitals};
+use pyralog_durable::DurableActors;
 use pyralog_env::Clock;
 use pyralog_groups::Groups;
+use pyralog_messaging::Messaging;
 use pyralog_partition::Shen;
 use pyralog_pharaoh::Pharaoh;
 use pyralog_query::Queries;
@@ -52,6 +54,10 @@ pub struct ConsoleArguments {
     pub groups: Option<Groups>,
     /// The query engine; `None` on a node without logs.
     pub queries: Option<Queries>,
+    /// The named actors; `None` on a node without logs.
+    pub messaging: Option<Messaging>,
+    /// The keyed and durable actors. `None` on a node that is only an Obelisk.
+    pub durable: Option<DurableActors>,
     /// The supervision tree. It is set after the start, because it contains this actor.
     pub tree: Arc<OnceLock<SupervisionTree>>,
     /// Constant properties of the node.

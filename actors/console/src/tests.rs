@@ -56,6 +56,8 @@ impl TestConsole {
             pharaoh,
             shen: None,
             groups: None,
+            messaging: None,
+            durable: None,
             queries,
             tree: Arc::default(),
             node_info: node_info(&*clock),

@@ -105,6 +105,12 @@ pub(crate) fn kafka_error(code: ErrorCode) -> i16 {
         ErrorCode::GroupNameInvalid => INVALID_GROUP_ID,
         ErrorCode::DebugDisabled
         | ErrorCode::ActorNotFound
+        | ErrorCode::ActorFailed
+        | ErrorCode::ActorExists
+        | ErrorCode::MessageInvalid
+        | ErrorCode::ProgramNotFound
+        | ErrorCode::ProgramInvalid
+        | ErrorCode::ProgramFault
         | ErrorCode::CounterNotFound
         | ErrorCode::CounterExists
         | ErrorCode::CounterNameInvalid

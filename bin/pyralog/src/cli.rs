@@ -103,7 +103,7 @@ pub enum CliCommand {
         #[command(subcommand)]
         command: ObeliskCommand,
     },
-    /// Show the supervision tree with all actors
+    /// Show the supervision tree; list named actors and send them messages
     Actors(ActorsArguments),
     /// Show the status of the cluster and of a node
     Status {

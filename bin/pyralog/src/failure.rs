@@ -21,7 +21,7 @@ pub enum FailureStatus {
 }
 
 /// Why a command failed.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Failure {
     /// Exit code of the process.
     pub status: FailureStatus,
@@ -61,6 +61,7 @@ impl Failure {
                 ErrorCode::LogNotFound
                 | ErrorCode::PartitionNotFound
                 | ErrorCode::ActorNotFound
+                | ErrorCode::ProgramNotFound
                 | ErrorCode::GroupNotFound
                 | ErrorCode::KeyNotFound
                 | ErrorCode::CounterNotFound,
@@ -86,6 +87,15 @@ impl Failure {
         self.quiet
     }
 
+    /// Writes the message and the help.
+    pub fn explain(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)?;
+        match &self.help {
+            Some(help) => write!(f, "\n  {help}"),
+            None => Ok(()),
+        }
+    }
+
     pub fn exit_code(&self) -> ExitCode {
         if self.quiet { ExitCode::SUCCESS } else { ExitCode::from(self.status as u8) }
     }
@@ -93,11 +103,8 @@ impl Failure {
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "error: {}", self.message)?;
-        match &self.help {
-            Some(help) => write!(f, "\n  {help}"),
-            None => Ok(()),
-        }
+        f.write_str("error: ")?;
+        self.explain(f)
     }
 }
 

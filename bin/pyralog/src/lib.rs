@@ -1,41 +1,93 @@
-//! The `pyralog` program: configuration, command line and node startup.
+//! Pyralog as a library: a node inside your program, with your own actors beside the data.
 //!
-//! - `config`: settings and their origins.
-//! - `data_directory`: lock, identity and boot number of a data directory. `cookie`: the
-//!   secret of the cluster.
-//! - `listeners`, `node`, `run`: a node from startup to shutdown. `local_cluster`: several
-//!   nodes on this machine, for experiments.
-//! - `cli`: the command line. `command`: the subcommands.
-//! - `offline`: reads data directories without a node.
-//! - `client`: a client for the `/v1` API.
-//! - `demo`: example data and queries.
-//! - `bench`: measures throughput and latency.
-//! - `text_file`: reads text files in different encodings.
-//! - `failure`, `output`, `suggest`, `telemetry`: errors, output and logging.
+//! [`Pyralog`] starts the node. `docs/actors.md` is the guide, and `examples/src/bin` has programs
+//! that run. The feature `cli`, which is on by default, adds the command line. Set
+//! `default-features = false` to build without it.
 
-mod bench;
-mod cli;
-mod client;
-mod command;
+// The modules of the node:
+// - `config`: settings and their origins.
+// - `data_directory`: lock, identity and boot number of a data directory. `cookie`: the secret of
+//   the cluster.
+// - `listeners`, `node`, `embedding`: a node from startup to shutdown, and its API.
+// - `text_file`: reads text files in different encodings.
+// - `failure`, `suggest`: errors.
+//
+// The modules of the command line:
+// - `cli`: the command line. `command`: the subcommands.
+// - `run`: a node as the whole process. `local_cluster`: several nodes on this machine.
+// - `offline`: reads data directories without a node.
+// - `client`: a client for the `/v1` API.
+// - `demo`: example data and queries.
+// - `bench`: measures throughput and latency.
+// - `output`, `telemetry`: output and logging.
+
+#![cfg_attr(
+    not(feature = "cli"),
+    allow(dead_code, unused_imports, reason = "the node's modules also serve the command line")
+)]
+
 mod config;
 mod cookie;
 mod data_directory;
-mod demo;
+mod embedding;
 mod failure;
-mod flags;
 mod listeners;
-mod local_cluster;
 mod node;
-mod node_flags;
-mod offline;
-mod output;
-mod run;
-mod signals;
 mod suggest;
-mod telemetry;
 mod text_file;
 
+#[cfg(feature = "cli")]
+mod bench;
+#[cfg(feature = "cli")]
+mod cli;
+#[cfg(feature = "cli")]
+mod client;
+#[cfg(feature = "cli")]
+mod command;
+#[cfg(feature = "cli")]
+mod demo;
+#[cfg(feature = "cli")]
+mod flags;
+#[cfg(feature = "cli")]
+mod local_cluster;
+#[cfg(feature = "cli")]
+mod node_flags;
+#[cfg(feature = "cli")]
+mod offline;
+#[cfg(feature = "cli")]
+mod output;
+#[cfg(feature = "cli")]
+mod run;
+#[cfg(feature = "cli")]
+mod signals;
+#[cfg(feature = "cli")]
+mod telemetry;
+
+pub use embedding::{
+    CounterHandle, LogHandle, LogReader, LogRecord, NodeError, NodeRole, Pyralog, PyralogBuilder,
+    ReadFrom, RecordPosition,
+};
+pub use pyralog_behaviour::{
+    Backoff, ChildContext, ChildSpec, Restart, RestartIntensity, RestartStrategy, SupervisionTree,
+    SupervisorSpec, TreeNode, Vitals,
+};
+pub use pyralog_durable::{
+    ActorOutput, CommandEffects, DurableActor, DurableHandle, DurableMetrics, KeyedContext,
+    KeyedHandle,
+};
+pub use pyralog_messaging::{
+    ActorRequest, Flock, FlockActor, FlockEvent, FlockEvents, FlockMember, NamedActor,
+    PartitionStatus, ReplySender,
+};
+pub use pyralog_model::{ApiError, ErrorCode, NodeNumber, RecordHeader, Remedy, ScarabId};
+/// The version of ractor that the node runs. Use it instead of a dependency of your own.
+pub use ractor;
+
+#[cfg(feature = "cli")]
 pub use cli::main;
 // The tests compare these tables with the documentation and with a running node.
+#[doc(hidden)]
 pub use config::{ConfigSection, KEYS, KeyEffect};
+#[cfg(feature = "cli")]
+#[doc(hidden)]
 pub use demo::{DEMO_TABLES, EXAMPLE_QUERIES};

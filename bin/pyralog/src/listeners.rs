@@ -17,17 +17,37 @@ pub struct Listeners {
     pub link: Arc<TcpListener>,
 }
 
+/// How the user sets addresses, for the advice in an error.
+#[derive(Debug, Clone, Copy)]
+pub enum AddressHelp {
+    Flags,
+    Builder,
+}
+
 impl Listeners {
     /// Binds the sockets that the roles of the node need. With `random_ports` the system chooses
     /// the ports.
-    pub fn bind(settings: &NodeSettings, random_ports: bool) -> Result<Listeners, Failure> {
+    pub fn bind(
+        settings: &NodeSettings,
+        random_ports: bool,
+        help: AddressHelp,
+    ) -> Result<Listeners, Failure> {
         let kafka = settings.pyramid.as_ref();
-        let kafka = kafka.map(|pyramid| bind_kafka(&pyramid.listen_addr, random_ports));
+        let kafka = kafka.map(|pyramid| bind_kafka(&pyramid.listen_addr, random_ports, help));
         Ok(Listeners {
             kafka: kafka.transpose()?,
-            http: Arc::new(bind("http_addr", &settings.http_addr, random_ports)?),
-            link: Arc::new(bind(settings.link_key(), &settings.link_addr, random_ports)?),
+            http: Arc::new(bind("http_addr", &settings.http_addr, random_ports, help)?),
+            link: Arc::new(bind(settings.link_key(), &settings.link_addr, random_ports, help)?),
         })
+    }
+
+    /// Frees the ports, although handles of the stopped node may still hold the sockets.
+    pub fn close(&self) {
+        let kafka = self.kafka.as_deref().unwrap_or_default();
+        for listener in kafka.iter().chain([&*self.http, &*self.link]) {
+            // Where this is not supported, the port is free when the last handle is dropped.
+            let _ = rustix::net::shutdown(listener, rustix::net::Shutdown::Both);
+        }
     }
 
     pub fn kafka_address(&self) -> Option<SocketAddr> {
@@ -51,8 +71,12 @@ fn address(listener: &TcpListener) -> SocketAddr {
 /// Binds the sockets for Kafka clients. `localhost` is 127.0.0.1 for some clients and `::1` for
 /// others, and not all of them try both. Therefore both addresses are bound, unless the port is in
 /// use on the other one.
-fn bind_kafka(configured: &str, random_port: bool) -> Result<Arc<[TcpListener]>, Failure> {
-    let first = bind("listen_addr", configured, random_port)?;
+fn bind_kafka(
+    configured: &str,
+    random_port: bool,
+    help: AddressHelp,
+) -> Result<Arc<[TcpListener]>, Failure> {
+    let first = bind("listen_addr", configured, random_port, help)?;
     let other = other_loopback(address(&first)).and_then(|other| listen(other).ok());
     Ok([first].into_iter().chain(other).collect())
 }
@@ -73,20 +97,28 @@ fn listen(address: impl ToSocketAddrs) -> io::Result<TcpListener> {
     Ok(listener)
 }
 
-fn bind(key: &str, configured: &str, random_port: bool) -> Result<TcpListener, Failure> {
+fn bind(
+    key: &str,
+    configured: &str,
+    random_port: bool,
+    help: AddressHelp,
+) -> Result<TcpListener, Failure> {
     let host = configured.rsplit_once(':').map_or(configured, |(host, _)| host);
     let text = if random_port { format!("{host}:0") } else { configured.to_owned() };
     listen(&text).map_err(|error| {
         let failure = Failure::new(FailureStatus::Failed, format!("cannot listen on {configured} ({key}): {error}"));
-        let flag = key.replace('_', "-");
+        let (flag, random) = match help {
+            AddressHelp::Flags => (format!("--{}", key.replace('_', "-")), "pyralog dev --random-ports"),
+            AddressHelp::Builder => (format!("`.set({key:?}, …)`"), ".random_ports()"),
+        };
         match error.kind() {
             ErrorKind::AddrInUse => {
-                failure.help(format!("another process uses this port: stop it, choose another port with --{flag}, or use `pyralog dev --random-ports`"))
+                failure.help(format!("another process uses this port: stop it, choose another port with {flag}, or use `{random}`"))
             }
             ErrorKind::PermissionDenied => {
-                failure.help(format!("ports below 1024 require privileges: choose another port with --{flag}"))
+                failure.help(format!("ports below 1024 require privileges: choose another port with {flag}"))
             }
-            _ => failure.help(format!("choose an address of this machine with --{flag}")),
+            _ => failure.help(format!("choose an address of this machine with {flag}")),
         }
     })
 }
@@ -99,7 +131,7 @@ mod tests {
     #[test]
     fn both_loopback_addresses_are_bound() {
         for host in ["127.0.0.1", "localhost"] {
-            let sockets = bind_kafka(&format!("{host}:9092"), true).unwrap();
+            let sockets = bind_kafka(&format!("{host}:9092"), true, AddressHelp::Flags).unwrap();
             for socket in sockets.iter() {
                 TcpStream::connect(address(socket)).unwrap();
             }

@@ -42,6 +42,8 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// first.
 const DECISION_TIMEOUT: Duration = Duration::from_secs(8);
 
+/// How long a node that stops waits until its actors have handled their messages.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a node that stops waits until other nodes lead its partitions.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -99,6 +101,11 @@ impl RunningNode {
         })?;
         let pharaoh_endpoints = options.settings.pharaoh_endpoints.clone();
         Ok(RunningNode { tree, start, restored: options.restored, pharaoh_endpoints })
+    }
+
+    /// The tree and the handles that outlive its actors.
+    pub fn parts(&self) -> &NodeTree {
+        &self.tree
     }
 
     /// Registers this start with the Obelisks. Waits until an Obelisk responds.
@@ -222,12 +229,13 @@ impl RunningNode {
         self.tree.gauges.as_ref().is_none_or(|gauges| gauges.has_ended_clean())
     }
 
-    /// Lets other nodes lead the partitions of this one. Then stops listeners, partitions, store and
-    /// coordination, in this order.
+    /// Lets the application's actors handle their messages, and other nodes lead the partitions of
+    /// this one. Then stops listeners, partitions, store and coordination, in this order.
     ///
     /// # Errors
     /// Fails if the shutdown takes longer than `timeout` or is not clean.
-    pub async fn shutdown(self, timeout: Duration) -> Result<(), Failure> {
+    pub async fn shutdown(&self, timeout: Duration) -> Result<(), Failure> {
+        self.tree.messaging.drain(DRAIN_TIMEOUT).await;
         if let Some(shen) = &self.tree.shen {
             shen.hand_over(HAND_OVER_TIMEOUT).await;
         }
@@ -384,6 +392,7 @@ fn pyramid_arguments(
             log_settings,
         },
         producer_id_expiration: pyramid.producer_id_expiration,
+        actor_idle_timeout: pyramid.actor_idle_timeout,
         group_settings: GroupSettings {
             initial_rebalance_delay: pyramid.group_rebalance_delay,
             offsets_retention: pyramid.group_offsets_retention,
@@ -443,6 +452,8 @@ fn advertised_addresses(options: &NodeStartOptions<'_>) -> BTreeMap<String, Stri
         ("link".to_owned(), reachable_address(listeners.link_address())),
     ]);
     addresses.extend(kafka.map(|address| ("kafka".to_owned(), address)));
+    let (capability, version) = pyralog_durable::ACTORS_CAPABILITY;
+    addresses.insert(capability.to_owned(), version.to_owned());
     addresses
 }
 

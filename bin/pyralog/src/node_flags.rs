@@ -1,7 +1,7 @@
 //! Flags that start a node. Flags that set a configuration key override all other sources. They
 //! set keys of `[obelisk]` if the node is only an Obelisk, otherwise of `[pyramid]`.
 
-use crate::config::ConfigLayers;
+use crate::config::{ConfigLayers, process_environment};
 use clap::{Args, ValueEnum};
 use pyralog_directory::Roles;
 use std::path::PathBuf;
@@ -130,11 +130,8 @@ impl NodeFlags {
         ConfigLayers {
             dev,
             file: self.config.clone(),
-            environment: std::env::vars_os()
-                .filter_map(|(name, value)| {
-                    Some((name.into_string().ok()?, value.into_string().ok()?))
-                })
-                .collect(),
+            environment: process_environment(),
+            assignments: Vec::new(),
             flags: flags.into_iter().filter_map(|(name, value)| Some((name, value?))).collect(),
             roles: self.roles(),
         }

@@ -1,19 +1,17 @@
 //! Runs a node with the settings from flags, environment and file.
 
-mod lifecycle;
+mod process;
 
-use crate::config::{ConfigSettingRow, NodeSettings};
+use crate::config::NodeSettings;
 use crate::data_directory::TemporaryDirectory;
 use crate::failure::{Failure, FailureStatus};
 use crate::node_flags::NodeFlags;
-use lifecycle::{RunParameters, run_node};
+use process::{RunParameters, run_node};
 use pyralog_env::{RealDisk, RealEntropy};
-use pyralog_query::ConfigRow;
-use std::sync::Arc;
 
 /// Runs `pyralog` without a subcommand: a node with the configured data directory.
 pub fn node(flags: NodeFlags) -> Result<(), Failure> {
-    let (settings, config) = settings(&flags, false)?;
+    let (settings, config) = NodeSettings::load(&flags.config_layers(false))?;
     in_runtime(RunParameters {
         settings,
         config,
@@ -35,7 +33,7 @@ pub fn dev(flags: NodeFlags, random_ports: bool, demo: bool) -> Result<(), Failu
         return Err(Failure::new(FailureStatus::Usage, message)
             .help("omit --role, or start a node with one role by `pyralog --role ROLE`"));
     }
-    let (mut settings, config) = settings(&flags, true)?;
+    let (mut settings, config) = NodeSettings::load(&flags.config_layers(true))?;
     let temporary = match flags.data_dir {
         Some(_) => None,
         None => Some(TemporaryDirectory::create(&RealDisk, &std::env::temp_dir(), &RealEntropy)?),
@@ -64,24 +62,6 @@ pub fn dev(flags: NodeFlags, random_ports: bool, demo: bool) -> Result<(), Failu
         }
         _ => outcome,
     }
-}
-
-fn settings(flags: &NodeFlags, dev: bool) -> Result<(NodeSettings, Arc<[ConfigRow]>), Failure> {
-    let configuration = flags.config_layers(dev).read()?;
-    let settings = NodeSettings::of(&configuration, flags.roles());
-    settings.check()?;
-    settings.check_roles()?;
-    settings.check_reach()?;
-    for warning in settings.warnings() {
-        tracing::warn!("{warning}");
-    }
-    for (row, reason) in configuration.ignored_settings(flags.roles()) {
-        let ConfigSettingRow { key, value, origin, .. } = row;
-        tracing::warn!("{key} = {} ({origin}) has no effect: {reason}", value.unwrap_or_default());
-    }
-    let row =
-        |ConfigSettingRow { key, value, origin, .. }| ConfigRow { key, value, source: origin };
-    Ok((settings, configuration.check_rows().into_iter().map(row).collect()))
 }
 
 fn in_runtime(parameters: RunParameters) -> Result<(), Failure> {

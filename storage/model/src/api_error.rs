@@ -89,7 +89,7 @@ error_codes! {
     StorageCorrupt, "storage-corrupt", Repair, "Stored bytes do not match their checksum; they were not served.";
     NotSupported, "not-supported", GiveUp, "This version does not support the feature.";
     DebugDisabled, "debug-disabled", GiveUp, "Fault injection is off; start the node with --debug-faults.";
-    ActorNotFound, "actor-not-found", GiveUp, "No actor has this path.";
+    ActorNotFound, "actor-not-found", GiveUp, "No actor has this name or path.";
     Internal, "internal", Repair, "A bug: please report it with the log.";
     DirectoryDiverged, "directory-diverged", Repair, "The Obelisk's directory is older than this node's copy, or has a different history.";
     SchemaInvalid, "schema-invalid", GiveUp, "The schema is invalid, or changes more than appending columns.";
@@ -108,6 +108,12 @@ error_codes! {
     LeaseLost, "lease-lost", GiveUp, "The lease has expired or has a newer fencing token; acquire it again.";
     LeaseNameInvalid, "lease-name-invalid", GiveUp, "The name breaks the rules for names of leases.";
     NotEnoughReplicas, "not-enough-replicas", Retry, "Fewer copies are in sync than min.insync.replicas; nothing was stored.";
+    ActorFailed, "actor-failed", GiveUp, "The actor ended or dropped the message without a reply; it may have handled the message.";
+    ActorExists, "actor-exists", GiveUp, "This node has an actor or a kind of this name already.";
+    MessageInvalid, "message-invalid", GiveUp, "The message or the reply is too large or does not have the expected type.";
+    ProgramNotFound, "program-not-found", GiveUp, "No program has this name, version or function.";
+    ProgramInvalid, "program-invalid", GiveUp, "The program does not compile, or cannot replace the running version.";
+    ProgramFault, "program-fault", GiveUp, "The program ended with a fault.";
 }
 
 impl fmt::Display for ErrorCode {

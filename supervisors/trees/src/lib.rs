@@ -10,6 +10,7 @@
 //! │  ├─ arena           worker         counters in a mapped file
 //! │  └─ services        one_for_one    allocates ids and values of leased counters
 //! ├─ pharaoh            one_for_one    client of the Obelisks: ids, leased counters
+//! ├─ messaging          one_for_all    messages to named actors of other nodes    role pyramid
 //! ├─ pyramid            rest_for_one                                      role pyramid
 //! │  ├─ store           worker         owns the storage threads and recovers the data directory
 //! │  ├─ circles         dynamic        one Raft group for each set of stores with the same partitions
@@ -19,9 +20,11 @@
 //! │  │  └─ reconciler   worker         starts and stops partitions
 //! │  ├─ groups          one_for_one    coordinators of consumer groups
 //! │  ├─ queries         worker         SQL
+//! │  ├─ actors          one_for_one    the 16 shards of keyed and durable actors
 //! │  └─ doors           one_for_one
 //! │     ├─ kafka-connections  dynamic  one temporary child per connection
 //! │     └─ kafka        worker         accepts connections
+//! ├─ users              dynamic        the actors of an embedding program         role pyramid
 //! └─ console            worker         HTTP
 //! ```
 //!
@@ -35,7 +38,10 @@ mod id_sources;
 mod metrics;
 mod node;
 mod obelisk;
+mod partition_actors;
 mod pyramid;
+mod users;
 
 pub use node::{LocalObeliskSettings, NodeArguments, NodeTree, start_node};
 pub use pyramid::PyramidArguments;
+pub use users::UserActors;

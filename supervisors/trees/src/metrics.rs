@@ -1,6 +1,8 @@
 //! The metrics of a Pyramid, and those of the cluster. The console adds them to its own.
 
 use pyralog_console::{AdditionalMetrics, PrometheusPage};
+use pyralog_durable::{DurableActors, DurableMetrics};
+use pyralog_messaging::{Messaging, MessagingMetrics};
 use pyralog_partition::{StoreGauges, StoreMetrics};
 use pyralog_pharaoh::Pharaoh;
 use pyralog_query::{Queries, QueryCounters};
@@ -11,6 +13,8 @@ pub(crate) fn node_metrics(
     pharaoh: Pharaoh,
     gauges: Option<Arc<StoreGauges>>,
     queries: Option<Queries>,
+    messaging: Messaging,
+    durable: Option<DurableActors>,
 ) -> AdditionalMetrics {
     Arc::new(move |page| {
         write_nodes(&pharaoh, page);
@@ -18,6 +22,10 @@ pub(crate) fn node_metrics(
             let store = gauges.snapshot();
             write_store(&store, page);
             write_commit_latency(&store, page);
+            write_messaging(&messaging.metrics(), page);
+        }
+        if let Some(durable) = &durable {
+            write_durable(&durable.metrics(), page);
         }
         if let Some(queries) = &queries {
             write_queries(&queries.counters(), page);
@@ -40,6 +48,28 @@ fn write_nodes(pharaoh: &Pharaoh, page: &mut PrometheusPage) {
         let count = counts.get(&node.number).copied().unwrap_or(0);
         page.value("pyralog_node_partitions", &[("node", &node.name.0)], count);
     }
+}
+
+#[rustfmt::skip]
+fn write_messaging(messaging: &MessagingMetrics, page: &mut PrometheusPage) {
+    page.metrics(&[
+        ("pyralog_actor_names", "gauge", "Names of actors that this node serves.", &messaging.names),
+        ("pyralog_actor_messages_waiting", "gauge", "Messages that wait for named actors of this node, or for their replies.", &messaging.messages_waiting),
+        ("pyralog_actor_messages_lost_total", "counter", "Messages without a reply that may not have reached another node.", &messaging.messages_lost),
+    ]);
+}
+
+#[rustfmt::skip]
+fn write_durable(durable: &DurableMetrics, page: &mut PrometheusPage) {
+    page.metrics(&[
+        ("pyralog_actors_active", "gauge", "Keyed and durable actors in the memory of this node.", &durable.active),
+        ("pyralog_actor_activations_total", "counter", "Keyed actors that were started, and durable actors that were loaded.", &durable.activations),
+        ("pyralog_actor_commits_total", "counter", "Commands of durable actors that were committed.", &durable.commits),
+        ("pyralog_actor_repeats_total", "counter", "Repeated commands that got their stored reply.", &durable.repeats),
+        ("pyralog_actor_outputs_waiting", "gauge", "Committed outputs of durable actors that are not in their logs yet.", &durable.outputs_waiting),
+        ("pyralog_actor_outputs_delivered_total", "counter", "Outputs of durable actors that reached their logs.", &durable.outputs_delivered),
+        ("pyralog_actor_outputs_dropped_total", "counter", "Outputs of durable actors whose log was deleted before they reached it.", &durable.outputs_dropped),
+    ]);
 }
 
 #[rustfmt::skip]

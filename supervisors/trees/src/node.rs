@@ -2,20 +2,25 @@
 
 use crate::metrics::node_metrics;
 use crate::obelisk::LocalObelisk;
+use crate::partition_actors::ShenPartitions;
 use crate::pyramid::{NodeContext, PyramidArguments, pyramid_child};
+use crate::users::UserActors;
 use pyralog_behaviour::{SupervisionTree, Supervisor, SupervisorSpec};
 use pyralog_cluster::{LinkArguments, Links, link_child};
 use pyralog_consensus::ElectionTiming;
 use pyralog_console::{ConsoleArguments, ConsoleLimits, NodeInfo, Readiness, console_child};
 use pyralog_counter::ArenaOptions;
 use pyralog_disk::HealthLatch;
+use pyralog_durable::DurableActors;
 use pyralog_env::{Clock, Disk, Entropy};
+use pyralog_messaging::{Messaging, MessagingArguments, messaging_child};
 use pyralog_model::{ClusterId, NodeName, StoreId};
 use pyralog_partition::{Shen, StoreGauges};
 use pyralog_pharaoh::{
     DirectoryHub, NodeStart, Pharaoh, PharaohArguments, PharaohOptions, RemoteObelisk,
     pharaoh_child,
 };
+use pyralog_query::Queries;
 use ractor::SpawnErr;
 use std::net::TcpListener;
 use std::path::PathBuf;
@@ -83,6 +88,14 @@ pub struct NodeTree {
     pub pharaoh: Pharaoh,
     /// The interface to logs and partitions, on a Pyramid.
     pub shen: Option<Shen>,
+    /// SQL, on a Pyramid.
+    pub queries: Option<Queries>,
+    /// The named actors. Only a Pyramid reaches those of other nodes.
+    pub messaging: Messaging,
+    /// The keyed and durable actors, on a Pyramid.
+    pub durable: Option<DurableActors>,
+    /// The actors of an embedding program, on a Pyramid.
+    pub users: UserActors,
     /// Whether the data directory can be written.
     pub health: HealthLatch,
     /// The metrics of the store, on a Pyramid.
@@ -112,6 +125,7 @@ pub async fn start_node(arguments: NodeArguments) -> Result<NodeTree, SpawnErr> 
         health: health.clone(),
     }));
     let tree_cell = Arc::new(OnceLock::new());
+    let (messaging, users) = (Messaging::new(&*arguments.entropy), UserActors::default());
     let context = Arc::new(NodeContext {
         disk: Arc::clone(&arguments.disk),
         clock: Arc::clone(&arguments.clock),
@@ -123,22 +137,36 @@ pub async fn start_node(arguments: NodeArguments) -> Result<NodeTree, SpawnErr> 
         health: health.clone(),
         pharaoh: pharaoh.clone(),
         links: arguments.links.clone(),
+        messaging: messaging.clone(),
     });
     let handles = arguments.pyramid.map(|pyramid| {
         let (child, handles) = pyramid_child(&context, pyramid);
-        children.push(child);
+        messaging.set_partitions(Box::new(ShenPartitions(handles.shen.for_all_nodes())));
+        let (links, hub) = (arguments.links.clone(), pharaoh.hub().clone());
+        let messaging =
+            messaging_child(MessagingArguments { messaging: messaging.clone(), links, hub });
+        children.extend([messaging, child, users.child()]);
         handles
     });
     let shen = handles.as_ref().map(|handles| handles.shen.clone());
     let gauges = handles.as_ref().map(|handles| Arc::clone(&handles.gauges));
+    let durable = handles.as_ref().map(|handles| handles.durable.clone());
     let groups = handles.as_ref().map(|handles| handles.groups.clone());
     let queries = handles.map(|handles| handles.queries);
-    let additional_metrics = node_metrics(pharaoh.clone(), gauges.clone(), queries.clone());
+    let additional_metrics = node_metrics(
+        pharaoh.clone(),
+        gauges.clone(),
+        queries.clone(),
+        messaging.clone(),
+        durable.clone(),
+    );
     children.push(console_child(ConsoleArguments {
         listener: arguments.http_listener,
         shen: shen.as_ref().map(Shen::for_all_nodes),
         groups,
-        queries,
+        queries: queries.clone(),
+        messaging: shen.is_some().then(|| messaging.clone()),
+        durable: durable.clone(),
         pharaoh: pharaoh.clone(),
         tree: Arc::clone(&tree_cell),
         node_info: arguments.node_info,
@@ -152,7 +180,7 @@ pub async fn start_node(arguments: NodeArguments) -> Result<NodeTree, SpawnErr> 
     let (root, _join) = Supervisor::start("pyralog", spec, arguments.clock, None).await?;
     let tree = SupervisionTree::new(root);
     let _ = tree_cell.set(tree.clone());
-    Ok(NodeTree { tree, pharaoh, shen, health, gauges })
+    Ok(NodeTree { tree, pharaoh, shen, queries, messaging, durable, users, health, gauges })
 }
 
 /// Makes the client of the Obelisks. It calls the Obelisk of this node directly, and the others

@@ -8,10 +8,12 @@ use pyralog_behaviour::{
 use pyralog_cluster::Links;
 use pyralog_consensus::ElectionTiming;
 use pyralog_disk::HealthLatch;
+use pyralog_durable::{DurableActors, DurableSettings, durable_child};
 use pyralog_env::{Clock, Disk, Entropy};
 use pyralog_groups::{GroupSettings, Groups, groups_child};
 use pyralog_kafka::{KafkaArguments, KafkaSettings, kafka_children};
 use pyralog_log::LogOptions;
+use pyralog_messaging::Messaging;
 use pyralog_model::{LogNumber, NodeName, StoreId};
 use pyralog_partition::{
     Circles, CirclesArguments, CleanupOptions, KeyIndexSettings, NodeIdentity, PEER_SERVICE,
@@ -50,6 +52,8 @@ pub struct PyramidArguments {
     pub shen_settings: ShenSettings,
     /// How long the state of an idle producer is retained.
     pub producer_id_expiration: Duration,
+    /// How long a keyed or durable actor stays in memory without a message.
+    pub actor_idle_timeout: Duration,
     /// Consumer groups.
     pub group_settings: GroupSettings,
     /// The limits of queries.
@@ -77,12 +81,14 @@ pub(crate) struct NodeContext {
     pub(crate) health: HealthLatch,
     pub(crate) pharaoh: Pharaoh,
     pub(crate) links: Links,
+    pub(crate) messaging: Messaging,
 }
 
 /// The handles of a Pyramid. They outlive its actors.
 pub(crate) struct PyramidHandles {
     pub(crate) shen: Shen,
     pub(crate) groups: Groups,
+    pub(crate) durable: DurableActors,
     pub(crate) queries: Queries,
     pub(crate) gauges: Arc<StoreGauges>,
 }
@@ -118,6 +124,13 @@ pub(crate) fn pyramid_child(
     };
     let (clock, entropy) = (Arc::clone(&node.clock), Arc::clone(&node.entropy));
     let groups = Groups::new(shen.clone(), clock, entropy, arguments.group_settings);
+    let durable_settings = DurableSettings {
+        idle_timeout: arguments.actor_idle_timeout,
+        producer_id_expiration: arguments.producer_id_expiration,
+        ..DurableSettings::default()
+    };
+    let (messaging, clock) = (node.messaging.clone(), Arc::clone(&node.clock));
+    let durable = DurableActors::new(&shen, messaging, clock, &*node.entropy, durable_settings);
     let queries = Queries::default();
     let doors = kafka_children(KafkaArguments {
         listeners: arguments.kafka_listeners,
@@ -131,6 +144,7 @@ pub(crate) fn pyramid_child(
         pharaoh: pharaoh.clone(),
         groups: groups.clone(),
         tree: Arc::clone(&node.tree),
+        programs: None,
         config: arguments.config,
     });
     let queries_arguments = QueryEngineArguments {
@@ -138,6 +152,7 @@ pub(crate) fn pyramid_child(
         shen: shen.for_all_nodes(),
         system: Arc::new(system),
         ids: Some(Arc::new(LaneIdSource(pharaoh.lane()))),
+        programs: None,
         settings: arguments.query_settings,
     };
     let store_options =
@@ -151,12 +166,13 @@ pub(crate) fn pyramid_child(
         groups_child(&groups),
         queries_child(queries_arguments),
         replication_child(&replica_links),
+        durable_child(&durable),
         ChildSpec::supervisor("doors", move |_| SupervisorSpec::one_for_one(doors.clone())),
     ];
     let child = ChildSpec::supervisor("pyramid", move |_| {
         SupervisorSpec::rest_for_one(children.clone()).intensity(INTENSITY)
     });
-    (child, PyramidHandles { shen, groups, queries, gauges })
+    (child, PyramidHandles { shen, groups, durable, queries, gauges })
 }
 
 fn store_child(

@@ -3,8 +3,8 @@
 use crate::api::{JsonBytes, ProduceRecord};
 use crate::error::HttpError;
 use crate::logs::check_partition;
-use crate::murmur2::partition_of;
 use bytes::Bytes;
+use pyralog_model::partition_of;
 use pyralog_model::{BATCH_HEADER_BYTES, BatchBuilder, BatchHeader, ErrorCode};
 use std::collections::BTreeMap;
 

@@ -1,15 +1,21 @@
 //! `pyralog actors`: shows the supervision tree.
 
+mod named;
+
 use crate::client::block_on;
 use crate::failure::{Failure, FailureStatus};
 use crate::flags::ApiFlags;
 use crate::output;
 use clap::Args;
+use named::NamedActorCommand;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 #[derive(Debug, Args)]
+#[command(args_conflicts_with_subcommands = true)]
 pub struct ActorsArguments {
+    #[command(subcommand)]
+    pub command: Option<NamedActorCommand>,
     /// Show only the tree below this path
     pub path: Option<String>,
     #[command(flatten)]
@@ -36,6 +42,9 @@ struct ActorNode {
 
 /// Prints the tree, or the subtree below a path.
 pub fn run(command: ActorsArguments) -> Result<(), Failure> {
+    if let Some(command) = command.command {
+        return named::run(command);
+    }
     let root: ActorNode = block_on(command.api.client()?.get("/v1/actors"))?;
     let top = match &command.path {
         None => &root,

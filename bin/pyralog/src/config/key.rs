@@ -169,6 +169,7 @@ pub static KEYS: &[ConfigKey] = &[
     pyramid("kafka_connections_max", ValueKind::Count(1, 1_000_000), "10000", KeyEffect::Now, "Maximum number of connections from Kafka clients. It is also limited to half of the process's open file limit."),
     pyramid("kafka_connections_per_address_max", ValueKind::Count(1, 1_000_000), "5000", KeyEffect::Now, "Maximum number of connections from Kafka clients with the same IP address. All clients behind a NAT gateway share one address."),
     pyramid("producer_id_expiration", ValueKind::Duration, "24h", KeyEffect::Now, "Time after which an idle producer id expires."),
+    pyramid("actor_idle_timeout", ValueKind::Duration, "60s", KeyEffect::Now, "How long a keyed or durable actor stays in memory without a message."),
     pyramid("group_rebalance_delay", ValueKind::Duration, "500ms", KeyEffect::Now, "How long the first member of an empty consumer group waits for more members before the first rebalance."),
     pyramid("group_offsets_retention", ValueKind::Duration, "168h", KeyEffect::Now, "How long committed offsets are kept after a consumer group has lost its last member."),
     pyramid("query_memory", ValueKind::Bytes, "512MiB", KeyEffect::Now, "Maximum memory of all SQL queries together. A single query may use half of it."),

@@ -15,6 +15,8 @@ pub enum SettingOrigin {
     File(PathBuf, usize),
     Variable(String),
     Flag(String),
+    /// The program that embeds the node.
+    Program,
 }
 
 impl fmt::Display for SettingOrigin {
@@ -25,6 +27,7 @@ impl fmt::Display for SettingOrigin {
             SettingOrigin::File(path, line) => write!(f, "{}:{line}", path.display()),
             SettingOrigin::Variable(name) => f.write_str(name),
             SettingOrigin::Flag(flag) => f.write_str(flag),
+            SettingOrigin::Program => f.write_str("program"),
         }
     }
 }
@@ -57,6 +60,9 @@ pub struct ConfigLayers {
     /// If that section lacks the key and the node is also an Obelisk, they set keys of
     /// `[obelisk]`.
     pub flags: Vec<(&'static str, String)>,
+    /// Keys and values from a program that embeds the node. A key without a section is found like
+    /// that of a flag.
+    pub assignments: Vec<(String, String)>,
     /// Roles of the node.
     pub roles: Roles,
 }
@@ -99,7 +105,20 @@ impl ConfigLayers {
                 ErrorLocation::Flag(flag),
             )?;
         }
+        for (name, text) in &self.assignments {
+            let key = self.key_of_assignment(name)?;
+            configuration.put_text(key, text, SettingOrigin::Program, ErrorLocation::Whole)?;
+        }
         Ok(configuration)
+    }
+
+    fn key_of_assignment(&self, name: &str) -> Result<&'static ConfigKey, ConfigError> {
+        let with_section = KEYS.iter().find(|key| key.path() == name);
+        with_section.or_else(|| self.key_of_flag(name).ok()).ok_or_else(|| {
+            let message = format!("'{name}' is not a configuration key of a node with these roles");
+            let others = KEYS.iter().map(|key| key.name).filter(|known| *known != name);
+            ConfigError::new(message, ErrorLocation::Whole).did_you_mean(name, others)
+        })
     }
 
     /// Returns the key that a flag sets for a node with these roles.
@@ -207,6 +226,13 @@ impl Configuration {
         }
         Ok(())
     }
+}
+
+/// The environment of this process, without variables that are not UTF-8.
+pub fn process_environment() -> Vec<(String, String)> {
+    std::env::vars_os()
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
+        .collect()
 }
 
 /// Returns the key that an environment variable sets. Returns `None` for unrelated variables.

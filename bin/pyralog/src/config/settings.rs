@@ -6,10 +6,14 @@
 
 mod check;
 
-use super::{ConfigSection, ConfigValue, Configuration};
+use super::{
+    ConfigError, ConfigLayers, ConfigSection, ConfigSettingRow, ConfigValue, Configuration,
+};
 use pyralog_directory::Roles;
 use pyralog_model::ClusterId;
+use pyralog_query::ConfigRow;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -55,6 +59,7 @@ pub struct PyramidSettings {
     pub kafka_connections_max: u64,
     pub kafka_connections_per_address_max: u64,
     pub producer_id_expiration: Duration,
+    pub actor_idle_timeout: Duration,
     pub group_rebalance_delay: Duration,
     pub group_offsets_retention: Duration,
     pub query_memory_bytes: u64,
@@ -77,6 +82,27 @@ pub struct ObeliskSettings {
 }
 
 impl NodeSettings {
+    /// Reads and checks the settings of a node that is about to start, and logs warnings about them.
+    /// Also returns the rows of `sys.config`.
+    pub fn load(layers: &ConfigLayers) -> Result<(NodeSettings, Arc<[ConfigRow]>), ConfigError> {
+        let configuration = layers.read()?;
+        let settings = NodeSettings::of(&configuration, layers.roles);
+        settings.check()?;
+        settings.check_roles()?;
+        settings.check_reach()?;
+        for warning in settings.warnings() {
+            tracing::warn!("{warning}");
+        }
+        for (row, reason) in configuration.ignored_settings(layers.roles) {
+            let ConfigSettingRow { key, value, origin, .. } = row;
+            let value = value.unwrap_or_default();
+            tracing::warn!("{key} = {value} ({origin}) has no effect: {reason}");
+        }
+        let row =
+            |ConfigSettingRow { key, value, origin, .. }| ConfigRow { key, value, source: origin };
+        Ok((settings, configuration.check_rows().into_iter().map(row).collect()))
+    }
+
     pub fn of(configuration: &Configuration, roles: Roles) -> NodeSettings {
         let own = SectionValues { configuration, section: ConfigSection::of(roles) };
         let link = ConfigSection::of(roles).link_key();
@@ -130,6 +156,7 @@ impl PyramidSettings {
             kafka_connections_max: keys.number("kafka_connections_max"),
             kafka_connections_per_address_max: keys.number("kafka_connections_per_address_max"),
             producer_id_expiration: keys.duration("producer_id_expiration"),
+            actor_idle_timeout: keys.duration("actor_idle_timeout"),
             group_rebalance_delay: keys.duration("group_rebalance_delay"),
             group_offsets_retention: keys.duration("group_offsets_retention"),
             query_memory_bytes: keys.number("query_memory"),

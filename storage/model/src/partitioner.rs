@@ -1,5 +1,5 @@
-//! The default partitioner of Kafka's Java client. A key goes to the same partition over HTTP and
-//! from a Java client.
+//! The default partitioner of Kafka's Java client. A key goes to the same partition from a Java
+//! client, over HTTP and from an actor.
 
 /// Returns the partition of `key`: its hash without the sign, modulo the number of partitions.
 /// `partitions` must not be 0.

@@ -1,0 +1,53 @@
+//! Counters of the Obelisks, for embedding programs.
+
+use pyralog_model::{
+    ApiError, CounterMode, CounterName, CounterNameError, CounterNumber, ErrorCode,
+};
+use pyralog_pharaoh::Pharaoh;
+use std::fmt;
+
+/// A handle on a counter that never gives out a value twice, also not after a crash.
+#[derive(Clone)]
+pub struct CounterHandle {
+    pharaoh: Pharaoh,
+    name: String,
+}
+
+impl CounterHandle {
+    pub(super) fn new(pharaoh: Pharaoh, name: String) -> CounterHandle {
+        CounterHandle { pharaoh, name }
+    }
+
+    /// Creates the counter unless it exists. Its values are 1, 2, 3 and so on, without gaps while
+    /// nothing fails.
+    pub async fn create_if_missing(self) -> Result<CounterHandle, ApiError> {
+        let name = self.checked_name()?;
+        if self.pharaoh.hub().directory().counter(&name).is_none() {
+            self.pharaoh.create_counter(name, CounterMode::Exact).await?;
+        }
+        Ok(self)
+    }
+
+    /// Takes the next value.
+    pub async fn next(&self) -> Result<u64, ApiError> {
+        Ok(self.pharaoh.next_values(&self.checked_name()?, 1).await?.first)
+    }
+
+    fn checked_name(&self) -> Result<CounterName, ApiError> {
+        let invalid = |message| ApiError::new(ErrorCode::CounterNameInvalid, message);
+        let name =
+            self.name.parse().map_err(|error: CounterNameError| invalid(error.to_string()))?;
+        match self.pharaoh.hub().directory().counter(&name) {
+            Some(counter) if counter.number < CounterNumber::FIRST_USER_COUNTER => {
+                Err(invalid(format!("'{name}' belongs to the system; choose another name")))
+            }
+            _ => Ok(name),
+        }
+    }
+}
+
+impl fmt::Debug for CounterHandle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("CounterHandle").field("name", &self.name).finish_non_exhaustive()
+    }
+}

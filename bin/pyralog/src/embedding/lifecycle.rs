@@ -1,0 +1,235 @@
+//! The lifecycle of a node: open the data directory, start, join the cluster, serve, and stop.
+
+use super::{EmbeddedNode, NodeError, Pyralog};
+use crate::config::NodeSettings;
+use crate::cookie::node_cookie;
+use crate::data_directory::{DataDirectory, DataDirectoryError, ExpectedIdentity};
+use crate::failure::{Failure, FailureStatus};
+use crate::listeners::Listeners;
+use crate::node::{NodeExit, NodeStartOptions, RunningNode};
+use pyralog_console::Readiness;
+use pyralog_env::{Clock, Disk, Entropy, RealClock, RealDisk, RealEntropy, ReserveDisk};
+use pyralog_log::record_dirs;
+use pyralog_model::{ClusterId, StartToken};
+use pyralog_pharaoh::NodeMembership;
+use pyralog_query::ConfigRow;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{Notify, Semaphore, SemaphorePermit, watch};
+
+/// Maximum duration of a clean shutdown.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// ractor_cluster has one registry for the whole process, so a process runs one node at a time.
+static NODE_OF_PROCESS: Semaphore = Semaphore::const_new(1);
+
+/// How to start a node.
+pub(crate) struct NodeLaunch<'a> {
+    pub settings: &'a NodeSettings,
+    /// The settings as rows, for `sys.config`.
+    pub config: Arc<[ConfigRow]>,
+    pub listeners: Listeners,
+    pub debug_faults: bool,
+    /// The data directory was restored from a backup, and the original is lost.
+    pub restored: bool,
+}
+
+/// How far a node has come.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct NodeProgress {
+    /// The node's cluster, once the node has become ready.
+    pub ready_in: Option<ClusterId>,
+    /// How the node has ended. A failed node serves reads until it is stopped.
+    pub outcome: Option<Result<(), NodeError>>,
+    /// All actors have stopped, and the sockets and the data directory are free.
+    pub is_closed: bool,
+}
+
+impl NodeLaunch<'_> {
+    /// Starts the supervision tree, and a task that joins the cluster and later stops the node.
+    /// Returns when the listeners accept connections, which is before the node is ready.
+    pub(crate) async fn start(self) -> Result<Pyralog, Failure> {
+        let NodeLaunch { settings, config, listeners, debug_faults, restored } = self;
+        let permit = NODE_OF_PROCESS.try_acquire().map_err(|_| {
+            Failure::failed("this process runs a node already, and can have only one")
+                .help("stop the first node, or run the second one in another process")
+        })?;
+        let cookie = node_cookie(settings, &RealEntropy)?;
+        let records = record_dirs(&settings.data_dir.join("pyramid"));
+        let disk: Arc<dyn Disk> =
+            Arc::new(ReserveDisk::new(Arc::new(RealDisk), &settings.data_dir, records));
+        let mut data = open_data_directory(settings, Arc::clone(&disk))?;
+        let earlier_tokens = data.node().start_tokens.clone();
+        let token = data.add_start_token(StartToken(RealEntropy.next_u128()))?;
+        let readiness = watch::Sender::new(Readiness::Starting);
+        let clock: Arc<dyn Clock> = Arc::new(RealClock::new());
+        let options = NodeStartOptions {
+            settings,
+            config,
+            data_directory: &data,
+            listeners: &listeners,
+            cookie,
+            earlier_tokens,
+            token,
+            restored,
+            disk,
+            clock: Arc::clone(&clock),
+            entropy: Arc::new(RealEntropy),
+            readiness: readiness.subscribe(),
+            debug_faults,
+        };
+        let running = Arc::new(RunningNode::start(options).await?);
+        let (progress, stop_request) = (watch::Sender::default(), Arc::new(Notify::new()));
+        let node = EmbeddedNode {
+            running: Arc::clone(&running),
+            name: data.node().name.clone(),
+            kafka_address: listeners.kafka_address(),
+            http_address: listeners.http_address(),
+            link_address: listeners.link_address(),
+            clock,
+            progress: progress.subscribe(),
+            stop_request: Arc::clone(&stop_request),
+            slots: Default::default(),
+        };
+        let lifecycle =
+            NodeLifecycle { running, data, listeners, token, readiness, progress, stop_request };
+        tokio::spawn(lifecycle.run(permit));
+        Ok(Pyralog(Arc::new(node)))
+    }
+}
+
+fn open_data_directory(
+    settings: &NodeSettings,
+    disk: Arc<dyn Disk>,
+) -> Result<DataDirectory, Failure> {
+    // If there are several Obelisks, their first leader creates the cluster.
+    let creates_cluster = settings.obelisk.is_some() && settings.pharaoh_endpoints.is_empty();
+    let (name, cluster, roles) = (settings.name.clone(), settings.cluster, settings.roles());
+    let expected = ExpectedIdentity { name, roles, cluster, creates_cluster };
+    let data = DataDirectory::open(disk, &settings.data_dir, &expected, &RealEntropy)?;
+    if !data.was_clean() {
+        tracing::info!(boot = data.boot().0, "the last shutdown was not clean; recovering");
+    }
+    Ok(data)
+}
+
+/// A node between startup and shutdown.
+struct NodeLifecycle {
+    running: Arc<RunningNode>,
+    data: DataDirectory,
+    listeners: Listeners,
+    token: StartToken,
+    readiness: watch::Sender<Readiness>,
+    progress: watch::Sender<NodeProgress>,
+    stop_request: Arc<Notify>,
+}
+
+impl NodeLifecycle {
+    async fn run(mut self, permit: SemaphorePermit<'static>) {
+        let outcome = match self.serve().await {
+            Ok(None) => self.stop().await,
+            Ok(Some(exit)) => Err(self.fail(exit).await),
+            Err(rejection) => {
+                if let Err(error) = self.data.record_refusal() {
+                    tracing::warn!(%error, "cannot record the rejected start in node.toml");
+                }
+                // Shut down cleanly, so that the next start needs no recovery.
+                let _ = self.stop().await;
+                Err(rejection)
+            }
+        };
+        self.running.parts().users.clear();
+        self.listeners.close();
+        drop((self.data, permit));
+        self.progress.send_modify(|progress| {
+            (progress.outcome, progress.is_closed) = (Some(outcome.map_err(NodeError)), true);
+        });
+    }
+
+    /// Joins the cluster, reports when the node is ready, and waits for a request to stop (`None`)
+    /// or until the node stops by itself. Nothing is served before the cluster has accepted this
+    /// start. While no Obelisk responds, only the data directory that served last is served: for a
+    /// copy or a restored backup, the cluster may have newer data.
+    async fn serve(&mut self) -> Result<Option<NodeExit>, Failure> {
+        let node = Arc::clone(&self.running);
+        let (joining, serving, unanswered) =
+            (node.join(), node.wait_until_serving(), node.wait_until_unanswered());
+        tokio::pin!(joining, serving, unanswered);
+        let (mut joined, mut is_serving, mut warned) = (false, false, false);
+        loop {
+            tokio::select! {
+                membership = &mut joining, if !joined => {
+                    self.record(&membership?)?;
+                    joined = true;
+                }
+                () = &mut serving, if !is_serving => is_serving = true,
+                () = &mut unanswered, if !warned && !joined => {
+                    if self.data.was_accepted_here() {
+                        node.allow_serving();
+                    }
+                    // Log this once. `pyralog status` shows the current state.
+                    tracing::warn!("{}", node.waiting_reason());
+                    warned = true;
+                }
+                () = self.stop_request.notified() => return Ok(None),
+                ended = node.wait_for_exit() => return Ok(Some(ended)),
+            }
+            let cluster = self.data.node().cluster;
+            if is_serving && (joined || cluster.is_some()) {
+                self.readiness.send_replace(Readiness::Ready);
+                let cluster = cluster.unwrap_or(ClusterId(0));
+                self.progress.send_modify(|progress| progress.ready_in = Some(cluster));
+            }
+        }
+    }
+
+    /// Stores the membership. An I/O error, such as a full disk, is only logged, since the start
+    /// token is already stored.
+    fn record(&mut self, membership: &NodeMembership) -> Result<(), Failure> {
+        match self.data.record_membership(membership.cluster, membership.node, self.token) {
+            Err(error @ DataDirectoryError::Io { .. }) => {
+                tracing::warn!(%error, "joined the cluster, but cannot write node.toml; the next start joins again");
+                Ok(())
+            }
+            other => Ok(other?),
+        }
+    }
+
+    /// Shuts down cleanly.
+    async fn stop(&mut self) -> Result<(), Failure> {
+        self.readiness.send_replace(Readiness::Stopping);
+        let stopped =
+            tokio::time::timeout(SHUTDOWN_TIMEOUT, self.running.shutdown(SHUTDOWN_TIMEOUT));
+        stopped.await.unwrap_or_else(|_| {
+            self.running.parts().tree.root().kill();
+            Err(Failure::failed(
+                "the shutdown took longer than 10 s; the next start has to recover",
+            ))
+        })?;
+        Ok(self.data.mark_clean()?)
+    }
+
+    /// Reports the failure, and stops what is left of the node when that is requested. Until then,
+    /// a node with a failed store serves reads, so that operators can see the cause.
+    async fn fail(&self, exit: NodeExit) -> Failure {
+        let failure = match exit {
+            NodeExit::StorageFailed => {
+                Failure::new(FailureStatus::StorageFailed, "the store failed (storage-failed)")
+                    .help("check the disk; the next start recovers all acknowledged records")
+            }
+            NodeExit::TooManyRestarts => Failure::failed(
+                "the root supervisor gave up after too many restarts; see the log above",
+            ),
+            NodeExit::RootKilled => {
+                Failure::failed("the root supervisor was killed, which stopped the node")
+                    .help("start the node again; all acknowledged records will be recovered")
+            }
+        };
+        self.readiness.send_replace(Readiness::Failed);
+        self.progress.send_modify(|progress| progress.outcome = Some(Err(failure.clone().into())));
+        self.stop_request.notified().await;
+        // The failure says more than an error of the shutdown.
+        let _ = self.running.parts().tree.shutdown(SHUTDOWN_TIMEOUT).await;
+        failure
+    }
+}

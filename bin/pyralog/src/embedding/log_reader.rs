@@ -1,0 +1,253 @@
+//! Reads the records of a log, for embedding programs. The partitions take turns, and one batch
+//! is decoded at a time.
+
+use bytes::Bytes;
+use futures::FutureExt;
+use futures::future::select_all;
+use pyralog_model::{
+    ApiError, BATCH_RECORDS_BYTES_MAX, BatchHeader, ErrorCode, Offset, PartitionId, Record,
+    RecordHeader, Remedy, decode_records,
+};
+use pyralog_partition::{LogMetadata, Shen};
+use serde::de::DeserializeOwned;
+use std::collections::{BTreeMap, VecDeque};
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The most bytes of one read, unless its first batch is larger.
+const READ_BYTES: usize = 512 * 1024;
+/// The delay before a follower tries again to read a partition that is not available.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Where a reader begins.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ReadFrom {
+    /// At the oldest record of each partition.
+    Start,
+    /// After the newest record of each partition.
+    End,
+    /// At these offsets, by partition. Other partitions are read from their start.
+    /// [`LogReader::offsets`] returns such a map.
+    Offsets(BTreeMap<u32, u64>),
+}
+
+/// A record of a log.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LogRecord {
+    /// Its partition.
+    pub partition: u32,
+    /// Its offset in the partition.
+    pub offset: u64,
+    /// Milliseconds since 1970.
+    pub timestamp: i64,
+    /// Its key, if it has one.
+    pub key: Option<Bytes>,
+    /// Its value. `None` marks the key as deleted.
+    pub value: Option<Bytes>,
+    /// Its headers.
+    pub headers: Vec<RecordHeader>,
+}
+
+impl LogRecord {
+    pub(super) fn new(partition: PartitionId, offset: Offset, record: Record) -> LogRecord {
+        let Record { timestamp, key, value, headers, .. } = record;
+        let (partition, offset) = (partition.partition.0, offset.0);
+        LogRecord { partition, offset, timestamp, key, value, headers }
+    }
+
+    /// The value as text. Bytes that are not UTF-8 become U+FFFD, and no value is the empty text.
+    pub fn text(&self) -> String {
+        String::from_utf8_lossy(self.value.as_deref().unwrap_or_default()).into_owned()
+    }
+
+    /// Decodes the value as JSON.
+    pub fn json<T: DeserializeOwned>(&self) -> Result<T, serde_json::Error> {
+        serde_json::from_slice(self.value.as_deref().unwrap_or(b"null"))
+    }
+}
+
+/// Returns the records of a log. Each partition is read in order.
+pub struct LogReader {
+    shen: Shen,
+    log: Arc<LogMetadata>,
+    is_following: bool,
+    cursors: Vec<ReadCursor>,
+    /// The partition of `batches` and `records`.
+    current: usize,
+    batches: VecDeque<Bytes>,
+    records: VecDeque<LogRecord>,
+}
+
+#[derive(Clone, Copy, Default)]
+struct ReadCursor {
+    /// After the last record that was returned.
+    returned: u64,
+    /// After the last batch that was decoded.
+    decoded: u64,
+    /// The high watermark, as far as it is known.
+    end: u64,
+}
+
+impl LogReader {
+    pub(super) async fn open(
+        shen: Shen,
+        log: Arc<LogMetadata>,
+        from: ReadFrom,
+        is_following: bool,
+    ) -> Result<LogReader, ApiError> {
+        let ids: Vec<_> =
+            (0..log.partitions).map(|at| PartitionId::new(log.number.0, at)).collect();
+        let mut cursors = Vec::new();
+        for (partition, watermarks) in (0..).zip(shen.offsets(&ids).await) {
+            let watermarks = watermarks?;
+            let (start, end) = (watermarks.log_start.0, watermarks.high.0);
+            let next = match &from {
+                ReadFrom::Start => start,
+                ReadFrom::End => end,
+                ReadFrom::Offsets(offsets) => offsets.get(&partition).copied().unwrap_or(start),
+            };
+            if !(start..=end).contains(&next) {
+                let message = format!(
+                    "partition {partition} of '{}' has the offsets {start} to {end}, not {next}",
+                    log.name
+                );
+                return Err(ApiError::new(ErrorCode::OffsetOutOfRange, message));
+            }
+            cursors.push(ReadCursor { returned: next, decoded: next, end });
+        }
+        if let ReadFrom::Offsets(offsets) = &from
+            && let Some((partition, _)) = offsets.range(log.partitions..).next()
+        {
+            let message = format!("'{}' has no partition {partition}", log.name);
+            return Err(ApiError::new(ErrorCode::PartitionNotFound, message));
+        }
+        let (batches, records) = Default::default();
+        Ok(LogReader { shen, log, is_following, cursors, current: 0, batches, records })
+    }
+
+    /// The next record. `None` at the end, which a follower never reaches. Dropping the future
+    /// loses no record.
+    ///
+    /// # Errors
+    /// `offset-out-of-range` if retention has removed records that were not read yet;
+    /// `log-not-found` if the log was deleted.
+    pub async fn next(&mut self) -> Result<Option<LogRecord>, ApiError> {
+        loop {
+            if let Some(record) = self.records.pop_front() {
+                self.cursors[self.current].returned = record.offset + 1;
+                return Ok(Some(record));
+            }
+            if let Some(batch) = self.batches.front().cloned() {
+                self.decode(&batch)?;
+                self.batches.pop_front();
+                continue;
+            }
+            let fetched = match self.next_partition() {
+                Some(partition) => self.fetch(partition).await,
+                None if self.is_following => self.wait_for_records().await,
+                None => return Ok(None),
+            };
+            if let Err(error) = fetched {
+                self.present_log()?;
+                if !self.is_following
+                    || matches!(error.code.remedy(), Remedy::GiveUp | Remedy::Repair)
+                {
+                    return Err(error);
+                }
+                // The other partitions go on meanwhile.
+                self.current = self.next_partition().unwrap_or(self.current);
+                tokio::time::sleep(RETRY_INTERVAL).await;
+            }
+        }
+    }
+
+    /// The offset after the last returned record of each partition, to continue there later.
+    pub fn offsets(&self) -> BTreeMap<u32, u64> {
+        (0..).zip(self.cursors.iter().map(|cursor| cursor.returned)).collect()
+    }
+
+    fn id(&self, partition: usize) -> PartitionId {
+        PartitionId::new(self.log.number.0, partition as u32)
+    }
+
+    /// The next partition with unread records, in turn.
+    fn next_partition(&self) -> Option<usize> {
+        let count = self.cursors.len();
+        let in_turn = (1..=count).map(|step| (self.current + step) % count);
+        in_turn.into_iter().find(|at| self.cursors[*at].decoded < self.cursors[*at].end)
+    }
+
+    async fn fetch(&mut self, partition: usize) -> Result<(), ApiError> {
+        let from = Offset(self.cursors[partition].decoded);
+        let read = self.shen.read(self.id(partition), from, READ_BYTES).await?;
+        if read.batches.is_empty() {
+            // A new leader may not know yet that these records are committed.
+            return Err(ApiError::unavailable("the partition"));
+        }
+        (self.current, self.batches) = (partition, read.batches.into());
+        Ok(())
+    }
+
+    fn decode(&mut self, batch: &Bytes) -> Result<(), ApiError> {
+        let (id, cursor) = (self.id(self.current), self.cursors[self.current]);
+        let corrupt = |cause: &dyn fmt::Display| {
+            let message = format!(
+                "the batch at offset {} of partition {} cannot be decoded: {cause}",
+                cursor.decoded, id.partition.0
+            );
+            ApiError::new(ErrorCode::RecordCorrupt, message)
+        };
+        let header = BatchHeader::parse(batch).map_err(|error| corrupt(&error))?;
+        let base = Offset(u64::try_from(header.base_offset).unwrap_or(0));
+        let end = if self.is_following { u64::MAX } else { cursor.end };
+        let mut records = VecDeque::new();
+        if !header.is_control() {
+            let decoded = decode_records(&header, batch, BATCH_RECORDS_BYTES_MAX);
+            for record in decoded.map_err(|error| corrupt(&error))? {
+                let record = record.map_err(|error| corrupt(&error))?;
+                let offset = base.plus(u64::try_from(record.offset_delta).unwrap_or(0));
+                if (cursor.decoded..end).contains(&offset.0) {
+                    records.push_back(LogRecord::new(id, offset, record));
+                }
+            }
+        }
+        self.records = records;
+        self.cursors[self.current].decoded = cursor.decoded.max(base.plus(header.offset_count()).0);
+        Ok(())
+    }
+
+    /// Waits until a partition has new records, or the log may have new partitions.
+    async fn wait_for_records(&mut self) -> Result<(), ApiError> {
+        let mut directory = self.shen.watch_directory();
+        self.cursors.resize(self.present_log()?.partitions as usize, ReadCursor::default());
+        let known = self.cursors.iter().enumerate();
+        let known: Vec<_> =
+            known.map(|(at, cursor)| (self.id(at), Offset(cursor.decoded))).collect();
+        let mut high_watermarks = self.shen.watch_all(&known)?;
+        let grown = high_watermarks.iter_mut().zip(&known).map(|(high, (_, end))| {
+            async move { high.wait_for(|high| high > end).await.is_ok() }.boxed()
+        });
+        let is_available = tokio::select! {
+            (is_available, ..) = select_all(grown) => is_available,
+            _ = directory.changed() => true,
+        };
+        for (cursor, high) in self.cursors.iter_mut().zip(&high_watermarks) {
+            cursor.end = cursor.end.max(high.borrow().0);
+        }
+        is_available.then_some(()).ok_or_else(|| ApiError::unavailable("the partition"))
+    }
+
+    /// Fails if the log was deleted, also if another one has its name now.
+    fn present_log(&self) -> Result<Arc<LogMetadata>, ApiError> {
+        let log = self.shen.log(self.log.name.as_str()).filter(|log| log.number == self.log.number);
+        let message = || format!("the log '{}' was deleted", self.log.name);
+        log.ok_or_else(|| ApiError::new(ErrorCode::LogNotFound, message()))
+    }
+}
+
+impl fmt::Debug for LogReader {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("LogReader").field("log", &self.log.name).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,159 @@
+//! A node as the whole process: signals, the limit of open files, the greeting, and the exit after
+//! a failure.
+
+use crate::config::NodeSettings;
+use crate::demo;
+use crate::embedding::{NodeError, NodeLaunch, Pyralog};
+use crate::failure::{Failure, FailureStatus};
+use crate::listeners::{AddressHelp, Listeners};
+use crate::node::role_text;
+use crate::signals::ShutdownSignals;
+use pyralog_model::ClusterId;
+use pyralog_query::ConfigRow;
+use rustix::process::{Resource, getrlimit, setrlimit};
+use std::fmt::Write as _;
+use std::io::Write as _;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long a node with a failed store still serves reads and reports its state.
+const STORE_FAILURE_GRACE: Duration = Duration::from_secs(10);
+
+/// How to run a node.
+pub struct RunParameters {
+    pub settings: NodeSettings,
+    /// The settings as rows, for `sys.config`.
+    pub config: Arc<[ConfigRow]>,
+    pub random_ports: bool,
+    pub dev: bool,
+    /// Load the demo data when the node is ready.
+    pub demo: bool,
+    /// The data directory is removed on exit.
+    pub temporary: bool,
+    pub debug_faults: bool,
+    /// The data directory was restored from a backup, and the original is lost.
+    pub restored: bool,
+    /// Shut down when this parent process exits.
+    pub end_with: Option<u32>,
+}
+
+pub async fn run_node(parameters: RunParameters) -> Result<(), Failure> {
+    let signals = ShutdownSignals::install().map_err(Failure::failed)?;
+    let mut signals = signals.end_with(parameters.end_with);
+    raise_open_files_limit();
+    let settings = &parameters.settings;
+    let launch = NodeLaunch {
+        settings,
+        config: Arc::clone(&parameters.config),
+        listeners: Listeners::bind(settings, parameters.random_ports, AddressHelp::Flags)?,
+        debug_faults: parameters.debug_faults,
+        restored: parameters.restored,
+    };
+    let node = tokio::select! {
+        started = launch.start() => started?,
+        // Interrupting the recovery loses nothing.
+        signal = signals.next() => return Err(Failure::failed(format!("stopped by {signal} while starting"))),
+    };
+    let outcome = tokio::select! {
+        biased;
+        outcome = node.until_stopped() => outcome,
+        signal = signals.next() => stop(&node, signal, &mut signals).await.map_err(NodeError),
+        () = greet_when_ready(&parameters, &node) => Ok(()),
+    };
+    let Err(NodeError(failure)) = outcome else { return Ok(()) };
+    if failure.status == FailureStatus::StorageFailed && node.is_open() {
+        wait_after_store_failure(&mut signals).await;
+    }
+    Err(failure)
+}
+
+/// Never returns.
+async fn greet_when_ready(parameters: &RunParameters, node: &Pyralog) {
+    if let Ok(cluster) = node.wait_for(|progress| progress.ready_in).await {
+        print_greeting(parameters, node, cluster);
+        if parameters.demo {
+            demo::start(node.http_address());
+        }
+    }
+    std::future::pending().await
+}
+
+/// Raises the limit of open files to its maximum, for segments and connections.
+fn raise_open_files_limit() {
+    let mut limit = getrlimit(Resource::Nofile);
+    limit.current = limit.maximum;
+    if let Err(error) = setrlimit(Resource::Nofile, limit) {
+        tracing::warn!(%error, "cannot raise the limit of open files");
+    }
+}
+
+/// Shuts down cleanly. A second signal exits immediately.
+async fn stop(node: &Pyralog, signal: &str, signals: &mut ShutdownSignals) -> Result<(), Failure> {
+    tracing::info!("{signal}: shutting down; a second signal exits immediately");
+    tokio::select! {
+        stopped = node.stop() => stopped.map_err(|NodeError(failure)| failure),
+        signal = signals.next() => exit_at_once(signal),
+    }
+}
+
+/// After a failed sync, nothing can be acknowledged any more. The node still serves reads for a
+/// while, so that operators can see the cause.
+async fn wait_after_store_failure(signals: &mut ShutdownSignals) {
+    tracing::error!(
+        "the store has failed: no more writes are acknowledged, and the process exits in 10 s"
+    );
+    tokio::select! {
+        () = tokio::time::sleep(STORE_FAILURE_GRACE) => {}
+        _ = signals.next() => {}
+    }
+}
+
+fn exit_at_once(signal: &str) -> ! {
+    tracing::warn!("{signal} again: exiting immediately");
+    std::process::exit(FailureStatus::Failed as i32)
+}
+
+/// Prints the addresses of the node, example commands for `dev`, and `ready`. Ignores a closed
+/// standard output.
+fn print_greeting(parameters: &RunParameters, node: &Pyralog, cluster: ClusterId) {
+    let mut out = std::io::stdout().lock();
+    let _ = out.write_all(greeting(parameters, node, cluster).as_bytes());
+    let _ = out.flush();
+}
+
+fn greeting(parameters: &RunParameters, node: &Pyralog, cluster: ClusterId) -> String {
+    let http = node.http_address();
+    let removal_note = if parameters.temporary { " (removed on exit)" } else { "" };
+    let mut text = format!(
+        "Pyralog {} · {} · node {} · cluster {cluster}\n\n",
+        env!("CARGO_PKG_VERSION"),
+        role_text(parameters.settings.roles()),
+        node.name(),
+    );
+    if let Some(kafka) = node.kafka_address() {
+        let _ = writeln!(text, "  Kafka  {kafka}");
+    }
+    let _ = write!(
+        text,
+        "  HTTP   http://{http}\n  nodes  {}\n  data   {}{removal_note}\n\n",
+        node.link_address(),
+        parameters.settings.data_dir.display(),
+    );
+    if let (true, Some(kafka)) = (parameters.dev, node.kafka_address()) {
+        let server =
+            if http.port() == 8080 { String::new() } else { format!(" --server http://{http}") };
+        let _ = write!(
+            text,
+            "Try in another terminal:\n\
+             \x20 pyralog log create greetings --partitions 4{server}\n\
+             \x20 echo 'hello' | pyralog produce greetings{server}\n\
+             \x20 pyralog consume greetings --until-end{server}\n\
+             \x20 pyralog id --count 3{server}\n\
+             \x20 echo 'hello' | kcat -b {kafka} -t greetings -P\n\
+             \x20 kcat -b {kafka} -t greetings -C -e\n\
+             \x20 curl http://{http}/v1/status\n\n",
+        );
+    }
+    text.push_str("ready\n");
+    text
+}
