@@ -1,0 +1,4 @@
+//! Tests of the language through its public interface.
+
+mod conformance;
+mod world;
