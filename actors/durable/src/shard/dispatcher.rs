@@ -20,6 +20,9 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
+/// The timer for idle actors fires at most this often.
+const EVICTION_INTERVAL_MIN: Duration = Duration::from_millis(10);
+
 /// What the turns of one run of a shard share.
 pub(super) struct TurnContext {
     pub(super) shard: Shard,
@@ -57,7 +60,7 @@ pub(super) async fn run(
         }),
         turns: JoinSet::new(),
     };
-    // The timer is only set when it has expired. It may fire early, but never late.
+    // The timer is only set when it has expired. It may fire before an actor is due.
     let timer = sleep(Duration::ZERO);
     tokio::pin!(timer);
     let mut is_timer_set = false;
@@ -138,8 +141,12 @@ impl Dispatcher {
     /// Stops the actors that are due. Returns the time until the next one is.
     fn evict(&mut self) -> Option<Duration> {
         let now = self.context.shard.node.clock.monotonic();
+        let mut kept = Vec::new();
         while let Some((actor, state)) = self.instances.evict(now) {
             match state {
+                InstanceState::Keyed(ref instance) if instance.has_unanswered_messages() => {
+                    kept.push((actor, state));
+                }
                 InstanceState::Durable(_) => self.finish(actor, None),
                 InstanceState::Keyed(instance) => {
                     self.turns.spawn(async move {
@@ -149,7 +156,8 @@ impl Dispatcher {
                 }
             }
         }
-        self.instances.next_eviction(now)
+        kept.into_iter().for_each(|(actor, state)| self.finish(actor, Some(state)));
+        self.instances.next_eviction(now).map(|wait| wait.max(EVICTION_INTERVAL_MIN))
     }
 }
 

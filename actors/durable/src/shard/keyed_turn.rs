@@ -110,6 +110,10 @@ impl KeyedInstance {
         self.actor.cell.get_status() < ActorStatus::Draining
     }
 
+    pub(super) fn has_unanswered_messages(&self) -> bool {
+        self.messages.available_permits() < WAITING_MAX
+    }
+
     fn deliver(
         &self,
         context: &TurnContext,
@@ -150,7 +154,7 @@ impl KeyedInstance {
         });
     }
 
-    /// Lets the actor handle its mailbox and run `post_stop`.
+    /// Lets the actor run `post_stop`.
     pub(super) async fn stop(self) {
         // After the timeout it is killed, when `self` is dropped.
         let _ = self.actor.cell.drain_and_wait(Some(STOP_TIMEOUT)).await;

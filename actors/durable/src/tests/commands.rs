@@ -8,8 +8,10 @@ use crate::{
 };
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
+use pyralog_directory::DirectoryCommand;
 use pyralog_messaging::{BodyFormat, Envelope};
-use pyralog_model::{ApiError, ErrorCode};
+use pyralog_model::{ApiError, ErrorCode, NodeName, StoreId};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -42,6 +44,18 @@ async fn a_node_without_kinds_has_no_log_and_says_so() {
     assert_error(call.call(cents(1), TIMEOUT).await, ErrorCode::ActorNotFound, "does not host");
     let empty = node.actors.durable::<Account>("").call(cents(1), TIMEOUT).await;
     assert_error(empty, ErrorCode::RequestInvalid, "not 0");
+    node.kill().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_log_is_not_created_while_a_pyramid_runs_an_earlier_release() {
+    let machine = Machine::new(1);
+    machine.start().await.kill().await;
+    let (name, store, advertised) = (NodeName("old".into()), StoreId(1), BTreeMap::new());
+    machine.obelisk.apply(DirectoryCommand::RegisterNode { name, store, advertised }).unwrap();
+    let node = machine.start().await;
+    assert_error(node.actors.host::<Account>().await, ErrorCode::NotSupported, "node 'old'");
+    assert!(node.shen.log(ACTORS_LOG).is_none());
     node.kill().await;
 }
 

@@ -125,14 +125,18 @@ async fn a_full_actor_blocks_no_other_and_no_message_is_delivered_twice() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_idle_actor_stops_in_order() {
+async fn an_idle_actor_stops_in_order_unless_it_owes_a_reply() {
     let mut machine = Machine::new(1);
     machine.settings.idle_timeout = Duration::from_millis(20);
     let (node, stops) = start(&machine).await;
     let room = node.actors.keyed_actor::<String, String>("room", "a");
+    let owing = node.actors.keyed_actor::<String, String>("room", "b");
+    owing.send("?".to_owned()).await.unwrap();
+    owing.send("1".to_owned()).await.unwrap();
     for round in 1..=2 {
         assert_eq!(room.call("x".to_owned(), TIMEOUT).await, Ok("ax".to_owned()));
         eventually("it stops", async || stops.load(Ordering::Relaxed) == round).await;
     }
+    assert_eq!(owing.call("2".to_owned(), TIMEOUT).await, Ok("b12".to_owned()));
     node.kill().await;
 }
