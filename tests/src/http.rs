@@ -36,6 +36,16 @@ pub fn post(address: SocketAddr, path: &str, body: &Value) -> Result<HttpRespons
     request(address, "POST", path, Some(body.to_string()))
 }
 
+/// Like `post`, with one more header.
+pub fn post_with_header(
+    address: SocketAddr,
+    path: &str,
+    body: &Value,
+    (name, value): (&str, &str),
+) -> Result<HttpResponse> {
+    exchange(address, "POST", path, &format!("{name}: {value}\r\n"), Some(body.to_string()))
+}
+
 /// Sends a request on a new connection.
 pub fn request(
     address: SocketAddr,
@@ -43,12 +53,22 @@ pub fn request(
     path: &str,
     body: Option<String>,
 ) -> Result<HttpResponse> {
+    exchange(address, method, path, "", body)
+}
+
+fn exchange(
+    address: SocketAddr,
+    method: &str,
+    path: &str,
+    headers: &str,
+    body: Option<String>,
+) -> Result<HttpResponse> {
     let mut stream = TcpStream::connect_timeout(&address, TIMEOUT)?;
     stream.set_read_timeout(Some(TIMEOUT))?;
     let body = body.unwrap_or_default();
     write!(
         stream,
-        "{method} {path} HTTP/1.1\r\nhost: {address}\r\nconnection: close\r\ncontent-type: application/json\r\ncontent-length: {}\r\n\r\n{body}",
+        "{method} {path} HTTP/1.1\r\nhost: {address}\r\nconnection: close\r\n{headers}content-type: application/json\r\ncontent-length: {}\r\n\r\n{body}",
         body.len()
     )?;
     let mut bytes = Vec::new();

@@ -97,6 +97,7 @@ pub async fn start(folder: &Path, sockets: &Sockets) -> Result<NodeTree> {
                 log_settings: LogSettings::default(),
             },
             producer_id_expiration: Duration::from_secs(3600),
+            actor_idle_timeout: Duration::from_secs(60),
             // Mutated requests can make a group wait for members, so these times are short.
             group_settings: GroupSettings {
                 initial_rebalance_delay: Duration::ZERO,
