@@ -5,10 +5,14 @@ use crate::mutation::OuroborosMutation;
 use crate::table::{Activation, ChainMember, ConfigurationTable, PartitionRow};
 use crate::{CatchUp, CaughtUp, MemberIncarnation, Sealed};
 use pyralog_env::MonotonicTime;
-use pyralog_model::{LeaderEpoch, PartitionId, StoreId};
+use pyralog_model::{LeaderEpoch, Offset, PartitionId, StoreId};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
+
+/// The first epoch of a new partition waits this many time limits for a store that can be reached. The
+/// stores create their files at different speeds, and no client writes yet.
+const FIRST_EPOCH_FACTOR: u32 = 8;
 
 /// What is known about the next epoch of a partition.
 #[derive(Debug, Default)]
@@ -154,7 +158,12 @@ impl Controller {
         let is_awaited =
             |store| !lost.contains(&store) && !has_answered(store) && !is_left_out(store);
         let waited = now.since(*preparation.answered_at.get_or_insert(now));
-        if waited < timeout && row.chain.iter().any(|member| is_awaited(member.store)) {
+        let is_new =
+            row.chain.iter().all(|member| member.incarnation == MemberIncarnation::default())
+                && preparation.sealed.values().all(|sealed| sealed.log.end == Offset::ZERO)
+                && row.generation == 1;
+        let limit = if is_new { timeout * FIRST_EPOCH_FACTOR } else { timeout };
+        if waited < limit && row.chain.iter().any(|member| is_awaited(member.store)) {
             return None;
         }
         let sealed = preparation.sealed.iter().map(|(store, sealed)| (*store, *sealed));

@@ -125,6 +125,18 @@ fn the_longest_log_becomes_the_head() {
 }
 
 #[test]
+fn a_new_partition_waits_longer_for_a_slow_store() {
+    let mut fixture = Fixture::new(1);
+    fixture.sealed(2, PARTITION, 0, 0);
+    fixture.sealed(3, PARTITION, 0, 0);
+    fixture.decide();
+    fixture.wait(TIMEOUT * 7);
+    fixture.check_chain(None);
+    fixture.wait(TIMEOUT);
+    fixture.check_chain(Some(&[2, 3]));
+}
+
+#[test]
 fn a_silent_store_is_awaited_for_a_limited_time() {
     let mut fixture = Fixture::new(1);
     fixture.wait(TIMEOUT * 9);
