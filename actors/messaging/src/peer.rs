@@ -112,7 +112,7 @@ impl PeerSender {
     async fn send_batches(&self, messaging: &Messaging, link: &dyn MessagingLink) {
         let mut down_since = None;
         loop {
-            let batch = self.next_batch(messaging).await;
+            let mut batch = self.next_batch(messaging).await;
             let number = self.batches.fetch_add(1, Ordering::Relaxed);
             let origin = BatchOrigin { node: messaging.node(), run: messaging.run(), number };
             let request = protocol::encode(&MessagingRequest::Deliver(origin, &batch));
@@ -121,7 +121,14 @@ impl PeerSender {
                     down_since = None;
                     self.complete(messaging, batch, protocol::decode(&response));
                 }
-                Err(LinkCallError::Unknown) => self.complete(messaging, batch, None),
+                Err(LinkCallError::Unknown) => {
+                    // A caller ignores a second reply, so replies can be repeated.
+                    let replies = std::mem::take(&mut batch.replies);
+                    let replies = MessageBatch { replies, groups: Vec::new() };
+                    lock(&self.queue).put_back(Instant::now(), replies);
+                    self.complete(messaging, batch, None);
+                    sleep(RETRY_INTERVAL).await;
+                }
                 Err(_) => {
                     let since = *down_since.get_or_insert_with(Instant::now);
                     let gives_up = since.elapsed() >= SILENCE_TIMEOUT;

@@ -267,7 +267,9 @@ fn not_found(ActorAddress { name, node }: &ActorAddress) -> ApiError {
     let message = match node {
         Some(node) => format!("node {} is down or has no actor {name:?}", node.0),
         None => {
-            format!("no running node has an actor {name:?}; `pyralog actors list` shows the names")
+            format!(
+                "no running node has an actor {name:?}; `pyralog actors list` shows the names, and `pyralog actors` quarantined actors"
+            )
         }
     };
     ApiError::new(ErrorCode::ActorNotFound, message)

@@ -65,6 +65,11 @@ impl ActorSlot {
         self.occupy(Arc::new(actor));
     }
 
+    /// True while an actor takes the messages.
+    pub fn is_occupied(&self) -> bool {
+        self.state.running_inbox().is_some()
+    }
+
     /// The number of messages that wait for the actor or for their reply.
     pub fn messages(&self) -> u64 {
         self.state.counter.messages()

@@ -7,6 +7,7 @@ mod lifecycle;
 mod log_handle;
 mod log_reader;
 mod named_actors;
+mod served_names;
 mod sql;
 
 pub use builder::{NodeRole, PyralogBuilder};
@@ -19,14 +20,13 @@ use crate::failure::Failure;
 use crate::node::RunningNode;
 use pyralog_behaviour::SupervisionTree;
 use pyralog_env::Clock;
-use pyralog_messaging::ActorSlot;
 use pyralog_model::{ApiError, ErrorCode, ScarabId};
 use pyralog_trees::NodeTree;
-use std::collections::HashMap;
+use served_names::ServedNames;
 use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::Arc;
 use tokio::sync::{Notify, watch};
 
 /// A running node. Clones are the same node.
@@ -55,8 +55,7 @@ struct EmbeddedNode {
     clock: Arc<dyn Clock>,
     progress: watch::Receiver<NodeProgress>,
     stop_request: Arc<Notify>,
-    /// The slots of the application's named actors. The specifications of the actors own them.
-    slots: Mutex<HashMap<String, Weak<ActorSlot>>>,
+    names: Arc<ServedNames>,
 }
 
 /// Why a node did not start, or has ended. The text names the cause and the next step.
@@ -123,7 +122,8 @@ impl Pyralog {
     /// are free.
     ///
     /// # Errors
-    /// The node had failed, or did not stop cleanly. The next start recovers the data.
+    /// The node had failed, or did not stop cleanly. The data directory then stays locked until the
+    /// process ends, and the next start recovers it.
     pub async fn stop(&self) -> Result<(), NodeError> {
         self.0.stop_request.notify_one();
         let outcome =

@@ -120,8 +120,9 @@ async fn an_actor_that_cannot_start_is_quarantined_and_the_node_goes_on() {
     call(&node, "worker/bad", "crash").await.unwrap_err();
     let bad = wait_for_actor(&node, "users/worker:bad", |bad| bad["state"] == "quarantined").await;
     assert_eq!(bad["last_error"], "it is broken");
-    let refused = node.actor::<_, u64>("worker/bad").call("hello".to_owned(), TIMEOUT / 600).await;
-    assert!(refused.unwrap_err().message.contains("it does not run"));
+    let bad = node.actor::<_, u64>("worker/bad");
+    let refused = timeout(TIMEOUT, bad.send("hello".to_owned())).await.unwrap();
+    assert_eq!(refused.unwrap_err().code, ErrorCode::ActorNotFound);
     let after = node.tree().snapshot(TIMEOUT).await;
     for actor in before.all().iter().filter(|actor| actor.id != "worker:bad") {
         let generation = after.find(&actor.path).map_or(actor.generation, |it| it.generation);
@@ -237,6 +238,8 @@ async fn a_start_that_fails_names_the_cause_and_the_next_step() {
     node.tree().kill("pyralog").await.unwrap();
     assert!(node.until_stopped().await.unwrap_err().to_string().contains("was killed"));
     node.stop().await.unwrap_err();
+    let after_failure = random().start().await.unwrap_err().to_string();
+    assert!(after_failure.contains("in use"), "{after_failure}");
 }
 
 #[tokio::test]

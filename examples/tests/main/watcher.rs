@@ -1,6 +1,7 @@
 //! The example `watcher`, fed by a real Kafka client.
 
 use crate::command_line;
+use pyralog_tests::actors::ActorInfo;
 use pyralog_tests::node::{NodePlan, READY_TIMEOUT};
 use pyralog_tests::{actors, http, wait};
 use serde_json::json;
@@ -33,8 +34,18 @@ fn the_actor_follows_the_log_through_restarts_and_new_partitions() {
     produce(&plan, "boiler:81.5\nroof:hot\nboiler:60\nroof:-3\n");
     expect_highest(&plan, "boiler", 81.5);
     expect_highest(&plan, "roof", -3.0);
-    for (path, degrees) in [("users/watcher/highest", 82.0), ("pyramid/store", 83.0)] {
-        assert_eq!(actors::kill(&plan, &format!("pyralog/{path}")).code, 0);
+    let generation = |path: &str| {
+        let tree = ActorInfo::tree_by_http(&plan).unwrap();
+        let mut running = tree.all().into_iter().filter(|actor| actor.is_up());
+        running.find(|actor| actor.path == format!("pyralog/{path}")).map(|actor| actor.generation)
+    };
+    for (killed, restarted, degrees) in [
+        ("users/watcher/highest", "users/watcher/follower", 82.0),
+        ("pyramid/store", "pyramid/doors", 83.0),
+    ] {
+        let before = generation(restarted);
+        assert_eq!(actors::kill(&plan, &format!("pyralog/{killed}")).code, 0);
+        assert!(wait::holds(READY_TIMEOUT, || generation(restarted) > before));
         produce(&plan, &format!("boiler:{degrees}\n"));
         expect_highest(&plan, "boiler", degrees);
         expect_highest(&plan, "roof", -3.0);

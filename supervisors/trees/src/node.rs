@@ -5,7 +5,7 @@ use crate::obelisk::LocalObelisk;
 use crate::partition_actors::ShenPartitions;
 use crate::pyramid::{NodeContext, PyramidArguments, pyramid_child};
 use crate::users::UserActors;
-use pyralog_behaviour::{SupervisionTree, Supervisor, SupervisorSpec};
+use pyralog_behaviour::{SupervisionTree, Supervisor, SupervisorReports, SupervisorSpec};
 use pyralog_cluster::{LinkArguments, Links, link_child};
 use pyralog_consensus::ElectionTiming;
 use pyralog_console::{ConsoleArguments, ConsoleLimits, NodeInfo, Readiness, console_child};
@@ -84,6 +84,8 @@ pub struct LocalObeliskSettings {
 pub struct NodeTree {
     /// The supervision tree.
     pub tree: SupervisionTree,
+    /// The starts and failures of its actors.
+    pub reports: SupervisorReports,
     /// The client of the Obelisks.
     pub pharaoh: Pharaoh,
     /// The interface to logs and partitions, on a Pyramid.
@@ -152,6 +154,7 @@ pub async fn start_node(arguments: NodeArguments) -> Result<NodeTree, SpawnErr> 
     let gauges = handles.as_ref().map(|handles| Arc::clone(&handles.gauges));
     let durable = handles.as_ref().map(|handles| handles.durable.clone());
     let groups = handles.as_ref().map(|handles| handles.groups.clone());
+    let programs = handles.as_ref().map(|handles| handles.programs.clone());
     let queries = handles.map(|handles| handles.queries);
     let additional_metrics = node_metrics(
         pharaoh.clone(),
@@ -167,6 +170,7 @@ pub async fn start_node(arguments: NodeArguments) -> Result<NodeTree, SpawnErr> 
         queries: queries.clone(),
         messaging: shen.is_some().then(|| messaging.clone()),
         durable: durable.clone(),
+        programs,
         pharaoh: pharaoh.clone(),
         tree: Arc::clone(&tree_cell),
         node_info: arguments.node_info,
@@ -176,11 +180,23 @@ pub async fn start_node(arguments: NodeArguments) -> Result<NodeTree, SpawnErr> 
         debug_faults: arguments.debug_faults,
         limits: ConsoleLimits::default(),
     }));
-    let spec = SupervisorSpec::one_for_one(children);
-    let (root, _join) = Supervisor::start("pyralog", spec, arguments.clock, None).await?;
+    let (spec, reports) = (SupervisorSpec::one_for_one(children), SupervisorReports::default());
+    let (root, _join) =
+        Supervisor::start("pyralog", spec, arguments.clock, Some(reports.clone())).await?;
     let tree = SupervisionTree::new(root);
     let _ = tree_cell.set(tree.clone());
-    Ok(NodeTree { tree, pharaoh, shen, queries, messaging, durable, users, health, gauges })
+    Ok(NodeTree {
+        tree,
+        reports,
+        pharaoh,
+        shen,
+        queries,
+        messaging,
+        durable,
+        users,
+        health,
+        gauges,
+    })
 }
 
 /// Makes the client of the Obelisks. It calls the Obelisk of this node directly, and the others

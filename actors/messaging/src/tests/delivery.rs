@@ -175,3 +175,28 @@ async fn late_and_damaged_batches_are_dropped() {
         assert_eq!(requests.recv().await.unwrap().body, expect);
     }
 }
+
+/// Loses the first batch, as a connection does that is reset.
+struct ResettingLink(SimulatedLink, std::sync::Once);
+
+impl MessagingLink for ResettingLink {
+    fn call(&self, request: Vec<u8>) -> BoxFuture<'_, Result<Vec<u8>, LinkCallError>> {
+        let decoded = protocol::decode::<MessagingRequest<protocol::MessageBatch>>(&request);
+        if matches!(decoded, Some(MessagingRequest::Deliver(..))) && !self.1.is_completed() {
+            self.1.call_once(|| ());
+            return Box::pin(async { Err(LinkCallError::Unknown) });
+        }
+        self.0.call(request)
+    }
+}
+
+#[tokio::test]
+async fn a_reply_is_repeated_after_a_reset_of_the_link() {
+    let (caller, server) = (node(1), node(2));
+    connect(&caller, &server);
+    let link = ResettingLink(SimulatedLink::default(), std::sync::Once::new());
+    link.0.set(Some(&caller));
+    let _slot = serve_echo(&server, "a", "").await;
+    tokio::spawn(async move { server.peer(NodeNumber(1)).run(&server, &link).await });
+    assert_eq!(caller.actor::<i32, String>("a").call(1, TIMEOUT).await.unwrap(), "1");
+}

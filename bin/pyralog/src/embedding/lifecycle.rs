@@ -41,7 +41,7 @@ pub(crate) struct NodeProgress {
     pub ready_in: Option<ClusterId>,
     /// How the node has ended. A failed node serves reads until it is stopped.
     pub outcome: Option<Result<(), NodeError>>,
-    /// All actors have stopped, and the sockets and the data directory are free.
+    /// The node has stopped, and its sockets are free.
     pub is_closed: bool,
 }
 
@@ -89,11 +89,13 @@ impl NodeLaunch<'_> {
             clock,
             progress: progress.subscribe(),
             stop_request: Arc::clone(&stop_request),
-            slots: Default::default(),
+            names: Arc::default(),
         };
         let lifecycle =
             NodeLifecycle { running, data, listeners, token, readiness, progress, stop_request };
         tokio::spawn(lifecycle.run(permit));
+        let reports = node.running.parts().reports.subscribe();
+        tokio::spawn(Arc::clone(&node.names).follow_reports(reports));
         Ok(Pyralog(Arc::new(node)))
     }
 }
@@ -140,7 +142,12 @@ impl NodeLifecycle {
         };
         self.running.parts().users.clear();
         self.listeners.close();
-        drop((self.data, permit));
+        // After an unclean end a thread of the store may still write. So the directory stays locked.
+        match self.data.node().clean {
+            true => drop(self.data),
+            false => std::mem::forget(self.data),
+        }
+        drop(permit);
         self.progress.send_modify(|progress| {
             (progress.outcome, progress.is_closed) = (Some(outcome.map_err(NodeError)), true);
         });

@@ -1,18 +1,19 @@
 //! The application's actors in the supervision tree, and handles on the actors of all nodes.
 
+use super::served_names::ServedName;
 use super::{Pyralog, of_pyramid};
 use futures::TryFutureExt;
 use pyralog_behaviour::{ChildContext, ChildSpec};
 use pyralog_messaging::{
-    ActorListing, ActorRequest, ActorSlot, Flock, MailboxLimits, NamedActor, check_public_name,
-    signature,
+    ActorListing, ActorRequest, Flock, NamedActor, check_public_name, signature,
 };
 use pyralog_model::ApiError;
 use ractor::concurrency::JoinHandle;
 use ractor::{ActorRef, SpawnErr};
 use serde::de::DeserializeOwned;
-use std::collections::HashMap;
-use std::sync::{Arc, MutexGuard, PoisonError, Weak};
+use std::sync::Arc;
+
+const USERS_PATH: &str = "pyralog/users";
 
 /// What `Actor::spawn_linked` returns for an actor with a name.
 type SpawnedActor<Q, A> = Result<(ActorRef<ActorRequest<Q, A>>, JoinHandle<()>), SpawnErr>;
@@ -23,7 +24,7 @@ impl Pyralog {
     ///
     /// `start` is called for the first start and for each restart. It spawns the actor linked to
     /// `context.supervisor()`. An actor that ends is restarted after 10 ms to 5 s. After 20
-    /// consecutive failures it is quarantined: it stays down, and the node goes on.
+    /// consecutive failures it is quarantined: it stays down, its name is given up, and the node goes on.
     ///
     /// # Errors
     /// `actor-exists` if this node serves the name already; `actor-failed` if the first start fails.
@@ -34,8 +35,8 @@ impl Pyralog {
         F: Fn(ChildContext) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = SpawnedActor<Q, A>> + Send + 'static,
     {
-        let started = self.supervise(self.named(name, start)?).await;
-        started.inspect_err(|_| self.withdraw(name))
+        let (child, served) = self.named_child(name, start)?;
+        self.supervise(child).await.inspect_err(|_| served.give_up())
     }
 
     /// Like [`serve`](Pyralog::serve), but only returns the specification of the actor. Change its
@@ -50,15 +51,7 @@ impl Pyralog {
         F: Fn(ChildContext) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = SpawnedActor<Q, A>> + Send + 'static,
     {
-        let slot = self.register(name, signature::<Q, A>())?;
-        Ok(ChildSpec::unobserved(child_id(name), "actor", move |context: ChildContext| {
-            let (slot, listed) = (Arc::clone(&slot), Arc::downgrade(&slot));
-            context.vitals().refresh_with(move |vitals| {
-                let waiting = listed.upgrade().map_or(0, |slot| slot.messages());
-                vitals.set_detail("waiting", waiting.to_string());
-            });
-            start(context).inspect_ok(move |(actor, _)| slot.occupy_with(actor.clone()))
-        }))
+        self.named_child(name, start).map(|(child, _)| child)
     }
 
     /// Starts any child under `pyralog/users`: an actor without a name, a task, or a supervisor
@@ -78,8 +71,10 @@ impl Pyralog {
     /// `actor-not-found` if there is no such actor on this node.
     pub async fn stop_actor(&self, name: &str) -> Result<(), ApiError> {
         of_pyramid(&self.parts().shen)?;
-        self.parts().users.remove(&child_id(name)).await?;
-        self.withdraw(name);
+        let id = child_id(name);
+        self.parts().users.remove(&id).await?;
+        // The supervisor drops the specification a moment later.
+        self.0.names.give_up_below(&format!("{USERS_PATH}/{id}"));
         Ok(())
     }
 
@@ -95,25 +90,36 @@ impl Pyralog {
         self.parts().messaging.flock(pattern)
     }
 
-    fn register(&self, name: &str, signature: String) -> Result<Arc<ActorSlot>, ApiError> {
+    fn named_child<Q, A, F, Fut>(
+        &self,
+        name: &str,
+        start: F,
+    ) -> Result<(ChildSpec, Arc<ServedName>), ApiError>
+    where
+        Q: DeserializeOwned + Send + 'static,
+        A: Send + 'static,
+        F: Fn(ChildContext) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = SpawnedActor<Q, A>> + Send + 'static,
+    {
         check_public_name(name)?;
-        let (kind, signature) = ("actor".to_owned(), Some(signature));
+        let (kind, signature) = ("actor".to_owned(), Some(signature::<Q, A>()));
         let listing = ActorListing { name: name.to_owned(), kind, signature };
-        let slot = Arc::new(self.parts().messaging.register(listing, MailboxLimits::default())?);
-        let mut slots = self.slots();
-        slots.retain(|_, slot| slot.strong_count() > 0);
-        slots.insert(name.to_owned(), Arc::downgrade(&slot));
-        Ok(slot)
-    }
-
-    /// Frees a name at once. The supervisor drops its specification a moment later.
-    fn withdraw(&self, name: &str) {
-        let slot = self.slots().remove(name).and_then(|slot| slot.upgrade());
-        slot.inspect(|slot| slot.withdraw());
-    }
-
-    fn slots(&self) -> MutexGuard<'_, HashMap<String, Weak<ActorSlot>>> {
-        self.0.slots.lock().unwrap_or_else(PoisonError::into_inner)
+        let served = self.0.names.add(&self.parts().messaging, listing)?;
+        let owned = Arc::clone(&served);
+        let child = ChildSpec::unobserved(child_id(name), "actor", move |context: ChildContext| {
+            let (served, listed) = (Arc::clone(&owned), Arc::downgrade(&owned));
+            served.set_path(context.path());
+            context.vitals().refresh_with(move |vitals| {
+                let waiting = listed.upgrade().map_or(0, |served| served.messages());
+                vitals.set_detail("waiting", waiting.to_string());
+            });
+            start(context).inspect_ok(move |(actor, _)| {
+                if let Err(error) = served.occupy(Arc::new(actor.clone())) {
+                    actor.stop(Some(error.message));
+                }
+            })
+        });
+        Ok((child, served))
     }
 }
 
