@@ -5,3 +5,8 @@
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/actors.md")]
 struct ActorsGuide;
+
+/// Compiles the code in the guide to keyed and durable actors.
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/durable-actors.md")]
+struct DurableActorsGuide;

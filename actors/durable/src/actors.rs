@@ -186,8 +186,7 @@ impl DurableActors {
 
     /// Waits until `__actors` exists and this node leads the shard.
     pub async fn wait_until_led(&self, shard: u32) -> Leadership {
-        let log = self.0.wait_for_log().await;
-        self.0.shen.wait_until_led(PartitionId::new(log.number.0, shard)).await
+        self.0.wait_until_led(shard).await.1
     }
 
     /// The counters of this node.
@@ -212,13 +211,20 @@ impl DurableNode {
         self.log().map(|log| PartitionId::new(log.number.0, shard))
     }
 
-    pub(crate) async fn wait_for_log(&self) -> Arc<LogMetadata> {
+    /// Waits until this node leads the shard in the present `__actors`. A log that is deleted and
+    /// created again has another number.
+    pub(crate) async fn wait_until_led(&self, shard: u32) -> (Arc<LogMetadata>, Leadership) {
         let mut directory = self.shen.watch_directory();
         loop {
-            if let Some(log) = self.log() {
-                return log;
+            let led = async {
+                let log = self.log()?;
+                let id = PartitionId::new(log.number.0, shard);
+                Some((log, self.shen.wait_until_led(id).await))
+            };
+            tokio::select! {
+                Some(led) = led => return led,
+                changed = directory.changed() => changed.expect("the façade has the sender"),
             }
-            directory.changed().await.expect("the façade has the sender");
         }
     }
 

@@ -5,6 +5,7 @@
 //! keyed actor has none, and refuses them.
 
 use crate::actors::KindCode;
+use crate::digest::command_digest;
 use crate::identity::check_kind_of_application;
 use crate::lanes::CommandLane;
 use crate::protocol::{
@@ -116,16 +117,17 @@ impl DurableActors {
         }
     }
 
-    /// Sends postcard if the kind has the same types, and JSON otherwise.
+    /// Sends postcard if `format` asks for it and the kind has the same types, and JSON otherwise.
     pub(crate) async fn command_typed<Q: Serialize, A: DeserializeOwned>(
         &self,
         actor: &ActorIdentity,
         command: Q,
+        format: BodyFormat,
         options: &CommandOptions,
         mode: CallMode,
     ) -> Result<ShardResponse, ApiError> {
-        // With an idempotency key, a repeat may come over HTTP. It must have the same bytes.
-        if options.idempotency_key.is_none() {
+        // With an idempotency key, a repeat may come over HTTP. It must have the same digest.
+        if format == BodyFormat::Postcard && options.idempotency_key.is_none() {
             let body = Envelope::encode(BodyFormat::Postcard, &command)?;
             let signature = Some(signature_hash(&signature::<Q, A>()));
             match self.command(actor, body, signature, options, mode).await? {
@@ -159,7 +161,7 @@ impl DurableActors {
             body,
             signature,
             id: keyed_id.or_else(|| lane.as_ref().map(CommandLane::next_id)),
-            repeated_after_ms: None,
+            first_sent: None,
             latest: options.latest,
             awaits_reply: mode != CallMode::KeyedSend,
         };
@@ -175,10 +177,11 @@ impl DurableActors {
         let (kind, key) = (actor.kind().to_owned(), actor.key().to_owned());
         let mut request = ShardRequest { kind, key, operation };
         let (started, shard) = (Instant::now(), actor.shard());
+        let first_sent = self.0.clock.wall().0;
         let (mut pause, mut is_unknown) = (RETRY_PAUSES.0, false);
         loop {
             if let (true, ShardOperation::Command(command)) = (is_unknown, &mut request.operation) {
-                command.repeated_after_ms = Some(started.elapsed().as_millis() as u64);
+                command.first_sent = Some(first_sent);
             }
             let message = Envelope::encode(BodyFormat::Postcard, &request)?;
             let error = match self.attempt(actor, shard, message, deadline).await {
@@ -280,7 +283,21 @@ impl DurableActors {
     }
 }
 
-pub(crate) fn reply_of(response: ShardResponse) -> Result<Envelope, ApiError> {
+/// The actor has handled the message, so the error must be one that leaves the outcome open.
+pub(crate) fn decode_reply<A: DeserializeOwned>(
+    actor: &ActorIdentity,
+    response: ShardResponse,
+) -> Result<A, ApiError> {
+    reply_of(response)?.decode().map_err(|error| {
+        let message = format!(
+            "actor '{actor}' has handled the message, and its reply cannot be read: {}",
+            error.message
+        );
+        ApiError::new(ErrorCode::Timeout, message)
+    })
+}
+
+fn reply_of(response: ShardResponse) -> Result<Envelope, ApiError> {
     match response {
         ShardResponse::Reply(reply) => Ok(reply),
         _ => Err(unexpected_response()),
@@ -299,8 +316,7 @@ fn id_of_key(key: &str, command: &Envelope) -> Result<CommandId, ApiError> {
         );
         return Err(ApiError::new(ErrorCode::RequestInvalid, message));
     }
-    let digest = twox_hash::XxHash3_64::oneshot(&command.body);
-    Ok(CommandId::Key { key: key.to_owned(), digest })
+    Ok(CommandId::Key { key: key.to_owned(), digest: command_digest(command) })
 }
 
 pub(crate) fn unknown_outcome(actor: &ActorIdentity, cause: &str) -> ApiError {

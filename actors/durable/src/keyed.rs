@@ -1,12 +1,12 @@
 //! Keyed actors: ractor actors that start with their first message and keep their state in memory.
 
 use crate::actors::KindCode;
-use crate::calls::{CallMode, reply_of};
+use crate::calls::{CallMode, decode_reply};
 use crate::identity::check_kind_of_application;
 use crate::{ActorIdentity, CommandOptions, DurableActors};
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use pyralog_messaging::{ActorRequest, Delivery, signature};
+use pyralog_messaging::{ActorRequest, BodyFormat, Delivery, signature};
 use pyralog_model::ApiError;
 use ractor::concurrency::JoinHandle;
 use ractor::{ActorCell, ActorRef, SpawnErr};
@@ -54,6 +54,7 @@ pub(crate) struct StartedKeyedActor {
 pub struct KeyedHandle<Q, A> {
     /// An error, such as an invalid key, is reported by the calls.
     target: Result<(DurableActors, ActorIdentity), ApiError>,
+    format: BodyFormat,
     types: PhantomData<fn(Q) -> A>,
 }
 
@@ -87,7 +88,7 @@ impl DurableActors {
     /// The keyed actor of this kind with this key.
     pub fn keyed_actor<Q, A>(&self, kind: &str, key: &str) -> KeyedHandle<Q, A> {
         let target = ActorIdentity::new(kind, key).map(|actor| (self.clone(), actor));
-        KeyedHandle { target, types: PhantomData }
+        KeyedHandle { target, format: BodyFormat::Postcard, types: PhantomData }
     }
 }
 
@@ -95,7 +96,13 @@ impl<Q, A> KeyedHandle<Q, A> {
     /// A handle whose calls all fail with this error, for a node that cannot reach actors.
     #[doc(hidden)]
     pub fn failing(error: ApiError) -> KeyedHandle<Q, A> {
-        KeyedHandle { target: Err(error), types: PhantomData }
+        KeyedHandle { target: Err(error), format: BodyFormat::Postcard, types: PhantomData }
+    }
+
+    /// Encodes messages and replies as JSON instead of postcard. Use it if two programs may have
+    /// different versions of a type, or if a type needs a self-describing format.
+    pub fn json(self) -> KeyedHandle<Q, A> {
+        KeyedHandle { format: BodyFormat::Json, ..self }
     }
 }
 
@@ -107,7 +114,13 @@ impl<Q: Serialize, A: DeserializeOwned> KeyedHandle<Q, A> {
     pub async fn send(&self, message: Q) -> Result<(), ApiError> {
         let (actors, actor) = self.target.as_ref().map_err(ApiError::clone)?;
         let options = CommandOptions::within(SEND_TIMEOUT);
-        let sent = actors.command_typed::<Q, A>(actor, message, &options, CallMode::KeyedSend);
+        let sent = actors.command_typed::<Q, A>(
+            actor,
+            message,
+            self.format,
+            &options,
+            CallMode::KeyedSend,
+        );
         sent.await.map(|_| ())
     }
 
@@ -119,14 +132,20 @@ impl<Q: Serialize, A: DeserializeOwned> KeyedHandle<Q, A> {
     pub async fn call(&self, message: Q, timeout: Duration) -> Result<A, ApiError> {
         let (actors, actor) = self.target.as_ref().map_err(ApiError::clone)?;
         let options = CommandOptions::within(timeout);
-        let sent = actors.command_typed::<Q, A>(actor, message, &options, CallMode::KeyedCall);
-        reply_of(sent.await?)?.decode()
+        let sent = actors.command_typed::<Q, A>(
+            actor,
+            message,
+            self.format,
+            &options,
+            CallMode::KeyedCall,
+        );
+        decode_reply(actor, sent.await?)
     }
 }
 
 impl<Q, A> Clone for KeyedHandle<Q, A> {
     fn clone(&self) -> KeyedHandle<Q, A> {
-        KeyedHandle { target: self.target.clone(), types: PhantomData }
+        KeyedHandle { target: self.target.clone(), format: self.format, types: PhantomData }
     }
 }
 

@@ -21,6 +21,7 @@
 
 mod actors;
 mod calls;
+mod digest;
 mod history;
 mod identity;
 mod instances;

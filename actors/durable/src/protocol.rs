@@ -32,8 +32,9 @@ pub(crate) struct ShardCommand {
     pub(crate) signature: Option<u64>,
     /// `None` for a command that must not be repeated.
     pub(crate) id: Option<CommandId>,
-    /// Milliseconds since the first attempt, if the outcome of an earlier attempt is unknown.
-    pub(crate) repeated_after_ms: Option<u64>,
+    /// The caller's time of the first attempt in milliseconds since 1970, if the outcome of an
+    /// earlier attempt is unknown. Unlike an age, it stays true while the repeat waits.
+    pub(crate) first_sent: Option<i64>,
     /// Commit also if nothing changes.
     pub(crate) latest: bool,
     /// False if a keyed actor only has to accept the message.

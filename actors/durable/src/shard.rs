@@ -72,9 +72,8 @@ impl Shard {
     /// Serves the shard whenever this node leads it. Returns the error that ends it.
     async fn run(self) -> ApiError {
         self.vitals.set_state("idle");
-        let metadata = self.node.wait_for_log().await;
         loop {
-            let log = ShardLog::wait_until_led(&self.node.shen, &metadata, self.number).await;
+            let log = ShardLog::wait_until_led(&self.node, self.number).await;
             let _gauges = GaugeReset(&self);
             tokio::select! {
                 () = log.leadership.ended() => {}

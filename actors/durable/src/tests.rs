@@ -5,6 +5,7 @@ mod keyed;
 mod node;
 mod outputs;
 mod power_cuts;
+mod repeats;
 
 use crate::{CommandEffects, DurableActor};
 use serde::{Deserialize, Serialize};

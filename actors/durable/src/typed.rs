@@ -3,7 +3,7 @@
 //! States and events are stored as CBOR, which names its fields and types. So a changed Rust type
 //! either reads the stored bytes correctly or fails with an error.
 
-use crate::calls::{CallMode, reply_of};
+use crate::calls::{CallMode, decode_reply};
 use crate::identity::check_kind_of_application;
 use crate::{
     ActorIdentity, ActorOutput, CommandOptions, DurableActors, DurableDecision, DurableKind,
@@ -12,7 +12,7 @@ use crate::{
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
-use pyralog_messaging::{Envelope, signature};
+use pyralog_messaging::{BodyFormat, Envelope, signature};
 use pyralog_model::{ApiError, ErrorCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -99,6 +99,7 @@ impl<E> CommandEffects<E> {
 pub struct DurableHandle<K> {
     /// An error, such as an invalid key, is reported by the calls.
     target: Result<(DurableActors, ActorIdentity), ApiError>,
+    format: BodyFormat,
     kind: PhantomData<fn() -> K>,
 }
 
@@ -115,7 +116,7 @@ impl DurableActors {
     /// The actor of this kind with this key.
     pub fn durable<K: DurableActor>(&self, key: &str) -> DurableHandle<K> {
         let target = ActorIdentity::new(K::KIND, key).map(|actor| (self.clone(), actor));
-        DurableHandle { target, kind: PhantomData }
+        DurableHandle { target, format: BodyFormat::Postcard, kind: PhantomData }
     }
 }
 
@@ -123,14 +124,21 @@ impl<K: DurableActor> DurableHandle<K> {
     /// A handle whose calls all fail with this error, for a node that cannot reach actors.
     #[doc(hidden)]
     pub fn failing(error: ApiError) -> DurableHandle<K> {
-        DurableHandle { target: Err(error), kind: PhantomData }
+        DurableHandle { target: Err(error), format: BodyFormat::Postcard, kind: PhantomData }
+    }
+
+    /// Encodes commands and replies as JSON instead of postcard. Use it if two programs may have
+    /// different versions of a type, or if a type needs a self-describing format.
+    pub fn json(self) -> DurableHandle<K> {
+        DurableHandle { format: BodyFormat::Json, ..self }
     }
 
     /// Executes a command once and returns its reply, also if nodes fail meanwhile. The reply to a
     /// command without effects may come from a node that was just deposed.
     ///
     /// # Errors
-    /// `timeout` if the outcome is unknown. After all other errors nothing was committed.
+    /// `timeout` if the outcome is unknown or the reply has another type. After all other errors
+    /// nothing was committed.
     pub async fn call(&self, command: K::Command, timeout: Duration) -> Result<K::Reply, ApiError> {
         self.call_with(command, CommandOptions::within(timeout)).await
     }
@@ -179,15 +187,20 @@ impl<K: DurableActor> DurableHandle<K> {
         options: CommandOptions,
     ) -> Result<K::Reply, ApiError> {
         let (actors, actor) = self.target.as_ref().map_err(ApiError::clone)?;
-        let response =
-            actors.command_typed::<_, K::Reply>(actor, command, &options, CallMode::Durable);
-        reply_of(response.await?)?.decode()
+        let response = actors.command_typed::<_, K::Reply>(
+            actor,
+            command,
+            self.format,
+            &options,
+            CallMode::Durable,
+        );
+        decode_reply(actor, response.await?)
     }
 }
 
 impl<K> Clone for DurableHandle<K> {
     fn clone(&self) -> DurableHandle<K> {
-        DurableHandle { target: self.target.clone(), kind: PhantomData }
+        DurableHandle { target: self.target.clone(), format: self.format, kind: PhantomData }
     }
 }
 
@@ -236,9 +249,32 @@ fn decide<K: DurableActor>(turn: &DurableTurn) -> Result<DurableDecision, ApiErr
         } else {
             StateChange::Events(events)
         },
-        reply: Envelope::encode(turn.command.format, &reply)?,
+        reply: encode_reply(turn.command.format, &reply)?,
         outputs: effects.outputs,
         after_commit: None,
+    })
+}
+
+/// A reply that cannot be read again must not be committed. JSON replaces postcard for types that
+/// need a self-describing format.
+fn encode_reply<A: Serialize + DeserializeOwned>(
+    format: BodyFormat,
+    reply: &A,
+) -> Result<Envelope, ApiError> {
+    let readable = |format| {
+        let envelope = Envelope::encode(format, reply)?;
+        envelope.decode::<A>().map(|_| envelope)
+    };
+    let encoded = match readable(format) {
+        Err(_) if format == BodyFormat::Postcard => readable(BodyFormat::Json),
+        encoded => encoded,
+    };
+    encoded.map_err(|error| {
+        let message = format!(
+            "the reply cannot be encoded and read again: {}; nothing was committed",
+            error.message
+        );
+        ApiError::new(ErrorCode::ActorFailed, message)
     })
 }
 

@@ -120,11 +120,9 @@ impl ActorTurn<'_> {
         history: &ActorHistory,
     ) -> Result<Option<ShardResponse>, ApiError> {
         let (shard, actor) = (&self.context.shard, self.actor);
-        let first_sent =
-            command.repeated_after_ms.map(|ms| shard.now().saturating_sub_unsigned(ms));
         let lookup = match &command.id {
-            Some(id) => history.replies.lookup(id, first_sent),
-            None if first_sent.is_some() => CacheLookup::Forgotten,
+            Some(id) => history.replies.lookup(id, command.first_sent),
+            None if command.first_sent.is_some() => CacheLookup::Forgotten,
             None => CacheLookup::New,
         };
         match lookup {
@@ -137,8 +135,8 @@ impl ActorTurn<'_> {
             CacheLookup::KeyReused => Err(ApiError::new(
                 ErrorCode::RequestInvalid,
                 format!(
-                    "actor '{actor}' had another command with this idempotency key; repeat that \
-                     command unchanged, or use a new key"
+                    "actor '{actor}' has committed another command with this idempotency key; \
+                     repeat that command unchanged, and use a new key only for a new command"
                 ),
             )),
         }
@@ -149,7 +147,7 @@ impl ActorTurn<'_> {
         command: ShardCommand,
         history: &mut ActorHistory,
     ) -> Result<ShardResponse, TurnError> {
-        let ShardCommand { body, id, repeated_after_ms, latest, .. } = command;
+        let ShardCommand { body, id, first_sent, latest, .. } = command;
         let turn =
             DurableTurn { actor: self.actor.clone(), state: history.state.clone(), command: body };
         let DurableDecision { change, reply, outputs, after_commit } = self.decide(turn).await?;
@@ -157,7 +155,7 @@ impl ActorTurn<'_> {
         // The reply to a repeat is committed, too. Another node may have executed the first
         // attempt, or that attempt may still arrive.
         let must_commit =
-            latest || repeated_after_ms.is_some() || matches!(id, Some(CommandId::Key { .. }));
+            latest || first_sent.is_some() || matches!(id, Some(CommandId::Key { .. }));
         if must_commit || change != StateChange::Unchanged || !outputs.is_empty() {
             let shard = &self.context.shard;
             let outputs = route(&shard.node.shen, self.actor, outputs)?;

@@ -79,7 +79,7 @@ fn check(actor: &ActorIdentity, operation: ShardOperation) -> Result<ShardComman
         ShardOperation::Command(ShardCommand { id: Some(CommandId::Key { .. }), .. }) => {
             not_durable("idempotency keys")
         }
-        ShardOperation::Command(ShardCommand { repeated_after_ms: Some(_), .. }) => {
+        ShardOperation::Command(ShardCommand { first_sent: Some(_), .. }) => {
             Err(unknown_outcome(actor, "its shard ended before it answered"))
         }
         ShardOperation::Command(command) => Ok(command),

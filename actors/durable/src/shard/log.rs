@@ -1,5 +1,6 @@
 //! The partition of a shard, under one leadership of this node.
 
+use crate::actors::DurableNode;
 use crate::record::{OUTBOX_KEY_PREFIX, OutputsRecord, ShardRecord, malformed};
 use bytes::Bytes;
 use pyralog_model::{
@@ -31,14 +32,10 @@ pub(super) enum ShardAppendError {
 }
 
 impl ShardLog {
-    pub(super) async fn wait_until_led(
-        shen: &Shen,
-        metadata: &Arc<LogMetadata>,
-        shard: u32,
-    ) -> ShardLog {
+    pub(super) async fn wait_until_led(node: &DurableNode, shard: u32) -> ShardLog {
+        let (metadata, leadership) = node.wait_until_led(shard).await;
         let id = PartitionId::new(metadata.number.0, shard);
-        let leadership = shen.wait_until_led(id).await;
-        ShardLog { shen: shen.for_cluster(), metadata: Arc::clone(metadata), id, leadership }
+        ShardLog { shen: node.shen.for_cluster(), metadata, id, leadership }
     }
 
     /// Appends a batch. Returns its offsets when it is committed and lookups find it.

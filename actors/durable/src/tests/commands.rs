@@ -20,7 +20,7 @@ fn cents(cents: i64) -> Transfer {
     Transfer { id: 0, cents }
 }
 
-fn json(text: &str) -> Envelope {
+pub(super) fn json(text: &str) -> Envelope {
     Envelope { format: BodyFormat::Json, body: text.into() }
 }
 
@@ -56,6 +56,20 @@ async fn the_log_is_not_created_while_a_pyramid_runs_an_earlier_release() {
     let node = machine.start().await;
     assert_error(node.actors.host::<Account>().await, ErrorCode::NotSupported, "node 'old'");
     assert!(node.shen.log(ACTORS_LOG).is_none());
+    node.kill().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_shards_follow_a_log_that_is_created_again() {
+    let machine = Machine::new(1);
+    let node = machine.start_bank().await;
+    let ada = node.actors.durable::<Account>("ada");
+    assert_eq!(ada.call_latest(cents(0), TIMEOUT).await, Ok(0));
+    let number = node.shen.log(ACTORS_LOG).unwrap().number;
+    machine.obelisk.apply(DirectoryCommand::DeleteLog { number }).unwrap();
+    eventually("it is deleted", async || node.shen.log(ACTORS_LOG).is_none()).await;
+    node.actors.create_log().await.unwrap();
+    assert_eq!(ada.call(cents(1), TIMEOUT).await, Ok(1));
     node.kill().await;
 }
 
@@ -227,8 +241,8 @@ async fn an_untyped_kind_has_limits_and_can_be_removed() {
     call(None, 1).await.unwrap();
     assert_eq!(commits.load(Ordering::Relaxed), 4);
     assert!(node.actors.remove_kind("sizes"));
-    node.kill_shards().await;
     assert_error(call(Some(1), 1).await, ErrorCode::ActorNotFound, "does not host");
+    node.kill_shards().await;
     assert_eq!(state().await, Some(3));
     node.kill().await;
 }

@@ -6,7 +6,7 @@ use pyralog_behaviour::{
     ChildSpec, SupervisionTree, Supervisor, SupervisorMessage, SupervisorSpec, Vitals,
 };
 use pyralog_disk::HealthLatch;
-use pyralog_env::sim::{SimDisk, SimEntropy};
+use pyralog_env::sim::{SimClock, SimDisk, SimEntropy};
 use pyralog_env::{Clock, Disk, RealClock};
 use pyralog_log::LogOptions;
 use pyralog_messaging::Messaging;
@@ -34,6 +34,8 @@ pub(super) struct Machine {
     pub(super) settings: DurableSettings,
     pub(super) mutation: Option<DurableMutation>,
     pub(super) obelisk: SimObelisk,
+    /// Replaces the real clock for the shards and their callers.
+    pub(super) actor_clock: Option<Arc<SimClock>>,
     starts: AtomicU64,
 }
 
@@ -55,6 +57,7 @@ impl Machine {
             settings: DurableSettings { segment_bytes: 8 << 10, ..DurableSettings::default() },
             mutation: None,
             obelisk: SimObelisk::new(ClusterId(3), Arc::new(RealClock::default())),
+            actor_clock: None,
             starts: AtomicU64::new(0),
         }
     }
@@ -101,8 +104,8 @@ impl Machine {
         shen.wait_until_all_served().await;
         let entropy = SimEntropy::new(self.starts.fetch_add(1, Ordering::Relaxed));
         let messaging = Messaging::new(&entropy);
-        let actors =
-            DurableActors::new(&shen, messaging, Arc::clone(&clock), &entropy, self.settings);
+        let actor_clock = self.actor_clock.clone().map_or(Arc::clone(&clock), |it| it as _);
+        let actors = DurableActors::new(&shen, messaging, actor_clock, &entropy, self.settings);
         let actors = actors.with_mutation(self.mutation);
         let (root, root_join) = start("node", with(durable_child(&actors))).await.unwrap();
         let running = vec![

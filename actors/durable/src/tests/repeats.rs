@@ -1,0 +1,171 @@
+//! Repeated commands and unreadable replies: no error makes a caller run a command twice.
+
+use super::commands::{assert_error, json};
+use super::node::Machine;
+use super::{TIMEOUT, eventually};
+use crate::{
+    ActorIdentity, CommandEffects, CommandOptions, DurableActor, DurableDecision, DurableKind,
+    DurableTurn, REPLY_BYTES_MAX, StateChange,
+};
+use bytes::Bytes;
+use futures::FutureExt;
+use futures::future::{BoxFuture, pending, ready};
+use pyralog_env::sim::SimClock;
+use pyralog_model::{ApiError, ErrorCode};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+/// The command is the size of the reply. The first command of size 0 is never decided. From then
+/// on, loading the actor takes a minute.
+#[derive(Default)]
+struct SlowToLoad {
+    clock: Arc<SimClock>,
+    empty_commands: AtomicUsize,
+}
+
+impl DurableKind for SlowToLoad {
+    fn decide(&self, turn: DurableTurn) -> BoxFuture<'static, Result<DurableDecision, ApiError>> {
+        let bytes: usize = turn.command.decode().unwrap();
+        if bytes == 0 && self.empty_commands.fetch_add(1, Ordering::Relaxed) == 0 {
+            return pending().boxed();
+        }
+        let change = StateChange::Events(vec![Bytes::from("event")]);
+        let decision = DurableDecision::reply(json(&"1".repeat(bytes)));
+        ready(Ok(DurableDecision { change, ..decision })).boxed()
+    }
+
+    fn apply(&self, _: Option<&[u8]>, _: &[Bytes]) -> Result<Bytes, ApiError> {
+        if self.empty_commands.load(Ordering::Relaxed) > 0 {
+            self.clock.advance(Duration::from_secs(60));
+        }
+        Ok(Bytes::from("state"))
+    }
+}
+
+fn once(key: &str) -> CommandOptions {
+    CommandOptions { idempotency_key: Some(key.to_owned()), ..CommandOptions::within(TIMEOUT) }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_repeat_that_waits_in_the_shard_does_not_become_a_new_command() {
+    let (mut machine, kind) = (Machine::new(1), Arc::new(SlowToLoad::default()));
+    machine.actor_clock = Some(Arc::clone(&kind.clock));
+    let node = machine.start().await;
+    node.actors.host_kind("slow", Arc::<SlowToLoad>::clone(&kind)).await.unwrap();
+    let actor = ActorIdentity::new("slow", "a").unwrap();
+    // The cache drops the first reply. The last command leaves an event to load.
+    for (key, bytes) in [("a", REPLY_BYTES_MAX), ("b", REPLY_BYTES_MAX), ("c", 1)] {
+        node.actors.call(&actor, json(&bytes.to_string()), once(key)).await.unwrap();
+    }
+    let decisions = || kind.empty_commands.load(Ordering::Relaxed);
+    let interrupt = async {
+        eventually("the first attempt runs", async || decisions() == 1).await;
+        node.kill_shards().await;
+    };
+    let call = node.actors.call(&actor, json("0"), CommandOptions::within(TIMEOUT));
+    let (repeated, ()) = tokio::join!(call, interrupt);
+    assert_error(repeated, ErrorCode::Timeout, "no reply to it any more");
+    assert_eq!(decisions(), 1);
+    node.kill().await;
+}
+
+/// Postcard writes this type and cannot read it.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[serde(untagged)]
+enum Untagged {
+    Number(f64),
+    Text(String),
+}
+
+/// Counts its commands, and replies with the number or text in each.
+struct Parser;
+
+impl DurableActor for Parser {
+    const KIND: &'static str = "parser";
+    type State = u64;
+    type Command = String;
+    type Event = ();
+    type Reply = Untagged;
+
+    fn decide(_: &u64, text: String, effects: &mut CommandEffects<()>) -> Untagged {
+        effects.event(());
+        text.parse().map_or(Untagged::Text(text), Untagged::Number)
+    }
+
+    fn apply(count: &mut u64, (): &()) {
+        *count += 1;
+    }
+}
+
+/// Replies with its command.
+struct Echo<T>(T);
+
+impl<T: Serialize + for<'a> Deserialize<'a> + Send + 'static> DurableActor for Echo<T> {
+    const KIND: &'static str = "echo";
+    type State = ();
+    type Command = T;
+    type Event = ();
+    type Reply = T;
+
+    fn decide((): &(), command: T, _: &mut CommandEffects<()>) -> T {
+        command
+    }
+
+    fn apply((): &mut (), (): &()) {}
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reply_is_only_committed_in_a_format_that_reads_it() {
+    let node = Machine::new(1).start().await;
+    node.actors.host::<Parser>().await.unwrap();
+    let parser = node.actors.durable::<Parser>("a");
+    assert_eq!(parser.call("1.5".into(), TIMEOUT).await, Ok(Untagged::Number(1.5)));
+    // JSON has no NaN.
+    let unreadable = parser.call("NaN".into(), TIMEOUT).await;
+    assert_error(unreadable, ErrorCode::ActorFailed, "nothing was committed");
+    let unreadable = parser.call_once("key", "NaN".into(), TIMEOUT).await;
+    assert_error(unreadable, ErrorCode::ActorFailed, "nothing was committed");
+    assert_eq!(parser.state(TIMEOUT).await, Ok(1));
+    node.kill().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reply_of_another_type_does_not_claim_that_nothing_was_committed() {
+    let node = Machine::new(1).start().await;
+    node.actors.host::<Parser>().await.unwrap();
+    let other = node.actors.keyed_actor::<String, bool>("parser", "a");
+    assert_error(other.call("x".into(), TIMEOUT).await, ErrorCode::Timeout, "expected a boolean");
+    assert_eq!(node.actors.durable::<Parser>("a").state(TIMEOUT).await, Ok(1));
+    node.kill().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn handles_send_json_on_request() {
+    let node = Machine::new(1).start().await;
+    node.actors.host::<Echo<Untagged>>().await.unwrap();
+    let number = || Untagged::Number(1.5);
+    let durable = node.actors.durable::<Echo<Untagged>>("a");
+    assert_error(durable.call(number(), TIMEOUT).await, ErrorCode::MessageInvalid, "`.json()`");
+    assert_eq!(durable.json().clone().call(number(), TIMEOUT).await, Ok(number()));
+    let keyed = node.actors.keyed_actor::<Untagged, Untagged>("echo", "a");
+    assert_error(keyed.call(number(), TIMEOUT).await, ErrorCode::MessageInvalid, "`.json()`");
+    assert_eq!(keyed.json().clone().call(number(), TIMEOUT).await, Ok(number()));
+    node.kill().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_repeat_may_have_its_keys_in_another_order() {
+    let node = Machine::new(1).start().await;
+    node.actors.host::<Echo<Vec<BTreeMap<String, BTreeMap<String, u64>>>>>().await.unwrap();
+    let actor = ActorIdentity::new("echo", "a").unwrap();
+    let call = |text| node.actors.call(&actor, json(text), once("key"));
+    let first = call(r#"[{"a":{"x":1,"y":2},"b":{}},{}]"#).await.unwrap();
+    assert_eq!(call(r#"[{"b": {}, "a": {"y": 2, "x": 1}}, {}]"#).await, Ok(first));
+    for other in [r#"[{"a":{"x":2,"y":1},"b":{}},{}]"#, r#"[{},{"a":{"x":1,"y":2},"b":{}}]"#, "["] {
+        assert_error(call(other).await, ErrorCode::RequestInvalid, "another command");
+    }
+    node.kill().await;
+}
