@@ -12,7 +12,7 @@ use crate::{ReportKind, RestartIntensity, RestartStrategy, SupervisorReport, Tre
 
 pub(super) struct ShutdownProgress {
     outcome: TreeOutcome,
-    /// The children that were told to stop and have not ended yet.
+    /// The children that were told to stop. The last one has not ended yet.
     stopping: Vec<u64>,
 }
 
@@ -59,7 +59,8 @@ impl SupervisorState {
         let Some(progress) = &mut self.shutdown else { return Ok(()) };
         let has_run =
             |position: &u64| self.children.get(position).is_some_and(|child| child.run.is_some());
-        progress.stopping.retain(has_run);
+        // This runs for each child that ends, so it must not look at all of them.
+        while progress.stopping.pop_if(|position| !has_run(position)).is_some() {}
         if !progress.stopping.is_empty() {
             return Ok(());
         }
