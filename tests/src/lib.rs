@@ -18,6 +18,7 @@
 //! - [`journal`]: a writer and a reader that record latencies.
 //! - [`process`]: processor time and memory of a process.
 //! - [`actors`]: the supervision tree.
+//! - [`programs`]: a client for Batuta programs.
 //! - [`volume`]: file systems that can lose their power or fill up.
 //! - [`flights`]: the example data.
 //! - [`recordings`], [`mutation`]: recorded requests of Kafka clients, and mutations of them.
@@ -50,6 +51,7 @@ pub mod network;
 pub mod node;
 pub mod ports;
 pub mod process;
+pub mod programs;
 pub mod pyramids;
 pub mod recordings;
 pub mod replicated_log;

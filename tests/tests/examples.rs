@@ -56,3 +56,35 @@ fn a_group_shares_its_work() {
     assert!(said.contains("1000 orders billed"), "{said}");
     assert!(said.contains("billing"), "{said}");
 }
+
+#[test]
+fn the_board_of_delays_agrees_with_sql() {
+    let said = run("delays.sh");
+    let words: Vec<_> = said.split_whitespace().collect();
+    for (airport, flights, minutes) in [("EWR", 9655, 15), ("JFK", 9061, 9), ("LGA", 7767, 6)] {
+        let entry = format!(r#"{{"airport":"{airport}","flights":{flights},"minutes":{minutes}}}"#);
+        assert!(said.contains(&entry), "{said}");
+        let row = [airport.to_owned(), flights.to_string(), format!("{minutes}.0")];
+        assert!(words.windows(3).any(|found| found == row), "{said}");
+    }
+}
+
+#[test]
+fn the_guardian_restarts_one_worker() {
+    let said = run("guardian.sh");
+    assert!(said.contains("jobs of left: 0\njobs of right: 1\n"), "{said}");
+    assert_eq!((said.matches(": ready").count(), said.matches("fault:").count()), (3, 1), "{said}");
+}
+
+#[test]
+fn a_program_adds_functions_to_sql() {
+    let said = run("sql-function.sh");
+    assert!(said.contains("GBH") && said.contains("50.0"), "{said}");
+}
+
+#[test]
+fn a_trigger_counts_words() {
+    let said = run("word-count.sh");
+    let words: Vec<_> = said.split_whitespace().collect();
+    assert!(words.windows(6).any(|row| row == ["the", "3", "pyramid", "2", "was", "2"]), "{said}");
+}

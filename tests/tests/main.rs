@@ -28,6 +28,7 @@ mod obelisk_outage;
 mod obelisk_power_cuts;
 mod offsets;
 mod power_cuts;
+mod programs;
 mod readme;
 mod replica_changes;
 mod replicas;

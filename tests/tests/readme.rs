@@ -114,6 +114,23 @@ fn the_examples_in_docs_work() {
 }
 
 #[test]
+fn the_programs_in_docs_work() {
+    if !can_unshare() {
+        return;
+    }
+    let page = fs::read_to_string(repository().join("docs/programs.md")).unwrap();
+    let typed = blocks(&page).join("\n");
+    let script = format!("serve pyralog dev\n{typed}\nkill -INT $server\nwait $server");
+    let said = run(tempfile::tempdir().unwrap().path(), &script);
+    // A comment behind a command has its output.
+    let comments = typed.lines().filter_map(|line| line.split_once("  # "));
+    for expected in comments.flat_map(|(_, comment)| comment.split(" and ")) {
+        let is_printed = said.lines().any(|line| line.trim() == expected);
+        assert!(is_printed, "{expected:?} is missing from:\n{said}");
+    }
+}
+
+#[test]
 fn the_local_cluster_example_works() {
     if !can_unshare() {
         return;

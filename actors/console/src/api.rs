@@ -11,6 +11,7 @@ mod lease;
 mod log;
 mod node;
 mod obelisk;
+mod program;
 mod record;
 mod sql;
 mod status;
@@ -45,6 +46,13 @@ pub use node::{
     ReplaceNodeRequest, ReplaceNodeResponse,
 };
 pub use obelisk::{ObeliskDescription, ObeliskList, ObeliskRoleName};
+pub use program::{
+    CallFunctionRequest, DeletedProgram, DeployProgramRequest, DeployProgramResponse,
+    InvalidProgramResponse, OpenedPrompt, ProgramList, RollbackProgramRequest,
+};
+pub use pyralog_programs::{
+    ProgramLogLine, ProgramLogPage, ProgramSources, ProgramStatus, PromptOutcome,
+};
 pub use record::{
     AppendedPartition, ConsumedRecord, JsonHeader, ProduceProgress, ProduceRecord, ProduceSummary,
 };

@@ -28,6 +28,7 @@ mod logs;
 mod metrics;
 mod nodes;
 mod obelisks;
+mod programs;
 mod records;
 mod replicas;
 mod sql;

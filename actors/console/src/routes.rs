@@ -5,7 +5,7 @@ use crate::limits::{RequestSlots, hold_slot};
 use crate::server::ConsoleArguments;
 use crate::{
     actors, cluster, counters, groups, health, ids, leases, logs, metrics, nodes, obelisks,
-    records, sql, status, web_origin,
+    programs, records, sql, status, web_origin,
 };
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, FromRequestParts, Request, State};
@@ -142,6 +142,7 @@ pub fn router(context: ConsoleContext) -> Router {
         .route("/v1/groups", get(groups::list))
         .route("/v1/actors", get(actors::tree))
         .route("/v1/actors/{*name}", get(actors::messages::list).post(actors::messages::send))
+        .merge(programs::routes())
         .route("/v1/debug/kill", post(actors::kill))
         .method_not_allowed_fallback(method_not_allowed)
         .fallback(not_found)
@@ -194,8 +195,8 @@ async fn not_found(uri: Uri) -> HttpError {
          /v1/leases/{{name}}, /v1/leases/{{name}}/acquire, /v1/leases/{{name}}/renew, \
          /v1/leases/{{name}}/release, /v1/obelisks, /v1/obelisks/{{name}}, /v1/counters, \
          /v1/counters/{{name}}, /v1/groups, /v1/groups/{{name}}, /v1/groups/{{name}}/offsets, \
-         /v1/sql, /v1/actors, /v1/actors/{{name}}, /v1/debug/kill, /livez, /readyz, /startupz and \
-         /metrics",
+         /v1/sql, /v1/actors, /v1/actors/{{name}}, /v1/programs, /v1/programs/{{name}}, \
+         /v1/debug/kill, /livez, /readyz, /startupz and /metrics",
         uri.path()
     );
     HttpError::invalid(message).with_status(StatusCode::NOT_FOUND)

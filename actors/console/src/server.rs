@@ -17,6 +17,7 @@ use pyralog_groups::Groups;
 use pyralog_messaging::Messaging;
 use pyralog_partition::Shen;
 use pyralog_pharaoh::Pharaoh;
+use pyralog_programs::Programs;
 use pyralog_query::Queries;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::net::TcpListener;
@@ -58,6 +59,8 @@ pub struct ConsoleArguments {
     pub messaging: Option<Messaging>,
     /// The keyed and durable actors. `None` on a node that is only an Obelisk.
     pub durable: Option<DurableActors>,
+    /// The Batuta programs. `None` on a node that is only an Obelisk.
+    pub programs: Option<Programs>,
     /// The supervision tree. It is set after the start, because it contains this actor.
     pub tree: Arc<OnceLock<SupervisionTree>>,
     /// Constant properties of the node.

@@ -58,6 +58,7 @@ impl TestConsole {
             groups: None,
             messaging: None,
             durable: None,
+            programs: None,
             queries,
             tree: Arc::default(),
             node_info: node_info(&*clock),

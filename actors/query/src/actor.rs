@@ -4,8 +4,8 @@
 //! the [`Queries`] handle. Queries go directly to the engine, not through this actor.
 
 use crate::counters::{AtomicQueryCounters, QueryCounters};
-use crate::engine::{Engine, QuerySources};
-use crate::{QuerySettings, ResultStream, RunOptions};
+use crate::engine::{Engine, QuerySources, QueryText};
+use crate::{ProgramFunctions, QuerySettings, ResultStream, RunOptions, SqlScalar};
 use datafusion::catalog::SchemaProvider;
 use futures::future::BoxFuture;
 use pyralog_behaviour::{ChildContext, ChildSpec, Observe, Vitals};
@@ -39,6 +39,8 @@ pub struct QueryEngineArguments {
     pub system: Arc<dyn SchemaProvider>,
     /// The source of ids for `scarab_id()`. Without it the function fails.
     pub ids: Option<Arc<dyn ScarabIdSource>>,
+    /// The source of the functions that programs define.
+    pub programs: Option<Arc<dyn ProgramFunctions>>,
     /// The limits of the engine.
     pub settings: QuerySettings,
 }
@@ -77,8 +79,8 @@ impl Actor for QueryEngine {
         _myself: ActorRef<QueryEngineMessage>,
         (arguments, context): Self::Arguments,
     ) -> Result<QueryEngineState, ActorProcessingErr> {
-        let QueryEngineArguments { queries, shen, system, ids, settings } = arguments;
-        let sources = QuerySources { shen, system, ids };
+        let QueryEngineArguments { queries, shen, system, ids, programs, settings } = arguments;
+        let sources = QuerySources { shen, system, ids, programs };
         let engine = Engine::start(sources, settings, queries.atomic_counters())?;
         let engine = Arc::new(engine);
         queries.set_engine(&engine);
@@ -143,11 +145,31 @@ impl Queries {
         sql: &str,
         options: RunOptions,
     ) -> BoxFuture<'static, Result<ResultStream, ApiError>> {
+        self.start(QueryText { sql: sql.to_owned(), parameters: None }, options)
+    }
+
+    /// Like `run`, with the values of the placeholders `$1`, `$2`, ….
+    ///
+    /// # Errors
+    /// As `run`; also if the placeholders and the parameters do not match.
+    pub fn run_with_parameters(
+        &self,
+        sql: String,
+        parameters: Vec<SqlScalar<'static>>,
+        options: RunOptions,
+    ) -> BoxFuture<'static, Result<ResultStream, ApiError>> {
+        self.start(QueryText { sql, parameters: Some(parameters) }, options)
+    }
+
+    fn start(
+        &self,
+        text: QueryText,
+        options: RunOptions,
+    ) -> BoxFuture<'static, Result<ResultStream, ApiError>> {
         let engine = self.engine.read().unwrap_or_else(PoisonError::into_inner).clone();
-        let sql = sql.to_owned();
         Box::pin(async move {
             let engine = engine.ok_or_else(|| ApiError::unavailable("the query engine"))?;
-            engine.run(sql, options).await
+            engine.run(text, options).await
         })
     }
 

@@ -13,7 +13,7 @@ use crate::catalog::{CATALOG, LOGS, QueryCatalog, SingleCatalogList};
 use crate::counters::AtomicQueryCounters;
 use crate::functions::{self, FunctionMemory};
 use crate::result_stream::ResultStream;
-use crate::{QuerySettings, RunOptions};
+use crate::{ProgramFunctions, QuerySettings, RunOptions, SqlScalar};
 use admission::Admission;
 use datafusion::catalog::SchemaProvider;
 use datafusion::error::Result;
@@ -34,6 +34,13 @@ pub(crate) struct QuerySources {
     pub(crate) shen: Shen,
     pub(crate) system: Arc<dyn SchemaProvider>,
     pub(crate) ids: Option<Arc<dyn ScarabIdSource>>,
+    pub(crate) programs: Option<Arc<dyn ProgramFunctions>>,
+}
+
+/// The text of a statement, and the values of its placeholders.
+pub(crate) struct QueryText {
+    pub(crate) sql: String,
+    pub(crate) parameters: Option<Vec<SqlScalar<'static>>>,
 }
 
 /// One run of the engine. Its threads end when it is dropped.
@@ -74,10 +81,10 @@ impl Engine {
     /// Runs one statement. Returns when the columns of the result are known.
     pub(crate) async fn run(
         &self,
-        sql: String,
+        statement: QueryText,
         options: RunOptions,
     ) -> Result<ResultStream, ApiError> {
-        running::run(Arc::clone(&self.inner), &self.threads, sql, options).await
+        running::run(Arc::clone(&self.inner), &self.threads, statement, options).await
     }
 }
 
@@ -101,6 +108,9 @@ impl EngineContext {
             .with_catalog_list(Arc::new(SingleCatalogList(catalog)))
             .build();
         let function_memory = functions::guard(&mut session, &environment.memory_pool);
+        if let Some(programs) = &self.sources.programs {
+            functions::register_programs(&mut session, programs.functions(), &function_memory);
+        }
         Ok((session, function_memory))
     }
 }

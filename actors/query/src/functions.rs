@@ -2,6 +2,7 @@
 //! their input.
 //!
 //! - `ids`, `text`: functions that only Pyralog has.
+//! - `programs`: functions that Batuta programs define.
 //! - `arithmetic`, `sum`: as in DataFusion, but an overflow is an error.
 //! - `guarded`, `function_memory`: limit and account for the output of functions.
 //! - `rewriting`: the analyzer rule that replaces functions and operators in a plan.
@@ -10,6 +11,7 @@ mod arithmetic;
 mod function_memory;
 mod guarded;
 mod ids;
+mod programs;
 mod rewriting;
 mod sum;
 mod text;
@@ -30,6 +32,7 @@ pub(crate) use function_memory::FunctionMemory;
 use guarded::GuardedFunction;
 pub(crate) use ids::StrictTimestamp;
 use ids::{SCARAB_ID, ScarabIdFunction};
+pub(crate) use programs::register_programs;
 use pyralog_partition::ScarabIdSource;
 use rewriting::RewriteExpressions;
 use std::sync::Arc;

@@ -17,6 +17,7 @@
 //! - `predicate`, `offset_set`, `ranges`: which records a query can skip.
 //! - `scan`, `decode`: reads records and decodes them into columns.
 //! - `engine`: plans and runs queries. `functions`: SQL functions.
+//! - `programs`, `parameters`: functions and queries of Batuta programs.
 //! - `column_names`, `sql_types`, `errors`, `unknown_table`: what users see of DataFusion.
 
 mod actor;
@@ -30,8 +31,10 @@ mod engine;
 mod errors;
 mod functions;
 mod offset_set;
+mod parameters;
 mod parsing;
 mod predicate;
+mod programs;
 mod ranges;
 mod read_only;
 mod result_encoder;
@@ -48,6 +51,10 @@ pub use actor::{Queries, QueryEngine, QueryEngineArguments, QueryEngineMessage, 
 pub use cluster_groups::ClusterGroups;
 pub use counters::QueryCounters;
 pub use decode::column_accepts;
+pub use programs::{
+    CollectedRows, ProgramFunction, ProgramFunctionCalls, ProgramFunctions, ProgramTable,
+    SqlScalar, SqlScalarType,
+};
 pub use result_encoder::{ResultEncoder, ResultFormat};
 pub use result_stream::ResultStream;
 pub use settings::{QuerySettings, RunOptions};

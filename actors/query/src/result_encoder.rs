@@ -25,7 +25,7 @@ mod tests;
 
 use crate::ResultStream;
 use bytes::Bytes;
-use cells::Cells;
+pub(crate) use cells::Cells;
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::SchemaRef;
 use futures::StreamExt;

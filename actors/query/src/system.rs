@@ -11,6 +11,9 @@
 //! | `sys.group_members` | a member of a consumer group |
 //! | `sys.group_offsets` | an offset that a group has committed |
 //! | `sys.actors` | a supervisor or a worker of this node |
+//! | `sys.programs` | a Batuta program |
+//! | `sys.processes` | a process of a program |
+//! | `sys.triggers` | a trigger in one partition of its log |
 //! | `sys.counters` | a counter |
 //! | `sys.config` | a key of this node's configuration |
 //! | `sys.tables` | a table of this schema |
@@ -31,6 +34,7 @@ mod help;
 mod logs;
 mod nodes;
 mod partitions;
+mod programs;
 mod replicas;
 
 #[cfg(test)]
@@ -38,6 +42,7 @@ mod tests;
 
 pub use config::ConfigRow;
 
+use crate::ProgramFunctions;
 use crate::cluster_groups::ClusterGroups;
 use async_trait::async_trait;
 use datafusion::catalog::{SchemaProvider, TableProvider};
@@ -61,6 +66,8 @@ pub struct SystemSources {
     pub groups: Groups,
     /// The supervision tree. It is set later, because the query engine is a part of the tree.
     pub tree: Arc<OnceLock<SupervisionTree>>,
+    /// The programs of the cluster.
+    pub programs: Option<Arc<dyn ProgramFunctions>>,
     /// The node's configuration.
     pub config: Arc<[ConfigRow]>,
 }
@@ -78,7 +85,7 @@ pub struct SystemSchema {
 }
 
 /// All tables, in the order in which they are listed.
-static TABLES: [&SystemTableDefinition; 13] = [
+static TABLES: [&SystemTableDefinition; 16] = [
     &nodes::NODES,
     &logs::LOGS,
     &logs::LOG_SETTINGS,
@@ -88,6 +95,9 @@ static TABLES: [&SystemTableDefinition; 13] = [
     &groups::GROUP_MEMBERS,
     &group_offsets::GROUP_OFFSETS,
     &actors::ACTORS,
+    &programs::PROGRAMS,
+    &programs::PROCESSES,
+    &programs::TRIGGERS,
     &counters::COUNTERS,
     &config::CONFIG,
     &help::TABLES,

@@ -41,6 +41,7 @@ const RESPONSE_BYTES_MAX: usize = 64 * 1024 * 1024;
 #[derive(Debug, Clone)]
 pub struct ApiClient {
     servers: Vec<ServerAddress>,
+    idempotency_key: Option<String>,
 }
 
 /// Runs a future to completion on the current thread.
@@ -67,7 +68,12 @@ impl ApiClient {
         if servers.is_empty() {
             return Err(Failure::new(FailureStatus::Usage, "--server contains no address"));
         }
-        Ok(ApiClient { servers })
+        Ok(ApiClient { servers, idempotency_key: None })
+    }
+
+    /// Sends the header `Idempotency-Key` with each request.
+    pub fn with_idempotency_key(self, idempotency_key: Option<String>) -> ApiClient {
+        ApiClient { idempotency_key, ..self }
     }
 
     /// Sends a `GET` request and decodes the response.
@@ -87,6 +93,15 @@ impl ApiClient {
         body: &impl Serialize,
     ) -> Result<T, Failure> {
         self.document(Method::POST, path, json_body(body)?).await
+    }
+
+    /// Sends a `PUT` request and decodes the response.
+    pub async fn put<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        body: &impl Serialize,
+    ) -> Result<T, Failure> {
+        self.document(Method::PUT, path, json_body(body)?).await
     }
 
     /// Sends a `PATCH` request and decodes the response.
@@ -137,7 +152,11 @@ impl ApiClient {
         body: RequestBody,
     ) -> Result<Response<Incoming>, Failure> {
         let (server, mut sender) = connect_to_first(&self.servers).await?;
-        let request = Request::builder()
+        let mut request = Request::builder();
+        if let Some(key) = &self.idempotency_key {
+            request = request.header("idempotency-key", key);
+        }
+        let request = request
             .method(method)
             .uri(path)
             .header("host", server.authority())

@@ -21,6 +21,7 @@
 //! │  ├─ groups          one_for_one    coordinators of consumer groups
 //! │  ├─ queries         worker         SQL
 //! │  ├─ actors          one_for_one    the 16 shards of keyed and durable actors
+//! │  ├─ programs        dynamic        one supervisor for each Batuta program
 //! │  └─ doors           one_for_one
 //! │     ├─ kafka-connections  dynamic  one temporary child per connection
 //! │     └─ kafka        worker         accepts connections
@@ -39,6 +40,7 @@ mod metrics;
 mod node;
 mod obelisk;
 mod partition_actors;
+mod program_sql;
 mod pyramid;
 mod users;
 

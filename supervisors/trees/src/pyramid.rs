@@ -2,6 +2,7 @@
 //! queries and the Kafka listener.
 
 use crate::id_sources::{LaneIdSource, ObeliskIdSource};
+use crate::program_sql::{ProgramsInSql, QueriesOfPrograms};
 use pyralog_behaviour::{
     ChildContext, ChildSpec, RestartIntensity, SupervisionTree, SupervisorMessage, SupervisorSpec,
 };
@@ -22,9 +23,10 @@ use pyralog_partition::{
     StoreArguments, StoreGauges, StoreHandle, StoreMessage, replication_child,
 };
 use pyralog_pharaoh::{DirectoryCopyArguments, Pharaoh, directory_child, read_directory_copy};
+use pyralog_programs::{Programs, ProgramsArguments, programs_child};
 use pyralog_query::{
-    ConfigRow, Queries, QueryEngineArguments, QuerySettings, SystemSchema, SystemSources,
-    queries_child,
+    ConfigRow, ProgramFunctions, Queries, QueryEngineArguments, QuerySettings, SystemSchema,
+    SystemSources, queries_child,
 };
 use ractor::{Actor, ActorRef, SpawnErr, call_t};
 use std::collections::BTreeMap;
@@ -90,6 +92,7 @@ pub(crate) struct PyramidHandles {
     pub(crate) groups: Groups,
     pub(crate) durable: DurableActors,
     pub(crate) queries: Queries,
+    pub(crate) programs: Programs,
     pub(crate) gauges: Arc<StoreGauges>,
 }
 
@@ -132,6 +135,15 @@ pub(crate) fn pyramid_child(
     let (messaging, clock) = (node.messaging.clone(), Arc::clone(&node.clock));
     let durable = DurableActors::new(&shen, messaging, clock, &*node.entropy, durable_settings);
     let queries = Queries::default();
+    let programs = Programs::new(ProgramsArguments {
+        shen: shen.clone(),
+        messaging: node.messaging.clone(),
+        durable: durable.clone(),
+        queries: Arc::new(QueriesOfPrograms(queries.clone())),
+        clock: Arc::clone(&node.clock),
+        entropy: Arc::clone(&node.entropy),
+    });
+    let programs_in_sql: Arc<dyn ProgramFunctions> = Arc::new(ProgramsInSql(programs.clone()));
     let doors = kafka_children(KafkaArguments {
         listeners: arguments.kafka_listeners,
         shen: shen.clone(),
@@ -144,7 +156,7 @@ pub(crate) fn pyramid_child(
         pharaoh: pharaoh.clone(),
         groups: groups.clone(),
         tree: Arc::clone(&node.tree),
-        programs: None,
+        programs: Some(Arc::clone(&programs_in_sql)),
         config: arguments.config,
     });
     let queries_arguments = QueryEngineArguments {
@@ -152,7 +164,7 @@ pub(crate) fn pyramid_child(
         shen: shen.for_all_nodes(),
         system: Arc::new(system),
         ids: Some(Arc::new(LaneIdSource(pharaoh.lane()))),
-        programs: None,
+        programs: Some(programs_in_sql),
         settings: arguments.query_settings,
     };
     let store_options =
@@ -167,12 +179,13 @@ pub(crate) fn pyramid_child(
         queries_child(queries_arguments),
         replication_child(&replica_links),
         durable_child(&durable),
+        programs_child(&programs),
         ChildSpec::supervisor("doors", move |_| SupervisorSpec::one_for_one(doors.clone())),
     ];
     let child = ChildSpec::supervisor("pyramid", move |_| {
         SupervisorSpec::rest_for_one(children.clone()).intensity(INTENSITY)
     });
-    (child, PyramidHandles { shen, groups, durable, queries, gauges })
+    (child, PyramidHandles { shen, groups, durable, queries, programs, gauges })
 }
 
 fn store_child(

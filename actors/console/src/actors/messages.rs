@@ -107,7 +107,7 @@ fn messaging(context: &ConsoleContext) -> Result<&Messaging, HttpError> {
 }
 
 /// The header `Idempotency-Key`. Its specification writes the key in double quotes.
-fn idempotency_key(headers: &HeaderMap) -> Result<Option<String>, HttpError> {
+pub fn idempotency_key(headers: &HeaderMap) -> Result<Option<String>, HttpError> {
     let mut values = headers.get_all("idempotency-key").iter();
     let Some(value) = values.next() else { return Ok(None) };
     match (str::from_utf8(value.as_bytes()), values.next()) {
@@ -119,7 +119,7 @@ fn idempotency_key(headers: &HeaderMap) -> Result<Option<String>, HttpError> {
     }
 }
 
-fn time_max(timeout_ms: Option<u64>) -> Result<Duration, HttpError> {
+pub fn time_max(timeout_ms: Option<u64>) -> Result<Duration, HttpError> {
     match timeout_ms.unwrap_or(TIMEOUT_MS_DEFAULT) {
         milliseconds @ 1..=TIMEOUT_MS_MAX => Ok(Duration::from_millis(milliseconds)),
         _ => Err(HttpError::invalid(format!("timeout_ms must be from 1 to {TIMEOUT_MS_MAX}"))),

@@ -2,13 +2,15 @@
 //! when the client has left.
 
 use super::threads::QueryThreads;
-use super::{EngineContext, time_slices};
+use super::{EngineContext, QueryText, time_slices};
 use crate::counters::{AtomicQueryCounters, GaugeGuard};
 use crate::errors::ErrorTranslator;
 use crate::functions::StrictTimestamp;
 use crate::parsing::parse;
 use crate::result_stream::{Deadline, ResultStream};
-use crate::{RunOptions, column_names, functions, read_only, unknown_table, unsupported_clauses};
+use crate::{
+    RunOptions, column_names, functions, parameters, read_only, unknown_table, unsupported_clauses,
+};
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::execution::TaskContext;
@@ -33,7 +35,7 @@ struct ResultSenders {
 pub(super) async fn run(
     inner: Arc<EngineContext>,
     threads: &QueryThreads,
-    sql: String,
+    text: QueryText,
     options: RunOptions,
 ) -> Result<ResultStream, ApiError> {
     let deadline = Deadline::after(inner.settings.time_max, options.time_max);
@@ -49,7 +51,7 @@ pub(super) async fn run(
     let (batches_to, batches) = mpsc::channel(BATCHES_AHEAD);
     let out = ResultSenders { schema: schema_to, batches: batches_to };
     let counters = Arc::clone(&inner.counters);
-    let query = threads.run(execute(inner, permit, sql, deadline, out));
+    let query = threads.run(execute(inner, permit, text, deadline, out));
     let query = deadline.with_grace().timeout(query).await.flatten();
     // The task counts its own result. A query without a task is counted here.
     let query = query.inspect_err(|_| {
@@ -70,7 +72,7 @@ enum QueryEnd {
 async fn execute(
     inner: Arc<EngineContext>,
     _permit: OwnedSemaphorePermit,
-    sql: String,
+    text: QueryText,
     deadline: Deadline,
     out: ResultSenders,
 ) -> Result<(), ApiError> {
@@ -78,7 +80,7 @@ async fn execute(
     let counters = Arc::clone(&inner.counters);
     let _running = GaugeGuard::new(&counters.running);
     let mut outcome = OutcomeCounter { counters: &counters, counter: &counters.cancelled };
-    let result = deadline.timeout(send_results(&inner, &sql, schema, batches)).await.flatten();
+    let result = deadline.timeout(send_results(&inner, &text, schema, batches)).await.flatten();
     outcome.counter = match result {
         Ok(QueryEnd::Complete) => &counters.served,
         Ok(QueryEnd::Abandoned) => &counters.cancelled,
@@ -89,11 +91,11 @@ async fn execute(
 
 async fn send_results(
     inner: &EngineContext,
-    sql: &str,
+    text: &QueryText,
     schema: oneshot::Sender<SchemaRef>,
     batches: mpsc::Sender<RecordBatch>,
 ) -> Result<QueryEnd, ApiError> {
-    let PlannedQuery { plan, context, columns } = plan(inner, sql).await?;
+    let PlannedQuery { plan, context, columns } = plan(inner, text).await?;
     if schema.send(columns).is_err() {
         return Ok(QueryEnd::Abandoned);
     }
@@ -133,13 +135,16 @@ pub(super) struct PlannedQuery {
 }
 
 /// Plans one read-only statement.
-pub(super) async fn plan(inner: &EngineContext, sql: &str) -> Result<PlannedQuery, ApiError> {
+async fn plan(inner: &EngineContext, text: &QueryText) -> Result<PlannedQuery, ApiError> {
     let failures = ErrorTranslator::planning(&inner.settings);
-    let mut statement = parse(sql, &failures)?;
+    let mut statement = parse(&text.sql, &failures)?;
     read_only::check_statement(&statement)?;
     unsupported_clauses::check(&statement)?;
     column_names::deduplicate_names(&mut statement);
     let names = column_names::expression_texts(&statement);
+    if let Some(values) = &text.parameters {
+        parameters::bind(&mut statement, values)?;
+    }
     let (mut session, function_memory) =
         inner.new_session().map_err(|error| failures.to_api_error(&error))?;
     let strict = StrictTimestamp::of(&mut session);

@@ -1,23 +1,18 @@
 //! The threads that run queries.
 //!
-//! They have the idle scheduling policy: a query may compute for minutes and must not delay
-//! threads that serve records. A high nice value is not enough. A record passes four threads until
-//! it is acknowledged, and each of them may wait for the end of a query thread's time slice: with
-//! queries on all processors, the 99th percentile of the latency grew sevenfold. An idle thread is
-//! preempted at once.
+//! They have the idle scheduling policy: see [`IdleRuntime`].
 //!
 //! A query yields many times a second (see `time_slices`). But a single step, such as a window
 //! function over all rows, can take minutes without yielding, and cannot be aborted. If such steps
 //! block all threads, the next queries get a new set of threads.
 
 use crate::result_stream::QueryTask;
+use pyralog_disk::{IdleRuntime, IdleThreads};
 use pyralog_model::{ApiError, ErrorCode};
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
-use thread_priority::{NormalThreadSchedulePolicy, ThreadPriority, ThreadSchedulePolicy};
-use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
@@ -30,10 +25,6 @@ const STACK_BYTES: usize = 64 << 20;
 const THREAD_TIMEOUT: Duration = Duration::from_millis(750);
 /// The most sets of threads. A query is refused after it has waited this many times.
 const SETS_MAX: usize = 4;
-
-/// Tasks that run between two checks of the timers. A task may take a whole time slice. With
-/// tokio's default of 61, a query could exceed its time limit by half a second.
-const TASKS_PER_TIMER_CHECK: u32 = 8;
 
 /// A query that is taken out by the thread that starts it.
 type UnstartedQuery<W> = Mutex<Option<W>>;
@@ -50,8 +41,7 @@ pub(super) struct QueryThreads {
 
 #[derive(Debug)]
 struct ThreadSet {
-    /// Taken out when the set is dropped.
-    runtime: Option<Runtime>,
+    runtime: IdleRuntime,
     /// Every query on these threads holds a clone.
     users: Arc<()>,
 }
@@ -106,8 +96,7 @@ impl QueryThreads {
         let current = &sets[sets.len() - 1];
         let users = Arc::clone(&current.users);
         let user = Arc::clone(&current.users);
-        let runtime = current.runtime.as_ref().expect("it is there until the set is dropped");
-        let task = runtime.spawn(async move {
+        let task = current.runtime.handle().spawn(async move {
             let _user = user;
             let query = waiting.upgrade().and_then(|waiting| lock(&waiting).take());
             // The caller may have stopped waiting.
@@ -144,32 +133,10 @@ impl QueryThreads {
 
 impl ThreadSet {
     fn start(count: usize, alive: &Arc<AtomicUsize>) -> io::Result<ThreadSet> {
-        let (started, stopped) = (Arc::clone(alive), Arc::clone(alive));
-        let runtime = Builder::new_multi_thread()
-            .worker_threads(count)
-            .thread_name("pyralog-query")
-            .thread_stack_size(STACK_BYTES)
-            .event_interval(TASKS_PER_TIMER_CHECK)
-            .on_thread_start(move || {
-                started.fetch_add(1, Ordering::Relaxed);
-                use_idle_priority();
-            })
-            .on_thread_stop(move || {
-                stopped.fetch_sub(1, Ordering::Relaxed);
-            })
-            .enable_time()
-            .build()?;
-        Ok(ThreadSet { runtime: Some(runtime), users: Arc::default() })
-    }
-}
-
-impl Drop for ThreadSet {
-    fn drop(&mut self) {
-        // A set may be dropped inside a task, which must not block. Its queries end when they next
-        // yield.
-        if let Some(runtime) = self.runtime.take() {
-            runtime.shutdown_background();
-        }
+        let (name, alive) = ("pyralog-query", Arc::clone(alive));
+        let runtime =
+            IdleRuntime::start(IdleThreads { name, count, stack_bytes: STACK_BYTES, alive })?;
+        Ok(ThreadSet { runtime, users: Arc::default() })
     }
 }
 
@@ -177,18 +144,11 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Lets this thread run only when the processor is idle. If the system does not allow that, the
-/// thread keeps its normal priority.
-fn use_idle_priority() {
-    let idle = ThreadSchedulePolicy::Normal(NormalThreadSchedulePolicy::Idle);
-    let this = thread_priority::thread_native_id();
-    let _ = thread_priority::set_thread_priority_and_policy(this, ThreadPriority::Min, idle);
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use std::sync::mpsc;
+    use thread_priority::{NormalThreadSchedulePolicy, ThreadSchedulePolicy};
 
     #[tokio::test]
     async fn query_threads_have_idle_priority() {

@@ -50,6 +50,7 @@ impl Fixture {
             source: "default".into(),
         };
         let sources = SystemSources {
+            programs: None,
             shen,
             pharaoh: pharaoh.clone(),
             groups,

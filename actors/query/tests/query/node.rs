@@ -101,6 +101,7 @@ impl Node {
             shen: shen.clone(),
             system: Arc::new(FaultySchema),
             ids: Some(ids),
+            programs: None,
             settings,
         };
         let reconciler = move |context| start_reconciler(context, hub.clone(), registry.clone());

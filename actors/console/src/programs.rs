@@ -1,0 +1,201 @@
+//! `/v1/programs`: deploys, describes, calls and stops Batuta programs.
+
+use crate::actors::messages::{idempotency_key, time_max};
+use crate::api::{
+    CallFunctionRequest, DeletedProgram, DeployProgramRequest, DeployProgramResponse,
+    InvalidProgramResponse, OpenedPrompt, ProgramList, RollbackProgramRequest,
+};
+use crate::error::HttpError;
+use crate::request::{OptionalJsonBody, PathName, QueryParameters, parse_json, read_body};
+use crate::routes::ConsoleContext;
+use axum::body::Body;
+use axum::extract::rejection::PathRejection;
+use axum::extract::{Path, Request, State};
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{get, post};
+use axum::{Json, Router};
+use futures::{StreamExt, stream};
+use pyralog_model::ErrorCode;
+use pyralog_programs::{
+    DeployOutcome, FunctionCall, ProgramLogPage, ProgramSource, ProgramSources, ProgramStatus,
+    Programs, PromptOutcome,
+};
+use serde::Deserialize;
+use std::convert::Infallible;
+use std::time::Duration;
+
+/// The response of a prompt gets an empty line this often, which shows whether its client has left.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct SourcesQuery {
+    version: Option<u64>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct LogsQuery {
+    #[serde(default)]
+    cursor: String,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct CallQuery {
+    timeout_ms: Option<u64>,
+}
+
+pub fn routes() -> Router<ConsoleContext> {
+    Router::new()
+        .route("/v1/programs", get(list))
+        .route("/v1/programs/{name}", get(describe).put(deploy).delete(delete))
+        .route("/v1/programs/{name}/stop", post(stop))
+        .route("/v1/programs/{name}/rollback", post(rollback))
+        .route("/v1/programs/{name}/sources", get(sources))
+        .route("/v1/programs/{name}/logs", get(logs))
+        .route("/v1/programs/{name}/call/{*function}", post(call))
+        .route("/v1/prompts", post(open_prompt))
+        .route("/v1/prompts/{name}", post(evaluate))
+}
+
+fn programs(context: &ConsoleContext) -> Result<&Programs, HttpError> {
+    let message = "this node is an Obelisk and has no programs; send the request to a Pyramid";
+    context.programs.as_ref().ok_or_else(|| HttpError::new(ErrorCode::NotSupported, message))
+}
+
+async fn list(State(context): State<ConsoleContext>) -> Result<Json<ProgramList>, HttpError> {
+    Ok(Json(ProgramList { programs: programs(&context)?.list().await? }))
+}
+
+async fn describe(
+    State(context): State<ConsoleContext>,
+    PathName(name): PathName,
+) -> Result<Json<ProgramStatus>, HttpError> {
+    Ok(Json(programs(&context)?.describe(&name).await?))
+}
+
+/// 201 for a new version, 200 for the sources of the present one.
+async fn deploy(
+    State(context): State<ConsoleContext>,
+    PathName(name): PathName,
+    request: Request,
+) -> Result<Response, HttpError> {
+    let sources = parse_sources(&name, &read_body(request, &context).await?)?;
+    Ok(match programs(&context)?.deploy(&name, sources).await? {
+        DeployOutcome::Deployed { status, is_new_version } => {
+            let code = if is_new_version { StatusCode::CREATED } else { StatusCode::OK };
+            let response = DeployProgramResponse { new_version: is_new_version, program: *status };
+            (code, Json(response)).into_response()
+        }
+        DeployOutcome::Invalid(diagnostics) => {
+            let first = diagnostics.first().map(ToString::to_string).unwrap_or_default();
+            let error = HttpError::new(ErrorCode::ProgramInvalid, first);
+            let response = InvalidProgramResponse { error: error.body().error, diagnostics };
+            (error.status(), Json(response)).into_response()
+        }
+    })
+}
+
+/// A body that begins with `{` is a JSON document. Any other body is the text of one file.
+fn parse_sources(name: &str, body: &[u8]) -> Result<Vec<ProgramSource>, HttpError> {
+    let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
+    match (body.trim_ascii_start().first(), str::from_utf8(body)) {
+        (None, _) => Err(HttpError::invalid("the body is empty; send the text of the program")),
+        (Some(b'{'), _) => parse_json(body).map(|DeployProgramRequest { sources }| sources),
+        (_, Ok(text)) => Ok(vec![ProgramSource { name: format!("{name}.ba"), text: text.into() }]),
+        (_, Err(error)) => Err(HttpError::invalid(format!("the program is not UTF-8: {error}"))),
+    }
+}
+
+async fn delete(
+    State(context): State<ConsoleContext>,
+    PathName(name): PathName,
+) -> Result<Json<DeletedProgram>, HttpError> {
+    programs(&context)?.delete(&name).await?;
+    Ok(Json(DeletedProgram { deleted: name }))
+}
+
+async fn stop(
+    State(context): State<ConsoleContext>,
+    PathName(name): PathName,
+) -> Result<Json<ProgramStatus>, HttpError> {
+    Ok(Json(programs(&context)?.stop(&name).await?))
+}
+
+async fn rollback(
+    State(context): State<ConsoleContext>,
+    PathName(name): PathName,
+    OptionalJsonBody(request): OptionalJsonBody<RollbackProgramRequest>,
+) -> Result<Json<ProgramStatus>, HttpError> {
+    Ok(Json(programs(&context)?.rollback(&name, request.version).await?))
+}
+
+async fn sources(
+    State(context): State<ConsoleContext>,
+    PathName(name): PathName,
+    QueryParameters(query): QueryParameters<SourcesQuery>,
+) -> Result<Json<ProgramSources>, HttpError> {
+    Ok(Json(programs(&context)?.sources(&name, query.version).await?))
+}
+
+async fn logs(
+    State(context): State<ConsoleContext>,
+    PathName(name): PathName,
+    QueryParameters(query): QueryParameters<LogsQuery>,
+) -> Result<Json<ProgramLogPage>, HttpError> {
+    Ok(Json(programs(&context)?.logs(&name, &query.cursor).await?))
+}
+
+/// The response is the result of the function.
+async fn call(
+    State(context): State<ConsoleContext>,
+    path: Result<Path<(String, String)>, PathRejection>,
+    QueryParameters(query): QueryParameters<CallQuery>,
+    headers: HeaderMap,
+    OptionalJsonBody(request): OptionalJsonBody<CallFunctionRequest>,
+) -> Result<Response, HttpError> {
+    let Path((name, function)) = path.map_err(|_| HttpError::invalid("the path is not UTF-8"))?;
+    let arguments: Vec<&str> = request.args.iter().map(|argument| argument.get()).collect();
+    let call = FunctionCall {
+        function,
+        arguments: format!("[{}]", arguments.join(",")),
+        idempotency_key: idempotency_key(&headers)?,
+        timeout: time_max(query.timeout_ms)?,
+    };
+    tokio::select! {
+        result = programs(&context)?.call(&name, call) => {
+            Ok(([(CONTENT_TYPE, "application/json")], result?).into_response())
+        }
+        _ = context.stopped() => {
+            let message = "the node is stopping; the function may have run";
+            Err(HttpError::new(ErrorCode::Timeout, message))
+        }
+    }
+}
+
+/// The prompt lasts as long as the response.
+async fn open_prompt(State(context): State<ConsoleContext>) -> Result<Response, HttpError> {
+    let guard = programs(&context)?.open_prompt().await?;
+    let first = format!("{}\n", serde_json::json!(OpenedPrompt { prompt: guard.name().into() }));
+    let heartbeats = stream::unfold((guard, context), |(guard, context)| async move {
+        let is_open = tokio::time::timeout(HEARTBEAT_INTERVAL, context.stopped()).await.is_err();
+        is_open.then(|| ("\n".to_owned(), (guard, context)))
+    });
+    let lines = stream::iter([first]).chain(heartbeats).map(Ok::<_, Infallible>);
+    Ok(([(CONTENT_TYPE, "application/x-ndjson")], Body::from_stream(lines)).into_response())
+}
+
+async fn evaluate(
+    State(context): State<ConsoleContext>,
+    PathName(name): PathName,
+    request: Request,
+) -> Result<Json<PromptOutcome>, HttpError> {
+    let DeployProgramRequest { sources } = parse_json(&read_body(request, &context).await?)?;
+    if sources.is_empty() {
+        return Err(HttpError::invalid("`sources` is empty; its first file is the input"));
+    }
+    Ok(Json(programs(&context)?.evaluate(&name, sources).await?))
+}

@@ -1,0 +1,346 @@
+//! Durable actors and procedures, and what they share with triggers: one decision is one record of
+//! `__actors`, with the new state, the reply and the appends. Messages are sent after the commit.
+//!
+//! The stored state of a durable actor is the vector of its variables in Batuta's encoding.
+
+use crate::address;
+use crate::effects::EffectFailure;
+use crate::execution::{CodePlace, Execution, Halt};
+use crate::limits::{MemoryCharge, SEND_TIMEOUT};
+use crate::process::unmatched;
+use crate::programs::{FunctionCall, SharedPrograms, parse_arguments};
+use crate::running::{ProgramCode, RunningProgram};
+use crate::services::run_on;
+use futures::future::BoxFuture;
+use pyralog_batuta::{ActorOutcome, ActorTarget, Value};
+use pyralog_durable::{
+    ActorIdentity, ActorOutput, CommandOptions, DurableDecision, DurableKind, DurableTurn,
+    OUTPUTS_BYTES_MAX, StateChange,
+};
+use pyralog_messaging::{BodyFormat, Envelope};
+use pyralog_model::{ApiError, ErrorCode, partition_of};
+use ractor::ActorProcessingErr;
+use std::sync::{Arc, Weak};
+use tokio::time::timeout;
+
+pub const PROCEDURE_KIND: &str = "procedure";
+/// The calls of a program's procedures are spread over so many actors. Each remembers the replies to
+/// its last hundred callers.
+const PROCEDURE_ACTORS: u32 = 65_536;
+
+/// The kind of a durable `defactor`, such as `shop.account`.
+pub fn kind_name(program: &str, definition: &str) -> String {
+    format!("{program}.{}", definition.replace('/', "."))
+}
+
+/// A message that is not sent at once.
+pub struct DelayedSend {
+    pub delay_ms: Option<u64>,
+    pub to: ActorTarget,
+    pub message: Value,
+}
+
+/// What durable code has done so far.
+pub struct PendingCommit {
+    pub origin: String,
+    /// The address of a durable actor.
+    pub actor: Option<Value>,
+    pub reply: Option<Value>,
+    outputs: Vec<ActorOutput>,
+    output_bytes: usize,
+    sends: Vec<DelayedSend>,
+    sends_charge: MemoryCharge,
+}
+
+/// The size of a [`PendingCommit`] at one moment.
+#[derive(Clone, Copy)]
+pub struct CommitMark {
+    outputs: usize,
+    pub output_bytes: usize,
+    sends: usize,
+}
+
+/// The messages of one commit.
+pub struct CommittedSends {
+    sends: Vec<DelayedSend>,
+    _charge: MemoryCharge,
+}
+
+impl PendingCommit {
+    pub fn append(&mut self, output: ActorOutput) -> Result<(), EffectFailure> {
+        if self.output_bytes + output.bytes() > OUTPUTS_BYTES_MAX {
+            let limit = OUTPUTS_BYTES_MAX >> 20;
+            return Err(format!("one commit may append at most {limit} MiB").into());
+        }
+        self.output_bytes += output.bytes();
+        self.outputs.push(output);
+        Ok(())
+    }
+
+    pub fn send(&mut self, send: DelayedSend) -> Result<(), EffectFailure> {
+        let bytes = send.message.size_bytes().saturating_add(2 * size_of::<DelayedSend>());
+        self.sends_charge.resize(self.sends_charge.bytes().saturating_add(bytes))?;
+        self.sends.push(send);
+        Ok(())
+    }
+
+    pub fn mark(&self) -> CommitMark {
+        let (outputs, sends) = (self.outputs.len(), self.sends.len());
+        CommitMark { outputs, output_bytes: self.output_bytes, sends }
+    }
+
+    /// Takes back everything after the mark.
+    pub fn truncate(&mut self, mark: CommitMark) {
+        self.outputs.truncate(mark.outputs);
+        self.sends.truncate(mark.sends);
+        self.output_bytes = mark.output_bytes;
+    }
+}
+
+impl Execution {
+    pub fn durable(
+        program: &Arc<RunningProgram>,
+        code: Arc<ProgramCode>,
+        origin: String,
+    ) -> Execution {
+        let commit = PendingCommit {
+            origin,
+            actor: None,
+            reply: None,
+            outputs: Vec::new(),
+            output_bytes: 0,
+            sends: Vec::new(),
+            sends_charge: program.memory.empty_charge(),
+        };
+        Execution::new(program, code, CodePlace::Durable(commit))
+    }
+
+    pub fn commit(&mut self) -> &mut PendingCommit {
+        match &mut self.host.place {
+            CodePlace::Durable(commit) => commit,
+            CodePlace::Process(_) => unreachable!("only durable code commits"),
+        }
+    }
+
+    /// The error for the caller of durable code that has halted.
+    pub fn failure(&mut self, halt: &Halt) -> ApiError {
+        if self.host.program.is_stopping() {
+            return ApiError::unavailable("the program");
+        }
+        let origin = self.commit().origin.clone();
+        let error = halt.report(&self.host.program, &origin);
+        if halt.is_transient() { ApiError { code: ErrorCode::Unavailable, ..error } } else { error }
+    }
+
+    /// Waits for room in the program's outbox, so that the messages can be queued after the commit.
+    pub async fn decide(
+        mut self,
+        change: StateChange,
+        reply: Envelope,
+    ) -> Result<DurableDecision, ApiError> {
+        let program = Arc::clone(&self.host.program);
+        let commit = self.commit();
+        let (outputs, sends) =
+            (std::mem::take(&mut commit.outputs), std::mem::take(&mut commit.sends));
+        let mut decision = DurableDecision { change, reply, outputs, after_commit: None };
+        if !sends.is_empty() {
+            let room = timeout(SEND_TIMEOUT, program.outbox.clone().reserve_owned()).await;
+            let room = room.ok().and_then(Result::ok).ok_or_else(|| {
+                let message =
+                    "the receivers of the program's messages are too slow; nothing was committed";
+                ApiError::new(ErrorCode::Overloaded, message)
+            })?;
+            let _charge =
+                std::mem::replace(&mut commit.sends_charge, program.memory.empty_charge());
+            let send = move || drop(room.send(CommittedSends { sends, _charge }));
+            decision.after_commit = Some(Box::new(send));
+        }
+        Ok(decision)
+    }
+}
+
+/// The task `_outbox`: sends the messages of commits in their order.
+pub async fn send_committed(program: Arc<RunningProgram>) -> Result<(), ActorProcessingErr> {
+    let mut outbox = program.outbox_receiver.lock().await;
+    while let Some(committed) = outbox.recv().await {
+        let code = program.code();
+        for send in committed.sends {
+            if send.delay_ms.is_none() {
+                program.send_logged(&send.to, send.message, &code).await;
+            } else if let Err(EffectFailure::Fault(cause)) = program.send_later(send) {
+                program.output.event("node", &format!("a message was dropped: {cause}"));
+            }
+            tokio::task::consume_budget().await;
+        }
+    }
+    Ok(())
+}
+
+/// Runs a decision on the threads of programs, as soon as the program is ready.
+pub fn decide_in<F>(
+    shared: &Weak<SharedPrograms>,
+    name: &str,
+    decide: impl FnOnce(Arc<RunningProgram>, Arc<ProgramCode>) -> F + Send + 'static,
+) -> BoxFuture<'static, Result<DurableDecision, ApiError>>
+where
+    F: Future<Output = Result<DurableDecision, ApiError>> + Send + 'static,
+{
+    let (shared, name) = (shared.upgrade(), name.to_owned());
+    Box::pin(async move {
+        let program =
+            shared.ok_or_else(|| ApiError::unavailable("the node"))?.running(&name).await?;
+        let (code, runtime) = (program.ready_code().await?, program.runtime.clone());
+        run_on(&runtime, decide(program, code)).await
+    })
+}
+
+/// One durable `defactor`.
+pub struct BatutaKind {
+    pub shared: Weak<SharedPrograms>,
+    pub program: String,
+    pub definition: String,
+}
+
+impl DurableKind for BatutaKind {
+    fn decide(&self, turn: DurableTurn) -> BoxFuture<'static, Result<DurableDecision, ApiError>> {
+        let definition = self.definition.clone();
+        decide_in(&self.shared, &self.program, |program, code| {
+            receive(program, code, definition, turn)
+        })
+    }
+}
+
+/// A fault leaves the state as it was. `:terminate` deletes it.
+async fn receive(
+    program: Arc<RunningProgram>,
+    code: Arc<ProgramCode>,
+    definition: String,
+    turn: DurableTurn,
+) -> Result<DurableDecision, ApiError> {
+    let declaration = code.program.declarations().actor(&definition).filter(|it| it.durable);
+    let declaration = declaration.ok_or_else(|| {
+        let message = format!("program '{}' has no durable actor `{definition}`", program.name);
+        ApiError::new(ErrorCode::ActorNotFound, message)
+    })?;
+    let (message, format) = (address::decode(&turn.command, &code.program)?, turn.command.format);
+    let origin = format!("{definition}/{}", turn.actor.key());
+    let mut execution = Execution::durable(&program, Arc::clone(&code), origin);
+    execution.commit().actor = Some(address::of_durable(&turn.actor));
+    let handled = async {
+        let unset = vec![Value::Nil; declaration.state.len()];
+        let state = match (&turn.state, &declaration.init) {
+            (Some(stored), _) => {
+                let stored = Value::decode(stored, &code.program).map_err(unreadable)?;
+                let variables = stored.items().into_iter().flatten().cloned().collect();
+                execution.convert_state(declaration, variables, false).await?
+            }
+            (None, Some(init)) => declaration
+                .state_from(execution.call(init.clone(), unset).await?)
+                .map_err(Halt::fault)?,
+            (None, None) => unset,
+        };
+        let is_json = format == BodyFormat::Json;
+        let state = match execution
+            .receive(declaration, || state.clone(), &message, is_json)
+            .await?
+        {
+            ActorOutcome::Unmatched => return Ok(None),
+            ActorOutcome::State(state) => state,
+            // A question to an actor that does not exist stores nothing, unless `init` had effects.
+            ActorOutcome::Unchanged if turn.state.is_none() && execution.commit().is_empty() => {
+                return Ok(Some(StateChange::Unchanged));
+            }
+            ActorOutcome::Unchanged => state,
+            ActorOutcome::Stop => {
+                if let Some(terminate) = &declaration.terminate {
+                    let arguments = state.into_iter().chain([Value::keyword("normal")]).collect();
+                    execution.call(terminate.clone(), arguments).await?;
+                }
+                return Ok(Some(StateChange::Clear));
+            }
+        };
+        let encoded = Value::vector(state).encode(&code.program).map_err(unstorable)?;
+        Ok(Some(match turn.state.as_deref() == Some(&encoded) {
+            true => StateChange::Unchanged,
+            false => StateChange::Replace(encoded.into()),
+        }))
+    };
+    let change: Result<Option<StateChange>, Halt> = handled.await;
+    let change = change.map_err(|halt| execution.failure(&halt))?;
+    let change = change.ok_or_else(|| unmatched(&definition, &message))?;
+    let reply = execution.commit().reply.take().unwrap_or_default();
+    execution.decide(change, address::encode(&reply, format, &code.program)?).await
+}
+
+impl PendingCommit {
+    fn is_empty(&self) -> bool {
+        self.outputs.is_empty() && self.sends.is_empty()
+    }
+}
+
+pub fn unreadable(error: impl std::fmt::Display) -> Halt {
+    Halt::fault(format!("the stored state cannot be read: {error}"))
+}
+
+pub fn unstorable(error: impl std::fmt::Display) -> Halt {
+    Halt::fault(format!("the state cannot be stored: {error}"))
+}
+
+/// The procedures of all programs. The key of an actor is `PROGRAM/NUMBER`, and a command is the name
+/// of the procedure with its arguments as JSON.
+pub struct ProcedureKind(pub Weak<SharedPrograms>);
+
+impl DurableKind for ProcedureKind {
+    fn decide(&self, turn: DurableTurn) -> BoxFuture<'static, Result<DurableDecision, ApiError>> {
+        let name = turn.actor.key().split('/').next().unwrap_or_default().to_owned();
+        decide_in(&self.0, &name, |program, code| run_procedure(program, code, turn.command))
+    }
+}
+
+pub async fn call_procedure(
+    program: &RunningProgram,
+    call: FunctionCall,
+) -> Result<String, ApiError> {
+    let FunctionCall { function, arguments, idempotency_key, timeout } = call;
+    // A repeated call may have other white space, and must have the same bytes.
+    let canonical = Value::vector(parse_arguments(&arguments)?).to_json().unwrap_or(arguments);
+    let number = match &idempotency_key {
+        Some(key) => partition_of(key.as_bytes(), PROCEDURE_ACTORS),
+        // Calls without a key have actors of their own, and do not displace remembered replies.
+        None => PROCEDURE_ACTORS + (program.services.entropy.next_u64() % 256) as u32,
+    };
+    let actor = ActorIdentity::new(PROCEDURE_KIND, &format!("{}/{number}", program.name))?;
+    let command = Envelope::encode(BodyFormat::Postcard, &(function, canonical))?;
+    let options = CommandOptions { idempotency_key, ..CommandOptions::within(timeout) };
+    let reply = program.services.durable.call(&actor, command, options).await?;
+    Ok(String::from_utf8_lossy(&reply.body).into_owned())
+}
+
+async fn run_procedure(
+    program: Arc<RunningProgram>,
+    code: Arc<ProgramCode>,
+    command: Envelope,
+) -> Result<DurableDecision, ApiError> {
+    let (name, arguments): (String, String) = command.decode()?;
+    let procedure = code.program.declarations().procedures.iter().find(|it| it.name == name);
+    let procedure = procedure.ok_or_else(|| {
+        let message = format!("program '{}' has no procedure `{name}`", program.name);
+        ApiError::new(ErrorCode::ProgramNotFound, message)
+    })?;
+    let arguments = parse_arguments(&arguments)?;
+    if arguments.len() != procedure.parameters {
+        let (wanted, given) = (procedure.parameters, arguments.len());
+        let message = format!("the number of arguments of `{name}` is {wanted}, not {given}");
+        return Err(ApiError::new(ErrorCode::RequestInvalid, message));
+    }
+    let mut execution = Execution::durable(&program, Arc::clone(&code), name);
+    let start = execution.commit().mark();
+    let result = execution.call(procedure.function.clone(), arguments).await;
+    let result = result.map_err(|halt| execution.failure(&halt))?;
+    // `(? …)` may return an error after some appends. They must not be committed without the others.
+    if matches!(result.as_result(), Some(Err(_))) {
+        execution.commit().truncate(start);
+    }
+    let reply = address::encode(&result, BodyFormat::Json, &code.program)?;
+    execution.decide(StateChange::Unchanged, reply).await
+}

@@ -1,0 +1,322 @@
+//! Effects on logs, queries, ids and counters.
+
+use super::{EffectFailure, EffectResult, ok};
+use crate::ProgramQuery;
+use crate::execution::{CodePlace, EffectHost};
+use crate::limits::{APPENDED_BYTES_MAX, RESULT_BYTES_MAX, RESULT_ROWS_MAX};
+use crate::services::{NodeServices, run_on};
+use bytes::Bytes;
+use pyralog_batuta::Value;
+use pyralog_durable::ActorOutput;
+use pyralog_model::{
+    ApiError, BATCH_RECORDS_BYTES_MAX, BatchBuilder, BatchHeader, CounterMode, CounterName,
+    CounterNumber, ErrorCode, Offset, PartitionId, Record, RecordIter, decode_records,
+    partition_of, split_produced_batches,
+};
+use pyralog_partition::{FindKey, LogMetadata, Shen};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// One read returns about so many bytes of batches.
+const READ_BYTES: usize = 1 << 20;
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The records of one read.
+pub struct RecordReader {
+    batches: std::vec::IntoIter<Bytes>,
+    /// The base offset and the end of the present batch, and its remaining records.
+    batch: Option<(u64, u64, RecordIter)>,
+    position: u64,
+    end: u64,
+}
+
+impl RecordReader {
+    /// Reads from `from`, or from the start of the partition if that is later.
+    pub async fn open(shen: &Shen, partition: PartitionId, from: u64) -> Result<Self, ApiError> {
+        let (mut position, mut read) = match shen.read(partition, Offset(from), READ_BYTES).await {
+            Err(error) if error.code == ErrorCode::OffsetOutOfRange => {
+                let offsets = shen.offsets(&[partition]).await.remove(0)?;
+                if from >= offsets.log_start.0 {
+                    return Err(error);
+                }
+                (offsets.log_start.0, shen.read(partition, offsets.log_start, READ_BYTES).await?)
+            }
+            read => (from, read?),
+        };
+        let mut end = read.watermarks.high.0;
+        if read.batches.is_empty() && end > position {
+            // Either a record arrived just after the read, or the offsets up to the end have none.
+            read = shen.read(partition, Offset(position), READ_BYTES).await?;
+            if read.batches.is_empty() {
+                position = end;
+            }
+            end = read.watermarks.high.0;
+        }
+        Ok(RecordReader { batches: read.batches.into_iter(), batch: None, position, end })
+    }
+
+    /// The offset at which the next read continues.
+    pub fn position(&self) -> u64 {
+        self.position
+    }
+
+    /// The high watermark at the time of the read.
+    pub fn end(&self) -> u64 {
+        self.end
+    }
+
+    pub fn next(&mut self) -> Result<Option<(u64, Record)>, ApiError> {
+        let corrupt = |error: &dyn std::fmt::Display| {
+            ApiError::new(ErrorCode::RecordCorrupt, format!("a batch cannot be read: {error}"))
+        };
+        loop {
+            if let Some((base, end, records)) = &mut self.batch {
+                for record in records {
+                    let record = record.map_err(|error| corrupt(&error))?;
+                    let offset = base.saturating_add_signed(record.offset_delta.into());
+                    if offset >= self.position {
+                        self.position = offset + 1;
+                        return Ok(Some((offset, record)));
+                    }
+                }
+                self.position = self.position.max(*end);
+            }
+            self.batch = None;
+            let Some(batch) = self.batches.next() else { return Ok(None) };
+            let header = BatchHeader::parse(&batch).map_err(|error| corrupt(&error))?;
+            let records = decode_records(&header, &batch, BATCH_RECORDS_BYTES_MAX);
+            let base = header.base_offset.unsigned_abs();
+            let end = base + header.offset_count();
+            self.batch = Some((base, end, records.map_err(|error| corrupt(&error))?));
+        }
+    }
+}
+
+/// Waits until a partition has a record at `offset`. After a failure it returns a little later.
+pub async fn wait_for_record(shen: &Shen, partition: PartitionId, offset: u64) {
+    let receiver =
+        shen.watch_all(&[(partition, Offset(offset))]).ok().and_then(|mut all| all.pop());
+    let has_record = match receiver {
+        Some(mut high) => high.wait_for(|high| high.0 > offset).await.is_ok(),
+        None => false,
+    };
+    if !has_record {
+        sleep(RETRY_INTERVAL).await;
+    }
+}
+
+/// Makes the maps that programs see as records.
+pub struct RecordMaps([Value; 6]);
+
+impl RecordMaps {
+    pub fn new() -> RecordMaps {
+        RecordMaps(
+            ["headers", "key", "offset", "partition", "timestamp", "value"].map(Value::keyword),
+        )
+    }
+
+    pub fn of(&self, partition: u32, offset: u64, record: &Record) -> Value {
+        let text =
+            |bytes: &Option<Bytes>| bytes.as_deref().map_or(Value::Nil, Value::text_or_bytes);
+        let headers = record.headers.iter().map(|it| (Value::string(&it.key), text(&it.value)));
+        let values = [
+            Value::map(headers),
+            text(&record.key),
+            Value::integer(offset.into()),
+            Value::Int(partition.into()),
+            Value::Int(record.timestamp),
+            text(&record.value),
+        ];
+        Value::map(self.0.iter().cloned().zip(values))
+    }
+}
+
+pub fn output(
+    log: String,
+    key: Option<Vec<u8>>,
+    value: Option<Vec<u8>>,
+    headers: Vec<(String, Vec<u8>)>,
+    partition: Option<u32>,
+) -> ActorOutput {
+    let headers = headers.into_iter().map(|(name, value)| (name, Some(value.into()))).collect();
+    ActorOutput {
+        log,
+        partition,
+        key: key.map(Bytes::from),
+        value: value.map(Bytes::from),
+        headers,
+    }
+}
+
+fn find_log(shen: &Shen, name: &str) -> Result<Arc<LogMetadata>, ApiError> {
+    shen.log(name).ok_or_else(|| {
+        let message = format!("there is no log {name:?}; `pyralog log create` makes it");
+        ApiError::new(ErrorCode::LogNotFound, message)
+    })
+}
+
+fn counter_name(services: &NodeServices, name: &str) -> Result<CounterName, ApiError> {
+    let invalid = |message: String| ApiError::new(ErrorCode::CounterNameInvalid, message);
+    let name = name.parse::<CounterName>().map_err(|error| invalid(error.to_string()))?;
+    match services.shen.directory().counter(&name) {
+        Some(found) if found.number < CounterNumber::FIRST_USER_COUNTER => {
+            Err(invalid(format!("the counter '{name}' belongs to the system")))
+        }
+        _ => Ok(name),
+    }
+}
+
+impl EffectHost {
+    /// Runs an operation on the node's main runtime, as one of the few that the program may have.
+    async fn operation<T, F>(
+        &mut self,
+        effect: &str,
+        operation: impl FnOnce(Arc<NodeServices>) -> F,
+    ) -> Result<T, EffectFailure>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T, ApiError>> + Send + 'static,
+    {
+        self.count_operation(effect)?;
+        let _permit = self.program.operations.acquire().await;
+        let services = &self.program.services;
+        Ok(run_on(&services.main, operation(Arc::clone(services))).await?)
+    }
+
+    /// The record is appended exactly once after the commit.
+    pub(super) fn append_at_commit(&mut self, output: ActorOutput) -> EffectResult {
+        self.program.services.durable.check_output(&output)?;
+        if let CodePlace::Durable(commit) = &mut self.place {
+            commit.append(output)?;
+        }
+        Ok(ok())
+    }
+
+    /// Returns when the record is durable. Without a key, a process always uses the same partition.
+    pub(super) async fn append(&mut self, output: ActorOutput) -> EffectResult {
+        self.program.services.durable.check_output(&output)?;
+        self.appended_bytes += output.bytes();
+        if self.appended_bytes > APPENDED_BYTES_MAX {
+            let limit = APPENDED_BYTES_MAX >> 20;
+            return Err(format!("one message may append at most {limit} MiB").into());
+        }
+        let log = find_log(&self.program.services.shen, &output.log)?;
+        let key = output.key.as_deref();
+        let sender = self.own_process("append")?.address().as_bytes();
+        let by_key = || partition_of(key.unwrap_or(sender), log.partitions);
+        let partition = PartitionId::new(log.number.0, output.partition.unwrap_or_else(by_key));
+        let headers = output.headers.iter().map(|(name, value)| (name.as_str(), value.as_deref()));
+        let mut batch = BatchBuilder::new();
+        let now = self.program.services.clock.wall().0;
+        batch.push(now, key, output.value.as_deref(), &headers.collect::<Vec<_>>());
+        let batches = split_produced_batches(batch.finish().expect("it has a record"));
+        let batches = batches.expect("the builder makes valid batches");
+        let append = |services: Arc<NodeServices>| async move {
+            services.shen.append(partition, batches).await?.await
+        };
+        self.operation("append", append).await.map(|_| ok())
+    }
+
+    /// The newest record with a key, or nil if there is none or it is a tombstone.
+    pub(super) async fn get_record(&mut self, log: String, key: Vec<u8>) -> EffectResult {
+        let find = FindKey {
+            key: key.into(),
+            partition: None,
+            before: None,
+            records_max: 1,
+            timeout: LOOKUP_TIMEOUT,
+        };
+        let lookup = |services: Arc<NodeServices>| async move {
+            services.shen.find_key(&*find_log(&services.shen, &log)?, &find).await
+        };
+        let found = self.operation("get-record", lookup).await?;
+        let newest = found.first().filter(|found| found.record.value.is_some());
+        Ok(newest.map_or(Value::Nil, |found| {
+            RecordMaps::new().of(found.partition.partition.0, found.offset.0, &found.record)
+        }))
+    }
+
+    /// Returns fewer records than `limit` at the end of the partition, and when they reach the limit
+    /// of bytes.
+    pub(super) async fn read(
+        &mut self,
+        log: String,
+        partition: u32,
+        mut offset: u64,
+        limit: usize,
+    ) -> EffectResult {
+        if limit > RESULT_ROWS_MAX {
+            return Err(
+                format!("`read` returns at most {RESULT_ROWS_MAX} records at a time").into()
+            );
+        }
+        let id = PartitionId::new(find_log(&self.program.services.shen, &log)?.number.0, partition);
+        let (maps, mut records, mut bytes) = (RecordMaps::new(), Vec::new(), 0);
+        loop {
+            let open = move |services: Arc<NodeServices>| async move {
+                RecordReader::open(&services.shen, id, offset).await
+            };
+            let mut reader = self.operation("read", open).await?;
+            while records.len() < limit && bytes < RESULT_BYTES_MAX {
+                let Some((offset, record)) = reader.next()? else { break };
+                let map = maps.of(partition, offset, &record);
+                bytes += map.size_bytes();
+                records.push(map);
+            }
+            offset = reader.position();
+            if records.len() >= limit || bytes >= RESULT_BYTES_MAX || offset >= reader.end() {
+                return Ok(Value::vector(records));
+            }
+        }
+    }
+
+    pub(super) async fn query(&mut self, sql: String, parameters: Vec<Value>) -> EffectResult {
+        self.count_operation("query")?;
+        let _permit = self.program.queries.acquire().await;
+        let (rows_max, bytes_max) = (RESULT_ROWS_MAX, RESULT_BYTES_MAX);
+        let query = ProgramQuery { sql, parameters, rows_max, bytes_max };
+        Ok(self.program.services.queries.run(query).await?)
+    }
+
+    pub(super) async fn scarab_id(&mut self) -> EffectResult {
+        let next =
+            |services: Arc<NodeServices>| async move { services.shen.pharaoh().new_ids(1).await };
+        Ok(Value::integer(self.operation("scarab-id", next).await?.0.into()))
+    }
+
+    /// A strict timestamp of the Obelisks.
+    pub(super) async fn timestamp(&mut self) -> EffectResult {
+        let next = |services: Arc<NodeServices>| async move {
+            services.shen.pharaoh().strict_timestamps(1).await
+        };
+        Ok(Value::integer(self.operation("timestamp", next).await?.0.into()))
+    }
+
+    /// Creates an exact counter if there is none with this name.
+    pub(super) async fn next_counter(&mut self, name: String) -> EffectResult {
+        let next = |services: Arc<NodeServices>| async move {
+            let (name, pharaoh) = (counter_name(&services, &name)?, services.shen.pharaoh());
+            match pharaoh.next_values(&name, 1).await {
+                Err(error) if error.code == ErrorCode::CounterNotFound => {
+                    pharaoh.create_counter(name.clone(), CounterMode::Exact).await?;
+                    pharaoh.next_values(&name, 1).await
+                }
+                issued => issued,
+            }
+        };
+        Ok(Value::integer(self.operation("next-counter", next).await?.first.into()))
+    }
+
+    /// 0 for a counter that does not exist.
+    pub(super) async fn counter_value(&mut self, name: String) -> EffectResult {
+        let value = |services: Arc<NodeServices>| async move {
+            match services.shen.pharaoh().counter_value(&counter_name(&services, &name)?).await {
+                Err(error) if error.code == ErrorCode::CounterNotFound => Ok(0),
+                view => view.map(|view| view.value),
+            }
+        };
+        Ok(Value::integer(self.operation("counter-value", value).await?.into()))
+    }
+}

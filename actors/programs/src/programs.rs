@@ -1,0 +1,221 @@
+//! The handle on the programs of the cluster, and what a node knows of them.
+
+mod changes;
+mod functions;
+mod prompts;
+mod reports;
+pub(crate) mod service;
+
+pub(crate) use changes::reject_version;
+pub use functions::FunctionCall;
+pub(crate) use functions::parse_arguments;
+pub use prompts::PromptGuard;
+
+use crate::catalog::{CatalogLog, ProgramEntry, no_program};
+use crate::output::ProgramOutput;
+use crate::running::{ProgramCode, RunningProgram};
+use crate::services::NodeServices;
+use crate::{ProgramQueries, ProgramSqlFunction, follower, lock};
+use pyralog_batuta::{MachineLimits, Program, ProgramSource, SourceDiagnostic};
+use pyralog_behaviour::{ChildSpec, RestartIntensity, SupervisorMessage, SupervisorSpec};
+use pyralog_disk::{IdleRuntime, IdleThreads};
+use pyralog_durable::DurableActors;
+use pyralog_env::{Clock, Entropy};
+use pyralog_messaging::Messaging;
+use pyralog_model::{ApiError, ErrorCode};
+use pyralog_partition::Shen;
+use ractor::ActorRef;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::runtime::Handle;
+use tokio::sync::{Semaphore, watch};
+use tokio::time::timeout;
+
+/// Comparing, printing and dropping a value recurse up to 512 levels.
+const STACK_BYTES: usize = 16 << 20;
+/// How long a request waits until a node that has just started has read the catalog.
+const LOAD_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The parts of the node that programs use.
+pub struct ProgramsArguments {
+    /// The logs.
+    pub shen: Shen,
+    /// Messages to named actors and other nodes.
+    pub messaging: Messaging,
+    /// The host of triggers, procedures and durable actors.
+    pub durable: DurableActors,
+    /// Runs the queries of programs.
+    pub queries: Arc<dyn ProgramQueries>,
+    /// The clock.
+    pub clock: Arc<dyn Clock>,
+    /// The source of randomness.
+    pub entropy: Arc<dyn Entropy>,
+}
+
+/// Deploys, describes and calls programs, from any Pyramid. Clones are the same handle. It outlives
+/// the actors of [`programs_child`].
+#[derive(Clone)]
+pub struct Programs(Arc<SharedPrograms>);
+
+pub(crate) struct SharedPrograms {
+    pub services: Arc<NodeServices>,
+    pub known: Mutex<BTreeMap<String, KnownProgram>>,
+    /// The end of the records of `__programs` that `known` reflects. `None` before the first read.
+    pub position: watch::Sender<Option<u64>>,
+    /// The supervisor `programs`.
+    pub supervisor: Mutex<Option<ActorRef<SupervisorMessage>>>,
+    prompts: Mutex<BTreeMap<String, Arc<prompts::OpenPrompt>>>,
+    /// Held by the leader of `__programs` until the outcome of a change is known.
+    changing: tokio::sync::Mutex<()>,
+    /// One compilation at a time, because each may take the memory of a process.
+    compiling: Arc<Semaphore>,
+    /// Started with the first program.
+    runtime: Mutex<Option<IdleRuntime>>,
+}
+
+#[derive(Clone)]
+pub(crate) struct KnownProgram {
+    pub entry: ProgramEntry,
+    /// The offset of the entry in `__programs`.
+    pub revision: u64,
+    pub output: Arc<ProgramOutput>,
+    /// `None` if the program is stopped, or this node cannot compile it.
+    pub running: Option<Arc<RunningProgram>>,
+}
+
+/// The supervisor `programs`.
+pub fn programs_child(programs: &Programs) -> ChildSpec {
+    let shared = Arc::clone(&programs.0);
+    let catalog = ChildSpec::task("_catalog", "program-catalog", move |context| {
+        Ok(follower::follow(Arc::clone(&shared), context))
+    });
+    ChildSpec::supervisor("programs", move |_| {
+        let spec = SupervisorSpec { children: vec![catalog.clone()], ..SupervisorSpec::dynamic() };
+        spec.intensity(RestartIntensity::unlimited())
+    })
+}
+
+impl Programs {
+    /// A handle without programs. Call this on the node's main runtime.
+    pub fn new(arguments: ProgramsArguments) -> Programs {
+        let ProgramsArguments { shen, messaging, durable, queries, clock, entropy } = arguments;
+        let services = NodeServices {
+            shen: shen.for_all_nodes(),
+            messaging,
+            durable,
+            queries,
+            clock,
+            main: Handle::current(),
+            run: entropy.next_u64() as u32 >> 8,
+            entropy,
+            last_number: AtomicU64::new(0),
+        };
+        Programs(Arc::new(SharedPrograms {
+            services: Arc::new(services),
+            known: Mutex::default(),
+            position: watch::Sender::new(None),
+            supervisor: Mutex::default(),
+            prompts: Mutex::default(),
+            changing: tokio::sync::Mutex::default(),
+            compiling: Arc::new(Semaphore::new(1)),
+            runtime: Mutex::default(),
+        }))
+    }
+
+    /// The SQL functions of all programs that are not stopped.
+    pub fn sql_functions(&self) -> Vec<ProgramSqlFunction> {
+        let running = self.0.running_programs();
+        running.iter().flat_map(|program| ProgramSqlFunction::all(program)).collect()
+    }
+}
+
+impl fmt::Debug for Programs {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Programs").finish_non_exhaustive()
+    }
+}
+
+impl SharedPrograms {
+    pub fn known(&self, name: &str) -> Result<KnownProgram, ApiError> {
+        lock(&self.known).get(name).cloned().ok_or_else(|| no_program(name))
+    }
+
+    pub fn running_programs(&self) -> Vec<Arc<RunningProgram>> {
+        lock(&self.known).values().filter_map(|known| known.running.clone()).collect()
+    }
+
+    /// The program, if it is meant to run.
+    pub async fn running(&self, name: &str) -> Result<Arc<RunningProgram>, ApiError> {
+        self.wait_until_loaded().await?;
+        let known = self.known(name)?;
+        known.running.ok_or_else(|| match known.entry.start {
+            None => {
+                let message =
+                    format!("program '{name}' is stopped; `pyralog batuta deploy` starts it");
+                ApiError::new(ErrorCode::ProgramNotFound, message)
+            }
+            Some(_) => {
+                let cause = known.output.faults().1.unwrap_or_default();
+                ApiError::new(ErrorCode::ProgramFault, format!("program '{name}' failed: {cause}"))
+            }
+        })
+    }
+
+    /// Waits until this node has read the catalog, if there is one.
+    pub async fn wait_until_loaded(&self) -> Result<(), ApiError> {
+        if self.position.borrow().is_some() || CatalogLog::find(&self.services.shen).is_none() {
+            return Ok(());
+        }
+        self.wait_for_position(0, LOAD_TIMEOUT).await
+    }
+
+    pub async fn wait_for_position(&self, end: u64, time_max: Duration) -> Result<(), ApiError> {
+        let mut position = self.position.subscribe();
+        let reached = async { position.wait_for(|now| *now >= Some(end)).await.is_ok() };
+        match timeout(time_max, reached).await {
+            Ok(true) => Ok(()),
+            _ => Err(ApiError::unavailable("this node's copy of the programs")),
+        }
+    }
+
+    /// The threads of all programs.
+    pub fn runtime(&self) -> Result<Handle, ApiError> {
+        let mut runtime = lock(&self.runtime);
+        if let Some(runtime) = &*runtime {
+            return Ok(runtime.handle().clone());
+        }
+        let count = std::thread::available_parallelism().map_or(1, |cores| cores.get());
+        let (name, alive) = ("pyralog-program", Arc::default());
+        let started =
+            IdleRuntime::start(IdleThreads { name, count, stack_bytes: STACK_BYTES, alive });
+        let started = started.map_err(|error| {
+            ApiError::new(ErrorCode::Overloaded, format!("cannot start threads: {error}"))
+        })?;
+        Ok(runtime.insert(started).handle().clone())
+    }
+
+    /// Macros and definitions run while a program compiles, so this has idle priority, too. A
+    /// prompt extends `base`.
+    pub async fn compile(
+        &self,
+        base: Option<Arc<ProgramCode>>,
+        sources: Vec<ProgramSource>,
+    ) -> Result<Result<Arc<Program>, Vec<SourceDiagnostic>>, ApiError> {
+        let permit = Arc::clone(&self.compiling).acquire_owned().await;
+        let compiled = self.runtime()?.spawn_blocking(move || {
+            let _permit = permit;
+            let limits = MachineLimits::default();
+            match base {
+                Some(base) => base.program.extend(&sources, limits).map(Arc::new),
+                None => Program::compile(&sources, limits).map(Arc::new),
+            }
+        });
+        compiled.await.map_err(|error| {
+            let message = format!("the compiler failed: {error}; please report it");
+            ApiError::new(ErrorCode::Internal, message)
+        })
+    }
+}

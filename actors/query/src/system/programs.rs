@@ -1,0 +1,83 @@
+//! `sys.programs`, `sys.processes` and `sys.triggers`: the Batuta programs of the cluster.
+
+use super::SystemSources;
+use super::table::SystemColumnType::{Number, Text};
+use super::table::{ColumnDefinition, Row, RowStream, SystemTableDefinition};
+use crate::ProgramTable;
+use datafusion::common::ScalarValue;
+use futures::{StreamExt, TryStreamExt, stream};
+use pyralog_model::ApiError;
+
+pub static PROGRAMS: SystemTableDefinition = SystemTableDefinition {
+    name: "programs",
+    meaning: "the Batuta programs of the cluster",
+    columns: &[
+        ("name", Text, "the program"),
+        ("state", Text, "running, starting, failed or stopped"),
+        ("version", Number, "the version that runs, or ran last"),
+        ("latest_version", Number, "the version that was deployed last"),
+        ("node", Text, "the node that runs the top level"),
+        ("processes", Number, "its processes on all nodes"),
+        ("memory_bytes", Number, "the size of their states and messages"),
+        ("faults", Number, "its faults since the nodes started"),
+        ("last_error", Text, "the last fault"),
+        ("rolled_back", Text, "why the program returned to this version by itself"),
+    ],
+    read: |sources, _| read(sources, ProgramTable::Programs, PROGRAMS.columns),
+};
+
+pub static PROCESSES: SystemTableDefinition = SystemTableDefinition {
+    name: "processes",
+    meaning: "the processes of all programs",
+    columns: &[
+        ("program", Text, "the program"),
+        ("address", Text, "the address of the process"),
+        ("actor", Text, "the name of its defactor, or what else it runs"),
+        ("name", Text, "its registered name"),
+        ("node", Text, "its node"),
+        ("version", Number, "the version of the program that it runs"),
+        ("waiting", Number, "messages in its mailbox"),
+        ("handled", Number, "messages that it has handled"),
+        ("unmatched", Number, "messages that matched no clause"),
+        ("memory_bytes", Number, "the size of its state"),
+    ],
+    read: |sources, _| read(sources, ProgramTable::Processes, PROCESSES.columns),
+};
+
+pub static TRIGGERS: SystemTableDefinition = SystemTableDefinition {
+    name: "triggers",
+    meaning: "the position of each trigger in each partition of its log",
+    columns: &[
+        ("program", Text, "the program"),
+        ("name", Text, "the trigger"),
+        ("log", Text, "the log that it reads"),
+        ("partition", Number, "the partition"),
+        ("node", Text, "the node that runs it"),
+        ("state", Text, "running, waiting or stopped"),
+        ("next_offset", Number, "the first record that it has not processed"),
+        ("lag", Number, "the offsets between this record and the end, at its last read"),
+        ("error", Text, "why it waits or has stopped"),
+    ],
+    read: |sources, _| read(sources, ProgramTable::Triggers, TRIGGERS.columns),
+};
+
+fn read(
+    sources: SystemSources,
+    table: ProgramTable,
+    columns: &'static [ColumnDefinition],
+) -> RowStream {
+    let Some(programs) = sources.programs else { return stream::empty().boxed() };
+    let rows = async move {
+        let objects = programs.rows(table).await?;
+        Ok::<_, ApiError>(stream::iter(objects).map(move |object| Ok(row(columns, &object))))
+    };
+    stream::once(rows).try_flatten().boxed()
+}
+
+fn row(columns: &[ColumnDefinition], object: &serde_json::Value) -> Row {
+    let cell = |(name, kind, _): &ColumnDefinition| match kind {
+        Number => ScalarValue::Int64(object[name].as_i64()),
+        _ => object[name].as_str().into(),
+    };
+    columns.iter().map(cell).collect()
+}

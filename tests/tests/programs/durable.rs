@@ -1,0 +1,99 @@
+//! Durable actors, procedures, and triggers that meet faulty records.
+
+use super::DevNode;
+use pyralog_tests::http;
+use pyralog_tests::programs::{assert_refused, success};
+use serde_json::{Value, json};
+
+const BANK: &str = r#"
+(defactor account [balance] :durable true
+  (init [] 0)
+  (receive
+    [:add cents] -> (do (append :moves {:value cents})
+                        (send :clerk cents)
+                        (when (< (+ balance cents) 0) (panic "overdrawn"))
+                        (reply (+ balance cents))
+                        (recur (+ balance cents)))
+    :balance -> (reply balance)
+    :close -> :stop))
+(defactor clerk [seen] (receive :seen -> (reply seen) cents -> (recur (conj seen cents))))
+(register :clerk (spawn clerk []))
+(defn deposit [name cents] (call (actor :account name) [:add cents]))
+(defn seen [] (call :clerk :seen))
+(defproc pair [a b] (append :moves {:value a}) (? (parse-int b)) (append :moves {:value (/ 10 a)}) (ok a))
+"#;
+
+#[test]
+fn a_decision_is_committed_entirely_or_not_at_all() {
+    let node = DevNode::start();
+    let client = node.client;
+    client.create_log("moves", 1);
+    client.deploy("bank", BANK);
+    assert_eq!(client.call("bank", "deposit", json!(["ada", 70])), 70);
+    assert_refused(
+        client.try_ask("bank.account/ada", json!(["add", -99])),
+        "program-fault",
+        "overdrawn",
+    );
+    assert_eq!(client.ask("bank.account/ada", json!(["add", -20])), 50);
+    let seen =
+        || Some(client.call("bank", "seen", json!([]))).filter(|seen| seen[1] != Value::Null);
+    assert_eq!(pyralog_tests::programs::eventually(seen).unwrap(), json!([70, -20]));
+
+    let pair = |key: &str, arguments: Value| {
+        let (path, body) = ("/v1/programs/bank/call/pair", json!({ "args": arguments }));
+        http::post_with_header(client.0, path, &body, ("idempotency-key", key))
+    };
+    assert_refused(pair("a", json!([0, "1"])), "program-fault", "zero");
+    assert_eq!(success(pair("b", json!([1, "x"]))).unwrap(), json!({"error": "not-a-number"}));
+    assert_eq!(success(pair("c", json!([5, "1"]))).unwrap(), json!({"ok": 5}));
+    assert_refused(pair("c", json!([2, "1"])), "request-invalid", "");
+    assert_refused(pair("d", json!([2])), "request-invalid", "is 2, not 1");
+
+    let node = node.kill_and_restart();
+    assert_eq!(success(pair("c", json!([5, "1"]))).unwrap(), json!({"ok": 5}));
+    let wider = "(defactor account [balance owner] :durable true (init [] [0 nil]) (upgrade [balance] [balance \"?\"])\n\
+                 (receive :all -> (reply [balance owner]) :close -> :stop))";
+    client.deploy("bank", wider);
+    assert_eq!(client.ask("bank.account/ada", json!("all")), json!([50, "?"]));
+    client.ask("bank.account/ada", json!("close"));
+    assert_eq!(client.ask("bank.account/ada", json!("all")), json!([0, null]));
+    let moves = "SELECT text(_value)::BIGINT AS n FROM moves ORDER BY n";
+    client.wait_for_rows(moves, &json!([[-20], [2], [5], [70]]));
+    node.stop();
+}
+
+#[test]
+fn a_trigger_stops_at_a_faulty_record_or_skips_it() {
+    let node = DevNode::start();
+    let client = node.client;
+    let program = |default: &str| {
+        format!(
+            "(deftrigger strict :on :in [r] (append :strict {{:value (:value r)}}) ({default}))\n\
+             (deftrigger lenient :on :in :state 0 :on-fault :skip [sum r]\n\
+               (append :lenient {{:value sum}}) (+ sum (! (parse-int (:value r)))))"
+        )
+    };
+    let states = "SELECT name, state, next_offset FROM sys.triggers ORDER BY name";
+    let values = |log: &str| format!("SELECT text(_value) FROM \"{log}\" ORDER BY _offset");
+    client.deploy("t", &program("! (parse-int (:value r))"));
+    client
+        .wait_for_rows(states, &json!([["lenient", "waiting", null], ["strict", "waiting", null]]));
+    ["strict", "lenient", "in"].iter().for_each(|log| client.create_log(log, 1));
+    client.produce("in", ["1", "x", "2", "3"].map(|value| json!({ "value": value }))).unwrap();
+    client.wait_for_rows(states, &json!([["lenient", "running", 4], ["strict", "stopped", 1]]));
+    client.wait_for_rows(&values("lenient"), &json!([["0"], ["1"], ["3"]]));
+    client.wait_for_rows(&values("in.dead"), &json!([["x"]]));
+    client.wait_for_rows(&values("strict"), &json!([["1"]]));
+    assert!(client.logs("t").contains("stopped at offset 1 of partition 0"));
+
+    client.deploy("t", &program("? (parse-int (:value r)) 0"));
+    client.wait_for_rows(&values("strict"), &json!([["1"], ["x"], ["2"], ["3"]]));
+
+    // A log with the same name is another log.
+    success(http::request(client.0, "DELETE", "/v1/logs/in", None)).unwrap();
+    client.create_log("in", 1);
+    client.produce("in", [json!({ "value": "9" })]).unwrap();
+    client.wait_for_rows(&values("lenient"), &json!([["0"], ["1"], ["3"], ["0"]]));
+    node.stop();
+}

@@ -1,0 +1,110 @@
+//! Upgrades of running actors, and automatic rollbacks.
+
+use super::DevNode;
+use pyralog_tests::programs::{assert_refused, eventually};
+use serde_json::json;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::thread;
+
+/// A counter with one variable. `tick` is its next state.
+fn narrow(tick: &str) -> String {
+    format!(
+        "(defactor counter [n] (receive :tick -> (recur {tick}) :value -> (reply n) :poison -> (panic \"poison\")))\n\
+         (register :counter (spawn counter 0))\n"
+    )
+}
+
+/// A counter with two variables, one of them a function.
+fn wide(upgrade: &str, version: u64) -> String {
+    format!(
+        "(defn step [n] (+ n 1))\n\
+         (defactor counter [n next] {upgrade}\n\
+           (receive :tick -> (recur (next n) next) :value -> (reply n) :version -> (reply {version})))\n\
+         (register :counter (spawn counter 0 step))"
+    )
+}
+
+#[test]
+fn an_upgrade_under_load_loses_no_message_and_keeps_the_state() {
+    let node = DevNode::start();
+    let client = node.client;
+    client.deploy("c", &narrow("(+ n 1)"));
+    let (is_done, sent) = (AtomicBool::new(false), AtomicU64::new(0));
+    let wait_for_load = || {
+        let before = sent.load(Ordering::SeqCst);
+        eventually(|| (sent.load(Ordering::SeqCst) > before + 10).then_some(())).unwrap();
+    };
+    thread::scope(|scope| {
+        for _ in 0..3 {
+            scope.spawn(|| {
+                while !is_done.load(Ordering::SeqCst) {
+                    client.ask("c/counter", json!("tick"));
+                    sent.fetch_add(1, Ordering::SeqCst);
+                }
+            });
+        }
+        let upgrades = scope.spawn(|| {
+            wait_for_load();
+            assert_refused(client.try_deploy("c", &wide("", 2)), "program-invalid", "(upgrade [n]");
+            // This version faults at the first message. The old one handles that message.
+            client.deploy("c", &narrow("(+ n nil)"));
+            let status = client.wait_for("c", |status| status["version"] == 1);
+            assert!(
+                status["rolled_back"].as_str().unwrap().contains("version 2 failed"),
+                "{status}"
+            );
+            for version in 3..7 {
+                wait_for_load();
+                client.deploy("c", &wide("(upgrade [n] [n step])", version));
+                assert_eq!(client.ask("c/counter", json!("version")), version);
+            }
+            wait_for_load();
+        });
+        let outcome = upgrades.join();
+        is_done.store(true, Ordering::SeqCst);
+        outcome.unwrap();
+    });
+    assert_eq!(client.ask("c/counter", json!("value")), sent.load(Ordering::SeqCst));
+    client.wait_for("c", |status| status["processes"] == 1);
+    node.stop();
+}
+
+#[test]
+fn only_a_faulty_version_is_rolled_back() {
+    let node = DevNode::start();
+    let client = node.client;
+    client.deploy("c", &narrow("(+ n 1)"));
+    client.ask("c/counter", json!("tick"));
+
+    let faulty_top = narrow("(+ n 10)") + "(spawn counter 5) (println \"x\") (panic \"top\")";
+    assert_refused(client.try_deploy("c", &faulty_top), "program-fault", "version 1 keeps running");
+    client.wait_for("c", |status| status["version"] == 1 && status["processes"] == 1);
+    client.try_deploy("c", &wide("(upgrade [n] (panic \"convert\"))", 3)).unwrap();
+    let status =
+        client.wait_for("c", |status| status["version"] == 1 && status["latest_version"] == 3);
+    assert!(status["rolled_back"].as_str().unwrap().contains("convert"), "{status}");
+    client.ask("c/counter", json!("tick"));
+    assert_eq!(client.ask("c/counter", json!("value")), 2);
+
+    // Both versions fault on this message, so the new one is not to blame.
+    client.deploy("c", &narrow("(+ n 2)"));
+    assert_refused(client.try_ask("c/counter", json!("poison")), "program-fault", "poison");
+    let status = client.wait_for("c", |status| status["processes"] == 0);
+    assert_eq!((&status["version"], &status["rolled_back"]), (&json!(4), &json!(null)));
+    assert!(!client.logs("c").contains("version 4 is faulty"));
+
+    // A supervisor stays as long as its children are the same.
+    let supervised = |step: u32, children: &str| {
+        format!(
+            "(defactor w [n] (receive :next -> (do (reply (+ n {step})) (recur (+ n {step})))))\n\
+             (defsupervisor s :children [{{:id :a :start (spawn w 0)}} {children}])"
+        )
+    };
+    client.deploy("s", &supervised(1, ""));
+    assert_eq!(client.ask("s/a", json!("next")), 1);
+    client.deploy("s", &supervised(10, ""));
+    assert_eq!(client.ask("s/a", json!("next")), 11);
+    client.deploy("s", &supervised(10, "{:id :b :start (spawn w 5)}"));
+    assert_eq!([client.ask("s/a", json!("next")), client.ask("s/b", json!("next"))], [10, 15]);
+    node.stop();
+}
