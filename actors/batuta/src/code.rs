@@ -4,6 +4,7 @@ use crate::natives::Native;
 use crate::source::Span;
 use crate::value::Value;
 use crate::value::number::Comparison;
+use std::sync::Arc;
 
 /// The index of a register in the window of a function.
 pub(crate) type Register = u16;
@@ -16,192 +17,60 @@ const _: () = assert!(size_of::<Operation>() == 8);
 /// `d` is the target register, `a`, `b` and `s` are sources, `k` is the index of a constant, `v` is
 /// an integer, `n` is a count, and `to` is the index of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[rustfmt::skip]
 pub(crate) enum Operation {
-    Const {
-        d: Register,
-        k: u16,
-    },
-    Int {
-        d: Register,
-        v: i32,
-    },
-    Nil {
-        d: Register,
-    },
-    Move {
-        d: Register,
-        s: Register,
-    },
+    Const { d: Register, k: u16 },
+    Int { d: Register, v: i32 },
+    Bool { d: Register, v: bool },
+    Nil { d: Register },
+    Move { d: Register, s: Register },
     /// A `Move` from a register that is not read again.
-    Take {
-        d: Register,
-        s: Register,
-    },
-    Global {
-        d: Register,
-        g: u16,
-    },
-    Captured {
-        d: Register,
-        i: u16,
-    },
-    CurrentFunction {
-        d: Register,
-    },
+    Take { d: Register, s: Register },
+    Global { d: Register, g: u16 },
+    Captured { d: Register, i: u16 },
+    CurrentFunction { d: Register },
     /// Takes the captured values from the `n` registers at `d`.
-    Closure {
-        d: Register,
-        code: u16,
-        n: u16,
-    },
+    Closure { d: Register, code: u16, n: u16 },
 
-    Add {
-        d: Register,
-        a: Register,
-        b: Register,
-    },
-    Sub {
-        d: Register,
-        a: Register,
-        b: Register,
-    },
-    Mul {
-        d: Register,
-        a: Register,
-        b: Register,
-    },
-    Mod {
-        d: Register,
-        a: Register,
-        b: Register,
-    },
-    AddInt {
-        d: Register,
-        a: Register,
-        v: i16,
-    },
-    SubInt {
-        d: Register,
-        a: Register,
-        v: i16,
-    },
+    Add { d: Register, a: Register, b: Register },
+    Sub { d: Register, a: Register, b: Register },
+    Mul { d: Register, a: Register, b: Register },
+    Mod { d: Register, a: Register, b: Register },
+    AddInt { d: Register, a: Register, v: i16 },
+    SubInt { d: Register, a: Register, v: i16 },
 
-    Jump {
-        to: u16,
-    },
-    JumpIf {
-        a: Register,
-        to: u16,
-    },
-    JumpUnless {
-        a: Register,
-        to: u16,
-    },
-    JumpUnlessOrder {
-        order: Comparison,
-        a: Register,
-        b: Register,
-        to: u16,
-    },
-    JumpUnlessOrderInt {
-        order: Comparison,
-        a: Register,
-        v: i16,
-        to: u16,
-    },
-    JumpUnlessOrderConst {
-        order: Comparison,
-        a: Register,
-        k: u16,
-        to: u16,
-    },
-    JumpUnlessEqual {
-        a: Register,
-        b: Register,
-        to: u16,
-    },
-    JumpUnlessEqualInt {
-        a: Register,
-        v: i16,
-        to: u16,
-    },
-    JumpUnlessEqualConst {
-        a: Register,
-        k: u16,
-        to: u16,
-    },
+    /// Takes `s` and adds it to the collection in `d`.
+    Conj { d: Register, s: Register },
+
+    Jump { to: u16 },
+    JumpIf { a: Register, to: u16 },
+    JumpUnless { a: Register, to: u16 },
+    JumpUnlessOrder { order: Comparison, a: Register, b: Register, to: u16 },
+    JumpUnlessOrderInt { order: Comparison, a: Register, v: i16, to: u16 },
+    JumpUnlessOrderConst { order: Comparison, a: Register, k: u16, to: u16 },
+    JumpUnlessEqual { a: Register, b: Register, to: u16 },
+    JumpUnlessEqualInt { a: Register, v: i16, to: u16 },
+    JumpUnlessEqualConst { a: Register, k: u16, to: u16 },
     /// The only backward jump. It first takes `s` into `d`.
-    Repeat {
-        d: Register,
-        s: Register,
-        to: u16,
-    },
+    Repeat { d: Register, s: Register, to: u16 },
 
-    JumpUnlessLength {
-        a: Register,
-        n: u16,
-        to: u16,
-    },
-    JumpUnlessMinLength {
-        a: Register,
-        n: u16,
-        to: u16,
-    },
-    JumpUnlessMap {
-        a: Register,
-        to: u16,
-    },
-    JumpUnlessHas {
-        a: Register,
-        k: u16,
-        to: u16,
-    },
-    Nth {
-        d: Register,
-        a: Register,
-        i: u16,
-    },
-    Tail {
-        d: Register,
-        a: Register,
-        i: u16,
-    },
-    Field {
-        d: Register,
-        a: Register,
-        k: u16,
-    },
-    NoMatch {
-        s: Register,
-    },
+    JumpUnlessLength { a: Register, n: u16, to: u16 },
+    JumpUnlessMinLength { a: Register, n: u16, to: u16 },
+    JumpUnlessMap { a: Register, to: u16 },
+    JumpUnlessHas { a: Register, k: u16, to: u16 },
+    Nth { d: Register, a: Register, i: u16 },
+    Tail { d: Register, a: Register, i: u16 },
+    Field { d: Register, a: Register, k: u16 },
+    NoMatch { s: Register },
 
     /// The function is in `at` and its `n` arguments follow. The result replaces the function.
-    Call {
-        at: Register,
-        n: u16,
-    },
-    CallGlobal {
-        at: Register,
-        n: u16,
-        g: u16,
-    },
-    CallNative {
-        at: Register,
-        n: u16,
-        k: u16,
-    },
-    TailCall {
-        at: Register,
-        n: u16,
-    },
-    Return {
-        s: Register,
-    },
+    Call { at: Register, n: u16 },
+    CallGlobal { at: Register, n: u16, g: u16 },
+    CallNative { at: Register, n: u16, k: u16 },
+    TailCall { at: Register, n: u16 },
+    Return { s: Register },
     /// `(? result)`.
-    Try {
-        d: Register,
-        s: Register,
-    },
+    Try { d: Register, s: Register },
 }
 
 impl Operation {
@@ -229,8 +98,11 @@ impl Operation {
 }
 
 /// A function for one number of arguments. The other arities follow it in the program.
+///
+/// Copies of a program share the parts and not the whole, which saves a load at every call.
+#[derive(Clone)]
 pub(crate) struct FunctionCode {
-    pub(crate) name: String,
+    pub(crate) name: Arc<str>,
     pub(crate) origin: u64,
     /// The number of parameters, including the one after `&`.
     pub(crate) parameters: usize,
@@ -242,11 +114,11 @@ pub(crate) struct FunctionCode {
     pub(crate) registers: usize,
     /// The fuel for a call.
     pub(crate) steps: i64,
-    pub(crate) operations: Box<[Operation]>,
+    pub(crate) operations: Arc<[Operation]>,
     /// The form of each operation.
-    pub(crate) spans: Box<[Span]>,
-    pub(crate) constants: Box<[Value]>,
-    pub(crate) natives: Box<[&'static Native]>,
+    pub(crate) spans: Arc<[Span]>,
+    pub(crate) constants: Arc<[Value]>,
+    pub(crate) natives: Arc<[&'static Native]>,
 }
 
 impl FunctionCode {

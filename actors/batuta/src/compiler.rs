@@ -221,6 +221,7 @@ impl<'a> Compiler<'a> {
 
     fn constant(&mut self, value: &Value, to: Destination) -> Compiled {
         match value {
+            &Value::Bool(v) => self.produce(to, |d| Operation::Bool { d, v }),
             Value::Nil => self.produce(to, |d| Operation::Nil { d }),
             Value::Int(number) if let Ok(v) = i32::try_from(*number) => {
                 self.produce(to, |d| Operation::Int { d, v })
@@ -334,6 +335,9 @@ impl<'a> Compiler<'a> {
 
     /// The meaning of the first form of a list, unless it is a variable or an expression.
     fn operator(&mut self, head: &Value) -> Compiled<Option<Resolved>> {
+        if let Value::Native(native) = head {
+            return Ok(Some(Resolved::Native(native)));
+        }
         let Some(name) = head.as_symbol() else { return Ok(None) };
         Ok(if self.variable(name)?.is_some() { None } else { self.loader.resolve(name) })
     }
@@ -345,7 +349,9 @@ impl<'a> Compiler<'a> {
             Some(Resolved::Special(name)) => self.special(name, arguments, to),
             Some(Resolved::Macro(index)) => {
                 let expansion = self.loader.expand(index, form, self.span)?;
-                self.expression(&expansion, to)
+                let result = self.expression(&expansion.form, to);
+                self.loader.release(expansion);
+                result
             }
             Some(Resolved::Native(native)) => self.native_call(native, arguments, to),
             Some(Resolved::Global(index)) => self.global_call(index, arguments, to),

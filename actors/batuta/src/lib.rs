@@ -16,6 +16,7 @@ mod machine;
 mod natives;
 mod program;
 mod reader;
+#[allow(clippy::result_large_err, reason = "a fault is returned once for a whole run")]
 mod scheduler;
 mod source;
 mod value;

@@ -10,7 +10,7 @@ use crate::compiler::{
     Compiled, Compiler, NESTING_MAX, SPECIAL_FORMS, malformed, too_deep, with_stack,
 };
 use crate::fault::{FaultKind, ProgramFault};
-use crate::machine::meter::MachineLimits;
+use crate::machine::meter::{BYTES_PER_STEP, MachineLimits};
 use crate::machine::{Machine, RunResult};
 use crate::natives::{self, Native};
 use crate::program::{CORE, DefinitionKind, FileScope, Program, TopLevelStep};
@@ -38,6 +38,12 @@ pub(crate) enum Resolved {
     Native(&'static Native),
     Global(u16),
     Macro(u16),
+}
+
+/// The result of a macro. Its memory counts until it is released.
+pub(crate) struct MacroExpansion {
+    pub(crate) form: Value,
+    bytes: usize,
 }
 
 pub(crate) struct Loader {
@@ -210,7 +216,9 @@ impl Loader {
         with_stack(|| match form.operator().and_then(|name| self.resolve(name)) {
             Some(Resolved::Macro(index)) => {
                 let expansion = self.expand(index, form, span)?;
-                self.top_form(&expansion, span, nesting + 1, sources)
+                let result = self.top_form(&expansion.form, span, nesting + 1, sources);
+                self.release(expansion);
+                result
             }
             Some(Resolved::Special("do")) if !arguments.is_empty() => arguments
                 .iter()
@@ -336,6 +344,11 @@ impl Loader {
         Err(SourceError::new(message, span))
     }
 
+    /// Drops an expansion that is compiled.
+    pub(crate) fn release(&mut self, expansion: MacroExpansion) {
+        self.retained_bytes -= expansion.bytes;
+    }
+
     pub(crate) fn resolve(&self, name: &str) -> Option<Resolved> {
         if name.len() > 512 {
             return None;
@@ -449,15 +462,24 @@ impl Loader {
         }
     }
 
-    pub(crate) fn expand(&mut self, index: u16, form: &Value, span: Span) -> Compiled<Value> {
+    pub(crate) fn expand(
+        &mut self,
+        index: u16,
+        form: &Value,
+        span: Span,
+    ) -> Compiled<MacroExpansion> {
         let function = self.program.globals[usize::from(index)].get().cloned().unwrap_or_default();
         let arguments: Vec<Value> = form.items().into_iter().flatten().skip(1).cloned().collect();
         self.charge(32, span)?;
         let name =
             form.operator().map(|name| name.strip_prefix(CORE).unwrap_or(name)).unwrap_or_default();
+        let fuel = self.limits.fuel;
         match self.evaluate(function, arguments, MACRO_FUEL) {
-            Evaluation::Value(expansion) => {
-                self.charge(expansion.size_bytes() / 1_024, span).map(|()| expansion)
+            Evaluation::Value(form) => {
+                // The parts that the macro has passed through belong to the outer form.
+                let steps = (fuel - self.limits.fuel) as usize;
+                let bytes = form.size_bytes().min(steps * BYTES_PER_STEP);
+                self.retain(bytes, span).map(|()| MacroExpansion { form, bytes })
             }
             Evaluation::Impure(cause) => Err(SourceError::new(
                 format!("the macro `{name}` runs when the program is compiled, but {cause}"),

@@ -230,7 +230,7 @@ impl Machine {
             if program.sources.is_in_prelude(span) {
                 return None;
             }
-            Some(FaultCall { function: code.name.clone(), place: program.sources.place(span)? })
+            Some(FaultCall { function: code.name.to_string(), place: program.sources.place(span)? })
         });
         let calls: Vec<FaultCall> = running.take(FAULT_CALLS_MAX).collect();
         let place = calls.first().map(|call| call.place.clone());
@@ -273,13 +273,44 @@ fn release_shared(slot: &mut Value) {
     *slot = Value::Nil;
 }
 
+/// Stores a boolean without building a value in memory first.
+#[inline(always)]
+fn store_bool(slot: &mut Value, truth: bool) {
+    release(slot);
+    mem::forget(mem::replace(slot, Value::Bool(truth)));
+}
+
+/// Copies a value into a slot.
+///
+/// An integer is written as a tag and a number. Reading both back at once stalls the processor, so
+/// this function and the next two treat integers by themselves.
+#[inline(always)]
+pub(crate) fn store_copy(slot: &mut Value, value: &Value) {
+    match value {
+        Value::Int(number) => store_int(slot, *number),
+        _ => store(slot, value.clone()),
+    }
+}
+
+/// Moves a value into a slot.
+#[inline(always)]
+pub(crate) fn store_taken(slot: &mut Value, value: &mut Value) {
+    match value {
+        Value::Int(number) => store_int(slot, *number),
+        Value::Bool(truth) => store_bool(slot, *truth),
+        _ => {
+            release(slot);
+            mem::swap(slot, value);
+        }
+    }
+}
+
 /// Moves a value to another slot.
 #[inline(always)]
-fn transfer(slots: &mut [Value], to: usize, from: usize) {
+pub(crate) fn transfer(slots: &mut [Value], to: usize, from: usize) {
     if let Value::Int(number) = slots[from] {
         store_int(&mut slots[to], number);
-    } else {
-        let value = mem::take(&mut slots[from]);
-        store(&mut slots[to], value);
+    } else if let Ok([slot, value]) = slots.get_disjoint_mut([to, from]) {
+        store_taken(slot, value);
     }
 }

@@ -24,7 +24,7 @@ static PRELUDE: LazyLock<Program> = LazyLock::new(loader::load_prelude);
 /// [top level](Program::top_level), which the host runs once.
 #[derive(Clone)]
 pub struct Program {
-    pub(crate) codes: Vec<Arc<FunctionCode>>,
+    pub(crate) codes: Vec<FunctionCode>,
     /// The value of each definition. Those of the top level are set later.
     pub(crate) globals: Vec<OnceLock<Value>>,
     pub(crate) definitions: Vec<GlobalDefinition>,

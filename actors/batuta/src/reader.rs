@@ -64,8 +64,8 @@ pub(crate) fn read(text: &str, base: u32, namespace: &str) -> SourceForms {
         }
     }
     let mut errors = reader.errors;
-    errors.sort_by_key(|error| error.span.start);
     errors.truncate(DIAGNOSTICS_MAX);
+    errors.sort_by_key(|error| error.span.start);
     SourceForms { forms, errors, is_cut }
 }
 

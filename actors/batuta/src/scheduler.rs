@@ -156,6 +156,14 @@ impl<W: LocalWorld> LocalScheduler<W> {
         }
     }
 
+    /// Fires the timers whose time has passed while the scheduler did not run, as at a prompt.
+    pub fn deliver_due_messages(&mut self) {
+        let now_ms = self.world.now_ms();
+        while self.timers.first_key_value().is_some_and(|((time_ms, _), _)| *time_ms < now_ms) {
+            self.take_turn();
+        }
+    }
+
     fn interrupt(&mut self, id: ProcessId, message: &str) {
         self.wake(id, Err(message.to_owned()));
         self.run_process(id);

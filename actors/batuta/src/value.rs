@@ -350,6 +350,7 @@ impl Value {
 
     /// The memory that the value points to. A part that occurs twice is counted twice. This takes
     /// constant time.
+    #[inline]
     pub fn size_bytes(&self) -> usize {
         match self {
             Value::Big(number) => HEADER_BYTES + number.bits() as usize / 8,

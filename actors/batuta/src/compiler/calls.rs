@@ -74,6 +74,18 @@ impl Compiler<'_> {
             self.error(raised.message()).help(format!("write {}", native.usage()))
         })?;
         match (native.name, arguments) {
+            ("conj", [collection, item]) => {
+                let d = self.call_register(to)?;
+                self.expression(collection, Destination::scratch(d))?;
+                let s = self.temporary(item)?;
+                self.emit(Operation::Conj { d, s })?;
+                self.deliver(d, to)
+            }
+            (name, [_, _]) if name == "=" || Comparison::named(name).is_some() => {
+                let operator = Value::Native(native);
+                let test = Value::list([operator].into_iter().chain(arguments.iter().cloned()));
+                self.conditional(&test, &Value::Bool(true), &Value::Bool(false), to)
+            }
             ("inc", [number]) => self.arithmetic("+", number, &Value::Int(1), to),
             ("dec", [number]) => self.arithmetic("-", number, &Value::Int(1), to),
             (name @ ("+" | "-" | "*" | "mod"), [left, right]) => {

@@ -8,7 +8,6 @@ use crate::natives::Native;
 use crate::source::Span;
 use crate::value::Value;
 use std::mem;
-use std::sync::Arc;
 
 /// Size that is counted for a function without its operations.
 const CODE_BYTES: usize = 256;
@@ -169,11 +168,11 @@ impl Compiler<'_> {
         let reads_closure = codes.iter().any(|code| code.reads_closure);
         let last = codes.len() - 1;
         for (index, code) in codes.into_iter().enumerate() {
-            self.loader.program.codes.push(Arc::new(FunctionCode {
+            self.loader.program.codes.push(FunctionCode {
                 has_next: index < last,
                 reads_closure,
                 ..code
-            }));
+            });
         }
         Ok((first as u16, scope.captures))
     }
@@ -228,7 +227,7 @@ impl Compiler<'_> {
         let (loader, span) = (&mut *self.loader, self.span);
         liveness::take_last_uses(&mut operations, registers, |steps| loader.charge(steps, span))?;
         Ok(FunctionCode {
-            name: scope.name.clone(),
+            name: scope.name.as_str().into(),
             origin: self.loader.program.origin,
             parameters: patterns.len(),
             has_rest,

@@ -77,6 +77,7 @@ fn accesses(operation: Operation) -> (Option<Register>, [Range<Register>; 2]) {
         Repeat { d, s, .. } if d == s => (None, [0..0, 0..0]),
         Const { d, .. }
         | Int { d, .. }
+        | Bool { d, .. }
         | Nil { d }
         | Global { d, .. }
         | Captured { d, .. }
@@ -92,6 +93,7 @@ fn accesses(operation: Operation) -> (Option<Register>, [Range<Register>; 2]) {
         Add { d, a, b } | Sub { d, a, b } | Mul { d, a, b } | Mod { d, a, b } => {
             (Some(d), [one(a), one(b)])
         }
+        Conj { d, s } => (Some(d), [one(d), one(s)]),
         Closure { d, n, .. } => (Some(d), [d..d + n, 0..0]),
         JumpUnlessOrder { a, b, .. } | JumpUnlessEqual { a, b, .. } => (None, [one(a), one(b)]),
         JumpIf { a, .. }

@@ -1,7 +1,7 @@
 //! Calls of closures, native functions, keywords and collections.
 
 use super::meter::{Meter, Raised};
-use super::{CallFrame, ITERATION, Machine, release, store, store_int};
+use super::{CallFrame, ITERATION, Machine, release, store, store_taken, transfer};
 use crate::code::FunctionCode;
 use crate::fault::FaultKind;
 use crate::natives::iteration::IterationStep;
@@ -32,13 +32,12 @@ pub(super) fn call_pure(
     let (slot, arguments) = window.split_first_mut().expect("the window has a slot for the result");
     meter.function = native.name;
     meter.slice -= 1;
-    match function(arguments, meter)? {
-        Value::Int(number) => store_int(slot, number),
-        result => {
-            store(slot, result);
-            meter.admit(slot)?;
-        }
-    }
+    let mut result = function(arguments, meter);
+    let Ok(value) = &mut result else { return result.map(drop) };
+    meter.admit(value)?;
+    store_taken(slot, value);
+    // The result owns nothing any more, and dropping it would be a call.
+    mem::forget(result);
     arguments.iter_mut().for_each(release);
     Ok(())
 }
@@ -236,11 +235,11 @@ impl Machine {
                 store(&mut window[0], iteration.function.clone());
                 self.call(program, frame.base, count)
             }
-            IterationStep::Done(mut result) => {
-                self.meter.admit(&mut result)?;
+            IterationStep::Done => {
+                self.meter.admit(&mut window[0])?;
                 self.iterations.pop();
                 self.frames.pop();
-                store(&mut self.stack[frame.base - 1], result);
+                transfer(&mut self.stack, frame.base - 1, frame.base);
                 Ok(())
             }
         }
@@ -248,8 +247,8 @@ impl Machine {
 }
 
 #[cold]
-fn wrong_arity(arities: &[std::sync::Arc<FunctionCode>], count: usize) -> Raised {
-    let describe = |code: &std::sync::Arc<FunctionCode>| match code.has_rest {
+fn wrong_arity(arities: &[FunctionCode], count: usize) -> Raised {
+    let describe = |code: &FunctionCode| match code.has_rest {
         true => format!("at least {}", code.parameters - 1),
         false => code.parameters.to_string(),
     };

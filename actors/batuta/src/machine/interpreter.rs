@@ -2,9 +2,11 @@
 
 use super::calls::{call_pure, code_of};
 use super::meter::{Meter, Raised};
-use super::{ITERATION, Machine, Pause, release, store, store_int, transfer};
+use super::{
+    ITERATION, Machine, Pause, release, store, store_bool, store_int, store_taken, transfer,
+};
 use crate::code::{OPERATIONS_PER_STEP, Operation};
-use crate::natives::{NativeBody, results};
+use crate::natives::{NativeBody, collections, results};
 use crate::program::Program;
 use crate::value::Value;
 use crate::value::number::Arithmetic;
@@ -39,7 +41,7 @@ impl Machine {
                 }
                 continue;
             }
-            let code = &*program.codes[frame.code as usize];
+            let code = &program.codes[frame.code as usize];
             let operations = &code.operations[..];
             let base = frame.base;
             let mut next = frame.next as usize;
@@ -123,10 +125,7 @@ impl Machine {
             }
             macro_rules! leave {
                 ($s:expr) => {{
-                    match &mut register!($s) {
-                        Value::Int(number) => store_int(own_slot, *number),
-                        value => store(own_slot, mem::take(value)),
-                    }
+                    store_taken(own_slot, &mut register!($s));
                     registers.iter_mut().for_each(release);
                     self.frames.pop();
                     continue 'frames;
@@ -147,6 +146,7 @@ impl Machine {
                 match *operation {
                     Operation::Const { d, k } => put!(d, constant!(k).clone()),
                     Operation::Int { d, v } => store_int(&mut register!(d), v.into()),
+                    Operation::Bool { d, v } => store_bool(&mut register!(d), v),
                     Operation::Nil { d } => put!(d, Value::Nil),
                     Operation::Move { d, s } => match &register!(s) {
                         &Value::Int(number) => store_int(&mut register!(d), number),
@@ -174,6 +174,18 @@ impl Machine {
                     Operation::Mod { d, a, b } => arithmetic!(Modulo, d, a, &register!(b)),
                     Operation::AddInt { d, a, v } => arithmetic_int!(Add, d, a, v),
                     Operation::SubInt { d, a, v } => arithmetic_int!(Subtract, d, a, v),
+
+                    Operation::Conj { d, s } => {
+                        let Ok([collection, item]) =
+                            registers.get_disjoint_mut([d, s].map(usize::from))
+                        else {
+                            unreachable!(
+                                "the compiler gives both arguments a register of their own"
+                            )
+                        };
+                        check!(collections::conj_in_place(collection, item, meter));
+                        poll!();
+                    }
 
                     Operation::Jump { to } => next = to.into(),
                     Operation::JumpIf { a, to } => jump_unless!(!register!(a).is_truthy(), to),

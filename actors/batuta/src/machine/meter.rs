@@ -4,7 +4,7 @@ use crate::fault::FaultKind;
 use crate::value::{DEPTH_MAX, SLOT_BYTES, Value};
 
 /// A native function allocates at most this much for each step that it charges.
-const BYTES_PER_STEP: usize = 192;
+pub(crate) const BYTES_PER_STEP: usize = 192;
 /// One change of a shared collection copies at most this much.
 const PATH_BYTES: usize = 4_096;
 /// Text is copied and searched at this many bytes per step.

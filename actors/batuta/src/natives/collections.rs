@@ -268,6 +268,31 @@ fn conj(arguments: &mut [Value], meter: &mut Meter) -> Outcome {
     Ok(mem::take(collection))
 }
 
+/// `(conj collection item)` for an operation of the machine. It takes the item.
+#[inline(always)]
+pub(crate) fn conj_in_place(
+    collection: &mut Value,
+    item: &mut Value,
+    meter: &mut Meter,
+) -> Outcome<()> {
+    meter.charge(1)?;
+    if let Value::Vector(items) = collection
+        && let Some(items) = Arc::get_mut(items)
+        && !item.is_shared()
+    {
+        items.push_taken(item);
+        return meter.check_size(items.size_bytes());
+    }
+    add_and_admit(collection, mem::take(item), meter)
+}
+
+#[inline(never)]
+fn add_and_admit(collection: &mut Value, item: Value, meter: &mut Meter) -> Outcome<()> {
+    meter.function = "conj";
+    add(collection, item, meter)?;
+    meter.admit(collection)
+}
+
 fn into(arguments: &mut [Value], meter: &mut Meter) -> Outcome {
     let mut collection = mem::take(&mut arguments[0]);
     if let (Value::Map(table), other @ Value::Map(_)) = (&mut collection, &arguments[1]) {

@@ -6,9 +6,9 @@
 use super::sequences::{append_all, elements, take_elements};
 use super::{MANY, Native, NativeBody, Outcome};
 use crate::machine::meter::Meter;
-use crate::machine::store;
-use crate::value::Value;
+use crate::machine::{store_copy, store_taken, transfer};
 use crate::value::sequence::{Sequence, SequenceCursor};
+use crate::value::{SLOT_BYTES, Value};
 use std::mem;
 use triomphe::Arc;
 
@@ -57,7 +57,7 @@ pub(crate) struct Iteration {
     purpose: Purpose,
     source: SequenceCursor,
     other_sources: Vec<SequenceCursor>,
-    /// The element that is being tested, or the start of `reduce`.
+    /// The start of `reduce`.
     held: Value,
     output: Sequence,
     is_list: bool,
@@ -66,7 +66,8 @@ pub(crate) struct Iteration {
 pub(crate) enum IterationStep {
     /// The window has this many arguments for the function.
     Call(usize),
-    Done(Value),
+    /// The first slot of the window has the result.
+    Done,
 }
 
 fn check_callable(function: &Value, meter: &Meter) -> Outcome<()> {
@@ -117,7 +118,7 @@ fn reduce(arguments: &mut [Value], meter: &mut Meter) -> Outcome<Iteration> {
         return Ok(Iteration { held, ..begin(Purpose::Reduce, &mut arguments[..2], meter)? });
     }
     let mut iteration = begin(Purpose::Reduce, arguments, meter)?;
-    match iteration.source.next() {
+    match iteration.source.advance().cloned() {
         Some(first) => iteration.held = first,
         // The function gives the result for no elements: (reduce + []) is (+).
         None => iteration.purpose = Purpose::Apply(0),
@@ -155,82 +156,98 @@ impl Iteration {
 
     /// Takes the result of the last call from `window[0]`, if there was one, and puts the arguments
     /// of the next call after it.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn step(
         &mut self,
         has_result: bool,
         window: &mut [Value],
         meter: &mut Meter,
     ) -> Outcome<IterationStep> {
-        match self.purpose {
+        let purpose = self.purpose;
+        match purpose {
             Purpose::Reduce => {
-                let so_far =
-                    if has_result { mem::take(&mut window[0]) } else { mem::take(&mut self.held) };
-                let Some(item) = self.source.next() else { return Ok(IterationStep::Done(so_far)) };
-                store(&mut window[1], so_far);
-                store(&mut window[2], item);
+                if !has_result {
+                    store_taken(&mut window[0], &mut self.held);
+                }
+                let Some(item) = self.source.advance() else { return Ok(IterationStep::Done) };
+                transfer(window, 1, 0);
+                store_copy(&mut window[2], item);
                 return Ok(IterationStep::Call(2));
             }
-            Purpose::Apply(_) if has_result => {
-                return Ok(IterationStep::Done(mem::take(&mut window[0])));
-            }
-            Purpose::Apply(count) => {
-                let source = mem::replace(&mut self.source, SequenceCursor::new(Arc::default()));
-                window[1..].iter_mut().zip(source).for_each(|(slot, item)| store(slot, item));
-                return Ok(IterationStep::Call(count));
-            }
-            _ if has_result => {
-                if let Some(result) = self.collect(mem::take(&mut window[0]), meter)? {
-                    return Ok(IterationStep::Done(result));
-                }
+            Purpose::Apply(_) if has_result => return Ok(IterationStep::Done),
+            Purpose::Apply(count) => return Ok(self.spread(&mut window[1..=count])),
+            _ if has_result && !self.collect(&mut window[0], meter)? => {
+                return Ok(IterationStep::Done);
             }
             _ => {}
         }
-        let Some(item) = self.source.next() else { return Ok(IterationStep::Done(self.finish())) };
-        if matches!(self.purpose, Purpose::Filter(_) | Purpose::TakeWhile) {
-            store(&mut self.held, item.clone());
+        let Some(item) = self.source.advance() else { return Ok(self.finish(&mut window[0])) };
+        store_copy(&mut window[1], item);
+        if self.other_sources.is_empty() {
+            Ok(IterationStep::Call(1))
+        } else {
+            self.add_others(window, meter)
         }
-        store(&mut window[1], item);
-        if !self.other_sources.is_empty() {
-            meter.charge(self.other_sources.len())?;
-            for index in 0..self.other_sources.len() {
-                let Some(item) = self.other_sources[index].next() else {
-                    window[1..2 + index].fill(Value::Nil);
-                    return Ok(IterationStep::Done(self.finish()));
-                };
-                store(&mut window[2 + index], item);
-            }
+    }
+
+    #[inline(never)]
+    fn spread(&mut self, slots: &mut [Value]) -> IterationStep {
+        let mut source = mem::replace(&mut self.source, SequenceCursor::new(Arc::default()));
+        slots.iter_mut().for_each(|slot| store_copy(slot, source.advance().unwrap_or(&Value::Nil)));
+        IterationStep::Call(slots.len())
+    }
+
+    #[inline(never)]
+    fn add_others(&mut self, window: &mut [Value], meter: &mut Meter) -> Outcome<IterationStep> {
+        meter.charge(self.other_sources.len())?;
+        for index in 0..self.other_sources.len() {
+            let Some(item) = self.other_sources[index].advance() else {
+                window[1..2 + index].fill(Value::Nil);
+                return Ok(self.finish(&mut window[0]));
+            };
+            store_copy(&mut window[2 + index], item);
         }
         Ok(IterationStep::Call(1 + self.other_sources.len()))
     }
 
-    /// Uses the result of a call. Returns the final result if the other elements do not matter.
-    #[inline]
-    fn collect(&mut self, result: Value, meter: &mut Meter) -> Outcome<Option<Value>> {
-        let kept = match self.purpose {
-            Purpose::Map => result,
-            Purpose::Keep if !matches!(result, Value::Nil) => result,
-            Purpose::Filter(wanted) if result.is_truthy() == wanted => mem::take(&mut self.held),
-            Purpose::TakeWhile if result.is_truthy() => mem::take(&mut self.held),
-            Purpose::TakeWhile => return Ok(Some(self.finish())),
-            Purpose::Some if result.is_truthy() => return Ok(Some(result)),
-            Purpose::Every if !result.is_truthy() => return Ok(Some(Value::Bool(false))),
-            Purpose::Concatenate => {
-                meter.function = self.name;
-                return append_all(&mut self.output, result, meter).map(|()| None);
+    /// Uses the result of a call. If the other elements do not matter, it replaces the result by the
+    /// final one and returns `false`.
+    #[inline(always)]
+    fn collect(&mut self, result: &mut Value, meter: &mut Meter) -> Outcome<bool> {
+        meter.allocate(SLOT_BYTES);
+        match (self.purpose, result.is_truthy()) {
+            (Purpose::Keep, _) if matches!(result, Value::Nil) => {}
+            (Purpose::Map | Purpose::Keep, _) => self.output.push_taken(result),
+            (Purpose::Filter(true) | Purpose::TakeWhile, true)
+            | (Purpose::Filter(false), false) => {
+                store_copy(result, self.source.current().unwrap_or(&Value::Nil));
+                self.output.push_taken(result);
             }
-            _ => return Ok(None),
-        };
-        self.output.push_back(kept);
-        meter.allocate(crate::value::SLOT_BYTES);
-        Ok(None)
+            (Purpose::TakeWhile, false) => {
+                self.finish(result);
+                return Ok(false);
+            }
+            (Purpose::Some, true) => return Ok(false),
+            (Purpose::Every, false) => {
+                *result = Value::Bool(false);
+                return Ok(false);
+            }
+            (Purpose::Concatenate, _) => {
+                meter.function = self.name;
+                append_all(&mut self.output, mem::take(result), meter)?;
+            }
+            _ => {}
+        }
+        Ok(true)
     }
 
-    fn finish(&mut self) -> Value {
-        match self.purpose {
+    #[inline(never)]
+    fn finish(&mut self, result: &mut Value) -> IterationStep {
+        *result = match self.purpose {
             Purpose::Some => Value::Nil,
             Purpose::Every => Value::Bool(true),
             _ => mem::take(&mut self.output).into_value(self.is_list),
-        }
+        };
+        IterationStep::Done
     }
 }

@@ -66,7 +66,9 @@ pub(super) fn statement(query: &Value, meter: &mut Meter) -> Outcome {
         _ if query.as_str().is_some() => (query.clone(), Vec::new()),
         _ if query.field("sql").and_then(Value::as_str).is_some() => return Ok(query.clone()),
         _ => {
-            return Err(meter.needs("SQL text, a query vector or the result of a `defquery`", query));
+            return Err(
+                meter.needs("SQL text, a query vector or the result of a `defquery`", query)
+            );
         }
     };
     Ok(Value::record([("sql", sql), ("parameters", Value::vector(parameters))]))

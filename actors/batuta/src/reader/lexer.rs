@@ -150,24 +150,24 @@ impl<'a> Lexer<'a> {
     }
 
     fn token(&mut self) -> TokenKind {
-        const SIGNS: [(&str, fn() -> TokenKind); 14] = [
-            ("(", || TokenKind::Open(Bracket::List)),
-            ("[", || TokenKind::Open(Bracket::Vector)),
-            ("{", || TokenKind::Open(Bracket::Braces)),
-            (")", || TokenKind::Close(')')),
-            ("]", || TokenKind::Close(']')),
-            ("}", || TokenKind::Close('}')),
-            ("#{", || TokenKind::Open(Bracket::Set)),
-            ("#(", || TokenKind::Open(Bracket::Function)),
-            ("#_", || TokenKind::Skip),
-            ("'", || TokenKind::Prefix("quote")),
-            ("`", || TokenKind::Prefix("syntax-quote")),
-            ("~@", || TokenKind::Prefix("unquote-splicing")),
-            ("~", || TokenKind::Prefix("unquote")),
-            ("@", || TokenKind::Prefix("core/deref")),
+        static SIGNS: [(&str, TokenKind); 14] = [
+            ("(", TokenKind::Open(Bracket::List)),
+            ("[", TokenKind::Open(Bracket::Vector)),
+            ("{", TokenKind::Open(Bracket::Braces)),
+            (")", TokenKind::Close(')')),
+            ("]", TokenKind::Close(']')),
+            ("}", TokenKind::Close('}')),
+            ("#{", TokenKind::Open(Bracket::Set)),
+            ("#(", TokenKind::Open(Bracket::Function)),
+            ("#_", TokenKind::Skip),
+            ("'", TokenKind::Prefix("quote")),
+            ("`", TokenKind::Prefix("syntax-quote")),
+            ("~@", TokenKind::Prefix("unquote-splicing")),
+            ("~", TokenKind::Prefix("unquote")),
+            ("@", TokenKind::Prefix("core/deref")),
         ];
         if let Some((_, kind)) = SIGNS.iter().find(|(sign, _)| self.eat(sign)) {
-            return kind();
+            return kind.clone();
         }
         let start = self.at;
         let token = if self.eat("\"") {

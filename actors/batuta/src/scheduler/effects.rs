@@ -35,7 +35,13 @@ impl<W: LocalWorld> LocalScheduler<W> {
     pub(super) fn perform(&mut self, id: ProcessId, effect: ProgramEffect) -> Performed {
         let value = match effect {
             ProgramEffect::Print(line) => self.world.print(&line).map(|()| Value::Nil)?,
-            ProgramEffect::ReadLine => self.world.read_line()?.map_or(Value::Nil, Value::from),
+            ProgramEffect::ReadLine => {
+                let line = self.world.read_line()?;
+                line.map_or(Value::Nil, |line| {
+                    self.refuel(id);
+                    line.into()
+                })
+            }
             ProgramEffect::Now => Value::Int(self.world.now_ms()),
             ProgramEffect::Random => Value::Float(self.world.random()),
             ProgramEffect::Spawn { actor, arguments, .. } => {
@@ -105,11 +111,8 @@ impl<W: LocalWorld> LocalScheduler<W> {
             }
             ProgramEffect::Accept { index } => {
                 self.set_timeout(id, None);
-                if self.take_message(id, index).is_some()
-                    && let Some((_, machine)) =
-                        self.processes.get_mut(&id).and_then(|process| process.work.as_mut())
-                {
-                    machine.refuel();
+                if self.take_message(id, index).is_some() {
+                    self.refuel(id);
                 }
                 Value::Nil
             }
@@ -136,6 +139,15 @@ impl<W: LocalWorld> LocalScheduler<W> {
             }
         };
         Ok(Some(value))
+    }
+
+    /// Each message and each line of input has the whole fuel.
+    fn refuel(&mut self, id: ProcessId) {
+        if let Some((_, machine)) =
+            self.processes.get_mut(&id).and_then(|process| process.work.as_mut())
+        {
+            machine.refuel();
+        }
     }
 
     pub(super) fn reference(&self, id: ProcessId) -> Value {

@@ -3,7 +3,7 @@
 use super::print::BoundedText;
 use super::sequence::Sequence;
 use super::table::SortedTable;
-use super::{Value, ValueError};
+use super::{Value, ValueError, number};
 use base64::Engine;
 use serde::de::{self, DeserializeSeed, MapAccess, SeqAccess, Visitor};
 use std::cell::Cell;
@@ -33,8 +33,8 @@ impl Value {
 
     pub(crate) fn from_json_within(text: &str, bytes_max: usize) -> Result<Value, ValueError> {
         let mut parser = serde_json::Deserializer::from_str(text.trim_start_matches('\u{feff}'));
-        let room = Cell::new(bytes_max);
-        let value = JsonReader { room: &room }.deserialize(&mut parser);
+        let (room, rest) = (Cell::new(bytes_max), Cell::new(text));
+        let value = JsonReader { room: &room, rest: &rest }.deserialize(&mut parser);
         value
             .and_then(|value| parser.end().map(|()| value))
             .map_err(|error| ValueError(error.to_string()))
@@ -139,9 +139,34 @@ fn write_string(mut text: &str, out: &mut BoundedText) -> Result<(), ValueError>
 #[derive(Clone, Copy)]
 struct JsonReader<'a> {
     room: &'a Cell<usize>,
+    /// The text after the last number.
+    rest: &'a Cell<&'a str>,
 }
 
 impl JsonReader<'_> {
+    /// Reads the number that the parser has just accepted from its text. The parser would round
+    /// integers beyond 64 bits, and the last digit of some floats.
+    fn number<E: de::Error>(self) -> Result<Value, E> {
+        let (mut is_in_string, mut is_escaped) = (false, false);
+        let start = self.rest.get().bytes().position(|byte| {
+            is_in_string ^= byte == b'"' && !is_escaped;
+            is_escaped = byte == b'\\' && !is_escaped;
+            !is_in_string && (byte == b'-' || byte.is_ascii_digit())
+        });
+        let rest = &self.rest.get()[start.unwrap_or_default()..];
+        let end =
+            rest.find(|character| !matches!(character, '0'..='9' | '+' | '-' | '.' | 'e' | 'E'));
+        let (text, rest) = rest.split_at(end.unwrap_or(rest.len()));
+        self.rest.set(rest);
+        let value = if text.contains(['.', 'e', 'E']) {
+            text.parse().ok().map(Value::Float)
+        } else {
+            text.parse().map(Value::Int).ok().or_else(|| number::from_big(text.parse().ok()?).ok())
+        };
+        let value = value.ok_or_else(|| E::custom("invalid number"))?;
+        self.spend(value.size_bytes()).map(|()| value)
+    }
+
     fn spend<E: de::Error>(self, bytes: usize) -> Result<(), E> {
         let left = self.room.get().checked_sub(bytes);
         self.room.set(left.ok_or_else(|| E::custom("the value is larger than the memory limit"))?);
@@ -172,17 +197,16 @@ impl<'de> Visitor<'de> for JsonReader<'_> {
         Ok(Value::Bool(truth))
     }
 
-    fn visit_i64<E>(self, number: i64) -> Result<Value, E> {
-        Ok(Value::Int(number))
+    fn visit_i64<E: de::Error>(self, _: i64) -> Result<Value, E> {
+        self.number()
     }
 
-    fn visit_u64<E: de::Error>(self, number: u64) -> Result<Value, E> {
-        let value = Value::integer(number.into());
-        self.spend(value.size_bytes()).map(|()| value)
+    fn visit_u64<E: de::Error>(self, _: u64) -> Result<Value, E> {
+        self.number()
     }
 
-    fn visit_f64<E>(self, number: f64) -> Result<Value, E> {
-        Ok(Value::Float(number))
+    fn visit_f64<E: de::Error>(self, _: f64) -> Result<Value, E> {
+        self.number()
     }
 
     fn visit_str<E: de::Error>(self, text: &str) -> Result<Value, E> {

@@ -200,7 +200,8 @@ pub(crate) fn from_big(number: BigInt) -> Result<Value, Raised> {
     match number.to_i64() {
         Some(small) => Ok(Value::Int(small)),
         None if number.bits() > INTEGER_BITS_MAX => Err(too_large()),
-        None => Ok(Value::Big(Arc::new(number))),
+        // A clone has no unused capacity, which the size would not count.
+        None => Ok(Value::Big(Arc::new(number.clone()))),
     }
 }
 
@@ -210,7 +211,7 @@ pub(crate) fn from_ratio(ratio: BigRational) -> Result<Value, Raised> {
         return from_big(ratio.into_raw().0);
     }
     check_ratio(ratio.numer(), ratio.denom())?;
-    Ok(Value::Ratio(Arc::new(ratio)))
+    Ok(Value::Ratio(Arc::new(ratio.clone())))
 }
 
 /// The value of a fraction from a source file or from encoded bytes.

@@ -48,20 +48,28 @@ impl BoundedText {
 
     /// Text for the result of a native function. While it grows, it exists twice.
     pub(crate) fn for_result(meter: &Meter) -> BoundedText {
-        BoundedText::new(meter.memory_bytes() / 2)
+        let bytes_max = meter.memory_bytes() / 2;
+        BoundedText { text: String::with_capacity(bytes_max.min(24)), bytes_max }
     }
 
+    #[inline]
     pub(crate) fn push(&mut self, text: &str, meter: &mut Meter) -> Result<(), Raised> {
         meter.charge_text(text.len())?;
+        // The capacity never exceeds the limit.
+        if text.len() <= self.text.capacity() - self.text.len() {
+            self.text.push_str(text);
+            return Ok(());
+        }
         self.write_str(text).map_err(|_| meter.out_of_memory())
     }
 
     /// Appends a value as `str` does: a string without quotes, and nothing for `nil`.
     pub(crate) fn push_plain(&mut self, value: &Value, meter: &mut Meter) -> Result<(), Raised> {
-        match value.as_str() {
-            Some(text) => self.push(text, meter),
-            None if matches!(value, Value::Nil) => Ok(()),
-            None => self.push_readable(value, meter),
+        match value {
+            Value::Nil => Ok(()),
+            Value::Int(number) => self.push(itoa::Buffer::new().format(*number), meter),
+            _ if let Some(text) = value.as_str() => self.push(text, meter),
+            _ => self.push_readable(value, meter),
         }
     }
 

@@ -62,14 +62,28 @@ impl Sequence {
         self.extent.remove(&mem::replace(slot, value));
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn push_back(&mut self, value: Value) {
+        self.extent.add(&value);
+        mem::forget(mem::replace(self.push_nil(), value));
+    }
+
+    /// Appends a value and leaves one that owns nothing in its place.
+    #[inline(always)]
+    pub(crate) fn push_taken(&mut self, value: &mut Value) {
+        match value {
+            Value::Int(number) => self.push_back(Value::Int(*number)),
+            _ => self.push_back(mem::take(value)),
+        }
+    }
+
+    #[inline(always)]
+    fn push_nil(&mut self) -> &mut Value {
         if self.tail.len() == CHUNK {
             self.seal_tail();
         }
-        self.extent.add(&value);
         self.length += 1;
-        self.tail.push(value);
+        self.tail.push_mut(Value::Nil)
     }
 
     #[inline(never)]
@@ -103,8 +117,13 @@ impl Sequence {
             self.head.drain(..here).for_each(|value| self.extent.remove(&value));
             count -= here;
         }
-        // An empty persistent vector keeps its buffers, which the size does not count.
+        // The size does not count buffers that are nearly empty.
+        shrink(&mut self.head);
+        shrink(&mut self.tail);
         self.body.take_if(|body| body.is_empty());
+        if let Some(body) = self.body.as_mut().filter(|body| body.len() < 8 && !body.is_inline()) {
+            **body = body.iter().cloned().collect();
+        }
     }
 
     pub(crate) fn iter(&self) -> SequenceIter<'_> {
@@ -120,6 +139,13 @@ impl Sequence {
     /// The sequence as a list or as a vector.
     pub(crate) fn into_value(self, is_list: bool) -> Value {
         if is_list { Value::List(Arc::new(self)) } else { Value::Vector(Arc::new(self)) }
+    }
+}
+
+/// Frees the unused part of a buffer that is less than half full.
+pub(super) fn shrink<T>(buffer: &mut Vec<T>) {
+    if buffer.capacity() > 2 * buffer.len() + 2 {
+        buffer.shrink_to_fit();
     }
 }
 
@@ -165,35 +191,44 @@ impl<'a> Iterator for SequenceIter<'a> {
 /// An iterator that owns its sequence, so that a suspended machine can keep it.
 pub(crate) struct SequenceCursor {
     sequence: Arc<Sequence>,
-    index: usize,
-    /// The chunk of the last element, if that was in the body.
+    /// The number of elements that `advance` has returned.
+    passed: usize,
+    /// The chunk of the current element, if that is in the body.
     chunk: Option<Chunk>,
 }
 
 impl SequenceCursor {
     pub(crate) fn new(sequence: Arc<Sequence>) -> SequenceCursor {
-        SequenceCursor { sequence, index: 0, chunk: None }
+        SequenceCursor { sequence, passed: 0, chunk: None }
+    }
+
+    /// Goes to the next element and returns it.
+    #[inline(always)]
+    pub(crate) fn advance(&mut self) -> Option<&Value> {
+        let in_body = self.passed.checked_sub(self.sequence.head.len());
+        if let Some(in_body) = in_body.filter(|in_body| in_body.is_multiple_of(CHUNK)) {
+            self.load_chunk(in_body / CHUNK);
+        }
+        self.passed += 1;
+        self.current()
+    }
+
+    #[inline(never)]
+    fn load_chunk(&mut self, index: usize) {
+        self.chunk = self.sequence.body.as_ref().and_then(|body| body.get(index)).cloned();
+    }
+
+    /// The element that `advance` returned last.
+    #[inline(always)]
+    pub(crate) fn current(&self) -> Option<&Value> {
+        let index = self.passed.checked_sub(1)?;
+        match &self.chunk {
+            Some(chunk) => Some(&chunk[(index - self.sequence.head.len()) % CHUNK]),
+            None => self.sequence.get(index),
+        }
     }
 
     pub(crate) fn source(&self) -> Value {
         Value::Vector(self.sequence.clone())
-    }
-}
-
-impl Iterator for SequenceCursor {
-    type Item = Value;
-
-    #[inline]
-    fn next(&mut self) -> Option<Value> {
-        let (sequence, index) = (&*self.sequence, self.index);
-        self.index += 1;
-        if index < sequence.head.len() || index >= sequence.length - sequence.tail.len() {
-            return sequence.get(index).cloned();
-        }
-        let in_body = index - sequence.head.len();
-        if in_body.is_multiple_of(CHUNK) {
-            self.chunk = sequence.body.as_ref()?.get(in_body / CHUNK).cloned();
-        }
-        Some(self.chunk.as_ref()?[in_body % CHUNK].clone())
     }
 }

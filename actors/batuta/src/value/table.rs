@@ -84,6 +84,7 @@ impl SortedTable {
         if let Some(tree) = self.tree.take_if(|tree| tree.len() < FLAT_MAX / 2) {
             self.flat = tree.into_iter().collect();
         }
+        super::sequence::shrink(&mut self.flat);
     }
 
     pub(crate) fn iter(&self) -> TableIter<'_> {

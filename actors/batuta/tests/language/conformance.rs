@@ -5,7 +5,7 @@
 //! `; file NAME` starts another file, and `; file main.ba` goes back.
 
 use crate::world::{SimulatedWorld, run, source};
-use pyralog_batuta::{MachineLimits, ProgramSource};
+use pyralog_batuta::{MachineLimits, Program, ProgramSource};
 use std::fs;
 use std::path::Path;
 
@@ -82,7 +82,35 @@ fn check(cases: &[Case]) {
 #[test]
 fn every_case_has_its_result() {
     let cases = cases();
+    assert!(cases.len() >= 500);
     check(&cases);
+}
+
+fn reference() -> String {
+    fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/batuta.md")).unwrap()
+}
+
+#[test]
+fn every_example_of_the_reference_has_its_result() {
+    let text = reference();
+    let mut is_code = false;
+    let code = text.lines().enumerate().filter(|(_, line)| {
+        let is_fence = line.starts_with("```");
+        is_code = if is_fence { *line == "```clojure" } else { is_code };
+        is_code && !is_fence
+    });
+    let cases = parse("docs/batuta.md", code);
+    assert!(cases.len() >= 50);
+    check(&cases);
+}
+
+#[test]
+fn the_reference_names_every_function() {
+    let text = reference().replace("\\|", "|");
+    let words: Vec<&str> = text.split([' ', '\n', '`', '(', ')']).collect();
+    let mut names = Program::empty().visible_names();
+    names.retain(|name| !words.contains(&name.as_str()));
+    assert_eq!(names, [""; 0]);
 }
 
 #[test]

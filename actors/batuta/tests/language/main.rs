@@ -1,4 +1,8 @@
 //! Tests of the language through its public interface.
 
+mod collections;
 mod conformance;
+mod fuzzing;
+mod host;
+mod random_programs;
 mod world;

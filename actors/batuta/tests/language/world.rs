@@ -1,9 +1,11 @@
 //! A world with simulated time for the local scheduler, and a function that runs a program in it.
 
+use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use pyralog_batuta::{
     LocalScheduler, LocalWorld, MachineLimits, Program, ProgramFault, ProgramSource, Value,
 };
 use std::collections::VecDeque;
+use std::hash::{DefaultHasher, Hash, Hasher};
 
 /// 2026-01-01T00:00:00Z.
 pub const START_MS: i64 = 1_767_225_600_000;
@@ -63,6 +65,7 @@ pub fn compile(text: &str) -> Program {
 }
 
 /// The last value or the text of the errors, and the printed lines.
+#[allow(clippy::result_large_err, reason = "a fault is returned once for a whole run")]
 pub fn run(
     sources: &[ProgramSource],
     limits: MachineLimits,
@@ -89,4 +92,37 @@ pub fn run(
 pub fn evaluate(text: &str) -> Value {
     let sources = [source("main.ba", text)];
     run(&sources, MachineLimits::default(), SimulatedWorld::default()).0.unwrap()
+}
+
+/// The number of rounds of a seeded test. `PYRALOG_FULL=1` makes it a hundred times longer.
+pub fn rounds(quick: u32) -> u32 {
+    if std::env::var_os("PYRALOG_FULL").is_some() { 100 * quick } else { quick }
+}
+
+/// A runner whose random numbers are the same in every run.
+pub fn seeded(cases: u32) -> TestRunner {
+    let config = Config { cases, failure_persistence: None, ..Config::default() };
+    TestRunner::new_with_rng(config, TestRng::deterministic_rng(RngAlgorithm::ChaCha))
+}
+
+/// Seeded choices, for generators that a strategy would make hard to read.
+pub struct Dice(pub u64);
+
+impl Dice {
+    pub fn below(&mut self, bound: usize) -> usize {
+        self.0 += 1;
+        let mut hasher = DefaultHasher::new();
+        self.0.hash(&mut hasher);
+        (hasher.finish() % bound as u64) as usize
+    }
+
+    pub fn pick<'a, T>(&mut self, choices: &'a [T]) -> &'a T {
+        &choices[self.below(choices.len())]
+    }
+}
+
+/// Runs a test on a thread with the 2 MiB of stack that a worker of tokio has.
+#[allow(clippy::disallowed_methods, reason = "the size of the stack is what is tested")]
+pub fn on_small_stack(test: impl FnOnce() + Send + 'static) {
+    std::thread::Builder::new().stack_size(2 << 20).spawn(test).unwrap().join().unwrap();
 }
