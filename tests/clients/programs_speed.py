@@ -90,24 +90,38 @@ def measure_actors(node, scale):
         node.request("POST", "/v1/programs/actors/stop")
         node.request("PUT", "/v1/programs/actors", ACTORS)
     sends, calls = int(1_000_000 * scale), int(200_000 * scale)
-    yield "send to a local process, with its handling", f"{best(lambda: node.call('sends', sends)) / sends * 1e6:.2f} µs"
-    yield "call of a local process", f"{best(lambda: node.call('calls', calls)) / calls * 1e6:.2f} µs"
+    yield (
+        "send to a local process, with its handling",
+        f"{best(lambda: node.call('sends', sends)) / sends * 1e6:.2f} µs",
+    )
+    yield (
+        "call of a local process",
+        f"{best(lambda: node.call('calls', calls)) / calls * 1e6:.2f} µs",
+    )
     yield "spawn and first call", f"{PROCESSES / min(times):,.0f} /s"
     yield "idle process", f"{growth / PROCESSES / 1000:.1f} kB"
 
 
 def measure_sql(node, scale):
     rows = int(10_000_000 * scale)
-    for name, expression in [("SQL function", "actors.net(value)"), ("the same expression in SQL", "value / 1.19")]:
+    for name, expression in [
+        ("SQL function", "actors.net(value)"),
+        ("the same expression in SQL", "value / 1.19"),
+    ]:
         sql = f"SELECT sum({expression}) FROM generate_series(1, {rows})"
-        yield name, f"{rows / best(lambda sql=sql: node.request('POST', '/v1/sql', sql)):,.0f} rows/s"
+        yield (
+            name,
+            f"{rows / best(lambda sql=sql: node.request('POST', '/v1/sql', sql)):,.0f} rows/s",
+        )
 
 
 def measure_triggers(node, scale):
     thousands = max(1, int(200 * scale))
     for log in ["input", "output"]:
         node.request("POST", "/v1/logs", json.dumps({"name": log, "partitions": 1}))
-    lines = "".join(json.dumps({"key": str(key), "value": "x" * 1024}) + "\n" for key in range(1000))
+    lines = "".join(
+        json.dumps({"key": str(key), "value": "x" * 1024}) + "\n" for key in range(1000)
+    )
     for _ in range(thousands):
         node.request("POST", "/v1/logs/input/records", lines)
 

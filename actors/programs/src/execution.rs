@@ -119,6 +119,11 @@ impl Halt {
         matches!(self, Halt::Fault { cause, .. } if *cause != FaultCause::Code)
     }
 
+    /// The cause without its calls, for the supervision tree.
+    pub fn first_line(&self) -> String {
+        self.to_string().lines().next().unwrap_or_default().to_owned()
+    }
+
     /// What monitors and `terminate` get.
     pub fn reason(&self) -> Value {
         match self {

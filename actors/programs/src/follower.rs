@@ -58,9 +58,9 @@ pub async fn follow(
                 failures += 1;
                 if failures % ATTEMPTS_PER_REPORT == 0 {
                     tracing::warn!(%error, "cannot read the programs of the cluster");
+                    vitals.set_last_error(&error.message);
                 }
                 vitals.set_state("waiting");
-                vitals.set_last_error(&error.message);
                 sleep(RETRY_INTERVAL).await;
             }
         }

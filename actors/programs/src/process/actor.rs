@@ -12,7 +12,7 @@ use crate::running::ProgramCode;
 use crate::services::TaskGuard;
 use crate::{address, lock};
 use pyralog_batuta::{ActorDeclaration, ActorOutcome, Value};
-use pyralog_behaviour::{ChildContext, ChildSpec, Restart, SupervisorMessage};
+use pyralog_behaviour::{ChildContext, ChildSpec, Restart, SupervisorMessage, Vitals};
 use pyralog_model::{ApiError, ErrorCode};
 use ractor::{Actor, ActorProcessingErr, ActorRef, SpawnErr};
 use std::sync::atomic::Ordering;
@@ -49,6 +49,8 @@ pub struct ActorProcess {
     is_supervised: bool,
     has_ended: bool,
     idle_timer: Option<(u64, TaskGuard)>,
+    /// Set when the actor starts.
+    vitals: Option<Vitals>,
 }
 
 impl ActorProcess {
@@ -70,6 +72,7 @@ impl ActorProcess {
             is_supervised: false,
             has_ended: false,
             idle_timer: None,
+            vitals: None,
         };
         let failed = |halt: Halt| ApiError::new(ErrorCode::ProgramFault, halt.to_string());
         declaration(&actor.code, actor.process()).map_err(failed)?;
@@ -111,22 +114,17 @@ impl ActorProcess {
         if let Err(halt) = self.initialize(&mut execution).await {
             self.guard.program.is_start_delayed.store(halt.is_transient(), Ordering::Relaxed);
             self.end(execution, &halt).await;
-            return Err(SpawnErr::StartupFailed(halt.to_string().into()));
+            return Err(SpawnErr::StartupFailed(halt.first_line().into()));
         }
         self.guard.program.is_start_delayed.store(false, Ordering::Relaxed);
         self.spawn(context).await
     }
 
     async fn spawn(
-        self,
+        mut self,
         context: ChildContext,
     ) -> Result<(ActorRef<ProcessSignal>, tokio::task::JoinHandle<()>), SpawnErr> {
-        let process = Arc::downgrade(self.process());
-        context.vitals().refresh_with(move |vitals| {
-            let Some(process) = process.upgrade() else { return };
-            vitals.set_detail("address", process.address());
-            vitals.set_detail("messages", process.handled.load(Ordering::Relaxed).to_string());
-        });
+        self.vitals = Some(context.vitals());
         Actor::spawn_linked(None, ProcessActor, Box::new(self), context.supervisor()).await
     }
 
@@ -205,6 +203,7 @@ impl ActorProcess {
             }
         }
         self.process().handled.fetch_add(1, Ordering::Relaxed);
+        self.vitals.iter().for_each(Vitals::handled);
         match outcome? {
             ActorOutcome::Unmatched => {
                 self.process().unmatched.fetch_add(1, Ordering::Relaxed);
@@ -429,7 +428,7 @@ impl Actor for ProcessActor {
             };
             Box::pin(actor.end(execution, &halt)).await;
             if actor.is_supervised && !halt.is_normal() {
-                return Err(halt.to_string().into());
+                return Err(halt.first_line().into());
             }
             myself.stop(None);
             Ok(())
