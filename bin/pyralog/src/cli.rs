@@ -2,6 +2,7 @@
 
 use crate::bench::BenchCommand;
 use crate::command::actors::ActorsArguments;
+use crate::command::batuta::BatutaCommand;
 use crate::command::config::ConfigCommand;
 use crate::command::consume::ConsumeArguments;
 use crate::command::counter::CounterCommand;
@@ -76,6 +77,11 @@ pub enum CliCommand {
     Get(GetArguments),
     /// Query logs with SQL, from the command line or interactively
     Sql(SqlArguments),
+    /// Run, test and deploy programs in the Batuta language
+    Batuta {
+        #[command(subcommand)]
+        command: BatutaCommand,
+    },
     /// List, describe, reset and delete consumer groups
     Group {
         #[command(subcommand)]
@@ -228,6 +234,7 @@ fn dispatch(cli: Cli) -> Result<(), Failure> {
         CliCommand::Consume(arguments) => command::consume::run(arguments),
         CliCommand::Get(arguments) => command::get::run(arguments),
         CliCommand::Sql(arguments) => command::sql::run(arguments),
+        CliCommand::Batuta { command } => command::batuta::run(command),
         CliCommand::Id(arguments) => command::id::run(arguments),
         CliCommand::Group { command } => command::group::run(command),
         CliCommand::Counter { command } => command::counter::run(command),

@@ -1,6 +1,7 @@
 //! The subcommands of `pyralog`.
 
 pub mod actors;
+pub mod batuta;
 pub mod completions;
 pub mod config;
 pub mod consume;
@@ -12,6 +13,7 @@ pub mod group;
 pub mod id;
 pub mod inspect;
 pub mod lease;
+mod line_editor;
 pub mod log;
 pub mod node;
 pub mod obelisk;

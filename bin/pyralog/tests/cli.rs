@@ -1,6 +1,8 @@
 //! Tests of the `pyralog` program: its exit codes and output. They also make cargo build the
 //! program, which the tests of the whole system use.
 
+#[path = "cli/batuta.rs"]
+mod batuta;
 #[path = "cli/bench.rs"]
 mod bench;
 #[path = "cli/completions.rs"]

@@ -2,24 +2,29 @@
 //! with `;`, and meta-commands that start with `\`.
 
 mod completions;
-mod line_editor;
 mod meta_command;
 
 use super::sql_client::SqlClient;
 use super::statements;
 use crate::client::block_on;
+use crate::command::line_editor::{EditorInput, LineEditor, PromptLanguage};
 use crate::command::sql::printer::SqlOutputFormat;
 use crate::failure::Failure;
 use crate::output;
 use completions::Completions;
-use line_editor::{EditorInput, LineEditor};
 use meta_command::{HELP, MetaCommand, is_meta_command};
+
+const LANGUAGE: PromptLanguage = PromptLanguage {
+    name: "pyralog",
+    history_file: "sql_history",
+    is_complete: |text| is_meta_command(text) || statements::is_complete(text),
+};
 
 pub fn run(client: SqlClient, mut format: SqlOutputFormat) -> Result<(), Failure> {
     let words = Completions::default();
     // Fail immediately if the server cannot be reached.
     block_on(words.refresh(&client))?;
-    let mut editor = LineEditor::new(words.clone());
+    let mut editor = LineEditor::new(LANGUAGE, words.clone());
     output::print_line("\\? for help, \\q to quit; statements end with ';'")?;
     loop {
         let text = match editor.read()? {

@@ -101,6 +101,7 @@ fn later_sources_override_earlier_ones() {
     let layers = ConfigLayers {
         dev: true,
         file: Some(file.path().to_owned()),
+        assignments: Vec::new(),
         environment: vec![
             ("PYRALOG_PYRAMID_LISTEN_ADDR".into(), "127.0.0.1:3".into()),
             ("PYRALOG_PYRAMID_NODE_ID".into(), "e".into()),

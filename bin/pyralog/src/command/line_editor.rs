@@ -1,15 +1,12 @@
-//! The line editor. It accepts complete statements and saves its history in the user's state
-//! directory.
+//! The line editor of the prompts. It accepts complete statements and saves its history in the
+//! user's state directory.
 
-use super::completions::Completions;
-use super::meta_command::is_meta_command;
-use crate::command::sql::statements;
 use crate::failure::Failure;
 use pyralog_cluster::Cookie;
 use reedline::{
-    ColumnarMenu, DefaultHinter, Emacs, FileBackedHistory, KeyCode, KeyModifiers, MenuBuilder,
-    Prompt, PromptEditMode, PromptHistorySearch, Reedline, ReedlineEvent, ReedlineMenu, Signal,
-    ValidationResult, Validator, default_emacs_keybindings,
+    ColumnarMenu, Completer, DefaultHinter, Emacs, FileBackedHistory, KeyCode, KeyModifiers,
+    MenuBuilder, Prompt, PromptEditMode, PromptHistorySearch, Reedline, ReedlineEvent,
+    ReedlineMenu, Signal, ValidationResult, Validator, default_emacs_keybindings,
 };
 use std::borrow::Cow;
 
@@ -26,10 +23,22 @@ pub enum EditorInput {
     End,
 }
 
-pub struct LineEditor(Reedline);
+/// The parts of a prompt that depend on its language.
+#[derive(Clone, Copy)]
+pub struct PromptLanguage {
+    /// The word before `>`.
+    pub name: &'static str,
+    pub history_file: &'static str,
+    pub is_complete: fn(&str) -> bool,
+}
+
+pub struct LineEditor(Reedline, PromptLanguage);
 
 impl LineEditor {
-    pub fn new(completions: Completions) -> LineEditor {
+    pub fn new(
+        language: PromptLanguage,
+        completions: impl Completer + Send + 'static,
+    ) -> LineEditor {
         let mut keys = default_emacs_keybindings();
         let complete = vec![ReedlineEvent::Menu(MENU.to_owned()), ReedlineEvent::MenuNext];
         keys.add_binding(KeyModifiers::NONE, KeyCode::Tab, ReedlineEvent::UntilFound(complete));
@@ -41,16 +50,17 @@ impl LineEditor {
             .with_partial_completions(true)
             .with_edit_mode(Box::new(Emacs::new(keys)))
             .with_hinter(Box::new(DefaultHinter::default()))
-            .with_validator(Box::new(StatementValidator));
-        LineEditor(match history() {
+            .with_validator(Box::new(language));
+        let editor = match history(language.history_file) {
             Some(history) => editor.with_history(Box::new(history)),
             None => editor,
-        })
+        };
+        LineEditor(editor, language)
     }
 
     /// Reads a statement.
     pub fn read(&mut self) -> Result<EditorInput, Failure> {
-        let typed = self.0.read_line(&SqlPrompt);
+        let typed = self.0.read_line(&self.1);
         match typed
             .map_err(|error| Failure::failed(format!("cannot read the terminal: {error}")))?
         {
@@ -63,28 +73,24 @@ impl LineEditor {
 
 /// Opens the history file, which is in the same directory as the cookie. Without a state directory
 /// the history is not saved.
-fn history() -> Option<FileBackedHistory> {
-    let path = Cookie::default_path()?.with_file_name("sql_history");
+fn history(file: &str) -> Option<FileBackedHistory> {
+    let path = Cookie::default_path()?.with_file_name(file);
     FileBackedHistory::with_file(HISTORY_MAX, path).ok()
 }
 
 /// Enter submits complete statements, and otherwise starts a new line.
-struct StatementValidator;
-
-impl Validator for StatementValidator {
+impl Validator for PromptLanguage {
     fn validate(&self, text: &str) -> ValidationResult {
-        match is_meta_command(text) || statements::is_complete(text) {
+        match (self.is_complete)(text) {
             true => ValidationResult::Complete,
             false => ValidationResult::Incomplete,
         }
     }
 }
 
-struct SqlPrompt;
-
-impl Prompt for SqlPrompt {
+impl Prompt for PromptLanguage {
     fn render_prompt_left(&self) -> Cow<'_, str> {
-        Cow::Borrowed("pyralog")
+        Cow::Borrowed(self.name)
     }
 
     fn render_prompt_right(&self) -> Cow<'_, str> {
@@ -96,7 +102,7 @@ impl Prompt for SqlPrompt {
     }
 
     fn render_prompt_multiline_indicator(&self) -> Cow<'_, str> {
-        Cow::Borrowed("      -> ")
+        Cow::Owned(format!("{:>width$}> ", "-", width = self.name.len()))
     }
 
     fn render_prompt_history_search_indicator(&self, search: PromptHistorySearch) -> Cow<'_, str> {
