@@ -73,6 +73,8 @@ pub struct ActorDeclaration {
     /// The number of state variables of the earlier version, and a function of them whose result is
     /// for [`ActorDeclaration::state_from`].
     pub upgrade: Option<(usize, Value)>,
+    /// The `upgrade` without comments and layout, by which a host recognizes it in a later version.
+    pub upgrade_form: Option<String>,
 }
 
 /// The consequence of a message for an actor.

@@ -5,14 +5,14 @@
 
 use crate::address;
 use crate::effects::EffectFailure;
-use crate::execution::{CodePlace, Execution, Halt};
+use crate::execution::{CodePlace, Execution, FaultCause, Halt};
 use crate::limits::{MemoryCharge, SEND_TIMEOUT};
 use crate::process::unmatched;
 use crate::programs::{FunctionCall, SharedPrograms, parse_arguments};
 use crate::running::{ProgramCode, RunningProgram};
 use crate::services::run_on;
 use futures::future::BoxFuture;
-use pyralog_batuta::{ActorOutcome, ActorTarget, Value};
+use pyralog_batuta::{ActorOutcome, ActorTarget, ProgramFault, Value};
 use pyralog_durable::{
     ActorIdentity, ActorOutput, CommandOptions, DurableDecision, DurableKind, DurableTurn,
     OUTPUTS_BYTES_MAX, StateChange,
@@ -239,26 +239,26 @@ async fn receive(
                 .map_err(Halt::fault)?,
             (None, None) => unset,
         };
+        let init_had_effects = execution.host.has_had_effects;
         let is_json = format == BodyFormat::Json;
-        let state = match execution
-            .receive(declaration, || state.clone(), &message, is_json)
-            .await?
-        {
-            ActorOutcome::Unmatched => return Ok(None),
-            ActorOutcome::State(state) => state,
-            // A question to an actor that does not exist stores nothing, unless `init` had effects.
-            ActorOutcome::Unchanged if turn.state.is_none() && execution.commit().is_empty() => {
-                return Ok(Some(StateChange::Unchanged));
-            }
-            ActorOutcome::Unchanged => state,
-            ActorOutcome::Stop => {
-                if let Some(terminate) = &declaration.terminate {
-                    let arguments = state.into_iter().chain([Value::keyword("normal")]).collect();
-                    execution.call(terminate.clone(), arguments).await?;
+        let state =
+            match execution.receive(declaration, || state.clone(), &message, is_json).await? {
+                ActorOutcome::Unmatched => return Ok(None),
+                ActorOutcome::State(state) => state,
+                // A question to an actor that does not exist stores nothing, unless `init` had effects.
+                ActorOutcome::Unchanged if turn.state.is_none() && !init_had_effects => {
+                    return Ok(Some(StateChange::Unchanged));
                 }
-                return Ok(Some(StateChange::Clear));
-            }
-        };
+                ActorOutcome::Unchanged => state,
+                ActorOutcome::Stop => {
+                    if let Some(terminate) = &declaration.terminate {
+                        let arguments =
+                            state.into_iter().chain([Value::keyword("normal")]).collect();
+                        execution.call(terminate.clone(), arguments).await?;
+                    }
+                    return Ok(Some(StateChange::Clear));
+                }
+            };
         let encoded = Value::vector(state).encode(&code.program).map_err(unstorable)?;
         Ok(Some(match turn.state.as_deref() == Some(&encoded) {
             true => StateChange::Unchanged,
@@ -272,18 +272,13 @@ async fn receive(
     execution.decide(change, address::encode(&reply, format, &code.program)?).await
 }
 
-impl PendingCommit {
-    fn is_empty(&self) -> bool {
-        self.outputs.is_empty() && self.sends.is_empty()
-    }
-}
-
 pub fn unreadable(error: impl std::fmt::Display) -> Halt {
     Halt::fault(format!("the stored state cannot be read: {error}"))
 }
 
 pub fn unstorable(error: impl std::fmt::Display) -> Halt {
-    Halt::fault(format!("the state cannot be stored: {error}"))
+    let fault = ProgramFault::from_host(format!("the state cannot be stored: {error}"));
+    Halt::Fault { fault: Box::new(fault), cause: FaultCause::Code }
 }
 
 /// The procedures of all programs. The key of an actor is `PROGRAM/NUMBER`, and a command is the name

@@ -54,7 +54,7 @@ impl EffectHost {
     /// Effects that are rare or slow are boxed, which keeps the future of the others small.
     pub async fn perform(&mut self, effect: ProgramEffect) -> EffectResult {
         let name = effect.name();
-        self.last_failure = None;
+        (self.last_failure, self.has_had_effects) = (None, true);
         match effect {
             ProgramEffect::Send { to, message } => self.send(to, message, None).await,
             ProgramEffect::SendAfter { delay_ms, to, message } => {

@@ -50,6 +50,7 @@ pub struct EffectHost {
     pub receive_deadline: Option<Instant>,
     /// Why the last effect failed. `call` turns the failure into a fault a few steps later.
     pub last_failure: Option<FaultCause>,
+    pub has_had_effects: bool,
     pub operations: usize,
     pub appended_bytes: usize,
 }
@@ -188,6 +189,7 @@ impl Execution {
             is_upgrade: false,
             receive_deadline: None,
             last_failure: None,
+            has_had_effects: false,
             operations: 0,
             appended_bytes: 0,
         };

@@ -21,7 +21,7 @@ use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 const ORIGIN: &str = "top level";
@@ -64,6 +64,8 @@ enum RootFailure {
     /// The top level needs an actor that does not answer. Another program may start later than this one.
     MissingActor(String),
     Escalation(String),
+    /// A change has come before the top level has returned.
+    Replaced,
 }
 
 /// The task `_main`.
@@ -120,6 +122,10 @@ async fn run_root(program: &Arc<RunningProgram>) -> std::convert::Infallible {
             }
             RootFailure::Escalation(fault) => (failures >= ESCALATIONS_MAX).then_some(fault),
             RootFailure::Transient => None,
+            RootFailure::Replaced => {
+                failures = 0;
+                continue;
+            }
         };
         let Some(fault) = fault else {
             program.output.event("node", "starting the program again");
@@ -166,10 +172,20 @@ async fn run_versions(
             Err(error) => return (revision, RootFailure::Escalation(error.message)),
         };
         let finished = Mutex::new(FinishedForms::new());
-        let mut top_level = pin!(run_top_level(&script, &code, skipped, &finished).fuse());
+        let at_last_form = Notify::new();
+        let top_level = run_top_level(&script, &code, skipped, &finished, &at_last_form);
+        let mut top_level = pin!(top_level.fuse());
         let early = tokio::select! {
             result = &mut top_level => result,
-            () = script.process.receiving() => Ok(()),
+            () = at_last_form.notified().then(|()| script.process.receiving()) => Ok(()),
+            _ = wanted.changed() => {
+                script.end(Value::keyword("shutdown"));
+                if installed.is_none() {
+                    return (revision, RootFailure::Replaced);
+                }
+                program.end_started_by(&code).await;
+                continue;
+            }
         };
         match (early, &installed) {
             (Ok(()), _) => {}
@@ -202,7 +218,10 @@ async fn run_versions(
             let escalated = async { escalation.wait_for(Option::is_some).await.ok()?.clone() };
             tokio::select! {
                 result = &mut top_level => if let Err(halt) = result {
-                    return (revision, failure_of(program, &halt));
+                    if installed.is_none() || !code.may_be_rejected || halt.is_transient() {
+                        return (revision, failure_of(program, &halt));
+                    }
+                    program.reject(&code, &halt.report(program, ORIGIN).message);
                 },
                 Some(supervisor) = escalated => {
                     let fault = format!("the supervisor `{supervisor}` gave up");
@@ -219,17 +238,25 @@ async fn run_versions(
     }
 }
 
-/// `skipped` has the finished forms of the running version, if this is an upgrade.
+/// `skipped` has the finished forms of the running version, if this is an upgrade. The last form
+/// may be an endless `receive`, so the program runs as soon as that form waits.
 async fn run_top_level(
     script: &ProcessGuard,
     code: &Arc<ProgramCode>,
     mut skipped: Option<FinishedForms>,
     finished: &Mutex<FinishedForms>,
+    at_last_form: &Notify,
 ) -> Result<(), Halt> {
     let mut execution = Execution::of_process(script, Arc::clone(code));
     (execution.host.is_top_level, execution.host.is_upgrade) = (true, skipped.is_some());
     let mut result = Ok(());
-    for step in code.program.top_level() {
+    let steps = code.program.top_level();
+    for (index, step) in steps.iter().enumerate() {
+        if index + 1 == steps.len() && step.binds.is_none() {
+            // Waits of earlier forms do not count.
+            let _ = script.process.receiving().now_or_never();
+            at_last_form.notify_one();
+        }
         let times = skipped.as_mut().and_then(|skipped| skipped.get_mut(&step.form));
         let is_done = match &step.binds {
             Some(name) => code.program.global(name).is_some(),

@@ -90,7 +90,7 @@ pub struct ProgramCode {
 pub struct RunState {
     pub code: Arc<ProgramCode>,
     pub phase: ProgramPhase,
-    /// The last revision whose top level has returned, waits for a message, or has failed.
+    /// The last revision whose top level has returned, waits in its last form, or has failed.
     pub settled: Option<u64>,
     /// The last revision whose top level failed, and the fault.
     pub failure: Option<(u64, String)>,

@@ -1,5 +1,5 @@
 //! Triggers. Each partition of a trigger's log has the durable actor
-//! `trigger/PROGRAM/TRIGGER/PARTITION`. The node that leads its shard tells it to advance whenever
+//! `trigger/PROGRAM/TRIGGER/LOG/PARTITION`. The node that leads its shard tells it to advance whenever
 //! the partition has new records.
 //!
 //! Invariant TRIGGER: each record is applied exactly once. The actor takes its input offset from its
@@ -77,7 +77,7 @@ pub async fn run_all(program: Arc<RunningProgram>) -> Result<(), ActorProcessing
 }
 
 async fn run_where_led(program: Arc<RunningProgram>, input: TriggerInput, permits: Arc<Semaphore>) {
-    let key = format!("{}/{}/{}", program.name, input.name, input.partition);
+    let key = format!("{}/{}/{}/{}", program.name, input.name, input.log, input.partition);
     let actor = match ActorIdentity::new(KIND, &key) {
         Ok(actor) => actor,
         Err(error) => return program.output.fault(&input.name, &error.message),

@@ -97,3 +97,42 @@ fn a_trigger_stops_at_a_faulty_record_or_skips_it() {
     client.wait_for_rows(&values("lenient"), &json!([["0"], ["1"], ["3"], ["0"]]));
     node.stop();
 }
+
+#[test]
+fn durable_state_outlasts_other_versions_and_oversized_records() {
+    let node = DevNode::start();
+    let client = node.client;
+    ["a", "b", "out", "sizes"].iter().for_each(|log| client.create_log(log, 1));
+    let produce =
+        |log: &str, value: &str| client.produce(log, [json!({ "value": value })]).unwrap();
+    let expect = |values: Value| {
+        client.wait_for_rows("SELECT text(_value) FROM out ORDER BY _offset", &values)
+    };
+    let counting =
+        "(deftrigger t :on :a :state 0 [n r] (append :out {:value (str (:value r) n)}) (+ n 1))";
+    client.deploy("t", counting);
+    produce("a", "x");
+    expect(json!([["x0"]]));
+    client.deploy("t", "(deftrigger t :on :b [r] (append :out {:value (:value r)}))");
+    produce("b", "b");
+    expect(json!([["x0"], ["b"]]));
+    client.deploy("t", "(deftrigger t :on :a [r] (append :out {:value (:value r)}))");
+    produce("a", "y");
+    expect(json!([["x0"], ["b"], ["y"]]));
+    client.deploy("t", counting);
+    produce("a", "z");
+    expect(json!([["x0"], ["b"], ["y"], ["z1"]]));
+    let feeding = client.try_deploy("t", "(deftrigger t :on :__actors [r] nil)");
+    assert_refused(feeding, "program-invalid", "internal log");
+
+    client.produce("sizes", ["1", "600000", "2"].map(|size| json!({ "value": size }))).unwrap();
+    client.deploy(
+        "s",
+        "(deftrigger t :on :sizes :state [] :on-fault :skip [all r] (conj all (str/repeat \"x\" (! (parse-int (:value r))))))\n\
+         (defactor ticket [id] :durable true (init [] (next-counter :tickets)) (receive :id -> (reply id)))",
+    );
+    client.wait_for_rows("SELECT next_offset FROM sys.triggers WHERE program = 's'", &json!([[3]]));
+    client.wait_for_rows("SELECT text(_value) FROM \"sizes.dead\"", &json!([["600000"]]));
+    assert_eq!(client.ask("s.ticket/a", json!("id")), client.ask("s.ticket/a", json!("id")));
+    node.stop();
+}

@@ -108,3 +108,56 @@ fn only_a_faulty_version_is_rolled_back() {
     assert_eq!([client.ask("s/a", json!("next")), client.ask("s/b", json!("next"))], [10, 15]);
     node.stop();
 }
+
+#[test]
+fn a_top_level_that_waits_is_not_finished() {
+    let node = DevNode::start();
+    let client = node.client;
+    client.deploy("w", "(sleep 200) (def late (now)) (defn ready [] (> late 0))");
+    assert_eq!(client.call("w", "ready", json!([])), true);
+    assert_refused(
+        client.try_deploy("w", "(sleep 10) (panic \"x\")"),
+        "program-fault",
+        "keeps running",
+    );
+    client.wait_for("w", |status| status["version"] == 1);
+    client.try_deploy("w", "(do (sleep 10) (panic \"late\"))").unwrap();
+    client.wait_for("w", |status| {
+        status["version"] == 1 && status["latest_version"] == 3 && status["state"] == "running"
+    });
+
+    // Another deployment replaces a blocked top level, at an upgrade and at a start.
+    for name in ["w", "fresh"] {
+        thread::scope(|scope| {
+            scope.spawn(|| {
+                client.try_deploy(name, "(println \"blocked\") (receive :never -> 1) (now)")
+            });
+            eventually(|| client.logs(name).contains("blocked").then_some(())).unwrap();
+            client.deploy(name, "(defn f [] 7)");
+            assert_eq!(client.call(name, "f", json!([])), 7);
+        });
+    }
+    node.stop();
+}
+
+#[test]
+fn an_upgrade_of_equal_size_converts_a_state_once() {
+    let node = DevNode::start();
+    let client = node.client;
+    let deploy = |upgrade: &str, version: u32| {
+        let text = format!(
+            "(defactor a [n] {upgrade} (receive :get -> (reply [{version} n])))\n\
+             (def it (spawn a 5)) (register :a it)"
+        );
+        client.deploy("u", &text);
+        client.ask("u/a", json!("get"))
+    };
+    assert_eq!(deploy("", 1), json!([1, 5]));
+    assert_eq!(deploy("(upgrade [n] (* n 100))", 2), json!([2, 500]));
+    client.change("u", "rollback");
+    assert_eq!(client.ask("u/a", json!("get")), json!([2, 500]));
+    assert_eq!(deploy("(upgrade [n] (* n 100))", 3), json!([3, 500]));
+    assert_eq!(deploy("(upgrade [n] (+ n 1))", 4), json!([4, 501]));
+    assert_eq!(deploy("", 5), json!([5, 501]));
+    node.stop();
+}

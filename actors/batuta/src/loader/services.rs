@@ -127,6 +127,7 @@ impl Loader {
             after: None,
             terminate: None,
             upgrade: None,
+            upgrade_form: None,
         };
         for part in parts {
             self.actor_part(&mut actor, &state, part, self.span_of(part, new.span))?;
@@ -208,6 +209,7 @@ impl Loader {
                 if actor.upgrade.is_none()
                     && old.iter().all(|name| name.as_symbol() != Some("&")) =>
             {
+                actor.upgrade_form = Some(part.brief(4 * crate::SOURCE_BYTES_MAX));
                 actor.upgrade =
                     Some((old.len(), compile(self, old.to_vec(), FunctionBody::Script(body))?));
             }

@@ -42,7 +42,8 @@ pub struct ActorProcess {
     /// The sequence of the latest code that the actor has considered.
     seen: u64,
     /// The code and the state before the last upgrade.
-    fallback: Option<(Arc<ProgramCode>, Vec<Value>)>,
+    fallback: Option<Fallback>,
+    conversion: Option<Conversion>,
     state_charge: MemoryCharge,
     is_initialized: bool,
     /// Only a supervisor that restarts the actor needs to know that it has failed.
@@ -51,6 +52,27 @@ pub struct ActorProcess {
     idle_timer: Option<(u64, TaskGuard)>,
     /// Set when the actor starts.
     vitals: Option<Vitals>,
+}
+
+struct Fallback {
+    code: Arc<ProgramCode>,
+    state: Vec<Value>,
+    conversion: Option<Conversion>,
+}
+
+/// The last `upgrade` for an equal number of variables that a state has passed. The number cannot
+/// show whether a state is converted, so the text of the `upgrade` must.
+#[derive(Clone)]
+struct Conversion {
+    form: String,
+    version: u64,
+}
+
+impl Conversion {
+    fn of(declaration: &ActorDeclaration, version: u64) -> Option<Conversion> {
+        declaration.upgrade.as_ref().filter(|(count, _)| *count == declaration.state.len())?;
+        Some(Conversion { form: declaration.upgrade_form.clone()?, version })
+    }
 }
 
 impl ActorProcess {
@@ -68,6 +90,7 @@ impl ActorProcess {
             guard,
             code,
             fallback: None,
+            conversion: None,
             is_initialized: false,
             is_supervised: false,
             has_ended: false,
@@ -75,7 +98,8 @@ impl ActorProcess {
             vitals: None,
         };
         let failed = |halt: Halt| ApiError::new(ErrorCode::ProgramFault, halt.to_string());
-        declaration(&actor.code, actor.process()).map_err(failed)?;
+        let declaration = declaration(&actor.code, actor.process()).map_err(failed)?;
+        actor.conversion = Conversion::of(declaration, actor.code.number);
         actor.set_state(state).map_err(failed)?;
         Ok(actor)
     }
@@ -152,6 +176,12 @@ impl ActorProcess {
         self.code = code;
     }
 
+    fn restore(&mut self, fallback: Fallback, execution: &mut Execution) -> Result<(), Halt> {
+        self.conversion = fallback.conversion;
+        self.set_code(fallback.code, execution);
+        self.set_state(fallback.state)
+    }
+
     async fn initialize(&mut self, execution: &mut Execution) -> Result<(), Halt> {
         let code = Arc::clone(&self.code);
         let declaration = declaration(&code, self.process())?;
@@ -191,12 +221,11 @@ impl ActorProcess {
         execution.host.trace(message.as_ref());
         let mut outcome = self.receive(execution, message.as_ref(), is_json).await;
         if let Err(halt @ Halt::Fault { .. }) = &outcome
-            && let Some((old, state)) = self.fallback.take().filter(|_| !halt.is_transient())
+            && let Some(fallback) = self.fallback.take().filter(|_| !halt.is_transient())
         {
             let (program, faulty) = (Arc::clone(&self.guard.program), Arc::clone(&self.code));
             let fault = halt.report(&program, &self.process().label()).message;
-            self.set_code(old, execution);
-            self.set_state(state)?;
+            self.restore(fallback, execution)?;
             outcome = Box::pin(self.receive(execution, message.as_ref(), is_json)).await;
             if outcome.is_ok() {
                 program.reject(&faulty, &fault);
@@ -253,24 +282,32 @@ impl ActorProcess {
             return Ok(());
         }
         self.idle_timer = None;
-        if let Some((_, state)) = self.fallback.take().filter(|(code, _)| code.number == new.number)
-        {
-            self.set_code(new, execution);
-            return self.set_state(state);
+        if let Some(fallback) = self.fallback.take().filter(|it| it.code.number == new.number) {
+            return self.restore(Fallback { code: new, ..fallback }, execution);
         }
         let (before, state) = (declaration(&old, self.process())?, self.state());
         let Some(after) = new.program.declarations().actor(&before.name).filter(|it| !it.durable)
         else {
             return Err(Halt::Exit(Value::keyword("shutdown")));
         };
-        // With an equal number of variables, `upgrade` runs only in the version that adds it.
-        let is_added = new.number > old.number
-            && before.upgrade.as_ref().is_none_or(|(count, _)| *count != state.len());
+        let (is_newer, passed) = (new.number > old.number, self.conversion.as_ref());
+        let wanted = Conversion::of(after, new.number);
+        let is_same = wanted.as_ref().map(|it| &it.form) == passed.map(|it| &it.form);
+        if !is_newer && !is_same && passed.is_some_and(|it| it.version > new.number) {
+            let text =
+                format!("its state is converted, so it keeps running version {}", old.number);
+            program.output.event(&self.process().label(), &text);
+            return Ok(());
+        }
+        let other = wanted.filter(|_| !is_same);
         let adopted = state.iter().map(|value| new.adopt(value.clone(), &old)).collect();
         execution.host.code = Arc::clone(&new);
-        match execution.convert_state(after, adopted, is_added).await {
+        match execution.convert_state(after, adopted, is_newer && other.is_some()).await {
             Ok(converted) => {
-                self.fallback = new.may_be_rejected.then_some((old, state));
+                let conversion = self.conversion.clone();
+                let fallback = Fallback { code: old, state, conversion };
+                self.fallback = new.may_be_rejected.then_some(fallback);
+                self.conversion = other.or(self.conversion.take());
                 self.set_code(new, execution);
                 self.set_state(converted)
             }

@@ -11,9 +11,9 @@ use crate::services::NodeServices;
 use crate::sql::sql_name;
 use crate::{DeployOutcome, ProgramSources, ProgramStatus, durable, lock};
 use futures::future::join_all;
-use pyralog_batuta::{Declarations, ProgramSource, SourceDiagnostic};
+use pyralog_batuta::{Declarations, ProgramSource, SourceDiagnostic, TriggerDeclaration};
 use pyralog_durable::ActorIdentity;
-use pyralog_model::{ApiError, ErrorCode, NodeNumber};
+use pyralog_model::{ApiError, ErrorCode, LogName, NodeNumber};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -283,6 +283,18 @@ fn check_declarations(program: &str, declarations: &Declarations) -> Result<(), 
         let name = sql_name(program, &function.name);
         if !sql_names.insert(name.clone()) {
             return Err(invalid(format!("two functions are called {name} in SQL; rename one")));
+        }
+    }
+    for TriggerDeclaration { name, log, .. } in &declarations.triggers {
+        // The commits of a trigger on `__actors` would be its own input.
+        match log.parse::<LogName>() {
+            Ok(log) if !log.is_internal() => {}
+            Ok(_) => {
+                return Err(invalid(format!(
+                    "the trigger `{name}` cannot read the internal log '{log}'"
+                )));
+            }
+            Err(error) => return Err(invalid(format!("the log of the trigger `{name}`: {error}"))),
         }
     }
     for actor in declarations.actors.iter().filter(|actor| actor.durable) {

@@ -97,22 +97,25 @@ async fn advance(
 ) -> Result<DurableDecision, ApiError> {
     let request: AdvanceRequest = turn.command.decode()?;
     let gone = || ApiError::new(ErrorCode::ActorNotFound, "the trigger or its log is gone");
-    let (name, partition) = parse_key(turn.actor.key()).ok_or_else(gone)?;
+    let (name, input, partition) = parse_key(turn.actor.key()).ok_or_else(gone)?;
     let triggers = &code.program.declarations().triggers;
-    let trigger = triggers.iter().find(|trigger| trigger.name == name).ok_or_else(gone)?;
+    let trigger = triggers.iter().find(|it| it.name == name && it.log == input).ok_or_else(gone)?;
     let log = program.services.shen.log(&trigger.log).ok_or_else(gone)?.number.0;
     let stored = turn.state.as_deref().map(|bytes| {
         let message = "the position of the trigger has a newer format; upgrade this node";
         StoredTrigger::decode(bytes).ok_or_else(|| ApiError::new(ErrorCode::NotSupported, message))
     });
     let stored = stored.transpose()?.filter(|stored| stored.log == log);
-    let (from, shen) = (stored.as_ref().map_or(0, |it| it.next), program.services.shen.clone());
-    let open =
-        async move { RecordReader::open(&shen, PartitionId::new(log, partition), from).await };
-    let reader = run_on(&program.services.main, open).await?;
+    let from = stored.as_ref().map_or(0, |it| it.next);
+    let open = || {
+        let (shen, id) = (program.services.shen.clone(), PartitionId::new(log, partition));
+        run_on(&program.services.main, async move { RecordReader::open(&shen, id, from).await })
+    };
+    let reader = open().await?;
     let end = reader.end();
     let execution = Execution::durable(&program, Arc::clone(&code), name.to_owned());
-    let mut run = TriggerRun { trigger, partition, execution, state: None, next: from };
+    let mut run =
+        TriggerRun { trigger, partition, execution, state: None, next: from, checks_states: false };
     let start = run.execution.commit().mark();
     let processed = async {
         run.state = match (&trigger.state, stored.as_ref().map(|it| it.state)) {
@@ -121,8 +124,20 @@ async fn advance(
             }
             (initial, _) => initial.clone(),
         };
-        let fault = run.process(reader, &request).await?;
-        Ok::<_, Halt>((run.encoded_state(&code)?, fault))
+        let initial = run.state.clone();
+        let mut fault = run.process(reader, &request).await?;
+        let mut state = run.state.as_ref().map(|state| encode_state(state, &code)).transpose();
+        if state.is_err() {
+            // The second pass finds the record whose state cannot be stored.
+            run.execution.commit().truncate(start);
+            (run.state, run.next, run.checks_states) = (initial, from, true);
+            let reader = open().await.map_err(|error| Halt::fault(error.message))?;
+            fault = run.process(reader, &request).await?;
+            state = run.state.as_ref().map(|state| encode_state(state, &code)).transpose();
+        }
+        // A version without `:state` keeps the state of the versions before it.
+        let kept = || stored.as_ref().map(|it| it.state.to_vec()).unwrap_or_default();
+        Ok::<_, Halt>((state?.unwrap_or_else(kept), fault))
     };
     let (change, next, fault) = match processed.await {
         Ok((_, fault)) if run.next == from => (StateChange::Unchanged, from, fault),
@@ -150,10 +165,11 @@ async fn advance(
     run.execution.decide(change, reply).await
 }
 
-/// The trigger and the partition in `PROGRAM/TRIGGER/PARTITION`.
-fn parse_key(key: &str) -> Option<(&str, u32)> {
-    let (name, partition) = key.split_once('/')?.1.rsplit_once('/')?;
-    Some((name, partition.parse().ok()?))
+/// The trigger, the log and the partition in `PROGRAM/TRIGGER/LOG/PARTITION`.
+fn parse_key(key: &str) -> Option<(&str, &str, u32)> {
+    let (rest, partition) = key.split_once('/')?.1.rsplit_once('/')?;
+    let (name, log) = rest.rsplit_once('/')?;
+    Some((name, log, partition.parse().ok()?))
 }
 
 struct TriggerRun<'a> {
@@ -163,6 +179,8 @@ struct TriggerRun<'a> {
     state: Option<Value>,
     /// The first offset that `state` and the commit do not include.
     next: u64,
+    /// True if the state is encoded after each record, which is slow.
+    checks_states: bool,
 }
 
 impl TriggerRun<'_> {
@@ -194,7 +212,12 @@ impl TriggerRun<'_> {
             }
             let arguments =
                 self.state.iter().cloned().chain([maps.of(self.partition, offset, &record)]);
-            match self.execution.call(self.trigger.function.clone(), arguments.collect()).await {
+            let result = self.execution.call(self.trigger.function.clone(), arguments.collect());
+            let result = result.await.and_then(|state| match self.checks_states {
+                true => encode_state(&state, &self.execution.host.code).map(|_| state),
+                false => Ok(state),
+            });
+            match result {
                 Ok(state) => self.state = self.state.as_ref().map(|_| state),
                 Err(halt) => {
                     self.execution.commit().truncate(mark);
@@ -255,20 +278,18 @@ impl TriggerRun<'_> {
         program.output.fault(&trigger.name, &text);
         Ok(())
     }
+}
 
-    fn encoded_state(&self, code: &ProgramCode) -> Result<Vec<u8>, Halt> {
-        let encoded = self.state.as_ref().map(|state| state.encode(&code.program));
-        let encoded = encoded.transpose().map_err(unstorable)?.unwrap_or_default();
-        let bytes_max =
-            STATE_BYTES_MAX - StoredTrigger { log: 0, next: 0, state: &[] }.encode().len();
-        if encoded.len() <= bytes_max {
-            return Ok(encoded);
-        }
-        Err(unstorable(format!(
-            "it has {} bytes, and the limit is {bytes_max}; use more partitions, or keep it in a log",
-            encoded.len()
-        )))
+fn encode_state(state: &Value, code: &ProgramCode) -> Result<Vec<u8>, Halt> {
+    let encoded = state.encode(&code.program).map_err(unstorable)?;
+    let bytes_max = STATE_BYTES_MAX - StoredTrigger { log: 0, next: 0, state: &[] }.encode().len();
+    if encoded.len() <= bytes_max {
+        return Ok(encoded);
     }
+    Err(unstorable(format!(
+        "it has {} bytes, and the limit is {bytes_max}; use more partitions, or keep it in a log",
+        encoded.len()
+    )))
 }
 
 #[cfg(test)]
