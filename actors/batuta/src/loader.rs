@@ -19,6 +19,7 @@ use crate::source::{
     DIAGNOSTICS_MAX, ProgramSource, SOURCE_BYTES_MAX, SourceDiagnostic, SourceError, Span,
 };
 use crate::value::Value;
+use crate::value::pattern::RegexBudget;
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::mem;
@@ -57,6 +58,7 @@ pub(crate) struct Loader {
     /// The fuel or the memory is used up, so later forms would only repeat the error.
     is_exhausted: bool,
     is_prelude: bool,
+    regexes: RegexBudget,
     /// The definitions of this load. An extension may repeat the others.
     defined: BTreeSet<u16>,
     /// The namespaces whose files are not loaded completely.
@@ -122,7 +124,7 @@ pub fn required_files(text: &str) -> Vec<String> {
     if text.len() > SOURCE_BYTES_MAX {
         return Vec::new();
     }
-    let forms = reader::read(text, 1, DEFAULT_NAMESPACE).forms;
+    let forms = reader::read(text, 1, DEFAULT_NAMESPACE, None).forms;
     let lists = forms.iter().filter(|(form, _)| form.operator() == Some("require"));
     let specifications = lists.flat_map(|(form, _)| form.items().into_iter().flatten().skip(1));
     specifications.filter_map(|form| file_of(requirement(form)?.0)).collect()
@@ -168,6 +170,7 @@ impl Loader {
             retained_bytes: 0,
             is_exhausted: false,
             is_prelude: false,
+            regexes: RegexBudget::default(),
             defined: BTreeSet::new(),
             loading: Vec::new(),
             supervisor_steps: Vec::new(),
@@ -182,7 +185,7 @@ impl Loader {
 
     fn file(&mut self, source: &ProgramSource, sources: &[ProgramSource]) {
         let base = self.program.sources.add(source);
-        let read = reader::read(&source.text, base, &self.scope.namespace);
+        let read = reader::read(&source.text, base, &self.scope.namespace, Some(&mut self.regexes));
         if !read.errors.is_empty() {
             read.errors.into_iter().for_each(|error| self.report(error));
             // The other files would miss all definitions of this one.
@@ -275,6 +278,9 @@ impl Loader {
     }
 
     fn require(&mut self, form: &Value, span: Span, sources: &[ProgramSource]) -> Compiled {
+        if self.is_exhausted {
+            return Ok(());
+        }
         let (namespace, alias) = requirement(form).ok_or_else(|| malformed("require", span))?;
         if let Some(alias) = alias {
             self.scope.aliases.insert(alias.to_owned(), namespace.to_owned());

@@ -6,6 +6,7 @@
 mod lexer;
 
 use crate::source::{DIAGNOSTICS_MAX, SOURCE_BYTES_MAX, SourceError, Span, line_and_column};
+use crate::value::pattern::RegexBudget;
 use crate::value::sequence::Sequence;
 use crate::value::table::SortedTable;
 use crate::value::{DEPTH_MAX, Value};
@@ -27,12 +28,18 @@ pub(crate) struct SourceForms {
 
 /// Whether a prompt should evaluate the text, or wait for another line.
 pub fn is_complete(text: &str) -> bool {
-    text.len() > SOURCE_BYTES_MAX || !read(text, 1, DEFAULT_NAMESPACE).is_cut
+    text.len() > SOURCE_BYTES_MAX || !read(text, 1, DEFAULT_NAMESPACE, None).is_cut
 }
 
-/// Reads all forms of a text whose first byte has the offset `base`.
-pub(crate) fn read(text: &str, base: u32, namespace: &str) -> SourceForms {
-    let lexed = lexer::tokenize(text, base);
+/// Reads all forms of a text whose first byte has the offset `base`. Tools that need only the
+/// structure give no budget for regular expressions.
+pub(crate) fn read(
+    text: &str,
+    base: u32,
+    namespace: &str,
+    regexes: Option<&mut RegexBudget>,
+) -> SourceForms {
+    let lexed = lexer::tokenize(text, base, regexes);
     let mut reader = FormReader {
         text,
         base,

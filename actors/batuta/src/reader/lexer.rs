@@ -1,11 +1,9 @@
 //! Splits text into tokens. It never fails: an invalid token is reported and becomes `nil`.
 
 use crate::source::{DIAGNOSTICS_MAX, SourceError, Span};
-use crate::value::pattern::RegexPattern;
+use crate::value::pattern::{RegexBudget, RegexPattern};
 use crate::value::{Value, number};
 
-/// Maximum size of the compiled regular expressions of a file.
-const REGEX_BYTES_MAX: usize = 16 << 20;
 const NAME_BYTES_MAX: usize = 255;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -60,12 +58,13 @@ struct Lexer<'a> {
     text: &'a str,
     base: u32,
     at: usize,
-    regex_bytes: usize,
+    /// Without a budget, a regular expression is not compiled, and its offset stands for it.
+    regexes: Option<&'a mut RegexBudget>,
     found: SourceTokens,
 }
 
-pub(super) fn tokenize(text: &str, base: u32) -> SourceTokens {
-    let mut lexer = Lexer { text, base, at: 0, regex_bytes: 0, found: SourceTokens::default() };
+pub(super) fn tokenize(text: &str, base: u32, regexes: Option<&mut RegexBudget>) -> SourceTokens {
+    let mut lexer = Lexer { text, base, at: 0, regexes, found: SourceTokens::default() };
     lexer.eat("\u{feff}");
     let (mut line_start, mut previous) = (lexer.at, lexer.at);
     if lexer.eat("#!") {
@@ -238,16 +237,9 @@ impl<'a> Lexer<'a> {
             }
         }
         let span = self.span(start);
-        if self.regex_bytes > REGEX_BYTES_MAX {
-            return Err(SourceError::new(
-                "the regular expressions of this file take more than 16 MiB",
-                span,
-            ));
-        }
-        let regex = RegexPattern::compile(&self.text[start + 2..self.at - 1]);
-        let regex = regex.map_err(|message| SourceError::new(message, span))?;
-        self.regex_bytes += regex.size_bytes();
-        Ok(regex)
+        let Some(budget) = self.regexes.as_deref_mut() else { return Ok(Value::Int(start as i64)) };
+        let regex = RegexPattern::compile(&self.text[start + 2..self.at - 1], budget);
+        regex.map_err(|message| SourceError::new(message, span))
     }
 }
 

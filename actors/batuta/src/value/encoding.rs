@@ -24,14 +24,12 @@
 //!
 //! The record or frame around the bytes has the checksum.
 
-use super::pattern::RegexPattern;
+use super::pattern::{RegexBudget, RegexPattern};
 use super::{DEPTH_MAX, Value, ValueError, number};
 use crate::program::Program;
 use num_bigint::BigInt;
 
 const VERSION: u8 = 1;
-/// Compiling a regular expression takes far longer than reading its bytes.
-const REGEXES_MAX: usize = 64;
 
 const NIL: u8 = 0;
 const FALSE: u8 = 1;
@@ -55,7 +53,8 @@ const ACTOR: u8 = 17;
 impl Value {
     /// Encodes the value. A function is encoded by its name, so it must have one in the program.
     pub fn encode(&self, program: &Program) -> Result<Vec<u8>, ValueError> {
-        let mut encoder = ValueEncoder { bytes: vec![VERSION], program, regexes: 0 };
+        let mut encoder =
+            ValueEncoder { bytes: vec![VERSION], program, regexes: RegexBudget::default() };
         encoder.value(self, 0)?;
         Ok(encoder.bytes)
     }
@@ -63,7 +62,7 @@ impl Value {
     /// Decodes the result of [`Value::encode`]. Functions are looked up in `program`, which may be
     /// a later version.
     pub fn decode(bytes: &[u8], program: &Program) -> Result<Value, ValueError> {
-        let mut decoder = ValueDecoder { bytes, program, regexes: 0 };
+        let mut decoder = ValueDecoder { bytes, program, regexes: RegexBudget::default() };
         let version = decoder.take(1)?[0];
         if version != VERSION {
             return Err(ValueError(format!(
@@ -87,20 +86,10 @@ fn check_depth(depth: u32) -> Result<u32, ValueError> {
     }
 }
 
-fn count_regex(regexes: &mut usize) -> Result<(), ValueError> {
-    *regexes += 1;
-    match *regexes <= REGEXES_MAX {
-        true => Ok(()),
-        false => {
-            Err(ValueError(format!("the value has more than {REGEXES_MAX} regular expressions")))
-        }
-    }
-}
-
 struct ValueEncoder<'a> {
     bytes: Vec<u8>,
     program: &'a Program,
-    regexes: usize,
+    regexes: RegexBudget,
 }
 
 impl ValueEncoder<'_> {
@@ -143,7 +132,8 @@ impl ValueEncoder<'_> {
             Value::Bytes(bytes) => self.tagged(BYTES, bytes),
             Value::Symbol(symbol) => self.tagged(SYMBOL, symbol.name.as_bytes()),
             Value::Regex(pattern) => {
-                count_regex(&mut self.regexes)?;
+                // Decoding must be able to compile them.
+                self.regexes.spend(pattern.cost()).map_err(ValueError)?;
                 self.tagged(REGEX, pattern.as_str().as_bytes());
             }
             Value::Actor(address) => self.tagged(ACTOR, address.as_str().as_bytes()),
@@ -182,7 +172,7 @@ impl ValueEncoder<'_> {
 struct ValueDecoder<'a> {
     bytes: &'a [u8],
     program: &'a Program,
-    regexes: usize,
+    regexes: RegexBudget,
 }
 
 impl<'a> ValueDecoder<'a> {
@@ -227,10 +217,7 @@ impl<'a> ValueDecoder<'a> {
                     ))
                 })?
             }
-            REGEX => {
-                count_regex(&mut self.regexes)?;
-                RegexPattern::compile(self.text()?).map_err(|cause| damaged(&cause))?
-            }
+            REGEX => RegexPattern::compile(self.text()?, &mut self.regexes).map_err(ValueError)?,
             ACTOR => Value::actor(self.text()?),
             _ => return Err(damaged(&format!("the tag {tag} is unknown"))),
         })

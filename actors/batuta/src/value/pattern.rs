@@ -10,6 +10,7 @@ use regex::{Captures, Regex, RegexBuilder};
 use regex_automata::Input;
 use regex_automata::hybrid::dfa::{Cache, DFA};
 use regex_automata::nfa::thompson;
+use regex_syntax::ast::{self, Ast, ClassSetBinaryOp, ClassSetItem, Flag, Visitor};
 use triomphe::Arc;
 
 const SOURCE_BYTES_MAX: usize = 4_096;
@@ -18,17 +19,96 @@ const CACHE_BYTES: usize = 256 << 10;
 /// A text up to this length is charged once, without counting.
 const SHORT_TEXT_BYTES: usize = 128;
 
+/// The number of code points.
+const UNICODE_WIDTH: usize = 0x11_0000;
+
+/// The work that is left for compiling the regular expressions of one program or one encoded
+/// value. A compiled byte and a case-folded code point each cost 1.
+pub(crate) struct RegexBudget(usize);
+
+impl Default for RegexBudget {
+    fn default() -> RegexBudget {
+        RegexBudget(16 << 20)
+    }
+}
+
+impl RegexBudget {
+    pub(crate) fn spend(&mut self, cost: usize) -> Result<(), String> {
+        let left = self.0.checked_sub(cost);
+        self.0 = left.unwrap_or(0);
+        left.map(drop).ok_or_else(|| "the regular expressions take too long to compile; use fewer, or no wide classes after `(?i)`".to_owned())
+    }
+}
+
+/// Adds up the code points that `(?i)` makes the compiler visit. It folds a class again for each
+/// bracket and each set operation around it.
+#[derive(Default)]
+struct CaseFolding {
+    is_on: bool,
+    depth: usize,
+    width: usize,
+}
+
+impl Visitor for CaseFolding {
+    type Output = usize;
+    type Err = ();
+
+    fn finish(self) -> Result<usize, ()> {
+        Ok(if self.is_on { self.width } else { 0 })
+    }
+
+    fn visit_pre(&mut self, node: &Ast) -> Result<(), ()> {
+        let sets_flag = |flags: &ast::Flags| flags.flag_state(Flag::CaseInsensitive) == Some(true);
+        match node {
+            Ast::Flags(set) => self.is_on |= sets_flag(&set.flags),
+            Ast::Group(group) => self.is_on |= group.flags().is_some_and(sets_flag),
+            Ast::ClassUnicode(_) => self.width += UNICODE_WIDTH,
+            Ast::ClassBracketed(_) => self.depth = 1,
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn visit_class_set_item_pre(&mut self, item: &ClassSetItem) -> Result<(), ()> {
+        self.width += self.depth
+            * match item {
+                ClassSetItem::Range(range) => {
+                    (range.end.c as usize).saturating_sub(range.start.c as usize)
+                }
+                ClassSetItem::Unicode(_) => 2 * UNICODE_WIDTH,
+                ClassSetItem::Perl(class) if !class.negated => UNICODE_WIDTH / 7,
+                ClassSetItem::Perl(_) => UNICODE_WIDTH,
+                ClassSetItem::Ascii(class) if class.negated => UNICODE_WIDTH,
+                ClassSetItem::Bracketed(class) if class.negated => UNICODE_WIDTH,
+                _ => 1,
+            };
+        self.depth += usize::from(matches!(item, ClassSetItem::Bracketed(_)));
+        Ok(())
+    }
+
+    fn visit_class_set_binary_op_pre(&mut self, _: &ClassSetBinaryOp) -> Result<(), ()> {
+        self.depth += 1;
+        Ok(())
+    }
+}
+
 /// A compiled regular expression.
 pub struct RegexPattern {
     regex: Regex,
     counter: DFA,
+    folded_width: usize,
 }
 
 impl RegexPattern {
-    pub(crate) fn compile(source: &str) -> Result<Value, String> {
+    pub(crate) fn compile(source: &str, budget: &mut RegexBudget) -> Result<Value, String> {
         if source.len() > SOURCE_BYTES_MAX {
             return Err(format!("the regular expression is longer than {SOURCE_BYTES_MAX} bytes"));
         }
+        // The builder below reports wrong syntax.
+        let tree = ast::parse::ParserBuilder::new().nest_limit(32).build().parse(source).ok();
+        let folded_width =
+            tree.and_then(|tree| ast::visit(&tree, CaseFolding::default()).ok()).unwrap_or(0);
+        budget.spend(folded_width + 1)?;
         let too_large = || "the regular expression is too large when it is compiled".to_owned();
         let regex = RegexBuilder::new(source)
             .size_limit(COMPILED_BYTES_MAX)
@@ -54,7 +134,14 @@ impl RegexPattern {
             .thompson(thompson::Config::new().nfa_size_limit(Some(COMPILED_BYTES_MAX)))
             .build(source)
             .map_err(|_| too_large())?;
-        Ok(Value::Regex(Arc::new(RegexPattern { regex, counter })))
+        let pattern = RegexPattern { regex, counter, folded_width };
+        budget.spend(pattern.size_bytes())?;
+        Ok(Value::Regex(Arc::new(pattern)))
+    }
+
+    /// The part of a [`RegexBudget`] that compiling has taken.
+    pub(crate) fn cost(&self) -> usize {
+        self.folded_width + 1 + self.size_bytes()
     }
 
     pub(crate) fn as_str(&self) -> &str {

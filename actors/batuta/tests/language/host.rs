@@ -59,6 +59,9 @@ fn the_fixture_is_the_encoding_of_its_values() {
     let all = Value::vector(all.items().unwrap().cloned().chain([Value::actor("a/1")]));
     assert_eq!(Value::decode(FIXTURE, &program).unwrap().to_string(), all.to_string());
     assert_eq!(all.encode(&program).unwrap(), FIXTURE);
+    let slow = format!("(?i){}", r"\pL".repeat(20));
+    let slow = [&[1, 16, slow.len() as u8], slow.as_bytes()].concat();
+    assert!(Value::decode(&slow, &program).unwrap_err().0.contains("too long to compile"));
     assert!(Value::decode(&[2, 0], &program).unwrap_err().0.contains("version 2"));
     assert!(Value::decode(FIXTURE, &Program::empty()).unwrap_err().0.contains("`named`"));
 }
