@@ -273,8 +273,8 @@ impl DurableActors {
         let (kind, directory) = (actor.kind(), self.0.shen.directory());
         let message = match self.leader(shard).and_then(|leader| directory.node(leader)) {
             Some(node) => format!(
-                "node '{}' has the shard of actor '{actor}' and does not host the kind '{kind}'; \
-                 check the name, and host the kind on every Pyramid",
+                "there is no actor '{actor}'; check the name with `pyralog actors list`. If '{kind}' is a \
+                 keyed or durable kind, node '{}' does not host it; host it on every Pyramid",
                 node.name
             ),
             None => format!("no node hosts actors of the kind '{kind}'; check the name"),

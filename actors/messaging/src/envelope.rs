@@ -54,6 +54,15 @@ impl Envelope {
     /// # Errors
     /// `message-invalid` if the body is not exactly one value of this type.
     pub fn decode<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
+        self.decode_as("the message")
+    }
+
+    /// Like `decode`. The error says that the actor has run.
+    pub fn decode_reply<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
+        self.decode_as("the actor has handled the message, but its reply")
+    }
+
+    fn decode_as<T: DeserializeOwned>(&self, subject: &str) -> Result<T, ApiError> {
         let value = match self.format {
             BodyFormat::Postcard => match postcard::take_from_bytes(&self.body) {
                 Ok((value, [])) => Ok(value),
@@ -67,7 +76,7 @@ impl Envelope {
             }
         };
         value.map_err(|cause| {
-            invalid(format!("the message is not a {}: {cause}", short_name(type_name::<T>())))
+            invalid(format!("{subject} is not a {}: {cause}", short_name(type_name::<T>())))
         })
     }
 

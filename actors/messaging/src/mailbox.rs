@@ -36,6 +36,7 @@ impl Default for MailboxLimits {
 pub(crate) struct MailboxCounter {
     limits: MailboxLimits,
     used: AtomicU64,
+    handled: AtomicU64,
     has_room: Notify,
 }
 
@@ -44,11 +45,20 @@ pub(crate) struct MailboxCounter {
 pub(crate) struct MailboxPermit {
     counter: Arc<MailboxCounter>,
     amount: u64,
+    is_used: bool,
+}
+
+impl MailboxPermit {
+    /// Frees the place of a message that was not sent.
+    pub(crate) fn cancel(mut self) {
+        self.is_used = false;
+    }
 }
 
 impl MailboxCounter {
     pub(crate) fn new(limits: MailboxLimits) -> Arc<MailboxCounter> {
-        Arc::new(MailboxCounter { limits, used: AtomicU64::new(0), has_room: Notify::new() })
+        let (used, handled) = Default::default();
+        Arc::new(MailboxCounter { limits, used, handled, has_room: Notify::new() })
     }
 
     /// The number of messages that have a permit.
@@ -56,11 +66,16 @@ impl MailboxCounter {
         self.used.load(Ordering::Relaxed) >> BYTES_BITS
     }
 
+    /// The number of messages that have left the mailbox.
+    pub(crate) fn handled(&self) -> u64 {
+        self.handled.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn try_acquire(self: &Arc<Self>, bytes: usize) -> Option<MailboxPermit> {
         let amount = ONE_MESSAGE + bytes as u64;
         let add = |used| self.is_below(used, 1).then_some(used + amount);
         self.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).ok()?;
-        Some(MailboxPermit { counter: Arc::clone(self), amount })
+        Some(MailboxPermit { counter: Arc::clone(self), amount, is_used: true })
     }
 
     /// Waits until there is room, or a short while has passed.
@@ -81,6 +96,7 @@ impl MailboxCounter {
 impl Drop for MailboxPermit {
     fn drop(&mut self) {
         let counter = &self.counter;
+        counter.handled.fetch_add(u64::from(self.is_used), Ordering::Relaxed);
         let before = counter.used.fetch_sub(self.amount, Ordering::Relaxed);
         if !counter.is_below(before, 2) && counter.is_below(before - self.amount, 2) {
             counter.has_room.notify_waiters();

@@ -6,7 +6,7 @@ use crate::messaging::Messaging;
 use crate::registry::ActorAddress;
 use crate::request::{ActorRequest, ReplySender, actor_failed};
 use crate::routing::{CallProgress, CallStage, MessageRoute};
-use crate::slot::SlotState;
+use crate::slot::{SlotReservation, SlotState};
 use pyralog_model::{ApiError, NodeNumber};
 use ractor::{ActorRef, MessagingErr};
 use serde::Serialize;
@@ -116,7 +116,7 @@ where
         while let Err(unsent) = self.try_send_local(message) {
             message = unsent;
             if let Some(status) = self.messaging.call_partition(name, progress).await {
-                return status?.decode();
+                return status?.decode_reply();
             }
             let route = self.messaging.resolve(&self.address).await?;
             progress.set(CallStage::Queueing);
@@ -125,7 +125,7 @@ where
             }
             let envelope = Envelope::encode(self.format_for(&route), &message.0)?;
             if let Some(reply) = self.messaging.call_by(route, name, envelope, progress).await {
-                return reply?.decode();
+                return reply?.decode_reply();
             }
         }
         progress.set(CallStage::Sent);
@@ -154,7 +154,9 @@ where
     /// actor if it has the types of this handle. Returns `None` otherwise.
     async fn remember_local(&self, route: &MessageRoute) -> Option<()> {
         let MessageRoute::Here(slot) = route else { return None };
-        let inbox: Arc<dyn Any + Send + Sync> = slot.reserve(0).await?.inbox;
+        let SlotReservation { inbox, permit } = slot.reserve(0).await?;
+        permit.cancel();
+        let inbox: Arc<dyn Any + Send + Sync> = inbox;
         let actor = inbox.downcast_ref::<ActorRef<ActorRequest<Q, A>>>()?.clone();
         *lock(&self.local) = Some(LocalActor { slot: Arc::clone(slot), actor });
         Some(())

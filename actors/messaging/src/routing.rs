@@ -266,6 +266,10 @@ fn may_come(names: &KnownNames, address: &ActorAddress) -> bool {
 fn not_found(ActorAddress { name, node }: &ActorAddress) -> ApiError {
     let message = match node {
         Some(node) => format!("node {} is down or has no actor {name:?}", node.0),
+        None if name.contains('/') => format!(
+            "no running node has a named actor {name:?}; `pyralog actors list` shows the names, and \
+             Rust reaches the other kinds with `keyed_actor` and `durable`"
+        ),
         None => {
             format!(
                 "no running node has an actor {name:?}; `pyralog actors list` shows the names, and `pyralog actors` quarantined actors"

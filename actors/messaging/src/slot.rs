@@ -75,6 +75,11 @@ impl ActorSlot {
         self.state.counter.messages()
     }
 
+    /// The number of messages that the actors of the slot have handled or dropped.
+    pub fn handled(&self) -> u64 {
+        self.state.counter.handled()
+    }
+
     /// Removes the name before the slot is dropped.
     pub fn withdraw(&self) {
         self.messaging.withdraw(&self.state);

@@ -93,6 +93,9 @@ fn any_node_reaches_the_actor_and_explains_mistakes() {
             assert!(response.body.contains(expect), "{path} {body}: {}", response.body);
         }
     }
+    let listed = command_line(&site, &["actors", "pyralog/users/visits", "-o", "json"]).stdout;
+    // Four visits, and four messages of the wrong type.
+    assert_eq!(serde_json::from_str::<serde_json::Value>(&listed).unwrap()["handled"], 8);
     assert_eq!(command_line(&other, &["actors", "call", "visitz"]).code, 3);
     assert_eq!(command_line(&other, &["actors", "call", "visits", "/pricing"]).code, 2);
 }

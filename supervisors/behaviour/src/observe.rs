@@ -57,6 +57,11 @@ impl Vitals {
         self.0.handled.fetch_add(1, Ordering::Relaxed);
     }
 
+    /// Sets the number of handled messages, if something else counts them.
+    pub fn set_handled(&self, handled: u64) {
+        self.0.handled.store(handled, Ordering::Relaxed);
+    }
+
     /// Sets the state, in one word. It is `running` until this is called.
     pub fn set_state(&self, state: &str) {
         self.texts().state = Some(state.to_owned());

@@ -107,6 +107,9 @@ fn hosts<'a>(items: impl Iterator<Item = &'a str>) -> Result<ConfigValue, String
 }
 
 fn address(text: &str) -> Result<(), String> {
+    if let Some((scheme, _)) = text.split_once("://") {
+        return Err(format!("expected HOST:PORT without '{scheme}://'"));
+    }
     let (host, port) =
         text.rsplit_once(':').ok_or("expected a host and a port with ':' between them")?;
     if host.is_empty() {
@@ -173,6 +176,7 @@ mod tests {
         );
         check(ValueKind::Address, "[::1]:9092", Some(ConfigValue::Text("[::1]:9092".into())));
         check(ValueKind::Address, "localhost", None);
+        check(ValueKind::Address, "http://localhost:7070", None);
         check(ValueKind::Address, "localhost:99999", None);
         check(
             ValueKind::Addresses,

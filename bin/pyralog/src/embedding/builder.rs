@@ -144,7 +144,10 @@ impl PyralogBuilder {
                 self.start_timeout,
                 node.0.running.waiting_reason()
             ))
-            .help("check the address of the Obelisks, and that all nodes have the same cookie file")
+            .help(
+                "`joining` takes the link address of an Obelisk, by default port 7070 or 9093, and \
+                 not its HTTP or Kafka address; all nodes need the same cookie file",
+            )
             .into(),
         };
         // The first error says more.

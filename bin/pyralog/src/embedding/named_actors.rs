@@ -109,8 +109,11 @@ impl Pyralog {
         let child = ChildSpec::unobserved(child_id(name), "actor", move |context: ChildContext| {
             let (served, listed) = (Arc::clone(&owned), Arc::downgrade(&owned));
             served.set_path(context.path());
+            let (handled_before, _) = served.handled_and_waiting();
             context.vitals().refresh_with(move |vitals| {
-                let waiting = listed.upgrade().map_or(0, |served| served.messages());
+                let Some(served) = listed.upgrade() else { return };
+                let (handled, waiting) = served.handled_and_waiting();
+                vitals.set_handled(handled.saturating_sub(handled_before));
                 vitals.set_detail("waiting", waiting.to_string());
             });
             start(context).inspect_ok(move |(actor, _)| {

@@ -87,9 +87,9 @@ impl ServedName {
         Ok(())
     }
 
-    /// The number of messages that wait for the actor or for their reply.
-    pub(super) fn messages(&self) -> u64 {
-        lock(&self.state).slot.as_ref().map_or(0, ActorSlot::messages)
+    /// The numbers of handled messages, and of those that wait for the actor or for their reply.
+    pub(super) fn handled_and_waiting(&self) -> (u64, u64) {
+        lock(&self.state).slot.as_ref().map_or((0, 0), |slot| (slot.handled(), slot.messages()))
     }
 
     /// Frees the name at once, although the specification of the actor may still exist.
