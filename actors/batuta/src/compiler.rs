@@ -62,7 +62,7 @@ pub(crate) type Compiled<T = ()> = Result<T, SourceError>;
 
 /// The place for the value of a form.
 #[derive(Clone, Copy)]
-pub(crate) struct Destination {
+pub(crate) struct ResultTarget {
     /// Without a register, the function returns the value.
     register: Option<Register>,
     /// The register is no variable, so the form may use it for its own work.
@@ -71,11 +71,12 @@ pub(crate) struct Destination {
     can_recur: bool,
 }
 
-impl Destination {
-    const RETURN: Destination = Destination { register: None, is_scratch: false, can_recur: true };
+impl ResultTarget {
+    const RETURN: ResultTarget =
+        ResultTarget { register: None, is_scratch: false, can_recur: true };
 
-    fn scratch(register: Register) -> Destination {
-        Destination { register: Some(register), is_scratch: true, can_recur: false }
+    fn scratch(register: Register) -> ResultTarget {
+        ResultTarget { register: Some(register), is_scratch: true, can_recur: false }
     }
 }
 
@@ -188,7 +189,7 @@ impl<'a> Compiler<'a> {
     }
 
     /// Jumps over the other branches, unless the branch has returned.
-    fn leave_branch(&mut self, to: Destination) -> Compiled<Option<u16>> {
+    fn leave_branch(&mut self, to: ResultTarget) -> Compiled<Option<u16>> {
         to.register.map(|_| self.emit(Operation::Jump { to: 0 })).transpose()
     }
 
@@ -201,7 +202,7 @@ impl<'a> Compiler<'a> {
     /// Emits an operation that computes the value of a form.
     fn produce(
         &mut self,
-        to: Destination,
+        to: ResultTarget,
         operation: impl FnOnce(Register) -> Operation,
     ) -> Compiled {
         let register = to.register.map_or_else(|| self.allocate(), Ok)?;
@@ -210,7 +211,7 @@ impl<'a> Compiler<'a> {
     }
 
     /// Brings a value from a register to its destination.
-    fn deliver(&mut self, s: Register, to: Destination) -> Compiled {
+    fn deliver(&mut self, s: Register, to: ResultTarget) -> Compiled {
         match to.register {
             Some(d) if d == s => return Ok(()),
             Some(d) => self.emit(Operation::Move { d, s })?,
@@ -219,7 +220,7 @@ impl<'a> Compiler<'a> {
         Ok(())
     }
 
-    fn constant(&mut self, value: &Value, to: Destination) -> Compiled {
+    fn constant(&mut self, value: &Value, to: ResultTarget) -> Compiled {
         match value {
             &Value::Bool(v) => self.produce(to, |d| Operation::Bool { d, v }),
             Value::Nil => self.produce(to, |d| Operation::Nil { d }),
@@ -233,7 +234,7 @@ impl<'a> Compiler<'a> {
         }
     }
 
-    fn expression(&mut self, form: &Value, to: Destination) -> Compiled {
+    fn expression(&mut self, form: &Value, to: ResultTarget) -> Compiled {
         self.nested(form, |this| {
             this.scoped(|this| match form {
                 Value::Symbol(symbol) => this.name(&symbol.name, to),
@@ -247,7 +248,7 @@ impl<'a> Compiler<'a> {
     /// Compiles a form into a new register.
     fn temporary(&mut self, form: &Value) -> Compiled<Register> {
         let register = self.allocate()?;
-        self.expression(form, Destination::scratch(register))?;
+        self.expression(form, ResultTarget::scratch(register))?;
         Ok(register)
     }
 
@@ -292,7 +293,7 @@ impl<'a> Compiler<'a> {
         Ok(Some(Variable::Captured(index as u16)))
     }
 
-    fn name(&mut self, name: &str, to: Destination) -> Compiled {
+    fn name(&mut self, name: &str, to: ResultTarget) -> Compiled {
         match self.variable(name)? {
             Some(Variable::Register(register)) => self.deliver(register, to),
             Some(Variable::Captured(i)) => self.produce(to, |d| Operation::Captured { d, i }),
@@ -342,7 +343,7 @@ impl<'a> Compiler<'a> {
         Ok(if self.variable(name)?.is_some() { None } else { self.loader.resolve(name) })
     }
 
-    fn list(&mut self, form: &Value, items: &[Value], to: Destination) -> Compiled {
+    fn list(&mut self, form: &Value, items: &[Value], to: ResultTarget) -> Compiled {
         let (head, arguments) = (&items[0], &items[1..]);
         self.loader.charge(items.len(), self.span)?;
         match self.operator(head)? {
@@ -359,7 +360,7 @@ impl<'a> Compiler<'a> {
         }
     }
 
-    fn special(&mut self, name: &'static str, arguments: &[Value], to: Destination) -> Compiled {
+    fn special(&mut self, name: &'static str, arguments: &[Value], to: ResultTarget) -> Compiled {
         match (name, arguments) {
             ("quote", [form]) => self.constant(form, to),
             ("syntax-quote", [template]) => {
@@ -417,7 +418,7 @@ impl<'a> Compiler<'a> {
         }
     }
 
-    fn body(&mut self, forms: &[Value], to: Destination) -> Compiled {
+    fn body(&mut self, forms: &[Value], to: ResultTarget) -> Compiled {
         let Some((last, others)) = forms.split_last() else {
             return self.constant(&Value::Nil, to);
         };
@@ -432,7 +433,7 @@ impl<'a> Compiler<'a> {
         test: &Value,
         then: &Value,
         otherwise: &Value,
-        to: Destination,
+        to: ResultTarget,
     ) -> Compiled {
         let skip = self.jump_unless(test)?;
         self.expression(then, to)?;
@@ -443,7 +444,7 @@ impl<'a> Compiler<'a> {
         Ok(())
     }
 
-    fn value_or_default(&mut self, result: &Value, default: &Value, to: Destination) -> Compiled {
+    fn value_or_default(&mut self, result: &Value, default: &Value, to: ResultTarget) -> Compiled {
         let a = self.operand(result)?;
         let k = self.add_constant(Value::keyword("ok"))?;
         let failed = self.emit(Operation::JumpUnlessHas { a, k, to: 0 })?;
@@ -456,7 +457,7 @@ impl<'a> Compiler<'a> {
         Ok(())
     }
 
-    fn repetition(&mut self, bindings: &[Value], body: &[Value], to: Destination) -> Compiled {
+    fn repetition(&mut self, bindings: &[Value], body: &[Value], to: ResultTarget) -> Compiled {
         let pairs = self.pairs(bindings)?;
         let mut registers = Vec::new();
         for [pattern, value] in pairs {
@@ -471,12 +472,12 @@ impl<'a> Compiler<'a> {
         }
         let outer =
             mem::replace(&mut self.function.recursion, Recursion::Jump { registers, start });
-        let result = self.body(body, Destination { can_recur: true, ..to });
+        let result = self.body(body, ResultTarget { can_recur: true, ..to });
         self.function.recursion = outer;
         result
     }
 
-    fn recur(&mut self, values: &[Value], to: Destination) -> Compiled {
+    fn recur(&mut self, values: &[Value], to: ResultTarget) -> Compiled {
         let recursion = self.function.recursion.clone();
         let expected = match &recursion {
             Recursion::None => {
@@ -517,7 +518,7 @@ impl<'a> Compiler<'a> {
         if let Some((value, d)) = last {
             self.expression(
                 value,
-                Destination { register: Some(d), is_scratch: false, can_recur: false },
+                ResultTarget { register: Some(d), is_scratch: false, can_recur: false },
             )?;
         }
         let (d, s) = moves.pop().unwrap_or((0, 0));
@@ -527,7 +528,7 @@ impl<'a> Compiler<'a> {
         self.emit(Operation::Repeat { d, s, to: start }).map(drop)
     }
 
-    fn collection(&mut self, form: &Value, to: Destination) -> Compiled {
+    fn collection(&mut self, form: &Value, to: ResultTarget) -> Compiled {
         self.loader.charge(form.size_bytes() / 64, self.span)?;
         if is_literal(form) {
             return self.constant(form, to);

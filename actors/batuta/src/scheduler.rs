@@ -13,7 +13,7 @@ use crate::machine::meter::MachineLimits;
 use crate::machine::{FUEL_SLICE, Machine, RunResult};
 use crate::program::Program;
 use crate::value::Value;
-use process::{Envelope, LocalProcess, ProcessId, ProcessRole, ProcessTask, ProcessWait};
+use process::{LocalMessage, LocalProcess, ProcessId, ProcessRole, ProcessTask, ProcessWait};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
@@ -334,7 +334,7 @@ impl<W: LocalWorld> LocalScheduler<W> {
     /// Removes a message from a mailbox, and lets a sender that waits for room go on.
     fn take_message(&mut self, id: ProcessId, index: usize) -> Option<Value> {
         let process = self.processes.get_mut(&id)?;
-        let Envelope { message, caller } = process.mailbox.remove(index)?;
+        let LocalMessage { message, caller } = process.mailbox.remove(index)?;
         process.mailbox_bytes -= message.size_bytes();
         process.caller = caller.or(process.caller.filter(|_| process.work.is_some()));
         process.handled += 1;

@@ -1,6 +1,6 @@
 //! Compiles calls. Arithmetic and comparisons with two arguments get operations of their own.
 
-use super::{Compiled, Compiler, Destination, built_in};
+use super::{Compiled, Compiler, ResultTarget, built_in};
 use crate::code::{Operation, Register};
 use crate::loader::Resolved;
 use crate::natives::Native;
@@ -18,7 +18,7 @@ fn is_atom(form: &Value) -> bool {
 
 impl Compiler<'_> {
     /// The register for the function and the result of a call. The arguments follow it.
-    fn call_register(&mut self, to: Destination) -> Compiled<Register> {
+    fn call_register(&mut self, to: ResultTarget) -> Compiled<Register> {
         match to.register {
             Some(register) if to.is_scratch && register + 1 == self.function.free => Ok(register),
             _ => self.allocate(),
@@ -30,7 +30,7 @@ impl Compiler<'_> {
         Ok(arguments.len() as u16)
     }
 
-    fn is_tail_call(&self, to: Destination) -> bool {
+    fn is_tail_call(&self, to: ResultTarget) -> bool {
         to.register.is_none() && !self.function.keeps_frame
     }
 
@@ -38,10 +38,10 @@ impl Compiler<'_> {
         &mut self,
         function: &Value,
         arguments: &[Value],
-        to: Destination,
+        to: ResultTarget,
     ) -> Compiled {
         let at = self.call_register(to)?;
-        self.expression(function, Destination::scratch(at))?;
+        self.expression(function, ResultTarget::scratch(at))?;
         let n = self.arguments(arguments)?;
         self.emit(if self.is_tail_call(to) {
             Operation::TailCall { at, n }
@@ -51,7 +51,12 @@ impl Compiler<'_> {
         self.deliver(at, to)
     }
 
-    pub(super) fn global_call(&mut self, g: u16, arguments: &[Value], to: Destination) -> Compiled {
+    pub(super) fn global_call(
+        &mut self,
+        g: u16,
+        arguments: &[Value],
+        to: ResultTarget,
+    ) -> Compiled {
         let at = self.call_register(to)?;
         let n = self.arguments(arguments)?;
         // A fault in the prelude is shown at the call, so the caller's frame must stay.
@@ -68,7 +73,7 @@ impl Compiler<'_> {
         &mut self,
         native: &'static Native,
         arguments: &[Value],
-        to: Destination,
+        to: ResultTarget,
     ) -> Compiled {
         native.check_arity(arguments.len()).map_err(|raised| {
             self.error(raised.message()).help(format!("write {}", native.usage()))
@@ -76,7 +81,7 @@ impl Compiler<'_> {
         match (native.name, arguments) {
             ("conj", [collection, item]) => {
                 let d = self.call_register(to)?;
-                self.expression(collection, Destination::scratch(d))?;
+                self.expression(collection, ResultTarget::scratch(d))?;
                 let s = self.temporary(item)?;
                 self.emit(Operation::Conj { d, s })?;
                 self.deliver(d, to)
@@ -126,7 +131,13 @@ impl Compiler<'_> {
         self.emit(Operation::CallNative { at, n, k: k as u16 }).map(drop)
     }
 
-    fn arithmetic(&mut self, name: &str, left: &Value, right: &Value, to: Destination) -> Compiled {
+    fn arithmetic(
+        &mut self,
+        name: &str,
+        left: &Value,
+        right: &Value,
+        to: ResultTarget,
+    ) -> Compiled {
         let a = self.operand(left)?;
         match (name, small_int(right)) {
             ("+", Some(v)) => return self.produce(to, |d| Operation::AddInt { d, a, v }),

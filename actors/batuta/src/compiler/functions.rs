@@ -1,7 +1,7 @@
 //! Compiles functions: their arities, parameters and captured variables.
 
 use super::patterns::Clause;
-use super::{Compiled, Compiler, Destination, Variable, liveness};
+use super::{Compiled, Compiler, ResultTarget, Variable, liveness};
 use crate::code::{FunctionCode, OPERATIONS_PER_STEP, Operation, Register};
 use crate::declarations::UNMATCHED_MARK;
 use crate::natives::Native;
@@ -108,7 +108,7 @@ impl Compiler<'_> {
         &mut self,
         own_name: Option<&str>,
         arities: &[Arity],
-        to: Destination,
+        to: ResultTarget,
     ) -> Compiled {
         // A function without a name is shown as a part of the function around it.
         let name = own_name.unwrap_or(&self.function.name).to_owned();
@@ -202,18 +202,18 @@ impl Compiler<'_> {
         match &arity.body {
             FunctionBody::Forms(forms) => {
                 self.function.recursion = Recursion::Jump { registers, start: 0 };
-                self.body(forms, Destination::RETURN)?;
+                self.body(forms, ResultTarget::RETURN)?;
             }
-            FunctionBody::Script(forms) => self.body(forms, Destination::RETURN)?,
+            FunctionBody::Script(forms) => self.body(forms, ResultTarget::RETURN)?,
             FunctionBody::Message(clauses) => {
                 let message = patterns.len() - 1;
                 self.function.recursion = Recursion::ActorState(message);
-                self.clauses(registers[message], clauses, None, Destination::RETURN)?;
-                self.constant(&Value::symbol(UNMATCHED_MARK), Destination::RETURN)?;
+                self.clauses(registers[message], clauses, None, ResultTarget::RETURN)?;
+                self.constant(&Value::symbol(UNMATCHED_MARK), ResultTarget::RETURN)?;
             }
             FunctionBody::Timeout(form) => {
                 self.function.recursion = Recursion::ActorState(patterns.len());
-                self.expression(form, Destination::RETURN)?;
+                self.expression(form, ResultTarget::RETURN)?;
             }
         }
 

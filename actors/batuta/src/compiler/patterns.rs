@@ -1,6 +1,6 @@
 //! Compiles patterns, and the clauses of `match` and `receive`.
 
-use super::{Compiled, Compiler, Destination, malformed};
+use super::{Compiled, Compiler, ResultTarget, malformed};
 use crate::code::{Operation, Register};
 use crate::source::{SourceError, Span};
 use crate::value::Value;
@@ -81,7 +81,7 @@ impl Compiler<'_> {
         &mut self,
         value: &Value,
         clauses: &[Value],
-        to: Destination,
+        to: ResultTarget,
     ) -> Compiled {
         let clauses = parse_clauses(clauses, self.span)?;
         let s = self.operand(value)?;
@@ -100,7 +100,7 @@ impl Compiler<'_> {
         source: Register,
         clauses: &[Clause],
         mailbox_index: Option<Register>,
-        to: Destination,
+        to: ResultTarget,
     ) -> Compiled<Vec<u16>> {
         let mut ends = Vec::new();
         for clause in clauses {
@@ -125,7 +125,7 @@ impl Compiler<'_> {
         &mut self,
         name: &str,
         forms: &[Value],
-        to: Destination,
+        to: ResultTarget,
     ) -> Compiled {
         let ReceiveClauses { clauses, after } = ReceiveClauses::parse(name, forms, self.span)?;
         let (time, after_body) = after.unwrap_or((&Value::Nil, &Value::Nil));

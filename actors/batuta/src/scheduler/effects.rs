@@ -1,8 +1,8 @@
 //! Performs the effects that need no node.
 
 use super::process::{
-    Envelope, LocalProcess, MAILBOX_BYTES_MAX, PROCESSES_MAX, PendingCall, ProcessId, ProcessRole,
-    ProcessTask, ProcessWait, id_in,
+    LocalMessage, LocalProcess, MAILBOX_BYTES_MAX, PROCESSES_MAX, ProcessId, ProcessRole,
+    ProcessTask, ProcessWait, WaitingCall, id_in,
 };
 use super::{LocalScheduler, LocalTimer, LocalWorld, SCRIPT};
 use crate::effect::{ActorTarget, ProgramEffect};
@@ -65,7 +65,7 @@ impl<W: LocalWorld> LocalScheduler<W> {
             ProgramEffect::Reply { to, value } => {
                 let call = match to {
                     Some(address) => Some(
-                        PendingCall::parse(&address)
+                        WaitingCall::parse(&address)
                             .ok_or("reply needs the result of `(caller)`, not an actor")?,
                     ),
                     None => self.processes[&id].caller,
@@ -313,12 +313,12 @@ impl<W: LocalWorld> LocalScheduler<W> {
         };
         let number = self.next_number();
         self.processes.entry(to).and_modify(|process| _ = process.callers.insert(id, number));
-        self.deliver(to, message, Some(PendingCall { caller: id, number }));
+        self.deliver(to, message, Some(WaitingCall { caller: id, number }));
         self.wait(id, ProcessWait::Reply(number), Some(timeout_ms))
     }
 
     /// Gives a result to a call, if its caller still waits for it.
-    pub(super) fn answer(&mut self, call: PendingCall, result: Value) {
+    pub(super) fn answer(&mut self, call: WaitingCall, result: Value) {
         let wait = self.processes.get(&call.caller).and_then(|process| process.wait.as_ref());
         if matches!(wait, Some(ProcessWait::Reply(number)) if *number == call.number) {
             self.wake(call.caller, Ok(result));
@@ -351,14 +351,14 @@ impl<W: LocalWorld> LocalScheduler<W> {
         None
     }
 
-    fn deliver(&mut self, to: ProcessId, message: Value, caller: Option<PendingCall>) {
+    fn deliver(&mut self, to: ProcessId, message: Value, caller: Option<WaitingCall>) {
         let Some(process) = self.processes.get_mut(&to) else { return };
         if matches!(process.role, ProcessRole::Supervisor(_)) {
             process.dropped += 1;
             return;
         }
         process.mailbox_bytes += message.size_bytes();
-        process.mailbox.push_back(Envelope { message: message.clone(), caller });
+        process.mailbox.push_back(LocalMessage { message: message.clone(), caller });
         match process.wait {
             Some(ProcessWait::Message(index)) if index + 1 == process.mailbox.len() => {
                 self.wake(to, Ok(Value::vector([message])))

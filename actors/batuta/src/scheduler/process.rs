@@ -13,14 +13,14 @@ pub(super) type ProcessId = u64;
 
 /// A call that waits for its reply.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct PendingCall {
+pub(super) struct WaitingCall {
     pub(super) caller: ProcessId,
     pub(super) number: u64,
 }
 
-pub(super) struct Envelope {
+pub(super) struct LocalMessage {
     pub(super) message: Value,
-    pub(super) caller: Option<PendingCall>,
+    pub(super) caller: Option<WaitingCall>,
 }
 
 pub(super) enum ProcessRole {
@@ -77,12 +77,12 @@ pub(super) struct LocalProcess {
     /// The reason, once it has begun to end.
     pub(super) ending: Option<Value>,
 
-    pub(super) mailbox: VecDeque<Envelope>,
+    pub(super) mailbox: VecDeque<LocalMessage>,
     pub(super) mailbox_bytes: usize,
     /// The processes that wait for room in the mailbox.
     pub(super) senders: VecDeque<ProcessId>,
     /// The call that `reply` answers.
-    pub(super) caller: Option<PendingCall>,
+    pub(super) caller: Option<WaitingCall>,
     /// The latest call of each process that has called this one.
     pub(super) callers: BTreeMap<ProcessId, u64>,
     pub(super) handled: usize,
@@ -157,13 +157,13 @@ pub(super) fn id_in(address: &str) -> Option<ProcessId> {
     address.rsplit_once('.')?.1.parse().ok()
 }
 
-impl PendingCall {
+impl WaitingCall {
     pub(super) fn address(self) -> String {
         format!("call {} of {}", self.number, self.caller)
     }
 
-    pub(super) fn parse(address: &str) -> Option<PendingCall> {
+    pub(super) fn parse(address: &str) -> Option<WaitingCall> {
         let (number, caller) = address.strip_prefix("call ")?.split_once(" of ")?;
-        Some(PendingCall { caller: caller.parse().ok()?, number: number.parse().ok()? })
+        Some(WaitingCall { caller: caller.parse().ok()?, number: number.parse().ok()? })
     }
 }

@@ -1,7 +1,7 @@
 //! The end of a process and its consequences: `terminate`, monitors, links and restarts.
 
 use super::process::{
-    LocalProcess, LocalSupervisor, PendingCall, ProcessId, ProcessRole, ProcessTask, ProcessWait,
+    LocalProcess, LocalSupervisor, ProcessId, ProcessRole, ProcessTask, ProcessWait, WaitingCall,
     id_in,
 };
 use super::{LocalScheduler, LocalWorld, SCRIPT};
@@ -185,7 +185,7 @@ impl<W: LocalWorld> LocalScheduler<W> {
         }
         for (caller, number) in process.callers {
             self.answer(
-                PendingCall { caller, number },
+                WaitingCall { caller, number },
                 Value::error(Value::keyword("actor-ended")),
             );
         }
