@@ -55,5 +55,5 @@ pub use group_state::{
 };
 pub use knowledge::GroupKnowledge;
 pub use network::{MESSAGE_BYTES_MAX, PeerUnreachable, RaftTransport};
-pub use replica::{InitialStateFn, ReplicaArguments, replica_child};
+pub use replica::{InitialStateFn, RaftReplicaArguments, replica_child};
 pub use state_machine::{SnapshotFn, StateMachine, StateMachineFactory};

@@ -38,7 +38,7 @@ pub type InitialStateFn = Arc<dyn Fn() -> Result<Option<Vec<u8>>, String> + Send
 
 /// What a replica needs.
 #[derive(Clone)]
-pub struct ReplicaArguments {
+pub struct RaftReplicaArguments {
     /// The handle of the group. Each handle has one replica.
     pub group: RaftGroup,
     /// This node as a member.
@@ -61,17 +61,17 @@ pub struct ReplicaArguments {
 }
 
 /// The replica as a child of a supervisor.
-pub fn replica_child(arguments: ReplicaArguments) -> ChildSpec {
+pub fn replica_child(arguments: RaftReplicaArguments) -> ChildSpec {
     let start = move |context: ChildContext| {
         let arguments = (arguments.clone(), context.vitals());
-        Actor::spawn_linked(None, Replica, arguments, context.supervisor())
+        Actor::spawn_linked(None, RaftReplica, arguments, context.supervisor())
     };
-    ChildSpec::new::<ReplicaMessage, _, _>("replica", "replica", start)
+    ChildSpec::new::<RaftReplicaMessage, _, _>("replica", "replica", start)
         .shutdown_timeout(SHUTDOWN_TIMEOUT)
 }
 
 #[derive(RactorMessage)]
-pub(crate) enum ReplicaMessage {
+pub(crate) enum RaftReplicaMessage {
     /// Other replicas have told what they know.
     Learned,
     Admitted,
@@ -80,16 +80,16 @@ pub(crate) enum ReplicaMessage {
     Observe(RpcReplyPort<ActorSnapshot>),
 }
 
-impl From<Observe> for ReplicaMessage {
-    fn from(Observe(reply): Observe) -> ReplicaMessage {
-        ReplicaMessage::Observe(reply)
+impl From<Observe> for RaftReplicaMessage {
+    fn from(Observe(reply): Observe) -> RaftReplicaMessage {
+        RaftReplicaMessage::Observe(reply)
     }
 }
 
-pub(crate) struct Replica;
+pub(crate) struct RaftReplica;
 
-pub(crate) struct ReplicaState {
-    arguments: ReplicaArguments,
+pub(crate) struct RaftReplicaState {
+    arguments: RaftReplicaArguments,
     vitals: Vitals,
     /// Until the replica is admitted.
     storage: Option<GroupStorage>,
@@ -99,16 +99,16 @@ pub(crate) struct ReplicaState {
     _published: PublishedState,
 }
 
-impl Actor for Replica {
-    type Msg = ReplicaMessage;
-    type State = ReplicaState;
-    type Arguments = (ReplicaArguments, Vitals);
+impl Actor for RaftReplica {
+    type Msg = RaftReplicaMessage;
+    type State = RaftReplicaState;
+    type Arguments = (RaftReplicaArguments, Vitals);
 
     async fn pre_start(
         &self,
-        myself: ActorRef<ReplicaMessage>,
-        (arguments, vitals): (ReplicaArguments, Vitals),
-    ) -> Result<ReplicaState, ActorProcessingErr> {
+        myself: ActorRef<RaftReplicaMessage>,
+        (arguments, vitals): (RaftReplicaArguments, Vitals),
+    ) -> Result<RaftReplicaState, ActorProcessingErr> {
         if let DiskHealth::Failed { cause } = arguments.health.get() {
             return Err(format!("the data directory failed in this process ({cause})").into());
         }
@@ -117,7 +117,7 @@ impl Actor for Replica {
         let published = PublishedState(Arc::clone(&shared));
         let admission = AdmissionTask(tokio::spawn(wait_for_admission(shared, myself)));
         vitals.set_state("waiting");
-        Ok(ReplicaState {
+        Ok(RaftReplicaState {
             arguments,
             vitals,
             storage,
@@ -129,16 +129,16 @@ impl Actor for Replica {
 
     async fn handle(
         &self,
-        myself: ActorRef<ReplicaMessage>,
-        message: ReplicaMessage,
-        state: &mut ReplicaState,
+        myself: ActorRef<RaftReplicaMessage>,
+        message: RaftReplicaMessage,
+        state: &mut RaftReplicaState,
     ) -> Result<(), ActorProcessingErr> {
         state.vitals.handled();
         match message {
-            ReplicaMessage::Learned => state.learn().await,
-            ReplicaMessage::Admitted => state.start_core(myself).await,
-            ReplicaMessage::CoreEnded(reason) => Err(reason.into()),
-            ReplicaMessage::Observe(reply) => {
+            RaftReplicaMessage::Learned => state.learn().await,
+            RaftReplicaMessage::Admitted => state.start_core(myself).await,
+            RaftReplicaMessage::CoreEnded(reason) => Err(reason.into()),
+            RaftReplicaMessage::Observe(reply) => {
                 state.observe(reply);
                 Ok(())
             }
@@ -147,8 +147,8 @@ impl Actor for Replica {
 
     async fn post_stop(
         &self,
-        _: ActorRef<ReplicaMessage>,
-        state: &mut ReplicaState,
+        _: ActorRef<RaftReplicaMessage>,
+        state: &mut RaftReplicaState,
     ) -> Result<(), ActorProcessingErr> {
         if let Some(core) = state.core.take() {
             core.stop().await;
@@ -158,7 +158,7 @@ impl Actor for Replica {
 }
 
 /// Tells the replica when it learns something, and finally that it is admitted.
-async fn wait_for_admission(shared: Arc<RaftGroupShared>, replica: ActorRef<ReplicaMessage>) {
+async fn wait_for_admission(shared: Arc<RaftGroupShared>, replica: ActorRef<RaftReplicaMessage>) {
     let (mut admission, mut learned) = (shared.admission.subscribe(), shared.learned.subscribe());
     // The process may have learned something before this replica was started.
     learned.mark_changed();
@@ -166,18 +166,18 @@ async fn wait_for_admission(shared: Arc<RaftGroupShared>, replica: ActorRef<Repl
     loop {
         let message = tokio::select! {
             _ = admission.wait_for(|admission| ignored || admission.is_some()) => {
-                ReplicaMessage::Admitted
+                RaftReplicaMessage::Admitted
             }
-            _ = learned.changed() => ReplicaMessage::Learned,
+            _ = learned.changed() => RaftReplicaMessage::Learned,
         };
-        let is_last = matches!(message, ReplicaMessage::Admitted);
+        let is_last = matches!(message, RaftReplicaMessage::Admitted);
         if replica.cast(message).is_err() || is_last {
             return;
         }
     }
 }
 
-impl ReplicaState {
+impl RaftReplicaState {
     /// Stores what other replicas know, until this replica takes part.
     async fn learn(&mut self) -> Result<(), ActorProcessingErr> {
         let RaftGroupShared { learned, mutation, state, .. } = &*self.arguments.group.0;
@@ -192,12 +192,12 @@ impl ReplicaState {
 
     async fn start_core(
         &mut self,
-        myself: ActorRef<ReplicaMessage>,
+        myself: ActorRef<RaftReplicaMessage>,
     ) -> Result<(), ActorProcessingErr> {
         let mut learned = self.arguments.group.0.learned.subscribe();
         self.learn().await?;
         let Some(mut storage) = self.storage.take() else { return Ok(()) };
-        let ReplicaArguments { group, me, timing, clock, .. } = &self.arguments;
+        let RaftReplicaArguments { group, me, timing, clock, .. } = &self.arguments;
         if !group.0.mutation.is(RaftMutation::KnowledgeIgnored) {
             let last = learned.borrow_and_update().last();
             storage.log.tail().prefer(last, clock.monotonic() + timing.election_timeout * 10);

@@ -1,6 +1,6 @@
 //! Opening the storage of a group, and running openraft with the tasks around it.
 
-use super::{ReplicaArguments, ReplicaMessage};
+use super::{RaftReplicaArguments, RaftReplicaMessage};
 use crate::active_replica::ActiveReplica;
 use crate::client_requests::{QUEUE_MAX, run_leadership_checks, run_proposals};
 use crate::codec::encode;
@@ -42,9 +42,9 @@ pub(super) struct GroupStorage {
 
 /// Waits until an earlier core of the group has ended, and restores the group from its storage.
 pub(super) async fn open_group(
-    arguments: &ReplicaArguments,
+    arguments: &RaftReplicaArguments,
 ) -> Result<GroupStorage, ActorProcessingErr> {
-    let ReplicaArguments { group, logs, state_machine, .. } = arguments;
+    let RaftReplicaArguments { group, logs, state_machine, .. } = arguments;
     // Opening the log makes writes of the earlier core fail.
     let (storage, mut stored) = logs.open(group.0.id.0).await?;
     let guard =
@@ -109,12 +109,12 @@ pub(super) struct RunningCore {
 
 impl RunningCore {
     pub(super) async fn start(
-        arguments: &ReplicaArguments,
+        arguments: &RaftReplicaArguments,
         storage: GroupStorage,
         learned: watch::Receiver<GroupKnowledge>,
-        actor: ActorRef<ReplicaMessage>,
+        actor: ActorRef<RaftReplicaMessage>,
     ) -> Result<RunningCore, ActorProcessingErr> {
-        let ReplicaArguments { group, me, transport, timing, clock, .. } = arguments;
+        let RaftReplicaArguments { group, me, transport, timing, clock, .. } = arguments;
         let (id, mutation, tail) = (me.replica(), group.0.mutation, storage.log.tail());
         let network = PeerNetwork {
             transport: Arc::clone(transport),
@@ -147,7 +147,7 @@ impl RunningCore {
         tasks.spawn(async move {
             let compaction = LogCompaction::new(raft, tail);
             let reason = publish_state(followed, state, compaction, covered_index, learned).await;
-            let _ = actor.cast(ReplicaMessage::CoreEnded(reason));
+            let _ = actor.cast(RaftReplicaMessage::CoreEnded(reason));
         });
         group.0.replica.send_replace(Some(Arc::clone(&replica)));
         Ok(RunningCore { replica, _tasks: tasks })

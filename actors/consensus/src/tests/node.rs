@@ -4,7 +4,7 @@ use super::command_history::{History, HistoryMachine};
 use super::test_network::{TestNetwork, TestTransport};
 use crate::mutation::{ActiveMutation, RaftMutation};
 use crate::{
-    ElectionTiming, RaftGroup, RaftGroupId, RaftMember, ReplicaAdmission, ReplicaArguments,
+    ElectionTiming, RaftGroup, RaftGroupId, RaftMember, RaftReplicaArguments, ReplicaAdmission,
     replica_child,
 };
 use pyralog_behaviour::{RestartIntensity, SupervisionTree, Supervisor, SupervisorSpec};
@@ -66,7 +66,7 @@ impl Node {
         let health = HealthLatch::default();
         let logs = RaftLogs::start(Arc::clone(&self.disk), &self.file, health.clone());
         let made = Arc::clone(&history);
-        let arguments = ReplicaArguments {
+        let arguments = RaftReplicaArguments {
             group: group.clone(),
             me: self.member.clone(),
             logs: logs.unwrap(),
