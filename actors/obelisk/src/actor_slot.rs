@@ -12,15 +12,15 @@ use std::time::Duration;
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Clones share the reference.
-pub(crate) struct ActorSlot<M> {
+pub(crate) struct ObeliskActorSlot<M> {
     name: &'static str,
     actor: Arc<Mutex<Option<ActorRef<M>>>>,
 }
 
-impl<M: Message> ActorSlot<M> {
+impl<M: Message> ObeliskActorSlot<M> {
     /// An empty slot. `name` appears in errors: `the directory`.
-    pub(crate) fn new(name: &'static str) -> ActorSlot<M> {
-        ActorSlot { name, actor: Arc::default() }
+    pub(crate) fn new(name: &'static str) -> ObeliskActorSlot<M> {
+        ObeliskActorSlot { name, actor: Arc::default() }
     }
 
     pub(crate) fn set(&self, actor: ActorRef<M>) {
@@ -82,15 +82,15 @@ impl<M: Message> ActorSlot<M> {
     }
 }
 
-impl<M> Clone for ActorSlot<M> {
-    fn clone(&self) -> ActorSlot<M> {
-        ActorSlot { name: self.name, actor: Arc::clone(&self.actor) }
+impl<M> Clone for ObeliskActorSlot<M> {
+    fn clone(&self) -> ObeliskActorSlot<M> {
+        ObeliskActorSlot { name: self.name, actor: Arc::clone(&self.actor) }
     }
 }
 
-impl<M> fmt::Debug for ActorSlot<M> {
+impl<M> fmt::Debug for ObeliskActorSlot<M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ActorSlot").field("name", &self.name).finish_non_exhaustive()
+        f.debug_struct("ObeliskActorSlot").field("name", &self.name).finish_non_exhaustive()
     }
 }
 
@@ -134,7 +134,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_change_without_an_answer_may_have_been_made() {
-        let slot = ActorSlot::new("the actor");
+        let slot = ObeliskActorSlot::new("the actor");
         let code = |answer: Result<(), ApiError>| answer.unwrap_err().code;
         assert_eq!(
             code(slot.change(TestMessage::Change).await),

@@ -8,7 +8,7 @@
 mod raise_round;
 
 use self::raise_round::{RaiseRound, RaiseStep, WaitingRequests};
-use crate::actor_slot::ActorSlot;
+use crate::actor_slot::ObeliskActorSlot;
 use crate::replicated_state::ReplicatedState;
 use pyralog_behaviour::{ActorSnapshot, Observe, Vitals};
 use pyralog_counter::slots::SlotSource;
@@ -68,7 +68,7 @@ pub(crate) struct ArenaArguments {
     pub(crate) store: StoreId,
     pub(crate) slots: Arc<dyn SlotSource>,
     pub(crate) options: ArenaOptions,
-    pub(crate) slot: ActorSlot<ArenaMessage>,
+    pub(crate) slot: ObeliskActorSlot<ArenaMessage>,
     /// Gets ranges of values from the leader.
     pub(crate) pharaoh: Pharaoh,
     /// Contains the modes of counters and the ends of their last ranges.

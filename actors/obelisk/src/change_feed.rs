@@ -1,7 +1,7 @@
 //! The actor that sends the directory to nodes that follow it: the next commands while they are in
 //! memory, or a snapshot in chunks. Every Obelisk does this.
 
-use crate::actor_slot::ActorSlot;
+use crate::actor_slot::ObeliskActorSlot;
 use crate::obelisk_group::ObeliskGroup;
 use pyralog_behaviour::{ActorSnapshot, Observe, Vitals};
 use pyralog_model::{ApiError, ErrorCode};
@@ -41,7 +41,7 @@ impl From<Observe> for ChangeFeedMessage {
 #[derive(Clone)]
 pub(crate) struct ChangeFeedArguments {
     pub(crate) group: ObeliskGroup,
-    pub(crate) slot: ActorSlot<ChangeFeedMessage>,
+    pub(crate) slot: ObeliskActorSlot<ChangeFeedMessage>,
     pub(crate) vitals: Vitals,
 }
 

@@ -4,7 +4,7 @@
 //! A claim holds the allocator's lock for reading. So after `close` no claim is under way, and the
 //! arena can be closed.
 
-use crate::actor_slot::ActorSlot;
+use crate::actor_slot::ObeliskActorSlot;
 use crate::arena::ArenaMessage;
 use pyralog_counter::{ClaimError, CounterHandle, RaiseRequest};
 use pyralog_model::{ApiError, CounterNumber, ErrorCode};
@@ -24,7 +24,7 @@ pub(crate) struct CounterAllocator(Arc<AllocatorShared>);
 struct AllocatorShared {
     /// The name in errors.
     name: &'static str,
-    arena: ActorSlot<ArenaMessage>,
+    arena: ObeliskActorSlot<ArenaMessage>,
     cache: RwLock<AllocatorCache>,
     claims: AtomicU64,
     issued: AtomicU64,
@@ -54,7 +54,10 @@ enum ClaimAttempt {
 }
 
 impl CounterAllocator {
-    pub(crate) fn new(name: &'static str, arena: ActorSlot<ArenaMessage>) -> CounterAllocator {
+    pub(crate) fn new(
+        name: &'static str,
+        arena: ObeliskActorSlot<ArenaMessage>,
+    ) -> CounterAllocator {
         CounterAllocator(Arc::new(AllocatorShared {
             name,
             arena,

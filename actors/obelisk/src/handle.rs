@@ -1,7 +1,7 @@
 //! The Obelisk as other code calls it: through `ObeliskHandle` within this process, and through
 //! `ClientService` over the control link. The handle outlives the actors.
 
-use crate::actor_slot::ActorSlot;
+use crate::actor_slot::ObeliskActorSlot;
 use crate::arena::ArenaMessage;
 use crate::change_feed::ChangeFeedMessage;
 use crate::counter_allocator::CounterAllocator;
@@ -66,10 +66,10 @@ pub(crate) struct ObeliskShared {
     pub(crate) issuance_guard: OnceLock<IssuanceGuard>,
 
     pub(crate) group: ObeliskGroup,
-    pub(crate) change_feed: ActorSlot<ChangeFeedMessage>,
-    pub(crate) membership: ActorSlot<MembershipMessage>,
+    pub(crate) change_feed: ObeliskActorSlot<ChangeFeedMessage>,
+    pub(crate) membership: ObeliskActorSlot<MembershipMessage>,
 
-    pub(crate) arena: ActorSlot<ArenaMessage>,
+    pub(crate) arena: ObeliskActorSlot<ArenaMessage>,
     pub(crate) producer_ids: CounterAllocator,
     pub(crate) epoch_labels: CounterAllocator,
     pub(crate) transaction_ids: CounterAllocator,
@@ -88,18 +88,18 @@ impl ObeliskHandle {
         let ObeliskLimits { commands_max, commands_bytes_max: bytes_max, .. } = limits;
         let recent = RecentCommandsLimits { commands_max, bytes_max };
         let group = ObeliskGroup::new(RaftGroup::new(RaftGroupId::OBELISKS), recent);
-        let arena = ActorSlot::new("the arena of counters");
+        let arena = ObeliskActorSlot::new("the arena of counters");
         let wall_clock = ObeliskClock::new(Arc::clone(&clock), group.state().hub().clone());
         let allocator = |name| CounterAllocator::new(name, arena.clone());
-        let id_service = ActorSlot::new("the Obelisk's lane of ids");
+        let id_service = ObeliskActorSlot::new("the Obelisk's lane of ids");
         ObeliskHandle(Arc::new(ObeliskShared {
             store,
             request_permits: Semaphore::new(limits.requests_max),
             follower_permits: Semaphore::new(limits.followers_max),
             limits,
             issuance_guard: OnceLock::new(),
-            change_feed: ActorSlot::new("the directory"),
-            membership: ActorSlot::new("the membership of Obelisks"),
+            change_feed: ObeliskActorSlot::new("the directory"),
+            membership: ObeliskActorSlot::new("the membership of Obelisks"),
             producer_ids: allocator("the service of producer ids"),
             epoch_labels: allocator("the service of epochs"),
             transaction_ids: allocator("the service of transactions"),

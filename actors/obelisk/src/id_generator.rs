@@ -5,7 +5,7 @@ mod service;
 
 pub(crate) use service::{IdService, IdServiceArguments, IdServiceMessage};
 
-use crate::actor_slot::ActorSlot;
+use crate::actor_slot::ObeliskActorSlot;
 use crate::counter_allocator::CounterAllocator;
 use crate::obelisk_clock::ObeliskClock;
 use pyralog_counter::{LaneIdError, LaneIdGenerator};
@@ -28,7 +28,7 @@ pub(crate) struct IdGenerator(Arc<GeneratorShared>);
 
 struct GeneratorShared {
     clock: ObeliskClock,
-    service: ActorSlot<IdServiceMessage>,
+    service: ObeliskActorSlot<IdServiceMessage>,
     lane: RwLock<Option<Arc<LaneIdGenerator>>>,
     /// The service was asked to prepare more ids, and has not finished.
     prepare_requested: AtomicBool,
@@ -42,7 +42,7 @@ struct GeneratorShared {
 impl IdGenerator {
     pub(crate) fn new(
         clock: ObeliskClock,
-        service: ActorSlot<IdServiceMessage>,
+        service: ObeliskActorSlot<IdServiceMessage>,
         id_count: CounterAllocator,
     ) -> IdGenerator {
         IdGenerator(Arc::new(GeneratorShared {
@@ -128,7 +128,7 @@ impl IdGenerator {
         &self.0.clock
     }
 
-    fn service(&self) -> &ActorSlot<IdServiceMessage> {
+    fn service(&self) -> &ObeliskActorSlot<IdServiceMessage> {
         &self.0.service
     }
 

@@ -20,7 +20,7 @@
 //! - [`ObeliskHandle`], [`ClientService`]: the Obelisk for this process and for other nodes;
 //!   `requests`: executes requests; `actor_slot`: references to its actors.
 //! - `obelisk_group`: the Raft group; `replicated_state`: the directory and the ledger that it
-//!   replicates; `membership`, [`PeerTransport`]: the other Obelisks; `group_marker`: detects a lost
+//!   replicates; `membership`, [`ObeliskPeerTransport`]: the other Obelisks; `group_marker`: detects a lost
 //!   disk.
 //! - `change_feed`, `recent_commands`: send the directory to nodes that follow it.
 //! - `arena`: the file with all counters; `counter_allocator`, `counter_service`: issue their
@@ -53,6 +53,6 @@ mod obelisk_clock;
 mod timestamp_oracle;
 
 pub use handle::{ClientService, ObeliskHandle, ObeliskLimits};
-pub use membership::PeerService;
+pub use membership::ObeliskPeerService;
 pub use obelisk::{ObeliskArguments, obelisk_child};
-pub use peer_transport::{LinkTransport, PEER_SERVICE, PeerTransport};
+pub use peer_transport::{LinkTransport, ObeliskPeerTransport, PEER_SERVICE};

@@ -11,16 +11,16 @@ mod discovery;
 mod hello;
 mod peer_service;
 
-pub use peer_service::PeerService;
+pub use peer_service::ObeliskPeerService;
 
 use self::changes::MembershipChanges;
 use self::discovery::{
     JoinDecision, PeerReply, decide_for_member, decide_for_new, discovered_stores,
 };
 use self::hello::{ObeliskHello, ObeliskHelloReply, decode, encode};
-use crate::actor_slot::ActorSlot;
+use crate::actor_slot::ObeliskActorSlot;
 use crate::obelisk_group::ObeliskGroup;
-use crate::peer_transport::{HELLO, PeerTransport};
+use crate::peer_transport::{HELLO, ObeliskPeerTransport};
 use futures::future::join_all;
 use pyralog_behaviour::{ActorSnapshot, Observe, Vitals};
 use pyralog_consensus::{RaftMember, RaftRole, ReplicaAdmission};
@@ -77,7 +77,7 @@ impl From<Observe> for MembershipMessage {
 #[derive(Clone)]
 pub(crate) struct MembershipArguments {
     pub(crate) group: ObeliskGroup,
-    pub(crate) transport: Arc<dyn PeerTransport>,
+    pub(crate) transport: Arc<dyn ObeliskPeerTransport>,
     /// This Obelisk, with the address at which others reach it.
     pub(crate) me: RaftMember,
     /// The addresses of the Obelisks in the configuration.
@@ -88,7 +88,7 @@ pub(crate) struct MembershipArguments {
     pub(crate) cluster: ClusterId,
     /// Writes the marker file, which proves that this Obelisk has belonged to a group.
     pub(crate) mark: Arc<dyn Fn() -> std::io::Result<()> + Send + Sync>,
-    pub(crate) slot: ActorSlot<MembershipMessage>,
+    pub(crate) slot: ObeliskActorSlot<MembershipMessage>,
     pub(crate) vitals: Vitals,
 }
 
@@ -330,7 +330,7 @@ fn mark_when_used(
 }
 
 async fn say_hello(
-    transport: &dyn PeerTransport,
+    transport: &dyn ObeliskPeerTransport,
     endpoint: &str,
     me: StoreId,
     call: &[u8],

@@ -20,10 +20,10 @@ use crate::group_marker;
 use crate::handle::ObeliskHandle;
 use crate::id_generator::{IdService, IdServiceArguments, IdServiceMessage};
 use crate::membership::{MembershipActor, MembershipArguments, MembershipMessage};
-use crate::peer_transport::{GroupTransport, PeerTransport};
+use crate::peer_transport::{GroupTransport, ObeliskPeerTransport};
 use crate::replicated_state::ObeliskStateMachine;
 use pyralog_behaviour::{ChildContext, ChildSpec, RestartIntensity, SupervisorSpec};
-use pyralog_consensus::{ElectionTiming, RaftMember, ReplicaArguments, replica_child};
+use pyralog_consensus::{ElectionTiming, RaftMember, RaftReplicaArguments, replica_child};
 use pyralog_counter::ArenaOptions;
 use pyralog_counter::slots::SlotSource;
 use pyralog_disk::{HealthLatch, RaftLogs};
@@ -59,7 +59,7 @@ pub struct ObeliskArguments {
     /// The addresses of the Obelisks in the configuration. This one may be among them.
     pub endpoints: Vec<String>,
     /// Calls the other Obelisks.
-    pub transport: Arc<dyn PeerTransport>,
+    pub transport: Arc<dyn ObeliskPeerTransport>,
     /// The tokens of this start and of earlier ones.
     pub tokens: Vec<StartToken>,
     /// The id of the cluster, if it has to be founded.
@@ -93,7 +93,7 @@ fn replica(arguments: &ObeliskArguments) -> ChildSpec {
     let group = &arguments.handle.shared().group;
     let state = group.state().clone();
     let (disk, data_dir) = (Arc::clone(&arguments.disk), arguments.data_dir.clone());
-    replica_child(ReplicaArguments {
+    replica_child(RaftReplicaArguments {
         group: group.raft().clone(),
         me: arguments.me.clone(),
         logs: arguments.logs.clone(),

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// The service number of `PeerService` on the control links.
+/// The service number of `ObeliskPeerService` on the control links.
 pub const PEER_SERVICE: u16 = 2;
 
 /// The first byte of a call that contains a Raft message.
@@ -19,7 +19,7 @@ pub(crate) const RAFT_MESSAGE: u8 = 0;
 pub(crate) const HELLO: u8 = 1;
 
 /// Calls other Obelisks by their addresses.
-pub trait PeerTransport: Send + Sync + 'static {
+pub trait ObeliskPeerTransport: Send + Sync + 'static {
     /// Calls `PEER_SERVICE` at `endpoint`, without retries.
     fn call(
         &self,
@@ -46,7 +46,7 @@ impl LinkTransport {
     }
 }
 
-impl PeerTransport for LinkTransport {
+impl ObeliskPeerTransport for LinkTransport {
     fn call(
         &self,
         endpoint: &str,
@@ -85,7 +85,7 @@ impl PeerTransport for LinkTransport {
 }
 
 /// Carries Raft messages. A member is reached only if its own store answers at its address.
-pub(crate) struct GroupTransport(pub(crate) Arc<dyn PeerTransport>);
+pub(crate) struct GroupTransport(pub(crate) Arc<dyn ObeliskPeerTransport>);
 
 impl RaftTransport for GroupTransport {
     fn call(

@@ -7,8 +7,8 @@ use pyralog_counter::slots::MappedSource;
 use pyralog_disk::{HealthLatch, RaftLogs};
 use pyralog_model::{ClusterId, StartToken};
 use pyralog_obelisk::{
-    ClientService, LinkTransport, ObeliskArguments, ObeliskHandle, ObeliskLimits, PEER_SERVICE,
-    PeerService, obelisk_child,
+    ClientService, LinkTransport, ObeliskArguments, ObeliskHandle, ObeliskLimits,
+    ObeliskPeerService, PEER_SERVICE, obelisk_child,
 };
 use pyralog_pharaoh::{OBELISK_SERVICE, ObeliskEndpoint, Pharaoh};
 use ractor::SpawnErr;
@@ -36,7 +36,7 @@ impl LocalObelisk {
         };
         let mut tokens = arguments.registration.presented.clone();
         tokens.push(arguments.registration.next);
-        let peer_service = PeerService::new(&handle, me.clone(), tokens.clone());
+        let peer_service = ObeliskPeerService::new(&handle, me.clone(), tokens.clone());
         arguments.links.serve(OBELISK_SERVICE, Arc::new(ClientService::new(handle.clone())));
         arguments.links.serve(PEER_SERVICE, Arc::new(peer_service));
         LocalObelisk { handle, settings: settings.clone(), me, tokens }

@@ -2,7 +2,7 @@
 //! Each change may be repeated.
 
 use crate::obelisk_group::{ObeliskGroup, api_error};
-use crate::peer_transport::PeerTransport;
+use crate::peer_transport::ObeliskPeerTransport;
 use pyralog_consensus::{RaftGroupState, RaftMember};
 use pyralog_directory::{Directory, DirectoryCommand, NodeEntry};
 use pyralog_model::{ApiError, ErrorCode, NodeName, StoreId};
@@ -19,14 +19,14 @@ type Reply = RpcReplyPort<Result<Vec<ObeliskView>, ApiError>>;
 #[derive(Clone)]
 pub(super) struct MembershipChanges {
     group: ObeliskGroup,
-    transport: Arc<dyn PeerTransport>,
+    transport: Arc<dyn ObeliskPeerTransport>,
     me: StoreId,
 }
 
 impl MembershipChanges {
     pub(super) fn new(
         group: ObeliskGroup,
-        transport: Arc<dyn PeerTransport>,
+        transport: Arc<dyn ObeliskPeerTransport>,
         me: StoreId,
     ) -> MembershipChanges {
         MembershipChanges { group, transport, me }

@@ -11,17 +11,21 @@ use pyralog_model::{StartToken, StoreId};
 
 /// Serves the other Obelisks over the control link, under `PEER_SERVICE`.
 #[derive(Clone)]
-pub struct PeerService {
+pub struct ObeliskPeerService {
     group: ObeliskGroup,
     me: RaftMember,
     tokens: Vec<StartToken>,
 }
 
-impl PeerService {
+impl ObeliskPeerService {
     /// The service of the Obelisk behind `handle`. `me` has the address at which others reach it,
     /// `tokens` are the tokens of this start and of earlier ones.
-    pub fn new(handle: &ObeliskHandle, me: RaftMember, tokens: Vec<StartToken>) -> PeerService {
-        PeerService { group: handle.shared().group.clone(), me, tokens }
+    pub fn new(
+        handle: &ObeliskHandle,
+        me: RaftMember,
+        tokens: Vec<StartToken>,
+    ) -> ObeliskPeerService {
+        ObeliskPeerService { group: handle.shared().group.clone(), me, tokens }
     }
 
     /// `None` while this Obelisk has not read its own state.
@@ -38,7 +42,7 @@ impl PeerService {
     }
 }
 
-impl LinkService for PeerService {
+impl LinkService for ObeliskPeerService {
     fn call(&self, body: Vec<u8>) -> ServiceFuture {
         let this = self.clone();
         Box::pin(async move {

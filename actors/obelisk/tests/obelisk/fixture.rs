@@ -13,7 +13,9 @@ use pyralog_model::{
     ApiError, ClusterId, CounterMode, CounterNumber, ErrorCode, Incarnation, NodeName, NodeNumber,
     SCARAB_EPOCH_MS, ScarabId, StartToken, StoreId,
 };
-use pyralog_obelisk::{ObeliskArguments, ObeliskHandle, ObeliskLimits, PeerService, obelisk_child};
+use pyralog_obelisk::{
+    ObeliskArguments, ObeliskHandle, ObeliskLimits, ObeliskPeerService, obelisk_child,
+};
 use pyralog_pharaoh::{
     CounterView, NodeMembership, NodeStart, ObeliskEndpoint, ObeliskRequest, ObeliskResponse,
     ObeliskResult, ObeliskService, Pharaoh, PharaohOptions,
@@ -139,7 +141,7 @@ impl Fixture {
         };
         let mut tokens = self.start.presented.clone();
         tokens.push(self.start.next);
-        let peer_service = PeerService::new(&handle, me.clone(), tokens.clone());
+        let peer_service = ObeliskPeerService::new(&handle, me.clone(), tokens.clone());
         self.network.connect(&me, Arc::new(peer_service), Arc::new(handle.clone()));
         let own = ObeliskEndpoint { name: me.name.clone(), service: Arc::new(handle.clone()) };
         let mut endpoints = vec![own];

@@ -4,7 +4,7 @@ use futures::future::BoxFuture;
 use pyralog_cluster::LinkService;
 use pyralog_consensus::{PeerUnreachable, RaftMember};
 use pyralog_model::{ApiError, StoreId};
-use pyralog_obelisk::{ObeliskHandle, PeerService, PeerTransport};
+use pyralog_obelisk::{ObeliskHandle, ObeliskPeerService, ObeliskPeerTransport};
 use pyralog_pharaoh::{ObeliskEndpoint, ObeliskFuture, ObeliskRequest, ObeliskService};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -25,7 +25,7 @@ struct State {
 
 struct ConnectedObelisk {
     store: StoreId,
-    peer_service: Arc<PeerService>,
+    peer_service: Arc<ObeliskPeerService>,
     handle: Arc<ObeliskHandle>,
 }
 
@@ -54,7 +54,7 @@ impl TestNetwork {
     pub fn connect(
         &self,
         me: &RaftMember,
-        peer_service: Arc<PeerService>,
+        peer_service: Arc<ObeliskPeerService>,
         handle: Arc<ObeliskHandle>,
     ) {
         let mut state = self.state();
@@ -107,7 +107,7 @@ pub struct TestTransport {
     from: StoreId,
 }
 
-impl PeerTransport for TestTransport {
+impl ObeliskPeerTransport for TestTransport {
     fn call(
         &self,
         endpoint: &str,
