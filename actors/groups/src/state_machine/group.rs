@@ -2,7 +2,7 @@
 
 use super::context::CoordinatorContext;
 use super::input::{CallerId, GroupResponse, WriteId};
-use super::member::Member;
+use super::member::GroupMemberState;
 use super::timers::Timer;
 use crate::mutation::GroupMutation;
 use crate::protocol::{GroupError, GroupHeartbeat, GroupState};
@@ -22,7 +22,7 @@ pub(super) struct Group {
     /// The assignor. Empty if there are no members.
     pub(super) protocol: String,
     pub(super) leader: Option<String>,
-    pub(super) members: BTreeMap<String, Member>,
+    pub(super) members: BTreeMap<String, GroupMemberState>,
     /// The member ids of static members by their instance ids.
     pub(super) instances: BTreeMap<String, String>,
     /// Ids of new members that have not joined with them yet.
@@ -87,7 +87,7 @@ impl Group {
         &mut self,
         member: &str,
         instance: Option<&str>,
-    ) -> Result<&mut Member, GroupError> {
+    ) -> Result<&mut GroupMemberState, GroupError> {
         if let Some(instance) = instance {
             let owner = self.instances.get(instance).ok_or(GroupError::UnknownMember)?;
             if owner != member {
@@ -119,7 +119,7 @@ impl Group {
     pub(super) fn rebalance_timeout(&self, context: &CoordinatorContext) -> Duration {
         let has_no_minimum = context.has(GroupMutation::ZeroRebalanceTimeout)
             || context.has(GroupMutation::TickTakesNewTimers);
-        let timeout = |member: &Member| match has_no_minimum {
+        let timeout = |member: &GroupMemberState| match has_no_minimum {
             true => member.rebalance_timeout,
             false => member.effective_rebalance_timeout(),
         };
@@ -143,7 +143,7 @@ impl Group {
         let protocols = leader.protocols.iter().map(|(name, _)| name.as_str());
         let candidates: Vec<&str> =
             protocols.filter(|name| self.is_supported_by_all(name)).collect();
-        let vote = |member: &Member| {
+        let vote = |member: &GroupMemberState| {
             let is_candidate = |(name, _): &&(String, Bytes)| candidates.contains(&name.as_str());
             member.protocols.iter().find(is_candidate).map(|(name, _)| name.clone())
         };
@@ -159,7 +159,7 @@ impl Group {
         &mut self,
         context: &mut CoordinatorContext,
         id: &str,
-    ) -> Option<Member> {
+    ) -> Option<GroupMemberState> {
         let mut member = self.members.remove(id)?;
         context.timers.cancel(&Timer::Session(self.name.clone(), id.to_owned()));
         for caller in member.take_callers() {

@@ -5,7 +5,7 @@ use super::GroupCoordinator;
 use super::context::CoordinatorContext;
 use super::group::Group;
 use super::input::CoordinatorTime;
-use super::member::{Member, ProtocolBytes};
+use super::member::{GroupMemberState, ProtocolBytes};
 use super::timers::{Timer, Timers};
 use crate::mutation::PlantedMutation;
 use crate::protocol::GroupState;
@@ -66,7 +66,9 @@ impl Group {
             if let Some(instance) = &member.instance {
                 group.instances.insert(instance.clone(), member.member.clone());
             }
-            group.members.insert(member.member.clone(), Member::load(member, protocol_bytes));
+            group
+                .members
+                .insert(member.member.clone(), GroupMemberState::load(member, protocol_bytes));
         }
         group.state = match (generation.members.is_empty(), generation.assigned) {
             (true, _) => GroupState::Empty,

@@ -15,12 +15,12 @@ use std::time::Duration;
 const REBALANCE_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
-pub(super) struct Member {
+pub(super) struct GroupMemberState {
     pub(super) instance: Option<String>,
     pub(super) client_id: String,
     pub(super) client_host: String,
     pub(super) session_timeout: Duration,
-    /// As the client requests it; see [`Member::effective_rebalance_timeout`].
+    /// As the client requests it; see [`GroupMemberState::effective_rebalance_timeout`].
     pub(super) rebalance_timeout: Duration,
     pub(super) protocols: MemberProtocols,
     pub(super) assignment: Bytes,
@@ -36,9 +36,9 @@ pub(super) struct Member {
     pub(super) session_expires: MonotonicTime,
 }
 
-impl Member {
-    pub(super) fn new(join: JoinGroup, knows_id: bool, total: &ProtocolBytes) -> Member {
-        Member {
+impl GroupMemberState {
+    pub(super) fn new(join: JoinGroup, knows_id: bool, total: &ProtocolBytes) -> GroupMemberState {
+        GroupMemberState {
             instance: join.instance,
             client_id: join.client_id,
             client_host: join.client_host,
@@ -132,10 +132,10 @@ impl Member {
         }
     }
 
-    pub(super) fn load(stored: &StoredMember, total: &ProtocolBytes) -> Member {
+    pub(super) fn load(stored: &StoredMember, total: &ProtocolBytes) -> GroupMemberState {
         let protocols = stored.protocols.iter().cloned();
         let protocols = protocols.map(|(name, metadata)| (name, metadata.0)).collect();
-        Member {
+        GroupMemberState {
             instance: stored.instance.clone(),
             client_id: stored.client_id.clone(),
             // Older records have the leading slash of Kafka's DescribeGroups response.

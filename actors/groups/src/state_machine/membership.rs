@@ -4,7 +4,7 @@ use super::GroupCoordinator;
 use super::context::CoordinatorContext;
 use super::group::Group;
 use super::input::{CallerId, GroupResponse};
-use super::member::{Member, protocol_bytes};
+use super::member::{GroupMemberState, protocol_bytes};
 use super::timers::Timer;
 use crate::coordinator_slot::overloaded;
 use crate::protocol::{
@@ -200,7 +200,7 @@ impl Group {
         }
         self.leader.get_or_insert_with(|| id.clone());
         let timeout = context.settings.new_member_timeout;
-        let mut member = Member::new(join, knows_id, &context.protocol_bytes);
+        let mut member = GroupMemberState::new(join, knows_id, &context.protocol_bytes);
         member.session_expires = context.now.monotonic + timeout;
         context.set_timer(Timer::Session(self.name.clone(), id.clone()), timeout);
         self.members.insert(id.clone(), member);

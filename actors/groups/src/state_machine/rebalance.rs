@@ -3,7 +3,7 @@
 use super::context::{AfterWrite, CoordinatorContext, not_written};
 use super::group::{AwaitedWrite, Group, InitialDelay};
 use super::input::{GroupResponse, WriteId};
-use super::member::Member;
+use super::member::GroupMemberState;
 use super::timers::Timer;
 use crate::mutation::GroupMutation;
 use crate::protocol::{GroupError, GroupState};
@@ -147,7 +147,7 @@ impl Group {
     fn remove_members(
         &mut self,
         context: &mut CoordinatorContext,
-        is_removed: impl Fn(&Member) -> bool,
+        is_removed: impl Fn(&GroupMemberState) -> bool,
     ) {
         let removed = self.members.iter().filter(|(_, member)| is_removed(member));
         let removed: Vec<String> = removed.map(|(id, _)| id.clone()).collect();
