@@ -26,7 +26,7 @@ pub(crate) struct QueryCatalog {
 
 impl QueryCatalog {
     pub(crate) fn new(
-        snapshot: Arc<Snapshot>,
+        snapshot: Arc<QuerySnapshot>,
         system: Arc<dyn SchemaProvider>,
         counters: Arc<AtomicQueryCounters>,
     ) -> QueryCatalog {
@@ -71,7 +71,7 @@ impl CatalogProviderList for SingleCatalogList {
 
 #[derive(Debug)]
 struct LogSchema {
-    snapshot: Arc<Snapshot>,
+    snapshot: Arc<QuerySnapshot>,
     counters: Arc<AtomicQueryCounters>,
 }
 
@@ -92,18 +92,18 @@ impl SchemaProvider for LogSchema {
     }
 }
 
-pub(crate) struct Snapshot {
+pub(crate) struct QuerySnapshot {
     shen: Shen,
     logs: BTreeMap<String, Arc<LogMetadata>>,
     /// The state of each partition, from when the query first used it.
     partitions: Mutex<BTreeMap<PartitionId, PartitionView>>,
 }
 
-impl Snapshot {
+impl QuerySnapshot {
     /// Takes the logs that the directory lists now.
-    pub(crate) fn new(shen: Shen) -> Snapshot {
+    pub(crate) fn new(shen: Shen) -> QuerySnapshot {
         let logs = shen.logs().into_iter().map(|log| (log.name.to_string(), log)).collect();
-        Snapshot { shen, logs, partitions: Mutex::default() }
+        QuerySnapshot { shen, logs, partitions: Mutex::default() }
     }
 
     pub(crate) fn shen(&self) -> &Shen {
@@ -143,8 +143,8 @@ impl Snapshot {
     }
 }
 
-impl std::fmt::Debug for Snapshot {
+impl std::fmt::Debug for QuerySnapshot {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Snapshot").field("logs", &self.logs.len()).finish_non_exhaustive()
+        f.debug_struct("QuerySnapshot").field("logs", &self.logs.len()).finish_non_exhaustive()
     }
 }

@@ -30,7 +30,7 @@ const BYTES_MAX: usize = 4 << 20;
 
 /// The data of a record that is in its batch header.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct RecordPosition {
+pub(crate) struct BatchRecordFields {
     pub(crate) partition: i32,
     pub(crate) offset: i64,
     pub(crate) epoch: i32,
@@ -89,7 +89,7 @@ impl RowDecoder {
         RowDecoder { schema, sources, system, document, needs_records, rows, rows_max, bytes }
     }
 
-    /// False if a [`RecordPosition`] is enough for all columns. Then batches are not even
+    /// False if a [`BatchRecordFields`] is enough for all columns. Then batches are not even
     /// decompressed.
     pub(crate) fn needs_records(&self) -> bool {
         self.needs_records
@@ -115,7 +115,7 @@ impl RowDecoder {
     }
 
     /// Adds a row whose columns all come from the batch header.
-    pub(crate) fn push_position(&mut self, position: &RecordPosition) {
+    pub(crate) fn push_position(&mut self, position: &BatchRecordFields) {
         self.bytes += self.system.len() * size_of::<u64>();
         for builder in &mut self.system {
             builder.push_position(position);
@@ -124,7 +124,7 @@ impl RowDecoder {
     }
 
     /// Adds a row. Returns the number of its fields that do not fit their column.
-    pub(crate) fn push(&mut self, position: &RecordPosition, record: &Record) -> u64 {
+    pub(crate) fn push(&mut self, position: &BatchRecordFields, record: &Record) -> u64 {
         self.bytes += self.sources.len() * size_of::<u64>();
         for builder in &mut self.system {
             self.bytes += builder.push(position, record);

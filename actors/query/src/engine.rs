@@ -8,13 +8,13 @@ mod running;
 mod threads;
 mod time_slices;
 
-use crate::catalog::Snapshot;
+use crate::catalog::QuerySnapshot;
 use crate::catalog::{CATALOG, LOGS, QueryCatalog, SingleCatalogList};
 use crate::counters::AtomicQueryCounters;
 use crate::functions::{self, FunctionMemory};
 use crate::result_stream::ResultStream;
 use crate::{ProgramFunctions, QuerySettings, RunOptions, SqlScalar};
-use admission::Admission;
+use admission::QueryAdmission;
 use datafusion::catalog::SchemaProvider;
 use datafusion::error::Result;
 use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
@@ -54,7 +54,7 @@ pub(crate) struct Engine {
 struct EngineContext {
     sources: QuerySources,
     settings: QuerySettings,
-    admission: Admission,
+    admission: QueryAdmission,
     memory: Arc<dyn MemoryPool>,
     /// Functions, rules and settings of every query. It has no catalog.
     session_template: SessionState,
@@ -68,7 +68,7 @@ impl Engine {
         counters: Arc<AtomicQueryCounters>,
     ) -> io::Result<Engine> {
         let inner = EngineContext {
-            admission: Admission::new(settings.running_max, settings.waiting_max),
+            admission: QueryAdmission::new(settings.running_max, settings.waiting_max),
             memory: Arc::new(GreedyMemoryPool::new(settings.memory_bytes_max)),
             session_template: session_template(&settings, &sources),
             sources,
@@ -100,7 +100,7 @@ impl EngineContext {
             .with_memory_pool(Arc::new(memory))
             .with_disk_manager_builder(no_files)
             .build_arc()?;
-        let snapshot = Arc::new(Snapshot::new(self.sources.shen.clone()));
+        let snapshot = Arc::new(QuerySnapshot::new(self.sources.shen.clone()));
         let (system, counters) = (Arc::clone(&self.sources.system), Arc::clone(&self.counters));
         let catalog = Arc::new(QueryCatalog::new(snapshot, system, counters));
         let mut session = SessionStateBuilder::new_from_existing(self.session_template.clone())

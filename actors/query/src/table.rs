@@ -1,6 +1,6 @@
 //! A log as a table: its columns, and the filters that it applies itself.
 
-use crate::catalog::Snapshot;
+use crate::catalog::QuerySnapshot;
 use crate::columns::{SystemColumn, table_schema};
 use crate::counters::AtomicQueryCounters;
 use crate::errors::external;
@@ -36,14 +36,14 @@ const KEY_LOOKUP_TIMEOUT: Duration = Duration::from_millis(200);
 pub(crate) struct LogTable {
     log: Arc<LogMetadata>,
     schema: SchemaRef,
-    snapshot: Arc<Snapshot>,
+    snapshot: Arc<QuerySnapshot>,
     counters: Arc<AtomicQueryCounters>,
 }
 
 impl LogTable {
     pub(crate) fn new(
         log: Arc<LogMetadata>,
-        snapshot: Arc<Snapshot>,
+        snapshot: Arc<QuerySnapshot>,
         counters: Arc<AtomicQueryCounters>,
     ) -> LogTable {
         let schema = table_schema(log.schema.as_ref());

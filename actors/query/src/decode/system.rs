@@ -1,6 +1,6 @@
 //! Builders of the system columns.
 
-use super::RecordPosition;
+use super::BatchRecordFields;
 use crate::columns::{SystemColumn, header_element, header_fields};
 use datafusion::arrow::array::{
     ArrayBuilder, ArrayRef, BinaryBuilder, Int32Builder, Int64Builder, ListBuilder, StringBuilder,
@@ -43,7 +43,7 @@ impl SystemColumnBuilder {
     }
 
     /// Adds a value from the batch header.
-    pub(super) fn push_position(&mut self, position: &RecordPosition) {
+    pub(super) fn push_position(&mut self, position: &BatchRecordFields) {
         match self {
             SystemColumnBuilder::Partition(column) => column.append_value(position.partition),
             SystemColumnBuilder::Offset(column) => column.append_value(position.offset),
@@ -56,7 +56,7 @@ impl SystemColumnBuilder {
     }
 
     /// Adds a value. Returns how many bytes of variable length it has.
-    pub(super) fn push(&mut self, position: &RecordPosition, record: &Record) -> usize {
+    pub(super) fn push(&mut self, position: &BatchRecordFields, record: &Record) -> usize {
         match self {
             SystemColumnBuilder::Timestamp(column) => {
                 column.append_value(record.timestamp);

@@ -8,16 +8,16 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// The queue of queries that wait to run.
 #[derive(Debug)]
-pub(super) struct Admission {
+pub(super) struct QueryAdmission {
     permits: Arc<Semaphore>,
     waiting: AtomicUsize,
     waiting_max: usize,
 }
 
-impl Admission {
-    pub(super) fn new(running_max: usize, waiting_max: usize) -> Admission {
+impl QueryAdmission {
+    pub(super) fn new(running_max: usize, waiting_max: usize) -> QueryAdmission {
         let permits = running_max.clamp(1, Semaphore::MAX_PERMITS);
-        Admission {
+        QueryAdmission {
             permits: Arc::new(Semaphore::new(permits)),
             waiting: AtomicUsize::new(0),
             waiting_max,

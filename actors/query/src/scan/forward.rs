@@ -4,7 +4,7 @@
 //! batch is decoded only if the query needs a column of its records.
 
 use super::work::GroupScan;
-use crate::decode::{RecordPosition, RowDecoder};
+use crate::decode::{BatchRecordFields, RowDecoder};
 use crate::errors::external;
 use crate::ranges::OffsetRange;
 use bytes::Bytes;
@@ -182,7 +182,7 @@ impl ForwardReader {
             self.scan.metrics.count_records(wanted.end - wanted.start);
             return Ok(());
         }
-        let position = RecordPosition {
+        let position = BatchRecordFields {
             partition: i32::try_from(range.partition).unwrap_or(i32::MAX),
             offset: header.base_offset,
             epoch: header.leader_epoch,

@@ -1,6 +1,6 @@
 //! Decodes the records of one batch.
 
-use crate::decode::{RecordPosition, RowDecoder};
+use crate::decode::{BatchRecordFields, RowDecoder};
 use crate::errors::external;
 use crate::predicate::TimeBounds;
 use bytes::Bytes;
@@ -21,7 +21,7 @@ const COMPRESSION_BITS: i16 = 0x07;
 
 /// A batch whose records are being decoded.
 pub(super) struct OpenBatch {
-    base: RecordPosition,
+    base: BatchRecordFields,
     /// The requested offsets that are left.
     wanted: Range<u64>,
     /// `None` if the query needs only columns from the batch header.
@@ -51,7 +51,7 @@ impl OpenBatch {
     /// `base` is the position of the first record. `reserve` is called before memory is allocated,
     /// with the total size of the batch.
     pub(super) fn new(
-        base: RecordPosition,
+        base: BatchRecordFields,
         header: BatchHeader,
         batch: Bytes,
         wanted: Range<u64>,
@@ -136,10 +136,10 @@ impl OpenBatch {
         }
     }
 
-    fn position(&self, offset: u64) -> RecordPosition {
+    fn position(&self, offset: u64) -> BatchRecordFields {
         let index = offset - self.base.offset as u64;
         let scarab_id = self.base.scarab_id.map(|first| first.nth(index));
-        RecordPosition { offset: offset as i64, scarab_id, ..self.base }
+        BatchRecordFields { offset: offset as i64, scarab_id, ..self.base }
     }
 }
 
@@ -176,8 +176,8 @@ fn decompressed(
 }
 
 /// The batch has a valid checksum, so the producer sent it like this.
-fn unreadable(base: &RecordPosition, offset: i64, error: RecordsError) -> ApiError {
-    let RecordPosition { partition, .. } = base;
+fn unreadable(base: &BatchRecordFields, offset: i64, error: RecordsError) -> ApiError {
+    let BatchRecordFields { partition, .. } = base;
     let message = format!(
         "the record at offset {offset} of partition {partition} cannot be read ({error}); its \
          producer sent it like this; exclude its batch with conditions on _offset and _partition"
