@@ -10,7 +10,7 @@ const VERSION: u16 = 1;
 
 /// Why bytes cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-pub enum DecodeError {
+pub enum ReplicationDecodeError {
     /// There are too many bytes.
     #[error("{have} bytes are too many; the limit is {most}")]
     TooLong {
@@ -47,19 +47,19 @@ pub(crate) fn encode(body: &impl Serialize) -> Vec<u8> {
 pub(crate) fn decode<T: DeserializeOwned + Serialize>(
     bytes: &[u8],
     bytes_max: usize,
-) -> Result<T, DecodeError> {
+) -> Result<T, ReplicationDecodeError> {
     if bytes.len() > bytes_max {
-        return Err(DecodeError::TooLong { have: bytes.len(), most: bytes_max });
+        return Err(ReplicationDecodeError::TooLong { have: bytes.len(), most: bytes_max });
     }
     let (found, body) = postcard::take_from_bytes::<u16>(bytes)?;
     if found != VERSION {
-        return Err(DecodeError::Version { found, known: VERSION });
+        return Err(ReplicationDecodeError::Version { found, known: VERSION });
     }
     let (value, _) = postcard::take_from_bytes::<T>(body)?;
     // Replicas compare encoded bytes, so each value must have a single encoding. This check
     // also rejects trailing bytes.
     if encode(&value) != bytes {
-        return Err(DecodeError::NotCanonical);
+        return Err(ReplicationDecodeError::NotCanonical);
     }
     Ok(value)
 }

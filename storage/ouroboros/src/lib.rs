@@ -19,7 +19,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-pub use codec::DecodeError;
+pub use codec::ReplicationDecodeError;
 pub use configuration::{Assignment, Configuration, MemberIncarnation};
 pub use controller::{Controller, ControllerEffect, ControllerEvent, PartitionPlacement};
 pub use member::{

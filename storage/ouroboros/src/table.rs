@@ -17,7 +17,7 @@ mod command;
 pub(crate) use command::CHAIN_MAX;
 pub use command::{Activation, ActivationGroup, CircleNumber, Destination, TableCommand};
 
-use crate::codec::{self, DecodeError};
+use crate::codec::{self, ReplicationDecodeError};
 use crate::mutation::{ActiveMutation, OuroborosMutation};
 use crate::{Assignment, Configuration, MemberIncarnation};
 use pyralog_model::{BootNumber, LeaderEpoch, LogNumber, Offset, PartitionId, StoreId};
@@ -416,14 +416,16 @@ impl ConfigurationTable {
     ///
     /// # Errors
     /// The first problem of the encoding.
-    pub fn restore(bytes: &[u8]) -> Result<ConfigurationTable, DecodeError> {
+    pub fn restore(bytes: &[u8]) -> Result<ConfigurationTable, ReplicationDecodeError> {
         let (version, boots, entries): (_, _, BTreeMap<PartitionId, TableEntry>) =
             codec::decode(bytes, SNAPSHOT_BYTES_MAX)?;
         let mutation = ActiveMutation::default();
         let table = ConfigurationTable { version, boots, entries, mutation };
         let has_chain = |row: &PartitionRow| is_set(row.chain.iter().map(|member| member.store));
         if !table.rows().all(|(_, row)| has_chain(row)) {
-            return Err(DecodeError::Inconsistent("a chain without stores, or with one twice"));
+            return Err(ReplicationDecodeError::Inconsistent(
+                "a chain without stores, or with one twice",
+            ));
         }
         Ok(table)
     }

@@ -1,6 +1,6 @@
 //! Everything that a [`Member`](super::Member) takes in and gives out.
 
-use crate::codec::{self, DecodeError};
+use crate::codec::{self, ReplicationDecodeError};
 use crate::{Assignment, MemberIncarnation};
 use pyralog_model::{LeaderEpoch, Offset, StoreId};
 use serde::{Deserialize, Serialize};
@@ -144,7 +144,7 @@ impl MemberMessage<()> {
     ///
     /// # Errors
     /// The first problem of the encoding.
-    pub fn decode(bytes: &[u8]) -> Result<MemberMessage<()>, DecodeError> {
+    pub fn decode(bytes: &[u8]) -> Result<MemberMessage<()>, ReplicationDecodeError> {
         codec::decode(bytes, MESSAGE_BYTES_MAX)
     }
 }

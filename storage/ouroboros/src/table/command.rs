@@ -5,7 +5,7 @@
 
 use super::ChainMember;
 use crate::MemberIncarnation;
-use crate::codec::{self, DecodeError};
+use crate::codec::{self, ReplicationDecodeError};
 use pyralog_model::{BootNumber, LeaderEpoch, LogNumber, Offset, PartitionId, StoreId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -217,7 +217,7 @@ impl TableCommand {
     ///
     /// # Errors
     /// `TooLong` if there are too many bytes; otherwise the first problem of the encoding.
-    pub fn decode(bytes: &[u8]) -> Result<TableCommand, DecodeError> {
+    pub fn decode(bytes: &[u8]) -> Result<TableCommand, ReplicationDecodeError> {
         codec::decode(bytes, COMMAND_BYTES_MAX)
     }
 }

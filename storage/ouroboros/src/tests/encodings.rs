@@ -2,8 +2,8 @@
 
 use crate::table::{Activation, ChainMember, CircleNumber, Destination};
 use crate::{
-    Chunk, ConfigurationTable, DecodeError, FollowMode, LogEnd, MemberIncarnation, MemberMessage,
-    Session, TableCommand,
+    Chunk, ConfigurationTable, FollowMode, LogEnd, MemberIncarnation, MemberMessage,
+    ReplicationDecodeError, Session, TableCommand,
 };
 use proptest::prelude::*;
 use pyralog_model::{BootNumber, LeaderEpoch, LogNumber, Offset, PartitionId, StoreId};
@@ -142,21 +142,24 @@ fn thousands_of_partitions_fit_into_a_few_commands() {
 fn invalid_encodings_are_rejected() {
     let good = TableCommand::Delete { log: LogNumber(1) }.encode();
     let longer = [&good[..], &[0]].concat();
-    assert_eq!(TableCommand::decode(&longer), Err(DecodeError::NotCanonical));
+    assert_eq!(TableCommand::decode(&longer), Err(ReplicationDecodeError::NotCanonical));
     let padded = TableCommand::decode(&[1, 7, 0x81, 0]);
-    assert_eq!(padded, Err(DecodeError::NotCanonical), "1, in two bytes");
+    assert_eq!(padded, Err(ReplicationDecodeError::NotCanonical), "1, in two bytes");
     let newer = TableCommand::decode(&[2, 7, 1]);
-    assert_eq!(newer, Err(DecodeError::Version { found: 2, known: 1 }));
-    assert!(matches!(TableCommand::decode(&[1, 99]), Err(DecodeError::Malformed(_))));
+    assert_eq!(newer, Err(ReplicationDecodeError::Version { found: 2, known: 1 }));
+    assert!(matches!(TableCommand::decode(&[1, 99]), Err(ReplicationDecodeError::Malformed(_))));
     let long = TableCommand::decode(&vec![1; 65_537]);
-    assert_eq!(long, Err(DecodeError::TooLong { have: 65_537, most: 65_536 }));
+    assert_eq!(long, Err(ReplicationDecodeError::TooLong { have: 65_537, most: 65_536 }));
     // A row whose chain names a store twice.
     let twice = "0107000 1ac02010001010002070000070000010100 00".replace(' ', "");
     let twice: Vec<u8> = (0..twice.len())
         .step_by(2)
         .map(|at| u8::from_str_radix(&twice[at..at + 2], 16).unwrap())
         .collect();
-    assert!(matches!(ConfigurationTable::restore(&twice), Err(DecodeError::Inconsistent(_))));
+    assert!(matches!(
+        ConfigurationTable::restore(&twice),
+        Err(ReplicationDecodeError::Inconsistent(_))
+    ));
 }
 
 proptest! {
