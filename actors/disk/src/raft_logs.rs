@@ -81,10 +81,9 @@ impl RaftLogs {
         let is_disk_full = Arc::new(AtomicBool::new(false));
         let mut logs = RaftLogThread::open(disk, path, health.clone(), Arc::clone(&is_disk_full))?;
         let (jobs, queue) = mpsc::channel(QUEUE_MAX);
-        let thread =
-            OwnedThread::start_critical("pyralog-groups", THREAD_NICE, health, move || {
-                logs.run(queue);
-            });
+        let thread = OwnedThread::start_critical("pyralog-raft", THREAD_NICE, health, move || {
+            logs.run(queue);
+        });
         let thread = thread.map_err(|error| RaftLogError::Failed(error.to_string()))?;
         let (jobs, generations) = (Some(jobs), Mutex::default());
         Ok(RaftLogs(Arc::new(SharedRaftLogs { jobs, generations, is_disk_full, thread })))

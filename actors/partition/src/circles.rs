@@ -36,7 +36,7 @@ use links::{CIRCLE_SERVICE, CallKind, CircleTransport, StoreLinks, decode_call};
 use moves::MovesTask;
 use pyralog_behaviour::{ChildSpec, RestartIntensity, SupervisorSpec};
 use pyralog_cluster::{LinkService, Links, ServiceFuture};
-use pyralog_consensus::{ElectionTiming, RaftRole, ReplicaArguments, replica_child};
+use pyralog_consensus::{ElectionTiming, RaftReplicaArguments, RaftRole, replica_child};
 use pyralog_directory::Directory;
 use pyralog_disk::{HealthLatch, RaftLogError, RaftLogs};
 use pyralog_env::{Clock, Disk, MonotonicTime};
@@ -91,7 +91,7 @@ struct SharedCircles {
     logs: OnceCell<RaftLogs>,
     circles: RwLock<BTreeMap<CircleNumber, Arc<Circle>>>,
     /// The partitions of this node. While this is locked, none of them gets another role.
-    members: Mutex<HashMap<PartitionId, JoinedMember>>,
+    members: Mutex<HashMap<PartitionId, CircleMember>>,
     others: OtherCircles,
     /// The number of the last member. The committer counts its generations anew when only the store
     /// restarts.
@@ -101,7 +101,7 @@ struct SharedCircles {
 }
 
 /// The actor of a partition that has several copies.
-pub(crate) struct JoinedMember {
+pub(crate) struct CircleMember {
     pub(crate) actor: ActorRef<PartitionMessage>,
     pub(crate) incarnation: MemberIncarnation,
     /// The highest epoch that this node has used for the partition.
@@ -157,7 +157,7 @@ impl Circles {
     fn child_of(&self, circle: Arc<Circle>, logs: RaftLogs) -> ChildSpec {
         let CirclesArguments { clock, health, timing, .. } = self.0.arguments.clone();
         let (latest, number) = (circle.table.clone(), circle.number);
-        let replica = replica_child(ReplicaArguments {
+        let replica = replica_child(RaftReplicaArguments {
             group: circle.group.clone(),
             me: circle.me(),
             logs,
@@ -232,7 +232,7 @@ impl Circles {
 /// The partitions of this node.
 impl Circles {
     /// From now on the actor gets the roles of the partition. A partition that restarts joins again.
-    pub(crate) fn join(&self, id: PartitionId, member: JoinedMember) {
+    pub(crate) fn join(&self, id: PartitionId, member: CircleMember) {
         let mut members = self.members();
         self.assign(id, &member);
         members.insert(id, member);
@@ -289,7 +289,7 @@ impl Circles {
         self.registry().notify();
     }
 
-    fn assign(&self, id: PartitionId, member: &JoinedMember) {
+    fn assign(&self, id: PartitionId, member: &CircleMember) {
         let circles = self.0.circles.read().unwrap_or_else(PoisonError::into_inner);
         let role = |circle: &Arc<Circle>| {
             circle.table.read(|table| {
@@ -351,7 +351,7 @@ impl Circles {
         members.get(&partition).map(|member| LeaderEpoch(member.last_epoch.0 + 1))
     }
 
-    fn members(&self) -> MutexGuard<'_, HashMap<PartitionId, JoinedMember>> {
+    fn members(&self) -> MutexGuard<'_, HashMap<PartitionId, CircleMember>> {
         self.0.members.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

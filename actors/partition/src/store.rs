@@ -382,7 +382,7 @@ fn open(arguments: StoreArguments) -> Result<StoreState, Box<dyn std::error::Err
             },
         )?,
         unsynced_committer: OwnedThread::start_critical(
-            "pyralog-relaxed",
+            "pyralog-nosync",
             UNSYNCED_COMMITTER_NICE,
             health.clone(),
             {
@@ -398,7 +398,7 @@ fn open(arguments: StoreArguments) -> Result<StoreState, Box<dyn std::error::Err
         )?,
         readers,
         scrub: OwnedThread::start_idle("pyralog-scrub", || scrub.run())?,
-        cleanup: OwnedThread::start_with_nice("pyralog-upkeep", CLEANUP_NICE, || cleanup.run())?,
+        cleanup: OwnedThread::start_with_nice("pyralog-cleanup", CLEANUP_NICE, || cleanup.run())?,
         key_index: OwnedThread::start_with_nice("pyralog-keys", KEY_INDEX_NICE, || {
             key_index.run()
         })?,

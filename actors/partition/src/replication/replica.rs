@@ -4,7 +4,7 @@ mod disk_room;
 mod log_start;
 
 use super::{ReplicaLinks, ReplicaMessage, ReplicaNotice, ReplicaRecords};
-use crate::circles::{Circles, JoinedMember, Report};
+use crate::circles::{CircleMember, Circles, Report};
 use crate::partition::{PartitionMessage, PartitionServer};
 use crate::served_partition::LeaderState;
 use crate::store::{HighWatermark, StartRequest, StoreHandle};
@@ -148,7 +148,7 @@ impl Replica {
 
     fn join_circle(&self) {
         let ReplicaArguments { log, circles, actor, .. } = &self.arguments;
-        let member = JoinedMember {
+        let member = CircleMember {
             actor: actor.clone(),
             incarnation: self.member.incarnation(),
             last_epoch: self.epoch.max(log.highest_epoch()),
