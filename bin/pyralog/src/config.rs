@@ -15,7 +15,7 @@ mod value;
 
 pub use error::{ConfigError, ErrorLocation};
 pub use key::{ConfigKey, ConfigSection, KEYS, KeyEffect, ValueKind};
-pub use layers::{ConfigLayers, Configuration, Setting, SettingOrigin, process_environment};
+pub use layers::{ConfigLayers, MergedConfig, Setting, SettingOrigin, process_environment};
 pub use setting_rows::ConfigSettingRow;
 pub use settings::{NodeSettings, PyramidSettings};
 pub use value::{ConfigValue, bytes};

@@ -1,20 +1,20 @@
 //! A node inside a Rust program. The `pyralog` program runs its node in the same way.
 
 mod builder;
-mod counter_handle;
 mod durable_actors;
 mod lifecycle;
 mod log_handle;
 mod log_reader;
 mod named_actors;
+mod named_counter;
 mod served_names;
 mod sql;
 
 pub use builder::{NodeRole, PyralogBuilder};
-pub use counter_handle::CounterHandle;
 pub(crate) use lifecycle::{NodeLaunch, NodeProgress};
 pub use log_handle::{LogHandle, RecordPosition};
 pub use log_reader::{LogReader, LogRecord, ReadFrom};
+pub use named_counter::NamedCounter;
 
 use crate::failure::Failure;
 use crate::node::RunningNode;
@@ -95,8 +95,8 @@ impl Pyralog {
     }
 
     /// A handle on the counter with this name. The counter need not exist yet.
-    pub fn counter(&self, name: impl Into<String>) -> CounterHandle {
-        CounterHandle::new(self.parts().pharaoh.clone(), name.into())
+    pub fn counter(&self, name: impl Into<String>) -> NamedCounter {
+        NamedCounter::new(self.parts().pharaoh.clone(), name.into())
     }
 
     /// A 64-bit id that is unique in the cluster and ordered by time.

@@ -64,7 +64,7 @@ mod signals;
 mod telemetry;
 
 pub use embedding::{
-    CounterHandle, LogHandle, LogReader, LogRecord, NodeError, NodeRole, Pyralog, PyralogBuilder,
+    LogHandle, LogReader, LogRecord, NamedCounter, NodeError, NodeRole, Pyralog, PyralogBuilder,
     ReadFrom, RecordPosition,
 };
 pub use pyralog_behaviour::{

@@ -34,7 +34,8 @@ async fn console() -> TestConsole {
     let groups = Groups::new(shen.clone(), clock.clone(), entropy, GroupSettings::default());
     let tree = Arc::default();
     let config = Arc::new([]);
-    let system = SystemSources { shen: shen.clone(), pharaoh, groups, tree, programs: None, config };
+    let system =
+        SystemSources { shen: shen.clone(), pharaoh, groups, tree, programs: None, config };
     let queries = Queries::default();
     let engine = queries_child(QueryEngineArguments {
         programs: None,

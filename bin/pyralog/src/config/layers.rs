@@ -44,7 +44,7 @@ pub struct Setting {
 
 /// All settings in the order of [`KEYS`].
 #[derive(Debug, Clone)]
-pub struct Configuration {
+pub struct MergedConfig {
     settings: Vec<Setting>,
 }
 
@@ -72,8 +72,8 @@ const DEV: &[(&str, &str)] = &[("auto_create_logs", "true")];
 
 impl ConfigLayers {
     /// Reads all sources and combines them.
-    pub fn read(&self) -> Result<Configuration, ConfigError> {
-        let mut configuration = Configuration::defaults();
+    pub fn read(&self) -> Result<MergedConfig, ConfigError> {
+        let mut configuration = MergedConfig::defaults();
         if self.dev {
             for (name, text) in DEV {
                 let key = ConfigKey::find(ConfigSection::Pyramid, name)
@@ -142,7 +142,7 @@ impl ConfigLayers {
     }
 }
 
-impl Configuration {
+impl MergedConfig {
     /// All settings in the order of the documentation.
     pub fn settings(&self) -> &[Setting] {
         &self.settings
@@ -156,7 +156,7 @@ impl Configuration {
             .expect("every key of the table has a setting")
     }
 
-    fn defaults() -> Configuration {
+    fn defaults() -> MergedConfig {
         let setting = |key: &'static ConfigKey| Setting {
             key,
             value: ConfigValue::parse(key.kind, &RawConfigValue::Text(key.default.to_owned()))
@@ -164,7 +164,7 @@ impl Configuration {
             raw_text: key.default.to_owned(),
             origin: SettingOrigin::Default,
         };
-        Configuration { settings: KEYS.iter().map(setting).collect() }
+        MergedConfig { settings: KEYS.iter().map(setting).collect() }
     }
 
     fn put(

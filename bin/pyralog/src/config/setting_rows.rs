@@ -1,6 +1,6 @@
 //! Settings as rows for `config check`, and settings that have no effect.
 
-use super::{ConfigKey, ConfigSection, Configuration, KeyEffect, Setting, SettingOrigin};
+use super::{ConfigKey, ConfigSection, KeyEffect, MergedConfig, Setting, SettingOrigin};
 use pyralog_directory::Roles;
 use serde::Serialize;
 
@@ -30,7 +30,7 @@ impl From<&Setting> for ConfigSettingRow {
     }
 }
 
-impl Configuration {
+impl MergedConfig {
     /// All keys in the order of the documentation.
     pub fn check_rows(&self) -> Vec<ConfigSettingRow> {
         self.settings().iter().map(ConfigSettingRow::from).collect()

@@ -7,7 +7,7 @@
 mod check;
 
 use super::{
-    ConfigError, ConfigLayers, ConfigSection, ConfigSettingRow, ConfigValue, Configuration,
+    ConfigError, ConfigLayers, ConfigSection, ConfigSettingRow, ConfigValue, MergedConfig,
 };
 use pyralog_directory::Roles;
 use pyralog_model::ClusterId;
@@ -103,7 +103,7 @@ impl NodeSettings {
         Ok((settings, configuration.check_rows().into_iter().map(row).collect()))
     }
 
-    pub fn of(configuration: &Configuration, roles: Roles) -> NodeSettings {
+    pub fn of(configuration: &MergedConfig, roles: Roles) -> NodeSettings {
         let own = SectionValues { configuration, section: ConfigSection::of(roles) };
         let link = ConfigSection::of(roles).link_key();
         NodeSettings {
@@ -201,7 +201,7 @@ impl ConfigSection {
 /// The values of a section. The type of each key is fixed by the table, so a value of another type
 /// is a programming error.
 struct SectionValues<'a> {
-    configuration: &'a Configuration,
+    configuration: &'a MergedConfig,
     section: ConfigSection,
 }
 

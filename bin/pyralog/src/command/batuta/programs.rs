@@ -40,7 +40,7 @@ pub enum ProgramCommand {
         api: ApiFlags,
     },
     /// Call a function or procedure of a program and print its result as JSON
-    Call(CallArguments),
+    Call(ProgramCallArguments),
     /// Show what a program has printed, and its faults
     Logs {
         /// Name of the program
@@ -78,7 +78,7 @@ pub enum ProgramCommand {
 }
 
 #[derive(Debug, Args)]
-pub struct CallArguments {
+pub struct ProgramCallArguments {
     /// Name of the program
     name: String,
     /// Name of the function
@@ -157,7 +157,7 @@ fn deploy(file: &Path, name: Option<String>, api: &ApiFlags) -> Result<(), Failu
     })
 }
 
-fn call(call: CallArguments) -> Result<(), Failure> {
+fn call(call: ProgramCallArguments) -> Result<(), Failure> {
     let parse = |text: &String| {
         serde_json::from_str(text).map_err(|error| {
             Failure::new(

@@ -8,19 +8,19 @@ use std::fmt;
 
 /// A handle on a counter that never gives out a value twice, also not after a crash.
 #[derive(Clone)]
-pub struct CounterHandle {
+pub struct NamedCounter {
     pharaoh: Pharaoh,
     name: String,
 }
 
-impl CounterHandle {
-    pub(super) fn new(pharaoh: Pharaoh, name: String) -> CounterHandle {
-        CounterHandle { pharaoh, name }
+impl NamedCounter {
+    pub(super) fn new(pharaoh: Pharaoh, name: String) -> NamedCounter {
+        NamedCounter { pharaoh, name }
     }
 
     /// Creates the counter unless it exists. Its values are 1, 2, 3 and so on, without gaps while
     /// nothing fails.
-    pub async fn create_if_missing(self) -> Result<CounterHandle, ApiError> {
+    pub async fn create_if_missing(self) -> Result<NamedCounter, ApiError> {
         let name = self.checked_name()?;
         if self.pharaoh.hub().directory().counter(&name).is_none() {
             self.pharaoh.create_counter(name, CounterMode::Exact).await?;
@@ -46,8 +46,8 @@ impl CounterHandle {
     }
 }
 
-impl fmt::Debug for CounterHandle {
+impl fmt::Debug for NamedCounter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("CounterHandle").field("name", &self.name).finish_non_exhaustive()
+        f.debug_struct("NamedCounter").field("name", &self.name).finish_non_exhaustive()
     }
 }
