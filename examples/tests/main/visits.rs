@@ -60,6 +60,21 @@ fn no_visit_is_lost_when_the_actor_or_the_process_is_killed() {
 }
 
 #[test]
+fn a_program_calls_the_rust_actor() {
+    let folder = tempfile::tempdir().unwrap();
+    let plan = visits(folder.path());
+    let _site = plan.start().unwrap();
+    let program = folder.path().join("twice.ba");
+    std::fs::write(&program, r#"(defn twice [page] (call "visits" page) (call "visits" page))"#)
+        .unwrap();
+    let deployed = command_line(&plan, &["batuta", "deploy", program.to_str().unwrap()]);
+    assert_eq!(deployed.code, 0, "{}", deployed.stderr);
+    let called = command_line(&plan, &["batuta", "call", "twice", "twice", "\"/\""]);
+    assert_eq!(called.stdout, "2\n", "{}", called.stderr);
+    assert_eq!(visit(&plan), Some(3));
+}
+
+#[test]
 fn any_node_reaches_the_actor_and_explains_mistakes() {
     let folder = tempfile::tempdir().unwrap();
     let site = visits(folder.path());
