@@ -14,18 +14,15 @@ pyralog="${PYRALOG:-pyralog}"
 "$pyralog" batuta deploy "$here/batuta/live-delays.ba" --name delays
 "$pyralog" produce departures --csv "$here/data/flights-2013-01.csv.zst" --key origin --null NA --quiet
 
-behind() {
-    "$pyralog" sql -o csv "
-        SELECT (SELECT count(*) FROM departures) - sum(coalesce(next_offset, 0))
-        FROM sys.triggers WHERE program = 'delays'" | tail -n 1
-}
-until [ "$(behind)" = 0 ]; do
-    "$pyralog" actors call delays/board '"delays"'
+# The trigger sends its messages after its commits, so the board is a moment behind it.
+flights="$("$pyralog" sql -o csv 'SELECT count(dep_delay) FROM departures' | tail -n 1)"
+for _ in $(seq 600); do
+    board="$("$pyralog" actors call delays/board '"delays"')"
+    echo "$board"
+    shown="$(awk -v RS=, -F : '$1 == "\"flights\"" { sum += $2 } END { print sum + 0 }' <<< "$board")"
+    [ "$shown" -lt "$flights" ] || break
     sleep 0.5
 done
-
-echo "The board, when the trigger has seen all flights:"
-"$pyralog" actors call delays/board '"delays"'
 
 echo "The same in SQL, with a function of the program:"
 "$pyralog" sql "

@@ -14,6 +14,7 @@ set -euo pipefail
 ip link set lo up
 serve() {
     local out="out.$RANDOM"
+    touch "$out"
     "$@" > "$out" 2>&1 &
     server=$!
     # Ends without a match when the server has ended.

@@ -180,7 +180,7 @@ fn http_explains_mistakes_and_knows_idempotency_keys() {
         ("account/", "five", pay(json!(5)), 400, "1 to 1024 bytes"),
         (&long, "five", pay(json!(5)), 400, "not 2000"),
         ("acount/ada", "six", pay(json!(5)), 404, "If 'acount' is a keyed or durable kind"),
-        ("trigger/ada", "seven", pay(json!(5)), 404, "no running node has an actor"),
+        ("trigger/ada", "seven", pay(json!(5)), 404, "no running node has a named actor"),
         ("teller/north", "eight", json!("Ada"), 400, "not durable"),
     ] {
         let (path, header) = (format!("/v1/actors/{path}"), ("Idempotency-Key", key));

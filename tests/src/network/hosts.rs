@@ -33,9 +33,8 @@ impl NetworkHosts {
     /// Root, `ip` or `nft` is missing. The message says which.
     pub fn new(count: usize) -> Result<NetworkHosts> {
         remove_leftovers()?;
-        let hosts = NetworkHosts { number: free_number()?, count };
+        let hosts = NetworkHosts { number: add_bridge()?, count };
         let bridge = hosts.bridge();
-        run(&format!("ip link add {bridge} type bridge"))?;
         run(&format!("ip address add {}/24 dev {bridge}", hosts.address(253)))?;
         run(&format!("ip link set {bridge} up"))?;
         for at in 0..count {
@@ -155,15 +154,22 @@ pub(super) fn possible(tried: Result<(), String>) -> bool {
     false
 }
 
-/// A number whose addresses are not in use on this machine.
-fn free_number() -> Result<u8> {
+/// Creates the bridge of a number whose addresses are not in use on this machine. If two tests
+/// choose the same number, only one of them can create its bridge.
+fn add_bridge() -> Result<u8> {
     let taken = Command::new("ip").args(["-o", "address"]).output();
     let taken = taken.context("`ip` is not installed: `apt-get install iproute2`")?;
     let taken = String::from_utf8_lossy(&taken.stdout).into_owned();
     let start = std::process::id() as u8;
     let free = (0..=u8::MAX).map(|turn| start.wrapping_add(turn));
     let is_free = |number: &u8| !taken.contains(&format!(" 10.{number}."));
-    free.into_iter().find(is_free).context("every network 10.N is in use")
+    for number in free.filter(is_free) {
+        match run(&format!("ip link add pyralog{number} type bridge")) {
+            Err(error) if error.to_string().contains("File exists") => {}
+            added => return added.map(|()| number),
+        }
+    }
+    bail!("every network 10.N is in use")
 }
 
 /// Runs a command. Its words are separated by spaces.

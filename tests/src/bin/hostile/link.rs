@@ -15,13 +15,14 @@ mod unauthenticated;
 
 use crate::memory_use::{MemoryUse, SLACK_BYTES, settle};
 use crate::node::Sockets;
-use crate::{ALLOCATOR, CLUSTER};
+use crate::{ALLOCATOR, CLUSTER, TIMEOUT};
 use anyhow::{Result, ensure};
 use connection::address;
 use handshake::FakeNode;
 use healthy_clients::HealthyClients;
 use pyralog_tests::recordings::RecordedRequest;
 use pyralog_tests::rng::SeededRng;
+use pyralog_tests::wait;
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::{Duration, Instant};
@@ -212,8 +213,11 @@ impl LinkFuzzer<'_> {
 
     /// Fails if the node has not released the memory of the connections.
     pub fn leaves_nothing(&self) -> Result<()> {
+        // On a busy machine the last connections take a while to end.
+        let in_use = || ALLOCATOR.current_usage().saturating_sub(self.first_rest);
+        wait::holds(TIMEOUT, || in_use() <= LEFT_BYTES_MAX);
         settle();
-        let left = ALLOCATOR.current_usage().saturating_sub(self.first_rest);
+        let left = in_use();
         println!("link: {left} bytes are left of {} connections", self.connections);
         ensure!(left <= LEFT_BYTES_MAX, "{left} bytes are left of them");
         Ok(())
