@@ -111,6 +111,7 @@ fn assignment(partition: i32, node: i32) -> CreatableReplicaAssignment {
 async fn replicas_may_be_placed_on_the_only_node() {
     let harness = Harness::start().await;
     let mut client = harness.connect().await;
+    harness.shen.wait_until_joined().await;
     let here = harness.shen.node().0 as i32;
     let by_hand = |name, assignments| {
         topic(name, -1).with_replication_factor(-1).with_assignments(assignments)
