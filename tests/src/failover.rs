@@ -138,9 +138,16 @@ impl FailoverRun {
         let [half, most, max] = [50, 99, 100].map(|percent| figures.pause(percent).as_millis());
         println!("{}all faults: p50 {half} ms, p99 {most} ms, max {max} ms", figures.table());
         println!("{} batches sent again; error codes {:?}", outcome.resent, outcome.codes);
-        let leaders = KafkaClient::connect(cluster.kafka(0))?.leaders(LOG)?;
-        let leaders = leaders.into_iter().collect::<Option<Vec<_>>>().context("no leader")?;
-        assert_none(&outcome.find_anomalies_at(&leaders, LOG)?, "records");
+        let read_at_leaders = || -> Result<_> {
+            let leaders = KafkaClient::connect(cluster.kafka(0))?.leaders(LOG)?;
+            let leaders = leaders.into_iter().collect::<Option<Vec<_>>>().context("no leader")?;
+            let anomalies = outcome.find_anomalies_at(&leaders, LOG)?;
+            Ok((leaders, anomalies))
+        };
+        // After the last fault, a partition may still return to its preferred leader.
+        let read = wait::until(WRITE_TIMEOUT, || read_at_leaders().ok());
+        let (leaders, anomalies) = read.map_or_else(read_at_leaders, Ok)?;
+        assert_none(&anomalies, "records");
         for (partition, mut ledger) in readers.stop().into_iter().enumerate() {
             let sent = outcome.histories[partition].sent.len();
             ensure!(ledger.end() > 0 && sent > 0, "this run proves nothing");

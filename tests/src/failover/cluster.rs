@@ -26,6 +26,8 @@ const ASK_INTERVAL: Duration = Duration::from_millis(20);
 const DISK_FULL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The size of each disk. Its image is sparse.
 const DISK_BYTES: u64 = 2 << 30;
+/// Each full disk leaves large batches on the other disks, and a long run has many.
+const FULL_RUN_DISK_BYTES: u64 = 8 << 30;
 /// The last bytes of a full disk are written, and the bytes before them only allocated.
 const WRITTEN_BYTES: u64 = 4 << 20;
 /// A batch of this size needs new space on the disk at once. A small one has room in the WAL.
@@ -62,7 +64,8 @@ impl HealingCluster {
         let disk = |at| {
             let folder = folder.path().join(format!("disk-{}", at + 1));
             fs::create_dir(&folder)?;
-            Volume::create(&folder, DISK_BYTES)
+            let bytes = if crate::is_full_run() { FULL_RUN_DISK_BYTES } else { DISK_BYTES };
+            Volume::create(&folder, bytes)
         };
         let disks = (0..PYRAMIDS).map(disk).collect::<Result<Vec<_>>>()?;
         let nodes = (obelisks, PYRAMIDS);
