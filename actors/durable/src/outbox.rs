@@ -29,7 +29,7 @@ pub(crate) struct Outbox {
     targets: BTreeMap<PartitionId, TargetQueue>,
     /// The targets that wait for their next job, in turn.
     ready: VecDeque<PartitionId>,
-    /// The `Outputs` records with undelivered outputs: their slot and the number of those outputs.
+    /// The slot of each `Outputs` record that is not fully delivered, and its undelivered count.
     records: BTreeMap<Offset, (u32, usize)>,
     slots: SlotPool,
     /// The slots of delivered records. They are free once the progress is saved.

@@ -87,7 +87,7 @@ impl ServedName {
         Ok(())
     }
 
-    /// The numbers of handled messages, and of those that wait for the actor or for their reply.
+    /// The number of handled messages, and the number of messages in the mailbox.
     pub(super) fn handled_and_waiting(&self) -> (u64, u64) {
         lock(&self.state).slot.as_ref().map_or((0, 0), |slot| (slot.handled(), slot.messages()))
     }
