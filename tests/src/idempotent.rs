@@ -22,6 +22,8 @@ const IN_FLIGHT: usize = 4;
 /// The pause before a retry. Without it the producers would keep the machine busy while the node
 /// is stopped.
 const RETRY_INTERVAL: Duration = Duration::from_millis(2);
+/// How long the last batches may wait for their acknowledgements.
+const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Running producers. Each one writes to the partition with its number.
 #[derive(Debug)]
@@ -180,21 +182,20 @@ impl IdempotentLoad {
         self.shared.codes.lock().expect("no producer panics").clone()
     }
 
-    /// The same as [`IdempotentLoad::stop`], with a time limit for the last acknowledgements.
-    pub fn stop_within(self, timeout: Duration) -> Result<IdempotentOutcome> {
+    /// Stops the producers after everything that they sent was acknowledged.
+    ///
+    /// # Errors
+    /// A producer got an error that cannot be retried, or a batch is refused again and again.
+    pub fn stop(self) -> Result<IdempotentOutcome> {
+        self.stop_within(STOP_TIMEOUT)
+    }
+
+    /// The same, with another time limit for the last acknowledgements.
+    pub fn stop_within(mut self, timeout: Duration) -> Result<IdempotentOutcome> {
         self.shared.stop.store(true, Ordering::SeqCst);
         let are_finished = || self.threads.iter().all(JoinHandle::is_finished);
         let ended = wait::holds(timeout, are_finished);
         ensure!(ended, "batches wait for {timeout:?}; codes so far: {:?}", self.codes());
-        self.stop()
-    }
-
-    /// Stops the producers after everything that they sent was acknowledged.
-    ///
-    /// # Errors
-    /// A producer got an error that cannot be retried.
-    pub fn stop(mut self) -> Result<IdempotentOutcome> {
-        self.shared.stop.store(true, Ordering::SeqCst);
         let mut outcome = IdempotentOutcome {
             histories: Vec::new(),
             sessions: Vec::new(),

@@ -23,7 +23,7 @@ use crate::services::{PartitionServices, ScarabIdSource};
 use crate::store::{CommitSlot, HighWatermark, StoreHandle};
 use bytes::Bytes;
 use offset_allocator::OffsetAllocator;
-use producer_sequences::{InFlightSessions, SequenceDecision, refusal, session_batch};
+use producer_sequences::{InFlightSessions, SequenceDecision, refusal, session_batch, session_of};
 use pyralog_log::{
     AppendRequest, Appended, CommitterRequest, CommitterResponse, PartitionGeneration,
     PartitionLog, ScarabIds, SequenceCheck, SessionBatch, SessionState,
@@ -137,6 +137,11 @@ impl PartitionAppender {
         let now = self.store.clock().monotonic();
         self.log.expire_idle_sessions(now, self.services.producer_id_expiration);
         self.state().in_flight.forget_refused();
+    }
+
+    /// Remembers a batch of an idempotent producer that was refused before it came here.
+    pub(crate) fn remember_refused(&self, refused: &BatchHeader) {
+        self.state().in_flight.add_refused(&session_of(refused));
     }
 
     /// Refuses all further appends.

@@ -92,6 +92,7 @@ struct RequestReader {
     in_flight: Arc<Semaphore>,
     /// A produce request starts only when all permits are free.
     produce_barrier: Arc<Semaphore>,
+    refused: produce::RefusedBatches,
     queue: mpsc::Sender<QueuedRequest>,
 }
 
@@ -113,6 +114,7 @@ pub(super) async fn serve(
         memory: Arc::new(Semaphore::new(settings.connection_bytes_max)),
         in_flight: Arc::new(Semaphore::new(IN_FLIGHT_MAX)),
         produce_barrier: Arc::new(Semaphore::new(IN_FLIGHT_MAX)),
+        refused: produce::RefusedBatches::default(),
         queue,
     };
     let writing = write_responses(queued, to, &context, addresses);
@@ -170,7 +172,7 @@ impl RequestReader {
             ParsedRequest::Known(request) if request.api.key == ApiKey::Produce => {
                 // All permits are free only when no other request is in flight.
                 drop(acquire_up_to(&self.produce_barrier, IN_FLIGHT_MAX, IN_FLIGHT_MAX).await);
-                QueuedWork::Produce(produce::start(&self.context, request).await?)
+                QueuedWork::Produce(produce::start(&self.context, request, &mut self.refused).await?)
             }
             parsed => {
                 produce_barrier = Some(acquire_up_to(&self.produce_barrier, 1, 1).await);

@@ -8,8 +8,11 @@
 //! With acks=1 the batch is then as durable on the leader as the log promises, with acks=all on all
 //! copies that are in sync. With acks=0 there is no response, and an error closes the connection.
 
+mod refused_batches;
 mod response;
 mod validation;
+
+pub(crate) use refused_batches::RefusedBatches;
 
 use crate::context::KafkaContext;
 use crate::handlers::partition_id;
@@ -20,8 +23,9 @@ use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::WireReader;
 use bytes::Bytes;
-use pyralog_model::{ApiError, BatchError, ErrorCode, RecordsError};
+use pyralog_model::{ApiError, BatchError, BatchHeader, ErrorCode, RecordsError};
 use pyralog_partition::{AppendResponse, LogMetadata, PendingAppend};
+use refused_batches::SentBatch;
 use response::ProduceResponse;
 use std::time::Duration;
 use thiserror::Error;
@@ -97,6 +101,7 @@ const ALL: i16 = -1;
 pub(crate) async fn start(
     context: &KafkaContext,
     request: KafkaRequest,
+    refused: &mut RefusedBatches,
 ) -> Result<PendingProduce, CloseReason> {
     let mut reader = request.reader();
     let is_transactional = reader.nullable_string()?.is_some();
@@ -112,11 +117,23 @@ pub(crate) async fn start(
         let count = reader.count()?;
         let mut partitions = Vec::with_capacity(count.min(reader.remaining()));
         for _ in 0..count {
-            let (index, records) = read_partition(&request, &mut reader)?;
+            let (index, records) = read_partition(&mut reader)?;
             let append = match request_error {
                 Some((code, message)) => Err(ProduceError::with_message(code, message)),
                 None => {
-                    let append = append(context, log.as_deref(), index, records, acks).await;
+                    let sent = || SentBatch::parse(name, index, records);
+                    let earlier = match refused.is_empty() {
+                        true => None,
+                        false => sent().and_then(|sent| refused.take(&sent)),
+                    };
+                    let batches = request.body.slice_ref(records);
+                    let append =
+                        append(context, log.as_deref(), index, batches, acks, earlier).await;
+                    if let Err(error) = &append
+                        && let Some(sent) = sent()
+                    {
+                        refused.add(&sent, earlier, error.code);
+                    }
                     // With acks=1 a client does not wait for the other copies.
                     append.map(|append| if acks == ALL { append } else { append.without_copies() })
                 }
@@ -138,23 +155,22 @@ fn request_error(is_transactional: bool, acks: i16) -> Option<(i16, &'static str
     }
 }
 
-fn read_partition(
-    request: &KafkaRequest,
-    reader: &mut WireReader<'_>,
-) -> Result<(i32, Bytes), CloseReason> {
+fn read_partition<'a>(reader: &mut WireReader<'a>) -> Result<(i32, &'a [u8]), CloseReason> {
     let index = reader.i32()?;
     // Null gets the same error as no bytes.
     let records = reader.nullable_bytes()?.unwrap_or_default();
     reader.skip_tagged_fields()?;
-    Ok((index, request.body.slice_ref(records)))
+    Ok((index, records))
 }
 
+/// `refused` is an earlier batch of the same producer that has not reached the partition.
 async fn append(
     context: &KafkaContext,
     log: Option<&LogMetadata>,
     index: i32,
     records: Bytes,
     acks: i16,
+    refused: Option<BatchHeader>,
 ) -> Result<PendingAppend, ProduceError> {
     let unknown =
         |message| ProduceError::with_message(context.unknown_log(NOT_LEADER_OR_FOLLOWER), message);
@@ -163,6 +179,9 @@ async fn append(
     let id = id.ok_or_else(|| unknown("the log has no partition with this number"))?;
     let validated = validate_records_field(context, &log.settings, records).await?;
     let ValidatedBatches { batches, first_without_key } = validated;
+    if let Some(refused) = refused {
+        context.shen.remember_refused(id, &refused).await?;
+    }
     if acks == ALL {
         context.shen.check_in_sync(id)?;
     }

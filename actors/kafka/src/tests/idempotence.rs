@@ -2,7 +2,7 @@
 
 use super::client::Client;
 use super::harness::Harness;
-use super::requests::{batch, produce, with_producer};
+use super::requests::{batch, produce, topic, with_producer};
 use crate::{KafkaSettings, ProducerIdSource};
 use kafka_protocol::messages::*;
 use pyralog_model::{ApiError, ErrorCode, ProducerId};
@@ -105,6 +105,22 @@ async fn a_retry_gets_the_same_offset_and_a_gap_is_refused() {
     let mut other = harness.connect().await;
     assert_eq!(send(&mut other, 5, 1, 0).await, (0, 7, 0), "over another connection too");
     assert_eq!(send(&mut other, 5, 1, 1).await, (0, 9, 0));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_batch_does_not_overtake_one_that_came_before_its_partition_served() {
+    let harness = Harness::start().await;
+    let mut client = harness.connect().await;
+    assert_eq!(send(&mut client, 5, 0, 0).await.0, 3);
+    assert_eq!(send(&mut client, 5, 0, 1).await.0, 3);
+    assert_eq!(client.create_topic(topic("flights", 1)).await.error_code, 0);
+    assert_eq!(send(&mut client, 5, 0, 2).await.0, 45);
+    assert_eq!(send(&mut client, 5, 0, 3).await.0, 45);
+    // Another producer is not affected.
+    assert_eq!(send(&mut client, 6, 0, 2).await, (0, 0, 0));
+    for sequence in 0..4 {
+        assert_eq!(send(&mut client, 5, 0, sequence).await, (0, i64::from(sequence) + 1, 0));
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

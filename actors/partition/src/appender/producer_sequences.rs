@@ -148,13 +148,18 @@ pub(super) fn session_batch(
     if header.producer_epoch < 0 || header.base_sequence < 0 {
         return refuse("a batch of a producer's session has an epoch and a sequence");
     }
-    Ok(Some(SessionBatch {
+    Ok(Some(session_of(header)))
+}
+
+/// The session data in the header of an idempotent producer's batch.
+pub(super) fn session_of(header: &BatchHeader) -> SessionBatch {
+    SessionBatch {
         session: header.producer_id,
         epoch: header.producer_epoch,
         base_sequence: header.base_sequence,
         records: u32::try_from(header.records()).expect("a positive i32"),
         base_offset: Offset::ZERO,
-    }))
+    }
 }
 
 /// The error for a refused batch.

@@ -174,6 +174,21 @@ impl Shen {
         self.append_to(&served, batches).await
     }
 
+    /// Tells a partition of this node that this batch of an idempotent producer was refused on its way
+    /// and will be sent again. Then no later batch begins the producer's session.
+    ///
+    /// # Errors
+    /// As `append_validated`, if the partition does not serve.
+    pub async fn remember_refused(
+        &self,
+        partition: PartitionId,
+        refused: &BatchHeader,
+    ) -> Result<(), ApiError> {
+        self.wait_until_leader_serves(partition).await;
+        self.served(partition)?.appender.remember_refused(refused);
+        Ok(())
+    }
+
     /// Appends the batches. If the log's settings want it, the records get the present time.
     async fn append_to(
         &self,

@@ -1,0 +1,89 @@
+//! Remembers the batches of idempotent producers that a connection has refused for the moment.
+//!
+//! A partition accepts any first sequence number from a producer that it does not know. Suppose that
+//! a producer has five batches in flight, and the partition begins to serve after the first one was
+//! refused. The second batch would begin the producer's session, and every retry of the first one
+//! would be out of order. So the connection tells the partition about the refused batch.
+
+use crate::kafka_errors::{
+    KAFKA_STORAGE_ERROR, NOT_ENOUGH_REPLICAS, NOT_LEADER_OR_FOLLOWER, REQUEST_TIMED_OUT,
+    UNKNOWN_TOPIC_OR_PARTITION,
+};
+use pyralog_model::BatchHeader;
+use std::collections::HashMap;
+use std::hash::BuildHasher;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// The errors after which a producer sends the same batch again.
+const RETRIED_ERRORS: [i16; 5] = [
+    UNKNOWN_TOPIC_OR_PARTITION,
+    NOT_LEADER_OR_FOLLOWER,
+    REQUEST_TIMED_OUT,
+    NOT_ENOUGH_REPLICAS,
+    KAFKA_STORAGE_ERROR,
+];
+
+/// The most batches that a connection remembers. Beyond it a retry can be refused as out of order.
+const REFUSED_BATCHES_MAX: usize = 14_000;
+
+/// All batches are forgotten this long after the last refusal. The batches that were sent behind them
+/// have arrived by then.
+const REMEMBERED_FOR: Duration = Duration::from_secs(60);
+
+/// A batch of an idempotent producer, with the partition as the request names it.
+#[derive(Clone, Copy)]
+pub(super) struct SentBatch<'a> {
+    log: &'a str,
+    partition: i32,
+    header: BatchHeader,
+}
+
+impl<'a> SentBatch<'a> {
+    /// The first batch in `records`. `None` if its producer is not idempotent.
+    pub(super) fn parse(log: &'a str, partition: i32, records: &[u8]) -> Option<SentBatch<'a>> {
+        let header = BatchHeader::parse(records).ok()?;
+        let has_session = header.producer_id >= 0 && header.base_sequence >= 0;
+        has_session.then_some(SentBatch { log, partition, header })
+    }
+}
+
+/// The first refused batch of each producer and partition.
+#[derive(Default)]
+pub(crate) struct RefusedBatches {
+    /// Sequence numbers by a hash of log, partition, producer and epoch. Names would take more memory.
+    sequences: HashMap<u64, i32>,
+    last_refusal: Option<Instant>,
+}
+
+impl RefusedBatches {
+    pub(super) fn is_empty(&self) -> bool {
+        self.sequences.is_empty()
+    }
+
+    /// Removes the refused batch with the same producer and partition as `sent`. Returns its header,
+    /// of which only the producer and the sequence number are known.
+    pub(super) fn take(&mut self, sent: &SentBatch<'_>) -> Option<BatchHeader> {
+        if self.last_refusal.is_some_and(|last| last.elapsed() > REMEMBERED_FOR) {
+            *self = RefusedBatches::default();
+        }
+        let base_sequence = self.sequences.remove(&self.key(sent))?;
+        Some(BatchHeader { base_sequence, ..sent.header })
+    }
+
+    /// Remembers that `sent` was refused with `code`, if its producer will send it again. `earlier` is
+    /// the result of `take` for it.
+    pub(super) fn add(&mut self, sent: &SentBatch<'_>, earlier: Option<BatchHeader>, code: i16) {
+        if RETRIED_ERRORS.contains(&code) && self.sequences.len() < REFUSED_BATCHES_MAX {
+            let first = earlier.unwrap_or(sent.header);
+            self.sequences.insert(self.key(sent), first.base_sequence);
+            self.last_refusal = Some(Instant::now());
+        }
+    }
+
+    fn key(&self, sent: &SentBatch<'_>) -> u64 {
+        let SentBatch { log, partition, header } = sent;
+        let named = (log, partition, header.producer_id, header.producer_epoch);
+        self.sequences.hasher().hash_one(named)
+    }
+}
