@@ -148,7 +148,8 @@ impl Target {
 
 #[test]
 fn each_output_is_stored_once_and_in_order() {
-    let seeds = if std::env::var_os("PYRALOG_FULL").is_some() { 20_000 } else { 200 };
+    let seeds =
+        if std::env::var("PYRALOG_FULL").is_ok_and(|full| full == "1") { 20_000 } else { 200 };
     for seed in 0..seeds {
         let mut world = World::new(seed);
         for _ in 0..300 {

@@ -157,7 +157,7 @@ async fn check(node: &TestNode, clients: &mut [Client]) -> Result<bool, String> 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_and_outputs_take_effect_once() {
-    let seeds = if std::env::var_os("PYRALOG_FULL").is_some() { 100 } else { 4 };
+    let seeds = if std::env::var("PYRALOG_FULL").is_ok_and(|full| full == "1") { 100 } else { 4 };
     let mut is_compacted = false;
     for seed in 0..seeds {
         is_compacted |= simulate(seed, None).await.unwrap_or_else(|it| panic!("seed {seed}: {it}"));
