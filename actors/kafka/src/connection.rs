@@ -6,6 +6,7 @@
 //! held. A connection is never restarted: the client connects again.
 
 mod pipeline;
+mod request_queue;
 mod response_writer;
 
 use crate::client_warnings::ClientLimit;
@@ -20,7 +21,7 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpStream;
-use tokio::sync::watch;
+use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
 /// How long a stopped connection may take to answer the requests that it has read.
@@ -53,7 +54,8 @@ pub(crate) struct KafkaConnection;
 pub(crate) struct KafkaConnectionState {
     /// A set of one task. Its drop ends the task, also when the actor is killed.
     task: JoinSet<()>,
-    stopping: watch::Sender<bool>,
+    /// Its drop makes the task answer the requests that it has read, and end.
+    stopping: Option<oneshot::Sender<()>>,
     vitals: Vitals,
     addresses: ConnectionAddresses,
     _permit: ConnectionPermit,
@@ -78,7 +80,7 @@ impl Actor for KafkaConnection {
         stream.set_nodelay(true)?;
         // The socket is registered again by the thread that serves it.
         let stream = stream.into_std()?;
-        let (stopping, stop) = watch::channel(false);
+        let (stopping, stop) = oneshot::channel();
         let served = pipeline::serve(stream, context.clone(), addresses, vitals.clone(), stop);
         let mut task = JoinSet::new();
         let connection = async move {
@@ -99,7 +101,7 @@ impl Actor for KafkaConnection {
         task.spawn_on(connection, thread.runtime());
         Ok(KafkaConnectionState {
             task,
-            stopping,
+            stopping: Some(stopping),
             vitals,
             addresses,
             _permit: permit,
@@ -134,7 +136,7 @@ impl Actor for KafkaConnection {
         _: ActorRef<KafkaConnectionMessage>,
         state: &mut KafkaConnectionState,
     ) -> Result<(), ActorProcessingErr> {
-        state.stopping.send_replace(true);
+        state.stopping = None;
         let _ = tokio::time::timeout(STOP_TIMEOUT, state.task.join_next()).await;
         Ok(())
     }

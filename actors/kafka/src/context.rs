@@ -125,7 +125,7 @@ impl KafkaContext {
 
 /// Acquires `count` permits, or `count_max` if that is less. To wait for more permits than a
 /// semaphore has would never end.
-pub(crate) async fn acquire_up_to(
+async fn acquire_up_to(
     semaphore: &Arc<Semaphore>,
     count: usize,
     count_max: usize,

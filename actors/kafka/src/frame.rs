@@ -16,7 +16,6 @@ use std::io;
 use std::time::Duration;
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncReadExt};
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout, timeout_at};
 
 /// The buffer of each connection.
@@ -43,12 +42,6 @@ pub(crate) enum FrameError {
     /// A request began and did not end in time.
     #[error("a request did not arrive in time")]
     Timeout,
-}
-
-/// A request without its length, and permits for its memory.
-pub(crate) struct RequestFrame {
-    pub bytes: Bytes,
-    pub permits: Vec<OwnedSemaphorePermit>,
 }
 
 pub(crate) struct FrameReader<R> {
@@ -78,16 +71,15 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         self.fill().await
     }
 
-    /// Reads a request that has begun. `acquire_memory` waits for permits for its bytes.
-    pub(crate) async fn read_frame<A>(
+    /// Reads a request that has begun, without its length. `acquire_memory` waits for a permit for its
+    /// bytes.
+    pub(crate) async fn read_frame<P>(
         &mut self,
-        acquire_memory: A,
-    ) -> Result<RequestFrame, FrameError>
-    where
-        A: AsyncFnOnce(usize) -> Vec<OwnedSemaphorePermit>,
-    {
-        let deadline = Instant::now() + self.transfer_timeout;
+        acquire_memory: impl AsyncFnOnce(usize) -> P,
+    ) -> Result<(Bytes, P), FrameError> {
+        let mut deadline = None;
         while self.end - self.start < 4 {
+            let deadline = *deadline.get_or_insert_with(|| Instant::now() + self.transfer_timeout);
             let has_more =
                 timeout_at(deadline, self.fill()).await.map_err(|_| FrameError::Timeout)??;
             if !has_more {
@@ -97,9 +89,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         let prefix = self.buffer[self.start..self.start + 4].try_into().expect("four bytes");
         let length = self.parse_length(prefix)?;
         self.start += 4;
-        let permits = acquire_memory(length).await;
-        let bytes = self.read_body(length).await?;
-        Ok(RequestFrame { bytes, permits })
+        let permit = acquire_memory(length).await;
+        Ok((self.read_body(length).await?, permit))
     }
 
     fn parse_length(&self, prefix: [u8; 4]) -> Result<usize, CloseReason> {

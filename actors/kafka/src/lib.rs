@@ -20,6 +20,7 @@ mod handlers;
 mod kafka_errors;
 mod listener;
 mod request;
+mod request_timer;
 mod response;
 mod settings;
 mod supported_apis;

@@ -12,11 +12,13 @@
 //! request that follows any other request waits until that one is answered. Both halves run in
 //! one task, so that dropping the task ends everything.
 
+use super::request_queue::{RequestCost, RequestQueue};
 use super::response_writer::ResponseWriter;
-use crate::context::{ConnectionAddresses, KafkaContext, acquire_up_to};
+use crate::context::{ConnectionAddresses, KafkaContext};
 use crate::frame::{FrameError, FrameReader};
 use crate::handlers::*;
 use crate::request::{CloseReason, KafkaRequest, ParsedRequest, parse_request};
+use crate::request_timer::RequestTimer;
 use crate::response::KafkaResponse;
 use bytes::Bytes;
 use futures::poll;
@@ -30,10 +32,8 @@ use std::time::Duration;
 use thiserror::Error;
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
-
-/// Requests of one connection that are read and not yet answered.
-const IN_FLIGHT_MAX: usize = 64;
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::time::Instant;
 
 /// How long the requests in the queue may take after the client has closed its side.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
@@ -72,91 +72,83 @@ enum QueuedWork {
     UnknownApiVersions { correlation_id: i32 },
 }
 
-/// A request in the queue, with its permits.
+/// A request in the queue.
 struct QueuedRequest {
     work: QueuedWork,
-    /// Of the memory that the request takes.
-    memory: Vec<OwnedSemaphorePermit>,
-    /// Of the requests in flight; released when the response is written.
-    in_flight: OwnedSemaphorePermit,
-    /// Keeps later produce requests waiting. Produce requests have none.
-    produce_barrier: Option<OwnedSemaphorePermit>,
+    /// Its share of the memory of all connections.
+    memory: OwnedSemaphorePermit,
 }
 
 /// The half that reads.
-struct RequestReader {
+struct RequestReader<'a> {
     frames: FrameReader<OwnedReadHalf>,
-    context: Arc<KafkaContext>,
+    context: &'a KafkaContext,
     vitals: Vitals,
-    memory: Arc<Semaphore>,
-    in_flight: Arc<Semaphore>,
-    /// A produce request starts only when all permits are free.
-    produce_barrier: Arc<Semaphore>,
+    idle_timer: RequestTimer,
     refused: produce::RefusedBatches,
-    queue: mpsc::Sender<QueuedRequest>,
+    queue: &'a RequestQueue<QueuedRequest>,
 }
 
-/// Serves until the client closes the connection, an error occurs, or `stop` turns true.
+/// Serves until the client closes the connection, an error occurs, or the sender of `stop` is
+/// dropped.
 pub(super) async fn serve(
     stream: std::net::TcpStream,
     context: Arc<KafkaContext>,
     addresses: ConnectionAddresses,
     vitals: Vitals,
-    mut stop: watch::Receiver<bool>,
+    stop: oneshot::Receiver<()>,
 ) -> Result<(), ConnectionError> {
     let (from, to) = TcpStream::from_std(stream).map_err(FrameError::Io)?.into_split();
     let settings = &context.settings;
-    let (queue, queued) = mpsc::channel(IN_FLIGHT_MAX);
+    let queue = RequestQueue::new(settings.connection_bytes_max);
     let reader = RequestReader {
         frames: FrameReader::new(from, settings.request_bytes_max, settings.transfer_timeout),
-        context: context.clone(),
+        context: &context,
         vitals,
-        memory: Arc::new(Semaphore::new(settings.connection_bytes_max)),
-        in_flight: Arc::new(Semaphore::new(IN_FLIGHT_MAX)),
-        produce_barrier: Arc::new(Semaphore::new(IN_FLIGHT_MAX)),
+        idle_timer: RequestTimer::new(),
         refused: produce::RefusedBatches::default(),
-        queue,
+        queue: &queue,
     };
-    let writing = write_responses(queued, to, &context, addresses);
-    tokio::pin!(writing);
-    // The end of the reading future drops the sender of the queue. The writing future then
-    // ends after it has answered everything in the queue.
+    let mut writing = pin!(write_responses(&queue, to, &context, addresses));
     let ended = tokio::select! {
+        // The queue needs the writer to be polled after the reader.
+        biased;
+        _ = stop => Ok(()),
         ended = read_requests(reader) => ended,
         ended = &mut writing => return ended,
-        _ = stop.wait_for(|stop| *stop) => Ok(()),
     };
+    // The writer ends after it has answered everything in the queue.
+    queue.close();
     match tokio::time::timeout(DRAIN_TIMEOUT, writing).await {
         Ok(written) => ended.and(written),
         Err(_) => ended,
     }
 }
 
-async fn read_requests(mut reader: RequestReader) -> Result<(), ConnectionError> {
+async fn read_requests(mut reader: RequestReader<'_>) -> Result<(), ConnectionError> {
+    let (context, queue) = (reader.context, reader.queue);
     while reader.wait_for_request().await? {
-        let RequestReader { frames, context, memory, .. } = &mut reader;
-        let frame = frames
-            .read_frame(async |bytes| {
-                let bytes_max = context.settings.connection_bytes_max;
-                let own = acquire_up_to(memory, bytes, bytes_max).await;
-                vec![own, context.acquire_request_memory(bytes).await]
-            })
-            .await?;
-        reader.enqueue(frame.bytes, frame.permits).await?;
+        let acquire_memory = async |bytes| {
+            queue.wait_for_room(bytes).await;
+            context.acquire_request_memory(bytes).await
+        };
+        let (frame, memory) = reader.frames.read_frame(acquire_memory).await?;
+        reader.enqueue(frame, memory).await?;
     }
     Ok(())
 }
 
-impl RequestReader {
+impl RequestReader<'_> {
     /// Waits for a request; false if the client closed its side.
     async fn wait_for_request(&mut self) -> Result<bool, ConnectionError> {
         let idle_timeout = self.context.settings.idle_timeout;
         loop {
-            match tokio::time::timeout(idle_timeout, self.frames.wait_for_data()).await {
-                Ok(has_data) => return Ok(has_data.map_err(FrameError::Io)?),
+            let deadline = Instant::now() + idle_timeout;
+            match self.idle_timer.until(deadline, self.frames.wait_for_data()).await {
+                Some(has_data) => return Ok(has_data.map_err(FrameError::Io)?),
                 // A client that waits for a response is not idle.
-                Err(_) if self.in_flight.available_permits() < IN_FLIGHT_MAX => {}
-                Err(_) => return Err(ConnectionError::Idle(idle_timeout)),
+                None if !self.queue.is_idle() => {}
+                None => return Err(ConnectionError::Idle(idle_timeout)),
             }
         }
     }
@@ -164,54 +156,46 @@ impl RequestReader {
     async fn enqueue(
         &mut self,
         frame: Bytes,
-        memory: Vec<OwnedSemaphorePermit>,
+        memory: OwnedSemaphorePermit,
     ) -> Result<(), ConnectionError> {
-        let in_flight = acquire_up_to(&self.in_flight, 1, 1).await;
-        let mut produce_barrier = None;
+        let bytes = frame.len();
         let work = match parse_request(frame)? {
             ParsedRequest::Known(request) if request.api.key == ApiKey::Produce => {
-                // All permits are free only when no other request is in flight.
-                drop(acquire_up_to(&self.produce_barrier, IN_FLIGHT_MAX, IN_FLIGHT_MAX).await);
-                QueuedWork::Produce(produce::start(&self.context, request, &mut self.refused).await?)
+                self.queue.wait_for_other_requests().await;
+                QueuedWork::Produce(produce::start(self.context, request, &mut self.refused).await?)
             }
-            parsed => {
-                produce_barrier = Some(acquire_up_to(&self.produce_barrier, 1, 1).await);
-                match parsed {
-                    ParsedRequest::Known(request) => QueuedWork::Other(request),
-                    ParsedRequest::UnknownApiVersions { correlation_id } => {
-                        QueuedWork::UnknownApiVersions { correlation_id }
-                    }
-                }
+            ParsedRequest::Known(request) => QueuedWork::Other(request),
+            ParsedRequest::UnknownApiVersions { correlation_id } => {
+                QueuedWork::UnknownApiVersions { correlation_id }
             }
         };
         self.vitals.handled();
-        let queued = QueuedRequest { work, memory, in_flight, produce_barrier };
-        // The receiver lives as long as this future: see `serve`.
-        let _ = self.queue.send(queued).await;
+        let cost = RequestCost { bytes, is_produce: matches!(work, QueuedWork::Produce(_)) };
+        self.queue.push(QueuedRequest { work, memory }, cost);
         Ok(())
     }
 }
 
 async fn write_responses(
-    mut queue: mpsc::Receiver<QueuedRequest>,
+    queue: &RequestQueue<QueuedRequest>,
     to: OwnedWriteHalf,
     context: &KafkaContext,
     addresses: ConnectionAddresses,
 ) -> Result<(), ConnectionError> {
     let mut writer = ResponseWriter::new(to, context.settings.transfer_timeout);
+    let mut timer = RequestTimer::new();
     loop {
-        let queued = match queue.try_recv() {
-            Ok(queued) => queued,
-            Err(_) => {
+        let (QueuedRequest { work, memory }, in_flight) = match queue.try_pop() {
+            Some(next) => next,
+            None => {
                 writer.flush().await.map_err(ConnectionError::Write)?;
-                match queue.recv().await {
-                    Some(queued) => queued,
+                match queue.pop().await {
+                    Some(next) => next,
                     None => return Ok(()),
                 }
             }
         };
-        let QueuedRequest { work, memory, in_flight, produce_barrier } = queued;
-        let mut response = pin!(respond(context, addresses, work));
+        let mut response = pin!(respond(context, addresses, work, &mut timer));
         let response = match poll!(&mut response) {
             Poll::Ready(response) => response?,
             Poll::Pending => {
@@ -219,8 +203,7 @@ async fn write_responses(
                 response.await?
             }
         };
-        let permits = (memory, in_flight, produce_barrier);
-        writer.write(response, permits).await.map_err(ConnectionError::Write)?;
+        writer.write(response, (memory, in_flight)).await.map_err(ConnectionError::Write)?;
     }
 }
 
@@ -229,9 +212,10 @@ async fn respond(
     context: &KafkaContext,
     addresses: ConnectionAddresses,
     work: QueuedWork,
+    timer: &mut RequestTimer,
 ) -> Result<Option<KafkaResponse>, CloseReason> {
     match work {
-        QueuedWork::Produce(pending) => pending.wait().await,
+        QueuedWork::Produce(pending) => pending.wait(timer).await,
         // Boxed, because the largest handler is far larger than an idle connection.
         QueuedWork::Other(request) => {
             Box::pin(handle(context, addresses, &request)).await.map(Some)

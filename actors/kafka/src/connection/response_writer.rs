@@ -5,10 +5,11 @@
 //! it waits for anything.
 
 use crate::response::KafkaResponse;
-use bytes::Bytes;
+use bytes::{BufMut, Bytes};
 use std::io::{self, IoSlice};
 use std::time::Duration;
-use tokio::io::{AsyncWrite, AsyncWriteExt as _};
+use tokio::io::AsyncWriteExt as _;
+use tokio::net::tcp::OwnedWriteHalf;
 use tokio::sync::OwnedSemaphorePermit;
 
 /// The most chunks in one system call.
@@ -17,18 +18,22 @@ const IO_SLICES_MAX: usize = 64;
 /// Responses are written once they have this many bytes.
 const FLUSH_BYTES: usize = 64 << 10;
 
+/// Responses of up to this many bytes together are copied into one buffer, because `send` costs the
+/// kernel less than `writev`.
+const SMALL_BYTES_MAX: usize = 512;
+
 /// Buffers responses. Permits of their requests are held until they are written.
-pub(super) struct ResponseWriter<W, P> {
-    socket: W,
+pub(super) struct ResponseWriter<P> {
+    socket: OwnedWriteHalf,
     write_timeout: Duration,
     chunks: Vec<Bytes>,
     bytes: usize,
     permits: Vec<(P, Option<OwnedSemaphorePermit>)>,
 }
 
-impl<W: AsyncWrite + Unpin, P> ResponseWriter<W, P> {
+impl<P> ResponseWriter<P> {
     /// Writes fail if the client receives nothing for `write_timeout`.
-    pub(super) fn new(socket: W, write_timeout: Duration) -> ResponseWriter<W, P> {
+    pub(super) fn new(socket: OwnedWriteHalf, write_timeout: Duration) -> ResponseWriter<P> {
         ResponseWriter { socket, write_timeout, chunks: Vec::new(), bytes: 0, permits: Vec::new() }
     }
 
@@ -47,6 +52,7 @@ impl<W: AsyncWrite + Unpin, P> ResponseWriter<W, P> {
 
     /// Writes everything that is buffered, and releases the permits.
     pub(super) async fn flush(&mut self) -> io::Result<()> {
+        self.try_send_small();
         // The first chunk that is not written completely, and its bytes that are written.
         let (mut first, mut written) = (0, 0);
         while first < self.chunks.len() {
@@ -73,5 +79,19 @@ impl<W: AsyncWrite + Unpin, P> ResponseWriter<W, P> {
         self.permits.clear();
         self.bytes = 0;
         Ok(())
+    }
+
+    /// Sends small responses at once if the socket has room. An error comes again with the next write.
+    fn try_send_small(&mut self) {
+        if !(1..=SMALL_BYTES_MAX).contains(&self.bytes) {
+            return;
+        }
+        let mut buffer = [0; SMALL_BYTES_MAX];
+        let mut free = &mut buffer[..];
+        self.chunks.drain(..).for_each(|chunk| free.put_slice(&chunk));
+        let sent = self.socket.try_write(&buffer[..self.bytes]).unwrap_or(0);
+        if sent < self.bytes {
+            self.chunks.push(Bytes::copy_from_slice(&buffer[sent..self.bytes]));
+        }
     }
 }

@@ -9,9 +9,7 @@ fn framed(body: &[u8]) -> Vec<u8> {
     [&(body.len() as i32).to_be_bytes(), body].concat()
 }
 
-async fn no_permits(_: usize) -> Vec<OwnedSemaphorePermit> {
-    Vec::new()
-}
+async fn no_permits(_: usize) {}
 
 /// Reads all requests in `stream`, which arrives in chunks of `chunk_bytes`.
 async fn read_all(stream: &[u8], chunk_bytes: usize) -> (Vec<Vec<u8>>, Option<FrameError>) {
@@ -20,7 +18,7 @@ async fn read_all(stream: &[u8], chunk_bytes: usize) -> (Vec<Vec<u8>>, Option<Fr
     let mut all = Vec::new();
     while frames.wait_for_data().await.unwrap() {
         match frames.read_frame(no_permits).await {
-            Ok(frame) => all.push(frame.bytes.to_vec()),
+            Ok((frame, ())) => all.push(frame.to_vec()),
             Err(error) => return (all, Some(error)),
         }
     }
@@ -103,5 +101,5 @@ fn a_request_of_several_timed_transfers_is_complete() {
         assert!(frames.wait_for_data().await.unwrap());
         frames.read_frame(no_permits).await.unwrap()
     });
-    assert!(frame.bytes == body);
+    assert!(frame.0 == body);
 }

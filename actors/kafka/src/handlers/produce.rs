@@ -20,6 +20,7 @@ use crate::kafka_errors::{
     INVALID_REQUEST, INVALID_REQUIRED_ACKS, NOT_LEADER_OR_FOLLOWER, REQUEST_TIMED_OUT, kafka_error,
 };
 use crate::request::{CloseReason, KafkaRequest};
+use crate::request_timer::RequestTimer;
 use crate::response::KafkaResponse;
 use crate::wire::WireReader;
 use bytes::Bytes;
@@ -197,13 +198,16 @@ async fn append(
 impl PendingProduce {
     /// Waits until all batches are as durable as their logs promise. Returns no response with
     /// acks=0.
-    pub(crate) async fn wait(self) -> Result<Option<KafkaResponse>, CloseReason> {
+    pub(crate) async fn wait(
+        self,
+        timer: &mut RequestTimer,
+    ) -> Result<Option<KafkaResponse>, CloseReason> {
         let mut response = ProduceResponse::start(&self.request, &self.topics);
         let mut first_error = None;
         for topic in self.topics {
             response.start_topic(&topic);
             for ProducePartition { index, append } in topic.partitions {
-                let appended = wait_for_append(append, self.deadline).await;
+                let appended = wait_for_append(append, self.deadline, timer).await;
                 if let (0, Err(error)) = (self.acks, &appended) {
                     first_error.get_or_insert_with(|| error.cause.to_string());
                 }
@@ -222,10 +226,11 @@ impl PendingProduce {
 async fn wait_for_append(
     append: Result<PendingAppend, ProduceError>,
     deadline: Instant,
+    timer: &mut RequestTimer,
 ) -> Result<AppendResponse, ProduceError> {
-    match tokio::time::timeout_at(deadline, append?).await {
-        Ok(appended) => Ok(appended?),
-        Err(_) => {
+    match timer.until(deadline, append?).await {
+        Some(appended) => Ok(appended?),
+        None => {
             let message = "the batch is not durable within the request's timeout; it may still \
                            become durable";
             Err(ProduceError::with_message(REQUEST_TIMED_OUT, message))
