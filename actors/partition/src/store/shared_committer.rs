@@ -11,6 +11,9 @@
 //! requests, it commits them itself. The next requests arrive during the sync and form the next
 //! group. Large groups go to the committer's own thread, so that connections are served meanwhile.
 //! So does everything while the disk is slow.
+//!
+//! A thread reads nothing during its sync. To read meanwhile needs two smaller groups and a wake-up
+//! for each of them, which cost as much as the wait on two cores.
 
 use super::commit_queue::{COMMIT_GROUP_REQUESTS, CommitQueue, QueuedCommitGroup, QueuedRequest};
 use pyralog_disk::HealthLatch;
@@ -28,9 +31,13 @@ const _: () = assert!(COMMIT_QUEUE_MAX <= COMMIT_GROUP_REQUESTS);
 
 /// The most bytes that a thread commits in its own turn.
 const TURN_BYTES_MAX: usize = 256 << 10;
-/// A turn commits only if the last commit was quicker than this, because the connections of the
-/// thread wait meanwhile. A turn waits this long for another thread that commits.
+/// A commit that takes this long is slow. A turn waits this long for another thread that commits.
 const TURN_COMMIT_MAX: Duration = Duration::from_millis(1);
+/// After this many slow commits in a row, turns do not commit, because the connections of the thread
+/// wait meanwhile. Single commits are also slow on a good disk, while it syncs a segment.
+const SLOW_COMMITS_MAX: u32 = 3;
+/// The most times that a thread looks for further requests before its turn.
+const READ_PASSES_MAX: usize = 4;
 
 /// Commits groups of requests.
 pub(crate) trait GroupCommitter: Send {
@@ -67,13 +74,19 @@ struct CommitterState {
     committer: Option<Box<dyn GroupCommitter>>,
     /// Threads that wait for the committer.
     waiting: usize,
-    /// The last commit was quick.
-    is_quick: bool,
+    /// The number of slow commits since the last quick one.
+    slow_commits: u32,
     /// The committer's thread has work.
     is_thread_called: bool,
     is_thread_waiting: bool,
     /// The thread ends: `Some(true)` for a clean stop. The queue takes no further request.
     stop: Option<bool>,
+}
+
+impl CommitterState {
+    fn is_disk_quick(&self) -> bool {
+        self.slow_commits < SLOW_COMMITS_MAX
+    }
 }
 
 impl SharedCommitter {
@@ -88,7 +101,7 @@ impl SharedCommitter {
             queue: CommitQueue::default(),
             committer: Some(committer),
             waiting: 0,
-            is_quick: true,
+            slow_commits: 0,
             is_thread_called: false,
             is_thread_waiting: false,
             stop: None,
@@ -162,15 +175,15 @@ impl SharedCommitter {
     /// Commits what is queued on this thread if that is quick, else calls the committer's thread.
     fn take_turn(&self) {
         let mut state = self.state();
-        if state.committer.is_none() && state.is_quick {
-            // The present commit is probably as quick as the last one.
+        if state.committer.is_none() && state.is_disk_quick() {
+            // The present commit is probably as quick as the last ones.
             state.waiting += 1;
             let returned = self.committer_returned.wait_timeout(state, TURN_COMMIT_MAX);
             state = returned.unwrap_or_else(PoisonError::into_inner).0;
             state.waiting -= 1;
         }
         let bytes = state.queue.bytes();
-        let is_small = bytes <= TURN_BYTES_MAX && state.is_quick;
+        let is_small = bytes <= TURN_BYTES_MAX && state.is_disk_quick();
         let committer = state.committer.take_if(|committer| is_small && committer.has_room(bytes));
         let Some(mut committer) = committer else { return self.call_thread(&mut state) };
         let group = state.queue.take_group();
@@ -200,7 +213,11 @@ impl SharedCommitter {
     fn return_committer(&self, committer: Box<dyn GroupCommitter>, is_quick: Option<bool>) {
         let mut state = self.state();
         state.committer = Some(committer);
-        state.is_quick = is_quick.unwrap_or(state.is_quick);
+        match is_quick {
+            Some(true) => state.slow_commits = 0,
+            Some(false) => state.slow_commits = state.slow_commits.saturating_add(1),
+            None => {}
+        }
         if state.waiting > 0 {
             // The first of them may not take it.
             self.committer_returned.notify_all();
@@ -233,6 +250,8 @@ struct CommitTurns {
     requested: Arc<Notify>,
     /// Committers with requests of this thread.
     committers: Vec<Arc<SharedCommitter>>,
+    /// The requests that this thread has queued since its last turn.
+    requests: usize,
 }
 
 impl CommitTurns {
@@ -240,6 +259,7 @@ impl CommitTurns {
     fn request(committer: &Arc<SharedCommitter>) -> bool {
         TURNS.with_borrow_mut(|turns| {
             let Some(turns) = turns else { return false };
+            turns.requests += 1;
             if !turns.committers.iter().any(|known| Arc::ptr_eq(known, committer)) {
                 turns.committers.push(Arc::clone(committer));
                 turns.requested.notify_one();
@@ -253,19 +273,34 @@ impl CommitTurns {
 /// which then commits small appends itself instead of waking the committer's thread.
 pub async fn take_commit_turns() {
     let requested = Arc::new(Notify::new());
-    let turns = CommitTurns { requested: Arc::clone(&requested), committers: Vec::new() };
+    let turns = CommitTurns { requested: Arc::clone(&requested), ..CommitTurns::default() };
     TURNS.set(Some(turns));
     let _end = EndOfTurns;
     loop {
         requested.notified().await;
-        // Connections whose requests have arrived by now queue them first.
-        tokio::task::yield_now().await;
+        wait_for_arriving_requests().await;
         let mut committers = TURNS.with_borrow_mut(|turns| {
-            turns.as_mut().map(|turns| std::mem::take(&mut turns.committers)).unwrap_or_default()
+            let Some(turns) = turns else { return Vec::new() };
+            turns.requests = 0;
+            std::mem::take(&mut turns.committers)
         });
         // Appends that need no sync do not wait for those that do.
         committers.sort_by_key(|committer| committer.syncs);
         committers.iter().for_each(|committer| committer.take_turn());
+    }
+}
+
+/// Lets the connections of this thread queue the requests that have arrived. Further ones arrive
+/// meanwhile, so this is repeated while the group grows. A single request waits for one pass only.
+async fn wait_for_arriving_requests() {
+    let mut before = 1;
+    for _ in 0..READ_PASSES_MAX {
+        tokio::task::yield_now().await;
+        let queued = TURNS.with_borrow(|turns| turns.as_ref().map_or(0, |turns| turns.requests));
+        if queued <= before {
+            return;
+        }
+        before = queued;
     }
 }
 
