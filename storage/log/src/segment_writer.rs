@@ -201,6 +201,7 @@ impl SegmentWriter {
         next_lsn: Lsn,
         rounds_end: Option<u64>,
     ) -> Result<(), LogError> {
+        self.create_first_segments(partitions, next_lsn)?;
         let parts: Vec<_> = partitions.chunks(self.options.partitions_per_sync).collect();
         let saved = run_in_parallel(self.disk.parallelism(), &parts, |partitions| {
             flush_tails(partitions, next_lsn)?;
@@ -214,6 +215,21 @@ impl SegmentWriter {
             return Ok(());
         }
         self.checkpoints.save(&saved, self.wal)
+    }
+
+    /// Writes the tails of partitions that have no segment yet. A new segment takes two syncs, so a
+    /// few of them are already worth a thread.
+    fn create_first_segments(
+        &self,
+        partitions: &[Arc<PartitionLog>],
+        needed: Lsn,
+    ) -> Result<(), LogError> {
+        let is_new = |log: &&Arc<PartitionLog>| log.view(|view| view.segments.is_empty());
+        let new: Vec<_> = partitions.iter().filter(is_new).collect();
+        run_in_parallel(self.disk.parallelism(), &new, |log| {
+            flush_tails(std::slice::from_ref(log), needed).map(|()| Vec::<()>::new())
+        })?;
+        Ok(())
     }
 
     /// Reserves offsets ahead of need. If this fails, the committer tries again when it needs them.

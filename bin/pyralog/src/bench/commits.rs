@@ -45,7 +45,8 @@ pub struct CommitsBench {
 
 /// Concurrent tasks that append, or threads that write files. The partitions are spread over them.
 const TASKS: usize = 16;
-/// Bytes written before the measurement, so that all WAL files and segments exist.
+/// Bytes that are written twice before the measurement. They are more than the WAL holds, so the second
+/// time ends when all WAL files and segments exist.
 const WARMUP_BYTES: usize = 300_000_000;
 
 /// The result for one way of writing.
@@ -126,7 +127,7 @@ async fn measure_store(
     let (warm, rounds) =
         (single_record_batch(warm_bytes)?, WARMUP_BYTES / partitions as usize / warm_bytes);
     let shares =
-        run_tasks(shares, &bench_store.clock, &warm, move |round, _| round < rounds).await?;
+        run_tasks(shares, &bench_store.clock, &warm, move |round, _| round < 2 * rounds).await?;
     let record = single_record_batch(arguments.record_bytes as usize)?;
     let before = device_bytes_written(dir);
     let began = bench_store.clock.monotonic();
