@@ -10,7 +10,7 @@ use crate::routes::ConsoleContext;
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
-use pyralog_directory::CounterEntry;
+use pyralog_directory::{CounterEntry, Directory};
 use pyralog_model::{CounterName, CounterNameError, CounterNumber, ErrorCode};
 use serde::Deserialize;
 
@@ -42,8 +42,7 @@ pub async fn create(
     State(context): State<ConsoleContext>,
     JsonBody(CreateCounterRequest { name, mode }): JsonBody<CreateCounterRequest>,
 ) -> Result<(StatusCode, Json<CounterSummary>), HttpError> {
-    let name = parse_name(&name)?;
-    check_is_not_internal(&context, &name)?;
+    let name = Directory::user_counter_name(&name)?;
     let existed = context.pharaoh.hub().directory().counter(&name).is_some();
     let number = context.pharaoh.create_counter(name.clone(), mode).await?;
     let status = if existed { StatusCode::OK } else { StatusCode::CREATED };
@@ -57,8 +56,7 @@ pub async fn next_values(
     OptionalJsonBody(request): OptionalJsonBody<NextValuesRequest>,
 ) -> Result<Json<NextValuesResponse>, HttpError> {
     let NextValuesRequest { count, mode } = request;
-    let name = parse_name(&name)?;
-    check_is_not_internal(&context, &name)?;
+    let name = Directory::user_counter_name(&name)?;
     if let Some(mode) = mode {
         let found = context.pharaoh.hub().directory().counter(&name);
         if found.is_none_or(|found| found.mode != mode) {
@@ -99,16 +97,6 @@ fn parse_name(name: &str) -> Result<CounterName, HttpError> {
     name.parse().map_err(|error: CounterNameError| {
         HttpError::new(ErrorCode::CounterNameInvalid, error.to_string())
     })
-}
-
-/// The cluster uses a few counters itself. Clients must not change them.
-fn check_is_not_internal(context: &ConsoleContext, name: &CounterName) -> Result<(), HttpError> {
-    let found = context.pharaoh.hub().directory().counter(name);
-    if found.is_some_and(|found| found.number < CounterNumber::FIRST_USER_COUNTER) {
-        let message = format!("'{name}' belongs to the system; choose another name");
-        return Err(HttpError::new(ErrorCode::CounterNameInvalid, message));
-    }
-    Ok(())
 }
 
 fn summary(entry: &CounterEntry) -> CounterSummary {

@@ -79,16 +79,11 @@ impl ActorSlot {
     pub fn handled(&self) -> u64 {
         self.state.counter.handled()
     }
-
-    /// Removes the name before the slot is dropped.
-    pub fn withdraw(&self) {
-        self.messaging.withdraw(&self.state);
-    }
 }
 
 impl Drop for ActorSlot {
     fn drop(&mut self) {
-        self.withdraw();
+        self.messaging.withdraw(&self.state);
     }
 }
 

@@ -6,8 +6,8 @@ use crate::history::{CommandHistory, DirectoryVersion, HistoryMatch};
 use crate::lanes::LaneTable;
 use crate::mutation::ActiveMutation;
 use pyralog_model::{
-    ClusterId, CounterMode, CounterName, CounterNumber, LogName, LogNumber, LogicalTime,
-    NodeNumber, PartitionId, PartitionNumber, StoreId,
+    ApiError, ClusterId, CounterMode, CounterName, CounterNumber, ErrorCode, LogName, LogNumber,
+    LogicalTime, NodeNumber, PartitionId, PartitionNumber, StoreId,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -173,6 +173,18 @@ impl Directory {
             }
             None => self.counters.entry(self.counters.find(name.as_str())?),
         }
+    }
+
+    /// Parses the name of a counter that a user may create or change.
+    ///
+    /// # Errors
+    /// `counter-name-invalid`, also for the name of an internal counter.
+    pub fn user_counter_name(text: &str) -> Result<CounterName, ApiError> {
+        let invalid = |message| ApiError::new(ErrorCode::CounterNameInvalid, message);
+        if INTERNAL_COUNTERS.iter().any(|(internal, _)| *internal == text) {
+            return Err(invalid(format!("'{text}' belongs to the system; choose another name")));
+        }
+        text.parse::<CounterName>().map_err(|error| invalid(error.to_string()))
     }
 
     /// The user-created counter with this number.

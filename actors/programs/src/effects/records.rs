@@ -7,11 +7,11 @@ use crate::limits::{APPENDED_BYTES_MAX, RESULT_BYTES_MAX, RESULT_ROWS_MAX};
 use crate::services::{NodeServices, run_on};
 use bytes::Bytes;
 use pyralog_batuta::Value;
+use pyralog_directory::Directory;
 use pyralog_durable::ActorOutput;
 use pyralog_model::{
-    ApiError, BATCH_RECORDS_BYTES_MAX, BatchBuilder, BatchHeader, CounterMode, CounterName,
-    CounterNumber, ErrorCode, Offset, PartitionId, Record, RecordIter, decode_records,
-    partition_of, split_produced_batches,
+    ApiError, BATCH_RECORDS_BYTES_MAX, BatchBuilder, BatchHeader, CounterMode, ErrorCode, Offset,
+    PartitionId, Record, RecordIter, decode_records, partition_of, split_produced_batches,
 };
 use pyralog_partition::{FindKey, LogMetadata, Shen};
 use std::sync::Arc;
@@ -157,17 +157,6 @@ fn find_log(shen: &Shen, name: &str) -> Result<Arc<LogMetadata>, ApiError> {
     })
 }
 
-fn counter_name(services: &NodeServices, name: &str) -> Result<CounterName, ApiError> {
-    let invalid = |message: String| ApiError::new(ErrorCode::CounterNameInvalid, message);
-    let name = name.parse::<CounterName>().map_err(|error| invalid(error.to_string()))?;
-    match services.shen.directory().counter(&name) {
-        Some(found) if found.number < CounterNumber::FIRST_USER_COUNTER => {
-            Err(invalid(format!("the counter '{name}' belongs to the system")))
-        }
-        _ => Ok(name),
-    }
-}
-
 impl EffectHost {
     /// Runs an operation on the node's main runtime, as one of the few that the program may have.
     async fn operation<T, F>(
@@ -297,7 +286,7 @@ impl EffectHost {
     /// Creates an exact counter if there is none with this name.
     pub(super) async fn next_counter(&mut self, name: String) -> EffectResult {
         let next = |services: Arc<NodeServices>| async move {
-            let (name, pharaoh) = (counter_name(&services, &name)?, services.shen.pharaoh());
+            let (name, pharaoh) = (Directory::user_counter_name(&name)?, services.shen.pharaoh());
             match pharaoh.next_values(&name, 1).await {
                 Err(error) if error.code == ErrorCode::CounterNotFound => {
                     pharaoh.create_counter(name.clone(), CounterMode::Exact).await?;
@@ -312,7 +301,8 @@ impl EffectHost {
     /// 0 for a counter that does not exist.
     pub(super) async fn counter_value(&mut self, name: String) -> EffectResult {
         let value = |services: Arc<NodeServices>| async move {
-            match services.shen.pharaoh().counter_value(&counter_name(&services, &name)?).await {
+            match services.shen.pharaoh().counter_value(&Directory::user_counter_name(&name)?).await
+            {
                 Err(error) if error.code == ErrorCode::CounterNotFound => Ok(0),
                 view => view.map(|view| view.value),
             }

@@ -1,8 +1,7 @@
 //! Counters of the Obelisks, for embedding programs.
 
-use pyralog_model::{
-    ApiError, CounterMode, CounterName, CounterNameError, CounterNumber, ErrorCode,
-};
+use pyralog_directory::Directory;
+use pyralog_model::{ApiError, CounterMode};
 use pyralog_pharaoh::Pharaoh;
 use std::fmt;
 
@@ -21,7 +20,7 @@ impl NamedCounter {
     /// Creates the counter unless it exists. Its values are 1, 2, 3 and so on, without gaps while
     /// nothing fails.
     pub async fn create_if_missing(self) -> Result<NamedCounter, ApiError> {
-        let name = self.checked_name()?;
+        let name = Directory::user_counter_name(&self.name)?;
         if self.pharaoh.hub().directory().counter(&name).is_none() {
             self.pharaoh.create_counter(name, CounterMode::Exact).await?;
         }
@@ -30,19 +29,7 @@ impl NamedCounter {
 
     /// Takes the next value.
     pub async fn next(&self) -> Result<u64, ApiError> {
-        Ok(self.pharaoh.next_values(&self.checked_name()?, 1).await?.first)
-    }
-
-    fn checked_name(&self) -> Result<CounterName, ApiError> {
-        let invalid = |message| ApiError::new(ErrorCode::CounterNameInvalid, message);
-        let name =
-            self.name.parse().map_err(|error: CounterNameError| invalid(error.to_string()))?;
-        match self.pharaoh.hub().directory().counter(&name) {
-            Some(counter) if counter.number < CounterNumber::FIRST_USER_COUNTER => {
-                Err(invalid(format!("'{name}' belongs to the system; choose another name")))
-            }
-            _ => Ok(name),
-        }
+        Ok(self.pharaoh.next_values(&Directory::user_counter_name(&self.name)?, 1).await?.first)
     }
 }
 
