@@ -2,8 +2,8 @@
 //! answered. `CallState` decides what to do next; this module sends, waits, and builds the
 //! errors that users read.
 
-use crate::call::{CallEffect, CallInput, CallState};
 use crate::call_counts::{CallCounters, CallCounts};
+use crate::call_state::{CallEffect, CallInput, CallState};
 use crate::endpoint_health::EndpointHealth;
 use crate::endpoint_set::{EndpointSet, EndpointSetEffect, ListedObelisk};
 use crate::protocol::{ObeliskRequest, ObeliskResult, ObeliskService};

@@ -28,7 +28,7 @@
 //! - [`Pharaoh`]: the handle; `operations`: one method for each request.
 //! - `protocol`: requests and responses; `codec`: their bytes; [`ObeliskService`]: anything that
 //!   answers them.
-//! - `endpoint_pool`: the endpoints and the retry loop; `call`: its state machine; `retry_policy`;
+//! - `endpoint_pool`: the endpoints and the retry loop; `call_state`: its state machine; `retry_policy`;
 //!   `endpoint_health`, `endpoint_set`, `endpoint_discovery`: which Obelisks there are, and which
 //!   answer.
 //! - `directory_version`: protects from Obelisks with an old directory.
@@ -42,8 +42,8 @@ mod codec;
 mod protocol;
 mod remote_obelisk;
 
-mod call;
 mod call_counts;
+mod call_state;
 mod endpoint_discovery;
 mod endpoint_health;
 mod endpoint_pool;
