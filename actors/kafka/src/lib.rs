@@ -2,7 +2,7 @@
 //!
 //! - `listener` accepts connections, `connection` reads requests and writes responses in
 //!   order.
-//! - `frame`, `request` and `validation` turn bytes into a request that is safe to decode.
+//! - `frame`, `request` and `request_validation` turn bytes into a request that is safe to decode.
 //! - `handlers` has a file for each API. Handlers call `Shen` and `Groups`.
 //! - `wire` reads and writes Kafka's primitive types.
 //!
@@ -21,10 +21,10 @@ mod kafka_errors;
 mod listener;
 mod request;
 mod request_timer;
+mod request_validation;
 mod response;
 mod settings;
 mod supported_apis;
-mod validation;
 mod wire;
 
 pub use children::{KafkaArguments, ProducerIdSource, kafka_children};

@@ -8,8 +8,8 @@
 //! client could not read a response. The exception is ApiVersions, by which a client finds out
 //! what it may send.
 
+use crate::request_validation::validate_body;
 use crate::supported_apis::{SupportedApi, supported_api};
-use crate::validation;
 use crate::wire::{MalformedRequest, WireReader};
 use bytes::Bytes;
 use kafka_protocol::messages::ApiKey;
@@ -84,7 +84,7 @@ pub(crate) fn parse_request(frame: Bytes) -> Result<ParsedRequest, CloseReason> 
     // No version defines tagged fields in the header. Unknown ones are skipped.
     reader.skip_tagged_fields()?;
     let body = frame.slice(frame.len() - reader.remaining()..);
-    validation::validate_body(api.key, version, &body, flexible)?;
+    validate_body(api.key, version, &body, flexible)?;
     Ok(ParsedRequest::Known(KafkaRequest { api, version, correlation_id, client_id, body }))
 }
 

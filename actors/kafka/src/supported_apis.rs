@@ -1,7 +1,7 @@
 //! The supported APIs and their versions.
 //!
 //! This table does not follow the `kafka_protocol` codec, which claims versions that it does
-//! not decode completely. To add an API: a schema in `validation`, a handler, and a recording
+//! not decode completely. To add an API: a schema in `request_validation`, a handler, and a recording
 //! in `tests/hostile`.
 
 use kafka_protocol::messages::ApiKey;

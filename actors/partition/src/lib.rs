@@ -58,7 +58,7 @@ pub use services::{EpochLabelSource, PartitionServices, ScarabIdSource};
 pub use shen::{
     BrokerAddress, CreateLog, FindKey, Leadership, NodeIdentity, PartitionCopies,
     PartitionReplicas, PartitionView, ReadResponse, RecoverablePartition, ReplicaChange,
-    ReplicaState, Shen, ShenSettings, StartedRead, StorageSpace,
+    ReplicaState, Shen, ShenSettings, StartedRead, StorageSpace, ValidatedAppend,
 };
 pub use store::{
     CleanupMetrics, CleanupOptions, ClusterTime, CommitSlot, FoundRecord, HighWatermark,

@@ -36,7 +36,7 @@ pub(crate) use failover::after_queueing;
 pub use find_key::FindKey;
 pub use leadership::Leadership;
 pub use placement::{BrokerAddress, PartitionCopies};
-pub use records::{PartitionView, ReadResponse, StorageSpace};
+pub use records::{PartitionView, ReadResponse, StorageSpace, ValidatedAppend};
 pub use recovery::RecoverablePartition;
 pub(crate) use replica_states::CopyOffsets;
 pub use replica_states::{PartitionReplicas, ReplicaState};

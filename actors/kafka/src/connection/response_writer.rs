@@ -81,7 +81,7 @@ impl<P> ResponseWriter<P> {
         Ok(())
     }
 
-    /// Sends small responses at once if the socket has room. An error comes again with the next write.
+    /// Sends small responses at once if the socket has room. The next write reports any error.
     fn try_send_small(&mut self) {
         if !(1..=SMALL_BYTES_MAX).contains(&self.bytes) {
             return;

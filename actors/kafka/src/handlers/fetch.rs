@@ -10,8 +10,8 @@
 //! them. The first batch may begin before the requested offset, and may be larger than the limits:
 //! otherwise a consumer could never get past it. Batches without any requested record are left out.
 
-mod empty_batches;
 mod pass;
+mod read_records;
 mod request;
 mod response;
 

@@ -25,7 +25,7 @@ use crate::response::KafkaResponse;
 use crate::wire::WireReader;
 use bytes::Bytes;
 use pyralog_model::{ApiError, BatchError, BatchHeader, ErrorCode, RecordsError};
-use pyralog_partition::{AppendResponse, LogMetadata, PendingAppend};
+use pyralog_partition::{AppendResponse, LogMetadata, PendingAppend, ValidatedAppend};
 use refused_batches::SentBatch;
 use response::ProduceResponse;
 use std::time::Duration;
@@ -123,20 +123,16 @@ pub(crate) async fn start(
                 Some((code, message)) => Err(ProduceError::with_message(code, message)),
                 None => {
                     let sent = || SentBatch::parse(name, index, records);
-                    let earlier = match refused.is_empty() {
-                        true => None,
-                        false => sent().and_then(|sent| refused.take(&sent)),
-                    };
+                    let earlier = refused.find(sent);
                     let batches = request.body.slice_ref(records);
                     let append =
                         append(context, log.as_deref(), index, batches, acks, earlier).await;
-                    if let Err(error) = &append
-                        && let Some(sent) = sent()
-                    {
-                        refused.add(&sent, earlier, error.code);
+                    match &append {
+                        Ok(_) if earlier.is_none() => {}
+                        Ok(_) => refused.remove(sent()),
+                        Err(error) => refused.add(sent(), error.code),
                     }
-                    // With acks=1 a client does not wait for the other copies.
-                    append.map(|append| if acks == ALL { append } else { append.without_copies() })
+                    append
                 }
             };
             partitions.push(ProducePartition { index, append });
@@ -180,13 +176,9 @@ async fn append(
     let id = id.ok_or_else(|| unknown("the log has no partition with this number"))?;
     let validated = validate_records_field(context, &log.settings, records).await?;
     let ValidatedBatches { batches, first_without_key } = validated;
-    if let Some(refused) = refused {
-        context.shen.remember_refused(id, &refused).await?;
-    }
-    if acks == ALL {
-        context.shen.check_in_sync(id)?;
-    }
-    let append = context.shen.append_validated(id, batches, first_without_key).await;
+    let append =
+        ValidatedAppend { batches, first_without_key, waits_for_copies: acks == ALL, refused };
+    let append = context.shen.append_validated(id, append).await;
     append.map_err(|error| {
         let is_key_missing = error.code == ErrorCode::KeyMissing;
         let mut error = ProduceError::from(error);

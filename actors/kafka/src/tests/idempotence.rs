@@ -111,11 +111,17 @@ async fn a_retry_gets_the_same_offset_and_a_gap_is_refused() {
 async fn a_batch_does_not_overtake_one_that_came_before_its_partition_served() {
     let harness = Harness::start().await;
     let mut client = harness.connect().await;
-    assert_eq!(send(&mut client, 5, 0, 0).await.0, 3);
-    assert_eq!(send(&mut client, 5, 0, 1).await.0, 3);
+    for sequence in [1, 0, 1] {
+        assert_eq!(send(&mut client, 5, 0, sequence).await.0, 3);
+    }
     assert_eq!(client.create_topic(topic("flights", 1)).await.error_code, 0);
-    assert_eq!(send(&mut client, 5, 0, 2).await.0, 45);
-    assert_eq!(send(&mut client, 5, 0, 3).await.0, 45);
+    // A batch that is refused for another reason changes nothing.
+    let mut damaged = with_producer(&batch(&["a"]), 5, 0, 1).to_vec();
+    *damaged.last_mut().unwrap() ^= 1;
+    assert_eq!(client.append("flights", damaged.into()).await.error_code, 2);
+    for sequence in 1..4 {
+        assert_eq!(send(&mut client, 5, 0, sequence).await.0, 45);
+    }
     // Another producer is not affected.
     assert_eq!(send(&mut client, 6, 0, 2).await, (0, 0, 0));
     for sequence in 0..4 {

@@ -87,7 +87,7 @@ impl PendingAppend {
     }
 
     /// Only waits until the records are durable on the node that takes the writes.
-    pub fn without_copies(self) -> PendingAppend {
+    pub(crate) fn without_copies(self) -> PendingAppend {
         PendingAppend { committed: None, ..self }
     }
 

@@ -110,7 +110,7 @@ impl InFlightSessions {
     /// Remembers a refused batch, if it is the first one of its session and epoch.
     pub(super) fn add_refused(&mut self, batch: &SessionBatch) {
         let known = self.refused.get(&batch.session);
-        let is_first = known.is_none_or(|known| known.epoch != batch.epoch);
+        let is_first = known.is_none_or(|known| known.epoch != batch.epoch || known.follows(batch));
         if is_first && self.refused.len() < REFUSED_SESSIONS_MAX {
             self.refused.insert(batch.session, *batch);
         }
@@ -241,6 +241,10 @@ mod tests {
         let stored = SessionState::Known(unknown.clone().after(&batch(6, 10)));
         let second = in_flight.decide(&batch(8, 12), &stored, Offset(12));
         assert_eq!(second, SequenceDecision::Append);
+        // The earliest refused batch counts, also if it arrives last.
+        in_flight.add_refused(&batch(4, 0));
+        let refused = SequenceDecision::Refuse(SequenceCheck::OutOfOrder { expect: 4 });
+        assert_eq!(in_flight.decide(&batch(6, 10), &unknown, end), refused);
         // A new epoch may begin at any sequence, and refused batches are forgotten after a while.
         let next_epoch = SessionBatch { epoch: 1, ..batch(8, 0) };
         assert_eq!(in_flight.decide(&next_epoch, &unknown, end), SequenceDecision::Append);

@@ -5,7 +5,7 @@ use super::message::{
     HEARTBEAT_INTERVAL, MESSAGE_BYTES_MAX, Message, MessageBody, MessageReader, PAYLOAD_BYTES_MAX,
 };
 use super::protocol::{PeerRequest, PeerResponse, RequestHead, decode, encode, encode_found};
-use crate::shen::{FindKey, Shen, after_queueing};
+use crate::shen::{FindKey, Shen, ValidatedAppend, after_queueing};
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use hyper::body::Body;
@@ -217,8 +217,9 @@ async fn append(shen: &Shen, partition: PartitionId, payload: Bytes) -> Answer {
     let validated = tokio::task::spawn_blocking(move || validate(payload, bytes_max)).await;
     let (batches, first_without_key) =
         validated.unwrap_or_else(|_| Err(ApiError::unavailable("the validation of batches")))?;
-    shen.check_in_sync(partition)?;
-    let append = shen.append_validated(partition, batches, first_without_key).await?;
+    let append =
+        ValidatedAppend { batches, first_without_key, waits_for_copies: true, refused: None };
+    let append = shen.append_validated(partition, append).await?;
     Ok((append.await.map_err(after_queueing)?.into(), Vec::new()))
 }
 

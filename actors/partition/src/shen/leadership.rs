@@ -92,8 +92,8 @@ impl Shen {
         self.registry.get(id).is_some()
     }
 
-    /// If this node was just chosen as the leader, waits until it serves the partition. If the first batch
-    /// of a new producer were refused and the second one accepted, the first one would be out of order.
+    /// If this node was just chosen as the leader, waits until it serves the partition. A refused
+    /// producer would first ask for the metadata again.
     pub(super) async fn wait_until_leader_serves(&self, id: PartitionId) {
         if self.leads(id) {
             return;
@@ -114,7 +114,7 @@ impl Shen {
     ///
     /// # Errors
     /// `not-enough-replicas`.
-    pub fn check_in_sync(&self, id: PartitionId) -> Result<(), ApiError> {
+    pub(super) fn check_in_sync(&self, id: PartitionId) -> Result<(), ApiError> {
         if !self.leads(id) {
             return Ok(());
         }

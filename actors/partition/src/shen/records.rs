@@ -17,6 +17,20 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+/// Batches whose records were checked by `validate_records`.
+#[derive(Debug)]
+pub struct ValidatedAppend {
+    /// The batches.
+    pub batches: Vec<(BatchHeader, Bytes)>,
+    /// The index, in its batch, of the first record without a key.
+    pub first_without_key: Option<i32>,
+    /// The response waits for all copies in sync, and the log's minimum of them applies.
+    pub waits_for_copies: bool,
+    /// A batch of the same producer that was refused before it reached the partition. The producer
+    /// will send it again, so no later batch may begin its session.
+    pub refused: Option<BatchHeader>,
+}
+
 /// The response to a read.
 #[derive(Debug, Clone)]
 pub struct ReadResponse {
@@ -154,39 +168,29 @@ impl Shen {
         Ok(PendingAppend::remote(peers.runtime().spawn(append), admitted))
     }
 
-    /// Like `append`, for batches whose records were checked by `validate_records`, and only on this
-    /// node. `first_without_key` is the index, in its batch, of the first record without a key. The
-    /// caller calls `check_in_sync` before, if it waits for all copies.
+    /// Like `append`, for batches whose records were checked, and only on this node.
     ///
     /// # Errors
     /// As `append`.
     pub async fn append_validated(
         &self,
         partition: PartitionId,
-        batches: Vec<(BatchHeader, Bytes)>,
-        first_without_key: Option<i32>,
+        append: ValidatedAppend,
     ) -> Result<PendingAppend, ApiError> {
+        let ValidatedAppend { batches, first_without_key, waits_for_copies, refused } = append;
         self.wait_until_leader_serves(partition).await;
         let served = self.writable(self.served(partition)?)?;
+        if waits_for_copies {
+            self.check_in_sync(partition)?;
+        }
         if self.is_compacted(partition) {
             check_keys_known(&batches, first_without_key)?;
         }
-        self.append_to(&served, batches).await
-    }
-
-    /// Tells a partition of this node that this batch of an idempotent producer was refused on its way
-    /// and will be sent again. Then no later batch begins the producer's session.
-    ///
-    /// # Errors
-    /// As `append_validated`, if the partition does not serve.
-    pub async fn remember_refused(
-        &self,
-        partition: PartitionId,
-        refused: &BatchHeader,
-    ) -> Result<(), ApiError> {
-        self.wait_until_leader_serves(partition).await;
-        self.served(partition)?.appender.remember_refused(refused);
-        Ok(())
+        if let Some(refused) = refused {
+            served.appender.remember_refused(&refused);
+        }
+        let pending = self.append_to(&served, batches).await?;
+        Ok(if waits_for_copies { pending } else { pending.without_copies() })
     }
 
     /// Appends the batches. If the log's settings want it, the records get the present time.

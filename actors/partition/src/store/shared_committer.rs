@@ -12,8 +12,8 @@
 //! group. Large groups go to the committer's own thread, so that connections are served meanwhile.
 //! So does everything while the disk is slow.
 //!
-//! A thread reads nothing during its sync. To read meanwhile needs two smaller groups and a wake-up
-//! for each of them, which cost as much as the wait on two cores.
+//! A thread reads nothing during its sync. Reading would split the group in two and add wake-ups. On
+//! two cores that was no faster.
 
 use super::commit_queue::{COMMIT_GROUP_REQUESTS, CommitQueue, QueuedCommitGroup, QueuedRequest};
 use pyralog_disk::HealthLatch;

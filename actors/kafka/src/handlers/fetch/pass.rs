@@ -1,6 +1,6 @@
 //! One pass over the partitions of a fetch. What is read goes directly into the response.
 
-use super::empty_batches::read_records;
+use super::read_records::read_records;
 use super::request::{FetchPartition, FetchRequest};
 use super::response::FetchResponse;
 use crate::context::KafkaContext;

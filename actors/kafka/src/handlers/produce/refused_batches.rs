@@ -1,4 +1,4 @@
-//! Remembers the batches of idempotent producers that a connection has refused for the moment.
+//! Remembers the batches of idempotent producers that a connection has refused with a retriable error.
 //!
 //! A partition accepts any first sequence number from a producer that it does not know. Suppose that
 //! a producer has five batches in flight, and the partition begins to serve after the first one was
@@ -25,7 +25,7 @@ const RETRIED_ERRORS: [i16; 5] = [
 ];
 
 /// The most batches that a connection remembers. Beyond it a retry can be refused as out of order.
-const REFUSED_BATCHES_MAX: usize = 14_000;
+const REFUSED_BATCHES_MAX: usize = 3_500;
 
 /// All batches are forgotten this long after the last refusal. The batches that were sent behind them
 /// have arrived by then.
@@ -57,27 +57,41 @@ pub(crate) struct RefusedBatches {
 }
 
 impl RefusedBatches {
-    pub(super) fn is_empty(&self) -> bool {
-        self.sequences.is_empty()
-    }
-
-    /// Removes the refused batch with the same producer and partition as `sent`. Returns its header,
-    /// of which only the producer and the sequence number are known.
-    pub(super) fn take(&mut self, sent: &SentBatch<'_>) -> Option<BatchHeader> {
-        if self.last_refusal.is_some_and(|last| last.elapsed() > REMEMBERED_FOR) {
+    /// The refused batch with the same producer and partition as `sent`. Only the producer and the
+    /// sequence number of the result are valid. `sent` is not called while no batch is remembered.
+    pub(super) fn find<'a>(
+        &mut self,
+        sent: impl FnOnce() -> Option<SentBatch<'a>>,
+    ) -> Option<BatchHeader> {
+        if self.last_refusal?.elapsed() > REMEMBERED_FOR {
             *self = RefusedBatches::default();
         }
-        let base_sequence = self.sequences.remove(&self.key(sent))?;
+        let sent = sent()?;
+        let base_sequence = *self.sequences.get(&self.key(&sent))?;
         Some(BatchHeader { base_sequence, ..sent.header })
     }
 
-    /// Remembers that `sent` was refused with `code`, if its producer will send it again. `earlier` is
-    /// the result of `take` for it.
-    pub(super) fn add(&mut self, sent: &SentBatch<'_>, earlier: Option<BatchHeader>, code: i16) {
-        if RETRIED_ERRORS.contains(&code) && self.sequences.len() < REFUSED_BATCHES_MAX {
-            let first = earlier.unwrap_or(sent.header);
-            self.sequences.insert(self.key(sent), first.base_sequence);
+    /// Remembers that `sent` was refused with `code`, if its producer will send it again.
+    pub(super) fn add(&mut self, sent: Option<SentBatch<'_>>, code: i16) {
+        if let Some(sent) = sent
+            && RETRIED_ERRORS.contains(&code)
+            && self.sequences.len() < REFUSED_BATCHES_MAX
+        {
+            // Sequence numbers wrap only after 2³¹ records, and then the partition knows the producer.
+            let sequence = sent.header.base_sequence;
+            let first = self.sequences.entry(self.key(&sent)).or_insert(sequence);
+            *first = sequence.min(*first);
             self.last_refusal = Some(Instant::now());
+        }
+    }
+
+    /// Forgets the refused batch of a producer, because the partition has accepted `sent`.
+    pub(super) fn remove(&mut self, sent: Option<SentBatch<'_>>) {
+        if let Some(sent) = sent {
+            self.sequences.remove(&self.key(&sent));
+        }
+        if self.sequences.is_empty() {
+            *self = RefusedBatches::default();
         }
     }
 

@@ -1,4 +1,4 @@
-//! Skips batches without requested records.
+//! Reads the records of one partition, and skips batches without requested records.
 //!
 //! Compaction keeps an empty batch where it needs the last offset of a segment or the last
 //! sequence number of a producer. Clients do not get past such a batch if it comes alone:
