@@ -131,6 +131,8 @@ impl Volume {
 
     /// Allocates a file that leaves only this many bytes free.
     pub fn leave_free(&self, bytes: u64) -> Result<()> {
+        // XFS cannot create the file of `fill` once the disk is nearly full.
+        File::create(self.path.join("ballast"))?;
         let free = statvfs(&self.path)?;
         let taken = (free.f_bavail * free.f_frsize).saturating_sub(bytes);
         let file = File::create(self.path.join("taken"))?;
@@ -138,9 +140,9 @@ impl Volume {
         Ok(file.sync_all()?)
     }
 
-    /// Writes a file until no block is free.
+    /// Writes a file until no block is free. Must follow [`Volume::leave_free`].
     pub fn fill(&self) -> Result<()> {
-        let mut ballast = File::create(self.path.join("ballast"))?;
+        let mut ballast = File::options().append(true).open(self.path.join("ballast"))?;
         for piece in [1 << 20, 4096, 512] {
             while ballast.write_all(&vec![7; piece]).and_then(|()| ballast.sync_data()).is_ok() {}
         }

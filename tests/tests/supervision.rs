@@ -8,6 +8,7 @@ use pyralog_tests::load::{LoadPlan, ProducerLoad};
 use pyralog_tests::node::{EXIT_TIMEOUT, NodePlan, READY_TIMEOUT, ServerProcess};
 use pyralog_tests::wait;
 use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
 
 const PRODUCERS: usize = 4;
 /// Acknowledged records that show that clients are served again.
@@ -18,6 +19,9 @@ const RETRIES: [i16; 4] = [5, 6, 7, code::KAFKA_STORAGE_ERROR];
 /// The exit code of a command with unknown outcome. The killed actor may be the one that had to
 /// respond.
 const UNKNOWN: i32 = 4;
+/// The root supervisor gives up after more restarts than this within the period.
+const ROOT_RESTARTS_MAX: usize = 5;
+const ROOT_PERIOD: Duration = Duration::from_secs(10);
 
 fn tree(plan: &NodePlan) -> Option<ActorInfo> {
     actors::ActorInfo::tree_by_http(plan).ok()
@@ -127,8 +131,18 @@ fn every_actor_is_restarted_by_its_supervisors() {
         rest.iter().any(|actor| actor.is_temporary()),
         "no connections in the table: {table:?}"
     );
+    let mut root_restarts: Vec<Instant> = Vec::new();
     for listed in &rest {
+        let is_child_of_root = listed.path.matches('/').count() == 1;
+        if is_child_of_root
+            && let Some(oldest) = root_restarts.iter().nth_back(ROOT_RESTARTS_MAX - 1)
+        {
+            std::thread::sleep(ROOT_PERIOD.saturating_sub(oldest.elapsed()));
+        }
         strike(&plan, &node, &load, listed);
+        if is_child_of_root {
+            root_restarts.push(Instant::now());
+        }
     }
     println!("killed {} actors of the table and the root", rest.len());
 

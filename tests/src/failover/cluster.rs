@@ -227,6 +227,8 @@ impl HealingCluster {
     /// Fills the disk of a Pyramid, and writes large batches to [`BULK_LOG`] until the node has
     /// noticed it.
     pub fn fill_disk(&self, pyramid: usize) -> Result<()> {
+        let refused = || self.metric(pyramid, "pyralog_appends_refused_total");
+        let refused_before = refused()?;
         self.disks[pyramid].leave_free(WRITTEN_BYTES)?;
         self.disks[pyramid].fill()?;
         let service = SearchedService::Partition(BULK_LOG.into(), 0);
@@ -235,17 +237,19 @@ impl HealingCluster {
         let is_noticed = || {
             // The batch may be refused, or have no answer. Both are expected.
             let _ = search.connect().and_then(|mut to| to.produce(BULK_LOG, 0, batch.clone()));
-            self.has_full_disk(pyramid).unwrap_or(false)
+            // While the WAL has room, each small append resets the gauge.
+            self.metric(pyramid, "pyralog_disk_full").is_ok_and(|is_full| is_full == 1)
+                || refused().is_ok_and(|refused| refused > refused_before)
         };
         let noticed = wait::holds(DISK_FULL_TIMEOUT, is_noticed);
         ensure!(noticed, "the node does not notice its full disk\n{}", self.log_tails());
         Ok(())
     }
 
-    fn has_full_disk(&self, pyramid: usize) -> Result<bool> {
+    fn metric(&self, pyramid: usize, name: &str) -> Result<u64> {
         let metrics = http::get(self.plan(pyramid).http(), "/metrics")?.body;
-        let line = metrics.lines().find_map(|line| line.strip_prefix("pyralog_disk_full "));
-        Ok(line.context("no such metric")?.trim() == "1")
+        let line = metrics.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+        Ok(line.context("no such metric")?.trim().parse()?)
     }
 
     /// Frees the disk of a Pyramid.
