@@ -1,6 +1,7 @@
 """Measures a node beside Redis and the disk, and three Pyramids with one and three copies.
 
     cluster_speed.py BINARY FOLDER [PART …] [--rounds N] [--seconds N] [--partitions N]
+        [--earlier BINARY]
 
 Prints each figure with its median and all rounds. The systems that are compared run in
 turn, so that a slow minute of the machine affects all of them. MB is 10^6 bytes.
@@ -14,7 +15,7 @@ import subprocess
 import tempfile
 import time
 from collections import defaultdict
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 
 from confluent_kafka import KafkaError, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
@@ -30,7 +31,7 @@ class Run:
     def __init__(self, arguments, folder):
         self.binary, self.folder = arguments.binary, folder
         self.rounds, self.seconds = range(arguments.rounds), arguments.seconds
-        self.partitions = arguments.partitions
+        self.partitions, self.earlier = arguments.partitions, arguments.earlier
         self.figures = defaultdict(list)
 
     def note(self, name, **figures):
@@ -38,8 +39,10 @@ class Run:
             self.figures[f"{name}: {unit}"].append(figure)
 
     def bench(self, what, **flags):
+        """A flag with the value None is left out."""
         flags = {"seconds": self.seconds, **flags}
-        words = [f"--{flag.replace('_', '-')}={value}" for flag, value in flags.items()]
+        given = {flag: value for flag, value in flags.items() if value is not None}
+        words = [f"--{flag.replace('_', '-')}={value}" for flag, value in given.items()]
         command = [self.binary, "bench", what, "-o", "json", *words]
         return json.loads(subprocess.check_output(command, timeout=4 * TIMEOUT_S))
 
@@ -128,10 +131,60 @@ def partitions_part(run):
 
 
 def store_part(run):
-    """The same without a socket. A single round, because each one creates all files."""
+    """The same without a socket. Each round creates all files, and lasts for several checkpoints."""
     counts = f"{run.partitions},{10 * run.partitions}"
-    report = run.bench("commits", dir=run.folder, partitions=counts, seconds=2 * run.seconds)
-    run.note("in process", **report["figures"])
+    for _ in run.rounds:
+        report = run.bench("commits", dir=run.folder, partitions=counts, seconds=4 * run.seconds)
+        run.note("in process", **report["figures"])
+
+
+def read_all(run, name, node, log):
+    """Reads a log with a consumer and with a query."""
+    report = run.bench("consume", bootstrap=node.kafka, log=log, seconds=None)
+    run.note(f"consume, {name}", mb_per_second=report["megabytes_per_second"])
+    query = f"SELECT count(DISTINCT _offset % 1000), count(_value) FROM {log}"
+    began = time.monotonic()
+    subprocess.check_output([run.binary, "sql", "--server", node.http, query])
+    run.note(f"SQL, {name}", rows_per_second=report["records"] / (time.monotonic() - began))
+
+
+def earlier_part(run):
+    """Speed and memory of this program and of an earlier one. The load generator is the same."""
+    if not run.earlier:
+        raise SystemExit("the part 'earlier' needs --earlier BINARY")
+    logs = {
+        "fsync": {},
+        "cached": {"settings": {"pyralog.durability": "page-cache"}},
+        "stored": {},
+        "many": {"partitions": run.partitions},
+    }
+    loads = {
+        "1 producer": ("fsync", {}),
+        "64 producers": ("fsync", {"connections": 64}),
+        "page-cache, 1 producer": ("cached", {}),
+        "page-cache, 64 producers": ("cached", {"connections": 64}),
+        "batches": ("fsync", {"batch_bytes": 1_000_000, "connections": 8}),
+        f"{run.partitions} partitions": ("many", spread(run.partitions)),
+    }
+    with ExitStack() as stack:
+        nodes = {}
+        for name, binary in [("earlier", run.earlier), ("now", run.binary)]:
+            node = stack.enter_context(single_node(binary, tempfile.mkdtemp(dir=run.folder)))
+            run.note(f"started, {name}", peak_memory_mb=node.peak_memory_mb())
+            for log, settings in logs.items():
+                node.request("/v1/logs", {"name": log, **settings})
+            stored = {"batch_bytes": 100_000, "seconds": None, "total_bytes": 500_000_000}
+            run.produce(f"first 500 MB, {name}", [node], "stored", 1000, **stored)
+            nodes[name] = node
+        for _ in run.rounds:
+            for name, node in nodes.items():
+                read_all(run, name, node, "stored")
+        for load, (log, flags) in loads.items():
+            for _ in run.rounds:
+                for name, node in nodes.items():
+                    run.produce(f"{load}, {name}", [node], log, 1000, **flags)
+        for name, node in nodes.items():
+            run.note(f"after all loads, {name}", peak_memory_mb=node.peak_memory_mb())
 
 
 def create_log(pyramids, name, partitions, copies):
@@ -242,6 +295,7 @@ PARTS = {
     "node": node_part,
     "partitions": partitions_part,
     "store": store_part,
+    "earlier": earlier_part,
     "copies": copies_part,
     "failover": failover_part,
 }
@@ -255,10 +309,11 @@ def main():
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--seconds", type=int, default=2, help="of each measurement")
     parser.add_argument("--partitions", type=int, default=1000)
+    parser.add_argument("--earlier", metavar="BINARY", help="the program to compare with")
     arguments = parser.parse_args()
     if unknown := set(arguments.parts) - set(PARTS):
         parser.error(f"unknown parts: {', '.join(unknown)}")
-    for part in arguments.parts or PARTS:
+    for part in arguments.parts or [part for part in PARTS if part != "earlier"]:
         began = time.monotonic()
         with tempfile.TemporaryDirectory(dir=arguments.folder) as folder:
             run = Run(arguments, folder)
