@@ -144,7 +144,8 @@ def read_all(run, name, node, log):
     run.note(f"consume, {name}", mb_per_second=report["megabytes_per_second"])
     query = f"SELECT count(DISTINCT _offset % 1000), count(_value) FROM {log}"
     began = time.monotonic()
-    subprocess.check_output([run.binary, "sql", "--server", node.http, query])
+    command = [run.binary, "sql", "--server", node.http, query]
+    subprocess.run(command, check=True, capture_output=True)
     run.note(f"SQL, {name}", rows_per_second=report["records"] / (time.monotonic() - began))
 
 

@@ -242,7 +242,10 @@ async fn send(
         }
         writer.write_all(request).await.map_err(connection_error)?;
     }
-    writer.flush().await.map_err(connection_error)
+    writer.flush().await.map_err(connection_error)?;
+    // A drop would close this side. The node then waits only two seconds for the last appends.
+    writer.into_inner().forget();
+    Ok(())
 }
 
 async fn receive(
