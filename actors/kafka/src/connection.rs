@@ -54,7 +54,7 @@ pub(crate) struct KafkaConnection;
 pub(crate) struct KafkaConnectionState {
     /// A set of one task. Its drop ends the task, also when the actor is killed.
     task: JoinSet<()>,
-    /// Its drop makes the task answer the requests that it has read, and end.
+    /// Dropping this starts a graceful shutdown: the task answers the requests that it has read.
     stopping: Option<oneshot::Sender<()>>,
     vitals: Vitals,
     addresses: ConnectionAddresses,

@@ -1,5 +1,5 @@
-//! One timer for all requests of a connection. To move a running timer to a later time is much
-//! cheaper than to start and cancel one for each request.
+//! A timer that a connection reuses for its requests. Extending a deadline costs less than
+//! registering and cancelling a timer for each request.
 
 use std::future::poll_fn;
 use std::pin::{Pin, pin};

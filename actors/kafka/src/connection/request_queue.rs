@@ -12,7 +12,7 @@ use std::task::{Poll, Waker};
 /// Requests of one connection that are read and not yet answered.
 const IN_FLIGHT_MAX: usize = 64;
 
-/// What a request takes of the limits of its connection.
+/// A request's share of the limits of its connection.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct RequestCost {
     pub(super) bytes: usize,
@@ -28,9 +28,9 @@ pub(super) struct RequestQueue<T> {
 struct QueueState<T> {
     /// The requests that the writer has not taken yet.
     requests: VecDeque<(T, RequestCost)>,
-    /// The next three count a request until its response is written.
+    /// Requests whose responses are not written yet.
     in_flight: usize,
-    /// Requests other than produce requests.
+    /// Requests in flight that are not produce requests.
     others_in_flight: usize,
     bytes_in_flight: usize,
     /// No further request comes.

@@ -92,8 +92,8 @@ impl Shen {
         self.registry.get(id).is_some()
     }
 
-    /// If this node was just chosen as the leader, waits until it serves the partition. A refused
-    /// producer would first ask for the metadata again.
+    /// If this node was just chosen as the leader, waits until it serves the partition. This
+    /// saves the producer an error and a metadata request.
     pub(super) async fn wait_until_leader_serves(&self, id: PartitionId) {
         if self.leads(id) {
             return;

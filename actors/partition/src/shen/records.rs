@@ -24,7 +24,7 @@ pub struct ValidatedAppend {
     pub batches: Vec<(BatchHeader, Bytes)>,
     /// The index, in its batch, of the first record without a key.
     pub first_without_key: Option<i32>,
-    /// The response waits for all copies in sync, and the log's minimum of them applies.
+    /// The response waits for all copies in sync, and `min.insync.replicas` applies.
     pub waits_for_copies: bool,
     /// A batch of the same producer that was refused before it reached the partition. The producer
     /// will send it again, so no later batch may begin its session.
