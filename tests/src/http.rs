@@ -24,6 +24,12 @@ impl HttpResponse {
     pub fn json(&self) -> Result<Value> {
         serde_json::from_str(&self.body).with_context(|| format!("not JSON: {}", self.body))
     }
+
+    /// The value of a metric without labels, if the body is that of `/metrics`.
+    pub fn metric(&self, name: &str) -> Result<u64> {
+        let value = self.body.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+        Ok(value.with_context(|| format!("no {name} in {}", self.body))?.parse()?)
+    }
 }
 
 /// Sends a GET request.

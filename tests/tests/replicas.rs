@@ -37,9 +37,7 @@ fn get(cluster: &PyramidProcesses, at: usize, path: &str) -> Value {
 
 /// The value of a metric without labels.
 fn metric(cluster: &PyramidProcesses, at: usize, name: &str) -> u64 {
-    let page = http::get(cluster.http(at), "/metrics").unwrap().body;
-    let value = page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-    value.unwrap_or_else(|| panic!("no {name} in {page}")).parse().unwrap()
+    http::get(cluster.http(at), "/metrics").unwrap().metric(name).unwrap()
 }
 
 #[test]

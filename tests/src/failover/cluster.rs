@@ -247,9 +247,7 @@ impl HealingCluster {
     }
 
     fn metric(&self, pyramid: usize, name: &str) -> Result<u64> {
-        let metrics = http::get(self.plan(pyramid).http(), "/metrics")?.body;
-        let line = metrics.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-        Ok(line.context("no such metric")?.trim().parse()?)
+        http::get(self.plan(pyramid).http(), "/metrics")?.metric(name)
     }
 
     /// Frees the disk of a Pyramid.

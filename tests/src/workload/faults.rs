@@ -51,11 +51,8 @@ pub struct BackgroundWork {
 
 impl BackgroundWork {
     fn of(node: &ServerProcess) -> Result<BackgroundWork> {
-        let text = http::get(node.plan.http(), "/metrics")?.body;
-        let count = |name: &str| {
-            let line = text.lines().find_map(|line| line.strip_prefix(&format!("pyralog_{name} ")));
-            line.and_then(|count| count.trim().parse().ok()).with_context(|| format!("no {name}"))
-        };
+        let page = http::get(node.plan.http(), "/metrics")?;
+        let count = |name: &str| page.metric(&format!("pyralog_{name}"));
         Ok(BackgroundWork {
             expired_bytes: count("expired_bytes_total")?,
             compactions: count("compactions_total")?,
