@@ -3,6 +3,7 @@
 
 mod api_error;
 mod batch;
+mod cluster_bug;
 mod compression;
 mod coordination;
 mod durability;
@@ -22,6 +23,7 @@ pub use batch::{
     BATCH_HEADER_BYTES, BatchError, BatchHeader, BatchPrefix, Compression, batch_crc,
     prefix_with_offset, split_produced_batches, split_stored_batches, with_max_timestamp,
 };
+pub use cluster_bug::ClusterBug;
 pub use compression::{CompressionError, compress, decompress};
 pub use coordination::{
     CounterMode, CounterName, CounterNameError, CounterNumber, FencingToken, Incarnation,

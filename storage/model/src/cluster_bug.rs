@@ -1,0 +1,76 @@
+//! Planted bugs of whole nodes. The seeded runs of whole Pyramids must find each of them.
+//!
+//! These bugs lie in many crates and between them, so the planted one belongs to the process. Only
+//! builds with the feature `mutants` can plant one. In all other builds
+//! [`is_planted`](ClusterBug::is_planted) is always false, and the compiler removes the code.
+
+#[cfg(feature = "mutants")]
+use std::sync::OnceLock;
+
+#[cfg(feature = "mutants")]
+static PLANTED: OnceLock<ClusterBug> = OnceLock::new();
+
+/// A planted bug in the code around the replication protocol.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ClusterBug {
+    /// A chain of one replica acknowledges `acks=all` although the log has three replicas.
+    OneDiskAcknowledges,
+    /// A node is ready although its replicas are not in sync.
+    ReadyBeforeInSync,
+    /// A store that was restored from a backup keeps its vote and can lead.
+    RestoredStoreIsTrusted,
+    /// A store that was restored from before its last start never rejoins its circles.
+    RestoredStoreNeverRejoins,
+    /// A store whose disk hangs stays in its chains.
+    HungDiskStays,
+    /// A replica keeps a key whose tombstone the other replicas have removed.
+    DeletedKeyReturns,
+    /// A leader refuses writes while its partition is between two circles.
+    MoveRefusesWrites,
+    /// A store that has never seen a circle waits for all of its other stores.
+    NewCircleWaitsForAll,
+    /// A Raft group never starts if its founder stops at the wrong moment.
+    FoundingIsNotRepeated,
+    /// A move cannot be cancelled.
+    MoveCannotBeCancelled,
+    /// The number of replicas of a new log depends on the nodes that are up.
+    ReplicasFollowLiveNodes,
+    /// An offset is out of range only if all nodes with a replica answer.
+    OutOfRangeNeedsAllNodes,
+    /// A restarted leader serves no reads while too few replicas are in sync.
+    UnreadableBelowMinimum,
+    /// A replica with a damaged batch is not rebuilt.
+    DamagedReplicaStays,
+    /// A new replica of a compacted log does not know that offsets are missing.
+    GapsAreForgotten,
+    /// A replica is deleted before the remaining ones are complete.
+    ShrinksEarly,
+    /// Any batch of a new idempotent producer can begin its session.
+    AnyBatchBeginsSession,
+    /// A leader serves reads without a lease.
+    ReadsWithoutLease,
+    /// A leader that stops cleanly does not pass its last records on.
+    CleanStopDropsRecords,
+    /// The key index claims offsets above the commit offset.
+    IndexSkipsUncommitted,
+}
+
+impl ClusterBug {
+    /// True if this process runs with this bug.
+    #[inline]
+    pub fn is_planted(self) -> bool {
+        #[cfg(feature = "mutants")]
+        return PLANTED.get() == Some(&self);
+        #[cfg(not(feature = "mutants"))]
+        false
+    }
+
+    /// Plants this bug for the rest of the process.
+    ///
+    /// # Panics
+    /// Another bug is planted already.
+    #[cfg(feature = "mutants")]
+    pub fn plant(self) {
+        assert_eq!(*PLANTED.get_or_init(|| self), self, "a process has at most one planted bug");
+    }
+}
