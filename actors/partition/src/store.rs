@@ -22,6 +22,7 @@
 mod checkpoints;
 mod cleanup_thread;
 mod commit_queue;
+mod findings;
 mod handle;
 mod high_watermark;
 mod key_index;
@@ -35,6 +36,7 @@ mod start_requests;
 mod stop_signal;
 mod synced_committer;
 mod unsynced_committer;
+mod write_watch;
 
 pub use checkpoints::{MetaCheckpointStore, recovery_checkpoints};
 pub use cleanup_thread::CleanupOptions;
@@ -47,6 +49,7 @@ pub use shared_committer::take_commit_turns;
 pub use start_requests::StartRequest;
 
 use cleanup_thread::{CleanupJob, CleanupThread, RetryDelays};
+use findings::DamageFindings;
 use key_index::{KeyIndexJob, KeyIndexThread, KeyIndexes};
 use pyralog_behaviour::{ActorSnapshot, Observe, Vitals};
 use pyralog_disk::{DiskHealth, HealthLatch, OwnedThread};
@@ -70,6 +73,7 @@ use stop_signal::StopSignal;
 use synced_committer::SyncedGroupCommitter;
 use tokio::sync::mpsc;
 use unsynced_committer::UnsyncedGroupCommitter;
+use write_watch::{WatchedDisk, WriteWatch};
 
 /// Jobs that may wait for the segment writer, and reports that may wait for the committer.
 const WRITER_QUEUE_MAX: usize = 1_024;
@@ -270,6 +274,9 @@ fn open(arguments: StoreArguments) -> Result<StoreState, Box<dyn std::error::Err
         gauges,
         vitals,
     } = arguments;
+    let write_watch = Arc::new(WriteWatch::new(Arc::clone(&clock)));
+    let disk: Arc<dyn Disk> = Arc::new(WatchedDisk { disk, watch: Arc::clone(&write_watch) });
+    let findings = DamageFindings::default();
     disk.create_dir_all(&pyramid)?;
     let checkpoints = MetaCheckpointStore::open(Arc::clone(&disk), &pyramid.join("meta.redb"))?;
     // The database above keeps its file open. There may be more segments than a process may have
@@ -285,6 +292,11 @@ fn open(arguments: StoreArguments) -> Result<StoreState, Box<dyn std::error::Err
         vitals.set_last_error(&format!("partition {partition}: {error}"));
     }
     gauges.set_partitions_damaged(recovered.damaged.len());
+    // A store receives batches from other stores only as a member of a circle.
+    let is_alone = !disk.exists(&pyramid.join("groups.redb"))?;
+    if is_alone {
+        recovered.partitions.values().for_each(|log| log.set_original());
+    }
     let has_records = !recovered.partitions.is_empty() || !recovered.damaged.is_empty();
     let time = RetentionTimeSource::open(&clock, &disk, &pyramid, store, has_records);
     let time = Arc::new(time);
@@ -294,7 +306,7 @@ fn open(arguments: StoreArguments) -> Result<StoreState, Box<dyn std::error::Err
         store,
         key_index,
         Arc::clone(&gauges),
-        &recovered.partitions,
+        findings.clone(),
     ));
     let scrubber = Scrubber::new(Arc::clone(&disk), &options);
     let partitions = Arc::new(RwLock::new(recovered.partitions));
@@ -318,6 +330,7 @@ fn open(arguments: StoreArguments) -> Result<StoreState, Box<dyn std::error::Err
         health: health.clone(),
         gauges: Arc::clone(&gauges),
         clock: Arc::clone(&clock),
+        write_watch: Arc::clone(&write_watch),
         writer_stalled: None,
         is_refusing: false,
     };
@@ -340,6 +353,10 @@ fn open(arguments: StoreArguments) -> Result<StoreState, Box<dyn std::error::Err
         health: health.clone(),
         tasks: VecDeque::new(),
         is_stalled: false,
+        partitions: Arc::clone(&partitions),
+        clock: Arc::clone(&clock),
+        marks_saved_at: began,
+        is_alone,
     };
     let scrub = ScrubThread {
         scrubber,
@@ -347,6 +364,7 @@ fn open(arguments: StoreArguments) -> Result<StoreState, Box<dyn std::error::Err
         queue: scrub_queue,
         gauges: Arc::clone(&gauges),
         clock: Arc::clone(&clock),
+        findings: findings.clone(),
         interval: options.scrub_interval,
         bytes_per_second: options.scrub_bytes_per_second,
     };
@@ -361,6 +379,7 @@ fn open(arguments: StoreArguments) -> Result<StoreState, Box<dyn std::error::Err
         is_clock_in_doubt: false,
         health: health.clone(),
         gauges: Arc::clone(&gauges),
+        findings: findings.clone(),
         options: cleanup,
         retry_delays: RetryDelays::default(),
         expired_at: Cell::new(began),
@@ -417,6 +436,8 @@ fn open(arguments: StoreArguments) -> Result<StoreState, Box<dyn std::error::Err
             partitions,
             start_handlers,
             damaged: Arc::new(RwLock::new(recovered.damaged)),
+            findings,
+            write_watch,
             health,
             gauges,
             clock,

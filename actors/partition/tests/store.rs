@@ -30,6 +30,8 @@ mod commit_turns;
 mod key_index;
 #[path = "store/partition_deletion.rs"]
 mod partition_deletion;
+#[path = "store/replicas.rs"]
+mod replicas;
 #[path = "store/unsynced.rs"]
 mod unsynced;
 

@@ -34,6 +34,7 @@ pub(crate) mod open;
 mod plan;
 mod state;
 mod task;
+pub(crate) mod trust;
 
 pub use candidates::{KeyCandidate, KeyCandidates};
 pub use manifest::{KeyManifest, KeyManifestEntry};

@@ -5,7 +5,7 @@
 //! implements [`CheckpointStore`]. The trait is defined here because the two crates do not depend
 //! on each other.
 
-use crate::{CompactedSegment, CompactionManifest, LogError};
+use crate::{CompactedSegment, CompactionManifest, LogError, ReplicaMarks};
 use pyralog_model::{LeaderEpoch, LogNumber, Lsn, Offset, PartitionId};
 use std::collections::BTreeMap;
 
@@ -53,6 +53,8 @@ pub struct Checkpoints {
     pub partitions: BTreeMap<PartitionId, PartitionCheckpoint>,
     /// Of each partition that was ever compacted.
     pub manifests: BTreeMap<PartitionId, CompactionManifest>,
+    /// Of each partition that has saved marks.
+    pub marks: BTreeMap<PartitionId, ReplicaMarks>,
     /// Of the WAL.
     pub wal: WalCheckpoint,
 }
@@ -84,7 +86,9 @@ pub trait CheckpointStore: Send {
         partition: PartitionId,
         first_dirty_offset: Offset,
     ) -> Result<(), LogError>;
-    /// Like `save` for one partition that is being deleted. Also removes its manifest.
+    /// Saves the marks of some replicas.
+    fn save_marks(&mut self, marks: &[(PartitionId, ReplicaMarks)]) -> Result<(), LogError>;
+    /// Like `save` for one partition that is being deleted. Also removes its manifest and its marks.
     fn reset_partition(
         &mut self,
         partition: PartitionId,

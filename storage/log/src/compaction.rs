@@ -23,7 +23,8 @@
 //! older records of its key removed writes a *delete horizon* into the batch: the time from which
 //! the tombstone may be removed. A run after that time removes it. A deleted record can therefore
 //! not reappear: in both runs, and after a crash, groups are rewritten in order, so all older
-//! segments are finished first.
+//! segments are finished first. A replica that lacks the tombstone would keep the deleted record, so
+//! the log saves [`PartitionLog::tombstones_removed_below`] before the removal.
 //!
 //! In a log with deltas, a delta does not enter the map. So a key keeps its last record that is not a
 //! delta, and all deltas after it.
@@ -96,4 +97,6 @@ pub struct SegmentReplacement {
     sources: Vec<Arc<Segment>>,
     /// LSN of the last frame.
     last_lsn: Lsn,
+    /// The offset after the highest tombstone that the run has removed so far.
+    tombstones_removed_below: Offset,
 }

@@ -103,7 +103,17 @@ impl LogError {
     /// True if stored data is damaged: bytes have changed, or cannot be read. Both are signs of a
     /// bad sector, and other partitions may be intact.
     pub(crate) fn is_damage(&self) -> bool {
-        matches!(self, LogError::Corrupt { .. } | LogError::Io { what: "cannot read", .. })
+        self.damaged_file().is_some()
+    }
+
+    /// The file whose bytes have changed or cannot be read, if that is the error.
+    pub fn damaged_file(&self) -> Option<&Path> {
+        match self {
+            LogError::Corrupt { path, .. } | LogError::Io { what: "cannot read", path, .. } => {
+                Some(path)
+            }
+            _ => None,
+        }
     }
 }
 

@@ -282,6 +282,13 @@ impl Frame {
         SessionBatch::from_frame(&self.header, self.producer_epoch)
     }
 
+    /// True if the batch has fewer records than offsets, because compaction has removed some.
+    pub(crate) fn lacks_records(&self) -> bool {
+        // The record count is the last field of the batch's header.
+        let count = self.batch.get(BATCH_HEADER_BYTES - 4..).and_then(|rest| rest.first_chunk());
+        count.is_some_and(|count| u32::from_be_bytes(*count) < self.header.offset_count)
+    }
+
     /// Appends the encoded frame to `buffer`.
     pub(crate) fn encode_into(&self, store: StoreId, buffer: &mut Vec<u8>) {
         match self.header.kind {

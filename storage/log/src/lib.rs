@@ -86,7 +86,9 @@ pub use follower::FollowerPosition;
 pub use frame::{FrameHeader, FrameKind};
 pub use mutation::LogMutation;
 pub use options::LogOptions;
-pub use partition_log::{LogReadResult, PartitionLog, PartitionSizes, ReplicaRead, StoredBatch};
+pub use partition_log::{
+    LogReadResult, PartitionLog, PartitionSizes, ReplicaMarks, ReplicaRead, StoredBatch,
+};
 pub use paths::record_dirs;
 pub use recovery::{RecoveredStore, RecoveryReport, recover};
 pub use replica_batch::ReplicaBatch;

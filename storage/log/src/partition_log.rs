@@ -11,11 +11,13 @@
 mod cleanup;
 mod durability;
 mod epochs;
+mod marks;
 mod memory;
 mod replication;
 mod timestamps;
 
 pub(crate) use cleanup::SegmentFacts;
+pub use marks::ReplicaMarks;
 pub use replication::ReplicaRead;
 
 use crate::error::io_error;
@@ -29,11 +31,12 @@ use crate::{Frame, FrameHeader, LogError};
 use bytes::Bytes;
 use cleanup::CleanupState;
 use durability::DurabilityState;
+use marks::MarkState;
 use pyralog_env::{Disk, MonotonicTime};
 use pyralog_model::{BatchHeader, LeaderEpoch, Lsn, Offset, PartitionId, StoreId};
 use std::collections::VecDeque;
 use std::ops::Range;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, RwLock, RwLockReadGuard};
 use std::time::Duration;
@@ -80,6 +83,7 @@ pub(crate) struct LogView {
     pub(crate) epoch_floor: LeaderEpoch,
     /// The sessions as of `end`.
     pub(crate) sessions: SessionTable,
+    pub(crate) marks: MarkState,
 }
 
 /// The result of a read.
@@ -300,16 +304,30 @@ impl PartitionLog {
         &self,
         offset: Offset,
     ) -> Result<Option<Range<Offset>>, LogError> {
-        let offsets = |frame: &FrameHeader| frame.base_offset..frame.next_offset();
+        Ok(self.frame_containing(offset)?.map(|frame| frame.base_offset..frame.next_offset()))
+    }
+
+    /// The header of the frame that contains `offset`. `None` at the end of the log.
+    fn frame_containing(&self, offset: Offset) -> Result<Option<FrameHeader>, LogError> {
         let (in_tail, segment) = self.view(|view| {
-            let in_tail = view.tail_frame(offset).map(|frame| offsets(&frame.header));
+            let in_tail = view.tail_frame(offset).map(|frame| frame.header);
             let is_in_segment = offset < view.end && in_tail.is_none();
             (in_tail, is_in_segment.then(|| view.segment_containing(offset)))
         });
         match segment {
-            Some(segment) => Ok(Some(offsets(&segment.frame_containing(offset)?))),
+            Some(segment) => segment.frame_containing(offset).map(Some),
             None => Ok(in_tail),
         }
+    }
+
+    /// True if this file is one of the segments that the log consists of now.
+    pub fn has_segment(&self, path: &Path) -> bool {
+        self.view(|view| view.segments.iter().any(|segment| segment.path == path))
+    }
+
+    /// True if the partition is deleted, or is being deleted.
+    pub fn is_deleted(&self) -> bool {
+        self.deleted.load(Ordering::Acquire)
     }
 
     /// The sessions as of the start of `last`, the last segment.
@@ -414,6 +432,7 @@ impl LogView {
         assert!(header.epoch >= self.last_epoch, "epochs never go back");
         self.end = header.next_offset();
         self.last_epoch = header.epoch;
+        self.marks.add_frame(frame);
         if let Some(batch) = frame.session_batch() {
             self.sessions.apply(&batch);
         }

@@ -155,7 +155,10 @@ pub fn recover(
             ignore_disk_full(file_writer.write_resume_snapshot(log, snapshot))?;
         }
     }
-    partitions.values().for_each(|log| log.record_end_at_open());
+    for (id, log) in &partitions {
+        log.record_end_at_open();
+        log.restore_marks(loaded.marks.get(id).copied().unwrap_or_default());
+    }
     let unsynced_committer = UnsyncedCommitter::new(options.clone());
     let pyramid = pyramid.to_owned();
     let writer = SegmentWriter::new(disk, pyramid, store, checkpoints, wal, options);

@@ -6,6 +6,7 @@
 
 mod log_deletion;
 mod log_start;
+mod marks;
 mod parallel;
 mod partition_deletion;
 

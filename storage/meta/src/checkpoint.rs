@@ -57,6 +57,21 @@ pub struct StoredManifest {
     pub segments: BTreeMap<u64, StoredSegment>,
 }
 
+/// What a replica knows about its records, besides the records themselves.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredReplicaMarks {
+    /// The largest log sequence number of the partition when the row was written.
+    pub lsn: u64,
+    /// The records before this offset are committed.
+    pub committed: u64,
+    /// The offset after the highest tombstone that compaction has removed.
+    pub tombstones_removed_below: u64,
+    /// The batches before this offset were searched for gaps.
+    pub gaps_searched_below: u64,
+    /// The offset after the last batch that has fewer records than offsets.
+    pub gaps_end: u64,
+}
+
 /// All checkpoints of a data directory.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct StoredCheckpoints {
@@ -64,6 +79,8 @@ pub struct StoredCheckpoints {
     pub partitions: BTreeMap<PartitionId, StoredPartitionCheckpoint>,
     /// Results of compaction, for partitions that were compacted.
     pub manifests: BTreeMap<PartitionId, StoredManifest>,
+    /// Marks of replicas.
+    pub marks: BTreeMap<PartitionId, StoredReplicaMarks>,
     /// Checkpoint of the write-ahead log, if any.
     pub wal: Option<StoredWalCheckpoint>,
 }

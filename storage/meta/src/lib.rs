@@ -22,8 +22,8 @@ mod rewrite;
 mod tests;
 
 pub use checkpoint::{
-    StoredCheckpoints, StoredManifest, StoredPartitionCheckpoint, StoredSegment,
-    StoredWalCheckpoint,
+    StoredCheckpoints, StoredManifest, StoredPartitionCheckpoint, StoredReplicaMarks,
+    StoredSegment, StoredWalCheckpoint,
 };
 pub use command_log::{CommandLog, LoadedCommands};
 pub use error::MetaError;

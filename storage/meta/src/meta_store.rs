@@ -3,8 +3,8 @@
 
 use crate::database::{Database, DatabaseSchema};
 use crate::{
-    MetaError, StoredCheckpoints, StoredManifest, StoredPartitionCheckpoint, StoredSegment,
-    StoredWalCheckpoint, record,
+    MetaError, StoredCheckpoints, StoredManifest, StoredPartitionCheckpoint, StoredReplicaMarks,
+    StoredSegment, StoredWalCheckpoint, record,
 };
 use pyralog_env::Disk;
 use pyralog_model::{LogNumber, PartitionId};
@@ -26,6 +26,10 @@ const REWRITTEN: TableDefinition<'static, (u64, u32, u64), &[u8]> =
 
 /// (log, partition) to the versioned offset up to which the partition is compacted.
 const CLEANED: TableDefinition<'static, (u64, u32), &[u8]> = TableDefinition::new("cleaned");
+
+/// (log, partition) to a versioned `StoredReplicaMarks`. Earlier releases ignore this table, and
+/// their files lack it.
+const MARKS: TableDefinition<'static, (u64, u32), &[u8]> = TableDefinition::new("marks");
 
 const SCHEMA: DatabaseSchema = DatabaseSchema {
     kind: "checkpoints",
@@ -126,10 +130,45 @@ impl MetaStore {
         }
         checkpoints.wal =
             wal.map(|bytes| StoredWalCheckpoint::decode(&bytes)).transpose().map_err(corrupt)?;
+        checkpoints.marks = self.load_marks()?;
         Ok(checkpoints)
     }
 
-    /// Durably removes the checkpoints and manifests of all partitions of `log`, if there are
+    fn load_marks(&self) -> Result<BTreeMap<PartitionId, StoredReplicaMarks>, MetaError> {
+        let rows = self.database.read(|transaction| {
+            let table = match transaction.open_table(MARKS) {
+                Err(redb::TableError::TableDoesNotExist(_)) => return Ok(Vec::new()),
+                table => table?,
+            };
+            let mut rows = Vec::new();
+            for row in table.iter()? {
+                let (key, value) = row?;
+                rows.push((key.value(), value.value().to_vec()));
+            }
+            Ok(rows)
+        })?;
+        let decode_row = |((log, partition), bytes): ((u64, u32), Vec<u8>)| {
+            Ok((PartitionId::new(log, partition), decode(&self.database, &bytes)?))
+        };
+        rows.into_iter().map(decode_row).collect()
+    }
+
+    /// Durably replaces the marks of these replicas, in one transaction.
+    ///
+    /// # Errors
+    /// The errors of `save_checkpoints`.
+    pub fn save_marks(&self, marks: &[(PartitionId, StoredReplicaMarks)]) -> Result<(), MetaError> {
+        self.database.write(|transaction| {
+            let mut table = transaction.open_table(MARKS)?;
+            for (partition, marks) in marks {
+                let key = (partition.log.0, partition.partition.0);
+                table.insert(key, record::encode(marks).as_slice())?;
+            }
+            Ok(())
+        })
+    }
+
+    /// Durably removes the checkpoints, manifests and marks of all partitions of `log`, if there are
     /// any.
     ///
     /// # Errors
@@ -138,12 +177,12 @@ impl MetaStore {
         self.database.write(|transaction| {
             let mut table = transaction.open_table(PARTITIONS)?;
             table.retain_in((log.0, 0)..=(log.0, u32::MAX), |_, _| false)?;
-            remove_manifests(transaction, log, 0..=u32::MAX)
+            remove_manifests_and_marks(transaction, log, 0..=u32::MAX)
         })
     }
 
-    /// Like `save_checkpoints` for one partition that is being deleted. Also removes its manifest,
-    /// in the same transaction.
+    /// Like `save_checkpoints` for one partition that is being deleted. Also removes its manifest
+    /// and its marks, in the same transaction.
     ///
     /// # Errors
     /// The errors of `save_checkpoints`.
@@ -155,7 +194,7 @@ impl MetaStore {
     ) -> Result<(), MetaError> {
         let PartitionId { log, partition: number } = partition;
         self.save_checkpoints_with(&[(partition, *checkpoint)], Some(wal), |transaction| {
-            remove_manifests(transaction, log, number.0..=number.0)
+            remove_manifests_and_marks(transaction, log, number.0..=number.0)
         })
     }
 
@@ -259,7 +298,7 @@ fn load_manifests(transaction: &ReadTransaction) -> Result<ManifestRows, redb::E
     Ok(rows)
 }
 
-fn remove_manifests(
+fn remove_manifests_and_marks(
     transaction: &WriteTransaction,
     log: LogNumber,
     partitions: RangeInclusive<u32>,
@@ -269,6 +308,8 @@ fn remove_manifests(
     rewritten.retain_in((log.0, first, 0)..=(log.0, last, u64::MAX), |_, _| false)?;
     let mut cleaned = transaction.open_table(CLEANED)?;
     cleaned.retain_in((log.0, first)..=(log.0, last), |_, _| false)?;
+    let mut marks = transaction.open_table(MARKS)?;
+    marks.retain_in((log.0, first)..=(log.0, last), |_, _| false)?;
     Ok(())
 }
 

@@ -80,6 +80,14 @@ mod tests {
         assert_eq!(crate::StoredWalCheckpoint::decode(&expect), Ok(wal));
         let segment = crate::StoredSegment { end: 300, compaction_number: 2, bytes: 70_000 };
         assert_eq!(encode(&segment), [1, 0xac, 2, 2, 0xf0, 0xa2, 4]);
+        let marks = crate::StoredReplicaMarks {
+            lsn: 300,
+            committed: 4,
+            tombstones_removed_below: 3,
+            gaps_searched_below: 2,
+            gaps_end: 1,
+        };
+        assert_eq!(encode(&marks), [1, 0xac, 2, 4, 3, 2, 1]);
         assert_eq!(encode(&300_u64), [1, 0xac, 2], "how far it is compacted");
     }
 

@@ -53,6 +53,10 @@ impl CheckpointStore for Kept {
         Ok(())
     }
 
+    fn save_marks(&mut self, _: &[(PartitionId, pyralog_log::ReplicaMarks)]) -> Result<(), LogError> {
+        Ok(())
+    }
+
     fn reset_partition(
         &mut self,
         _: PartitionId,

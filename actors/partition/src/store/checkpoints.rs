@@ -4,11 +4,11 @@
 use pyralog_env::Disk;
 use pyralog_log::{
     CheckpointStore, Checkpoints, CompactedSegment, CompactionManifest, LogError,
-    PartitionCheckpoint, WalCheckpoint,
+    PartitionCheckpoint, ReplicaMarks, WalCheckpoint,
 };
 use pyralog_meta::{
     MetaError, MetaStore, StoredCheckpoints, StoredManifest, StoredPartitionCheckpoint,
-    StoredSegment, StoredWalCheckpoint,
+    StoredReplicaMarks, StoredSegment, StoredWalCheckpoint,
 };
 use pyralog_model::{LeaderEpoch, LogNumber, Lsn, Offset, PartitionId};
 use std::path::{Path, PathBuf};
@@ -67,6 +67,11 @@ impl CheckpointStore for MetaCheckpointStore {
         offset: Offset,
     ) -> Result<(), LogError> {
         self.change(|meta| meta.save_cleaned(partition, offset.0))
+    }
+
+    fn save_marks(&mut self, marks: &[(PartitionId, ReplicaMarks)]) -> Result<(), LogError> {
+        let stored: Vec<_> = marks.iter().map(|(id, marks)| (*id, stored_marks(marks))).collect();
+        self.change(|meta| meta.save_marks(&stored))
     }
 
     fn reset_partition(
@@ -152,6 +157,7 @@ pub fn recovery_checkpoints(stored: &StoredCheckpoints) -> Checkpoints {
             .map(|(id, stored)| (*id, partition_checkpoint(stored)))
             .collect(),
         manifests: stored.manifests.iter().map(|(id, stored)| (*id, manifest(stored))).collect(),
+        marks: stored.marks.iter().map(|(id, stored)| (*id, replica_marks(stored))).collect(),
         wal: WalCheckpoint {
             first_needed_round: wal.first_needed_round,
             next_lsn: Lsn(wal.next_lsn),
@@ -179,6 +185,26 @@ fn stored_partition(new: &PartitionCheckpoint) -> StoredPartitionCheckpoint {
         lsn: new.lsn.0,
         log_start: new.log_start.0,
         epoch: new.epoch.0,
+    }
+}
+
+fn replica_marks(stored: &StoredReplicaMarks) -> ReplicaMarks {
+    ReplicaMarks {
+        lsn: Lsn(stored.lsn),
+        committed: Offset(stored.committed),
+        tombstones_removed_below: Offset(stored.tombstones_removed_below),
+        gaps_searched_below: Offset(stored.gaps_searched_below),
+        gaps_end: Offset(stored.gaps_end),
+    }
+}
+
+fn stored_marks(marks: &ReplicaMarks) -> StoredReplicaMarks {
+    StoredReplicaMarks {
+        lsn: marks.lsn.0,
+        committed: marks.committed.0,
+        tombstones_removed_below: marks.tombstones_removed_below.0,
+        gaps_searched_below: marks.gaps_searched_below.0,
+        gaps_end: marks.gaps_end.0,
     }
 }
 

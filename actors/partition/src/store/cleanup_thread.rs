@@ -17,11 +17,13 @@ mod retry_delays;
 
 pub(crate) use retry_delays::RetryDelays;
 
+use super::findings::DamageFindings;
 use super::metrics::StoreGauges;
 use super::retention_time::RetentionTimeSource;
 use super::segment_writer_thread::{CleanupTask, SegmentWriterJob};
 use super::start_requests::{StartHandlers, StartRequest};
 use super::stop_signal::StopSignal;
+use super::write_watch;
 use pyralog_disk::HealthLatch;
 use pyralog_env::{Clock, MonotonicTime};
 use pyralog_log::{
@@ -41,6 +43,8 @@ use tokio::sync::oneshot;
 /// The wait after a change of settings. All partitions of a log report the same change, and there
 /// may be ten thousand.
 const SETTINGS_CHANGE_DELAY: Duration = Duration::from_millis(100);
+/// The most bytes of a partition that one pass searches for gaps, so that compaction gets its turn.
+const GAP_SEARCH_BYTES_MAX: u64 = 1 << 30;
 
 /// Limits of retention and compaction.
 #[derive(Debug, Clone, Copy)]
@@ -86,6 +90,7 @@ pub(crate) struct CleanupThread {
     pub(crate) is_clock_in_doubt: bool,
     pub(crate) health: HealthLatch,
     pub(crate) gauges: Arc<StoreGauges>,
+    pub(crate) findings: DamageFindings,
     pub(crate) options: CleanupOptions,
     pub(crate) retry_delays: RetryDelays,
     /// When old records of all partitions were last expired.
@@ -94,6 +99,7 @@ pub(crate) struct CleanupThread {
 
 impl CleanupThread {
     pub(crate) fn run(mut self) {
+        write_watch::ignore_this_thread();
         self.run_passes();
         if self.health.failure().is_none() {
             self.time.save();
@@ -140,6 +146,8 @@ impl CleanupThread {
                 let compacted =
                     self.compact(&log).and_then(|()| log.delete_retired_segments().map(|_| ()));
                 self.handle_result(&log, compacted);
+                let searched = self.search_for_gaps(&log);
+                self.handle_result(&log, searched);
             }
             let (_, end) = log.bounds();
             if let Some(dirty) = dirty_range(&log, self.time.now().earliest, end) {
@@ -180,6 +188,7 @@ impl CleanupThread {
             Err(LogError::NotOpen(_) | LogError::Closed) => {}
             Err(LogError::Failed { cause }) => self.health.fail(&cause),
             Err(error) => {
+                self.findings.add_error(log, &error);
                 let now = self.clock.monotonic();
                 if self.retry_delays.add(log.id(), &error, now) {
                     self.gauges.cleanup.gave_up();
@@ -251,6 +260,7 @@ impl CleanupThread {
     fn compact(&mut self, log: &Arc<PartitionLog>) -> Result<(), LogError> {
         let (_, end) = log.bounds();
         let began = self.clock.monotonic();
+        log.update_tombstone_hold(began);
         if !self.retry_delays.may_try(log.id(), began) {
             return Ok(());
         }
@@ -266,6 +276,28 @@ impl CleanupThread {
         self.gauges.cleanup.compacted(&report, took);
         let (removed, written) = (report.records_removed, report.bytes_written);
         tracing::debug!(partition = %log.id(), removed, written, ?took, "compacted");
+        Ok(())
+    }
+
+    /// Searches the batches that a start has found for gaps, unless the saved marks cover them. Until
+    /// that is done, queries do not take offsets for counts of records.
+    fn search_for_gaps(&self, log: &PartitionLog) -> Result<(), LogError> {
+        let mut limiter =
+            RateLimiter::new(&*self.clock, &self.stop, self.options.bytes_per_second_max);
+        let mut bytes_read = 0;
+        while bytes_read < GAP_SEARCH_BYTES_MAX
+            && self.retry_delays.may_try(log.id(), self.clock.monotonic())
+        {
+            // A read can fail once because the segment is truncated meanwhile.
+            let Some(bytes) = log.search_for_gaps().or_else(|_| log.search_for_gaps())? else {
+                break;
+            };
+            bytes_read += bytes;
+            self.expire_during_compaction();
+            if !limiter.take(bytes) {
+                break;
+            }
+        }
         Ok(())
     }
 

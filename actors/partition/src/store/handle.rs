@@ -2,6 +2,7 @@
 
 use super::cleanup_thread::CleanupJob;
 use super::commit_queue::QueuedRequest;
+use super::findings::DamageFindings;
 use super::high_watermark::HighWatermark;
 use super::key_index::{FoundRecord, KeyIndexJob, KeyIndexes, KeyLookup, KeyLookupError};
 use super::metrics::{StoreGauges, StoreMetrics};
@@ -11,6 +12,7 @@ use super::scrub_thread::ScrubJob;
 use super::segment_writer_thread::{CleanupTask, SegmentWriterJob};
 use super::shared_committer::SharedCommitter;
 use super::start_requests::StartHandlers;
+use super::write_watch::WriteWatch;
 use bytes::Bytes;
 use pyralog_disk::{DiskHealth, HealthLatch};
 use pyralog_env::{Clock, Disk};
@@ -23,7 +25,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::mpsc::{SyncSender, TrySendError};
 use std::sync::{Arc, RwLock, RwLockReadGuard, RwLockWriteGuard};
-use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
+use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
 
 type Partitions = BTreeMap<PartitionId, Arc<PartitionLog>>;
 /// After a full disk, a copy may take part again when so many bytes are free: room for the next WAL
@@ -52,6 +55,8 @@ pub struct StoreHandle {
     pub(crate) start_handlers: StartHandlers,
     /// Partitions that this start could not open.
     pub(super) damaged: Arc<RwLock<DamagedPartitions>>,
+    pub(super) findings: DamageFindings,
+    pub(super) write_watch: Arc<WriteWatch>,
     pub(super) health: HealthLatch,
     pub(crate) gauges: Arc<StoreGauges>,
     pub(super) clock: Arc<dyn Clock>,
@@ -180,6 +185,21 @@ impl StoreHandle {
         self.run_on_writer(|reply| SegmentWriterJob::RaiseEpoch(log, last, reply)).await
     }
 
+    /// Raises [`PartitionLog::tombstones_removed_below`] durably, because the source of this replica
+    /// has removed tombstones.
+    pub async fn raise_tombstones_removed_below(
+        &self,
+        log: &Arc<PartitionLog>,
+        below: Offset,
+    ) -> Result<(), LogError> {
+        if log.tombstones_removed_below() >= below {
+            return Ok(());
+        }
+        let log = Arc::clone(log);
+        self.run_on_writer(|reply| SegmentWriterJob::RaiseTombstonesRemoved(log, below, reply))
+            .await
+    }
+
     /// Closes the partitions of a log for good and removes their files.
     pub async fn delete_log(&self, log: LogNumber) -> Result<(), LogError> {
         let ids: Vec<_> = self.partition_ids().into_iter().filter(|id| id.log == log).collect();
@@ -188,6 +208,7 @@ impl StoreHandle {
             self.submit(CommitterRequest::Close(id)).await?;
             closed.extend(self.write_partitions().remove(&id));
             self.damaged.write().expect("no one panics holding this").remove(&id);
+            self.findings.remove(id);
         }
         self.start_handlers.remove_log(log);
         self.gauges.set_partitions_damaged(self.read_damaged().len());
@@ -225,6 +246,7 @@ impl StoreHandle {
             self.run_on_writer(|reply| SegmentWriterJob::DeletePartition(id, log, reply)).await;
         if deleted.is_ok() {
             self.write_partitions().remove(&id);
+            self.findings.remove(id);
         }
         self.set_damage(id, deleted.as_ref().err().cloned());
         self.gauges.set_partitions_damaged(self.read_damaged().len());
@@ -297,8 +319,7 @@ impl StoreHandle {
         if log.is_in_memory(from) {
             return log.read(from, bytes_max);
         }
-        let log = Arc::clone(log);
-        self.run_on_reader(&self.reads, move || log.read(from, bytes_max)).await
+        self.read_log(log, move |log| log.read(from, bytes_max)).await
     }
 
     /// The first batch that ends after `from` and has a record at `time` or later, in
@@ -309,15 +330,13 @@ impl StoreHandle {
         time: i64,
         from: Offset,
     ) -> Result<Option<Bytes>, LogError> {
-        let log = Arc::clone(log);
-        self.run_on_reader(&self.reads, move || log.batch_at_time(time, from)).await
+        self.read_log(log, move |log| log.batch_at_time(time, from)).await
     }
 
     /// The first batch that has the greatest timestamp of the log. `None` if no batch has a
     /// timestamp.
     pub async fn newest_batch(&self, log: &Arc<PartitionLog>) -> Result<Option<Bytes>, LogError> {
-        let log = Arc::clone(log);
-        self.run_on_reader(&self.reads, move || log.newest_batch()).await
+        self.read_log(log, move |log| log.newest_batch()).await
     }
 
     /// The greatest epoch up to `epoch` that has records, and the offset after them.
@@ -326,8 +345,7 @@ impl StoreHandle {
         log: &Arc<PartitionLog>,
         epoch: LeaderEpoch,
     ) -> Result<Option<(LeaderEpoch, Offset)>, LogError> {
-        let log = Arc::clone(log);
-        self.run_on_reader(&self.reads, move || log.end_offset_for_epoch(epoch)).await
+        self.read_log(log, move |log| log.end_offset_for_epoch(epoch)).await
     }
 
     /// The records of each lookup, newest first.
@@ -383,6 +401,16 @@ impl StoreHandle {
         read: impl FnOnce() -> Result<T, LogError> + Send + 'static,
     ) -> Result<T, LogError> {
         self.run_on_reader(&self.reads, read).await
+    }
+
+    /// Runs a read of one log on a reader thread. Damage that it meets becomes a finding.
+    pub(crate) async fn read_log<T: Send + 'static>(
+        &self,
+        log: &Arc<PartitionLog>,
+        read: impl Fn(&PartitionLog) -> Result<T, LogError> + Send + 'static,
+    ) -> Result<T, LogError> {
+        let (log, findings) = (Arc::clone(log), self.findings.clone());
+        self.run_on_reader(&self.reads, move || findings.check_read(&log, || read(&log))).await
     }
 
     async fn run_on_reader<T: Send + 'static>(
@@ -452,6 +480,33 @@ impl StoreHandle {
                 Err(TrySendError::Full(back)) => job = back,
             }
             tokio::task::yield_now().await;
+        }
+    }
+}
+
+/// The state of the disk.
+impl StoreHandle {
+    /// How long the oldest unfinished write or sync has been running. Zero if there is none. Writes
+    /// of compaction and of the key indexes do not count. This takes no lock.
+    pub fn oldest_write_age(&self) -> Duration {
+        self.write_watch.oldest_write_age()
+    }
+
+    /// The median time of a sync in the last commits. Zero before the first few commits.
+    pub fn recent_sync_time(&self) -> Duration {
+        self.write_watch.recent_sync_time()
+    }
+
+    /// The open partitions in which the scrub or a read has met corrupt or unreadable records, with
+    /// the cause. An entry stays until its partition is deleted.
+    pub fn watch_findings(&self) -> watch::Receiver<BTreeMap<PartitionId, String>> {
+        self.findings.watch()
+    }
+
+    /// Adds a finding if the error of a read means that records of the partition are damaged.
+    pub fn report_finding(&self, id: PartitionId, error: &LogError) {
+        if let Some(log) = self.partition(id) {
+            self.findings.add_error(&log, error);
         }
     }
 }

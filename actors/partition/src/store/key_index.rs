@@ -14,10 +14,12 @@
 //!
 //! [`pyralog_index`] has the rules that keep an index correct. The store adds these:
 //!
-//! - An index is opened with the end that its partition had when the *store* was opened. After a
-//!   power cut, records at later offsets may differ from those that the files name.
-//! - Only records that the log shows to readers are fed. They are never truncated while the store
-//!   is open.
+//! - An index covers only committed records. They are never truncated while the store is open. A
+//!   read that returns nothing within a range of the index is an error, and not its end.
+//! - Files are used only for the records that the partition had when the *store* was opened, and
+//!   that were not truncated since. Records at later offsets may differ from those that they name.
+//! - After a start, a replica learns its commit offset from the others. The thread opens the index
+//!   only then. A lookup that comes earlier opens it, and cuts its files at the commit offset.
 //! - Before the files of a partition are removed, its index is closed. That waits for the work in
 //!   progress.
 
@@ -30,15 +32,16 @@ mod thread;
 pub use lookup::{FoundRecord, KeyLookup, KeyLookupError};
 pub(crate) use thread::{KeyIndexJob, KeyIndexThread};
 
+use super::findings::DamageFindings;
 use super::metrics::StoreGauges;
 use pyralog_env::{Clock, Disk};
 use pyralog_index::BlockCache;
 use pyralog_log::PartitionLog;
-use pyralog_model::{Offset, PartitionId, StoreId};
+use pyralog_model::{PartitionId, StoreId};
 use slot::PartitionIndexSlot;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 /// Settings of all key indexes of a store.
 #[derive(Debug, Clone, Copy)]
@@ -74,8 +77,7 @@ pub(crate) struct KeyIndexes {
     settings: KeyIndexSettings,
     cache: Arc<BlockCache>,
     gauges: Arc<StoreGauges>,
-    /// The end of each partition when the store was opened.
-    recovered_ends: Mutex<BTreeMap<PartitionId, Offset>>,
+    findings: DamageFindings,
     slots: RwLock<BTreeMap<PartitionId, Arc<PartitionIndexSlot>>>,
     /// The thread has something to do even if no records were appended.
     has_work: AtomicBool,
@@ -90,9 +92,8 @@ impl KeyIndexes {
         store: StoreId,
         settings: KeyIndexSettings,
         gauges: Arc<StoreGauges>,
-        partitions: &BTreeMap<PartitionId, Arc<PartitionLog>>,
+        findings: DamageFindings,
     ) -> KeyIndexes {
-        let ends = partitions.iter().map(|(id, log)| (*id, log.bounds().1));
         KeyIndexes {
             disk,
             clock,
@@ -100,7 +101,7 @@ impl KeyIndexes {
             settings,
             cache: Arc::new(BlockCache::new(settings.cache_bytes())),
             gauges,
-            recovered_ends: Mutex::new(ends.collect()),
+            findings,
             slots: RwLock::default(),
             has_work: AtomicBool::new(true),
             is_stopped: AtomicBool::new(false),
@@ -110,11 +111,12 @@ impl KeyIndexes {
     /// Turns the index of a partition on or off.
     pub(crate) fn set_enabled(&self, log: &Arc<PartitionLog>, enabled: bool) {
         let mut slots = self.slots.write().unwrap_or_else(PoisonError::into_inner);
-        let recovered_end = self.lock_recovered_ends().get(&log.id()).copied();
-        let recovered_end = recovered_end.unwrap_or(Offset::ZERO);
-        let slot = slots
-            .entry(log.id())
-            .or_insert_with(|| Arc::new(PartitionIndexSlot::new(Arc::clone(log), recovered_end)));
+        // A late call for a deleted partition must not take the slot of its successor.
+        if log.is_deleted() {
+            return;
+        }
+        let new_slot = || Arc::new(PartitionIndexSlot::new(Arc::clone(log)));
+        let slot = slots.entry(log.id()).or_insert_with(new_slot);
         if slot.set_enabled(enabled) {
             self.has_work.store(true, Ordering::Release);
         }
@@ -140,16 +142,10 @@ impl KeyIndexes {
     /// Closes the indexes of partitions whose files are about to be removed. Waits for the work in
     /// progress on them.
     pub(crate) fn close(&self, is_deleted: impl Fn(PartitionId) -> bool) {
-        // A partition that is created again is empty.
-        self.lock_recovered_ends().retain(|id, _| !is_deleted(*id));
         let mut slots = self.slots.write().unwrap_or_else(PoisonError::into_inner);
         let closed: Vec<_> = slots.extract_if(.., |id, _| is_deleted(*id)).collect();
         drop(slots);
         closed.iter().for_each(|(_, slot)| slot.close());
-    }
-
-    fn lock_recovered_ends(&self) -> MutexGuard<'_, BTreeMap<PartitionId, Offset>> {
-        self.recovered_ends.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn all_slots(&self) -> Vec<Arc<PartitionIndexSlot>> {

@@ -1,13 +1,14 @@
 //! The thread that verifies sealed segments, slowly and at the lowest priority.
 //!
 //! A pass reads every sealed segment once, at `scrub_bytes_per_second`. Passes start
-//! `scrub_interval` apart. Damage is counted and logged, and changes nothing else: reads of a
-//! damaged batch fail, everything else is served.
+//! `scrub_interval` apart. Damage is counted, logged and added to the findings of the store. Reads
+//! of a damaged batch fail, and everything else is served.
 
+use super::findings::DamageFindings;
 use super::metrics::StoreGauges;
 use pyralog_env::{Clock, MonotonicTime};
 use pyralog_log::{PartitionLog, ScrubReport, Scrubber};
-use pyralog_model::{Finding, PartitionId};
+use pyralog_model::{Finding, PartitionId, Severity};
 use std::collections::BTreeMap;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::sync::{Arc, RwLock};
@@ -36,6 +37,7 @@ pub(crate) struct ScrubThread {
     pub(crate) partitions: Arc<RwLock<BTreeMap<PartitionId, Arc<PartitionLog>>>>,
     pub(crate) queue: Receiver<ScrubJob>,
     pub(crate) gauges: Arc<StoreGauges>,
+    pub(crate) findings: DamageFindings,
     pub(crate) clock: Arc<dyn Clock>,
     /// The time between the starts of two passes. Zero: only requested passes run.
     pub(crate) interval: Duration,
@@ -92,6 +94,11 @@ impl ScrubThread {
             let step = self.scrubber.step(&partitions, step_bytes.max(1));
             self.gauges.scrubbed(&step);
             for finding in &step.findings {
+                if finding.severity == Severity::Damage {
+                    let Finding { path, what, .. } = finding;
+                    let cause = format!("the scrub found damage in {}: {what}", path.display());
+                    partitions.values().for_each(|log| self.findings.add(log, path, &cause));
+                }
                 if pass.findings.len() < FINDINGS_LOGGED_MAX {
                     log_finding(finding);
                     pass.findings.push(finding.clone());

@@ -5,14 +5,15 @@
 //! create segments, when they write directly to them.
 
 use pyralog_disk::HealthLatch;
+use pyralog_env::{Clock, MonotonicTime};
 use pyralog_log::{
     LogError, PartitionLog, ReplacementOutcome, RetentionAction, SegmentReplacement, SegmentWriter,
     WriterReport, WriterTask,
 };
 use pyralog_model::{Durability, LeaderEpoch, LogNumber, Offset, PartitionId};
-use std::collections::VecDeque;
-use std::sync::Arc;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender};
+use std::sync::{Arc, RwLock};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -28,6 +29,8 @@ pub(crate) enum SegmentWriterJob {
     Stop,
     /// Makes the next generations of a partition begin above this epoch.
     RaiseEpoch(Arc<PartitionLog>, LeaderEpoch, Reply<()>),
+    /// Raises the end of the removed tombstones of a partition.
+    RaiseTombstonesRemoved(Arc<PartitionLog>, Offset, Reply<()>),
     /// Creates the directory of a partition.
     Create(PartitionId, Durability, Reply<Arc<PartitionLog>>),
     /// Moves the log start of a partition, and returns where it is then.
@@ -56,6 +59,8 @@ pub(crate) enum CleanupTask {
 }
 
 const DISK_FULL_RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// How often changed commit offsets and other marks of replicas are saved.
+const MARKS_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) struct SegmentWriterThread {
     pub(crate) writer: SegmentWriter,
@@ -65,13 +70,18 @@ pub(crate) struct SegmentWriterThread {
     /// Tasks of the committers, in order. On a full disk the first one is retried.
     pub(crate) tasks: VecDeque<WriterTask>,
     pub(crate) is_stalled: bool,
+    pub(crate) partitions: Arc<RwLock<BTreeMap<PartitionId, Arc<PartitionLog>>>>,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) marks_saved_at: MonotonicTime,
+    /// The store was in no circle when it was opened.
+    pub(crate) is_alone: bool,
 }
 
 impl SegmentWriterThread {
     pub(crate) fn run(mut self) {
         loop {
             let job = match self.tasks.is_empty() {
-                true => self.queue.recv().map_err(|_| RecvTimeoutError::Disconnected),
+                true => self.queue.recv_timeout(MARKS_INTERVAL),
                 false => self.queue.recv_timeout(DISK_FULL_RETRY_INTERVAL),
             };
             match job {
@@ -79,16 +89,23 @@ impl SegmentWriterThread {
                 Ok(SegmentWriterJob::Finish(task, done)) => {
                     self.tasks.push_back(task);
                     self.run_tasks();
+                    self.save_marks();
                     let is_complete = self.tasks.is_empty() && self.writer.failure().is_none();
                     let _ = done.send(is_complete);
                     return;
                 }
                 Ok(SegmentWriterJob::Create(id, durability, reply)) => {
-                    let _ =
-                        reply.send(self.change(|writer| writer.create_partition(id, durability)));
+                    let created = self.change(|writer| writer.create_partition(id, durability));
+                    created.iter().filter(|_| self.is_alone).for_each(|log| log.set_original());
+                    let _ = reply.send(created);
                 }
                 Ok(SegmentWriterJob::RaiseEpoch(log, last, reply)) => {
                     let _ = reply.send(self.change(|writer| writer.raise_epoch(&log, last)));
+                }
+                Ok(SegmentWriterJob::RaiseTombstonesRemoved(log, below, reply)) => {
+                    let raised =
+                        self.change(|writer| writer.raise_tombstones_removed_below(&log, below));
+                    let _ = reply.send(raised);
                 }
                 Ok(SegmentWriterJob::MoveStart(log, start, reply)) => {
                     let _ = reply.send(self.change(|writer| writer.move_start(&log, start)));
@@ -107,7 +124,19 @@ impl SegmentWriterThread {
                 Ok(SegmentWriterJob::Stop) | Err(RecvTimeoutError::Disconnected) => return,
             }
             self.run_tasks();
+            if self.clock.monotonic().since(self.marks_saved_at) >= MARKS_INTERVAL {
+                self.save_marks();
+            }
         }
+    }
+
+    fn save_marks(&mut self) {
+        let partitions = self.partitions.read().expect("no one panics holding this");
+        let logs: Vec<_> = partitions.values().cloned().collect();
+        drop(partitions);
+        // `change` reports a failure. On a full disk, the older marks stay valid.
+        let _ = self.change(|writer| writer.save_marks(&logs));
+        self.marks_saved_at = self.clock.monotonic();
     }
 
     /// Runs the committers' tasks until none is left or the disk is full.

@@ -4,6 +4,7 @@ use super::commit_queue::QueuedCommitGroup;
 use super::metrics::StoreGauges;
 use super::segment_writer_thread::SegmentWriterJob;
 use super::shared_committer::GroupCommitter;
+use super::write_watch::WriteWatch;
 use pyralog_disk::HealthLatch;
 use pyralog_env::Clock;
 use pyralog_log::{
@@ -21,6 +22,7 @@ pub(crate) struct SyncedGroupCommitter {
     pub(crate) health: HealthLatch,
     pub(crate) gauges: Arc<StoreGauges>,
     pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) write_watch: Arc<WriteWatch>,
     /// The file that the segment writer has no room for, while it waits for room.
     pub(crate) writer_stalled: Option<String>,
     /// Appends are refused because the disk is full.
@@ -36,10 +38,17 @@ impl SyncedGroupCommitter {
     }
 
     fn commit_requests(&mut self, requests: Vec<CommitterRequest>) -> Vec<CommitterResponse> {
-        let before = self.clock.monotonic();
+        let (before, counts_before) = (self.clock.monotonic(), self.committer.counts());
         let responses = self.committer.step(requests);
         let took = self.clock.monotonic() - before;
         self.gauges.committed(self.committer.counts(), took);
+        let counts = self.committer.counts();
+        let syncs = counts.rounds + counts.direct_writes
+            - counts_before.rounds
+            - counts_before.direct_writes;
+        if let Some(each) = u32::try_from(syncs).ok().and_then(|syncs| took.checked_div(syncs)) {
+            self.write_watch.add_sync(each);
+        }
         responses
     }
 

@@ -9,6 +9,7 @@ use super::walk::PphmWalk;
 use crate::error::io_error;
 use crate::key_index::manifest::{FILE_BYTES, FILES_MAX, HEADER_BYTES, NAME, VERSION};
 use crate::key_index::open::{FILE_EXTENSION, is_index_file};
+use crate::key_index::trust::MARKER_NAME;
 use crate::pphm;
 use crate::{IndexError, IndexedPartition, KeyManifestEntry};
 use pyralog_env::{Disk, DiskEntry};
@@ -250,6 +251,9 @@ impl IndexAuditor<'_> {
 
     /// Reports a file that is not in the manifest.
     fn check_unlisted_file(&mut self, entry: &DiskEntry) {
+        if entry.name == MARKER_NAME {
+            return;
+        }
         let path = self.request.dir.join(&entry.name);
         let (what, advice) = if entry.is_dir || !is_index_file(&entry.name) {
             let advice = "the node ignores it; delete it if you do not need it";

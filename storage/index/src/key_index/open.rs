@@ -4,6 +4,7 @@
 use super::manifest::{self, KeyManifest, KeyManifestEntry};
 use super::memtable::KeyMemtable;
 use super::state::{GapReason, IndexFile, KeyIndexState, ObsoleteFile, SectionData};
+use super::trust::MARKER_NAME;
 use super::{IndexContext, KeyIndex, KeyIndexOptions};
 use crate::error::{io_error, sync_error};
 use crate::{BlockCache, IndexError, IndexMutation, Pphm, build};
@@ -85,7 +86,7 @@ impl KeyIndex {
     }
 }
 
-fn make_dir(disk: &dyn Disk, dir: &Path) -> Result<(), IndexError> {
+pub(super) fn make_dir(disk: &dyn Disk, dir: &Path) -> Result<(), IndexError> {
     if disk.exists(dir).map_err(io_error("cannot access", dir))? {
         return Ok(());
     }
@@ -106,7 +107,8 @@ fn remove_unlisted_files(
     let entries = context.disk.list(&context.dir).map_err(io_error("cannot list", &context.dir))?;
     for entry in entries {
         let path = context.dir.join(&entry.name);
-        if !entry.is_dir && is_index_file(&entry.name) && !listed_paths.contains(&path) {
+        let is_used = listed_paths.contains(&path) || entry.name == MARKER_NAME;
+        if !entry.is_dir && is_index_file(&entry.name) && !is_used {
             context.disk.remove_file(&path).map_err(io_error("cannot remove", &path))?;
         }
     }

@@ -25,6 +25,10 @@ pub(super) struct BatchFilter<'a> {
     /// A batch could not be read. It may have records that later tombstones delete, so tombstones
     /// stay.
     pub(super) has_unreadable_batch: Cell<bool>,
+    /// Another replica is copying the log, so tombstones stay.
+    pub(super) keeps_tombstones: bool,
+    /// The offset after the highest tombstone that was found to be expired.
+    pub(super) tombstones_removed_below: Cell<Offset>,
     pub(super) mutation: ActiveMutation,
 }
 
@@ -89,9 +93,15 @@ impl BatchFilter<'_> {
         let is_other = |latest: Offset| latest > offset || by_time && latest != offset;
         let is_superseded = self.keys.latest(key).is_some_and(is_other);
         let is_expired = horizon.is_some_and(|horizon| {
-            horizon <= self.now.earliest.0 && !self.has_unreadable_batch.get()
+            horizon <= self.now.earliest.0
+                && !self.has_unreadable_batch.get()
+                && !self.keeps_tombstones
         }) || self.mutation.is(LogMutation::TombstoneTooEarly);
-        is_superseded || record.is_tombstone && is_expired
+        let ends_key = record.is_tombstone && is_expired && !is_superseded;
+        if ends_key {
+            self.tombstones_removed_below.update(|below| below.max(offset.plus(1)));
+        }
+        is_superseded || ends_key
     }
 
     /// Decides about a batch without remaining records.

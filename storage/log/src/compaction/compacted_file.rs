@@ -102,7 +102,13 @@ impl<'a> CompactedFile<'a> {
         self.log.files().write_derived_files(self.name, sessions, &self.extent.index, &facts)?;
         let CompactedFile { log, name, path, file, extent, last_lsn, .. } = self;
         let segment = Arc::new(Segment::new(name, path, file, log.store, extent));
-        Ok(SegmentReplacement { entry, segment, sources: sources.to_vec(), last_lsn })
+        Ok(SegmentReplacement {
+            entry,
+            segment,
+            sources: sources.to_vec(),
+            last_lsn,
+            tombstones_removed_below: Offset::ZERO,
+        })
     }
 
     fn flush(&mut self) -> Result<u64, LogError> {

@@ -26,6 +26,7 @@ impl SegmentWriter {
         replacement: SegmentReplacement,
     ) -> Result<ReplacementOutcome, LogError> {
         self.failure.check()?;
+        self.raise_tombstones_removed_below(log, replacement.tombstones_removed_below)?;
         let replaced = self.try_replace(log, &replacement);
         self.classify_error(replaced)
     }

@@ -91,6 +91,8 @@ impl CompactionRun<'_> {
             now: self.now,
             delete_retention_ms: settings.delete_retention_ms,
             has_unreadable_batch: Cell::new(false),
+            keeps_tombstones: self.log.keeps_tombstones(),
+            tombstones_removed_below: Cell::default(),
             mutation: self.log.mutation,
         };
         let header = SEGMENT_HEADER_BYTES as u64;
@@ -219,7 +221,8 @@ impl CompactionRun<'_> {
                 Ok(ControlFlow::Continue(()))
             })?;
         }
-        let replacement = output.finish(group, &sessions).map_err(fatal_unless_disk_full)?;
+        let mut replacement = output.finish(group, &sessions).map_err(fatal_unless_disk_full)?;
+        replacement.tombstones_removed_below = filter.tombstones_removed_below.get();
         self.report.records_removed += removed;
         self.log.add_removed_records(removed);
         Ok(replacement)

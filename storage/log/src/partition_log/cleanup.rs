@@ -26,6 +26,10 @@ pub(super) struct CleanupState {
     age_measured_from: Option<(Offset, MonotonicTime)>,
     /// The end of the log when the store was opened.
     end_at_open: Offset,
+    /// The longest time for which tombstones were to be kept since the last `update_tombstone_hold`.
+    requested_hold: Option<Duration>,
+    /// Compaction removes no tombstone before this time.
+    tombstones_held_until: Option<MonotonicTime>,
 }
 
 /// The facts about a segment that determine its age and size. The tail counts as a part of the
@@ -62,6 +66,26 @@ impl PartitionLog {
 
     pub(crate) fn has_deltas(&self) -> bool {
         self.cleanup().has_deltas
+    }
+
+    /// Makes the compactions that begin within this time keep all tombstones. The time begins with
+    /// the next call of `update_tombstone_hold`, because the log has no clock.
+    pub fn keep_tombstones_for(&self, time: Duration) {
+        let mut cleanup = self.cleanup();
+        cleanup.requested_hold = cleanup.requested_hold.max(Some(time));
+    }
+
+    /// Tells the log the time, so that the effect of `keep_tombstones_for` can end.
+    pub fn update_tombstone_hold(&self, now: MonotonicTime) {
+        let mut cleanup = self.cleanup();
+        let requested = cleanup.requested_hold.take().map(|time| now + time);
+        let until = cleanup.tombstones_held_until.max(requested);
+        cleanup.tombstones_held_until = until.filter(|until| *until > now);
+    }
+
+    pub(crate) fn keeps_tombstones(&self) -> bool {
+        let cleanup = self.cleanup();
+        cleanup.requested_hold.is_some() || cleanup.tombstones_held_until.is_some()
     }
 
     /// Call this when the store has been opened.
@@ -119,9 +143,13 @@ impl PartitionLog {
         self.cleanup().records_removed += records;
     }
 
-    /// True if a segment is compacted, so that offsets may be missing.
+    /// True if offsets may have no record: a segment is compacted, or batches were copied from a
+    /// compacted log.
     pub fn has_gaps(&self) -> bool {
-        self.view(|view| view.segments.iter().any(|segment| segment.is_compacted()))
+        self.view(|view| {
+            view.may_have_copied_gaps()
+                || view.segments.iter().any(|segment| segment.is_compacted())
+        })
     }
 
     /// The offset after the last sealed segment, or the start if there is none.

@@ -166,7 +166,8 @@ impl PartitionLog {
     }
 
     /// Tells the log that its partition has several copies. From now on only records before
-    /// `committed` are committed, and `advance_committed` moves this mark.
+    /// `committed` are committed, and `advance_committed` moves this mark. The mark begins no lower
+    /// than the one that was saved before the store was opened.
     ///
     /// Call it after each start of the store, before the log gets its cleanup settings and before
     /// it is read. If consumers have read the log while it was the only copy, pass its end.
@@ -175,7 +176,8 @@ impl PartitionLog {
             return;
         }
         self.update_view(|view| {
-            let before = view.committed.unwrap_or_else(|| view.certainly_committed());
+            let saved = view.marks.begin_replication();
+            let before = view.committed.unwrap_or_else(|| view.certainly_committed().max(saved));
             view.committed = Some(before.max(committed));
         });
     }

@@ -29,6 +29,7 @@ impl SegmentFileWriter {
             }
             view.end = view.end.min(end);
             view.last_epoch = frame.epoch;
+            view.marks.truncate(end);
         });
         if end < self.end {
             self.remove_segments_from(log, end)?;

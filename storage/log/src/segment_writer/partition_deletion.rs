@@ -104,6 +104,7 @@ pub(crate) fn resume_partition_deletions(
             let last_epoch = reserved.max(saved).unwrap_or_default();
             known.wal.epoch_floor = known.wal.epoch_floor.max(LeaderEpoch(last_epoch.0 + 1));
             known.manifests.remove(&id);
+            known.marks.remove(&id);
         }
         let last_lsn = known.wal.last_lsn();
         let finished = finish_deletion(&**disk, pyramid, checkpoints, id, last_lsn, known.wal);

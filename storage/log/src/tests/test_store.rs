@@ -66,6 +66,11 @@ impl CheckpointStore for MemoryCheckpoints {
         Ok(())
     }
 
+    fn save_marks(&mut self, marks: &[(PartitionId, ReplicaMarks)]) -> Result<(), LogError> {
+        self.0.lock().unwrap().marks.extend(marks.iter().copied());
+        Ok(())
+    }
+
     fn reset_partition(
         &mut self,
         partition: PartitionId,
@@ -73,6 +78,7 @@ impl CheckpointStore for MemoryCheckpoints {
         wal: WalCheckpoint,
     ) -> Result<(), LogError> {
         self.0.lock().unwrap().manifests.remove(&partition);
+        self.0.lock().unwrap().marks.remove(&partition);
         self.save(&[(partition, *checkpoint)], wal)
     }
 
@@ -80,6 +86,7 @@ impl CheckpointStore for MemoryCheckpoints {
         let mut kept = self.0.lock().unwrap();
         kept.partitions.retain(|id, _| id.log != log);
         kept.manifests.retain(|id, _| id.log != log);
+        kept.marks.retain(|id, _| id.log != log);
         Ok(())
     }
 }

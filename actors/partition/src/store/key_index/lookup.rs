@@ -6,7 +6,7 @@
 
 use super::KeyIndexes;
 use super::partition_index::PartitionKeyIndex;
-use super::stored_records::{StoredRecords, record_at};
+use super::stored_records::record_at;
 use bytes::Bytes;
 use pyralog_env::MonotonicTime;
 use pyralog_index::{IndexError, KeyCandidate};
@@ -124,11 +124,12 @@ impl PartitionKeyIndex {
         let KeyLookup { key, below, .. } = lookup;
         let mut progress = LookupProgress { lookup, indexes, found: Vec::new(), bytes: 0 };
         let fed_end = self.feed(*below, || !progress.is_late())?;
-        if fed_end < *below {
-            return Err(self.not_indexed(fed_end..*below));
-        }
         // The index may still name records before the log start.
-        let (start, _) = self.log.bounds();
+        let (start, committed) = self.log.bounds();
+        let readable_end = fed_end.min(committed);
+        if readable_end < *below {
+            return Err(self.not_indexed(readable_end..*below));
+        }
         for candidate in self.index.candidates(key, *below) {
             if progress.is_complete() {
                 break;
@@ -136,7 +137,8 @@ impl PartitionKeyIndex {
             match candidate? {
                 KeyCandidate::Record { offset, .. } if offset < start => break,
                 KeyCandidate::Record { offset, .. } => {
-                    let found = record_at(&self.log, offset)?;
+                    let found =
+                        self.findings.check_read(&self.log, || record_at(&self.log, offset))?;
                     if let Some((record, scarab_id)) = found.filter(|(it, _)| has_key(it, key)) {
                         let partition = self.log.id();
                         progress.add(FoundRecord { partition, offset, scarab_id, record });
@@ -185,8 +187,13 @@ impl PartitionKeyIndex {
             if progress.is_late() {
                 return Err(self.not_indexed(start..step.end));
             }
-            let batches = StoredRecords::read(&self.log, from)?;
-            let Some(last) = batches.last() else { break };
+            let batches = self.read(from)?;
+            let Some(last) = batches.last() else {
+                if self.is_removed_up_to(step.end) {
+                    break;
+                }
+                return Err(self.not_indexed(from..step.end));
+            };
             for batch in &batches {
                 let matches = |(offset, record): &(Offset, Record)| {
                     *offset >= from && *offset < step.end && has_key(record, &progress.lookup.key)

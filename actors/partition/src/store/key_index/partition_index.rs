@@ -2,10 +2,11 @@
 
 use super::stored_records::StoredRecords;
 use super::{KeyIndexes, KeyLookupError};
+use crate::store::findings::DamageFindings;
 use pyralog_env::Disk;
 use pyralog_index::{IndexError, IndexedPartition, KeyIndex, KeyIndexOptions};
-use pyralog_log::PartitionLog;
-use pyralog_model::Offset;
+use pyralog_log::{LogError, PartitionLog};
+use pyralog_model::{ClusterBug, Offset};
 use std::io::ErrorKind;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -13,6 +14,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 pub(crate) struct PartitionKeyIndex {
     pub(super) log: Arc<PartitionLog>,
     pub(super) index: KeyIndex,
+    pub(super) findings: DamageFindings,
     /// Records before this offset were fed. The lock is held while records are fed.
     fed_end: Mutex<Offset>,
     /// How many records compaction had removed when the files were last rebuilt.
@@ -20,12 +22,11 @@ pub(crate) struct PartitionKeyIndex {
 }
 
 impl PartitionKeyIndex {
-    /// Opens the files of the index. `recovered_end` is the end of the partition when the store
-    /// was opened: the files are right for the records before it.
+    /// Opens the files of the index, for the committed records that have not changed since the store
+    /// was opened.
     pub(super) fn open(
         indexes: &KeyIndexes,
         log: &Arc<PartitionLog>,
-        recovered_end: Offset,
     ) -> Result<PartitionKeyIndex, KeyLookupError> {
         let of = IndexedPartition { store: indexes.store, partition: log.id() };
         let map_bytes = indexes.settings.map_bytes();
@@ -34,10 +35,17 @@ impl PartitionKeyIndex {
             frozen_bytes_max: map_bytes,
             ..KeyIndexOptions::new(of, indexes.settings.hash_seed)
         };
-        let (start, _) = log.bounds();
-        let known = start..recovered_end.max(start);
+        let dir = log.key_index_dir();
+        if KeyIndex::discard_untrusted_files(&*indexes.disk, &dir)? {
+            tracing::info!(partition = %log.id(), "the key index is from an earlier release and is rebuilt");
+        }
+        let (start, committed) = log.bounds();
+        let end = match ClusterBug::IndexSkipsUncommitted.is_planted() {
+            true => log.unchanged_end(),
+            false => log.unchanged_end().min(committed),
+        };
         let opened =
-            KeyIndex::open(&indexes.disk, &log.key_index_dir(), options, known, &indexes.cache)?;
+            KeyIndex::open(&indexes.disk, &dir, options, start..end.max(start), &indexes.cache)?;
         for damage in &opened.damages {
             tracing::warn!(partition = %log.id(), %damage, "a part of the key index is rebuilt");
         }
@@ -45,6 +53,7 @@ impl PartitionKeyIndex {
         Ok(PartitionKeyIndex {
             log: Arc::clone(log),
             index: opened.index,
+            findings: indexes.findings.clone(),
             fed_end,
             removed_at_refresh: AtomicU64::new(0),
         })
@@ -59,9 +68,9 @@ impl PartitionKeyIndex {
     ) -> Result<Offset, KeyLookupError> {
         let mut fed_end = self.fed_end.lock().unwrap_or_else(PoisonError::into_inner);
         while *fed_end < until && may_continue() {
-            let batches = StoredRecords::read(&self.log, *fed_end)?;
+            let batches = self.read(*fed_end)?;
             let Some(last) = batches.last() else {
-                // All remaining records were deleted meanwhile.
+                // The remaining records were deleted meanwhile, or are not committed.
                 *fed_end = self.log.bounds().0.max(*fed_end);
                 break;
             };
@@ -71,6 +80,17 @@ impl PartitionKeyIndex {
             *fed_end = last.end().max(*fed_end);
         }
         Ok(*fed_end)
+    }
+
+    /// Some committed batches from `from` on. Damage that the read meets becomes a finding.
+    pub(super) fn read(&self, from: Offset) -> Result<Vec<StoredRecords>, LogError> {
+        self.findings.check_read(&self.log, || StoredRecords::read(&self.log, from))
+    }
+
+    /// True if all records before `end` are removed. Any other empty read before `end` means that the
+    /// records are not committed yet.
+    pub(super) fn is_removed_up_to(&self, end: Offset) -> bool {
+        self.log.bounds().0 >= end || ClusterBug::IndexSkipsUncommitted.is_planted()
     }
 
     /// The end of the records that were fed.

@@ -5,13 +5,11 @@ use super::{KeyIndexes, KeyLookupError};
 use pyralog_env::MonotonicTime;
 use pyralog_index::IndexError;
 use pyralog_log::{LogError, PartitionLog};
-use pyralog_model::Offset;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 pub(crate) struct PartitionIndexSlot {
     pub(super) log: Arc<PartitionLog>,
-    recovered_end: Offset,
     is_enabled: AtomicBool,
     /// Index files may exist although the index is disabled.
     pub(super) may_have_files: AtomicBool,
@@ -25,10 +23,9 @@ pub(crate) struct PartitionIndexSlot {
 }
 
 impl PartitionIndexSlot {
-    pub(super) fn new(log: Arc<PartitionLog>, recovered_end: Offset) -> PartitionIndexSlot {
+    pub(super) fn new(log: Arc<PartitionLog>) -> PartitionIndexSlot {
         PartitionIndexSlot {
             log,
-            recovered_end,
             is_enabled: AtomicBool::new(false),
             may_have_files: AtomicBool::new(true),
             index: Mutex::default(),
@@ -63,7 +60,7 @@ impl PartitionIndexSlot {
         if *self.files_closed() {
             return Err(KeyLookupError::Log(LogError::Closed));
         }
-        let opened = PartitionKeyIndex::open(indexes, &self.log, self.recovered_end)?;
+        let opened = PartitionKeyIndex::open(indexes, &self.log)?;
         Ok(Arc::clone(index.insert(Arc::new(opened))))
     }
 

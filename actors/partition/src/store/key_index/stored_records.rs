@@ -22,7 +22,7 @@ pub(super) struct StoredRecords {
 
 impl StoredRecords {
     /// Some batches, beginning with the one that holds `from` or the next one that exists. Empty
-    /// only if there is none.
+    /// if no such batch is committed.
     pub(super) fn read(log: &PartitionLog, from: Offset) -> Result<Vec<StoredRecords>, LogError> {
         let mut from = from;
         loop {

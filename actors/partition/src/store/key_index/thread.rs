@@ -6,12 +6,12 @@
 
 use super::partition_index::PartitionKeyIndex;
 use super::slot::PartitionIndexSlot;
-use super::stored_records::StoredRecords;
 use super::{KeyIndexes, KeyLookupError};
 use crate::store::stop_signal::StopSignal;
+use crate::store::write_watch;
 use pyralog_index::{CompletedIndexTask, IndexError, IndexTask, KeyEntry};
 use pyralog_log::LogError;
-use pyralog_model::Offset;
+use pyralog_model::{ClusterBug, Offset};
 use std::cell::Cell;
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -46,6 +46,7 @@ pub(crate) struct KeyIndexThread {
 
 impl KeyIndexThread {
     pub(crate) fn run(self) {
+        write_watch::ignore_this_thread();
         let mut batches_seen = None;
         while !self.stop.is_sent() {
             let reply = match self.queue.recv_timeout(POLL_INTERVAL) {
@@ -116,8 +117,14 @@ impl KeyIndexThread {
 
     fn update_index(&self, slot: &Arc<PartitionIndexSlot>) -> Result<(), KeyLookupError> {
         let (start, end) = slot.log.bounds();
+        // The commit offset can move without an append, which would not start another pass.
+        if end < slot.log.end() {
+            self.indexes.has_work.store(true, Ordering::Release);
+        }
+        let awaits_commit =
+            end < slot.log.unchanged_end() && !ClusterBug::IndexSkipsUncommitted.is_planted();
         // A partition without records needs no index files.
-        if start == end && slot.opened().is_none() {
+        if (start == end || awaits_commit) && slot.opened().is_none() {
             return Ok(());
         }
         let index = slot.open(&self.indexes)?;
@@ -126,6 +133,7 @@ impl KeyIndexThread {
         loop {
             // Full maps are written to files before the next records are fed.
             let has_room = || index.index.memory().frozen_bytes == 0;
+            let (fed_before, had_room) = (index.fed_end(), has_room());
             let fed_end = index.feed(end, || has_room() && !self.should_stop(slot))?;
             let sealed_end = slot.log.sealed_end();
             if sealed_end > index.index.memtable_base() && sealed_end <= fed_end {
@@ -133,7 +141,9 @@ impl KeyIndexThread {
             }
             index.refresh();
             self.run_planned_work(slot, &index)?;
-            if fed_end >= end || self.should_stop(slot) {
+            // The commit offset can lie within a batch, which is then not readable.
+            let is_stuck = had_room && fed_end == fed_before;
+            if fed_end >= end || is_stuck || self.should_stop(slot) {
                 return Ok(());
             }
         }
@@ -245,9 +255,16 @@ impl KeyedRecords<'_> {
             if self.thread.should_stop(self.slot) {
                 return Err(IndexError::BuildFailed { what: "it is closing" });
             }
-            let batches =
-                StoredRecords::read(&self.index.log, self.range.start).map_err(unreadable)?;
-            let end = batches.last().map_or(self.range.end, StoredRecords::end);
+            let batches = self.index.read(self.range.start).map_err(unreadable)?;
+            let end = match batches.last() {
+                Some(last) => last.end(),
+                None if self.index.is_removed_up_to(self.range.end) => self.range.end,
+                None => {
+                    return Err(IndexError::BuildFailed {
+                        what: "its records are not committed yet",
+                    });
+                }
+            };
             let mut keyed = Vec::new();
             for batch in &batches {
                 keyed.extend(batch.keyed(&self.index.index, self.range.start));

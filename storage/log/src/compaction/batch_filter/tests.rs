@@ -36,6 +36,8 @@ impl Case {
             now: NOW.into(),
             delete_retention_ms: 500,
             has_unreadable_batch: Cell::new(false),
+            keeps_tombstones: false,
+            tombstones_removed_below: Cell::default(),
             mutation: ActiveMutation::default(),
         };
         let header = BatchHeader::parse(batch).unwrap();
@@ -152,6 +154,8 @@ fn a_tombstone_after_an_unreadable_batch_is_kept() {
         now: NOW.into(),
         delete_retention_ms: 0,
         has_unreadable_batch: Cell::new(false),
+        keeps_tombstones: false,
+        tombstones_removed_below: Cell::default(),
         mutation: ActiveMutation::default(),
     };
     let tombstone = batch(&[(Some("a"), None)]);

@@ -1,0 +1,248 @@
+//! Measures how long the writes and syncs of a store take, so that a hung or slow disk is noticed.
+//!
+//! The store uses its disk through a [`WatchedDisk`]. Each operation that changes the disk holds a
+//! slot with the time at which it began, whichever thread runs it. Reading the slots takes no lock.
+
+use pyralog_env::{Clock, Disk, DiskEntry, DiskFile, FileMapping, MonotonicTime};
+use std::cell::Cell;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::time::Duration;
+
+/// The most operations that are watched at a time. Further ones are younger than these.
+const SLOTS: usize = 32;
+/// The value of a slot without an operation.
+const FREE: u64 = u64::MAX;
+/// The typical time of a sync is the median of this many commits.
+const RECENT_SYNCS: usize = 15;
+
+thread_local! {
+    static IS_WATCHED: Cell<bool> = const { Cell::new(true) };
+}
+
+/// Stops watching the operations of this thread. A thread of low priority can wait long for the
+/// processor in the middle of a write, and no append waits for it.
+pub(crate) fn ignore_this_thread() {
+    IS_WATCHED.set(false);
+}
+
+/// The unfinished writes and the recent syncs of a store.
+#[derive(Debug)]
+pub(crate) struct WriteWatch {
+    clock: Arc<dyn Clock>,
+    /// When each unfinished operation began, in nanoseconds.
+    began: [AtomicU64; SLOTS],
+    /// The durations of the last syncs in nanoseconds, as a ring.
+    sync_nanos: [AtomicU64; RECENT_SYNCS],
+    syncs: AtomicUsize,
+}
+
+/// Frees the slot of an operation when it ends, also after a panic.
+struct RunningWrite<'a>(&'a AtomicU64);
+
+impl Drop for RunningWrite<'_> {
+    fn drop(&mut self) {
+        self.0.store(FREE, Ordering::Relaxed);
+    }
+}
+
+impl WriteWatch {
+    pub(crate) fn new(clock: Arc<dyn Clock>) -> WriteWatch {
+        WriteWatch {
+            clock,
+            began: [const { AtomicU64::new(FREE) }; SLOTS],
+            sync_nanos: Default::default(),
+            syncs: AtomicUsize::new(0),
+        }
+    }
+
+    /// How long the oldest unfinished operation has been running. Zero if there is none.
+    pub(crate) fn oldest_write_age(&self) -> Duration {
+        // The time is taken first, so that a pause of this thread adds nothing to the age.
+        let now = self.clock.monotonic();
+        let oldest = self.began.iter().map(|slot| slot.load(Ordering::Relaxed)).min();
+        now.since(MonotonicTime(oldest.unwrap_or(FREE).min(now.0)))
+    }
+
+    /// Adds the duration of a commit that has synced.
+    pub(crate) fn add_sync(&self, took: Duration) {
+        let index = self.syncs.fetch_add(1, Ordering::Relaxed) % RECENT_SYNCS;
+        let nanos = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
+        self.sync_nanos[index].store(nanos, Ordering::Relaxed);
+    }
+
+    /// The median of the recent syncs. Zero until more than half of them have happened.
+    pub(crate) fn recent_sync_time(&self) -> Duration {
+        let mut nanos = self.sync_nanos.each_ref().map(|nanos| nanos.load(Ordering::Relaxed));
+        nanos.sort_unstable();
+        Duration::from_nanos(nanos[RECENT_SYNCS / 2])
+    }
+
+    fn run<T>(&self, write: impl FnOnce() -> T) -> T {
+        let _running = IS_WATCHED.get().then(|| self.begin());
+        write()
+    }
+
+    fn begin(&self) -> Option<RunningWrite<'_>> {
+        let now = self.clock.monotonic().0;
+        let take = |slot: &&AtomicU64| {
+            slot.compare_exchange(FREE, now, Ordering::Relaxed, Ordering::Relaxed).is_ok()
+        };
+        self.began.iter().find(take).map(RunningWrite)
+    }
+}
+
+/// A disk whose changes a [`WriteWatch`] sees.
+#[derive(Debug)]
+pub(crate) struct WatchedDisk {
+    pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) watch: Arc<WriteWatch>,
+}
+
+#[derive(Debug)]
+struct WatchedFile {
+    file: Arc<dyn DiskFile>,
+    watch: Arc<WriteWatch>,
+}
+
+impl WatchedDisk {
+    fn watched(&self, file: Arc<dyn DiskFile>) -> Arc<dyn DiskFile> {
+        Arc::new(WatchedFile { file, watch: Arc::clone(&self.watch) })
+    }
+}
+
+impl Disk for WatchedDisk {
+    fn create_dir_all(&self, path: &Path) -> io::Result<()> {
+        self.watch.run(|| self.disk.create_dir_all(path))
+    }
+
+    fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        self.watch.run(|| self.disk.create(path)).map(|file| self.watched(file))
+    }
+
+    fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        self.disk.open(path).map(|file| self.watched(file))
+    }
+
+    fn open_durable(&self, path: &Path) -> io::Result<Option<Arc<dyn DiskFile>>> {
+        Ok(self.disk.open_durable(path)?.map(|file| self.watched(file)))
+    }
+
+    fn exists(&self, path: &Path) -> io::Result<bool> {
+        self.disk.exists(path)
+    }
+
+    fn list(&self, dir: &Path) -> io::Result<Vec<DiskEntry>> {
+        self.disk.list(dir)
+    }
+
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.watch.run(|| self.disk.rename(from, to))
+    }
+
+    fn remove_file(&self, path: &Path) -> io::Result<()> {
+        self.watch.run(|| self.disk.remove_file(path))
+    }
+
+    /// This is not watched, because it can take long for a large directory on a healthy disk.
+    fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
+        self.disk.remove_dir_all(path)
+    }
+
+    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        self.watch.run(|| self.disk.sync_dir(dir))
+    }
+
+    fn free_bytes(&self, path: &Path) -> io::Result<u64> {
+        self.disk.free_bytes(path)
+    }
+
+    fn parallelism(&self) -> usize {
+        self.disk.parallelism()
+    }
+}
+
+impl DiskFile for WatchedFile {
+    fn len(&self) -> io::Result<u64> {
+        self.file.len()
+    }
+
+    fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        self.file.read_at(buffer, position)
+    }
+
+    fn write_all_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
+        self.watch.run(|| self.file.write_all_at(bytes, position))
+    }
+
+    fn rewrite_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
+        self.watch.run(|| self.file.rewrite_at(bytes, position))
+    }
+
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        self.watch.run(|| self.file.set_len(len))
+    }
+
+    fn allocate(&self, bytes: u64) -> io::Result<()> {
+        self.watch.run(|| self.file.allocate(bytes))
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        self.watch.run(|| self.file.sync_data())
+    }
+
+    fn sync_all(&self) -> io::Result<()> {
+        self.watch.run(|| self.file.sync_all())
+    }
+
+    fn start_writing(&self, position: u64, bytes: u64) {
+        self.watch.run(|| self.file.start_writing(position, bytes));
+    }
+
+    fn map(&self) -> io::Result<Option<Arc<dyn FileMapping>>> {
+        self.file.map()
+    }
+
+    fn next_data(&self, position: u64) -> io::Result<Option<u64>> {
+        self.file.next_data(position)
+    }
+
+    fn read_exact_at(&self, buffer: &mut [u8], position: u64) -> io::Result<()> {
+        self.file.read_exact_at(buffer, position)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pyralog_env::WallMillis;
+    use pyralog_env::sim::SimClock;
+
+    #[test]
+    fn the_oldest_unfinished_write_gives_the_age() {
+        let clock = Arc::new(SimClock::new(WallMillis(0)));
+        let watch = WriteWatch::new(Arc::clone(&clock) as Arc<dyn Clock>);
+        let first = watch.begin();
+        clock.advance(Duration::from_secs(2));
+        watch.run(|| {
+            clock.advance(Duration::from_secs(1));
+            assert_eq!(watch.oldest_write_age(), Duration::from_secs(3));
+            drop(first);
+            assert_eq!(watch.oldest_write_age(), Duration::from_secs(1));
+        });
+        assert_eq!(watch.oldest_write_age(), Duration::ZERO);
+    }
+
+    #[test]
+    fn a_few_slow_syncs_are_not_typical() {
+        let watch = WriteWatch::new(Arc::new(SimClock::new(WallMillis(0))));
+        let (quick, slow) = (Duration::from_millis(1), Duration::from_millis(100));
+        (0..RECENT_SYNCS).for_each(|_| watch.add_sync(quick));
+        (0..RECENT_SYNCS / 2).for_each(|_| watch.add_sync(slow));
+        assert_eq!(watch.recent_sync_time(), quick);
+        watch.add_sync(slow);
+        assert_eq!(watch.recent_sync_time(), slow);
+    }
+}
