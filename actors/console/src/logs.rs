@@ -12,7 +12,9 @@ use axum::Json;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use pyralog_directory::LogEntry;
-use pyralog_model::{ApiError, ErrorCode, LogName, LogNumber, PartitionId, Schema, SchemaError};
+use pyralog_model::{
+    ApiError, ErrorCode, LogName, LogNumber, MIN_IN_SYNC_REPLICAS, PartitionId, Schema, SchemaError,
+};
 use pyralog_partition::{CreateLog, LogMetadata, PartitionReplicas, PartitionView, Shen};
 use std::sync::Arc;
 
@@ -64,7 +66,9 @@ pub async fn alter(
     let validate_only = request.validate_only;
     let changes = LogChanges::parse(request)?;
     if log.internal && !changes.has_only_copies() {
-        let message = format!("'{name}' belongs to the system; only its copies can be altered");
+        let message = format!(
+            "'{name}' belongs to the system; only its copies and {MIN_IN_SYNC_REPLICAS} can be altered"
+        );
         return Err(HttpError::new(ErrorCode::LogNameInvalid, message));
     }
     let altered = changes.validate(&context, &log).await?;
@@ -143,7 +147,9 @@ impl LogChanges {
     }
 
     fn has_only_copies(&self) -> bool {
-        self.settings.is_empty() && self.schema.is_none() && self.partitions.is_none()
+        self.settings.iter().all(|(key, _)| key == MIN_IN_SYNC_REPLICAS)
+            && self.schema.is_none()
+            && self.partitions.is_none()
     }
 
     /// Returns the log as it would be after the changes.
@@ -198,7 +204,7 @@ fn validated_log(log: &LogEntry) -> ValidatedLog {
         name: log.name.to_string(),
         partition_count: log.partitions,
         replication_factor: log.replication_factor,
-        settings: log.settings.rows(),
+        settings: log.setting_rows(),
         schema: log.schema.as_ref().map(SchemaDescription::of),
         validate_only: true,
     }
@@ -232,7 +238,7 @@ async fn description(context: &LogContext, log: &LogMetadata) -> LogDescription 
         summary: summary(log),
         incomplete_copies: changes.map(|change| change.incomplete.len() as u64).sum(),
         topic_id: log.topic_id.iter().map(|byte| format!("{byte:02x}")).collect(),
-        settings: log.settings.rows(),
+        settings: log.setting_rows(),
         schema: log.schema.as_ref().map(SchemaDescription::of),
         partitions: partitions.collect(),
     }

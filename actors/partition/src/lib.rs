@@ -31,6 +31,7 @@
 mod appender;
 mod circles;
 mod log_metadata;
+mod min_in_sync;
 mod partition;
 mod peers;
 mod reconciler;

@@ -2,7 +2,7 @@
 
 use pyralog_model::{
     CounterMode, CounterName, CounterNumber, Incarnation, Lane, LogName, LogNumber, LogSettings,
-    LogicalTime, NodeName, NodeNumber, Schema, StartToken, StoreId,
+    LogicalTime, NodeName, NodeNumber, Schema, SettingRow, StartToken, StoreId,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -91,6 +91,13 @@ pub struct LogEntry {
     pub internal: bool,
     /// The columns, if the values are JSON documents.
     pub schema: Option<Schema>,
+}
+
+impl LogEntry {
+    /// The settings with the values that apply to this log, sorted by key.
+    pub fn setting_rows(&self) -> Vec<SettingRow> {
+        self.settings.rows_for_replicas(usize::from(self.replication_factor))
+    }
 }
 
 /// The nodes for new partitions. The node that requests the change chooses them.

@@ -34,7 +34,7 @@ pub struct LogSettings {
     /// Records get the time of the append instead of the producer's timestamp.
     pub log_append_time: bool,
     /// Copies that must be in sync before records are accepted from a producer that waits for all
-    /// of them. A partition with fewer copies needs all of its copies.
+    /// of them. 0 if the log has no setting of its own. See [`LogSettings::min_in_sync`].
     pub min_in_sync_replicas: u8,
     /// Retention and compaction.
     pub cleanup: CleanupSettings,
@@ -51,7 +51,7 @@ impl Default for LogSettings {
             scarab_ids: true,
             key_index: true,
             log_append_time: false,
-            min_in_sync_replicas: 1,
+            min_in_sync_replicas: 0,
             cleanup: CleanupSettings::default(),
             ignored: BTreeMap::new(),
         }
@@ -226,12 +226,26 @@ impl LogSettings {
         self.key_index && self.durability != Durability::Memory
     }
 
+    /// The minimum that applies to a partition with this number of replicas. Without a setting, it
+    /// is 2 from three replicas on, and otherwise 1. It never exceeds the number of replicas.
+    pub fn min_in_sync(&self, replicas: usize) -> usize {
+        match self.min_in_sync_replicas {
+            0 if replicas >= 3 => 2,
+            configured => usize::from(configured).min(replicas).max(1),
+        }
+    }
+
     /// Resets one setting to its value in `defaults`.
     ///
     /// # Errors
     /// `UnknownKey`.
     pub fn reset(&mut self, key: &str, defaults: &LogSettings) -> Result<(), SettingError> {
         match defaults.rows().into_iter().find(|row| row.key == key) {
+            // The row cannot express that there is no setting.
+            Some(_) if key == MIN_IN_SYNC_REPLICAS => {
+                self.min_in_sync_replicas = defaults.min_in_sync_replicas;
+                Ok(())
+            }
             Some(row) => self.set(key, &row.value),
             None if ignored::is_ignored(key) => {
                 self.ignored.remove(key);
@@ -248,6 +262,11 @@ impl LogSettings {
     /// All settings with their values, sorted by key. Ignored settings are included only if
     /// they were set, except `compression.type`, which is always included.
     pub fn rows(&self) -> Vec<SettingRow> {
+        self.rows_for_replicas(usize::from(MIN_IN_SYNC_REPLICAS_MAX))
+    }
+
+    /// Like `rows`, with the `min.insync.replicas` that applies to this number of replicas.
+    pub fn rows_for_replicas(&self, replicas: usize) -> Vec<SettingRow> {
         let row = |key: &str, value: String| SettingRow { key: key.into(), value, settable: true };
         let mut rows = vec![
             row("segment.bytes", self.segment_bytes.to_string()),
@@ -256,7 +275,7 @@ impl LogSettings {
             row("pyralog.durability", self.durability.to_string()),
             row("pyralog.keys", self.key_index.to_string()),
             row("scarab.ids", self.scarab_ids.to_string()),
-            row(MIN_IN_SYNC_REPLICAS, self.min_in_sync_replicas.to_string()),
+            row(MIN_IN_SYNC_REPLICAS, self.min_in_sync(replicas).to_string()),
         ];
         let format_value = |key: &cleanup::CleanupKey| (key.format)((key.get)(&self.cleanup));
         rows.extend(CLEANUP_KEYS.iter().map(|key| row(key.key, format_value(key))));

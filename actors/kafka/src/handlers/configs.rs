@@ -90,7 +90,8 @@ pub(super) fn write_alter_result(
 
 /// All settings of a log. A value that equals the node's default is reported as the default.
 pub(super) fn topic_configs(context: &KafkaContext, log: &LogMetadata) -> Vec<ConfigEntry> {
-    let defaults = context.shen.settings().log_settings.rows();
+    let replicas = usize::from(log.replication_factor);
+    let defaults = context.shen.settings().log_settings.rows_for_replicas(replicas);
     let entry = |row: SettingRow| {
         let default = defaults.iter().find(|default| default.key == row.key);
         let (Some(description), Some(default)) = (describe_setting(&row.key), default) else {
@@ -112,7 +113,7 @@ pub(super) fn topic_configs(context: &KafkaContext, log: &LogMetadata) -> Vec<Co
             synonyms,
         }
     };
-    log.settings.rows().into_iter().map(entry).collect()
+    log.setting_rows().into_iter().map(entry).collect()
 }
 
 /// A setting of Kafka that Pyralog stores but does not use.
@@ -130,7 +131,9 @@ fn ignored_config(row: SettingRow) -> ConfigEntry {
 
 /// The settings of this node that have a name in Kafka, sorted by key.
 pub(super) fn broker_configs(context: &KafkaContext) -> Vec<ConfigEntry> {
-    let log_defaults = context.shen.settings().log_settings.rows().into_iter().map(|row| {
+    let replicas = usize::from(context.shen.default_replication_factor());
+    let log_defaults = context.shen.settings().log_settings.rows_for_replicas(replicas);
+    let log_defaults = log_defaults.into_iter().map(|row| {
         let description = describe_setting(&row.key).expect("every setting has a description");
         broker_config(
             description.broker_key,
@@ -162,7 +165,7 @@ pub(super) fn broker_configs(context: &KafkaContext) -> Vec<ConfigEntry> {
         flag("delete.topic.enable", true, "Whether logs can be deleted."),
         number(
             "default.replication.factor",
-            1,
+            replicas,
             "Replicas of a log whose creator does not give a number.",
         ),
         number("max.connections", settings.connections_max, "The most open connections."),

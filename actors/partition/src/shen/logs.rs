@@ -70,7 +70,8 @@ impl Shen {
         }
     }
 
-    /// Finds one of the cluster's own logs, or creates it. Concurrent calls get the same log.
+    /// Finds one of the cluster's own logs, or creates it. Concurrent calls get the same log. A
+    /// new log gets the node's `min.insync.replicas`.
     ///
     /// # Errors
     /// As `create_log`; `log-name-invalid` for a name that is not reserved for the cluster.
@@ -88,6 +89,8 @@ impl Shen {
             self.await_serving(log.number, log.partitions).await?;
             return Ok(log);
         }
+        let min_in_sync_replicas = self.settings.log_settings.min_in_sync_replicas;
+        let settings = LogSettings { min_in_sync_replicas, ..settings };
         let command = create_command(name.clone(), partitions, settings, None);
         let command = self.placed(command, partitions, Copies::INTERNAL_LOG, None).await?;
         match self.create(name.clone(), partitions, command).await {
@@ -144,7 +147,7 @@ impl Shen {
         let command = DirectoryCommand::AddPartitions { number, partitions: total };
         self.hub.directory().check(&command)?;
         self.check_partitions(total)?;
-        let copies = Copies::AsBefore(log.replication_factor);
+        let copies = Copies::Exactly(log.replication_factor);
         let command = self.placed(command, total - log.partitions, copies, nodes).await?;
         self.hub.directory().check(&command)?;
         if validate_only {

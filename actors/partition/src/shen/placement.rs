@@ -7,7 +7,9 @@
 use super::Shen;
 use crate::circles::{PartitionLeader, earlier_stores_of, is_replicated, stores_of};
 use pyralog_directory::{Directory, DirectoryCommand, NodeEntry, PartitionAssignment};
-use pyralog_model::{ApiError, ErrorCode, LeaderEpoch, NodeNumber, PartitionId, StoreId};
+use pyralog_model::{
+    ApiError, ClusterBug, ErrorCode, LeaderEpoch, NodeNumber, PartitionId, StoreId,
+};
 use pyralog_pharaoh::{DirectoryCopyState, NodeState};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -109,6 +111,12 @@ impl Shen {
         pyramids.filter(|node| states.get(node) == Some(&wanted)).collect()
     }
 
+    /// The number of replicas of a new log whose creator does not give one.
+    pub fn default_replication_factor(&self) -> u16 {
+        let known = self.hub.directory().pyramids().count();
+        Copies::AtMost(self.settings.replication_factor).in_cluster_of(known)
+    }
+
     pub(super) fn node_load(&self, directory: &Directory) -> NodeLoad {
         let (partitions, partitions_max) =
             (directory.partition_counts(), self.settings.partitions_max);
@@ -143,7 +151,7 @@ impl Shen {
     ///
     /// # Errors
     /// `partitions-invalid` if the nodes do not take that many partitions more;
-    /// `replication-invalid` if a chosen node is down, or fewer Pyramids are up than copies are wanted.
+    /// `replication-invalid` if a chosen node is no Pyramid; the errors of [`Copies::with_nodes`].
     pub(super) async fn placed(
         &self,
         command: DirectoryCommand,
@@ -157,7 +165,7 @@ impl Shen {
         let known: BTreeSet<NodeNumber> = directory.pyramids().map(|node| node.number).collect();
         let copies = copies.with_nodes(up.len(), known.len())?;
         let assignment = match chosen {
-            Some(chosen) => load.check_chosen(chosen, copies, &up)?,
+            Some(chosen) => load.check_chosen(chosen, copies, &up, &known)?,
             None => {
                 // A node that is down gets its copies when it is back.
                 let missing = usize::from(copies).saturating_sub(up.len());
@@ -176,37 +184,50 @@ impl Shen {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Copies {
     Exactly(u16),
-    /// As many as possible up to this number.
+    /// As many as the cluster has Pyramids for, up to this number.
     AtMost(u16),
-    /// As many as the other partitions of the log have, also if a minority of the nodes is down.
-    AsBefore(u16),
 }
 
 impl Copies {
     /// The cluster's own logs survive the loss of a node, if there are three.
     pub(super) const INTERNAL_LOG: Copies = Copies::AtMost(3);
 
-    /// The number of copies if `up` of the `known` nodes are up.
-    pub(super) fn with_nodes(self, up: usize, known: usize) -> Result<u16, ApiError> {
-        let nodes = u16::try_from(up).unwrap_or(u16::MAX);
+    /// The number of copies in a cluster with `known` Pyramids.
+    fn in_cluster_of(self, known: usize) -> u16 {
         match self {
-            // The others suffice until the missing nodes are back.
-            Copies::AtMost(copies @ 3..) | Copies::AsBefore(copies @ 3..)
-                if known >= copies.into() && up > copies as usize / 2 =>
-            {
-                Ok(copies)
-            }
             // Two copies stop when one of them is missing, so they are less available than one.
-            Copies::AtMost(3..) if nodes == 2 => Ok(1),
-            Copies::AtMost(copies) => Ok(copies.min(nodes).max(1)),
-            Copies::Exactly(copies) | Copies::AsBefore(copies) if (1..=nodes).contains(&copies) => {
-                Ok(copies)
-            }
-            Copies::Exactly(copies) | Copies::AsBefore(copies) => Err(ApiError::new(
-                ErrorCode::ReplicationInvalid,
-                format!("{copies} replicas were requested, but {nodes} Pyramids are up"),
-            )),
+            Copies::AtMost(3..) if known == 2 => 1,
+            Copies::AtMost(copies) => copies.min(u16::try_from(known).unwrap_or(u16::MAX)).max(1),
+            Copies::Exactly(copies) => copies,
         }
+    }
+
+    /// The number of copies if `up` of the `known` Pyramids are up. It does not depend on `up`.
+    ///
+    /// # Errors
+    /// `replication-invalid` if the cluster has too few Pyramids, or no majority of the copies
+    /// could run now. The latter is `unavailable` if the caller has not asked for a number.
+    pub(super) fn with_nodes(self, up: usize, known: usize) -> Result<u16, ApiError> {
+        let known = if ClusterBug::ReplicasFollowLiveNodes.is_planted() { up } else { known };
+        let copies = self.in_cluster_of(known);
+        if !(1..=known.max(1)).contains(&usize::from(copies)) {
+            let message =
+                format!("{copies} replicas were requested, but the cluster has {known} Pyramids");
+            return Err(ApiError::new(ErrorCode::ReplicationInvalid, message));
+        }
+        let majority = usize::from(copies) / 2 + 1;
+        if up < majority {
+            let message = format!(
+                "{copies} replicas need {majority} Pyramids that are up, but only {up} of {known} \
+                 are; start the other ones, or see `pyralog status`"
+            );
+            let code = match self {
+                Copies::Exactly(_) => ErrorCode::ReplicationInvalid,
+                Copies::AtMost(_) => ErrorCode::Unavailable,
+            };
+            return Err(ApiError::new(code, message));
+        }
+        Ok(copies)
     }
 }
 
@@ -242,6 +263,7 @@ impl NodeLoad {
         chosen: Vec<Vec<NodeNumber>>,
         copies: u16,
         up: &BTreeSet<NodeNumber>,
+        known: &BTreeSet<NodeNumber>,
     ) -> Result<PartitionAssignment, ApiError> {
         if chosen.iter().any(|nodes| nodes.len() != usize::from(copies)) {
             let message = format!("each partition of this log needs {copies} nodes");
@@ -251,8 +273,13 @@ impl NodeLoad {
         for node in chosen.iter().flatten() {
             *new.entry(*node).or_default() += 1;
         }
+        let has_majority = |nodes: &&Vec<NodeNumber>| {
+            nodes.iter().filter(|node| up.contains(node)).count() * 2 > nodes.len()
+        };
+        let stopped: BTreeSet<_> =
+            chosen.iter().filter(|nodes| !has_majority(nodes)).flatten().collect();
         for (node, new) in new {
-            if !up.contains(&node) {
+            if !known.contains(&node) || !up.contains(&node) && stopped.contains(&node) {
                 let message = format!("node {} is not a Pyramid, or is down", node.0);
                 return Err(ApiError::new(ErrorCode::ReplicationInvalid, message));
             }
@@ -395,25 +422,37 @@ mod tests {
             (Copies::INTERNAL_LOG, 2, 2, 1),
             (Copies::INTERNAL_LOG, 9, 9, 3),
             (Copies::INTERNAL_LOG, 2, 3, 3),
-            (Copies::INTERNAL_LOG, 1, 3, 1),
+            (Copies::INTERNAL_LOG, 2, 9, 3),
+            (Copies::AtMost(5), 3, 4, 4),
             (Copies::AtMost(2), 2, 2, 2),
             (Copies::Exactly(3), 3, 3, 3),
-            (Copies::AsBefore(3), 2, 3, 3),
+            (Copies::Exactly(3), 2, 3, 3),
         ] {
             assert_eq!(copies.with_nodes(up, known), Ok(expect), "{copies:?}, {up} of {known}");
         }
-        let refused = Copies::Exactly(3).with_nodes(2, 3).unwrap_err();
-        assert_eq!(refused.code, ErrorCode::ReplicationInvalid);
+        for (copies, up, known, expect) in [
+            (Copies::Exactly(3), 2, 2, ErrorCode::ReplicationInvalid),
+            (Copies::Exactly(0), 3, 3, ErrorCode::ReplicationInvalid),
+            (Copies::Exactly(3), 1, 3, ErrorCode::ReplicationInvalid),
+            (Copies::INTERNAL_LOG, 1, 3, ErrorCode::Unavailable),
+            (Copies::AtMost(2), 1, 2, ErrorCode::Unavailable),
+        ] {
+            assert_eq!(copies.with_nodes(up, known).unwrap_err().code, expect, "{copies:?}");
+        }
     }
 
     #[test]
-    fn chosen_nodes_must_be_up_and_have_room() {
+    fn a_majority_of_the_chosen_nodes_must_be_up_and_all_must_have_room() {
         let (load, up) = (load(&[(1, 98)]), nodes(&[1, 2]).into_iter().collect());
         let expect = [1, 2, 1].map(|node| vec![NodeNumber(node)]).to_vec();
         let lists = |numbers: &[u32]| nodes(numbers).into_iter().map(|node| vec![node]).collect();
-        let chosen = load.check_chosen(lists(&[1, 2, 1]), 1, &up);
+        let known = nodes(&[1, 2, 3]).into_iter().collect();
+        assert!(load.check_chosen(vec![nodes(&[3, 1, 2])], 3, &up, &known).is_ok());
+        assert!(load.check_chosen(vec![nodes(&[4, 1, 2])], 3, &up, &known).is_err());
+        let chosen = load.check_chosen(lists(&[1, 2, 1]), 1, &up, &known);
         assert_eq!(chosen, Ok(PartitionAssignment::Explicit(expect)));
-        let code = |chosen: &[u32]| load.check_chosen(lists(chosen), 1, &up).unwrap_err().code;
+        let code =
+            |chosen: &[u32]| load.check_chosen(lists(chosen), 1, &up, &known).unwrap_err().code;
         assert_eq!(code(&[1, 1, 1]), ErrorCode::PartitionsInvalid);
         assert_eq!(code(&[1, 3]), ErrorCode::ReplicationInvalid);
     }

@@ -9,7 +9,7 @@ type Change = (String, Option<String>);
 
 impl Shen {
     /// Changes the given settings, or only checks whether it could. Returns all settings as they
-    /// are then.
+    /// are then. Of an internal log, only `min.insync.replicas` can be changed.
     ///
     /// # Errors
     /// `setting-invalid`; then no setting is changed.
@@ -20,8 +20,12 @@ impl Shen {
         validate_only: bool,
     ) -> Result<LogSettings, ApiError> {
         let _one_at_a_time = self.altering.lock().await;
-        let present = self.changeable(number)?.settings.clone();
-        self.change_settings(number, present, &changes, validate_only).await
+        // The other settings of internal logs are part of their formats.
+        let log = match !changes.is_empty() && changes.iter().all(is_min_in_sync) {
+            true => self.log_by_number(number)?,
+            false => self.changeable(number)?,
+        };
+        self.change_settings(number, log.settings.clone(), &changes, validate_only).await
     }
 
     /// Like `alter_settings`, but all other settings get the node's defaults. Only the durability
@@ -63,6 +67,10 @@ impl Shen {
         }
         Ok(settings)
     }
+}
+
+fn is_min_in_sync((key, _): &Change) -> bool {
+    key == MIN_IN_SYNC_REPLICAS
 }
 
 /// Refuses a `min.insync.replicas` that a log with this number of copies could never reach. The

@@ -96,7 +96,7 @@ fn settings(sources: SystemSources, _: RequestedColumns) -> RowStream {
         let row = move |row: pyralog_model::SettingRow| {
             Ok(vec![name.as_str().into(), row.key.into(), row.value.into(), row.settable.into()])
         };
-        log.settings.rows().into_iter().map(row)
+        log.setting_rows().into_iter().map(row)
     });
     stream::iter(rows).boxed()
 }

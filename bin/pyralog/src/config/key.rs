@@ -153,7 +153,7 @@ pub static KEYS: &[ConfigKey] = &[
     pyramid("raft_election_timeout_ms", ValueKind::Count(10, 60_000), "300", KeyEffect::Now, "Time after which the copies of a partition go on without a silent node, in milliseconds."),
     pyramid("raft_heartbeat_interval_ms", ValueKind::Count(1, 30_000), "100", KeyEffect::Now, "Interval between heartbeats of nodes with the same partitions, in milliseconds. At most a third of the timeout."),
     pyramid("replication_factor", ValueKind::Count(1, 32), "3", KeyEffect::Now, "Number of copies of a new log. One if there are fewer than three Pyramids."),
-    pyramid("min_in_sync_replicas", ValueKind::Count(1, 32), "1", KeyEffect::Now, "Copies of a partition that must be in sync for writes with acks=all. The default of new logs."),
+    pyramid("min_in_sync_replicas", ValueKind::Count(1, 32), "2", KeyEffect::Now, "Copies of a partition that must be in sync for writes with acks=all. New logs get this value. Not set: 2 for logs with three or more copies, otherwise 1."),
     pyramid("http_addr", ValueKind::Address, "127.0.0.1:8080", KeyEffect::Now, "Listen address for HTTP: health checks, metrics and the /v1 API."),
     pyramid("http_hosts", ValueKind::Hosts, "", KeyEffect::Now, "Public host names under which HTTP clients and web pages may use the /v1 API. Addresses and private names are always allowed."),
     pyramid("sql_addr", ValueKind::Address, "127.0.0.1:5433", KeyEffect::With("PostgreSQL support"), "Listen address for PostgreSQL clients."),

@@ -6,6 +6,7 @@
 
 mod check;
 
+use super::layers::SettingOrigin;
 use super::{
     ConfigError, ConfigLayers, ConfigSection, ConfigSettingRow, ConfigValue, MergedConfig,
 };
@@ -50,6 +51,7 @@ pub struct PyramidSettings {
     pub open_files_max: u64,
     pub message_bytes_max: u64,
     pub replication_factor: u64,
+    /// 0 if it is not configured. The minimum of a log then depends on its number of replicas.
     pub min_in_sync_replicas: u64,
     pub election_timeout: Duration,
     pub heartbeat_interval: Duration,
@@ -148,7 +150,7 @@ impl PyramidSettings {
             open_files_max: keys.number("open_files"),
             message_bytes_max: keys.number("max_message_bytes"),
             replication_factor: keys.number("replication_factor"),
-            min_in_sync_replicas: keys.number("min_in_sync_replicas"),
+            min_in_sync_replicas: keys.configured_number("min_in_sync_replicas").unwrap_or(0),
             auto_create_logs: keys.switch("auto_create_logs"),
             partitions_default: u32::try_from(keys.number("default_partitions"))
                 .expect("the table caps it"),
@@ -244,6 +246,12 @@ impl SectionValues<'_> {
             ConfigValue::Count(number) | ConfigValue::Bytes(number) => *number,
             other => unreachable!("{name} is a number with a default, not {other:?}"),
         }
+    }
+
+    /// `None` if the key has its default.
+    fn configured_number(&self, name: &str) -> Option<u64> {
+        let origin = &self.configuration.get(self.section, name).origin;
+        (*origin != SettingOrigin::Default).then(|| self.number(name))
     }
 
     fn duration(&self, name: &str) -> Duration {

@@ -8,6 +8,7 @@
 //! durability and flags   bits 0..4 durability · 16 no Scarab ids · 32 cleanup follows
 //!                        64 no key index · 128 log append time
 //!                        256 ignored settings follow · bits 9..14 min.insync.replicas - 1
+//!                        16384 min.insync.replicas is 1; needs feature level 2
 //! cleanup                count, then for each setting: its number, its value
 //! ignored settings       count, then for each setting: its key, its value
 //! ```
@@ -41,11 +42,18 @@ const NO_KEY_INDEX: u32 = 0x40;
 const LOG_APPEND_TIME: u32 = 0x80;
 /// Set if ignored settings follow.
 const HAS_IGNORED: u32 = 0x100;
-/// The bits of `min.insync.replicas` - 1. In logs from before this field they are 0.
+/// The bits of `min.insync.replicas` - 1. They are 0 in logs without this setting.
 const MIN_IN_SYNC_SHIFT: u32 = 9;
 const MIN_IN_SYNC_MASK: u32 = (MIN_IN_SYNC_REPLICAS_MAX as u32 - 1) << MIN_IN_SYNC_SHIFT;
-const FLAGS: u32 =
-    NO_SCARAB_IDS | HAS_CLEANUP | NO_KEY_INDEX | LOG_APPEND_TIME | HAS_IGNORED | MIN_IN_SYNC_MASK;
+/// Set if `min.insync.replicas` is 1, which the bits above cannot distinguish from no setting.
+const MIN_IN_SYNC_IS_ONE: u32 = 0x4000;
+const FLAGS: u32 = NO_SCARAB_IDS
+    | HAS_CLEANUP
+    | NO_KEY_INDEX
+    | LOG_APPEND_TIME
+    | HAS_IGNORED
+    | MIN_IN_SYNC_MASK
+    | MIN_IN_SYNC_IS_ONE;
 
 /// Numbers and values of cleanup settings.
 type EncodedCleanup = Vec<(u32, u64)>;
@@ -108,6 +116,12 @@ impl<'de> Visitor<'de> for LogSettingsVisitor {
             _ => stored.next_element()?.ok_or_else(|| short(4))?,
         };
         validate_ignored(&ignored_settings, flags & HAS_IGNORED != 0).map_err(A::Error::custom)?;
+        let min_in_sync_bits = ((flags & MIN_IN_SYNC_MASK) >> MIN_IN_SYNC_SHIFT) as u8;
+        let min_in_sync_replicas = match (min_in_sync_bits, flags & MIN_IN_SYNC_IS_ONE != 0) {
+            (0, is_one) => u8::from(is_one),
+            (bits, false) => bits + 1,
+            (_, true) => return Err(A::Error::custom("two values of min.insync.replicas")),
+        };
         Ok(LogSettings {
             segment_bytes,
             max_message_bytes,
@@ -115,7 +129,7 @@ impl<'de> Visitor<'de> for LogSettingsVisitor {
             scarab_ids: flags & NO_SCARAB_IDS == 0,
             key_index: flags & NO_KEY_INDEX == 0,
             log_append_time: flags & LOG_APPEND_TIME != 0,
-            min_in_sync_replicas: ((flags & MIN_IN_SYNC_MASK) >> MIN_IN_SYNC_SHIFT) as u8 + 1,
+            min_in_sync_replicas,
             cleanup,
             ignored: ignored_settings,
         })
@@ -130,9 +144,11 @@ fn durability_and_flags(settings: &LogSettings, cleanup: bool) -> u32 {
     let append_time = if settings.log_append_time { LOG_APPEND_TIME } else { 0 };
     let ignored_settings = if settings.ignored.is_empty() { 0 } else { HAS_IGNORED };
     let cleanup = if cleanup { HAS_CLEANUP } else { 0 };
-    let min_in_sync =
-        u32::from(settings.min_in_sync_replicas.clamp(1, MIN_IN_SYNC_REPLICAS_MAX) - 1);
-    let min_in_sync = min_in_sync << MIN_IN_SYNC_SHIFT;
+    let min_in_sync = match settings.min_in_sync_replicas.min(MIN_IN_SYNC_REPLICAS_MAX) {
+        0 => 0,
+        1 => MIN_IN_SYNC_IS_ONE,
+        replicas => u32::from(replicas - 1) << MIN_IN_SYNC_SHIFT,
+    };
     durability | ids | keys | append_time | ignored_settings | cleanup | min_in_sync
 }
 

@@ -80,16 +80,31 @@ fn settings_without_flags_keep_their_original_encoding() {
 fn the_copies_that_must_be_in_sync_are_stored_beside_the_flags() {
     let mut settings =
         LogSettings { segment_bytes: 1, max_message_bytes: 2, key_index: false, ..defaults() };
-    for (replicas, sum) in [("1", [0x40, 0]), ("2", [0xc0, 0x04]), ("32", [0xc0, 0x7c])] {
+    assert_eq!(kept(&settings)[2..], [0x40]);
+    for (replicas, sum) in
+        [("1", &[0xc0, 0x80, 0x01][..]), ("2", &[0xc0, 0x04]), ("32", &[0xc0, 0x7c])]
+    {
         settings.set("min.insync.replicas", replicas).unwrap();
         let bytes = kept(&settings);
-        assert_eq!(bytes[2..], sum[..bytes.len() - 2], "{replicas}");
+        assert_eq!(bytes[2..], *sum, "{replicas}");
         assert_eq!(postcard::from_bytes::<LogSettings>(&bytes).unwrap(), settings);
         let row = settings.rows().into_iter().find(|row| row.key == MIN_IN_SYNC_REPLICAS);
         assert_eq!(row.unwrap().value, replicas);
     }
     for invalid in ["0", "33", "-1", "all"] {
         assert!(settings.set("min.insync.replicas", invalid).is_err(), "{invalid}");
+    }
+}
+
+#[test]
+fn without_a_setting_two_of_three_replicas_must_be_in_sync() {
+    for (configured, expect) in
+        [(0, [1, 1, 2, 2]), (1, [1, 1, 1, 1]), (2, [1, 2, 2, 2]), (3, [1, 2, 3, 3])]
+    {
+        let mut settings = LogSettings { min_in_sync_replicas: configured, ..defaults() };
+        assert_eq!([1, 2, 3, 5].map(|replicas| settings.min_in_sync(replicas)), expect);
+        settings.reset(MIN_IN_SYNC_REPLICAS, &defaults()).unwrap();
+        assert_eq!(settings, defaults());
     }
 }
 

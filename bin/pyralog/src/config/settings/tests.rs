@@ -132,6 +132,7 @@ fn bounds_are_checked() {
     check(OBELISK, &both("127.0.0.1:1"), Some("each its own port"));
     check(BOTH, &both("127.0.0.1:0"), None);
     check(BOTH, &[("link_addr", "127.0.0.1:8080")], Some("http_addr and link_addr"));
+    check(BOTH, &[("replication_factor", "1")], None);
     check(BOTH, &[("min_in_sync_replicas", "4")], Some("replication_factor"));
     check(BOTH, &[("min_in_sync_replicas", "4"), ("replication_factor", "5")], None);
     check(BOTH, &[("segment_size", "1kB")], Some("65536"));

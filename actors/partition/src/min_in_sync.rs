@@ -1,0 +1,84 @@
+//! The number of replicas that must have a record before it is committed.
+
+use pyralog_directory::Directory;
+use pyralog_model::{ClusterBug, PartitionId};
+
+/// The replicas of a partition that must be in sync for a commit. At least 1.
+///
+/// The number of replicas at the end of a move decides about the default. Replicas that a move is
+/// still creating are not required, because the partition would stop until they are complete.
+pub(crate) fn min_in_sync(directory: &Directory, partition: PartitionId) -> usize {
+    let (Some(log), Some(placement)) =
+        (directory.log_by_number(partition.log), directory.placement(partition))
+    else {
+        return 1;
+    };
+    if ClusterBug::OneDiskAcknowledges.is_planted() {
+        return 1;
+    }
+    match directory.partition_move(partition) {
+        None => log.settings.min_in_sync(placement.replicas.len()),
+        Some(change) => {
+            let staying = change.from.iter().filter(|node| placement.replicas.contains(node));
+            log.settings.min_in_sync(change.to.len()).min(staying.count()).max(1)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pyralog_directory::{DirectoryCommand, PartitionAssignment};
+    use pyralog_model::{
+        ClusterId, LogNumber, LogSettings, NodeName, NodeNumber, PartitionNumber, StoreId,
+    };
+
+    /// The minimum of a partition on the first `replicas` of five nodes, which then moves to `to`.
+    fn minimum(configured: u8, replicas: u16, to: &[u32]) -> usize {
+        let mut directory = Directory::default();
+        let mut apply = |command| directory.apply(directory.last_index() + 1, &command).unwrap();
+        apply(DirectoryCommand::FoundCluster { cluster: ClusterId(1) });
+        for node in 1..=5 {
+            let (name, store) = (NodeName(format!("p{node}")), StoreId(node));
+            apply(DirectoryCommand::RegisterNode { name, store, advertised: Default::default() });
+        }
+        let nodes = (1..=u32::from(replicas)).map(NodeNumber).collect();
+        apply(DirectoryCommand::CreatePlacedLog {
+            assignment: PartitionAssignment::Explicit(vec![nodes]),
+            name: "orders".parse().unwrap(),
+            partitions: 1,
+            replication_factor: replicas,
+            settings: LogSettings { min_in_sync_replicas: configured, ..LogSettings::default() },
+            internal: false,
+            schema: None,
+        });
+        if !to.is_empty() {
+            let partitions =
+                vec![(PartitionNumber(0), to.iter().copied().map(NodeNumber).collect())];
+            apply(DirectoryCommand::ChangeReplicas {
+                number: LogNumber(1),
+                partitions,
+                lost: vec![],
+            });
+        }
+        min_in_sync(&directory, PartitionId::new(1, 0))
+    }
+
+    #[test]
+    fn a_move_never_requires_replicas_that_it_is_still_creating() {
+        for (configured, replicas, to, expect) in [
+            (0, 1, &[][..], 1),
+            (0, 2, &[], 1),
+            (0, 3, &[], 2),
+            (1, 3, &[], 1),
+            (2, 1, &[], 1),
+            (0, 1, &[1, 2, 3], 1),
+            (0, 2, &[1, 3], 1),
+            (0, 3, &[1, 2, 4], 2),
+            (3, 2, &[1, 2, 3], 2),
+        ] {
+            let found = minimum(configured, replicas, to);
+            assert_eq!(found, expect, "{configured} of {replicas}, moving to {to:?}");
+        }
+    }
+}
