@@ -10,6 +10,9 @@
 //!    copy the rest from the new head.
 //! 3. `Activate` begins the epoch.
 //!
+//! A head that does not report may still serve reads under a lease. The next epoch waits until that
+//! has expired. A head that leaves the chain by its own wish first passes its last records on.
+//!
 //! The caller [records](Controller::record) events and then calls [`Controller::decide`], also from
 //! time to time. So thousands of partitions change their epoch with a few commands.
 //!
@@ -90,6 +93,12 @@ pub struct PartitionPlacement {
 pub struct Controller {
     /// How long an epoch waits for stores that can be reached.
     timeout: Duration,
+    /// How long a head may serve reads after a member has last confirmed its epoch.
+    read_lease: Duration,
+    /// When each store last reported a partition for the first time in its epoch.
+    reported_at: BTreeMap<StoreId, MonotonicTime>,
+    /// Stores with such a report since the last decision.
+    reporting: BTreeSet<StoreId>,
     lost: BTreeSet<StoreId>,
     /// When the rows of a lost store were last sealed.
     sealed_at: BTreeMap<StoreId, MonotonicTime>,
@@ -140,6 +149,9 @@ impl Controller {
     pub fn new(timeout: Duration) -> Controller {
         Controller {
             timeout,
+            read_lease: Duration::ZERO,
+            reported_at: BTreeMap::new(),
+            reporting: BTreeSet::new(),
             lost: BTreeSet::new(),
             sealed_at: BTreeMap::new(),
             losses: Pauses::new(timeout),
@@ -153,6 +165,11 @@ impl Controller {
             preparations: BTreeMap::new(),
             mutation: ActiveMutation::default(),
         }
+    }
+
+    /// Heads serve reads for this time after all members have confirmed their epoch.
+    pub fn with_read_lease(self, read_lease: Duration) -> Controller {
+        Controller { read_lease, ..self }
     }
 
     #[cfg(test)]
@@ -178,8 +195,9 @@ impl Controller {
                 self.scan = Scan::default();
             }
             ControllerEvent::Sealed(store, partition, sealed) => {
-                if let Some(preparation) = self.preparation(partition, sealed.epoch) {
-                    preparation.record_sealed(store, sealed);
+                let preparation = self.preparation(partition, sealed.epoch);
+                if preparation.is_some_and(|preparation| preparation.record_sealed(store, sealed)) {
+                    self.reporting.insert(store);
                 }
             }
             ControllerEvent::CaughtUp(store, partition, report) => {
@@ -219,6 +237,8 @@ impl Controller {
         effects: &mut Vec<ControllerEffect>,
     ) {
         self.forget_old(now, table);
+        let reporting = std::mem::take(&mut self.reporting);
+        self.reported_at.extend(reporting.into_iter().map(|store| (store, now)));
         let lost = table.stores().filter(|store| self.lost.contains(store)).count();
         if lost > 0 && lost * 2 >= table.stores().count() {
             return; // No command can be committed now. It would be committed later, without need.

@@ -14,6 +14,11 @@
 //! A follower first removes the records that its source does not have (*log matching*, see
 //! `following.rs`). Only a store in the stage `Matched` sends records or advances the commit offset.
 //!
+//! A chain that is shorter than `min_in_sync` commits no new records. Its head must still show all
+//! acknowledged ones. If it led the epoch before, it knows where they end. Otherwise any record before
+//! the start of the epoch may be acknowledged, so these records count as committed once the tail has
+//! them.
+//!
 //! [`Member`] has no I/O and no clock. Its caller gives it a [`MemberEvent`] and performs the
 //! [`MemberEffect`]s in order. After a refused append or truncation, the caller opens the partition
 //! again and creates a new `Member`. A store that has lost records needs a new id.
@@ -70,6 +75,10 @@ pub struct Member {
     source_end: Offset,
     /// The number of the last session.
     session: u64,
+    /// The last epoch in which this store has served reads.
+    served_epoch: Option<LeaderEpoch>,
+    /// How often this learner has changed its source in this epoch.
+    source_changes: usize,
     followers: Followers,
     mutation: ActiveMutation,
 }
@@ -115,6 +124,8 @@ impl Member {
             committed: committed.min(log.end),
             source_end: Offset::ZERO,
             session: 0,
+            served_epoch: None,
+            source_changes: 0,
             followers: Followers::new(window_bytes.max(1)),
             mutation: ActiveMutation::default(),
         }
@@ -146,10 +157,44 @@ impl Member {
     /// True if this is the head and it knows all committed records of earlier epochs. Only then it
     /// serves reads and starts group coordinators.
     pub fn serves_reads(&self) -> bool {
-        self.stage == Stage::Matched
-            && self
-                .configuration()
-                .is_some_and(|active| active.head() == self.store && self.committed >= active.start)
+        let knows_committed = |active: &Configuration| {
+            active.head() == self.store
+                && (self.committed >= active.start || self.keeps_commit_offset(active))
+        };
+        self.stage == Stage::Matched && self.configuration().is_some_and(knows_committed)
+    }
+
+    /// True if the chain is too short, and this store has led it and the one before. Then it has sent
+    /// the last acknowledgement itself, and its commit offset stays where it is.
+    fn keeps_commit_offset(&self, active: &Configuration) -> bool {
+        let has_led = self.served_epoch.is_some_and(|served| served.0 + 1 == active.epoch.0);
+        has_led && active.head() == self.store && !active.can_commit()
+    }
+
+    /// True if the chain is long enough for commits. Otherwise, refuse writes that wait for them, also
+    /// repeated ones.
+    pub fn can_commit(&self) -> bool {
+        self.configuration().is_some_and(Configuration::can_commit)
+    }
+
+    /// The current part of this store.
+    pub fn assignment(&self) -> &Assignment {
+        &self.assignment
+    }
+
+    /// True if this store is a member of an active chain.
+    pub fn is_in_chain(&self) -> bool {
+        self.configuration().is_some_and(|active| active.place(self.store).is_some())
+    }
+
+    /// The store that this one follows.
+    pub fn source_store(&self) -> Option<StoreId> {
+        self.source().map(|source| source.store)
+    }
+
+    /// True if this store follows a chain that it is not a member of.
+    pub fn is_learner(&self) -> bool {
+        self.source().is_some_and(|source| source.mode == FollowMode::Learn)
     }
 
     /// A member for which this one waits, and how far that member has come: the successor while it
@@ -171,9 +216,10 @@ impl Member {
     pub fn is_settled(&self) -> bool {
         match &self.assignment {
             Assignment::Idle => true,
-            Assignment::Active(active) => {
-                let is_member = active.place(self.store).is_some();
-                is_member && self.stage == Stage::Matched && self.lagging_member().is_none()
+            Assignment::Active(_) => {
+                self.is_in_chain()
+                    && self.stage == Stage::Matched
+                    && self.lagging_member().is_none()
             }
             Assignment::Replaced { .. } | Assignment::Sealing { .. } => false,
         }
@@ -182,8 +228,8 @@ impl Member {
     /// The number of committed records that this learner lacks. `None` if the store is no learner,
     /// or its log does not match yet.
     pub fn learner_lag(&self) -> Option<u64> {
-        let is_learner = self.source()?.mode == FollowMode::Learn && self.stage == Stage::Matched;
-        is_learner.then(|| self.source_end.0.saturating_sub(self.durable.0))
+        let is_matched = self.is_learner() && self.stage == Stage::Matched;
+        is_matched.then(|| self.source_end.0.saturating_sub(self.durable.0))
     }
 
     /// Handles an event. Adds at most three effects for each other store, and three more.
@@ -226,6 +272,13 @@ impl Member {
                 }
                 self.read_for_followers(effects);
             }
+            MemberEvent::ReadFailed(ticket) => self.on_read_failed(ticket, effects),
+            MemberEvent::ChangeSource => {
+                if self.is_learner() {
+                    self.source_changes += 1;
+                    self.stop(effects);
+                }
+            }
             // Reports the end of the log again, also if the log is still growing.
             MemberEvent::Retry if self.is_sealed_member() => self.stop(effects),
             MemberEvent::Retry => match self.stage {
@@ -253,8 +306,12 @@ impl Member {
             return effects.push(MemberEffect::ReportSealed(sealed));
         }
         if assignment != self.assignment {
+            if self.serves_reads() {
+                self.served_epoch = self.configuration().map(|active| active.epoch);
+            }
             self.assignment = assignment;
             self.order = None;
+            self.source_changes = 0;
             self.followers.clear();
             self.stop(effects);
         }
@@ -337,6 +394,10 @@ impl Member {
                     // An earlier controller did not know the last records.
                     return effects.push(MemberEffect::ProposeSeal { epoch: active.epoch });
                 }
+                if !active.can_commit() && !self.keeps_commit_offset(active) {
+                    // Records will count as committed that are in too few stores for an answer.
+                    effects.push(MemberEffect::Follow { head: self.store });
+                }
                 effects.push(MemberEffect::Lead { epoch: active.epoch });
                 self.on_matched(effects);
             }
@@ -399,6 +460,7 @@ impl Member {
                         active.epoch == epoch
                             && active.tail() == from
                             && active.place(self.store).is_some()
+                            && !self.keeps_commit_offset(active)
                     });
                 if is_valid {
                     self.commit(end.min(self.durable), effects);

@@ -72,6 +72,11 @@ impl PartitionRow {
         self.chain.first().map(|member| member.store)
     }
 
+    /// True if no epoch has begun since `Enter`.
+    pub(crate) fn has_just_entered(&self) -> bool {
+        self.chain.iter().all(|member| member.incarnation == MemberIncarnation::default())
+    }
+
     /// The number of members for which this holds.
     pub(crate) fn count(&self, holds: impl Fn(StoreId) -> bool) -> usize {
         self.chain.iter().filter(|member| holds(member.store)).count()
@@ -200,6 +205,11 @@ impl ConfigurationTable {
     /// The stores that have started since the table was founded.
     pub(crate) fn stores(&self) -> impl Iterator<Item = &StoreId> {
         self.boots.keys()
+    }
+
+    /// The last start of a store that this copy knows.
+    pub fn last_boot(&self, store: StoreId) -> Option<BootNumber> {
+        self.boots.get(&store).copied()
     }
 
     /// True if this copy has applied the `Boot` of this start of the store. An older copy must not be

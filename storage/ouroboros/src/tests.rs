@@ -8,6 +8,7 @@ mod log_matching;
 mod network;
 mod random_walks;
 mod replica;
+mod short_chain;
 mod table;
 mod traces;
 

@@ -5,7 +5,7 @@ use crate::mutation::OuroborosMutation;
 use crate::table::{Activation, ChainMember, ConfigurationTable, PartitionRow};
 use crate::{CatchUp, CaughtUp, MemberIncarnation, Sealed};
 use pyralog_env::MonotonicTime;
-use pyralog_model::{LeaderEpoch, Offset, PartitionId, StoreId};
+use pyralog_model::{ClusterBug, LeaderEpoch, Offset, PartitionId, StoreId};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,6 +13,11 @@ use std::time::Duration;
 /// The first epoch of a new partition waits this many time limits for a store that can be reached. The
 /// stores create their files at different speeds, and no client writes yet.
 const FIRST_EPOCH_FACTOR: u32 = 8;
+/// A store that is still reporting other partitions is waited for this many times as long. It needs
+/// seconds to open or stop thousands of them.
+const BUSY_STORE_FACTOR: u32 = 10;
+/// The next head copies the last records of a head that leaves for at most this many time limits.
+const HAND_OVER_FACTOR: u32 = 2;
 
 /// What is known about the next epoch of a partition.
 #[derive(Debug, Default)]
@@ -56,15 +61,14 @@ impl Preparation {
         }
     }
 
-    /// The log of a sealed store only grows, but its reports can overtake each other.
-    pub(super) fn record_sealed(&mut self, store: StoreId, sealed: Sealed) {
+    /// Returns true for the first report of the store. The log of a sealed store only grows, but its
+    /// reports can overtake each other.
+    pub(super) fn record_sealed(&mut self, store: StoreId, sealed: Sealed) -> bool {
         let is_later = self
             .sealed
             .get(&store)
             .is_none_or(|known| known.incarnation != sealed.incarnation || known.log <= sealed.log);
-        if is_later {
-            self.sealed.insert(store, sealed);
-        }
+        is_later && self.sealed.insert(store, sealed).is_none()
     }
 
     pub(super) fn record_caught_up(&mut self, store: StoreId, report: CaughtUp) {
@@ -91,6 +95,11 @@ impl Controller {
             .iter()
             .max_by_key(|(store, sealed)| (sealed.log, Reverse(rank(*store))))
             .copied()?;
+        if self.awaits_read_lease(now, partition, row)
+            || self.order_hand_over(now, (partition, row), (source, head), effects)
+        {
+            return None;
+        }
         let order = CatchUp { epoch: row.next_epoch(), source, start: head.log.end };
         if self.placement_check.is_returning(partition, row)
             && self.order_preferred(now, partition, order, preferred.first().copied(), effects)
@@ -155,19 +164,76 @@ impl Controller {
             stuck == Some(store) && others >= row.members_min()
                 || is_lost_often(store) && reliable >= row.members_min().max(RELIABLE_MIN)
         };
-        let is_awaited =
-            |store| !lost.contains(&store) && !has_answered(store) && !is_left_out(store);
         let waited = now.since(*preparation.answered_at.get_or_insert(now));
-        let is_new =
-            row.chain.iter().all(|member| member.incarnation == MemberIncarnation::default())
-                && preparation.sealed.values().all(|sealed| sealed.log.end == Offset::ZERO)
-                && row.generation == 1;
+        let is_new = row.has_just_entered()
+            && preparation.sealed.values().all(|sealed| sealed.log.end == Offset::ZERO)
+            && row.generation == 1;
         let limit = if is_new { timeout * FIRST_EPOCH_FACTOR } else { timeout };
-        if waited < limit && row.chain.iter().any(|member| is_awaited(member.store)) {
+        let is_busy = |store| {
+            let reported_at = self.reported_at.get(&store);
+            waited < limit * BUSY_STORE_FACTOR
+                && reported_at.is_some_and(|at| now.since(*at) < limit)
+        };
+        let is_awaited = |store| {
+            // A head that leaves may have records that no other member has.
+            let is_needed = !is_left_out(store) || stuck == Some(store) && row.head() == stuck;
+            !lost.contains(&store)
+                && !has_answered(store)
+                && is_needed
+                && (waited < limit || is_busy(store))
+        };
+        if row.chain.iter().any(|member| is_awaited(member.store)) {
             return None;
         }
         let sealed = preparation.sealed.iter().map(|(store, sealed)| (*store, *sealed));
         Some(sealed.filter(|(store, _)| may_continue(*store) && !is_left_out(*store)).collect())
+    }
+
+    /// True while the last head may still serve reads. It needs the confirmation of every member, and
+    /// the first one that has reported gives none any more. After a move the last head is not known.
+    fn awaits_read_lease(
+        &self,
+        now: MonotonicTime,
+        partition: PartitionId,
+        row: &PartitionRow,
+    ) -> bool {
+        let Some(preparation) = self.preparations.get(&partition) else { return false };
+        let has_stopped = match row.has_just_entered() {
+            true => row.generation == 1,
+            false => row.head().is_some_and(|head| preparation.sealed.contains_key(&head)),
+        };
+        !has_stopped && preparation.answered_at.is_some_and(|at| now.since(at) < self.read_lease)
+    }
+
+    /// Tells the next head to copy the records that only a head that leaves has. They were acknowledged
+    /// to producers that do not wait for the other members. Returns false if there are none, or if
+    /// that takes too long.
+    fn order_hand_over(
+        &mut self,
+        now: MonotonicTime,
+        (partition, row): (PartitionId, &PartitionRow),
+        (to, next): (StoreId, Sealed),
+        effects: &mut Vec<ControllerEffect>,
+    ) -> bool {
+        let stuck = self.stuck.get(&partition).map(|(store, _)| *store);
+        let leaving = row.head().filter(|head| stuck == Some(*head) && !self.lost.contains(head));
+        let Some(source) = leaving else { return false };
+        let preparation = self.preparations.entry(partition).or_default();
+        let waited = preparation.answered_at.map_or(Duration::ZERO, |at| now.since(at));
+        let longer = preparation.sealed.get(&source).filter(|last| last.log > next.log);
+        let Some(start) = longer.map(|last| last.log.end) else { return false };
+        if waited >= self.timeout * HAND_OVER_FACTOR
+            || ClusterBug::CleanStopDropsRecords.is_planted()
+        {
+            return false;
+        }
+        // Orders can be lost, and a member that reports again has given up its order.
+        if preparation.ordered.get(&to).is_none_or(|at| now.since(*at) >= self.timeout / 8) {
+            preparation.ordered.insert(to, now);
+            let order = CatchUp { epoch: row.next_epoch(), source, start };
+            effects.push(ControllerEffect::CatchUp { to, partition, order });
+        }
+        true
     }
 
     /// Tells the preferred store to copy the records that only the longest log has, so that it can

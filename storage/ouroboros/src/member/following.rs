@@ -34,7 +34,10 @@ impl Member {
             Assignment::Active(active) => {
                 let (store, mode) = match active.place(self.store) {
                     Some(_) => (active.predecessor(self.store)?, FollowMode::Chain),
-                    None => (active.tail(), FollowMode::Learn),
+                    None => {
+                        let mut from_tail = active.chain.iter().rev().cycle();
+                        (*from_tail.nth(self.source_changes)?, FollowMode::Learn)
+                    }
                 };
                 Some(Source { store, epoch: active.epoch, mode })
             }

@@ -49,7 +49,7 @@ pub struct Session {
 pub enum FollowMode {
     /// The next member of the chain receives all durable records.
     Chain,
-    /// A learner receives committed records.
+    /// A learner receives the records that all members have.
     Learn,
     /// A learner that will join the next epoch receives the whole log of a sealed store.
     CatchUp,
@@ -235,6 +235,11 @@ pub enum MemberEvent<P> {
         /// The records.
         chunk: Option<Chunk<P>>,
     },
+    /// The answer to `Read` or `FindEpochEnd` if the log cannot be read. The follower begins again.
+    ReadFailed(Ticket),
+    /// This learner receives nothing. It follows the next member towards the head, whose copy of the
+    /// records may be readable.
+    ChangeSource,
     /// Some time has passed. Repeats requests that may have been lost.
     Retry,
 }
@@ -259,7 +264,8 @@ pub enum MemberEffect<P> {
         /// The epoch of new records.
         epoch: LeaderEpoch,
     },
-    /// Another store takes the writes. Refuse waiting producers with a retryable error.
+    /// Another store takes the writes, or this one in a chain that is too short. Refuse waiting
+    /// producers with a retryable error.
     Follow {
         /// The store that takes the writes.
         head: StoreId,

@@ -5,7 +5,7 @@ use super::message::{CaughtUp, FollowMode, LogEnd, MemberEffect, MemberMessage, 
 use super::{Member, Stage};
 use crate::Assignment;
 use crate::mutation::OuroborosMutation;
-use pyralog_model::{LeaderEpoch, Offset, StoreId};
+use pyralog_model::{ClusterBug, LeaderEpoch, Offset, StoreId};
 
 impl Member {
     /// The log is a prefix of the source's log.
@@ -39,6 +39,10 @@ impl Member {
                 active.chain.iter().copied().filter(|member| *member != self.store).collect();
             if can_commit {
                 self.commit(self.durable, effects);
+            } else if !self.keeps_commit_offset(active)
+                && !ClusterBug::UnreadableBelowMinimum.is_planted()
+            {
+                self.commit(self.durable.min(active.start), effects);
             }
             for member in others {
                 self.announce(member, effects);
@@ -89,7 +93,9 @@ impl Member {
         let is_expected = match &self.assignment {
             Assignment::Active(active) => {
                 let is_successor = active.successor(self.store) == Some(from);
-                active.epoch == epoch && (mode == FollowMode::Learn || is_successor)
+                // A learner may have committed records that this member is still receiving.
+                let serves_learner = mode == FollowMode::Learn && self.durable >= active.start;
+                active.epoch == epoch && (serves_learner || is_successor)
             }
             Assignment::Sealing { epoch: sealing, .. } => *sealing == epoch,
             _ => false,
@@ -104,7 +110,9 @@ impl Member {
                 let is_member = active.place(self.store).is_some();
                 let is_matched = self.stage == Stage::Matched
                     || self.mutation.is(OuroborosMutation::SendsBeforeMatching);
-                let end = if mode == FollowMode::Chain { self.durable } else { self.committed };
+                // A chain that is too short commits nothing, and needs its learners most.
+                let sends_all = mode == FollowMode::Chain || active.tail() == self.store;
+                let end = if sends_all { self.durable } else { self.committed };
                 (is_member && is_matched).then_some(end)
             }
             (Assignment::Sealing { eligible: true, .. }, FollowMode::CatchUp) => {
@@ -141,6 +149,17 @@ impl Member {
             Some(end) => effects.push(Followers::answer(ticket, found, log_start, end)),
             // The follower will ask again.
             None => self.followers.remove(ticket.follower),
+        }
+    }
+
+    pub(super) fn on_read_failed<P>(&mut self, ticket: Ticket, effects: &mut Vec<MemberEffect<P>>) {
+        if ticket.follower == self.store {
+            if self.is_current(ticket.session) {
+                self.stop(effects);
+            }
+        } else if self.followers.mode(ticket).is_some() {
+            self.followers.remove(ticket.follower);
+            self.send_ready(ticket.follower, effects);
         }
     }
 

@@ -435,6 +435,13 @@ impl Cluster {
                 if record.is_none_or(|record| record.value != value) {
                     return Err(format!("ACK: value {value} is acknowledged, but not committed"));
                 }
+                let has_record = |replica: &&Replica| {
+                    offset < replica.log_start || replica.record(offset).as_ref() == record
+                };
+                let copies = self.replicas.iter().filter(has_record).count();
+                if copies < usize::from(self.min_in_sync) {
+                    return Err(format!("record {offset} is acknowledged with {copies} copies"));
+                }
             }
         }
         Ok(())
@@ -455,11 +462,6 @@ impl Cluster {
                 }
                 Some(_) => {}
                 None => {
-                    let has_record = |replica: &&Replica| replica.record(offset) == Some(record);
-                    let copies = self.replicas.iter().filter(has_record).count();
-                    if copies < usize::from(self.min_in_sync) {
-                        return Err(format!("record {offset} is committed with {copies} copies"));
-                    }
                     if self.committed.iter().any(|committed| committed.value == record.value) {
                         return Err(format!("ONCE: value {} is stored twice", record.value));
                     }

@@ -1,5 +1,6 @@
 //! Decisions of a controller that hears certain reports.
 
+mod last_head;
 mod liveness;
 
 use crate::table::{CircleNumber, Destination};

@@ -246,6 +246,9 @@ impl Replica {
                 end
             }
         };
+        if offset < self.member.committed().0 && !self.member.can_commit() {
+            return; // Refused: the record may be in too few stores.
+        }
         let is_committed = offset < self.member.committed().0
             || found.is_some() && self.is(OuroborosMutation::RetryAnsweredAtOnce);
         if is_committed {
