@@ -201,6 +201,11 @@ impl ElectionSignals {
         self.0.last_heard.load(Ordering::Acquire) > time.0
     }
 
+    /// Whether a request of a leader or a candidate that arrived within `time` was answered.
+    pub(crate) fn has_answered_within(&self, time: Duration) -> bool {
+        self.now().since(MonotonicTime(self.0.last_heard.load(Ordering::Acquire))) < time
+    }
+
     pub(crate) fn set_leader_gone(&self, is_gone: bool) {
         self.0.is_leader_gone.store(is_gone, Ordering::Release);
     }

@@ -8,20 +8,26 @@ use crate::messages::{RaftRequest, RaftResponse};
 use crate::mutation::ActiveMutation;
 use crate::replica::CoreLock;
 use crate::{
-    COMMAND_BYTES_MAX, GroupKnowledge, RaftGroupError, RaftGroupId, RaftGroupState, RaftRole,
+    COMMAND_BYTES_MAX, GroupKnowledge, RaftGroupError, RaftGroupId, RaftGroupState, RaftMember,
+    RaftRole,
 };
 use pyralog_env::MonotonicTime;
 use pyralog_model::StoreId;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
+
+/// A replica whose disk is slow counts as isolated after this multiple of the usual silence.
+const SLOW_DISK_FACTOR: u32 = 5;
 
 /// How much a starting replica knows about data that it may have lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReplicaAdmission {
     /// All other replicas have told what they know.
     AllAnswered,
+    /// Some have not, but nothing suggests that the replica has lost data.
+    NothingLost,
     /// Some have not. The replica may have led in terms that it does not know of, and must not
     /// lead in one of them again. So it starts with a much later term.
     SomeUnreachable,
@@ -34,6 +40,8 @@ pub struct RaftGroup(pub(crate) Arc<RaftGroupShared>);
 /// What the handle and the replica share.
 pub(crate) struct RaftGroupShared {
     pub(crate) id: RaftGroupId,
+    /// The members, if they are known in advance and never change.
+    pub(crate) fixed_members: OnceLock<Vec<RaftMember>>,
     pub(crate) state: watch::Sender<RaftGroupState>,
     pub(crate) admission: watch::Sender<Option<ReplicaAdmission>>,
     /// What other replicas have told this process.
@@ -50,9 +58,18 @@ impl RaftGroup {
         RaftGroup::with_mutation(id, ActiveMutation::default())
     }
 
+    /// The handle of a group whose members never change. Every replica writes the same first entry
+    /// before it takes part. So nobody has to found the group, and any majority can start it.
+    pub fn with_fixed_members(id: RaftGroupId, members: Vec<RaftMember>) -> RaftGroup {
+        let group = RaftGroup::new(id);
+        group.0.fixed_members.get_or_init(|| members);
+        group
+    }
+
     pub(crate) fn with_mutation(id: RaftGroupId, mutation: ActiveMutation) -> RaftGroup {
         RaftGroup(Arc::new(RaftGroupShared {
             id,
+            fixed_members: OnceLock::new(),
             state: watch::Sender::default(),
             admission: watch::Sender::new(None),
             learned: watch::Sender::default(),
@@ -170,13 +187,16 @@ impl RaftGroup {
     }
 
     /// True if this replica has been without a leader for `silence`: it leads without a majority, or
-    /// it has heard from no leader.
+    /// it has heard from no leader. A request that waits for the disk counts as heard, but not for long.
     pub fn is_isolated(&self, silence: Duration) -> bool {
         let Some(replica) = self.replica() else { return true };
         let signals = replica.signals();
         match self.0.state.borrow().role {
             RaftRole::Leader => signals.has_lost_quorum(),
-            _ => signals.now().since(signals.last_heard()) >= silence,
+            _ => {
+                signals.now().since(signals.last_heard()) >= silence
+                    || !signals.has_answered_within(silence * SLOW_DISK_FACTOR)
+            }
         }
     }
 

@@ -64,6 +64,8 @@ pub enum RaftRole {
 /// A group as one replica sees it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RaftGroupState {
+    /// The replica has read its storage. Until then, the other fields say nothing.
+    pub opened: bool,
     /// Nothing of the group is stored here. It can be bootstrapped or joined.
     pub pristine: bool,
     /// The role of this replica.

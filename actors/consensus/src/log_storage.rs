@@ -9,10 +9,10 @@ use crate::GroupKnowledge;
 use crate::codec::{InvalidEncoding, decode, encode};
 use crate::log_tail::LogTail;
 use crate::mutation::{ActiveMutation, RaftMutation};
-use crate::raft_types::{Entry, LogId, RaftTypes, STORAGE_VERSION, StorageError, Vote};
+use crate::raft_types::{Entry, LogId, Membership, RaftTypes, STORAGE_VERSION, StorageError, Vote};
 use crate::replica::CoreGuard;
 use openraft::storage::{LogFlushed, RaftLogStorage};
-use openraft::{ErrorSubject, ErrorVerb, LogState, OptionalSend, RaftLogReader};
+use openraft::{EntryPayload, ErrorSubject, ErrorVerb, LogState, OptionalSend, RaftLogReader};
 use pyralog_disk::{RaftLog, RaftLogError};
 use pyralog_meta::{RaftGroupData, RaftMetadata, RaftStoreChange};
 use std::fmt::Debug;
@@ -98,6 +98,13 @@ impl GroupLogStorage {
             true => self.save_vote(&others.vote()).await,
             false => Ok(()),
         }
+    }
+
+    /// Writes the entry that openraft writes when it founds a group. Must be called before openraft
+    /// starts, and only for an empty log.
+    pub(crate) async fn found(&mut self, membership: Membership) -> Result<(), RaftLogError> {
+        let payload = EntryPayload::Membership(membership);
+        self.append_durably(vec![Entry { log_id: LogId::default(), payload }]).await
     }
 
     /// Sets a later term than any in which this replica may have led and forgotten it. Must be

@@ -55,7 +55,7 @@ pub(super) async fn open_group(
         stored.snapshot = Some(save_initial_snapshot(&arguments.me, &storage, machine).await?);
     }
     let (covered_sender, covered_index) = watch::channel(None);
-    let log = GroupLogStorage::new(
+    let mut log = GroupLogStorage::new(
         storage.clone(),
         &stored,
         covered_index.clone(),
@@ -71,10 +71,16 @@ pub(super) async fn open_group(
     )?;
     let (last_applied, stored_membership) = state_machine.applied_state().await?;
     let tail = log.tail();
+    if let Some(members) = group.0.fixed_members.get()
+        && tail.last().max(last_applied).is_none()
+    {
+        log.found(membership_of(members)).await?;
+    }
     let membership = tail.membership().unwrap_or_else(|| stored_membership.membership().clone());
     let last = tail.last().max(last_applied);
     group.0.state.send_replace(RaftGroupState {
-        pristine: stored.is_empty(),
+        opened: true,
+        pristine: stored.is_empty() && last.is_none(),
         role: RaftRole::Away,
         members: member_states(&membership, None),
         last_index: last.map_or(0, |last| last.index),
@@ -92,13 +98,18 @@ async fn save_initial_snapshot(
     machine: Vec<u8>,
 ) -> Result<RaftSnapshot, ActorProcessingErr> {
     let first = LogId::default();
-    let members = BTreeMap::from([(me.replica(), me.clone())]);
-    let membership = Membership::new(vec![BTreeSet::from([me.replica()])], members);
-    let membership = StoredMembership::new(Some(first), membership);
+    let membership = StoredMembership::new(Some(first), membership_of(std::slice::from_ref(me)));
     let metadata = encode(STORAGE_VERSION, &snapshot_meta(Some(first), membership));
     let snapshot = RaftSnapshot { index: first.index, metadata, machine };
     storage.save_snapshot(&snapshot).await?;
     Ok(snapshot)
+}
+
+/// The membership in which all of these members vote.
+fn membership_of(members: &[RaftMember]) -> Membership {
+    let voters: BTreeSet<u64> = members.iter().map(RaftMember::replica).collect();
+    let members = members.iter().map(|member| (member.replica(), member.clone()));
+    Membership::new(vec![voters], members.collect::<BTreeMap<u64, RaftMember>>())
 }
 
 /// openraft and its tasks. They stop soon after this is dropped.
@@ -260,6 +271,7 @@ fn group_state(
     };
     let quorum_lost = role == RaftRole::Leader && quorum_lost;
     RaftGroupState {
+        opened: true,
         pristine: metrics.last_log_index.is_none() && metrics.vote == Vote::default(),
         role,
         ready: role == RaftRole::Leader && has_applied_own_term && !quorum_lost,
