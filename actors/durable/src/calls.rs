@@ -39,7 +39,7 @@ pub struct CommandOptions {
     pub timeout: Duration,
     /// A later call with the same key gets the first reply, and the command does not run again.
     pub idempotency_key: Option<String>,
-    /// Commit also if nothing changes, so that a deposed node cannot answer.
+    /// Commit also if nothing changes.
     pub latest: bool,
 }
 
@@ -102,7 +102,7 @@ impl DurableActors {
         self.0.kind(actor.kind()).is_some_and(|kind| matches!(kind.code, KindCode::Keyed(_)))
     }
 
-    /// The committed state of a durable actor. A deposed node may answer with an earlier one.
+    /// The committed state of a durable actor.
     ///
     /// # Errors
     /// As [`call`](DurableActors::call).

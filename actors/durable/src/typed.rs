@@ -133,8 +133,7 @@ impl<K: DurableActor> DurableHandle<K> {
         DurableHandle { format: BodyFormat::Json, ..self }
     }
 
-    /// Executes a command once and returns its reply, also if nodes fail meanwhile. The reply to a
-    /// command without effects may come from a node that was just deposed.
+    /// Executes a command once and returns its reply, also if nodes fail meanwhile.
     ///
     /// # Errors
     /// `timeout` if the outcome is unknown or the reply has another type. After all other errors

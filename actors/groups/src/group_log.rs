@@ -67,6 +67,13 @@ pub trait GroupLogs: Debug + Send + Sync + 'static {
     /// `elsewhere` if another node leads it; `unavailable` while no node does.
     fn check_leader(&self, number: u32) -> Result<(), ApiError>;
 
+    /// Confirms that no other node has committed anything to this partition of `__groups` that this
+    /// node lacks.
+    ///
+    /// # Errors
+    /// This node does not lead it, or the other copies do not confirm that.
+    fn confirm_leader(&self, number: u32) -> BoxFuture<'_, Result<(), ApiError>>;
+
     /// The present number of a log, if it exists.
     fn log_number(&self, log: &str) -> Option<LogNumber>;
 

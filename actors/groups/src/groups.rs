@@ -267,7 +267,10 @@ impl Groups {
         request: GroupRequest,
     ) -> GroupResult<GroupResponse> {
         check_name(group)?;
-        self.wait_for_coordinator(coordinator_of(group)).await?;
+        let number = coordinator_of(group);
+        self.wait_for_coordinator(number).await?;
+        // A coordinator that was paused may not know yet that another one has taken over.
+        self.shared.logs.confirm_leader(number).await.map_err(GroupError::Unavailable)?;
         self.call(group, request).await
     }
 

@@ -169,6 +169,10 @@ impl GroupLogs for FakeLogs {
         .boxed()
     }
 
+    fn confirm_leader(&self, _: u32) -> BoxFuture<'_, Result<(), ApiError>> {
+        Box::pin(std::future::ready(Ok(())))
+    }
+
     fn check_leader(&self, _: u32) -> Result<(), ApiError> {
         match self.log.leader.borrow().0 {
             Leader::Node(node) if node != self.node => Err(moved()),

@@ -5,6 +5,7 @@
 //!                               ├─ replica      Raft group that replicates the configuration table
 //!                               ├─ controller   decides about epochs while this node leads the group
 //!                               ├─ moves        brings partitions from and to other circles
+//!                               ├─ leases       confirms that this node still leads its partitions
 //!                               ├─ roles        tells the partitions of this node what the table says
 //!                               └─ reports      sends their reports to the controller
 //! ```
@@ -12,20 +13,31 @@
 //! The protocol is that of `pyralog_ouroboros`. A circle is not stored anywhere: it follows from the
 //! placements in the directory, and its number from its stores.
 
+mod admission;
 mod assignments;
 mod circle;
 mod controller;
 mod hand_over;
 mod leaders;
+mod leases;
 mod links;
 mod moves;
+mod obstacles;
+mod rebuild;
 mod reports;
+mod restore;
+mod restore_file;
 mod table;
+mod watchdog;
 
 pub(crate) use leaders::PartitionLeader;
 pub(crate) use links::link_endpoint;
+pub(crate) use obstacles::ReplicaObstacle;
+pub(crate) use rebuild::RebuildCause;
 pub(crate) use reports::Report;
+pub use restore_file::mark_restored;
 
+use crate::min_in_sync::min_in_sync;
 use crate::partition::PartitionMessage;
 use crate::registry::PartitionRegistry;
 use crate::replication::ReplicaEvent;
@@ -36,14 +48,14 @@ use links::{CIRCLE_SERVICE, CallKind, CircleTransport, StoreLinks, decode_call};
 use moves::MovesTask;
 use pyralog_behaviour::{ChildSpec, RestartIntensity, SupervisorSpec};
 use pyralog_cluster::{LinkService, Links, ServiceFuture};
-use pyralog_consensus::{ElectionTiming, RaftReplicaArguments, RaftRole, replica_child};
+use pyralog_consensus::{ElectionTiming, RaftReplicaArguments, replica_child};
 use pyralog_directory::Directory;
 use pyralog_disk::{HealthLatch, RaftLogError, RaftLogs};
 use pyralog_env::{Clock, Disk, MonotonicTime};
 use pyralog_model::{BootNumber, LeaderEpoch, NodeNumber, PartitionId, StoreId};
 use pyralog_ouroboros::{
     Assignment, CatchUp, CircleNumber, ConfigurationTable, MemberEvent, MemberIncarnation,
-    PartitionPlacement,
+    PartitionPlacement, PartitionRow,
 };
 use pyralog_pharaoh::{DirectoryHub, Pharaoh};
 use ractor::ActorRef;
@@ -55,6 +67,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Duration;
 use table::{CircleMachine, TableChanges};
 use tokio::sync::{OnceCell, watch};
+use watchdog::WatchedTransport;
 
 /// How long a call with reports or orders may take.
 const CALL_TIMEOUT: Duration = Duration::from_millis(500);
@@ -98,6 +111,12 @@ struct SharedCircles {
     last_incarnation: AtomicU64,
     /// This node is about to stop.
     is_leaving: AtomicBool,
+    restore: restore::Restore,
+    rebuilds: rebuild::Rebuilds,
+    obstacles: Mutex<HashMap<PartitionId, ReplicaObstacle>>,
+    lease_renewed: watch::Sender<()>,
+    /// The disk hung at the last check.
+    did_disk_hang: AtomicBool,
 }
 
 /// The actor of a partition that has several copies.
@@ -130,6 +149,11 @@ impl Circles {
             others: OtherCircles::default(),
             last_incarnation: AtomicU64::new(0),
             is_leaving: AtomicBool::new(false),
+            restore: restore::Restore::default(),
+            rebuilds: rebuild::Rebuilds::default(),
+            obstacles: Mutex::default(),
+            lease_renewed: watch::Sender::new(()),
+            did_disk_hang: AtomicBool::new(false),
             arguments,
         }));
         circles.0.arguments.links.serve(CIRCLE_SERVICE, Arc::new(CircleService(circles.clone())));
@@ -157,12 +181,13 @@ impl Circles {
     fn child_of(&self, circle: Arc<Circle>, logs: RaftLogs) -> ChildSpec {
         let CirclesArguments { clock, health, timing, .. } = self.0.arguments.clone();
         let (latest, number) = (circle.table.clone(), circle.number);
+        let transport = CircleTransport { links: self.0.links.clone(), circle: number };
         let replica = replica_child(RaftReplicaArguments {
             group: circle.group.clone(),
             me: circle.me(),
             logs,
             state_machine: Arc::new(move || Box::new(CircleMachine::new(latest.clone()))),
-            transport: Arc::new(CircleTransport { links: self.0.links.clone(), circle: number }),
+            transport: Arc::new(WatchedTransport { circles: self.clone(), transport }),
             timing,
             initial_state: Arc::new(|| Ok(None)),
             clock,
@@ -186,7 +211,11 @@ impl Circles {
             let (circles, circle) = (circles.clone(), Arc::clone(&of_task));
             Ok(MovesTask { circles, circle, vitals: context.vitals() }.run())
         });
-        let children = vec![replica, controller, moves, roles, reports];
+        let (circles, of_task) = (self.clone(), Arc::clone(&circle));
+        let leases = ChildSpec::task("leases", "leases", move |_| {
+            Ok(circles.clone().renew_leases(Arc::clone(&of_task)))
+        });
+        let children = vec![replica, controller, moves, leases, roles, reports];
         ChildSpec::supervisor(format!("{:016x}", number.0), move |_| {
             SupervisorSpec::one_for_one(children.clone()).intensity(RestartIntensity::unlimited())
         })
@@ -260,20 +289,6 @@ impl Circles {
         self.acting_circle(partition).is_some_and(|circle| circle.table.read(has_booted))
     }
 
-    /// True if an epoch has begun in which this store has no part. It then need not keep its copy.
-    pub(crate) fn go_on_without_this_store(&self, partition: PartitionId) -> bool {
-        let first_generation = first_generation(&self.hub().directory(), partition);
-        self.acting_circle(partition).is_some_and(|circle| {
-            let is_left_out = |table: &ConfigurationTable| {
-                let row = table.row(partition).filter(|row| row.left.is_none() && !row.is_sealing);
-                let row = row.filter(|row| row.generation >= first_generation);
-                let is_known = table.has_booted(self.0.store, self.boot());
-                is_known && row.is_some_and(|row| !row.is_eligible(self.0.store))
-            };
-            circle.table.read(is_left_out)
-        })
-    }
-
     /// Sends the roles that have changed.
     fn assign_changed(&self, circle: &Circle) {
         let members = self.members();
@@ -304,8 +319,14 @@ impl Circles {
             })
         };
         let latest = circles.values().filter_map(role).max_by_key(|(generation, ..)| *generation);
-        let (_, assignment, is_left, is_isolated) =
+        let (generation, assignment, is_left, is_isolated) =
             latest.unwrap_or((0, Assignment::Idle, false, false));
+        let is_outdated = |row: &PartitionRow| row.generation < generation && row.left.is_none();
+        for circle in circles.values() {
+            if circle.table.read(|table| table.row(id).is_some_and(is_outdated)) {
+                circle.leases.add_moved_on(id);
+            }
+        }
         // The actor may have heard this last from another circle.
         let _ = member.actor.cast(PartitionMessage::Replicate(ReplicaEvent::Isolated(is_isolated)));
         if is_left {
@@ -370,34 +391,6 @@ impl Circles {
         answer.is_ok_and(|answer| answer == [1])
     }
 
-    /// Learns which votes and entries another store knows. Returns false if it does not answer.
-    async fn learn_from(&self, circle: &Circle, store: StoreId) -> bool {
-        let call = (CallKind::Knowledge, &[][..]);
-        let answer = self.0.links.call(store, circle.number, call, CALL_TIMEOUT).await;
-        let Some(known) = answer.ok().and_then(|answer| postcard::from_bytes(&answer).ok()) else {
-            return false;
-        };
-        circle.group.learn(known, CALL_TIMEOUT).await;
-        true
-    }
-
-    /// True if this store has records of partitions that the directory gives to the circle.
-    fn has_records(&self, circle: &Circle) -> bool {
-        let (directory, store) = (self.hub().directory(), self.registry().store());
-        let partitions = store.map(|store| (store.partition_ids(), store));
-        partitions.is_some_and(|(ids, store)| {
-            // A partition that is still moving here was not in the circle yet.
-            let has_arrived = |id: PartitionId| earlier_stores_of(&directory, id).is_empty();
-            let of_circle = |id: &PartitionId| {
-                CircleNumber::of(&stores_of(&directory, *id)) == circle.number && has_arrived(*id)
-            };
-            let has_records = |id: PartitionId| {
-                store.partition(id).is_none_or(|log| log.last_epoch() > LeaderEpoch(0))
-            };
-            ids.into_iter().filter(of_circle).any(has_records)
-        })
-    }
-
     async fn send_orders(&self, circle: &Circle, to: StoreId, orders: Vec<(PartitionId, CatchUp)>) {
         if to == self.0.store {
             return self.receive_orders(orders);
@@ -432,7 +425,7 @@ impl Circles {
         self.0.arguments.timing
     }
 
-    fn now(&self) -> MonotonicTime {
+    pub(crate) fn now(&self) -> MonotonicTime {
         self.0.arguments.clock.monotonic()
     }
 
@@ -443,8 +436,9 @@ impl Circles {
     }
 
     /// Identifies this run of the node.
-    fn boot(&self) -> BootNumber {
-        self.0.arguments.links.identity().get().boot
+    pub(crate) fn boot(&self) -> BootNumber {
+        let own = self.0.arguments.links.identity().get().boot;
+        BootNumber(own.0.saturating_add(self.restore_state().skipped_boots))
     }
 
     fn hub(&self) -> &DirectoryHub {
@@ -495,26 +489,14 @@ pub(crate) fn first_generation(directory: &Directory, partition: PartitionId) ->
     present.saturating_sub(u64::from(is_leaving))
 }
 
-/// The number of copies that commits can require. While further copies are being made, these do not
-/// count.
-pub(crate) fn complete_copies(directory: &Directory, partition: PartitionId) -> usize {
-    let copies = directory.placement(partition).map_or(0, |placement| placement.replicas.len());
-    let change = directory.partition_move(partition);
-    change.map_or(copies, |change| copies.min(change.from.len())).max(1)
-}
-
 fn stores_of_nodes(directory: &Directory, nodes: &[NodeNumber]) -> Vec<StoreId> {
     nodes.iter().filter_map(|node| Some(directory.node(*node)?.store)).collect()
 }
 
 /// What the directory wants for a partition.
 fn partition_placement(directory: &Directory, partition: PartitionId) -> PartitionPlacement {
-    let settings = directory.log_by_number(partition.log).map(|log| &log.settings);
-    // More than there are copies would stop the partition.
     let preferred = stores_of(directory, partition);
-    let wanted = settings.map_or(1, |settings| usize::from(settings.min_in_sync_replicas));
-    let wanted = wanted.clamp(1, complete_copies(directory, partition));
-    let min_in_sync = u8::try_from(wanted).unwrap_or(u8::MAX);
+    let min_in_sync = u8::try_from(min_in_sync(directory, partition)).unwrap_or(u8::MAX);
     PartitionPlacement { preferred, min_in_sync }
 }
 
@@ -532,17 +514,16 @@ impl Circles {
     /// `None` if this node is not part of the circle, or the call is invalid.
     async fn answer(&self, call: &[u8]) -> Option<Vec<u8>> {
         let (number, kind, body) = decode_call(call)?;
-        let circle = self.circle(number)?;
+        let Some(circle) = self.circle(number) else {
+            return (kind == CallKind::Lease).then(|| leases::REFUSED.to_vec());
+        };
         match kind {
+            CallKind::Lease => self.grant_lease(&circle).or_else(|| Some(leases::REFUSED.to_vec())),
+            CallKind::Raft if self.disk_hang().is_some() => None,
             CallKind::Raft => Some(circle.group.receive(body.to_vec()).await),
             CallKind::Propose => Some(circle.receive_proposal(body).await),
             CallKind::Leaders => self.answer_leaders(&circle, body).await,
-            CallKind::Knowledge => {
-                let state = circle.group.state();
-                // The replica has not read its file yet.
-                let is_known = state.role != RaftRole::Away;
-                is_known.then(|| postcard::to_stdvec(&state.knowledge).ok()).flatten()
-            }
+            CallKind::Knowledge => self.answer_knowledge(&circle),
             CallKind::Reports => {
                 let reports = postcard::from_bytes::<Vec<MemberReport>>(body).ok()?;
                 Some(vec![u8::from(circle.receive_reports(reports))])

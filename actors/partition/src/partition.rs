@@ -140,6 +140,7 @@ impl Actor for Partition {
                 epoch: LeaderEpoch(opened.last_epoch.0 + 1),
                 durable: Arc::new(HighWatermark::new(opened.end)),
                 committed: None,
+                in_sync: 1,
             });
             server.register();
             None

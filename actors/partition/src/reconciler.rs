@@ -4,9 +4,11 @@
 //! It waits until the directory lists this node and the node may serve. A data directory that was
 //! restored from a backup must not accept records that the cluster refuses later.
 //!
-//! It removes files only of *deleted* logs: their numbers are below the directory's next number,
+//! It removes the replicas that have moved away or must be rebuilt, and the files of *deleted* logs: their numbers are below the directory's next number,
 //! and the directory does not list them. If the store has a number that the directory never gave
 //! out, the directory is older than the data, or another one. Then nothing is started or removed.
+
+mod rebuilding;
 
 use crate::circles::{Circles, earlier_stores_of, first_generation, is_replicated, stores_of};
 use crate::partition::{Partition, PartitionArguments};
@@ -14,11 +16,12 @@ use crate::registry::PartitionRegistry;
 use crate::replication::ReplicaLinks;
 use crate::services::PartitionServices;
 use crate::store::StoreHandle;
+use futures::{StreamExt, stream};
 use pyralog_behaviour::{
     ActorSnapshot, ChildSpec, Observe, StartChildError, SupervisorMessage, Vitals,
 };
 use pyralog_directory::Directory;
-use pyralog_model::{LogName, LogNumber, NodeNumber, PartitionId, StoreId};
+use pyralog_model::{BootNumber, LogName, LogNumber, NodeNumber, PartitionId, StoreId};
 use pyralog_ouroboros::CircleNumber;
 use pyralog_pharaoh::{DirectoryCopyState, DirectoryHub};
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort, call_t};
@@ -31,14 +34,18 @@ use tokio::task::JoinHandle;
 const START_TIMEOUT_MS: u64 = 30_000;
 /// The wait before partitions that could not be started are tried again.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+/// Partitions that start at the same time. They share the syncs of the store.
+const CONCURRENT_STARTS: usize = 128;
 /// After so many failures in a row a partition is not restarted any more.
 const QUARANTINE_AFTER: u32 = 20;
 
 /// The messages of the reconciler.
 #[derive(RactorMessage)]
 pub enum ReconcilerMessage {
-    /// The directory has changed, or partitions are to be tried again.
+    /// The directory has changed, or a replica must be rebuilt.
     Reconcile,
+    /// Partitions that wait are to be tried again.
+    Retry,
     /// Returns a snapshot for operators.
     Observe(RpcReplyPort<ActorSnapshot>),
 }
@@ -89,6 +96,9 @@ pub struct ReconcilerState {
     arguments: ReconcilerArguments,
     running: BTreeMap<PartitionId, CopyKind>,
     running_circles: BTreeSet<CircleNumber>,
+    /// The boot number with which the running replicas were started.
+    boot: Option<BootNumber>,
+    is_retry_due: bool,
     watcher: JoinHandle<()>,
 }
 
@@ -102,23 +112,18 @@ impl Actor for Reconciler {
         myself: ActorRef<ReconcilerMessage>,
         arguments: ReconcilerArguments,
     ) -> Result<ReconcilerState, ActorProcessingErr> {
-        let mut changes = arguments.hub.watch();
         let this = myself.clone();
         arguments.registry.set_store(arguments.store.clone());
         if let Some(ids) = arguments.services.ids.clone() {
             arguments.store.follow_cluster_time(Box::new(move || ids.time()));
         }
-        let watcher = tokio::spawn(async move {
-            while changes.changed().await.is_ok() {
-                if myself.cast(ReconcilerMessage::Reconcile).is_err() {
-                    return;
-                }
-            }
-        });
+        let watcher = tokio::spawn(watch_changes(arguments.clone(), myself));
         let mut state = ReconcilerState {
             arguments,
             running: BTreeMap::new(),
             running_circles: BTreeSet::new(),
+            boot: None,
+            is_retry_due: false,
             watcher,
         };
         state.reconcile(&this).await?;
@@ -134,6 +139,10 @@ impl Actor for Reconciler {
         state.arguments.vitals.handled();
         match message {
             ReconcilerMessage::Reconcile => state.reconcile(&myself).await?,
+            ReconcilerMessage::Retry => {
+                state.is_retry_due = false;
+                state.reconcile(&myself).await?;
+            }
             ReconcilerMessage::Observe(reply) => {
                 let vitals = &state.arguments.vitals;
                 vitals.set_detail("partitions", state.running.len().to_string());
@@ -141,6 +150,30 @@ impl Actor for Reconciler {
             }
         }
         Ok(())
+    }
+}
+
+/// Wakes the reconciler when the directory changes, or a replica must be rebuilt.
+fn watch_changes(
+    arguments: ReconcilerArguments,
+    reconciler: ActorRef<ReconcilerMessage>,
+) -> impl Future<Output = ()> {
+    let (mut directories, mut findings) = (arguments.hub.watch(), arguments.store.watch_findings());
+    async move {
+        let rebuilds_changed = async || match &arguments.replication {
+            Some(replication) => replication.circles.rebuilds_changed().await,
+            None => std::future::pending().await,
+        };
+        loop {
+            let goes_on = tokio::select! {
+                changed = directories.changed() => changed.is_ok(),
+                Ok(()) = findings.changed() => true,
+                () = rebuilds_changed() => true,
+            };
+            if !goes_on || reconciler.cast(ReconcilerMessage::Reconcile).is_err() {
+                return;
+            }
+        }
     }
 }
 
@@ -163,7 +196,16 @@ impl ReconcilerState {
         for log in deleted {
             self.remove(log).await?;
         }
-        let mut waiting = 0;
+        let is_restoring = match self.check_restore().await? {
+            Ok(is_restoring) => is_restoring,
+            Err(error) => {
+                self.arguments.vitals.set_last_error(&error.to_string());
+                tracing::warn!(%error, "partitions are not started; retrying");
+                self.schedule_retry(myself);
+                return Ok(());
+            }
+        };
+        let (mut waiting, mut rebuilt, mut starting) = (0, BTreeSet::new(), Vec::new());
         let wanted = wanted_partitions(&directory, node);
         let is_wanted: BTreeSet<PartitionId> = wanted.iter().map(|wanted| wanted.id).collect();
         let running = self.running.keys().copied();
@@ -188,25 +230,41 @@ impl ReconcilerState {
             if running.is_some_and(|running| !wanted.can_continue(running)) {
                 self.stop(wanted.id).await?;
             }
-            // Only the next start of the node can open a damaged partition that has no other copy.
-            let mut is_damaged = self.arguments.store.damage(wanted.id).is_some();
-            if is_damaged && wanted.is_replicated {
-                is_damaged = !self.replace_damaged(wanted.id).await;
-                waiting += u32::from(is_damaged);
-            }
-            if !is_damaged && !self.running.contains_key(&wanted.id) && !self.start(wanted).await? {
-                waiting += 1;
+            let may_run = match self.rebuild_cause(&wanted) {
+                Some(cause) => {
+                    waiting += 1;
+                    let is_removed = self.rebuild(wanted.id, &cause).await?;
+                    rebuilt.extend(is_removed.then_some(wanted.id));
+                    cause.may_run() && !is_removed
+                }
+                // Only the next start of the node can open a damaged partition without other copies.
+                None => self.arguments.store.damage(wanted.id).is_none(),
+            };
+            if may_run && !self.running.contains_key(&wanted.id) {
+                starting.push(wanted);
             }
         }
+        self.forget_rebuilt(&rebuilt, myself).await;
+        waiting += self.start_all(starting).await?;
         if self.arguments.hub.state() == DirectoryCopyState::Following {
             self.delete_moved(&is_wanted).await;
         }
         self.arguments.registry.apply_settings(&directory);
         self.arguments.vitals.set_detail("partitions_waiting", waiting.to_string());
-        if waiting > 0 {
-            myself.send_after(RETRY_INTERVAL, || ReconcilerMessage::Reconcile);
+        if waiting > 0 || is_restoring {
+            self.schedule_retry(myself);
         }
         Ok(())
+    }
+
+    fn schedule_retry(&mut self, myself: &ActorRef<ReconcilerMessage>) {
+        if !std::mem::replace(&mut self.is_retry_due, true) {
+            myself.send_after(RETRY_INTERVAL, || ReconcilerMessage::Retry);
+        }
+    }
+
+    fn circles(&self) -> Option<Circles> {
+        self.arguments.replication.as_ref().map(|replication| replication.circles.clone())
     }
 
     /// This node's number. `None` if the directory does not list the node, or is not the one that
@@ -265,9 +323,25 @@ impl ReconcilerState {
         replication.is_none_or(|replication| replication.circles.is_ready_for(stores))
     }
 
-    /// Returns true if the partition runs.
-    async fn start(&mut self, wanted: WantedPartition) -> Result<bool, ActorProcessingErr> {
-        let WantedPartition { id, is_replicated, first_generation, .. } = wanted;
+    /// Returns the number of partitions that do not run afterwards.
+    async fn start_all(&mut self, wanted: Vec<WantedPartition>) -> Result<u32, ActorProcessingErr> {
+        let starts = wanted.into_iter().map(|wanted| async { (self.start(&wanted).await, wanted) });
+        let started: Vec<_> = stream::iter(starts).buffered(CONCURRENT_STARTS).collect().await;
+        let mut waiting = 0;
+        for (running, wanted) in started {
+            let running = running?;
+            self.running.extend(running.map(|running| (wanted.id, running)));
+            waiting += u32::from(!running.is_some_and(|running| wanted.can_continue(running)));
+        }
+        Ok(waiting)
+    }
+
+    /// Returns how the partition runs, if it does.
+    async fn start(
+        &self,
+        wanted: &WantedPartition,
+    ) -> Result<Option<CopyKind>, ActorProcessingErr> {
+        let WantedPartition { id, is_replicated, first_generation, .. } = *wanted;
         let log_name = wanted.log_name.clone();
         let ReconcilerArguments { hub, store_id, store, registry, services, replication, .. } =
             self.arguments.clone();
@@ -291,41 +365,17 @@ impl ReconcilerState {
         .quarantine_after(QUARANTINE_AFTER);
         let partitions = &self.arguments.partitions;
         match call_t!(partitions, SupervisorMessage::StartChild, START_TIMEOUT_MS, spec)? {
-            Ok(_) => {
-                self.running.insert(id, wanted.kind());
-                Ok(true)
-            }
+            Ok(_) => Ok(Some(wanted.kind())),
             Err(StartChildError::AlreadyExists(_)) => {
                 // It was started by a previous run of the reconciler, maybe in another role.
                 let replication = self.arguments.replication.as_ref();
                 let joined = replication.and_then(|some| some.circles.joined_generation(id));
-                let running = joined.map_or(CopyKind::Single, CopyKind::Replica);
-                self.running.insert(id, running);
-                Ok(wanted.can_continue(running))
+                Ok(Some(joined.map_or(CopyKind::Single, CopyKind::Replica)))
             }
             Err(error) => {
                 self.arguments.vitals.set_last_error(&error.to_string());
                 tracing::warn!(partition = %id, %error, "the partition is not started; retrying");
-                Ok(false)
-            }
-        }
-    }
-
-    /// Removes a damaged copy once the other copies go on without it, so that it can be made again. Until
-    /// then its store counts as one that has all committed records. Returns true if it is removed.
-    async fn replace_damaged(&self, id: PartitionId) -> bool {
-        let Some(replication) = &self.arguments.replication else { return false };
-        if !replication.circles.go_on_without_this_store(id) {
-            return false;
-        }
-        match self.arguments.store.delete_partition(id).await {
-            Ok(()) => {
-                tracing::warn!(partition = %id, "a damaged copy is removed, and copied again from the leader");
-                true
-            }
-            Err(error) => {
-                tracing::warn!(partition = %id, %error, "a damaged copy cannot be removed; retrying");
-                false
+                Ok(None)
             }
         }
     }

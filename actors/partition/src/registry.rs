@@ -39,6 +39,16 @@ impl PartitionRegistry {
         self.partitions.read().expect("no one panics holding the registry").get(&id).cloned()
     }
 
+    /// All partitions that this node serves.
+    pub(crate) fn all(&self) -> Vec<Arc<ServedPartition>> {
+        self.partitions
+            .read()
+            .expect("no one panics holding the registry")
+            .values()
+            .cloned()
+            .collect()
+    }
+
     pub(crate) fn set_store(&self, store: StoreHandle) {
         *self.store.write().expect("no one panics holding the store") = Some(store);
         self.version.send_modify(|version| *version += 1);

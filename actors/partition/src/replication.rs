@@ -32,6 +32,8 @@ pub struct ReplicaRecords {
     pub(crate) batches: Vec<ReplicaBatch>,
     /// The first offset that the sender keeps.
     pub(crate) log_start: Offset,
+    /// The sender has removed tombstones before this offset.
+    pub(crate) tombstones_removed_below: Offset,
     pub(crate) memory: Option<OwnedSemaphorePermit>,
 }
 

@@ -5,8 +5,9 @@ use crate::log_metadata::has_key_index;
 use crate::services::PartitionServices;
 use crate::store::{HighWatermark, StartRequest, StoreHandle};
 use pyralog_directory::{Directory, LogEntry};
-use pyralog_log::{PartitionGeneration, PartitionLog};
+use pyralog_log::{CommitterRequest, PartitionGeneration, PartitionLog};
 use pyralog_model::{ApiError, ErrorCode, LeaderEpoch, LogName, Offset};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
@@ -27,6 +28,8 @@ pub(crate) struct ServedPartition {
     pub(crate) appender: PartitionAppender,
     /// The end of the records that all copies have. `None` if there is only one copy.
     committed: Option<Arc<HighWatermark>>,
+    /// The number of copies in the chain of the current epoch.
+    in_sync: AtomicUsize,
     /// The last epoch with a label.
     epoch_label: Mutex<Option<(LeaderEpoch, u64)>>,
 }
@@ -42,6 +45,8 @@ pub(crate) struct LeaderState {
     pub(crate) durable: Arc<HighWatermark>,
     /// The end of the records that all copies have. `None` if there is only one copy.
     pub(crate) committed: Option<Arc<HighWatermark>>,
+    /// The number of copies in the chain.
+    pub(crate) in_sync: usize,
 }
 
 /// The log of a partition with several copies.
@@ -80,11 +85,41 @@ impl ServedPartition {
         services: PartitionServices,
         state: LeaderState,
     ) -> ServedPartition {
-        let LeaderState { opened, epoch, durable, committed } = state;
+        let LeaderState { opened, epoch, durable, committed, in_sync } = state;
         let (to_log, to_store) = (Arc::clone(&log), store.clone());
         let marks = (durable, committed.clone());
         let appender = PartitionAppender::new(to_log, to_store, (opened, epoch), services, marks);
-        ServedPartition { log_name, log, store, appender, committed, epoch_label: Mutex::default() }
+        let (in_sync, epoch_label) = (AtomicUsize::new(in_sync), Mutex::default());
+        ServedPartition { log_name, log, store, appender, committed, in_sync, epoch_label }
+    }
+
+    /// Goes on in the next epoch.
+    pub(crate) fn resume(&self, state: &LeaderState) {
+        self.in_sync.store(state.in_sync, Ordering::Release);
+        self.appender.resume(state.opened, state.epoch);
+    }
+
+    /// Refuses further appends, and waits until the other copies have the earlier ones. Does nothing
+    /// if there is no other copy in sync.
+    pub(crate) async fn drain(&self) {
+        let Some(committed) = self.committed.as_ref().filter(|_| self.in_sync() > 1) else {
+            return;
+        };
+        self.appender.pause().await;
+        self.appender.close();
+        if self.store.submit(CommitterRequest::Barrier).await.is_ok() {
+            committed.reaches(self.log.end()).await;
+        }
+    }
+
+    /// The number of copies in sync when the current epoch began.
+    pub(crate) fn in_sync(&self) -> usize {
+        self.in_sync.load(Ordering::Acquire)
+    }
+
+    /// True if a circle decides who leads the partition.
+    pub(crate) fn is_replicated(&self) -> bool {
+        self.committed.is_some()
     }
 
     /// Applies the present settings of the log.

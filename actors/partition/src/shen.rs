@@ -22,6 +22,7 @@ mod following;
 mod leadership;
 mod logs;
 mod placement;
+mod readiness;
 mod record_keys;
 mod records;
 mod recovery;

@@ -17,7 +17,7 @@ use pyralog_groups::GroupSettings;
 use pyralog_kafka::KafkaSettings;
 use pyralog_log::{LogOptions, SegmentCache};
 use pyralog_model::{BootNumber, ErrorCode, LogSettings, NodeName, StartToken};
-use pyralog_partition::{CleanupOptions, KeyIndexSettings, Shen, ShenSettings};
+use pyralog_partition::{CleanupOptions, KeyIndexSettings, ShenSettings, mark_restored};
 use pyralog_pharaoh::{NodeMembership, NodeStart};
 use pyralog_query::{ConfigRow, QuerySettings};
 use pyralog_trees::{LocalObeliskSettings, NodeArguments, NodeTree, PyramidArguments, start_node};
@@ -33,9 +33,6 @@ const PARTITIONS_PER_LOG_MAX: u32 = 10_000;
 /// Maximum number of partitions of a node. Each one needs an actor and a segment.
 const PARTITIONS_MAX: u32 = 20_000;
 
-/// How long `ready` waits for the partitions of the node.
-const PARTITIONS_TIMEOUT: Duration = Duration::from_secs(10);
-const IN_SYNC_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// Timeout for the first response of an Obelisk.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for the decision about a start when Obelisks respond. They may have to elect a leader
@@ -45,7 +42,7 @@ const DECISION_TIMEOUT: Duration = Duration::from_secs(8);
 /// How long a node that stops waits until its actors have handled their messages.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a node that stops waits until other nodes lead its partitions.
-const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(1);
+const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Everything that a node needs to start.
 pub struct NodeStartOptions<'a> {
@@ -91,6 +88,13 @@ pub struct RunningNode {
 impl RunningNode {
     /// Starts the supervision tree. Returns when all listeners accept connections.
     pub async fn start(options: NodeStartOptions<'_>) -> Result<RunningNode, Failure> {
+        if options.restored && options.settings.pyramid.is_some() {
+            let file = options.data_directory.path().join("pyramid").join("groups.redb");
+            mark_restored(&*options.disk, &file).map_err(|error| {
+                Failure::failed(format!("cannot record that the node was restored: {error}"))
+                    .help("check the disk of the data directory, and start again with --restored")
+            })?;
+        }
         let arguments = node_arguments(&options);
         let start = arguments.registration.clone();
         let tree = start_node(arguments).await.map_err(|error| {
@@ -172,16 +176,12 @@ impl RunningNode {
         self.tree.pharaoh.hub().allow_serving();
     }
 
-    /// Waits until the node serves all of its data.
+    /// Waits until the node serves all of its data, and its replicas are in sync.
     pub async fn wait_until_serving(&self) {
         match &self.tree.shen {
             Some(shen) => {
                 shen.wait_until_joined().await;
-                let serving = async {
-                    shen.wait_until_all_served().await;
-                    wait_until_in_sync(shen).await;
-                };
-                let _ = tokio::time::timeout(PARTITIONS_TIMEOUT, serving).await;
+                shen.wait_until_all_served().await;
             }
             None => {
                 let mut membership = self.tree.pharaoh.watch_membership();
@@ -252,19 +252,6 @@ impl RunningNode {
                 format!("the store failed while stopping: {cause}"),
             )),
         }
-    }
-}
-
-/// Waits until the copies on this node have all acknowledged records. Before that, it could not take
-/// over when the next node of a rolling restart stops.
-async fn wait_until_in_sync(shen: &Shen) {
-    let node = shen.node();
-    let is_in_sync = |partition| {
-        let copies = shen.partition_copies(partition);
-        copies.is_none_or(|copies| copies.nodes.len() < 2 || copies.in_sync.contains(&node))
-    };
-    while !shen.directory().partitions_of(node).all(|(partition, _)| is_in_sync(partition)) {
-        tokio::time::sleep(IN_SYNC_CHECK_INTERVAL).await;
     }
 }
 

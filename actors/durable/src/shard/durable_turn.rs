@@ -82,6 +82,8 @@ impl ActorTurn<'_> {
         operation: ShardOperation,
         history: &mut Option<ActorHistory>,
     ) -> Result<ShardResponse, TurnError> {
+        // A turn without a commit could otherwise answer from the state of a deposed leader.
+        self.context.log.confirm().await.map_err(TurnError::of_log)?;
         let history = match history {
             Some(history) => history,
             None => history.insert(self.activate().await?),

@@ -58,6 +58,11 @@ impl ShardLog {
         }
     }
 
+    /// Confirms that no other node has committed anything that this one lacks.
+    pub(super) async fn confirm(&self) -> Result<(), ApiError> {
+        self.shen.confirm(&self.leadership).await
+    }
+
     /// The values of the last records with this key, newest first.
     pub(super) async fn find(&self, key: &str, records_max: usize) -> Result<Vec<Bytes>, ApiError> {
         let find = FindKey {

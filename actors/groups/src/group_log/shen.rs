@@ -88,6 +88,14 @@ impl GroupLogs for ShenLogs {
         }
     }
 
+    fn confirm_leader(&self, partition: u32) -> BoxFuture<'_, Result<(), ApiError>> {
+        async move {
+            let Some(id) = self.partition_id(partition) else { return Ok(()) };
+            self.shen.confirm_leadership(id).await
+        }
+        .boxed()
+    }
+
     fn log_number(&self, log: &str) -> Option<LogNumber> {
         self.shen.log(log).map(|log| log.number)
     }

@@ -98,6 +98,7 @@ async fn find_offset(
     id: PartitionId,
     partition: &ListOffsetsPartition,
 ) -> Result<FoundOffset, i16> {
+    context.shen.confirm_leadership(id).await.map_err(|error| kafka_error(error.code))?;
     let watermarks = context.shen.watermarks(id).map_err(|error| kafka_error(error.code))?;
     check_leader_epoch(partition.leader_epoch, &watermarks)?;
     let leader_epoch = watermarks.epoch.0 as i32;

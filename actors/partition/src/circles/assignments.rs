@@ -26,7 +26,7 @@ pub(super) async fn assign_roles(
             circles.for_each_sealing(&circle, || ReplicaEvent::Member(MemberEvent::Retry));
         }
         // The other stores begin a new epoch after one timeout, and this node cannot know it.
-        if circle.group.is_isolated(timeout * 2) {
+        if circles.check_disk() || circle.group.is_isolated(timeout * 2) {
             isolated_at = Some(Instant::now());
         }
         // After a first message the newer commands of the table are still missing.

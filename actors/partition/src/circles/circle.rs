@@ -1,11 +1,14 @@
 //! What the tasks of one circle share.
 
+use super::leases::CircleLeases;
 use super::links::{CallKind, StoreLinks};
 use super::reports::{MemberReport, ReportQueue};
 use super::table::LatestTable;
 use pyralog_consensus::{RaftGroup, RaftGroupError, RaftGroupId, RaftGroupState, RaftMember};
+use pyralog_env::MonotonicTime;
 use pyralog_model::StoreId;
 use pyralog_ouroboros::{CircleNumber, TableCommand};
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -25,6 +28,11 @@ pub(super) struct Circle {
     pub(super) outbox: ReportQueue,
     /// Reports of all members, if this node leads.
     pub(super) inbox: ReportQueue,
+    pub(super) leases: CircleLeases,
+    /// Set if this process has found that the store had lost votes of the circle.
+    pub(super) has_lost_votes: OnceLock<()>,
+    /// When this process found that all stores were restored from backups.
+    pub(super) restored_together_at: OnceLock<MonotonicTime>,
     links: StoreLinks,
     /// This node has lost the other ones.
     is_isolated: AtomicBool,
@@ -35,11 +43,16 @@ impl Circle {
         let mut stores = stores.to_vec();
         stores.sort_unstable();
         let number = CircleNumber::of(&stores);
+        // The addresses of the members come from the directory.
+        let members = stores.iter().copied().map(member).collect();
         Circle {
             number,
+            leases: CircleLeases::new(&stores),
+            has_lost_votes: OnceLock::new(),
+            restored_together_at: OnceLock::new(),
             stores,
             store,
-            group: RaftGroup::new(RaftGroupId(number.0)),
+            group: RaftGroup::with_fixed_members(RaftGroupId(number.0), members),
             table: LatestTable::default(),
             outbox: ReportQueue::default(),
             inbox: ReportQueue::default(),
@@ -55,12 +68,6 @@ impl Circle {
 
     pub(super) fn is_isolated(&self) -> bool {
         self.is_isolated.load(Ordering::Acquire)
-    }
-
-    /// The members of the Raft group. All nodes make the same list, so several of them may found the
-    /// group. Addresses come from the directory.
-    pub(super) fn members(&self) -> Vec<RaftMember> {
-        self.stores.iter().copied().map(member).collect()
     }
 
     pub(super) fn me(&self) -> RaftMember {
@@ -130,6 +137,10 @@ impl Circle {
 
     /// Answers a proposal of another node: 1 and the answer to the command, or 0.
     pub(super) async fn receive_proposal(&self, command: &[u8]) -> Vec<u8> {
+        // A committed command that cannot be decoded stops the circle.
+        if TableCommand::decode(command).is_err() {
+            return vec![0];
+        }
         match self.group.propose(command.to_vec(), PROPOSAL_TIMEOUT).await {
             Ok(answer) => [&[1], &answer[..]].concat(),
             Err(_) => vec![0],

@@ -1,13 +1,11 @@
-//! Founds the Raft group of a circle, registers the start of this node in it, and runs the
-//! controller while this node leads.
+//! Registers the start of this node in a circle, and runs the controller while this node leads.
 
 use super::circle::leader_of;
 use super::{Circle, Circles, first_generation, partition_placement, stores_of};
 use futures::StreamExt;
-use futures::future::join_all;
 use futures::stream;
 use pyralog_behaviour::Vitals;
-use pyralog_consensus::{RaftGroupState, RaftRole, ReplicaAdmission};
+use pyralog_consensus::{RaftGroupState, RaftRole};
 use pyralog_directory::Directory;
 use pyralog_env::MonotonicTime;
 use pyralog_model::{LeaderEpoch, LogNumber, PartitionId, StoreId};
@@ -22,18 +20,24 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// The stores found the group one after the other, until one of them succeeds.
-const FOUNDING_INTERVAL: Duration = Duration::from_millis(300);
 /// New partitions that are proposed at the same time.
-const CONCURRENT_PROPOSALS: usize = 64;
+const CONCURRENT_PROPOSALS: usize = 1_024;
 /// Partitions in one `SealPartitions`.
 const SEALED_PARTITIONS_MAX: usize = 2_000;
+/// A partition whose row was lost skips this many epochs. Other stores may have used later epochs than
+/// this one knows.
+const LOST_EPOCHS_MAX: u32 = 100_000;
+/// A turn that takes this long is followed by a pause, so that the next one handles many reports.
+const LONG_TURN: Duration = Duration::from_millis(2);
 
 pub(super) struct ControllerTask {
     circles: Circles,
     circle: Arc<Circle>,
     vitals: Vitals,
-    started: Instant,
+    /// When this node last proposed its `Boot`.
+    registered_at: Option<Instant>,
+    /// The version of the table that operators see, and when the next one may be read.
+    described: Option<(u64, Instant)>,
     /// The last leader, if that was another store.
     last_leader: Option<StoreId>,
     /// The partitions that choose a leader, with the last one, and since when.
@@ -59,7 +63,8 @@ impl ControllerTask {
             circles,
             circle,
             vitals,
-            started: Instant::now(),
+            registered_at: None,
+            described: None,
             last_leader: None,
             stopped: None,
             active: None,
@@ -68,8 +73,7 @@ impl ControllerTask {
 
     /// Returns only errors.
     pub(super) async fn run(mut self) -> Result<(), ActorProcessingErr> {
-        self.learn_lost_state().await;
-        self.circle.group.admit(ReplicaAdmission::AllAnswered);
+        self.circles.admit(&self.circle, &self.vitals).await?;
         let mut raft = self.circle.group.watch();
         let mut versions = self.circle.table.watch();
         let mut directories = self.circles.hub().watch();
@@ -83,7 +87,6 @@ impl ControllerTask {
             let directory = Arc::clone(&directories.borrow_and_update());
             connections.iter_mut().for_each(watch::Receiver::mark_unchanged);
             self.vitals.handled();
-            self.found(&state).await;
             match state.ready {
                 true => self.control(state.term, &directory).await,
                 false => {
@@ -93,7 +96,7 @@ impl ControllerTask {
                         leader_of(&state).filter(|leader| *leader != self.circle.store);
                 }
             }
-            self.register_start(&state).await;
+            self.register_start(&state).await?;
             self.describe(&state);
             let connection_changed = futures::future::select_all(
                 connections.iter_mut().map(|connection| Box::pin(connection.changed())),
@@ -116,58 +119,39 @@ impl ControllerTask {
         }
     }
 
-    /// Asks the other stores which votes and entries they know, because this one may have lost some.
-    /// If it has records but nothing of the group, its file is lost, and it waits for all others.
-    /// Otherwise it only asks once: the cluster accepts each start of a data directory only once, so that
-    /// an old state is rare.
-    async fn learn_lost_state(&self) {
-        let mut raft = self.circle.group.watch();
-        let is_open =
-            |state: &RaftGroupState| state.pristine || state.last_index > 0 || state.term > 0;
-        // The handle has the sender, so this cannot fail.
-        let is_new = raft.wait_for(is_open).await.is_ok_and(|state| state.pristine);
-        let has_lost_file = is_new && self.circles.has_records(&self.circle);
-        let questions = self.circle.others().map(|store| async move {
-            while !self.circles.learn_from(&self.circle, store).await && has_lost_file {
-                self.vitals.set_state("waiting");
-                tokio::time::sleep(FOUNDING_INTERVAL).await;
-            }
-        });
-        join_all(questions).await;
-        self.vitals.set_state("running");
-    }
-
-    /// Founds the group if nothing is stored of it. It is safe if several stores do so, because they
-    /// name the same members.
-    async fn found(&self, state: &RaftGroupState) {
-        let Circle { stores, store, group, .. } = &*self.circle;
-        let rank = stores.iter().position(|other| other == store).unwrap_or(0);
-        let is_due = self.started.elapsed() >= FOUNDING_INTERVAL * rank as u32;
-        if state.pristine
-            && state.role != RaftRole::Away
-            && is_due
-            && let Err(error) = group.bootstrap(self.circle.members()).await
-        {
-            // Another store was faster, or the replica has not started yet.
-            tracing::debug!(circle = self.circle.number.0, %error, "the circle is not founded yet");
-        }
-    }
-
     /// Registers this start of the store. Until then it has no role.
-    async fn register_start(&self, state: &RaftGroupState) {
+    async fn register_start(&mut self, state: &RaftGroupState) -> Result<(), ActorProcessingErr> {
         let (store, boot) = (self.circle.store, self.circles.boot());
-        let is_known = self.circle.table.read(|table| table.has_booted(store, boot));
-        if is_known || state.leader.is_none() {
-            return;
+        let pause = self.circles.timing().heartbeat_interval;
+        let is_due = self.registered_at.is_none_or(|at| at.elapsed() >= pause);
+        match self.circle.table.read(|table| table.last_boot(store)) {
+            Some(known) if known > boot => self.circles.skip_boots(known).await?,
+            known if known == Some(boot) || state.leader.is_none() || !is_due => {}
+            _ => {
+                self.registered_at = Some(Instant::now());
+                if let Err(error) = self.circle.propose(&TableCommand::Boot { store, boot }).await {
+                    self.vitals.set_last_error(&error);
+                    tracing::debug!(%error, "the start of this node is not registered in its circle yet");
+                }
+            }
         }
-        if let Err(error) = self.circle.propose(&TableCommand::Boot { store, boot }).await {
-            self.vitals.set_last_error(&error);
-            tracing::debug!(%error, "the start of this node is not registered in its circle yet");
-        }
+        Ok(())
     }
 
     /// Shows the state of the circle, and logs how long partitions had no leader.
     fn describe(&mut self, state: &RaftGroupState) {
+        self.vitals.set_detail("leads", (state.role == RaftRole::Leader).to_string());
+        let version = self.circle.table.read(|table| table.version());
+        let began = Instant::now();
+        if self.described.is_some_and(|(known, next)| known == version || began < next) {
+            return;
+        }
+        self.describe_rows();
+        // With thousands of rows, this must not take the time that the controller needs.
+        self.described = Some((version, began + began.elapsed() * 20));
+    }
+
+    fn describe_rows(&mut self) {
         let leader = |row: &PartitionRow| row.chain.first().map(|member| member.store);
         let (rows, sealing) = self.circle.table.read(|table| {
             let rows: Vec<_> = table.rows().filter(|(_, row)| row.left.is_none()).collect();
@@ -193,7 +177,6 @@ impl ControllerTask {
         } else {
             self.stopped.get_or_insert_with(|| (Instant::now(), BTreeMap::new())).1.extend(sealing);
         }
-        self.vitals.set_detail("leads", (state.role == RaftRole::Leader).to_string());
     }
 
     async fn control(&mut self, term: u64, directory: &Arc<Directory>) {
@@ -205,25 +188,31 @@ impl ControllerTask {
                 term,
                 since: now,
                 resumed: MonotonicTime::default(),
-                controller: Controller::new(timeout),
+                controller: Controller::new(timeout).with_read_lease(self.circles.lease_time()),
                 lost: BTreeSet::new(),
                 directory_index: None,
             },
         };
-        self.observe_stores(&mut active, now);
         self.seal_reported(&mut active).await;
         if active.directory_index != Some(directory.last_index())
             && self.follow_directory(directory).await
         {
             active.directory_index = Some(directory.last_index());
         }
+        // After the reports were taken: a read lease counts from then.
+        let now = self.circles.now();
+        self.observe_stores(&mut active, now);
         let mut effects = Vec::new();
         self.circle.table.read(|table| {
             let placement = |partition| partition_placement(directory, partition);
             active.controller.decide(now, table, placement, &mut effects);
         });
         self.active = Some(active);
+        let took = self.circles.now().since(now);
         self.perform(effects).await;
+        if took >= LONG_TURN {
+            tokio::time::sleep((took * 2).min(timeout / 4)).await;
+        }
     }
 
     /// Tells the controller which stores can be reached.
@@ -291,8 +280,8 @@ impl ControllerTask {
         let next_log = directory.next_log_number();
         let node = directory.node_of_store(self.circle.store);
         let here = node.into_iter().flat_map(|node| directory.partitions_of(node.number));
-        // The other ones enter from their earlier nodes: see `moves`.
-        let new = here.filter(|(_, placement)| placement.generation == 1);
+        // A partition that moves enters from its earlier nodes: see `moves`.
+        let new = here.filter(|(id, _)| directory.partition_move(*id).is_none());
         let of_circle = new
             .filter(|(_, placement)| placement.replicas.len() > 1)
             .filter(|(id, _)| CircleNumber::of(&stores_of(directory, *id)) == self.circle.number);
@@ -304,12 +293,7 @@ impl ControllerTask {
             let deleted = logs.filter(|log| directory.log_by_number(*log).is_none());
             (missing, deleted.collect::<BTreeSet<LogNumber>>())
         });
-        let enter = missing.into_iter().map(|partition| TableCommand::Enter {
-            partition,
-            generation: 1,
-            epoch: self.circles.next_epoch(partition).unwrap_or(LeaderEpoch(1)),
-            eligible: self.circle.stores.clone(),
-        });
+        let enter = missing.into_iter().map(|partition| self.enter(directory, partition));
         let delete = deleted.into_iter().map(|log| TableCommand::Delete { log });
         let abandon: Vec<TableCommand> = self.circle.table.read(|table| {
             let rows = table.rows().filter(|(_, row)| row.left.is_none());
@@ -323,6 +307,16 @@ impl ControllerTask {
         });
         let commands: Vec<TableCommand> = enter.chain(delete).chain(abandon).collect();
         self.propose_all(commands).await
+    }
+
+    /// The command for a partition without a row. It is new, or all stores have lost the table.
+    fn enter(&self, directory: &Directory, partition: PartitionId) -> TableCommand {
+        let generation = first_generation(directory, partition);
+        let next = self.circles.next_epoch(partition).unwrap_or(LeaderEpoch(1));
+        let may_be_lost = generation > 1 || self.circle.has_lost_votes.get().is_some();
+        let skipped = if may_be_lost { LOST_EPOCHS_MAX } else { 0 };
+        let epoch = LeaderEpoch(next.0.saturating_add(skipped));
+        TableCommand::Enter { partition, generation, epoch, eligible: self.circle.stores.clone() }
     }
 
     /// Returns false if one of the commands may not be applied.

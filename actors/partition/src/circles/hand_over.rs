@@ -1,11 +1,13 @@
 //! Gives the partitions of this node to the other nodes before it stops.
 //!
 //! The node asks the controller of each circle for an epoch without itself. So clients get
-//! `NOT_LEADER_OR_FOLLOWER` and the new leader, instead of a broken connection and a timeout.
+//! `NOT_LEADER_OR_FOLLOWER` and the new leader, instead of a broken connection and a timeout. The next
+//! leader first copies the records that only this node has.
 
 use super::reports::{MemberReport, Report};
 use super::{Circle, Circles};
 use futures::future::join_all;
+use pyralog_model::ClusterBug;
 use pyralog_ouroboros::PartitionRow;
 use std::sync::Arc;
 use std::sync::PoisonError;
@@ -41,6 +43,13 @@ impl Circles {
                 tracing::warn!("other nodes have not taken over all partitions; stopping anyway");
             }
         }
+        let drained = self.registry().all().into_iter().map(|served| async move {
+            served.drain().await;
+        });
+        if !ClusterBug::CleanStopDropsRecords.is_planted() {
+            // A copy may be down.
+            let _ = tokio::time::timeout(self.timing().election_timeout, join_all(drained)).await;
+        }
     }
 
     /// Returns the number of partitions that other nodes go on with. A partition keeps this node if
@@ -54,7 +63,8 @@ impl Circles {
             let store = circle.store;
             let can_leave = |row: &PartitionRow| {
                 let others = row.chain.iter().filter(|member| member.store != store).count();
-                row.left.is_none() && row.is_eligible(store) && others * 2 > circle.stores.len()
+                let suffice = others * 2 > circle.stores.len() && others >= row.min_in_sync.into();
+                row.left.is_none() && row.is_eligible(store) && suffice
             };
             let reports: Vec<MemberReport> = circle.table.read(|table| {
                 let named = table.rows().filter(|(_, row)| can_leave(row));

@@ -37,12 +37,14 @@ pub(super) enum CallKind {
     Leaders = 4,
     /// Asks for the votes and entries of the Raft group that the other replica knows.
     Knowledge = 5,
+    /// Asks for a read lease.
+    Lease = 6,
 }
 
 impl CallKind {
     fn from_byte(byte: u8) -> Option<CallKind> {
-        use CallKind::{Knowledge, Leaders, Orders, Propose, Raft, Reports};
-        [Raft, Propose, Reports, Orders, Leaders, Knowledge]
+        use CallKind::{Knowledge, Leaders, Lease, Orders, Propose, Raft, Reports};
+        [Raft, Propose, Reports, Orders, Leaders, Knowledge, Lease]
             .into_iter()
             .find(|kind| *kind as u8 == byte)
     }

@@ -107,11 +107,14 @@ impl CircleMachine {
 
 impl StateMachine for CircleMachine {
     /// Answers with the error if the command is refused.
+    ///
+    /// # Panics
+    /// The command cannot be decoded. The replica then stops: without the command, its table would
+    /// differ from the others.
     fn apply(&mut self, command: &[u8]) -> Vec<u8> {
-        let command = match TableCommand::decode(command) {
-            Ok(command) => command,
-            Err(error) => return error.to_string().into_bytes(),
-        };
+        let command = TableCommand::decode(command).unwrap_or_else(|error| {
+            panic!("a circle has committed a command that this release cannot read ({error}); upgrade this node")
+        });
         let applied = self.table.apply(&command);
         self.latest.follow(&self.table, &command);
         applied.map_or_else(|error| error.to_string().into_bytes(), |_| APPLIED.to_vec())
@@ -133,6 +136,12 @@ impl StateMachine for CircleMachine {
 mod tests {
     use super::*;
     use pyralog_model::{BootNumber, LeaderEpoch, StoreId};
+
+    #[test]
+    #[should_panic(expected = "upgrade this node")]
+    fn an_unknown_command_stops_the_circle() {
+        CircleMachine::new(LatestTable::default()).apply(&[1, 200]);
+    }
 
     #[test]
     fn a_restarted_replica_does_not_bring_back_an_older_table() {

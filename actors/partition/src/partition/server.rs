@@ -60,7 +60,7 @@ impl PartitionServer {
         let epoch = state.epoch;
         let served = match &self.served {
             Some(served) => {
-                served.appender.resume(state.opened, epoch);
+                served.resume(&state);
                 Arc::clone(served)
             }
             None => {

@@ -251,16 +251,6 @@ impl PeerNode {
         }
     }
 
-    /// True if the node knows the leader of the partition, and is not the leader itself.
-    pub(crate) async fn knows_other_leader(&self, partition: PartitionId) -> bool {
-        match self.call(PeerRequest::Describe(vec![partition]), Vec::new()).await {
-            Ok((PeerResponse::Described(views), _)) => {
-                matches!(&views[..], [Err(error)] if error.code == ErrorCode::Elsewhere)
-            }
-            _ => false,
-        }
-    }
-
     pub(crate) async fn find_key(
         &self,
         log: LogNumber,

@@ -160,8 +160,9 @@ pub(super) async fn handle(shen: &Shen, request: PeerRequest, payload: Bytes) ->
         }
         PeerRequest::Describe(partitions) => {
             check_count(partitions.len())?;
-            let view = |id: &PartitionId| shen.partition(*id).map(Into::into);
-            Ok((PeerResponse::Described(partitions.iter().map(view).collect()), Vec::new()))
+            let views = shen.partitions(&partitions).await.into_iter();
+            let views = views.map(|view| view.map(Into::into));
+            Ok((PeerResponse::Described(views.collect()), Vec::new()))
         }
         PeerRequest::WaitForRecords(ends) => {
             check_count(ends.len())?;

@@ -6,7 +6,8 @@
 //!
 //! Integers are little-endian. The CRC covers the head; batches have checksums of their own. The head
 //! is encoded with postcard. It has the partition, the message, and for each batch the length and the
-//! Scarab id of the first record.
+//! Scarab id of the first record. If the sender has removed tombstones, the head ends with the offset
+//! after the last one. Earlier releases ignore these bytes.
 
 use super::{ReplicaMessage, ReplicaNotice, ReplicaRecords};
 use bytes::{Bytes, BytesMut};
@@ -82,6 +83,10 @@ impl ReplicaFrame {
         let head = Head { partition: self.partition, message, batches, log_start };
         let mut head =
             postcard::to_extend(&head, vec![0; HEADER_BYTES]).expect("a message can be encoded");
+        let removed_below = records.as_ref().map(|records| records.tombstones_removed_below);
+        if let Some(offset) = removed_below.filter(|offset| *offset > Offset::ZERO) {
+            head = postcard::to_extend(&offset, head).expect("an offset can be encoded");
+        }
         let head_bytes = u32::try_from(head.len() - HEADER_BYTES).expect("a message is short");
         let crc = crc32_iscsi(&head[HEADER_BYTES..]);
         head[0..4].copy_from_slice(&crc.to_le_bytes());
@@ -108,14 +113,22 @@ impl ReplicaFrame {
         if crc32_iscsi(&head) != crc {
             return Err(invalid("the checksum of the message is wrong"));
         }
-        let head = postcard::from_bytes::<Head>(&head);
-        let Head { partition, message, batches, log_start } =
-            head.map_err(|error| invalid(&error))?;
+        let head = postcard::take_from_bytes::<Head>(&head).map_err(|error| invalid(&error))?;
+        let (Head { partition, message, batches, log_start }, rest) = head;
+        let tombstones_removed_below = match rest {
+            [] => Offset::ZERO,
+            rest => postcard::from_bytes(rest).map_err(|error| invalid(&error))?,
+        };
         let batches = split_batches(batches, read_bytes(stream, batches_bytes).await?)?;
         let message = match message {
             HeadMessage::Member(message) => {
                 let message = MemberMessage::decode(&message).map_err(|error| invalid(&error))?;
-                let records = |()| ReplicaRecords { batches, log_start, memory: None };
+                let records = |()| ReplicaRecords {
+                    batches,
+                    log_start,
+                    tombstones_removed_below,
+                    memory: None,
+                };
                 ReplicaMessage::Member(message.map(records))
             }
             HeadMessage::Notice(notice) => ReplicaMessage::Notice(notice),

@@ -2,36 +2,33 @@
 
 mod disk_room;
 mod log_start;
+mod progress;
+mod reading;
 
 use super::{ReplicaLinks, ReplicaMessage, ReplicaNotice, ReplicaRecords};
-use crate::circles::{CircleMember, Circles, Report};
+use crate::circles::{CircleMember, Circles, RebuildCause, Report};
 use crate::partition::{PartitionMessage, PartitionServer};
 use crate::served_partition::LeaderState;
 use crate::store::{HighWatermark, StartRequest, StoreHandle};
 use pyralog_behaviour::Vitals;
 use pyralog_log::{
     CommitterRequest, CommitterResponse, FollowerPosition, LogError, PartitionGeneration,
-    PartitionLog, ReplicaBatch,
+    PartitionLog,
 };
-use pyralog_model::{Durability, LeaderEpoch, Offset, StoreId};
+use pyralog_model::{ClusterBug, Durability, LeaderEpoch, Offset, StoreId};
 use pyralog_ouroboros::{
     Assignment, CatchUp, Chunk, LogEnd, Member, MemberEffect, MemberEvent, MemberMessage, Ticket,
 };
 use ractor::{ActorProcessingErr, ActorRef};
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
-use tokio::time::Instant;
 
 /// Bytes that are on the way to the next copy of one partition. A single batch may be larger.
 const WINDOW_BYTES: u32 = 1 << 20;
-/// A learner that lacks no more records than this can join the chain. It gets the rest at once.
-const NEAR_RECORDS: u64 = 100;
-/// How long the last other copy may make no progress. Without it, a single disk would have the next
-/// records.
-const LAST_COPY_TIMEOUT: Duration = Duration::from_secs(10);
+/// A leader that needs this many election timeouts to end its epoch stops serving.
+const STOP_TIMEOUT_FACTOR: u32 = 4;
 
 /// An event for a [`Replica`].
 #[derive(Debug)]
@@ -49,7 +46,7 @@ pub enum ReplicaEvent {
     /// An attempt to store a new log start has ended.
     StartStored(Result<Offset, LogError>),
     /// Records for the next copy cannot be read.
-    ReadFailed { ticket: Ticket, error: String },
+    ReadFailed { ticket: Ticket, error: LogError },
     /// This node has lost the other nodes with copies, or has found them again.
     Isolated(bool),
     /// The partition has moved to other nodes.
@@ -94,20 +91,17 @@ pub(crate) struct Replica {
     /// The epoch in which this copy takes the writes.
     leads: Option<LeaderEpoch>,
     is_isolated: bool,
-    /// An append was refused. The partition is opened again later.
-    is_refused: bool,
+    /// Why an append was refused. The partition is opened again later.
+    refusal: Option<String>,
+    /// This copy has missed tombstones. It accepts no records, and waits to be rebuilt.
+    has_missed_tombstones: bool,
     disk_room: disk_room::DiskRoom,
     log_start: log_start::LogStart,
     /// Reads to be repeated at the next tick.
     failed_reads: Vec<Ticket>,
-    /// The copy for which this one waits, how far it has come, and since when.
-    waits_for: Option<((StoreId, Offset), Instant)>,
-    /// The end of the log at the last tick.
-    last_end: Offset,
+    progress: progress::Progress,
     /// An order of the controller. It can arrive before the epoch that it is for.
     order: Option<CatchUp>,
-    /// When the next tick is due.
-    tick_due: Option<Instant>,
     /// Why this copy does not follow any more.
     error: Option<&'static str>,
 }
@@ -131,14 +125,13 @@ impl Replica {
             chain: Vec::new(),
             leads: None,
             is_isolated: false,
-            is_refused: false,
+            refusal: None,
+            has_missed_tombstones: false,
             disk_room: disk_room::DiskRoom::default(),
             log_start: log_start::LogStart::new(log.bounds().0),
             failed_reads: Vec::new(),
-            waits_for: None,
-            last_end: opened.end,
+            progress: progress::Progress::new(opened.end),
             order: None,
-            tick_due: None,
             error: None,
             arguments,
         };
@@ -180,6 +173,9 @@ impl Replica {
         match event {
             ReplicaEvent::Member(event) => {
                 let mut order = None;
+                if matches!(&event, MemberEvent::Assigned(new) if new != self.member.assignment()) {
+                    self.progress.restart();
+                }
                 match &event {
                     MemberEvent::Assigned(Assignment::Active(configuration)) => {
                         self.epoch = configuration.epoch;
@@ -207,18 +203,14 @@ impl Replica {
                 self.look_for_room();
             }
             ReplicaEvent::AppendRefused { generation, error } => {
-                if generation == self.generation && !self.is_refused {
-                    self.is_refused = true;
-                    self.on_append_refused(&error);
+                if generation == self.generation && self.refusal.is_none() {
+                    self.on_append_refused(error);
                 }
             }
             ReplicaEvent::Notice { from, notice } => self.on_notice(from, notice),
             ReplicaEvent::MoveStart(request) => self.on_start_request(request),
             ReplicaEvent::StartStored(stored) => self.on_start_stored(stored),
-            ReplicaEvent::ReadFailed { ticket, error } => {
-                tracing::error!(partition = %self.arguments.log.id(), error, "records for the next copy cannot be read");
-                self.failed_reads.push(ticket);
-            }
+            ReplicaEvent::ReadFailed { ticket, error } => self.on_read_failed(ticket, &error),
             ReplicaEvent::Isolated(is_isolated) => self.isolate(is_isolated, server).await?,
             ReplicaEvent::LeftOut => self.end_service(server),
             ReplicaEvent::Tick => self.tick(server).await?,
@@ -227,71 +219,37 @@ impl Replica {
         if self.is_serving() && self.can_show_start() {
             server.register();
         }
+        self.publish_obstacle();
         self.schedule_tick();
         Ok(())
     }
 
     async fn tick(&mut self, server: &mut PartitionServer) -> Result<(), ActorProcessingErr> {
-        let interval = self.tick_interval();
-        if self.tick_due.take().is_some_and(|due| due.elapsed() >= interval / 2) {
-            // This process was paused, not the other copies.
-            self.waits_for = None;
+        if !self.begin_tick() {
+            return Ok(());
         }
         for ticket in std::mem::take(&mut self.failed_reads) {
             // The next copy begins a new session, and the read is repeated.
-            self.step(MemberEvent::Read { ticket, chunk: None }, server).await?;
+            self.step(MemberEvent::ReadFailed(ticket), server).await?;
         }
-        match self.is_refused {
+        match self.refusal.is_some() {
             true if self.can_reopen() => self.reopen(server).await?,
             true => {}
             false => self.step(MemberEvent::Retry, server).await?,
         }
         self.retry_start();
-        self.report_progress();
+        if self.report_progress() {
+            self.step(MemberEvent::ChangeSource, server).await?;
+        }
         Ok(())
     }
 
-    /// Ticks are needed only while this copy waits for another one.
-    fn schedule_tick(&mut self) {
-        let is_idle = self.member.is_settled()
-            && self.failed_reads.is_empty()
-            && !self.is_refused
-            && self.is_start_settled();
-        if !is_idle && self.tick_due.is_none() {
-            let interval = self.tick_interval();
-            self.tick_due = Some(Instant::now() + interval);
-            let tick = || PartitionMessage::Replicate(ReplicaEvent::Tick);
-            self.arguments.actor.send_after(interval, tick);
+    fn on_read_failed(&mut self, ticket: Ticket, error: &LogError) {
+        let ReplicaArguments { log, store, .. } = &self.arguments;
+        if !store.watch_findings().borrow().contains_key(&log.id()) {
+            tracing::error!(partition = %log.id(), %error, "records for the next copy cannot be read");
         }
-    }
-
-    fn tick_interval(&self) -> Duration {
-        self.arguments.circles.timing().election_timeout / 2
-    }
-
-    /// Tells the controller that this learner is near, or that another copy makes no progress.
-    fn report_progress(&mut self) {
-        // Writes wait until it has the rest. That takes less than a quarter of the time between ticks.
-        let end = self.arguments.log.end();
-        let received = end.0.saturating_sub(std::mem::replace(&mut self.last_end, end).0);
-        let near = NEAR_RECORDS.max(received / 4);
-        if self.member.learner_lag().is_some_and(|lag| lag <= near) {
-            self.offer_to_join();
-        }
-        let ReplicaArguments { log, circles, .. } = &self.arguments;
-        let lagging = self.member.lagging_member();
-        match (&self.waits_for, lagging) {
-            (Some((known, since)), Some(lagging)) if *known == lagging => {
-                let limit = match self.chain.len() {
-                    0..=2 => LAST_COPY_TIMEOUT,
-                    _ => circles.timing().election_timeout,
-                };
-                if since.elapsed() >= limit {
-                    circles.report(log.id(), Report::NeighbourStuck(lagging.0, self.epoch));
-                }
-            }
-            (_, lagging) => self.waits_for = lagging.map(|lagging| (lagging, Instant::now())),
-        }
+        self.failed_reads.push(ticket);
     }
 
     /// While this node cannot hear the others, they may choose another leader. So clients must not
@@ -318,7 +276,7 @@ impl Replica {
     async fn reopen(&mut self, server: &mut PartitionServer) -> Result<(), ActorProcessingErr> {
         self.end_service(server);
         self.open().await?;
-        self.is_refused = false;
+        self.refusal = None;
         self.leads = None;
         self.member = new_member(&self.arguments, self.committed.get());
         self.reset_durable();
@@ -327,16 +285,35 @@ impl Replica {
     }
 
     /// Begins a new generation of the log. All earlier requests are decided then.
-    async fn open(&mut self) -> Result<PartitionGeneration, ActorProcessingErr> {
-        let log = &self.arguments.log;
-        match self.submit(CommitterRequest::Open(Arc::clone(log))).await? {
-            CommitterResponse::Opened(opened) => {
-                self.generation = opened.generation;
-                self.position = FollowerPosition::at_end_of(log, opened.generation);
-                Ok(opened)
+    async fn open(&mut self) -> Result<(), ActorProcessingErr> {
+        let response = self.submit(CommitterRequest::Open(Arc::clone(&self.arguments.log))).await?;
+        self.on_opened(response)
+    }
+
+    /// Like `open`. If the disk takes long, another copy will lead, and clients must not wait here.
+    async fn open_or_end_service(
+        &mut self,
+        server: &mut PartitionServer,
+    ) -> Result<(), ActorProcessingErr> {
+        let ReplicaArguments { log, store, circles, .. } = &self.arguments;
+        let (store, request) = (store.clone(), CommitterRequest::Open(Arc::clone(log)));
+        let mut opening = std::pin::pin!(store.submit(request));
+        let limit = circles.timing().election_timeout * STOP_TIMEOUT_FACTOR;
+        let response = match tokio::time::timeout(limit, &mut opening).await {
+            Ok(response) => response,
+            Err(_) => {
+                self.end_service(server);
+                opening.await
             }
-            other => Err(unexpected(other)),
-        }
+        };
+        self.on_opened(response?)
+    }
+
+    fn on_opened(&mut self, response: CommitterResponse) -> Result<(), ActorProcessingErr> {
+        let CommitterResponse::Opened(opened) = response else { return Err(unexpected(response)) };
+        self.generation = opened.generation;
+        self.position = FollowerPosition::at_end_of(&self.arguments.log, opened.generation);
+        Ok(())
     }
 
     fn begin_service(&mut self, epoch: LeaderEpoch, server: &mut PartitionServer) {
@@ -348,6 +325,7 @@ impl Replica {
             epoch,
             durable: Arc::clone(&self.durable),
             committed: Some(Arc::clone(&self.committed)),
+            in_sync: self.chain.len(),
         });
     }
 
@@ -410,7 +388,7 @@ impl Replica {
                     served.appender.pause().await;
                 }
                 self.leads = None;
-                self.open().await?;
+                self.open_or_end_service(server).await?;
                 return Ok(Some(MemberEvent::Stopped(log_end(&self.arguments.log))));
             }
             MemberEffect::Lead { epoch } => {
@@ -439,8 +417,11 @@ impl Replica {
 
     /// Queues the records. Their durable end is reported through `durable`.
     async fn append(&mut self, chunk: Chunk<ReplicaRecords>) -> Result<(), ActorProcessingErr> {
-        let ReplicaRecords { batches, log_start, memory } = chunk.payload;
-        self.log_start.replicated.learn(log_start);
+        self.log_start.replicated.learn(chunk.payload.log_start);
+        if !self.check_tombstones(&chunk).await? {
+            return Ok(());
+        }
+        let ReplicaRecords { batches, memory, .. } = chunk.payload;
         let mut responses = Vec::new();
         for append in self.position.appends(batches)? {
             let slot = self.arguments.store.reserve(Durability::Fsync).await?;
@@ -459,6 +440,27 @@ impl Replica {
         Ok(())
     }
 
+    /// Returns false if the source has removed a tombstone that this copy has not received. This copy
+    /// may have the deleted key, and would keep it for good.
+    async fn check_tombstones(
+        &mut self,
+        chunk: &Chunk<ReplicaRecords>,
+    ) -> Result<bool, ActorProcessingErr> {
+        let ReplicaArguments { log, store, circles, .. } = &self.arguments;
+        let removed_below = chunk.payload.tombstones_removed_below;
+        if removed_below > chunk.first && removed_below > log.tombstones_removed_below() {
+            let has_records = log.bounds().0.max(chunk.payload.log_start) < chunk.first;
+            if has_records && !ClusterBug::DeletedKeyReturns.is_planted() {
+                self.has_missed_tombstones = true;
+                circles.request_rebuild(log.id(), RebuildCause::MissedTombstones);
+            } else {
+                // The source has removed the older records of these keys too.
+                store.raise_tombstones_removed_below(log, removed_below).await?;
+            }
+        }
+        Ok(!self.has_missed_tombstones)
+    }
+
     /// Removes the records from `end` on.
     async fn truncate(
         &mut self,
@@ -468,13 +470,18 @@ impl Replica {
         self.end_service(server);
         let (log, generation) = (Arc::clone(&self.arguments.log), self.generation);
         if end < log.end() {
+            let records = log.end().0 - end.0;
             let truncate = CommitterRequest::Truncate { partition: log.id(), generation, end };
             match self.submit(truncate).await? {
-                CommitterResponse::Truncated(_) => {}
+                CommitterResponse::Truncated(_) => tracing::warn!(
+                    partition = %log.id(),
+                    %end,
+                    records,
+                    epoch = %self.epoch,
+                    "truncated a copy: the leader does not have its last records"
+                ),
                 CommitterResponse::Refused(error) => {
-                    let error = error.to_string();
-                    self.is_refused = true;
-                    self.on_append_refused(&error);
+                    self.on_append_refused(error.to_string());
                     return Ok(None);
                 }
                 other => return Err(unexpected(other)),
@@ -488,76 +495,19 @@ impl Replica {
     /// This copy may have the only records of what was acknowledged, so it keeps them and takes part
     /// no further.
     fn fail(&mut self, reason: &'static str, server: &mut PartitionServer) {
-        let partition = self.arguments.log.id();
+        self.end_service(server);
+        let ReplicaArguments { log, circles, .. } = &self.arguments;
+        let partition = log.id();
+        if circles.was_recovered_after(partition, log.last_epoch()) {
+            return circles.request_rebuild(partition, RebuildCause::GivenUp);
+        }
         tracing::error!(
             %partition,
             reason,
-            "another copy lacks records that were acknowledged; was its data directory restored from a \
-             backup? This copy keeps its records and takes no part any more"
+            "another copy lacks records that were acknowledged; was its disk rolled back? This copy \
+             keeps its records and takes no part any more. See `pyralog status`"
         );
         self.error = Some(reason);
-        self.end_service(server);
-    }
-
-    /// Reads records for the next copy: at once if they are in memory and the next copy is not too
-    /// far behind.
-    fn read(
-        &self,
-        ticket: Ticket,
-        offsets: std::ops::Range<Offset>,
-        bytes_max: u32,
-    ) -> Option<MemberEvent<ReplicaRecords>> {
-        let ReplicaArguments { log, store, links, actor, .. } = &self.arguments;
-        let memory = links.try_reserve(ticket.follower(), bytes_max);
-        if memory.is_some() && log.is_in_memory_for_replica(offsets.start) {
-            match read_chunk(log, offsets.clone(), bytes_max) {
-                Ok(mut chunk) => {
-                    chunk.payload.memory = memory.map(|memory| shrink(memory, chunk.bytes));
-                    return Some(MemberEvent::Read { ticket, chunk: Some(chunk) });
-                }
-                Err(error) => {
-                    read_failed(actor, ticket, &error);
-                    return None;
-                }
-            }
-        }
-        let (log, store, links, actor) =
-            (Arc::clone(log), store.clone(), links.clone(), actor.clone());
-        tokio::spawn(async move {
-            let memory = match memory {
-                Some(memory) => memory,
-                None => links.reserve(ticket.follower(), bytes_max).await,
-            };
-            let read = store.run_read(move || read_chunk(&log, offsets, bytes_max)).await;
-            match read {
-                Ok(mut chunk) => {
-                    chunk.payload.memory = Some(shrink(memory, chunk.bytes));
-                    send(&actor, MemberEvent::Read { ticket, chunk: Some(chunk) });
-                }
-                Err(error) => read_failed(&actor, ticket, &error),
-            }
-        });
-        None
-    }
-
-    fn find_epoch_end(&self, ticket: Ticket, epoch: LeaderEpoch) {
-        let ReplicaArguments { log, store, actor, .. } = &self.arguments;
-        let (log, store, actor) = (Arc::clone(log), store.clone(), actor.clone());
-        let decided = self.log_start.replicated.decided();
-        tokio::spawn(async move {
-            let find = move || {
-                let found = log.epoch_end_for_replica(epoch)?;
-                // Afterwards, because the start may move meanwhile.
-                Ok((found, log.bounds().0.max(decided)))
-            };
-            match store.run_read(find).await {
-                Ok((found, log_start)) => {
-                    let found = found.map(|(epoch, end)| LogEnd { epoch, end });
-                    send(&actor, MemberEvent::EpochEnd { ticket, found, log_start });
-                }
-                Err(error) => fail(&actor, error),
-            }
-        });
     }
 
     async fn submit(
@@ -576,6 +526,7 @@ impl Drop for Replica {
         // The other copies go on without this one.
         circles.report(log.id(), Report::MustSeal(self.epoch));
         circles.leave(log.id(), actor);
+        circles.set_obstacle(log.id(), None);
         self.committed.end();
     }
 }
@@ -588,40 +539,6 @@ fn new_member(arguments: &ReplicaArguments, committed: Offset) -> Member {
 
 fn log_end(log: &PartitionLog) -> LogEnd {
     LogEnd { epoch: log.last_epoch(), end: log.end() }
-}
-
-/// Reads batches of one epoch for the next copy.
-fn read_chunk(
-    log: &PartitionLog,
-    offsets: std::ops::Range<Offset>,
-    bytes_max: u32,
-) -> Result<Chunk<ReplicaRecords>, LogError> {
-    let read = log.read_for_replica(offsets.start, bytes_max as usize)?;
-    let (mut epoch, mut next, mut bytes) = (None, offsets.start, 0);
-    let mut batches: Vec<ReplicaBatch> = Vec::with_capacity(read.batches.len());
-    let log_start = read.log_start;
-    for batch in read.batches {
-        let is_later_epoch = epoch.is_some() && batch.epoch().is_some() && batch.epoch() != epoch;
-        if batch.end() > offsets.end || is_later_epoch {
-            break;
-        }
-        epoch = epoch.or(batch.epoch());
-        next = batch.end();
-        bytes += batch.bytes().len();
-        batches.push(batch);
-    }
-    // Removed records have the epoch of the record after them.
-    let epoch = match epoch {
-        Some(epoch) => epoch,
-        None => {
-            let after = log.read_for_replica(next, 1)?;
-            let known = after.batches.first().and_then(ReplicaBatch::epoch);
-            known.unwrap_or_else(|| log.last_epoch())
-        }
-    };
-    let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
-    let payload = ReplicaRecords { batches, log_start, memory: None };
-    Ok(Chunk { epoch, first: offsets.start, next, bytes, payload })
 }
 
 /// Waits for all responses. Returns the first error.
@@ -655,27 +572,6 @@ fn report_durable(
             let _ = actor.cast(PartitionMessage::Replicate(event));
         }
     })
-}
-
-/// The actor may have ended.
-fn send(actor: &ActorRef<PartitionMessage>, event: MemberEvent<ReplicaRecords>) {
-    let _ = actor.cast(PartitionMessage::Replicate(ReplicaEvent::Member(event)));
-}
-
-fn read_failed(actor: &ActorRef<PartitionMessage>, ticket: Ticket, error: &LogError) {
-    let event = ReplicaEvent::ReadFailed { ticket, error: error.to_string() };
-    let _ = actor.cast(PartitionMessage::Replicate(event));
-}
-
-/// Returns the part of the reserved memory that is not needed.
-fn shrink(mut memory: OwnedSemaphorePermit, bytes: u32) -> OwnedSemaphorePermit {
-    drop(memory.split(memory.num_permits().saturating_sub(bytes as usize)));
-    memory
-}
-
-/// Makes the actor fail, so that its supervisor starts it again.
-fn fail(actor: &ActorRef<PartitionMessage>, error: LogError) {
-    let _ = actor.cast(PartitionMessage::Fail(error.to_string()));
 }
 
 fn unexpected(response: CommitterResponse) -> ActorProcessingErr {

@@ -131,9 +131,12 @@ impl Shen {
     ) -> Vec<Result<T, ApiError>> {
         let mut results: Vec<Option<Result<T, ApiError>>> = Vec::with_capacity(ids.len());
         let mut remote: BTreeMap<NodeNumber, Vec<usize>> = BTreeMap::new();
+        let began = self.read_start();
         for (index, id) in ids.iter().enumerate() {
             results.push(match self.host(*id) {
-                Ok(PartitionHost::Here(served)) => Some(Ok(of_served(&served))),
+                Ok(PartitionHost::Here(_)) => {
+                    Some(self.confirmed(*id, began).await.map(|served| of_served(&served)))
+                }
                 Ok(PartitionHost::Peer(node)) => {
                     remote.entry(node).or_default().push(index);
                     None

@@ -67,6 +67,10 @@ impl Shen {
         partitions: &[u32],
     ) -> Result<Vec<FoundRecord>, ApiError> {
         let store = self.registry.store().ok_or_else(|| ApiError::unavailable("the store"))?;
+        let began = self.read_start();
+        for partition in partitions {
+            self.confirmed(PartitionId::new(log.number.0, *partition), began).await?;
+        }
         let deadline = store.clock().monotonic() + find.timeout;
         loop {
             let lookups = self.lookups(log, find, partitions, deadline)?;

@@ -1,11 +1,11 @@
 //! The leader of a partition. With several copies it changes while the nodes run.
 
-use super::{PartitionCopies, Shen};
-use crate::circles::complete_copies;
+use super::Shen;
+use crate::min_in_sync::min_in_sync;
 use crate::registry::PartitionRegistry;
 use crate::served_partition::ServedPartition;
-use futures::future::join_all;
-use pyralog_model::{ApiError, ErrorCode, Offset, PartitionId};
+use pyralog_env::MonotonicTime;
+use pyralog_model::{ApiError, ClusterBug, ErrorCode, Offset, PartitionId};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -17,8 +17,10 @@ pub(super) const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 const REGISTRY_SETTLE_TIME: Duration = Duration::from_millis(10);
 /// How long a new leader may take until it knows all committed records.
 const LEADER_START_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long the other nodes with a copy may take to confirm that this node leads the partition.
-const CONFIRMATION_TIMEOUT: Duration = Duration::from_millis(300);
+/// How long a read waits for a lease. A copy that does not answer is left out sooner.
+const LEASE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How often a read that waits for a lease looks whether a new epoch has begun.
+const LEASE_CHECK_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The time in which this node leads a partition without interruption. When it is over, it stays
 /// over, also if this node leads the partition again later.
@@ -109,86 +111,92 @@ impl Shen {
         let _ = timeout(LEADER_START_TIMEOUT, served).await;
     }
 
-    /// Refuses records that must be on all copies while too few of these are in sync. Only the leader
-    /// checks this.
+    /// Refuses records that must be on all copies while too few of these are in sync. The chain of the
+    /// last epoch counts, so writes wait while the next one is prepared.
     ///
     /// # Errors
     /// `not-enough-replicas`.
-    pub(super) fn check_in_sync(&self, id: PartitionId) -> Result<(), ApiError> {
-        if !self.leads(id) {
+    pub(super) fn check_in_sync(&self, served: &ServedPartition) -> Result<(), ApiError> {
+        if !served.is_replicated() {
             return Ok(());
         }
-        let directory = self.hub.directory();
-        let wanted = directory.log_by_number(id.log).map(|log| log.settings.min_in_sync_replicas);
-        match wanted {
-            None | Some(..=1) => Ok(()),
-            Some(wanted) => {
-                let wanted = usize::from(wanted).min(complete_copies(&directory, id));
-                let copies = self.partition_copies(id);
-                copies.map_or(Ok(()), |copies| check_in_sync(&copies, wanted))
+        let (directory, id) = (self.hub.directory(), served.log.id());
+        let (in_sync, wanted) = (served.in_sync(), min_in_sync(&directory, id));
+        let refuses_move =
+            ClusterBug::MoveRefusesWrites.is_planted() && directory.partition_move(id).is_some();
+        if in_sync >= wanted && !refuses_move {
+            return Ok(());
+        }
+        let copies = directory.placement(id).map_or(0, |placement| placement.replicas.len());
+        let message = format!(
+            "{in_sync} of {copies} copies are in sync, and min.insync.replicas is {wanted}; nothing \
+             was stored. `pyralog status` names the missing copies"
+        );
+        Err(ApiError::new(ErrorCode::NotEnoughReplicas, message))
+    }
+
+    /// Confirms that this node has every record that was acknowledged with `acks=all` before the call.
+    /// A node that was paused or disconnected may not know yet that another one has taken over. Under
+    /// a lease this returns at once.
+    ///
+    /// # Errors
+    /// This node does not lead the partition, or the other copies do not confirm it.
+    pub async fn confirm_leadership(&self, id: PartitionId) -> Result<(), ApiError> {
+        self.confirmed(id, self.read_start()).await.map(drop)
+    }
+
+    /// Like `confirm_leadership`, for what was derived from the records under this leadership.
+    ///
+    /// # Errors
+    /// `elsewhere` if it is over.
+    pub async fn confirm(&self, leadership: &Leadership) -> Result<(), ApiError> {
+        self.confirm_leadership(leadership.id).await?;
+        leadership.served().map(drop)
+    }
+
+    /// The time at which a read begins.
+    pub(crate) fn read_start(&self) -> MonotonicTime {
+        self.circles.as_ref().map(|circles| circles.now()).unwrap_or_default()
+    }
+
+    /// The partition, once it is certain to have all records that were acknowledged before `began`.
+    pub(crate) async fn confirmed(
+        &self,
+        id: PartitionId,
+        began: MonotonicTime,
+    ) -> Result<Arc<ServedPartition>, ApiError> {
+        let mut renewals = None;
+        loop {
+            let served = self.served(id)?;
+            let circles = self.circles.as_ref().filter(|_| served.is_replicated());
+            let Some(circles) = circles.filter(|_| !ClusterBug::ReadsWithoutLease.is_planted())
+            else {
+                return Ok(served);
+            };
+            if circles.has_lease(id, served.appender.epoch(), began) {
+                return Ok(served);
             }
+            if circles.now().since(began) >= LEASE_TIMEOUT {
+                let message = "the other copies do not confirm that this node leads the partition";
+                return Err(ApiError::new(ErrorCode::Elsewhere, message));
+            }
+            let renewals = renewals.get_or_insert_with(|| circles.watch_leases());
+            let _ = timeout(LEASE_CHECK_INTERVAL, renewals.changed()).await;
         }
     }
 
     /// True if a record may have this offset, which is above the high watermark of this node. A
     /// client that is told otherwise gives up its position, and loses or repeats records.
     pub async fn may_have_offset(&self, id: PartitionId, offset: Offset) -> bool {
-        match self.served(id) {
-            Ok(served) => offset <= served.log.end() || !self.is_leader_confirmed(id).await,
-            Err(_) => true,
-        }
+        let is_stored = || self.served(id).ok().is_none_or(|served| offset <= served.log.end());
+        is_stored() || !self.is_leader_confirmed(id).await || is_stored()
     }
 
-    /// Asks all other nodes with a copy whether this node leads the partition. A node that was
-    /// paused or disconnected may not know yet that another one has taken over, and lacks its
-    /// records. False if a node does not answer.
+    /// True if [`confirm_leadership`](Shen::confirm_leadership) succeeds.
     pub async fn is_leader_confirmed(&self, id: PartitionId) -> bool {
-        let Some(copies) = self.partition_copies(id) else { return false };
-        let (here, down) = (self.node(), self.pyramids_down());
-        let others: Vec<_> = copies.nodes.into_iter().filter(|node| *node != here).collect();
-        if others.iter().any(|node| down.contains(node)) {
+        if ClusterBug::OutOfRangeNeedsAllNodes.is_planted() && !self.pyramids_down().is_empty() {
             return false;
         }
-        let confirmations = others.into_iter().map(|node| async move {
-            match self.peer(node) {
-                Ok(peer) => peer.knows_other_leader(id).await,
-                Err(_) => false,
-            }
-        });
-        let confirmations = timeout(CONFIRMATION_TIMEOUT, join_all(confirmations)).await;
-        confirmations.is_ok_and(|all| all.into_iter().all(|is_confirmed| is_confirmed))
-    }
-}
-
-fn check_in_sync(copies: &PartitionCopies, wanted: usize) -> Result<(), ApiError> {
-    let (in_sync, wanted) = (copies.in_sync.len(), wanted.min(copies.nodes.len()));
-    if in_sync >= wanted {
-        return Ok(());
-    }
-    let message = format!(
-        "{in_sync} of {} copies are in sync, and min.insync.replicas is {wanted}; nothing was \
-         stored",
-        copies.nodes.len()
-    );
-    Err(ApiError::new(ErrorCode::NotEnoughReplicas, message))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use pyralog_model::NodeNumber;
-
-    #[test]
-    fn too_few_copies_in_sync_are_refused() {
-        let nodes = |count| (1..=count).map(NodeNumber).collect::<Vec<_>>();
-        for (all, in_sync, wanted, is_accepted) in
-            [(3, 3, 3, true), (3, 2, 2, true), (3, 1, 2, false), (3, 0, 1, false), (1, 1, 2, true)]
-        {
-            let (nodes, in_sync) = (nodes(all), nodes(in_sync));
-            let copies = PartitionCopies { nodes, leader: None, epoch: None, in_sync };
-            let checked = check_in_sync(&copies, wanted).map_err(|error| error.code);
-            let expect = if is_accepted { Ok(()) } else { Err(ErrorCode::NotEnoughReplicas) };
-            assert_eq!(checked, expect, "{copies:?}");
-        }
+        self.confirm_leadership(id).await.is_ok()
     }
 }

@@ -132,7 +132,7 @@ impl Shen {
     ) -> Result<PendingAppend, ApiError> {
         let served = self.writable(served)?;
         let partition = served.log.id();
-        self.check_in_sync(partition)?;
+        self.check_in_sync(&served)?;
         if self.is_compacted(partition) {
             check_keys(&batches)?;
         }
@@ -181,7 +181,7 @@ impl Shen {
         self.wait_until_leader_serves(partition).await;
         let served = self.writable(self.served(partition)?)?;
         if waits_for_copies {
-            self.check_in_sync(partition)?;
+            self.check_in_sync(&served)?;
         }
         if self.is_compacted(partition) {
             check_keys_known(&batches, first_without_key)?;
@@ -340,7 +340,8 @@ async fn epoch_end_here(
 
 /// The state of partitions.
 impl Shen {
-    /// The offsets of a partition of this node.
+    /// The offsets of a partition of this node. They may be outdated if another node has just taken
+    /// over: see [`confirm_leadership`](Shen::confirm_leadership).
     pub fn watermarks(&self, partition: PartitionId) -> Result<Watermarks, ApiError> {
         Ok(self.served(partition)?.watermarks())
     }
@@ -353,14 +354,6 @@ impl Shen {
     /// Offsets and sizes of a partition of this node.
     pub fn partition(&self, partition: PartitionId) -> Result<PartitionView, ApiError> {
         Ok(PartitionView::of(&*self.served(partition)?))
-    }
-
-    /// Waits until this node serves all partitions that it has now, or has found them damaged.
-    pub async fn wait_until_all_served(&self) {
-        let directory = self.hub.directory();
-        for (partition, _) in directory.partitions_of(self.node()) {
-            self.wait_until_served(partition).await;
-        }
     }
 
     /// The sizes of this node's copy of a partition, if it has one.

@@ -193,6 +193,7 @@ impl Nodes {
             epoch: LeaderEpoch(opened.last_epoch.0 + 1),
             durable: Arc::new(HighWatermark::new(opened.end)),
             committed: None,
+            in_sync: 1,
         };
         let served = Arc::new(ServedPartition::new(name, log, store, services, state));
         shen.registry.insert(id, Arc::clone(&served));

@@ -395,14 +395,6 @@ impl StoreHandle {
         self.free_bytes().await.is_ok_and(|free| free >= ROOM_BYTES_MIN)
     }
 
-    /// Runs a read on a reader thread.
-    pub(crate) async fn run_read<T: Send + 'static>(
-        &self,
-        read: impl FnOnce() -> Result<T, LogError> + Send + 'static,
-    ) -> Result<T, LogError> {
-        self.run_on_reader(&self.reads, read).await
-    }
-
     /// Runs a read of one log on a reader thread. Damage that it meets becomes a finding.
     pub(crate) async fn read_log<T: Send + 'static>(
         &self,

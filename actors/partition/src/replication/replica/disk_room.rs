@@ -9,6 +9,7 @@
 //! that has left offers to join again when its disk has room.
 
 use super::{Replica, Report};
+use crate::circles::ReplicaObstacle;
 use crate::replication::ReplicaNotice;
 use pyralog_model::StoreId;
 use std::time::Duration;
@@ -31,8 +32,9 @@ pub(super) struct DiskRoom {
 
 impl Replica {
     /// An append of this follower was refused.
-    pub(super) fn on_append_refused(&mut self, error: &str) {
+    pub(super) fn on_append_refused(&mut self, error: String) {
         let now = Instant::now();
+        let error = self.refusal.insert(error).as_str();
         let last = self.disk_room.refused_at.replace(now);
         if last.is_some_and(|last| now - last < REFUSAL_PAUSE) {
             self.disk_room.reopen_at = Some(now + REOPEN_INTERVAL);
@@ -41,6 +43,14 @@ impl Replica {
         tracing::warn!(partition = %self.arguments.log.id(), error, "a copy cannot be written; retrying");
         self.disk_room.reopen_at = None;
         self.leave_chain();
+    }
+
+    /// The obstacle of a learner that does not offer to join, because its disk is full.
+    pub(super) fn lack_of_room(&self) -> Option<ReplicaObstacle> {
+        let waits = self.disk_room.refused_at.is_some()
+            && self.member.is_learner()
+            && self.arguments.store.gauges.is_disk_full();
+        waits.then(|| ReplicaObstacle::WriteRefused("the disk is full".to_owned()))
     }
 
     pub(super) fn can_reopen(&self) -> bool {
@@ -91,12 +101,14 @@ impl Replica {
         }
     }
 
-    /// Tells the controller that this learner lacks little, unless its disk is full or the node is
-    /// about to stop.
+    /// Tells the controller that this learner lacks little, unless its disk is full, the node is
+    /// about to stop, or the copy is about to be rebuilt.
     pub(super) fn offer_to_join(&self) {
         let (circles, partition) = (self.arguments.circles.clone(), self.arguments.log.id());
+        let cause = circles.rebuild_cause(partition);
+        let is_rebuilt = cause.is_some_and(|cause| circles.can_rebuild(partition, &cause));
         match self.disk_room.refused_at {
-            _ if circles.is_leaving() => {}
+            _ if circles.is_leaving() || is_rebuilt => {}
             None => circles.report(partition, Report::IsNear),
             Some(at) if at.elapsed() < REFUSAL_PAUSE => {}
             Some(_) => {

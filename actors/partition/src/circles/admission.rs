@@ -1,0 +1,163 @@
+//! Lets this store's Raft replica take part in a circle.
+//!
+//! The store first asks the others which votes and entries they know. Usually it asks once. If it may
+//! have lost some, it waits until every majority that it was part of has told them.
+
+use super::links::CallKind;
+use super::restore_file::Affected;
+use super::{CALL_TIMEOUT, Circle, Circles, stores_of};
+use futures::future::join_all;
+use pyralog_behaviour::Vitals;
+use pyralog_consensus::{GroupKnowledge, RaftRole, ReplicaAdmission};
+use pyralog_model::{ClusterBug, StoreId};
+use pyralog_ouroboros::CircleNumber;
+use ractor::ActorProcessingErr;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// After all stores were restored, a store says for this long that it was, so that each learns it.
+const RESTORED_TOGETHER_TIME: Duration = Duration::from_secs(60);
+
+/// What a store may have lost. It follows the knowledge in an answer; earlier releases omit it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum StoreLoss {
+    #[default]
+    Nothing,
+    Votes,
+    VotesAndRecords,
+}
+
+impl Circles {
+    /// Returns when the replica is admitted.
+    pub(super) async fn admit(
+        &self,
+        circle: &Circle,
+        vitals: &Vitals,
+    ) -> Result<(), ActorProcessingErr> {
+        let is_new = circle.group.watch().wait_for(|state| state.opened).await?.last_index == 0;
+        if circle.group.is_admitted() {
+            return Ok(());
+        }
+        let waits_for_all = ClusterBug::NewCircleWaitsForAll.is_planted()
+            && is_new
+            && self.has_replicated_records();
+        let answers = loop {
+            let answers = join_all(circle.others().map(|store| self.learn_from(circle, store)));
+            let answers: Vec<Option<StoreLoss>> = answers.await;
+            let may_vote = match self.loss_in(circle) {
+                StoreLoss::Nothing => !waits_for_all || !answers.contains(&None),
+                StoreLoss::Votes => knows_all_votes(&answers),
+                // The list of the affected partitions is needed below.
+                StoreLoss::VotesAndRecords => {
+                    knows_all_votes(&answers) && self.restore_state().partitions != Affected::All
+                }
+            };
+            if may_vote {
+                break answers;
+            }
+            vitals.set_state("waiting");
+            tokio::time::sleep(self.timing().election_timeout).await;
+        };
+        vitals.set_state("running");
+        let loss = self.loss_in(circle);
+        circle.group.admit(match loss {
+            _ if !answers.contains(&None) => ReplicaAdmission::AllAnswered,
+            StoreLoss::Nothing => ReplicaAdmission::NothingLost,
+            StoreLoss::Votes | StoreLoss::VotesAndRecords => ReplicaAdmission::SomeUnreachable,
+        });
+        if loss != StoreLoss::Nothing {
+            let is_restored =
+                |other: &Option<StoreLoss>| *other == Some(StoreLoss::VotesAndRecords);
+            let all_restored = is_restored(&Some(loss)) && answers.iter().all(is_restored);
+            self.end_loss_of_votes(circle, all_restored).await?;
+        }
+        Ok(())
+    }
+
+    /// If all stores were restored, none has more than its backup. Then the backups count.
+    async fn end_loss_of_votes(
+        &self,
+        circle: &Circle,
+        all_restored: bool,
+    ) -> Result<(), ActorProcessingErr> {
+        circle.has_lost_votes.get_or_init(|| ());
+        if all_restored {
+            tracing::warn!(
+                "all nodes with these replicas were restored; they go on from the backups"
+            );
+            circle.restored_together_at.get_or_init(|| self.now());
+        }
+        // From then on the Raft replica keeps what it has learned.
+        circle.group.watch().wait_for(|state| state.role != RaftRole::Away).await?;
+        let directory = self.hub().directory();
+        self.change_restore_state(|state| {
+            state.circles.remove_if(|number| *number == circle.number);
+            state.partitions.remove_if(|id| {
+                all_restored && CircleNumber::of(&stores_of(&directory, *id)) == circle.number
+            });
+        })
+        .await?;
+        self.0.rebuilds.notify();
+        Ok(())
+    }
+
+    /// What this store may have lost of a circle, and has not learned from the others yet.
+    pub(super) fn loss_in(&self, circle: &Circle) -> StoreLoss {
+        let state = self.restore_state();
+        match (state.circles.contains(&circle.number), state.partitions.is_empty()) {
+            (false, _) => StoreLoss::Nothing,
+            (true, true) => StoreLoss::Votes,
+            (true, false) => StoreLoss::VotesAndRecords,
+        }
+    }
+
+    /// Learns which votes and entries another store knows. `None` if it does not answer.
+    async fn learn_from(&self, circle: &Circle, store: StoreId) -> Option<StoreLoss> {
+        let call = (CallKind::Knowledge, &[][..]);
+        let answer = self.0.links.call(store, circle.number, call, CALL_TIMEOUT).await.ok()?;
+        let (known, loss) = postcard::take_from_bytes::<GroupKnowledge>(&answer).ok()?;
+        circle.group.learn(known, CALL_TIMEOUT).await;
+        Some(postcard::from_bytes(loss).unwrap_or_default())
+    }
+
+    /// The answer to the question of another store. `None` until the replica has read its file.
+    pub(super) fn answer_knowledge(&self, circle: &Circle) -> Option<Vec<u8>> {
+        let is_recent = |at: &_| self.now().since(*at) < RESTORED_TOGETHER_TIME;
+        let loss = match circle.restored_together_at.get().is_some_and(is_recent) {
+            true => StoreLoss::VotesAndRecords,
+            false => self.loss_in(circle),
+        };
+        let state = circle.group.state();
+        postcard::to_stdvec(&(state.knowledge, loss)).ok().filter(|_| state.opened)
+    }
+}
+
+/// True if the answers of the other stores tell all that anybody knows of this store's votes: every
+/// majority with this store contains one that has answered and has lost nothing, or all have answered.
+fn knows_all_votes(answers: &[Option<StoreLoss>]) -> bool {
+    let others_in_majority = answers.len().div_ceil(2);
+    let unreliable = answers.iter().filter(|loss| **loss != Some(StoreLoss::Nothing)).count();
+    unreliable < others_in_majority || !answers.contains(&None)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_store_without_its_votes_hears_from_every_majority() {
+        let (good, restored) = (Some(StoreLoss::Nothing), Some(StoreLoss::VotesAndRecords));
+        for (answers, expect) in [
+            (&[None][..], false),
+            (&[good], true),
+            (&[good, None], false),
+            (&[good, restored], true),
+            (&[good, good, None], true),
+            (&[good, restored, None], false),
+            (&[good, good, good, None], true),
+            (&[good, good, None, None], false),
+        ] {
+            assert_eq!(knows_all_votes(answers), expect, "{answers:?}");
+        }
+    }
+}

@@ -1,0 +1,153 @@
+//! A store that has lost data: it was restored from a backup, or its file of Raft groups is gone.
+//!
+//! The other stores believe that it has what it once acknowledged. So it must not act as if it had:
+//! - It votes in a circle only after enough other stores have told what they know (`admission.rs`).
+//! - Its replicas report no log, so none of them becomes the source of an epoch. Each is removed and
+//!   copied again when the others have gone on without it (`rebuild.rs`).
+
+use super::restore_file::{Affected, RestoreState, SKIPPED_BOOTS};
+use super::{Circles, earlier_stores_of, is_replicated, stores_of};
+use pyralog_directory::Directory;
+use pyralog_model::{BootNumber, ClusterBug, LeaderEpoch, PartitionId};
+use pyralog_ouroboros::CircleNumber;
+use pyralog_pharaoh::DirectoryCopyState;
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{PoisonError, RwLock, RwLockReadGuard};
+use tokio::sync::{Mutex, OnceCell};
+
+/// What this store may have lost.
+#[derive(Default)]
+pub(super) struct Restore {
+    state: RwLock<RestoreState>,
+    loaded: OnceCell<()>,
+    /// Held while the file is replaced.
+    writing: Mutex<()>,
+    /// This process knows that the data directory is an old one.
+    is_known: AtomicBool,
+}
+
+impl Circles {
+    /// Reads what this store may have lost, and forgets what no longer exists. Must succeed before a
+    /// circle or a replica starts. Returns true while something is not recovered.
+    ///
+    /// # Errors
+    /// The disk cannot be read or written.
+    pub(crate) async fn check_restore(&self) -> io::Result<bool> {
+        self.0.restore.loaded.get_or_try_init(|| self.load_restore_state()).await?;
+        if self.restore_state().is_pending() && self.hub().state() == DirectoryCopyState::Following
+        {
+            let directory = self.hub().directory();
+            let partitions = self.shared_partitions(&directory);
+            let stores = |id| [stores_of(&directory, id), earlier_stores_of(&directory, id)];
+            let circles = partitions.iter().flat_map(|id| stores(*id));
+            let circles =
+                circles.filter(|stores| stores.len() > 1 && stores.contains(&self.0.store));
+            let circles = circles.map(|stores| CircleNumber::of(&stores)).collect();
+            self.change_restore_state(|state| {
+                state.partitions.narrow(partitions);
+                state.circles.narrow(circles);
+            })
+            .await?;
+        }
+        Ok(self.restore_state().is_pending())
+    }
+
+    async fn load_restore_state(&self) -> io::Result<()> {
+        let (disk, file) = (self.0.arguments.disk.clone(), self.0.arguments.file.clone());
+        let read =
+            move || io::Result::Ok((RestoreState::read(&*disk, &file)?, disk.exists(&file)?));
+        let (state, has_groups_file) = tokio::task::spawn_blocking(read).await??;
+        self.0.restore.is_known.store(!state.partitions.is_empty(), Ordering::Release);
+        *self.0.restore.state.write().unwrap_or_else(PoisonError::into_inner) = state;
+        if !has_groups_file && self.has_replicated_records() {
+            tracing::warn!(
+                file = %self.0.arguments.file.display(),
+                "the file is missing; this node asks the other nodes for what it contained"
+            );
+            // The next start finds a new file, and could not tell.
+            self.change_restore_state(|state| state.circles = Affected::All).await?;
+        }
+        Ok(())
+    }
+
+    /// The partitions of this store of which other stores may have newer records.
+    fn shared_partitions(&self, directory: &Directory) -> BTreeSet<PartitionId> {
+        let Some(node) = directory.node_of_store(self.0.store) else { return BTreeSet::new() };
+        let leaving = directory.moves().filter(|(_, to)| to.earlier_nodes().contains(&node.number));
+        let here = directory.partitions_of(node.number).map(|(id, _)| id);
+        here.chain(leaving.map(|(id, _)| id)).filter(|id| self.is_shared(directory, *id)).collect()
+    }
+
+    fn is_shared(&self, directory: &Directory, id: PartitionId) -> bool {
+        is_replicated(directory, id) && earlier_stores_of(directory, id) != [self.0.store]
+    }
+
+    /// True if this store has records that it has received or written as part of a circle.
+    pub(super) fn has_replicated_records(&self) -> bool {
+        let (directory, Some(store)) = (self.hub().directory(), self.registry().store()) else {
+            return false;
+        };
+        let has_records =
+            |id| store.partition(id).is_none_or(|log| log.last_epoch() > LeaderEpoch(0));
+        let mut ids = store.partition_ids().into_iter();
+        ids.any(|id| self.is_shared(&directory, id) && has_records(id))
+    }
+
+    /// True if this store's replica may lack records that it has acknowledged.
+    pub(super) fn is_from_backup(&self, id: PartitionId) -> bool {
+        let is_affected = self.restore_state().partitions.contains(&id);
+        is_affected && self.is_shared(&self.hub().directory(), id)
+    }
+
+    /// A circle knows a later start of this store, so its data directory is an old one. Goes on above
+    /// that start, but only if the Obelisks have accepted this one: otherwise the other data
+    /// directory may still be in use.
+    pub(super) async fn skip_boots(&self, known: BootNumber) -> io::Result<()> {
+        let is_accepted = self.pharaoh().watch_membership().borrow().is_some();
+        if !is_accepted || ClusterBug::RestoredStoreNeverRejoins.is_planted() {
+            return Ok(());
+        }
+        let own = self.0.arguments.links.identity().get().boot;
+        let skipped_boots = known.0.saturating_sub(own.0).saturating_add(SKIPPED_BOOTS);
+        let is_news = !self.0.restore.is_known.load(Ordering::Acquire);
+        self.change_restore_state(|state| {
+            state.skipped_boots = state.skipped_boots.max(skipped_boots);
+            if is_news {
+                state.partitions = Affected::All;
+            }
+        })
+        .await?;
+        if !self.0.restore.is_known.swap(true, Ordering::AcqRel) {
+            tracing::warn!(
+                "the other nodes know a later start of this node, so its data directory is an old \
+                 one; its replicas are rebuilt"
+            );
+        }
+        self.0.rebuilds.notify();
+        Ok(())
+    }
+
+    pub(super) fn restore_state(&self) -> RwLockReadGuard<'_, RestoreState> {
+        self.0.restore.state.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The change takes effect when it is durable.
+    pub(super) async fn change_restore_state(
+        &self,
+        change: impl FnOnce(&mut RestoreState),
+    ) -> io::Result<()> {
+        let _one_at_a_time = self.0.restore.writing.lock().await;
+        let mut state = self.restore_state().clone();
+        change(&mut state);
+        if state == *self.restore_state() {
+            return Ok(());
+        }
+        let (disk, file) = (self.0.arguments.disk.clone(), self.0.arguments.file.clone());
+        let write = move || state.write(&*disk, &file).map(|()| state);
+        let state = tokio::task::spawn_blocking(write).await??;
+        *self.0.restore.state.write().unwrap_or_else(PoisonError::into_inner) = state;
+        Ok(())
+    }
+}

@@ -1,0 +1,135 @@
+//! Reads the own log for the replicas that follow this one.
+
+use super::{Replica, ReplicaArguments, ReplicaEvent};
+use crate::partition::PartitionMessage;
+use crate::replication::ReplicaRecords;
+use pyralog_log::{LogError, PartitionLog, ReplicaBatch};
+use pyralog_model::{LeaderEpoch, Offset};
+use pyralog_ouroboros::{Chunk, LogEnd, MemberEvent, Ticket};
+use ractor::ActorRef;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::OwnedSemaphorePermit;
+
+/// Tombstones stay for this long after a learner has read records. A learner that misses a tombstone
+/// must begin again, so a long copy would otherwise never end.
+const TOMBSTONE_HOLD: Duration = Duration::from_secs(30);
+
+impl Replica {
+    /// Reads records for the next copy: at once if they are in memory and the next copy is not too
+    /// far behind.
+    pub(super) fn read(
+        &self,
+        ticket: Ticket,
+        offsets: std::ops::Range<Offset>,
+        bytes_max: u32,
+    ) -> Option<MemberEvent<ReplicaRecords>> {
+        let ReplicaArguments { log, store, links, actor, .. } = &self.arguments;
+        if !self.chain.contains(&ticket.follower()) {
+            log.keep_tombstones_for(TOMBSTONE_HOLD);
+        }
+        let memory = links.try_reserve(ticket.follower(), bytes_max);
+        if memory.is_some() && log.is_in_memory_for_replica(offsets.start) {
+            match read_chunk(log, offsets.clone(), bytes_max) {
+                Ok(mut chunk) => {
+                    chunk.payload.memory = memory.map(|memory| shrink(memory, chunk.bytes));
+                    return Some(MemberEvent::Read { ticket, chunk: Some(chunk) });
+                }
+                Err(error) => {
+                    read_failed(actor, ticket, error);
+                    return None;
+                }
+            }
+        }
+        let (log, store, links, actor) =
+            (Arc::clone(log), store.clone(), links.clone(), actor.clone());
+        tokio::spawn(async move {
+            let memory = match memory {
+                Some(memory) => memory,
+                None => links.reserve(ticket.follower(), bytes_max).await,
+            };
+            let read =
+                store.read_log(&log, move |log| read_chunk(log, offsets.clone(), bytes_max)).await;
+            match read {
+                Ok(mut chunk) => {
+                    chunk.payload.memory = Some(shrink(memory, chunk.bytes));
+                    send(&actor, MemberEvent::Read { ticket, chunk: Some(chunk) });
+                }
+                Err(error) => read_failed(&actor, ticket, error),
+            }
+        });
+        None
+    }
+
+    pub(super) fn find_epoch_end(&self, ticket: Ticket, epoch: LeaderEpoch) {
+        let ReplicaArguments { log, store, actor, .. } = &self.arguments;
+        let (log, store, actor) = (Arc::clone(log), store.clone(), actor.clone());
+        let decided = self.log_start.replicated.decided();
+        tokio::spawn(async move {
+            let find = move |log: &PartitionLog| {
+                let found = log.epoch_end_for_replica(epoch)?;
+                // Afterwards, because the start may move meanwhile.
+                Ok((found, log.bounds().0.max(decided)))
+            };
+            match store.read_log(&log, find).await {
+                Ok((found, log_start)) => {
+                    let found = found.map(|(epoch, end)| LogEnd { epoch, end });
+                    send(&actor, MemberEvent::EpochEnd { ticket, found, log_start });
+                }
+                Err(error) => read_failed(&actor, ticket, error),
+            }
+        });
+    }
+}
+
+/// Reads batches of one epoch for the next copy.
+fn read_chunk(
+    log: &PartitionLog,
+    offsets: std::ops::Range<Offset>,
+    bytes_max: u32,
+) -> Result<Chunk<ReplicaRecords>, LogError> {
+    let read = log.read_for_replica(offsets.start, bytes_max as usize)?;
+    let (mut epoch, mut next, mut bytes) = (None, offsets.start, 0);
+    let mut batches: Vec<ReplicaBatch> = Vec::with_capacity(read.batches.len());
+    let log_start = read.log_start;
+    for batch in read.batches {
+        let is_later_epoch = epoch.is_some() && batch.epoch().is_some() && batch.epoch() != epoch;
+        if batch.end() > offsets.end || is_later_epoch {
+            break;
+        }
+        epoch = epoch.or(batch.epoch());
+        next = batch.end();
+        bytes += batch.bytes().len();
+        batches.push(batch);
+    }
+    // Removed records have the epoch of the record after them.
+    let epoch = match epoch {
+        Some(epoch) => epoch,
+        None => {
+            let after = log.read_for_replica(next, 1)?;
+            let known = after.batches.first().and_then(ReplicaBatch::epoch);
+            known.unwrap_or_else(|| log.last_epoch())
+        }
+    };
+    let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
+    // After the read, so that it covers every tombstone that the read has missed.
+    let tombstones_removed_below = log.tombstones_removed_below();
+    let payload = ReplicaRecords { batches, log_start, tombstones_removed_below, memory: None };
+    Ok(Chunk { epoch, first: offsets.start, next, bytes, payload })
+}
+
+/// The actor may have ended.
+fn send(actor: &ActorRef<PartitionMessage>, event: MemberEvent<ReplicaRecords>) {
+    let _ = actor.cast(PartitionMessage::Replicate(ReplicaEvent::Member(event)));
+}
+
+fn read_failed(actor: &ActorRef<PartitionMessage>, ticket: Ticket, error: LogError) {
+    let event = ReplicaEvent::ReadFailed { ticket, error };
+    let _ = actor.cast(PartitionMessage::Replicate(event));
+}
+
+/// Returns the part of the reserved memory that is not needed.
+fn shrink(mut memory: OwnedSemaphorePermit, bytes: u32) -> OwnedSemaphorePermit {
+    drop(memory.split(memory.num_permits().saturating_sub(bytes as usize)));
+    memory
+}
