@@ -12,17 +12,24 @@ import csv
 import json
 import statistics
 import subprocess
+import sys
 import tempfile
 import time
 from collections import defaultdict
+from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 
 from confluent_kafka import KafkaError, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
-from nodes import TIMEOUT_S, free_addresses, single_node, three_pyramids, wait_until
+from nodes import TIMEOUT_S, Node, free_addresses, single_node, three_pyramids, wait_until
 
 QUIET = {"log_level": 0}
 VALUE = bytes(1024)
+LOADS_WITH_COPIES: dict[str, dict[str, int]] = {
+    "1 producer": {},
+    "64 producers": {"connections": 64},
+    "batches": {"batch_bytes": 1 << 20, "in_flight": 4},
+}
 
 
 class Run:
@@ -215,24 +222,70 @@ def wait_in_sync(pyramids, log, copies, leader=None):
 
 def copies_part(run):
     """Records of 1 KiB with one and with three copies."""
-    loads = {
-        "1 producer": {},
-        "64 producers": {"connections": 64},
-        "batches": {"batch_bytes": 1 << 20, "in_flight": 4},
-    }
     with three_pyramids(run.binary, run.folder) as pyramids:
         for copies in [1, 3]:
             create_log(pyramids, f"copies{copies}", 1, copies)
-        for load, flags in loads.items():
+        for load, flags in LOADS_WITH_COPIES.items():
             for _ in run.rounds:
                 for copies in [1, 3]:
-                    name, log = f"{copies} copies, {load}", f"copies{copies}"
-                    try:
-                        run.produce(name, pyramids, log, 1024, **flags)
-                    except subprocess.CalledProcessError:
-                        # The load generator does not follow a change of the leader.
-                        run.note(name, failed_round=1)
-                        wait_in_sync(pyramids, log, copies, leader=pyramids[0].number())
+                    produce_with_copies(run, f"{copies} copies, {load}", pyramids, copies, flags)
+
+
+def produce_with_copies(
+    run: Run, name: str, pyramids: list[Node], copies: int, flags: dict[str, int]
+) -> None:
+    log = f"copies{copies}"
+    try:
+        run.produce(name, pyramids, log, 1024, **flags)
+    except subprocess.CalledProcessError:
+        # The load generator does not follow a change of the leader.
+        run.note(name, failed_round=1)
+        wait_in_sync(pyramids, log, copies, leader=pyramids[0].number())
+
+
+def earlier_copies_part(run: Run) -> None:
+    """Three copies with this program and with an earlier one. The load generator is the same."""
+    if not run.earlier:
+        raise SystemExit("the part 'earlier-copies' needs --earlier BINARY")
+    with ExitStack() as stack:
+        clusters = {}
+        for name, binary in [("earlier", run.earlier), ("now", run.binary)]:
+            folder = tempfile.mkdtemp(dir=run.folder)
+            clusters[name] = stack.enter_context(three_pyramids(binary, folder))
+            create_log(clusters[name], "copies3", 1, 3)
+        for load, flags in LOADS_WITH_COPIES.items():
+            for _ in run.rounds:
+                for name, pyramids in clusters.items():
+                    produce_with_copies(run, f"{load}, {name}", pyramids, 3, flags)
+
+
+@contextmanager
+def busy_processes(count: int) -> Iterator[None]:
+    spin = [sys.executable, "-c", "while True: pass"]
+    with ExitStack() as stack:
+        for _ in range(count):
+            stack.callback(stack.enter_context(subprocess.Popen(spin)).kill)
+        yield
+
+
+def create_part(run: Run) -> None:
+    """`log create` with ten times the partitions and three copies, also on a busy machine."""
+    count = 10 * run.partitions
+    for busy in [0, 4]:
+        name = f"{count} partitions, 3 copies, {busy} busy processes"
+        folder = tempfile.mkdtemp(dir=run.folder)
+        with three_pyramids(run.binary, folder) as pyramids, busy_processes(busy):
+            began = time.monotonic()
+            create = [run.binary, "log", "create", "many", "--partitions", str(count)]
+            subprocess.run([*create, "--server", pyramids[0].http], check=True, capture_output=True)
+            run.note(name, created_s=time.monotonic() - began)
+            wait_in_sync(pyramids, "many", 3)
+            run.note(name, in_sync_s=time.monotonic() - began)
+            # A displaced partition would return to its first node within this time.
+            time.sleep(15)
+            changes = sum(pyramid.metric("pyralog_leader_changes_total") for pyramid in pyramids)
+            run.note(name, further_leader_changes=changes - count)
+            run.note(name, peak_memory_mb=max(pyramid.peak_memory_mb() for pyramid in pyramids))
 
 
 def write_to_all(producer, log, partitions, records=1):
@@ -298,6 +351,8 @@ PARTS = {
     "store": store_part,
     "earlier": earlier_part,
     "copies": copies_part,
+    "earlier-copies": earlier_copies_part,
+    "create": create_part,
     "failover": failover_part,
 }
 
@@ -314,7 +369,7 @@ def main():
     arguments = parser.parse_args()
     if unknown := set(arguments.parts) - set(PARTS):
         parser.error(f"unknown parts: {', '.join(unknown)}")
-    for part in arguments.parts or [part for part in PARTS if part != "earlier"]:
+    for part in arguments.parts or [part for part in PARTS if not part.startswith("earlier")]:
         began = time.monotonic()
         with tempfile.TemporaryDirectory(dir=arguments.folder) as folder:
             run = Run(arguments, folder)

@@ -35,6 +35,7 @@ class Node:
 
     def __init__(self, binary, folder, name, role, addresses, obelisk=None):
         self.kafka, self.http, self.link = addresses
+        self.obelisk = obelisk
         self.output = Path(folder) / f"{name}.out"
         self.log = Path(folder) / f"{name}.log"
         listen = {"--listen-addr": self.kafka, "--link-addr": self.link}
@@ -62,6 +63,12 @@ class Node:
             raise RuntimeError(f"a node has ended:\n{self.log.read_text()[-2000:]}")
         return "ready" in self.output.read_text().splitlines()
 
+    def stop(self) -> None:
+        """A clean stop."""
+        self.process.terminate()
+        if self.process.wait(TIMEOUT_S) != 0:
+            raise RuntimeError(f"a node has not stopped cleanly:\n{self.log.read_text()[-2000:]}")
+
     def kill(self):
         if self.process:
             self.process.kill()
@@ -72,6 +79,12 @@ class Node:
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
         with opener.open(f"http://{self.http}{path}", data, TIMEOUT_S) as response:
             return json.load(response)
+
+    def metric(self, name: str) -> float:
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with opener.open(f"http://{self.http}/metrics", None, TIMEOUT_S) as response:
+            lines = response.read().decode().splitlines()
+        return next(float(line.split()[1]) for line in lines if line.startswith(f"{name} "))
 
     def number(self):
         """Its Kafka broker id."""

@@ -314,6 +314,12 @@ impl KafkaClient {
 
     /// The error code and the offset for a timestamp. -1 stands for the end, -2 for the start.
     pub fn offset_at(&mut self, name: &str, partition: i32, timestamp: i64) -> Result<(i16, i64)> {
+        self.send_offset_at(name, partition, timestamp)?;
+        self.receive_offset()
+    }
+
+    /// Sends the request of `offset_at`.
+    pub fn send_offset_at(&mut self, name: &str, partition: i32, timestamp: i64) -> Result<()> {
         let partition = ListOffsetsPartition::default()
             .with_partition_index(partition)
             .with_timestamp(timestamp);
@@ -321,7 +327,12 @@ impl KafkaClient {
             ListOffsetsTopic::default().with_name(topic(name)).with_partitions(vec![partition]);
         let request =
             ListOffsetsRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![topic]);
-        let response = self.call(LIST_OFFSETS, &request)?;
+        self.send(LIST_OFFSETS, &request)
+    }
+
+    /// Reads the response to `send_offset_at`.
+    pub fn receive_offset(&mut self) -> Result<(i16, i64)> {
+        let response = self.receive::<ListOffsetsRequest>(LIST_OFFSETS)?;
         let topic = response.topics.first().context("no topic in the response")?;
         let partition = topic.partitions.first().context("no partition in the response")?;
         Ok((partition.error_code, partition.offset))

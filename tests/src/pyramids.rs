@@ -81,12 +81,30 @@ impl PyramidProcesses {
         Ok(self.plans.into_iter().map(|plan| plan.data_dir).collect())
     }
 
-    fn spawn(&mut self, at: usize) -> Result<()> {
+    /// The data directory of a Pyramid.
+    pub fn data_dir(&self, at: usize) -> &Path {
+        &self.plans[at].data_dir
+    }
+
+    /// The process of a Pyramid that runs.
+    pub fn process(&self, at: usize) -> Result<&ServerProcess> {
+        self.pyramids[at].as_ref().context("the Pyramid is dead")
+    }
+
+    /// Starts a Pyramid without waiting for it.
+    pub fn spawn(&mut self, at: usize) -> Result<()> {
         self.pyramids[at] = Some(self.plans[at].spawn()?);
         Ok(())
     }
 
-    fn wait_ready(&mut self, at: usize) -> Result<()> {
+    /// Like `spawn`, for a data directory that was restored from a backup.
+    pub fn spawn_restored(&mut self, at: usize) -> Result<()> {
+        self.pyramids[at] = Some(self.plans[at].clone().argument("--restored").spawn()?);
+        Ok(())
+    }
+
+    /// Waits until a Pyramid is ready.
+    pub fn wait_ready(&mut self, at: usize) -> Result<()> {
         self.pyramids[at].as_mut().context("the Pyramid is dead")?.wait_ready(READY_TIMEOUT)
     }
 

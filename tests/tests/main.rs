@@ -8,6 +8,7 @@
 
 mod any_node;
 mod copies;
+mod copy_faults;
 mod created_again;
 mod dev;
 mod disk_full;

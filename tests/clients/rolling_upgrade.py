@@ -1,0 +1,101 @@
+"""Upgrades a cluster node by node under load, as docs/operations.md describes.
+
+    rolling_upgrade.py EARLIER_BINARY BINARY
+
+Fails if a record is lost, doubled or reordered, or if a partition acknowledges nothing for a second.
+"""
+
+import sys
+import tempfile
+import threading
+import time
+from functools import partial
+
+from confluent_kafka import Consumer, KafkaError, Message, Producer, TopicPartition
+from nodes import TIMEOUT_S, Node, three_pyramids, wait_until
+
+LOG = "upgraded"
+PARTITIONS = 6
+GAP_MAX_S = 1.0
+# By default the client itself waits up to a second before it asks for the new leader.
+QUICK_RETRIES = {"retry.backoff.ms": 20, "retry.backoff.max.ms": 100, "log_level": 0}
+
+
+class Load(threading.Thread):
+    """An idempotent producer that writes numbered records to each partition."""
+
+    def __init__(self, servers: str) -> None:
+        super().__init__(daemon=True)
+        settings = {"bootstrap.servers": servers, "enable.idempotence": True, **QUICK_RETRIES}
+        self.producer = Producer(settings)
+        self.stopped = threading.Event()
+        self.sent = 0
+        self.errors: list[KafkaError] = []
+        self.acknowledged_at: dict[int, float] = {}
+        self.longest_gap_s = 0.0
+
+    def run(self) -> None:
+        while not self.stopped.wait(0.002):
+            for partition in range(PARTITIONS):
+                done = partial(self.delivered, partition)
+                self.producer.produce(LOG, str(self.sent), partition=partition, on_delivery=done)
+            self.sent += 1
+            self.producer.poll(0)
+        assert self.producer.flush(TIMEOUT_S) == 0
+
+    def delivered(self, partition: int, error: KafkaError | None, _message: Message) -> None:
+        if error:
+            self.errors.append(error)
+            return
+        now = time.monotonic()
+        gap_s = now - self.acknowledged_at.get(partition, now)
+        self.longest_gap_s = max(self.longest_gap_s, gap_s)
+        self.acknowledged_at[partition] = now
+
+
+def check_records(servers: str, count: int) -> None:
+    consumer = Consumer({"bootstrap.servers": servers, "group.id": "check", "log_level": 0})
+    consumer.assign([TopicPartition(LOG, partition, 0) for partition in range(PARTITIONS)])
+    found: dict[int | None, list[int]] = {partition: [] for partition in range(PARTITIONS)}
+
+    def has_all() -> bool:
+        for message in consumer.consume(10_000, 0.5):
+            found[message.partition()].append(int(message.value() or b""))
+        return all(len(values) >= count for values in found.values())
+
+    wait_until(has_all, "all records")
+    has_all()
+    consumer.close()
+    for partition, values in found.items():
+        assert values == list(range(count)), f"partition {partition} has other records"
+
+
+def upgrade(node: Node, binary: str, load: Load) -> float:
+    """Returns the longest time without an acknowledgement meanwhile."""
+    load.longest_gap_s = 0.0
+    node.stop()
+    node.command[0] = binary
+    node.start()
+    time.sleep(1)
+    return load.longest_gap_s
+
+
+def main(earlier: str, binary: str) -> None:
+    with tempfile.TemporaryDirectory() as folder, three_pyramids(earlier, folder) as pyramids:
+        pyramids[0].request("/v1/logs", {"name": LOG, "partitions": PARTITIONS})
+        servers = ",".join(pyramid.kafka for pyramid in pyramids)
+        load = Load(servers)
+        load.start()
+        wait_until(lambda: len(load.acknowledged_at) == PARTITIONS, "the first records")
+        gaps_s = [upgrade(node, binary, load) for node in [pyramids[0].obelisk, *pyramids]]
+        load.stopped.set()
+        load.join(2 * TIMEOUT_S)
+        assert not load.errors, load.errors[:5]
+        check_records(servers, load.sent)
+    gaps = ", ".join(f"{gap_s:.2f}" for gap_s in gaps_s)
+    print(f"{load.sent * PARTITIONS} records are there once; longest gaps in seconds: {gaps}")
+    assert max(gaps_s) < GAP_MAX_S
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

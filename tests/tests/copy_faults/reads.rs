@@ -1,0 +1,61 @@
+//! What readers get while copies are missing, and from a leader that was replaced.
+
+use super::{Cluster, EVENTUALLY};
+use pyralog_tests::batch::{PlainRecord, encode};
+use pyralog_tests::kafka::{KafkaClient, code};
+use pyralog_tests::pyramids::PYRAMIDS;
+use pyralog_tests::replicated_log::{Attempt, LOG};
+use pyralog_tests::wait;
+use rustix::process::Signal;
+
+const NOT_ENOUGH_REPLICAS: i16 = 19;
+
+#[test]
+fn records_are_readable_after_a_restart_with_too_few_copies() {
+    let mut cluster = Cluster::start(&[("min.insync.replicas", "3")]);
+    let end = cluster.append(10, b"committed");
+    (0..PYRAMIDS).for_each(|at| cluster.nodes.kill(at).unwrap());
+    (0..2).for_each(|at| cluster.nodes.spawn(at).unwrap());
+    cluster.check_records(end);
+    assert_eq!(cluster.client.attempt(b"refused"), Attempt::Refused(NOT_ENOUGH_REPLICAS));
+    cluster.nodes.restart(2).unwrap();
+    assert_eq!(cluster.append(1, b"accepted"), end + 1);
+}
+
+#[test]
+fn an_offset_is_out_of_range_while_a_node_is_down() {
+    let mut cluster = Cluster::start(&[]);
+    cluster.append(10, b"record");
+    cluster.nodes.kill(2).unwrap();
+    let is_out_of_range = wait::holds(EVENTUALLY, || {
+        cluster.leader();
+        let fetched = cluster.client.connection().and_then(|client| client.fetch(LOG, 0, 1_000));
+        fetched.is_ok_and(|fetched| fetched.code == code::OFFSET_OUT_OF_RANGE)
+    });
+    assert!(is_out_of_range, "{}", cluster.nodes.tails());
+}
+
+#[test]
+fn a_paused_leader_does_not_answer_from_its_old_state() {
+    let mut cluster = Cluster::start(&[]);
+    for _ in 0..3 {
+        cluster.wait_in_sync(PYRAMIDS);
+        // This read gets a lease.
+        let old = cluster.leader();
+        let mut reader = KafkaClient::connect(cluster.nodes.kafka(old)).unwrap();
+        let process = cluster.nodes.process(old).unwrap();
+        process.halt().unwrap();
+        let others = (0..PYRAMIDS).filter(|at| *at != old).map(|at| cluster.nodes.kafka(at));
+        let end = wait::until(EVENTUALLY, || {
+            others.clone().find_map(|address| {
+                let batch = encode(&[PlainRecord::value("newer")]);
+                let produced = KafkaClient::connect(address).ok()?.produce(LOG, 0, batch).ok()?;
+                (produced.code == code::NONE).then_some(produced.base_offset + 1)
+            })
+        });
+        reader.send_offset_at(LOG, 0, -1).unwrap();
+        process.signal(Signal::CONT).unwrap();
+        let (code, latest) = reader.receive_offset().unwrap();
+        assert!(code != code::NONE || latest >= end.unwrap(), "{latest} is before {end:?}");
+    }
+}

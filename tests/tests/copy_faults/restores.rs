@@ -1,0 +1,90 @@
+//! Pyramids that return from a backup, or without their file of Raft groups.
+
+use super::{Cluster, EVENTUALLY};
+use pyralog_tests::pyramids::PYRAMIDS;
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::Duration;
+
+impl Cluster {
+    fn backup_of(&self, at: usize) -> PathBuf {
+        self.folder.path().join(format!("backup-{at}"))
+    }
+
+    fn back_up(&mut self, at: usize) {
+        self.nodes.stop_one(at).unwrap();
+        let mut copy = Command::new("cp");
+        copy.args(["-a", "--sparse=always"]).arg(self.nodes.data_dir(at)).arg(self.backup_of(at));
+        assert!(copy.status().unwrap().success());
+    }
+
+    /// Replaces the data directory of a Pyramid that does not run, and starts it.
+    fn restore(&mut self, at: usize) {
+        fs::remove_dir_all(self.nodes.data_dir(at)).unwrap();
+        fs::rename(self.backup_of(at), self.nodes.data_dir(at)).unwrap();
+        self.nodes.spawn_restored(at).unwrap();
+    }
+}
+
+#[test]
+fn a_backup_and_a_copy_that_is_behind_wait_for_the_complete_one() {
+    let mut cluster = Cluster::start(&[]);
+    cluster.append(5, b"old");
+    cluster.back_up(0);
+    // The other nodes know later starts than the backup.
+    for _ in 0..2 {
+        cluster.nodes.restart(0).unwrap();
+        cluster.nodes.stop_one(0).unwrap();
+    }
+    cluster.nodes.restart(0).unwrap();
+    cluster.nodes.kill(1).unwrap();
+    let end = cluster.append(20, b"acknowledged");
+    cluster.nodes.kill(0).unwrap();
+    cluster.nodes.kill(2).unwrap();
+
+    cluster.nodes.spawn(1).unwrap();
+    cluster.restore(0);
+    cluster.nodes.wait_ready(0).unwrap();
+    assert!(cluster.client.start(Duration::from_secs(1)).is_err(), "the old log is served");
+    // The node remembers that it was restored.
+    cluster.nodes.stop_one(0).unwrap();
+    cluster.nodes.spawn(0).unwrap();
+    cluster.nodes.restart(2).unwrap();
+    cluster.wait_in_sync(PYRAMIDS);
+    cluster.wait_logged(0, "it is from a backup");
+    cluster.nodes.kill(2).unwrap();
+    cluster.check_records(end);
+}
+
+#[test]
+fn a_cluster_goes_on_from_the_backups_of_all_nodes() {
+    let mut cluster = Cluster::start(&[]);
+    let end = cluster.append(5, b"in the backups");
+    (0..PYRAMIDS).for_each(|at| cluster.back_up(at));
+    (0..PYRAMIDS).for_each(|at| cluster.nodes.spawn(at).unwrap());
+    cluster.append(5, b"lost with all disks");
+    (0..PYRAMIDS).for_each(|at| cluster.nodes.wait_ready(at).unwrap());
+    (0..PYRAMIDS).for_each(|at| cluster.nodes.kill(at).unwrap());
+
+    (0..PYRAMIDS).for_each(|at| cluster.restore(at));
+    cluster.wait_in_sync(PYRAMIDS);
+    cluster.check_records(end);
+    assert_eq!(cluster.client.append(b"later", EVENTUALLY).unwrap(), end);
+}
+
+#[test]
+fn a_cluster_heals_when_all_nodes_have_lost_their_raft_groups() {
+    let mut cluster = Cluster::start(&[]);
+    cluster.append(5, b"on all nodes");
+    cluster.nodes.kill(0).unwrap();
+    let end = cluster.append(5, b"on two nodes");
+    (1..PYRAMIDS).for_each(|at| cluster.nodes.kill(at).unwrap());
+    for at in 0..PYRAMIDS {
+        fs::remove_file(cluster.nodes.data_dir(at).join("pyramid/groups.redb")).unwrap();
+        cluster.nodes.spawn(at).unwrap();
+    }
+    cluster.wait_in_sync(PYRAMIDS);
+    cluster.check_records(end);
+    cluster.append(1, b"later");
+}

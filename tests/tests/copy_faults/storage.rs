@@ -1,0 +1,127 @@
+//! Copies that are damaged, that have missed a tombstone, or whose disk hangs.
+
+use super::{Cluster, EVENTUALLY};
+use pyralog_tests::batch::{PlainRecord, encode};
+use pyralog_tests::kafka::{KafkaClient, code};
+use pyralog_tests::pyramids::PYRAMIDS;
+use pyralog_tests::replicated_log::LOG;
+use pyralog_tests::volume::Volume;
+use pyralog_tests::{http, wait};
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+impl Cluster {
+    /// Waits until the first Pyramid leads.
+    fn wait_for_preferred_leader(&mut self) {
+        assert!(wait::holds(EVENTUALLY, || self.leader() == 0), "{}", self.nodes.tails());
+    }
+
+    fn put(&mut self, key: &str, value: Option<&str>) {
+        let (key, value) = (Some(key.into()), value.map(Into::into));
+        let batch = encode(&[PlainRecord { key, value, ..PlainRecord::value("") }]);
+        let is_stored = wait::holds(EVENTUALLY, || {
+            self.leader();
+            let produced =
+                self.client.connection().and_then(|to| to.produce(LOG, 0, batch.clone()));
+            produced.is_ok_and(|produced| produced.code == code::NONE)
+        });
+        assert!(is_stored, "{}", self.nodes.tails());
+    }
+}
+
+#[test]
+fn a_leader_with_a_flipped_bit_is_rebuilt() {
+    let mut cluster = Cluster::start(&[("segment.bytes", "1048576")]);
+    let end = cluster.append(30, &[7; 100_000]);
+    cluster.nodes.stop_one(0).unwrap();
+    let folder = fs::read_dir(cluster.nodes.data_dir(0).join("pyramid/logs/1/0")).unwrap();
+    let files = folder.map(|entry| entry.unwrap().path());
+    let first = files.filter(|path| path.extension().is_some_and(|end| end == "segment")).min();
+    let mut bytes = fs::read(first.as_ref().unwrap()).unwrap();
+    bytes[500_000] ^= 1;
+    fs::write(first.unwrap(), bytes).unwrap();
+
+    cluster.nodes.restart(0).unwrap();
+    cluster.wait_for_preferred_leader();
+    cluster.check_records(end);
+    cluster.wait_logged(0, "it is damaged");
+    cluster.wait_for_preferred_leader();
+    assert_eq!(cluster.client.connection().unwrap().read_all(LOG, 0).unwrap().len(), end as usize);
+}
+
+#[test]
+fn a_key_stays_deleted_on_a_copy_that_has_missed_its_tombstone() {
+    let mut cluster = Cluster::start(&[
+        ("cleanup.policy", "compact"),
+        ("delete.retention.ms", "0"),
+        ("segment.ms", "1000"),
+        ("min.cleanable.dirty.ratio", "0.01"),
+    ]);
+    cluster.put("secret", Some("personal data"));
+    cluster.nodes.kill(0).unwrap();
+    cluster.put("secret", None);
+    let has_no_record = |cluster: &Cluster, at| {
+        let path = format!("/v1/logs/{LOG}/keys/secret?all=true");
+        let found = http::get(cluster.nodes.http(at), &path).unwrap();
+        found.status == 404 || found.status == 200 && found.body.is_empty()
+    };
+    // The tail is the source of the returning copy. It compacts at about the same time as the leader.
+    let mut passes = 0;
+    let is_removed = wait::holds(EVENTUALLY * 2, || {
+        cluster.put("other", Some("seals the segment"));
+        std::thread::sleep(Duration::from_secs(1));
+        passes += u32::from(has_no_record(&cluster, 1));
+        passes > 11
+    });
+    assert!(is_removed, "{}", cluster.nodes.tails());
+
+    cluster.nodes.restart(0).unwrap();
+    cluster.wait_logged(0, "it has missed deletions of keys");
+    cluster.wait_for_preferred_leader();
+    assert!(has_no_record(&cluster, 0));
+}
+
+/// A file system that answers no write until this is dropped.
+struct Frozen<'a>(&'a Path);
+
+impl Frozen<'_> {
+    fn new(mount: &Path) -> Frozen<'_> {
+        assert!(Command::new("fsfreeze").arg("--freeze").arg(mount).status().unwrap().success());
+        Frozen(mount)
+    }
+}
+
+impl Drop for Frozen<'_> {
+    fn drop(&mut self) {
+        let _ = Command::new("fsfreeze").arg("--unfreeze").arg(self.0).status();
+    }
+}
+
+#[test]
+#[ignore = "needs root and loop devices"]
+fn the_other_copies_take_over_from_a_leader_whose_disk_hangs() {
+    let folder = tempfile::tempdir().unwrap();
+    let volume = Volume::create(folder.path(), 1 << 30).unwrap();
+    let data = volume.path().join("data");
+    fs::create_dir(&data).unwrap();
+    symlink(data, folder.path().join("pyramid-1-data")).unwrap();
+    let mut cluster = Cluster::start_in(folder, &[]);
+    cluster.wait_for_preferred_leader();
+    let end = cluster.append(3, b"before");
+
+    let frozen = Frozen::new(volume.path());
+    let mut waiting = KafkaClient::connect(cluster.nodes.kafka(0)).unwrap();
+    waiting.send_produce(LOG, 0, encode(&[PlainRecord::value("hangs")])).unwrap();
+    cluster.wait_logged(0, "the disk does not answer");
+    cluster.client.go_on();
+    assert_eq!(cluster.append(1, b"after"), end + 1);
+    let mut reader = KafkaClient::connect(cluster.nodes.kafka(0)).unwrap();
+    assert_eq!(reader.offset_at(LOG, 0, -1).unwrap().0, code::NOT_LEADER_OR_FOLLOWER);
+
+    drop(frozen);
+    cluster.wait_in_sync(PYRAMIDS);
+    cluster.check_records(end + 1);
+}
