@@ -14,7 +14,7 @@
 //! router restarts, the links stay up. When the server restarts, all links end, and the
 //! outbound ones reconnect. Streams do not depend on the links.
 
-use crate::inbound::listener_child;
+use crate::inbound::{NodeListener, listener_child};
 use crate::links::{LinkContext, Links};
 use crate::outbound::{link_starter_child, outbound_link_child};
 use crate::router::{Router, RouterArguments, RouterMessage};
@@ -41,15 +41,21 @@ pub struct LinkArguments {
 pub fn link_child(arguments: LinkArguments) -> ChildSpec {
     let LinkArguments { links, listener } = arguments;
     let context = links.context;
+    let listener = match &context.network {
+        Some(network) => Some(NodeListener::Simulated(network.clone())),
+        None => listener.map(NodeListener::Tcp),
+    };
     let listener = listener.map(|listener| listener_child(&context, listener));
     ChildSpec::supervisor("links", move |_| {
-        let mut children = vec![
-            router_child(context.clone()),
-            server_child(context.clone()),
+        let mut children = match context.network {
+            None => vec![router_child(context.clone()), server_child(context.clone())],
+            Some(_) => Vec::new(),
+        };
+        children.extend([
             peers_child(context.clone()),
             link_starter_child(context.clone()),
             streams_child(context.clone()),
-        ];
+        ]);
         children.extend(listener.clone());
         // Stored data does not need links, so their failures never stop the node.
         SupervisorSpec::one_for_one(children).intensity(RestartIntensity::unlimited())

@@ -2,6 +2,7 @@
 
 use crate::links::LinkContext;
 use crate::monitor::LinkGuard;
+use crate::network::NodeSocket;
 use crate::preamble::{
     ANSWER_BYTES, AcceptorHandshake, DiallerHandshake, HELLO_BYTES, HandshakeError, LinkAnswer,
     LinkKind, PROOF_BYTES, REQUEST_BYTES, StreamRequest, WELCOME_BYTES,
@@ -55,15 +56,24 @@ impl From<LinkRefusal> for ConnectError {
 }
 
 /// Connects to the first address of `endpoint` that accepts.
-pub(crate) async fn connect_tcp(endpoint: &str) -> io::Result<(TcpStream, SocketAddr)> {
+pub(crate) async fn connect_socket(
+    links: &LinkContext,
+    endpoint: &str,
+) -> io::Result<(NodeSocket, SocketAddr)> {
     let late = || io::Error::new(io::ErrorKind::TimedOut, "no answer");
+    if let Some(network) = &links.network {
+        let address = endpoint.parse().map_err(io::Error::other)?;
+        let socket =
+            timeout(CONNECT_TIMEOUT, network.connect(address)).await.map_err(|_| late())??;
+        return Ok((NodeSocket::Simulated(socket), address));
+    }
     let found = timeout(CONNECT_TIMEOUT, lookup_host(endpoint)).await.map_err(|_| late())??;
     let mut last_error = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
     for address in found.take(ADDRESSES_MAX) {
         match timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
             Ok(Ok(stream)) => {
                 stream.set_nodelay(true)?;
-                return Ok((stream, address));
+                return Ok((NodeSocket::Tcp(stream), address));
             }
             Ok(Err(error)) => last_error = error,
             Err(_) => last_error = late(),
@@ -75,7 +85,7 @@ pub(crate) async fn connect_tcp(endpoint: &str) -> io::Result<(TcpStream, Socket
 /// The handshake of the node that dialled, for a control link.
 pub(crate) async fn dial_link(
     links: &Arc<LinkContext>,
-    stream: &mut TcpStream,
+    stream: &mut NodeSocket,
     address: SocketAddr,
 ) -> Result<LinkGuard, ConnectError> {
     let (peer, answer) = authenticate(links, stream, LinkKind::Control, &[]).await?;
@@ -90,7 +100,7 @@ pub(crate) async fn dial_link(
 /// The handshake of the node that dialled, for a stream to `service`.
 pub(crate) async fn dial_stream(
     links: &LinkContext,
-    stream: &mut TcpStream,
+    stream: &mut NodeSocket,
     address: SocketAddr,
     service: u16,
 ) -> Result<PeerIdentity, ConnectError> {
@@ -104,7 +114,7 @@ pub(crate) async fn dial_stream(
 /// identity of the peer, and its last answer.
 async fn authenticate(
     links: &LinkContext,
-    stream: &mut TcpStream,
+    stream: &mut NodeSocket,
     kind: LinkKind,
     request: &[u8],
 ) -> Result<(LinkIdentity, Result<(), HandshakeError>), ConnectError> {
@@ -139,7 +149,7 @@ pub(crate) enum AcceptedConnection {
 /// The handshake of the node that accepted. Tells the peer why a connection is refused.
 pub(crate) async fn accept(
     links: &Arc<LinkContext>,
-    stream: &mut TcpStream,
+    stream: &mut NodeSocket,
     address: SocketAddr,
 ) -> Result<AcceptedConnection, ConnectError> {
     let accepted = accept_without_timeout(links, stream, address);
@@ -153,7 +163,7 @@ pub(crate) async fn accept(
 
 async fn accept_without_timeout(
     links: &Arc<LinkContext>,
-    stream: &mut TcpStream,
+    stream: &mut NodeSocket,
     address: SocketAddr,
 ) -> Result<AcceptedConnection, ConnectError> {
     let hello = read::<HELLO_BYTES>(stream).await?;
@@ -192,7 +202,7 @@ fn register(
 }
 
 /// Sends the reason and closes the stream. Errors are ignored: the peer may be gone.
-pub(crate) async fn refuse(stream: &mut TcpStream, refusal: LinkRefusal) {
+pub(crate) async fn refuse(stream: &mut NodeSocket, refusal: LinkRefusal) {
     let answer = LinkAnswer::Refused(refusal).encode();
     let _ = timeout(Duration::from_secs(1), stream.write_all(&answer)).await;
     let _ = stream.shutdown().await;
@@ -203,7 +213,7 @@ fn with_address(peer: LinkIdentity, address: SocketAddr) -> PeerIdentity {
     PeerIdentity { cluster, node, store, boot, roles, address }
 }
 
-async fn read<const N: usize>(stream: &mut TcpStream) -> io::Result<[u8; N]> {
+async fn read<const N: usize>(stream: &mut NodeSocket) -> io::Result<[u8; N]> {
     let mut bytes = [0; N];
     stream.read_exact(&mut bytes).await?;
     Ok(bytes)

@@ -12,13 +12,15 @@ use crate::children::PEERS;
 use crate::connect::{AcceptedConnection, accept, refuse};
 use crate::links::LinkContext;
 use crate::monitor::LinkGuard;
+use crate::network::{NodeSocket, SimulatedNetwork};
 use crate::preamble::LinkAnswer;
 use pyralog_behaviour::{ChildContext, ChildSpec, Restart, SupervisorMessage};
 use ractor::{ActorProcessingErr, ActorRef, call_t};
+use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
 /// How long the child of a link may take to start, in milliseconds.
@@ -27,18 +29,43 @@ const START_TIMEOUT_MS: u64 = 5_000;
 /// After a failed accept, which usually means that there are no free file descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
+/// A source of connections. `Socket` is bound at first, and registered with tokio by the child.
+pub(crate) enum NodeListener<Socket = Arc<std::net::TcpListener>> {
+    Tcp(Socket),
+    Simulated(Arc<dyn SimulatedNetwork>),
+}
+
+impl NodeListener<TcpListener> {
+    async fn accept(&self) -> io::Result<(NodeSocket, SocketAddr)> {
+        match self {
+            NodeListener::Tcp(listener) => {
+                let (stream, address) = listener.accept().await?;
+                // Without this option the link works, but small frames are delayed.
+                let _ = stream.set_nodelay(true);
+                Ok((NodeSocket::Tcp(stream), address))
+            }
+            NodeListener::Simulated(network) => {
+                let (socket, address) = network.accept().await;
+                Ok((NodeSocket::Simulated(socket), address))
+            }
+        }
+    }
+}
+
 /// The child that accepts connections from other nodes.
-pub(crate) fn listener_child(
-    links: &Arc<LinkContext>,
-    listener: Arc<std::net::TcpListener>,
-) -> ChildSpec {
+pub(crate) fn listener_child(links: &Arc<LinkContext>, listener: NodeListener) -> ChildSpec {
     let (links, limit) = (links.clone(), Arc::new(HandshakeLimit::default()));
     ChildSpec::task("door", "link-door", move |context| {
-        let listener = listener.try_clone()?;
-        listener.set_nonblocking(true)?;
-        let listener = TcpListener::from_std(listener)?;
         let vitals = context.vitals();
-        vitals.set_detail("address", listener.local_addr()?.to_string());
+        let listener = match &listener {
+            NodeListener::Tcp(listener) => {
+                let listener = listener.try_clone()?;
+                listener.set_nonblocking(true)?;
+                vitals.set_detail("address", listener.local_addr()?.to_string());
+                NodeListener::Tcp(TcpListener::from_std(listener)?)
+            }
+            NodeListener::Simulated(network) => NodeListener::Simulated(network.clone()),
+        };
         let observed = limit.clone();
         vitals.refresh_with(move |vitals| {
             vitals.set_detail("in handshake", observed.in_use().to_string());
@@ -52,7 +79,7 @@ pub(crate) fn listener_child(
 
 /// Never returns. Handshakes and streams end with this future; established links do not.
 async fn accept_connections(
-    listener: TcpListener,
+    listener: NodeListener<TcpListener>,
     handler: Arc<ConnectionHandler>,
     limit: Arc<HandshakeLimit>,
 ) -> Result<(), ActorProcessingErr> {
@@ -84,8 +111,9 @@ async fn accept_connections(
 }
 
 /// Sends the reason if that is possible without waiting.
-fn reject(stream: &TcpStream) {
-    let _ = stream.try_write(&LinkAnswer::Refused(LinkRefusal::TooManyConnections).encode());
+fn reject(stream: &NodeSocket) {
+    let answer = LinkAnswer::Refused(LinkRefusal::TooManyConnections).encode();
+    let _ = stream.try_send(&[IoSlice::new(&answer)]);
 }
 
 struct ConnectionHandler {
@@ -95,9 +123,7 @@ struct ConnectionHandler {
 }
 
 impl ConnectionHandler {
-    async fn handle(&self, mut stream: TcpStream, address: SocketAddr, permit: HandshakePermit) {
-        // Without this option the link works, but small frames are delayed.
-        let _ = stream.set_nodelay(true);
+    async fn handle(&self, mut stream: NodeSocket, address: SocketAddr, permit: HandshakePermit) {
         let accepted = match accept(&self.links, &mut stream, address).await {
             Ok(accepted) => accepted,
             Err(error) => {
@@ -115,7 +141,7 @@ impl ConnectionHandler {
         }
     }
 
-    async fn start_link(&self, guard: LinkGuard, mut stream: TcpStream, permit: HandshakePermit) {
+    async fn start_link(&self, guard: LinkGuard, mut stream: NodeSocket, permit: HandshakePermit) {
         let link = guard.link.clone();
         // The child must run before the session starts: it monitors the link.
         match self.start_link_child(guard, permit).await {

@@ -23,6 +23,10 @@
 //! streams ([`PeerStream`]): each is a TCP connection of its own to one numbered
 //! [`StreamService`] of the peer. The kernel does the flow control. [`Links::serve_http`] and
 //! [`Links::http_client`] exchange HTTP requests over streams.
+//!
+//! # Simulations
+//!
+//! [`Links::simulated`] runs a node on a [`SimulatedNetwork`] instead of TCP.
 
 mod cookie;
 mod identity;
@@ -35,6 +39,8 @@ mod detector;
 mod frames;
 mod link;
 mod link_stream;
+mod network;
+mod simulated_session;
 
 mod connect;
 mod link_table;
@@ -56,6 +62,7 @@ pub use cookie::{Cookie, CookieError};
 pub use http::{PeerHttpClient, PeerHttpError};
 pub use identity::{LinkIdentity, LocalIdentity, PeerIdentity};
 pub use links::{LinkInfo, LinkSettings, Links};
+pub use network::{SimulatedNetwork, SimulatedSocket};
 pub use peer::{CALL_BYTES_MAX, LinkCallError, PeerHandle, PeerState};
 pub use refusal::LinkRefusal;
 pub use router::{LinkService, ServiceFuture};

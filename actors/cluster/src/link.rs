@@ -8,6 +8,7 @@ use crate::router::{
     AssignedIds, HEARTBEAT_SERVICE, Heartbeat, RouterMessage, decode_reply, router_group,
 };
 use crate::server::session_name;
+use crate::simulated_session::SimulatedSession;
 use crate::{LinkIdentity, PeerIdentity};
 use pyralog_behaviour::Vitals;
 use pyralog_env::MonotonicTime;
@@ -41,6 +42,8 @@ pub(crate) struct Link {
     /// The session's id in ractor_cluster, once the session is ready.
     session: OnceLock<u64>,
     router: Mutex<Option<ActorCell>>,
+    /// Replaces ractor_cluster on a simulated network.
+    simulated_session: OnceLock<Arc<SimulatedSession>>,
     calls: Semaphore,
     call_bytes: Semaphore,
     rtt_nanos: AtomicU64,
@@ -62,6 +65,7 @@ impl Link {
             identity: Mutex::new(peer),
             session: OnceLock::new(),
             router: Mutex::new(None),
+            simulated_session: OnceLock::new(),
             calls: Semaphore::new(CALLS_MAX),
             call_bytes: Semaphore::new(CALLS_BYTES_MAX),
             rtt_nanos: AtomicU64::new(0),
@@ -101,6 +105,13 @@ impl Link {
         let frames = FrameValidator::new(session_name(store, boot), self.is_outbound);
         let connection = self.connection.clone();
         LinkStream::new(self.label(), reader, writer, connection, frames, StreamTimeouts::LINK)
+    }
+
+    pub(crate) fn use_simulated_session(&self, session: Arc<SimulatedSession>) {
+        self.has_session.store(true, Ordering::Release);
+        if self.simulated_session.set(session).is_ok() {
+            self.connection.set_state(LinkState::Up);
+        }
     }
 
     /// Closes the connection. Returns whether the link has ended already; a session takes a
@@ -183,6 +194,9 @@ impl Link {
         body: Vec<u8>,
         timeout: Duration,
     ) -> Result<Vec<u8>, LinkCallError> {
+        if let Some(session) = self.simulated_session.get() {
+            return session.call(service, &body, timeout).await;
+        }
         let router = self.router().ok_or(LinkCallError::Down)?;
         let message = |reply| RouterMessage::Call { service, body, reply };
         match router.call(message, Some(timeout)).await {

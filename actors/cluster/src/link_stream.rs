@@ -19,7 +19,7 @@ use tokio::time::{Sleep, sleep};
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct StreamTimeouts {
     /// Without a byte from the peer for this long, reading fails.
-    read: Duration,
+    pub read: Duration,
     /// Without progress for this long, writing fails.
     write: Duration,
 }

@@ -5,7 +5,9 @@ use crate::cookie::Cookie;
 use crate::http::HttpStreamService;
 use crate::link::Link;
 use crate::link_table::LinkTable;
+use crate::network::{NodeSocket, SimulatedNetwork};
 use crate::router::{LinkService, ServiceRegistry};
+use crate::simulated_session::SimulatedSession;
 use crate::streams::{self, DialLimit, StreamRegistry};
 use crate::{
     LinkIdentity, LocalIdentity, PeerHandle, PeerHttpClient, PeerIdentity, PeerStream, StreamError,
@@ -21,7 +23,6 @@ use std::collections::{BTreeMap, HashSet};
 use std::error::Error;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tower_service::Service;
 
@@ -60,7 +61,7 @@ pub struct LinkInfo {
 
 /// The handle on all links. Clones are the same handle. It outlives the actors of the links.
 ///
-/// A process can have only one: ractor_cluster has one global registry of groups.
+/// A process can have only one on TCP: ractor_cluster has one global registry of groups.
 #[derive(Clone)]
 pub struct Links {
     pub(crate) context: Arc<LinkContext>,
@@ -69,7 +70,12 @@ pub struct Links {
 impl Links {
     /// A handle without actors. Links are dialled when [`link_child`](crate::link_child) runs.
     pub fn new(settings: LinkSettings) -> Links {
-        Links { context: Arc::new(LinkContext::new(settings)) }
+        Links { context: Arc::new(LinkContext::new(settings, None)) }
+    }
+
+    /// Like `new`, on a simulated network. The node then uses no listener.
+    pub fn simulated(settings: LinkSettings, network: Arc<dyn SimulatedNetwork>) -> Links {
+        Links { context: Arc::new(LinkContext::new(settings, Some(network))) }
     }
 
     /// This node's identity. The caller sets its ids when they are assigned.
@@ -152,6 +158,8 @@ pub(crate) struct LinkContext {
     pub cookie: Cookie,
     pub clock: Arc<dyn Clock>,
     pub entropy: Arc<dyn Entropy>,
+    /// `None` for TCP.
+    pub network: Option<Arc<dyn SimulatedNetwork>>,
     pub services: ServiceRegistry,
     pub table: LinkTable,
     pub streams: Arc<StreamRegistry>,
@@ -164,7 +172,7 @@ pub(crate) struct LinkContext {
 }
 
 impl LinkContext {
-    fn new(settings: LinkSettings) -> LinkContext {
+    fn new(settings: LinkSettings, network: Option<Arc<dyn SimulatedNetwork>>) -> LinkContext {
         let LinkSettings { identity, cookie, clock, entropy } = settings;
         LinkContext {
             table: LinkTable::new(identity.store, clock.clone()),
@@ -172,6 +180,7 @@ impl LinkContext {
             cookie,
             clock,
             entropy,
+            network,
             services: ServiceRegistry::new(),
             streams: Arc::default(),
             dials: DialLimit::default(),
@@ -209,8 +218,13 @@ impl LinkContext {
 
     /// Gives the connection of `link` to ractor_cluster. If its server does not run, the stream
     /// is dropped, which ends the link.
-    pub(crate) fn start_session(&self, link: &Link, stream: TcpStream) {
-        let stream = link.session_stream(stream);
+    pub(crate) fn start_session(self: &Arc<Self>, link: &Arc<Link>, stream: NodeSocket) {
+        let stream = match stream {
+            NodeSocket::Tcp(stream) => link.session_stream(stream),
+            NodeSocket::Simulated(socket) => {
+                return SimulatedSession::start(self.clone(), link.clone(), socket);
+            }
+        };
         let server = lock(&self.server).clone();
         if let Some(server) = server {
             let opened = NodeServerMessage::ConnectionOpenedExternal {

@@ -14,6 +14,7 @@ use crate::connection::LinkState;
 use crate::link::Link;
 use crate::links::LinkContext;
 use crate::monitor::LinkGuard;
+use crate::network::NodeSocket;
 use crate::peer::{PeerHandle, PeerState};
 use crate::{LinkRefusal, PeerIdentity};
 use pyralog_behaviour::{ChildContext, ChildSpec, StartChildError, SupervisorMessage, Vitals};
@@ -21,7 +22,6 @@ use pyralog_env::Entropy;
 use ractor::{ActorProcessingErr, call_t};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpStream;
 
 const RECONNECT_DELAY_FIRST: Duration = Duration::from_millis(50);
 /// Short, so that a restarted peer is linked before people notice.
@@ -105,7 +105,7 @@ impl OutboundLink {
     }
 
     /// Monitors a link that this node dialled until it ends.
-    async fn use_own_link(&mut self, guard: LinkGuard, stream: TcpStream) {
+    async fn use_own_link(&mut self, guard: LinkGuard, stream: NodeSocket) {
         let link = guard.link.clone();
         self.links.start_session(&link, stream);
         if !guard.wait_until_open().await {
@@ -210,8 +210,8 @@ impl OutboundLink {
 async fn connect(
     links: &Arc<LinkContext>,
     endpoint: &str,
-) -> Result<(LinkGuard, TcpStream), ConnectError> {
-    let (mut stream, address) = connect::connect_tcp(endpoint).await?;
+) -> Result<(LinkGuard, NodeSocket), ConnectError> {
+    let (mut stream, address) = connect::connect_socket(links, endpoint).await?;
     let link = connect::dial_link(links, &mut stream, address).await?;
     Ok((link, stream))
 }

@@ -137,27 +137,12 @@ impl Actor for Router {
 impl RouterArguments {
     fn call(&self, service: u16, body: Vec<u8>, reply: RpcReplyPort<Vec<u8>>) {
         self.vitals.handled();
-        let reply = CallReply::new(reply);
-        match service {
-            HEARTBEAT_SERVICE => self.heartbeat(&body, reply),
-            service => self.links.services.call(service, body, reply),
-        }
+        answer_call(&self.links, service, body, reply);
     }
 
     fn cast(&self, service: u16, body: Vec<u8>) {
         self.vitals.handled();
         self.links.services.call(service, body, CallReply::none());
-    }
-
-    /// The router replies itself, so that the limits of services do not apply.
-    fn heartbeat(&self, body: &[u8], reply: CallReply) {
-        let Some(heartbeat) = Heartbeat::decode(body) else {
-            return reply.send(ReplyStatus::NoSuchService, &[]);
-        };
-        if let Some(link) = self.links.table.find(heartbeat.store, heartbeat.boot) {
-            link.update_identity(heartbeat.ids);
-        }
-        reply.send(ReplyStatus::Ok, &AssignedIds::of(&self.links.identity.get()).encode());
     }
 
     fn observe(&self, reply: RpcReplyPort<ActorSnapshot>) {
@@ -168,6 +153,31 @@ impl RouterArguments {
         // The caller may have stopped waiting.
         let _ = reply.send(self.vitals.snapshot());
     }
+}
+
+/// Passes a call of a peer to its service.
+pub(crate) fn answer_call(
+    links: &LinkContext,
+    service: u16,
+    body: Vec<u8>,
+    reply: RpcReplyPort<Vec<u8>>,
+) {
+    let reply = CallReply::new(reply);
+    match service {
+        HEARTBEAT_SERVICE => answer_heartbeat(links, &body, reply),
+        service => links.services.call(service, body, reply),
+    }
+}
+
+/// The router replies itself, so that the limits of services do not apply.
+fn answer_heartbeat(links: &LinkContext, body: &[u8], reply: CallReply) {
+    let Some(heartbeat) = Heartbeat::decode(body) else {
+        return reply.send(ReplyStatus::NoSuchService, &[]);
+    };
+    if let Some(link) = links.table.find(heartbeat.store, heartbeat.boot) {
+        link.update_identity(heartbeat.ids);
+    }
+    reply.send(ReplyStatus::Ok, &AssignedIds::of(&links.identity.get()).encode());
 }
 
 #[cfg(test)]

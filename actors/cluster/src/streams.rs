@@ -20,13 +20,13 @@ pub(crate) use self::dials::DialLimit;
 pub(crate) use self::registry::StreamRegistry;
 use self::registry::{StreamCounts, StreamSlot};
 use self::watch::{WATCH_SERVICE, watch_dialled_peers, watch_dialler};
-use crate::connect::{ConnectError, connect_tcp, dial_stream};
+use crate::connect::{ConnectError, connect_socket, dial_stream};
 use crate::links::LinkContext;
+use crate::network::NodeSocket;
 use crate::router::ServiceFuture;
 use crate::{LinkRefusal, PeerIdentity};
 use pyralog_behaviour::ChildSpec;
 use std::sync::Arc;
-use tokio::net::TcpStream;
 
 /// A service that accepts streams from other nodes.
 pub trait StreamService: Send + Sync + 'static {
@@ -71,7 +71,8 @@ pub(crate) async fn open_stream(
         return Err(StreamError::Stopped);
     }
     let _permit = links.dials.acquire(endpoint).await?;
-    let (mut stream, address) = connect_tcp(endpoint).await.map_err(ConnectError::from)?;
+    let (mut stream, address) =
+        connect_socket(links, endpoint).await.map_err(ConnectError::from)?;
     let peer = dial_stream(links, &mut stream, address, service).await?;
     let slot = links.streams.add_outbound(peer, service).ok_or(StreamError::Stopped)?;
     Ok(PeerStream::new(stream, peer, slot))
@@ -87,7 +88,7 @@ pub(crate) struct AcceptedStream {
 
 impl AcceptedStream {
     /// Ends when the service has ended.
-    pub(crate) async fn serve(self, links: &LinkContext, stream: TcpStream) {
+    pub(crate) async fn serve(self, links: &LinkContext, stream: NodeSocket) {
         let stream = PeerStream::new(stream, self.peer, self.slot);
         match self.service {
             Some(service) => service.serve(stream).await,

@@ -44,6 +44,8 @@ mod program_sql;
 mod pyramid;
 mod users;
 
-pub use node::{LocalObeliskSettings, NodeArguments, NodeTree, start_node};
+pub use node::{
+    LocalObeliskSettings, NodeArguments, NodeInternals, NodeTree, start_node, start_node_with,
+};
 pub use pyramid::PyramidArguments;
 pub use users::UserActors;

@@ -10,8 +10,9 @@ use pyralog_cluster::{LinkArguments, Links, link_child};
 use pyralog_consensus::ElectionTiming;
 use pyralog_console::{ConsoleArguments, ConsoleLimits, NodeInfo, Readiness, console_child};
 use pyralog_counter::ArenaOptions;
+use pyralog_counter::slots::{MappedSource, SlotSource};
 use pyralog_disk::HealthLatch;
-use pyralog_durable::DurableActors;
+use pyralog_durable::{DurableActors, DurableSettings};
 use pyralog_env::{Clock, Disk, Entropy};
 use pyralog_messaging::{Messaging, MessagingArguments, messaging_child};
 use pyralog_model::{ClusterId, NodeName, StoreId};
@@ -104,8 +105,31 @@ pub struct NodeTree {
     pub gauges: Option<Arc<StoreGauges>>,
 }
 
+/// What is the same in all real nodes, and differs in simulations.
+pub struct NodeInternals {
+    /// Opens the counters of the Obelisk. The default maps a file of the real disk.
+    pub slots: Arc<dyn SlotSource>,
+    /// The size of the segments of `__actors`.
+    pub actors_segment_bytes: u64,
+}
+
+impl Default for NodeInternals {
+    fn default() -> NodeInternals {
+        let actors_segment_bytes = DurableSettings::default().segment_bytes;
+        NodeInternals { slots: Arc::new(MappedSource), actors_segment_bytes }
+    }
+}
+
 /// Starts the node. Returns when it accepts connections.
 pub async fn start_node(arguments: NodeArguments) -> Result<NodeTree, SpawnErr> {
+    start_node_with(arguments, NodeInternals::default()).await
+}
+
+/// Like [`start_node`], for simulations.
+pub async fn start_node_with(
+    arguments: NodeArguments,
+    internals: NodeInternals,
+) -> Result<NodeTree, SpawnErr> {
     let health = HealthLatch::default();
     let mut children = vec![link_child(LinkArguments {
         links: arguments.links.clone(),
@@ -116,7 +140,7 @@ pub async fn start_node(arguments: NodeArguments) -> Result<NodeTree, SpawnErr> 
     let pharaoh = new_pharaoh(&arguments, obelisk.as_ref());
     if let Some(obelisk) = obelisk {
         obelisk.handle.set_issuance_guard(pharaoh.issuance_guard());
-        children.push(obelisk.child(&arguments, &pharaoh, &health)?);
+        children.push(obelisk.child(&arguments, &pharaoh, &health, internals.slots)?);
     }
     let has_lane = arguments.pyramid.is_some();
     children.push(pharaoh_child(PharaohArguments {
@@ -140,6 +164,7 @@ pub async fn start_node(arguments: NodeArguments) -> Result<NodeTree, SpawnErr> 
         pharaoh: pharaoh.clone(),
         links: arguments.links.clone(),
         messaging: messaging.clone(),
+        actors_segment_bytes: internals.actors_segment_bytes,
     });
     let handles = arguments.pyramid.map(|pyramid| {
         let (child, handles) = pyramid_child(&context, pyramid);

@@ -3,7 +3,7 @@
 use crate::node::{LocalObeliskSettings, NodeArguments};
 use pyralog_behaviour::ChildSpec;
 use pyralog_consensus::RaftMember;
-use pyralog_counter::slots::MappedSource;
+use pyralog_counter::slots::SlotSource;
 use pyralog_disk::{HealthLatch, RaftLogs};
 use pyralog_model::{ClusterId, StartToken};
 use pyralog_obelisk::{
@@ -53,6 +53,7 @@ impl LocalObelisk {
         arguments: &NodeArguments,
         pharaoh: &Pharaoh,
         health: &HealthLatch,
+        slots: Arc<dyn SlotSource>,
     ) -> Result<ChildSpec, SpawnErr> {
         let LocalObelisk { handle, settings, me, tokens } = self;
         let logs = open_logs(arguments, &arguments.data_dir.join("obelisk"), health);
@@ -70,7 +71,7 @@ impl LocalObelisk {
             cluster: arguments.cluster.unwrap_or_else(|| ClusterId(arguments.entropy.next_u128())),
             timing: settings.timing,
             arena: settings.arena,
-            slots: Arc::new(MappedSource),
+            slots,
             health: health.clone(),
         }))
     }

@@ -84,6 +84,7 @@ pub(crate) struct NodeContext {
     pub(crate) pharaoh: Pharaoh,
     pub(crate) links: Links,
     pub(crate) messaging: Messaging,
+    pub(crate) actors_segment_bytes: u64,
 }
 
 /// The handles of a Pyramid. They outlive its actors.
@@ -130,6 +131,7 @@ pub(crate) fn pyramid_child(
     let durable_settings = DurableSettings {
         idle_timeout: arguments.actor_idle_timeout,
         producer_id_expiration: arguments.producer_id_expiration,
+        segment_bytes: node.actors_segment_bytes,
         ..DurableSettings::default()
     };
     let (messaging, clock) = (node.messaging.clone(), Arc::clone(&node.clock));

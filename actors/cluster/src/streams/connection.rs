@@ -2,14 +2,14 @@
 
 use super::registry::StreamSlot;
 use crate::PeerIdentity;
-use rustix::net::{Shutdown, shutdown};
+use crate::network::NodeSocket;
 use std::io;
+use std::net::Shutdown;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
 
 /// A connection to a service of another node, or from another node to a service.
 ///
@@ -33,7 +33,7 @@ pub struct PeerStreamWriter(Arc<StreamConnection>);
 
 /// The connection that both halves share.
 pub(super) struct StreamConnection {
-    stream: TcpStream,
+    stream: NodeSocket,
     peer: PeerIdentity,
     /// Whether this node has closed it.
     is_closed: AtomicBool,
@@ -42,7 +42,7 @@ pub(super) struct StreamConnection {
 
 impl PeerStream {
     /// The caller has set `TCP_NODELAY`.
-    pub(super) fn new(stream: TcpStream, peer: PeerIdentity, slot: StreamSlot) -> PeerStream {
+    pub(super) fn new(stream: NodeSocket, peer: PeerIdentity, slot: StreamSlot) -> PeerStream {
         let is_closed = AtomicBool::new(false);
         let connection = Arc::new(StreamConnection { stream, peer, is_closed, slot });
         connection.slot.attach(&connection);
@@ -62,7 +62,7 @@ impl PeerStream {
         (self.reader, self.writer)
     }
 
-    pub(super) fn socket(&self) -> &TcpStream {
+    pub(super) fn socket(&self) -> &NodeSocket {
         &self.reader.0.stream
     }
 }
@@ -72,7 +72,7 @@ impl StreamConnection {
     pub(super) fn close(&self) {
         self.is_closed.store(true, Ordering::Release);
         // An error means that the connection has ended already.
-        let _ = shutdown(&self.stream, Shutdown::Both);
+        let _ = self.stream.end(Shutdown::Both);
     }
 
     fn check_open(&self) -> io::Result<()> {
@@ -85,19 +85,13 @@ impl StreamConnection {
         }
     }
 
-    fn poll_write_with(
+    fn poll_send(
         &self,
         context: &mut Context<'_>,
-        write: impl Fn(&TcpStream) -> io::Result<usize>,
+        slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        loop {
-            ready!(self.stream.poll_write_ready(context))?;
-            self.check_open()?;
-            match write(&self.stream) {
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                written => return Poll::Ready(written),
-            }
-        }
+        self.check_open()?;
+        self.stream.poll_send(context, slices)
     }
 }
 
@@ -113,16 +107,11 @@ impl AsyncRead for PeerStreamReader {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let connection = &self.0;
-        loop {
-            ready!(connection.stream.poll_read_ready(context))?;
-            // After `close` the socket reads the end of the bytes, which must be an error.
-            connection.check_open()?;
-            match connection.stream.try_read_buf(buffer) {
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                read => return Poll::Ready(read.map(drop)),
-            }
-        }
+        let (connection, filled) = (&self.0, buffer.filled().len());
+        connection.check_open()?;
+        ready!(connection.stream.poll_receive(context, buffer))?;
+        // After `close` the socket reads the end of the bytes, which must be an error.
+        Poll::Ready(if buffer.filled().len() == filled { connection.check_open() } else { Ok(()) })
     }
 }
 
@@ -132,7 +121,7 @@ impl AsyncWrite for PeerStreamWriter {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        self.0.poll_write_with(context, |stream| stream.try_write(bytes))
+        self.0.poll_send(context, &[io::IoSlice::new(bytes)])
     }
 
     fn poll_write_vectored(
@@ -140,7 +129,7 @@ impl AsyncWrite for PeerStreamWriter {
         context: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        self.0.poll_write_with(context, |stream| stream.try_write_vectored(slices))
+        self.0.poll_send(context, slices)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -153,16 +142,13 @@ impl AsyncWrite for PeerStreamWriter {
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match shutdown(&self.0.stream, Shutdown::Write) {
-            Ok(()) | Err(rustix::io::Errno::NOTCONN) => Poll::Ready(Ok(())),
-            Err(error) => Poll::Ready(Err(error.into())),
-        }
+        Poll::Ready(self.0.stream.end(Shutdown::Write))
     }
 }
 
 impl Drop for PeerStreamWriter {
     fn drop(&mut self) {
-        let _ = shutdown(&self.0.stream, Shutdown::Write);
+        let _ = self.0.stream.end(Shutdown::Write);
     }
 }
 

@@ -11,6 +11,7 @@
 use super::{PeerStream, StreamRegistry, open_stream};
 use crate::PeerIdentity;
 use crate::links::LinkContext;
+use crate::network::NodeSocket;
 use ractor::ActorProcessingErr;
 use rustix::net::sockopt;
 use std::io;
@@ -82,7 +83,8 @@ async fn wait_until_gone(mut stream: PeerStream) {
 }
 
 fn enable_probes(stream: &PeerStream) -> io::Result<()> {
-    let socket = stream.socket();
+    // A simulated connection fails by itself.
+    let NodeSocket::Tcp(socket) = stream.socket() else { return Ok(()) };
     sockopt::set_tcp_keepidle(socket, PROBE_IDLE)?;
     sockopt::set_tcp_keepintvl(socket, PROBE_INTERVAL)?;
     sockopt::set_tcp_user_timeout(socket, PEER_TIMEOUT_MS)?;

@@ -74,6 +74,15 @@ struct SendQueue {
     frames: VecDeque<EncodedFrame>,
 }
 
+/// Empties the queue of a peer when its stream ends, also by a panic or a stop of the task.
+struct DisconnectOnDrop<'a>(&'a Peer);
+
+impl Drop for DisconnectOnDrop<'_> {
+    fn drop(&mut self) {
+        *lock(&self.0.queue) = SendQueue::default();
+    }
+}
+
 impl ReplicaLinks {
     /// Offers the service to other nodes. Streams are opened when [`replication_child`] runs.
     pub fn new(links: &Links, hub: DirectoryHub) -> ReplicaLinks {
@@ -182,11 +191,12 @@ impl ReplicaLinks {
     /// Writes queued frames until the stream fails.
     async fn write_frames(&self, peer: &Peer, stream: PeerStream) -> std::io::Error {
         *lock(&peer.queue) = SendQueue { is_connected: true, frames: VecDeque::new() };
+        let _disconnect = DisconnectOnDrop(peer);
         self.connected(peer.store);
         // The peer sends nothing on this stream. Reading ends when the stream does.
         let (mut reader, writer) = stream.into_split();
         let mut writer = BufWriter::with_capacity(BUFFER_BYTES, writer);
-        let error = loop {
+        loop {
             let frames = {
                 let mut queue = lock(&peer.queue);
                 if !queue.is_connected {
@@ -206,9 +216,7 @@ impl ReplicaLinks {
             if let Err(error) = write_all(&mut writer, frames).await {
                 break error;
             }
-        };
-        *lock(&peer.queue) = SendQueue::default();
-        error
+        }
     }
 
     /// Passes the messages of a stream to the partitions.
@@ -289,7 +297,11 @@ pub fn replication_child(links: &ReplicaLinks) -> ChildSpec {
                         tasks.spawn(links.clone().keep_connected(peer));
                     }
                 }
-                links.0.peer_added.notified().await;
+                tokio::select! {
+                    () = links.0.peer_added.notified() => {}
+                    // A task ends only by a panic. The supervisor then connects to all nodes again.
+                    Some(ended) = tasks.join_next() => ended?,
+                }
             }
         })
     })
