@@ -11,7 +11,8 @@
 //!
 //! One short lock covers the sequence check, the allocation and the queueing. So the committer
 //! receives appends in the order of their offsets, nothing comes between the check of a batch and
-//! its append, and Scarab ids increase with the offsets.
+//! its append, and Scarab ids increase with the offsets. A new leader continues above the last id in
+//! its log.
 
 mod offset_allocator;
 mod pending_append;
@@ -23,12 +24,14 @@ use crate::services::{PartitionServices, ScarabIdSource};
 use crate::store::{CommitSlot, HighWatermark, StoreHandle};
 use bytes::Bytes;
 use offset_allocator::OffsetAllocator;
-use producer_sequences::{InFlightSessions, SequenceDecision, refusal, session_batch, session_of};
+use producer_sequences::{
+    InFlightSessions, SequenceDecision, refusal, request_to_repeat, session_batch, session_of,
+};
 use pyralog_log::{
     AppendRequest, Appended, CommitterRequest, CommitterResponse, PartitionGeneration,
     PartitionLog, ScarabIds, SequenceCheck, SessionBatch, SessionState,
 };
-use pyralog_model::{ApiError, BatchHeader, ErrorCode, LeaderEpoch, ScarabId};
+use pyralog_model::{ApiError, BatchHeader, ClusterBug, ErrorCode, LeaderEpoch, ScarabId};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -44,6 +47,9 @@ const UNCOMMITTED_RECORDS_MAX: u64 = 1 << 20;
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long an append waits until the copies of its partition have agreed on the next epoch.
 const PAUSE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The longest wait until the ids of this node exceed those of the previous leader. If its clock was
+/// further ahead, records get no ids meanwhile.
+const ID_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// Appends to one partition, while this node has the only copy or leads the copies.
 #[derive(Debug)]
@@ -65,6 +71,8 @@ pub(crate) struct PartitionAppender {
     services: PartitionServices,
     /// The log's settings want Scarab ids.
     assigns_ids: AtomicBool,
+    /// The greatest id that the log had when this node began to lead.
+    inherited_id: Option<ScarabId>,
 }
 
 #[derive(Debug)]
@@ -96,6 +104,7 @@ impl PartitionAppender {
         (durable, committed): (Arc<HighWatermark>, Option<Arc<HighWatermark>>),
     ) -> PartitionAppender {
         let offsets = OffsetAllocator::begin_epoch(opened, epoch);
+        let inherited_id = log.last_scarab_id();
         PartitionAppender {
             log,
             store,
@@ -105,13 +114,14 @@ impl PartitionAppender {
             state: Mutex::new(AppendState {
                 offsets,
                 in_flight: InFlightSessions::default(),
-                last_id: None,
+                last_id: inherited_id,
             }),
             reopening: tokio::sync::Mutex::new(()),
             paused: watch::Sender::new(false),
             is_closed: AtomicBool::new(false),
             services,
             assigns_ids: AtomicBool::new(true),
+            inherited_id,
         }
     }
 
@@ -194,6 +204,9 @@ impl PartitionAppender {
         })?;
         if let Some(ids) = self.ids().and_then(|ids| ids.prepare()) {
             ids.await;
+        }
+        if let Some(wait) = self.time_until_ids_increase() {
+            tokio::time::sleep(wait).await;
         }
         let log_start = self.log.bounds().0;
         let durability = self.log.durability();
@@ -278,6 +291,11 @@ impl PartitionAppender {
         let mut next = None;
         if let Some(batch) = session_batch {
             let (durable, end) = self.log.session(batch.session);
+            if self.may_lack_first_batches(&batch, &durable)
+                && state.in_flight.must_be_repeated(&batch)
+            {
+                return Err(request_to_repeat(&batch));
+            }
             match state.in_flight.decide(&batch, &durable, end) {
                 SequenceDecision::Append => next = Some((batch, durable)),
                 SequenceDecision::AlreadyStored(base) => {
@@ -302,6 +320,14 @@ impl PartitionAppender {
         let high_watermark = Some(Arc::clone(&self.durable));
         let response = slot.submit(CommitterRequest::Append(request), high_watermark);
         Ok(AppendAttempt::Queued(response))
+    }
+
+    /// True if the session is new here, and its first batches may have gone to another leader.
+    fn may_lack_first_batches(&self, batch: &SessionBatch, stored: &SessionState) -> bool {
+        *stored == SessionState::Unknown
+            && self.committed.is_some()
+            && !self.log.may_have_forgotten_session(batch.session)
+            && !ClusterBug::AnyBatchBeginsSession.is_planted()
     }
 
     /// Allocates the offsets and ids of an append.
@@ -335,6 +361,14 @@ impl PartitionAppender {
         }
         state.last_id = Some(first.nth(records - 1));
         Some(first)
+    }
+
+    /// How long the ids of this node stay below those of the previous leader, if that is short.
+    fn time_until_ids_increase(&self) -> Option<Duration> {
+        let inherited = self.inherited_id.filter(|id| self.state().last_id == Some(*id))?;
+        let now_ms = u64::try_from(self.ids()?.time()?.0).ok()?;
+        let wait = Duration::from_millis(inherited.time().unix_ms().checked_sub(now_ms)? + 1);
+        (wait <= ID_WAIT_MAX).then_some(wait)
     }
 
     fn ids(&self) -> Option<&Arc<dyn ScarabIdSource>> {

@@ -224,6 +224,11 @@ impl PartitionLog {
         self.view(|view| (view.sessions.state(session), view.end))
     }
 
+    /// True if the log may have known this session and has forgotten it.
+    pub fn may_have_forgotten_session(&self, session: i64) -> bool {
+        self.view(|view| view.sessions.may_have_expired(session))
+    }
+
     /// Number of known sessions.
     pub fn session_count(&self) -> usize {
         self.view(|view| view.sessions.len())

@@ -75,8 +75,8 @@ pub struct SessionTable {
     sessions_max: usize,
 }
 
-/// A summary of expired sessions. It does not affect the check of batches. It tells an audit why
-/// the table may have fewer sessions than the log.
+/// A summary of expired sessions. It does not affect the check of batches. It tells a leader which
+/// sessions are certainly new, and an audit why the table may have fewer sessions than the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct ExpiredSessions {
     /// The highest session id. -1 without an expired session.
@@ -146,6 +146,11 @@ impl SessionTable {
             Some(entry) => SessionState::Known(entry.session.clone()),
             None => SessionState::Unknown,
         }
+    }
+
+    /// True if the session may have been in the table and has expired.
+    pub(crate) fn may_have_expired(&self, session: i64) -> bool {
+        session <= self.expired.session
     }
 
     /// True if the batch at `base` is the last one of a session.

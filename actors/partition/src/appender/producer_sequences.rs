@@ -13,6 +13,11 @@
 //! refused because the disk is full. Then the batches that the producer sent behind it must be
 //! refused, too: otherwise one of them would begin the session, and every retry of the first batch
 //! would be out of order. For this the first refused batch of such a session is remembered.
+//!
+//! The first batch can also be lost with a leader, while the second one goes to the next leader. That
+//! leader cannot tell such a producer from one that continues in a log that was created again, and
+//! which would not recover from a final refusal. So it asks for the batch again. A producer repeats its
+//! batches in order: either an earlier batch arrives then, or none is missing.
 
 use bytes::Bytes;
 use pyralog_log::{ProducerSession, SequenceCheck, SessionBatch, SessionState};
@@ -83,6 +88,25 @@ impl InFlightSessions {
                 check => SequenceDecision::Wait(check),
             },
         }
+    }
+
+    /// True if a batch of a session that the log does not know must be sent again, because earlier
+    /// batches may be missing. The batch is remembered, and may begin the session when it returns.
+    pub(super) fn must_be_repeated(&mut self, batch: &SessionBatch) -> bool {
+        if batch.base_sequence == 0 || self.sessions.contains_key(&batch.session) {
+            return false;
+        }
+        let is_batch = |known: &SessionBatch| {
+            (known.epoch, known.base_sequence) == (batch.epoch, batch.base_sequence)
+        };
+        if self.refused.get(&batch.session).is_some_and(is_batch) {
+            return false;
+        }
+        self.add_refused(batch);
+        // A batch that cannot be remembered would be refused for ever.
+        self.refused
+            .get(&batch.session)
+            .is_some_and(|known| is_batch(known) || batch.follows(known))
     }
 
     /// Adds a batch that is queued. `stored` is the session's state in the log.
@@ -160,6 +184,16 @@ pub(super) fn session_of(header: &BatchHeader) -> SessionBatch {
         records: u32::try_from(header.records()).expect("a positive i32"),
         base_offset: Offset::ZERO,
     }
+}
+
+/// The error that makes a producer send its unacknowledged batches again, in order.
+pub(super) fn request_to_repeat(batch: &SessionBatch) -> ApiError {
+    let SessionBatch { session, base_sequence, .. } = batch;
+    let message = format!(
+        "the partition has no batch of session {session} before sequence {base_sequence}; send all \
+         unacknowledged batches again, in order"
+    );
+    ApiError::new(ErrorCode::Unavailable, message)
 }
 
 /// The error for a refused batch.

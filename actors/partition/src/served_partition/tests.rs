@@ -1,13 +1,14 @@
 //! Producer sessions, Scarab ids and epoch labels of a partition in a real store on a simulated
 //! disk.
 
-use super::ServedPartition;
+use super::{LeaderState, ServedPartition};
 use crate::appender::AppendResponse;
 use crate::partition::{Partition, PartitionArguments};
 use crate::registry::PartitionRegistry;
 use crate::services::{EpochLabelSource, PartitionServices, ScarabIdSource};
 use crate::store::{
-    CleanupOptions, KeyIndexSettings, Store, StoreArguments, StoreGauges, StoreHandle, StoreMessage,
+    CleanupOptions, HighWatermark, KeyIndexSettings, Store, StoreArguments, StoreGauges,
+    StoreHandle, StoreMessage,
 };
 use bytes::Bytes;
 use pyralog_behaviour::Vitals;
@@ -15,7 +16,7 @@ use pyralog_directory::{Directory, DirectoryCommand};
 use pyralog_disk::HealthLatch;
 use pyralog_env::RealClock;
 use pyralog_env::sim::SimDisk;
-use pyralog_log::LogOptions;
+use pyralog_log::{CommitterRequest, CommitterResponse, LogOptions};
 use pyralog_model::{
     ApiError, BatchBuilder, BatchHeader, ClusterId, ErrorCode, LeaderEpoch, LogName, LogSettings,
     NodeName, Offset, PartitionId, ScarabId, StoreId, batch_crc, split_produced_batches,
@@ -111,6 +112,18 @@ impl TestPartition {
 
     async fn send(&self, batch: Bytes) -> Result<Offset, ApiError> {
         send(&self.partition(), batch).await.map(|appended| appended.base_offset)
+    }
+
+    /// The partition under its next leader. A record is committed when it is durable here.
+    async fn next_leader(&self, services: PartitionServices) -> ServedPartition {
+        let log = self.store.partition(P).unwrap();
+        let response = self.store.submit(CommitterRequest::Open(Arc::clone(&log))).await;
+        let Ok(CommitterResponse::Opened(opened)) = response else { panic!("{response:?}") };
+        let durable = Arc::new(HighWatermark::new(opened.end));
+        let (epoch, committed) = (LeaderEpoch(opened.last_epoch.0 + 1), Some(Arc::clone(&durable)));
+        let state = LeaderState { opened, epoch, durable, committed };
+        let name = LogName::for_user("flights").unwrap();
+        ServedPartition::new(name, log, self.store.clone(), services, state)
     }
 
     /// The stored batches, each with the Scarab id of its first record.
@@ -335,6 +348,57 @@ async fn a_forgotten_session_may_continue_at_any_sequence() {
     eventually("it is forgotten again", || test.partition().log.session_count() == 0).await;
     assert_eq!(send(0, 7).await.unwrap(), Offset(2), "at any sequence");
     assert_eq!(test.store.metrics().sequences_refused, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_leader_stores_the_first_batches_of_a_producer_in_order() {
+    let test = TestPartition::start(PartitionServices::default(), true).await;
+    let (leader, value) = (test.next_leader(PartitionServices::default()).await, batch(1, b"x"));
+    let send = async |session, sequence| {
+        let sent = send(&leader, in_session(&value, session, 0, sequence)).await;
+        sent.map(|appended| appended.base_offset.0).map_err(|error| error.code)
+    };
+    // The first batch went to the previous leader.
+    let again = Err(ErrorCode::Unavailable);
+    assert_eq!([send(3, 1).await, send(3, 2).await, send(3, 2).await], [again; 3]);
+    assert_eq!([send(3, 0).await, send(3, 1).await, send(3, 2).await], [Ok(0), Ok(1), Ok(2)]);
+    // This producer wrote its earlier batches to a log that was deleted.
+    assert_eq!([send(4, 7).await, send(4, 8).await], [again; 2]);
+    assert_eq!([send(4, 7).await, send(4, 8).await], [Ok(3), Ok(4)]);
+}
+
+/// Ids of a node whose clock is ahead by some milliseconds.
+struct ClockIds(RealClock, i64);
+
+impl ScarabIdSource for ClockIds {
+    fn claim(&self, _: u32) -> Option<ScarabId> {
+        let time = pyralog_model::LogicalTime::from_unix_ms(self.time()?.0 as u64);
+        Some(ScarabId::compose(time, pyralog_model::Lane::new(1)?))
+    }
+
+    fn prepare(&self) -> Option<Pin<Box<dyn Future<Output = ()> + Send>>> {
+        None
+    }
+
+    fn time(&self) -> Option<pyralog_env::WallMillis> {
+        Some(pyralog_env::WallMillis(pyralog_env::Clock::wall(&self.0).0 + self.1))
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn ids_increase_under_a_leader_whose_clock_is_behind() {
+    let with_clock = |ahead_ms| PartitionServices {
+        ids: Some(Arc::new(ClockIds(RealClock::default(), ahead_ms))),
+        ..PartitionServices::default()
+    };
+    let test = TestPartition::start(with_clock(300), true).await;
+    test.send(batch(1, b"x")).await.unwrap();
+    for ahead_ms in [0, -3_600_000] {
+        send(&test.next_leader(with_clock(ahead_ms)).await, batch(1, b"x")).await.unwrap();
+    }
+    let ids: Vec<u64> = test.stored().iter().map(|(_, scarab)| *scarab).collect();
+    assert!(ids[0] > 0 && ids[1] > ids[0], "the leader waits for a short time: {ids:?}");
+    assert_eq!(ids[2], 0, "no id is better than a lower one");
 }
 
 /// The first call returns no label.

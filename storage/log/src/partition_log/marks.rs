@@ -11,8 +11,8 @@
 //! the highest LSN of their time. A saved offset is valid only if the batch before it is not newer.
 
 use super::{LogView, PartitionLog};
-use crate::{Frame, LogError};
-use pyralog_model::{BatchHeader, ClusterBug, Durability, Lsn, Offset};
+use crate::{Frame, FrameHeader, LogError};
+use pyralog_model::{BatchHeader, ClusterBug, Durability, Lsn, Offset, ScarabId};
 
 /// Bytes of one read of the search for gaps.
 const SEARCH_READ_BYTES: usize = 1 << 20;
@@ -42,12 +42,15 @@ pub(crate) struct MarkState {
     unchanged_end: Offset,
     /// The partition has never received batches from another replica, so it needs no marks.
     is_original: bool,
+    /// The greatest Scarab id of the last batch at the start and of all later batches. It is not saved.
+    last_id: Option<ScarabId>,
 }
 
 impl MarkState {
     /// Takes note of a frame that is appended.
     pub(super) fn add_frame(&mut self, frame: &Frame) {
         self.current.lsn = self.current.lsn.max(frame.header.lsn);
+        self.last_id = self.last_id.max(last_id_of(&frame.header));
         if frame.lacks_records() {
             self.current.gaps_end = frame.header.next_offset().max(self.current.gaps_end);
         }
@@ -97,6 +100,11 @@ impl PartitionLog {
     /// read covers every tombstone that the read has missed.
     pub fn tombstones_removed_below(&self) -> Offset {
         self.view(|view| view.marks.current.tombstones_removed_below)
+    }
+
+    /// The greatest Scarab id that this replica is known to have stored.
+    pub fn last_scarab_id(&self) -> Option<ScarabId> {
+        self.view(|view| view.marks.last_id)
     }
 
     /// The records before this offset are those that the store found when it was opened. It is
@@ -174,7 +182,8 @@ impl PartitionLog {
         let (lsn, end) = (self.last_lsn(), self.end());
         let valid = |offset: Offset| {
             let offset = offset.min(end);
-            let is_valid = lsn <= saved.lsn || self.is_written_up_to(offset, saved.lsn);
+            let is_valid = lsn <= saved.lsn
+                || self.frame_before(offset).is_some_and(|frame| frame.lsn <= saved.lsn);
             if is_valid { offset } else { Offset::ZERO }
         };
         let committed = valid(saved.committed);
@@ -183,19 +192,27 @@ impl PartitionLog {
             Durability::Fsync => valid(saved.gaps_searched_below),
             Durability::PageCache | Durability::Memory => end,
         };
+        // Without marks, all ids are from this node, and its own ids increase over restarts.
+        let last_frame =
+            (saved != ReplicaMarks::default()).then(|| self.frame_before(end)).flatten();
         self.update_view(|view| {
+            let last_id = view.marks.last_id.max(last_frame.as_ref().and_then(last_id_of));
             let gaps_end = view.marks.current.gaps_end.max(saved.gaps_end);
             let current = ReplicaMarks { lsn, committed, gaps_searched_below, gaps_end, ..saved };
-            view.marks = MarkState { current, saved, unchanged_end: end, is_original: false };
+            view.marks =
+                MarkState { current, saved, unchanged_end: end, is_original: false, last_id };
         });
     }
 
-    /// True if the log has the batch before `end`, and its LSN is at most `lsn`.
-    fn is_written_up_to(&self, end: Offset, lsn: Lsn) -> bool {
-        if end <= self.bounds().0 {
-            return false;
-        }
-        let frame = self.frame_containing(Offset(end.0 - 1));
-        frame.is_ok_and(|frame| frame.is_some_and(|frame| frame.lsn <= lsn))
+    /// The frame with the offset before `end`. `None` if it is removed or cannot be read.
+    fn frame_before(&self, end: Offset) -> Option<FrameHeader> {
+        let last = (end > self.bounds().0).then(|| Offset(end.0 - 1))?;
+        self.frame_containing(last).ok().flatten()
     }
+}
+
+/// The Scarab id of the last offset of a frame, if it has ids.
+fn last_id_of(frame: &FrameHeader) -> Option<ScarabId> {
+    let last = u64::from(frame.offset_count.checked_sub(1)?);
+    (frame.scarab_base != 0).then(|| ScarabId(frame.scarab_base).nth(last))
 }
