@@ -16,6 +16,7 @@ use pyralog_model::{
 use pyralog_partition::{Leadership, LogMetadata, Shen};
 use std::collections::HashMap;
 use std::fmt;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, RwLock};
 use std::time::Duration;
 
@@ -68,6 +69,8 @@ pub(crate) struct DurableNode {
     pub(crate) counters: [ShardCounters; SHARDS as usize],
     pub(crate) mutation: ActiveMutation,
     kinds: RwLock<HashMap<String, HostedKind>>,
+    /// The node has just started, and does not know all of its kinds yet.
+    pub(crate) is_loading_kinds: AtomicBool,
 }
 
 /// A kind that this node hosts.
@@ -102,6 +105,7 @@ impl DurableActors {
             counters: Default::default(),
             mutation: ActiveMutation::default(),
             kinds: RwLock::default(),
+            is_loading_kinds: AtomicBool::new(false),
         }))
     }
 
@@ -133,6 +137,12 @@ impl DurableActors {
         let hosted = HostedKind { code, signature: signature.as_deref().map(signature_hash) };
         self.0.kinds.write().expect("no one panics with the kinds").insert(kind.into(), hosted);
         self.create_log().await
+    }
+
+    /// While this is set, a command for a kind that this node does not host is refused as
+    /// `unavailable` and repeated, instead of failing with `actor-not-found`.
+    pub fn set_loading_kinds(&self, is_loading: bool) {
+        self.0.is_loading_kinds.store(is_loading, Ordering::Release);
     }
 
     /// Stops hosting a kind. Its stored states stay. Returns false if it was not hosted.

@@ -33,12 +33,16 @@ pub async fn follow(
     let (shen, vitals) = (shared.services.shen.clone(), context.vitals());
     vitals.set_state("idle");
     *lock(&shared.supervisor) = Some(context.supervisor().into());
+    shared.services.durable.set_loading_kinds(true);
     shen.wait_until_joined().await;
     let mut directory = shen.watch_directory();
     let log = loop {
         match CatalogLog::find(&shen) {
             Some(log) => break log,
-            None => directory.changed().await?,
+            None => {
+                shared.services.durable.set_loading_kinds(false);
+                directory.changed().await?;
+            }
         }
     };
     let follower = CatalogFollower { shared, supervisor: context.supervisor().into(), log };
@@ -49,10 +53,16 @@ pub async fn follow(
         match follower.apply_from(position).await {
             Ok(end) => {
                 (position, failures) = (end, 0);
+                follower.shared.services.durable.set_loading_kinds(false);
                 vitals.set_state("running");
                 vitals.handled();
                 follower.shared.position.send_replace(Some(end));
                 wait_for_record(&shen, follower.log.partition(), end).await;
+            }
+            // An unclean recovery has removed records that this node has applied.
+            Err(error) if error.code == ErrorCode::OffsetOutOfRange && position > 0 => {
+                follower.forget_all().await;
+                position = 0;
             }
             Err(error) => {
                 failures += 1;
@@ -71,6 +81,7 @@ impl CatalogFollower {
     /// Stops what an earlier run of the follower has started.
     async fn forget_all(&self) {
         self.shared.position.send_replace(None);
+        self.shared.services.durable.set_loading_kinds(true);
         let names: Vec<String> = lock(&self.shared.known).keys().cloned().collect();
         for name in names {
             self.stop(&name).await;

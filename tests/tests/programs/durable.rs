@@ -99,6 +99,35 @@ fn a_trigger_stops_at_a_faulty_record_or_skips_it() {
 }
 
 #[test]
+fn a_trigger_beyond_the_end_of_its_log_continues_with_the_new_records() {
+    let node = DevNode::start();
+    let client = node.client;
+    let unsynced = json!({ "name": "in", "partitions": 1, "settings": { "pyralog.durability": "page-cache" } });
+    success(http::post(client.0, "/v1/logs", &unsynced)).unwrap();
+    let produce = |value: &str| client.produce("in", [json!({ "value": value })]).unwrap();
+    produce("kept");
+    let logs = std::fs::read_dir(node.folder.path().join("data/pyramid/logs")).unwrap();
+    let partitions = logs.map(|log| log.unwrap().path().join("0"));
+    let partition = partitions.into_iter().find(|dir| dir.join("floor").exists()).unwrap();
+    let segment = partition.join("00000000000000000000.segment");
+    let kept_bytes = segment.metadata().unwrap().len();
+    client.create_log("out", 1);
+    client.deploy("t", "(deftrigger copy :on :in [r] (append :out {:value (:value r)}))");
+    ["lost", "lost", "lost"].into_iter().for_each(produce);
+    client.wait_for_rows("SELECT count(*) FROM out", &json!([[4]]));
+
+    // A power failure takes the records that were not synced.
+    let plan = node.process.plan.clone();
+    node.process.kill().unwrap();
+    std::fs::File::options().write(true).open(&segment).unwrap().set_len(kept_bytes).unwrap();
+    let node = DevNode { process: plan.start().unwrap(), ..node };
+    produce("new");
+    let values = "SELECT text(_value) FROM out ORDER BY _offset";
+    client.wait_for_rows(values, &json!([["kept"], ["lost"], ["lost"], ["lost"], ["new"]]));
+    node.stop();
+}
+
+#[test]
 fn durable_state_outlasts_other_versions_and_oversized_records() {
     let node = DevNode::start();
     let client = node.client;

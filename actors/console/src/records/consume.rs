@@ -157,8 +157,10 @@ impl ConsumeStream {
             }
         }
         if cursor.next == start && self.records_left > 0 {
-            let message = format!("a read at offset {start} returned no records");
-            return Err(HttpError::new(ErrorCode::Internal, message));
+            // A new leader may not know yet that these records are committed.
+            let message =
+                format!("the records from offset {start} on cannot be read yet; try again");
+            return Err(HttpError::new(ErrorCode::Unavailable, message));
         }
         Ok(lines.freeze())
     }

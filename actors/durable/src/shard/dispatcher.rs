@@ -15,6 +15,7 @@ use pyralog_messaging::{Delivery, EncodedReply};
 use pyralog_model::{ApiError, ErrorCode};
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -168,9 +169,16 @@ async fn turn(
     (operation, reply): TurnMessage,
     state: Option<InstanceState>,
 ) -> Option<InstanceState> {
+    // The flag is read first, because it is cleared after the last kind is hosted.
+    let is_loading = context.shard.node.is_loading_kinds.load(Ordering::Acquire);
     let hosted = context.shard.node.kind(actor.kind());
     if let ShardOperation::Command(command) = &operation {
         let refusal = match &hosted {
+            None if is_loading => {
+                let message =
+                    format!("the node of actor '{actor}' is loading its programs; try again");
+                Some(ShardResponse::Refused(ApiError::new(ErrorCode::Unavailable, message)))
+            }
             None => Some(ShardResponse::NotHosted),
             Some(kind) if command.signature.is_some() && command.signature != kind.signature => {
                 Some(ShardResponse::OtherSignature)

@@ -48,6 +48,18 @@ async fn a_node_without_kinds_has_no_log_and_says_so() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_actor_is_not_reported_missing_while_its_node_loads_its_kinds() {
+    let node = Machine::new(1).start().await;
+    node.actors.create_log().await.unwrap();
+    let call = node.actors.durable::<Account>("ada");
+    assert_error(call.call(cents(1), TIMEOUT).await, ErrorCode::ActorNotFound, "does not host");
+    node.actors.set_loading_kinds(true);
+    let answer = call.call(cents(1), Duration::from_secs(2)).await;
+    assert_error(answer, ErrorCode::Unavailable, "is loading its programs");
+    node.kill().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_log_is_not_created_while_a_pyramid_runs_an_earlier_release() {
     let machine = Machine::new(1);
     machine.start().await.kill().await;

@@ -10,8 +10,9 @@ use pyralog_batuta::Value;
 use pyralog_directory::Directory;
 use pyralog_durable::ActorOutput;
 use pyralog_model::{
-    ApiError, BATCH_RECORDS_BYTES_MAX, BatchBuilder, BatchHeader, CounterMode, ErrorCode, Offset,
-    PartitionId, Record, RecordIter, decode_records, partition_of, split_produced_batches,
+    ApiError, BATCH_RECORDS_BYTES_MAX, BatchBuilder, BatchHeader, CounterMode, ErrorCode,
+    LeaderEpoch, Offset, PartitionId, Record, RecordIter, decode_records, partition_of,
+    split_produced_batches,
 };
 use pyralog_partition::{FindKey, LogMetadata, Shen};
 use std::sync::Arc;
@@ -35,7 +36,7 @@ pub struct RecordReader {
 impl RecordReader {
     /// Reads from `from`, or from the start of the partition if that is later.
     pub async fn open(shen: &Shen, partition: PartitionId, from: u64) -> Result<Self, ApiError> {
-        let (mut position, mut read) = match shen.read(partition, Offset(from), READ_BYTES).await {
+        let (position, mut read) = match shen.read(partition, Offset(from), READ_BYTES).await {
             Err(error) if error.code == ErrorCode::OffsetOutOfRange => {
                 let offsets = shen.offsets(&[partition]).await.remove(0)?;
                 if from >= offsets.log_start.0 {
@@ -47,14 +48,33 @@ impl RecordReader {
         };
         let mut end = read.watermarks.high.0;
         if read.batches.is_empty() && end > position {
-            // Either a record arrived just after the read, or the offsets up to the end have none.
+            // A record may have arrived just after the read.
             read = shen.read(partition, Offset(position), READ_BYTES).await?;
             if read.batches.is_empty() {
-                position = end;
+                // A new leader may not know yet that these records are committed.
+                return Err(ApiError::unavailable("the partition"));
             }
             end = read.watermarks.high.0;
         }
         Ok(RecordReader { batches: read.batches.into_iter(), batch: None, position, end })
+    }
+
+    /// Like `open`, for a reader that has processed all records before `from`. If the partition has
+    /// lost records and ends before `from`, it reads from the start of the current leader epoch. The
+    /// loss has begun a new epoch, so the reader has seen none of these records.
+    pub async fn resume(shen: &Shen, partition: PartitionId, from: u64) -> Result<Self, ApiError> {
+        let error = match RecordReader::open(shen, partition, from).await {
+            Err(error) if error.code == ErrorCode::OffsetOutOfRange => error,
+            opened => return opened,
+        };
+        let offsets = shen.offsets(&[partition]).await.remove(0)?;
+        let previous = offsets.epoch.0.checked_sub(1).filter(|_| offsets.high.0 < from);
+        let Some(previous) = previous else { return Err(error) };
+        let Some((_, start)) = shen.epoch_end(partition, LeaderEpoch(previous)).await? else {
+            return Err(error);
+        };
+        tracing::warn!(%partition, from, %start, "the partition has lost records that a trigger has processed; it continues with the new ones");
+        RecordReader::open(shen, partition, start.0).await
     }
 
     /// The offset at which the next read continues.

@@ -106,12 +106,14 @@ async fn advance(
         StoredTrigger::decode(bytes).ok_or_else(|| ApiError::new(ErrorCode::NotSupported, message))
     });
     let stored = stored.transpose()?.filter(|stored| stored.log == log);
-    let from = stored.as_ref().map_or(0, |it| it.next);
-    let open = || {
+    let position = stored.as_ref().map_or(0, |it| it.next);
+    let open = |from| {
         let (shen, id) = (program.services.shen.clone(), PartitionId::new(log, partition));
-        run_on(&program.services.main, async move { RecordReader::open(&shen, id, from).await })
+        run_on(&program.services.main, async move { RecordReader::resume(&shen, id, from).await })
     };
-    let reader = open().await?;
+    let reader = open(position).await?;
+    // The reader begins earlier if the partition has lost records.
+    let from = position.min(reader.position());
     let end = reader.end();
     let execution = Execution::durable(&program, Arc::clone(&code), name.to_owned());
     let mut run =
@@ -131,7 +133,7 @@ async fn advance(
             // The second pass finds the record whose state cannot be stored.
             run.execution.commit().truncate(start);
             (run.state, run.next, run.checks_states) = (initial, from, true);
-            let reader = open().await.map_err(|error| Halt::fault(error.message))?;
+            let reader = open(from).await.map_err(|error| Halt::fault(error.message))?;
             fault = run.process(reader, &request).await?;
             state = run.state.as_ref().map(|state| encode_state(state, &code)).transpose();
         }
@@ -140,7 +142,7 @@ async fn advance(
         Ok::<_, Halt>((state?.unwrap_or_else(kept), fault))
     };
     let (change, next, fault) = match processed.await {
-        Ok((_, fault)) if run.next == from => (StateChange::Unchanged, from, fault),
+        Ok((_, fault)) if run.next == position => (StateChange::Unchanged, position, fault),
         Ok((state, fault)) => {
             let stored = StoredTrigger { log, next: run.next, state: &state }.encode();
             (StateChange::Replace(stored.into()), run.next, fault)
