@@ -7,6 +7,7 @@ use crate::MetaError;
 use crate::database::{Database, DatabaseSchema};
 use pyralog_env::Disk;
 use redb::{ReadableTable, TableDefinition, WriteTransaction};
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -212,6 +213,26 @@ impl RaftStore {
             Ok(Ok(()))
         })?;
         gap.map_err(|Gap { expect, found }| MetaError::Order { expect, found })
+    }
+
+    /// The groups that have any data.
+    ///
+    /// # Errors
+    /// `Corrupt` if a table cannot be read.
+    pub fn groups(&self) -> Result<BTreeSet<u64>, MetaError> {
+        self.database.read(|transaction| {
+            let mut groups = BTreeSet::new();
+            for row in transaction.open_table(METADATA)?.iter()? {
+                groups.insert(row?.0.value().0);
+            }
+            for row in transaction.open_table(ENTRIES)?.iter()? {
+                groups.insert(row?.0.value().0);
+            }
+            for row in transaction.open_table(SNAPSHOTS)?.iter()? {
+                groups.insert(row?.0.value());
+            }
+            Ok(groups)
+        })
     }
 
     /// Reads all data of a group.

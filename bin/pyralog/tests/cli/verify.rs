@@ -87,6 +87,19 @@ fn a_flipped_bit_in_each_kind_of_file_is_found() {
 }
 
 #[test]
+fn the_raft_groups_of_a_pyramid_are_known_and_verified() {
+    let data = TestDataDirectory::stopped();
+    // The groups of circles have the same format as the group of the Obelisks.
+    let groups = data.path.join("pyramid/groups.redb");
+    std::fs::copy(data.path.join("obelisk/groups.redb"), &groups).unwrap();
+    assert_eq!(data.verified(), (vec![], 0));
+    flipped(&data, &groups, position_of(&groups, b"filled"), "damage");
+    let restored = data.path.join("pyramid/restored");
+    std::fs::write(&restored, b"not what a node writes").unwrap();
+    flipped(&data, &restored, 0, "repairable");
+}
+
+#[test]
 fn a_flipped_bit_in_the_write_ahead_log_is_found() {
     let data = TestDataDirectory::killed();
     let wal = data.path.join("pyramid/wal/00000000.wal");

@@ -4,12 +4,13 @@
 use super::progress::VerifyProgress;
 use super::report::VerifyReport;
 use crate::offline::store_of;
+use pyralog_consensus::inspection::RaftGroupView;
 use pyralog_counter::inspection::{ArenaWalk, audit_arena, audit_bound};
 use pyralog_env::{Disk, ReadOnlyDisk};
 use pyralog_index::IndexedPartition;
 use pyralog_index::inspection::{KeyAuditRequest, audit_keys};
 use pyralog_log::{AuditRequest, Checkpoints, KeyIndexDirectory, audit};
-use pyralog_meta::MetaStore;
+use pyralog_meta::{MetaError, MetaStore, RaftStore};
 use pyralog_model::{Finding, PartitionId, Severity, StoreId};
 use pyralog_partition::recovery_checkpoints;
 use std::collections::BTreeSet;
@@ -71,6 +72,47 @@ fn saved_time(path: &Path, store: StoreId, report: &mut VerifyReport) {
     }
 }
 
+/// Verifies the Raft groups of the Pyramid's circles. A Pyramid without circles has no such file.
+fn circles(path: &Path, report: &mut VerifyReport) {
+    if !path.exists() {
+        return;
+    }
+    report.files += 1;
+    for message in damage_of_circles(path).unwrap_or_else(|error| vec![error.to_string()]) {
+        report.add(Finding::new(Severity::Damage, path, message).advice(
+            "the node cannot take part in its circles; restore the whole data directory from a \
+             backup and start with --restored, or replace the node with `pyralog node replace`",
+        ));
+    }
+}
+
+fn damage_of_circles(path: &Path) -> Result<Vec<String>, MetaError> {
+    let (file, mut messages) = (RaftStore::open_read_only(&ReadOnlyDisk, path)?, Vec::new());
+    for group in file.groups()? {
+        let damage = RaftGroupView::read(&file.load(group)?).damage;
+        messages.extend(
+            damage.iter().map(|it| format!("Raft group {group}: {}", it.expected_and_found())),
+        );
+    }
+    Ok(messages)
+}
+
+/// Verifies the checksum of the file that says what a restored Pyramid may have lost.
+fn restore_file(path: &Path, report: &mut VerifyReport) {
+    if !path.exists() {
+        return;
+    }
+    report.files += 1;
+    let bytes = std::fs::read(path).unwrap_or_default();
+    let is_intact =
+        |(crc, rest): (&[u8; 4], &[u8])| u32::from_le_bytes(*crc) == crc_fast::crc32_iscsi(rest);
+    if !bytes.split_first_chunk().is_some_and(is_intact) {
+        report.add(Finding::new(Severity::Repairable, path, "is damaged").advice(
+            "the next start treats the node as restored, and rebuilds its replicas from the others",
+        ));
+    }
+}
+
 /// Verifies all files with records.
 pub(super) fn pyramid(
     dir: &Path,
@@ -85,6 +127,8 @@ pub(super) fn pyramid(
     }
     bound(&pyramid.join("lane"), store, report);
     saved_time(&pyramid.join("clock"), store, report);
+    circles(&pyramid.join("groups.redb"), report);
+    restore_file(&pyramid.join("restored"), report);
     let checkpoints = checkpoints(&pyramid, report);
     let request = AuditRequest {
         disk: &ReadOnlyDisk,

@@ -12,7 +12,20 @@ const KNOWN_FILES: [(&str, &[&str]); 3] = [
     // Versions before the first release wrote `obelisk/directory.redb`. The module `directories`
     // reports it if the Obelisk cannot start with it.
     ("obelisk", &["groups.redb", "directory.redb", "arena", "lane"]),
-    ("pyramid", &["directory.redb", "lane", "clock", "meta.redb", "wal", "logs", "damaged"]),
+    (
+        "pyramid",
+        &[
+            "directory.redb",
+            "groups.redb",
+            "restored",
+            "lane",
+            "clock",
+            "meta.redb",
+            "wal",
+            "logs",
+            "damaged",
+        ],
+    ),
 ];
 
 /// Reports all files that do not belong to a node.

@@ -1,10 +1,12 @@
-//! `groups.redb`: the replicated state of the Obelisks and the Raft state of one of them.
+//! `groups.redb`: the replicated state of the Obelisks and the Raft state of one of them, or the
+//! Raft groups of the circles of a Pyramid.
 
 use super::directory::{add_directory_rows, add_row};
 use crate::command::inspect::arguments::InspectArguments;
 use crate::command::inspect::{FieldList, FileReport, InspectOutput};
 use crate::failure::Failure;
 use crate::offline::{EntryState, ReplicatedEntry, StoredRaftGroup, member_names, store_of};
+use pyralog_consensus::inspection::RaftGroupView;
 use pyralog_directory::{AllocationLedger, ClusterState};
 use pyralog_meta::RaftStore;
 use std::path::Path;
@@ -19,9 +21,7 @@ pub(super) fn show(
     let store = arguments.store.or_else(|| store_of(path));
     let Some(replicated) = StoredRaftGroup::load(raft_store, store).map_err(Failure::failed)?
     else {
-        return output
-            .begin_file(path, DESCRIPTION, FieldList::default())?
-            .end(FieldList::default());
+        return show_circles(path, raft_store, output);
     };
     let mut report = output.begin_file(path, DESCRIPTION, header(&replicated))?;
     for damage in &replicated.group.damage {
@@ -44,6 +44,36 @@ pub(super) fn show(
             .with("leases", ledger.leases().count())
             .with("entries", replicated.group.entries.len()),
     )
+}
+
+/// Shows one row for each Raft group of a Pyramid.
+fn show_circles(
+    path: &Path,
+    raft_store: &RaftStore,
+    output: &mut InspectOutput,
+) -> Result<u64, Failure> {
+    let groups = raft_store.groups().map_err(Failure::failed)?;
+    if groups.is_empty() {
+        return output
+            .begin_file(path, DESCRIPTION, FieldList::default())?
+            .end(FieldList::default());
+    }
+    let mut report = output.begin_file(path, "the Raft groups of circles", FieldList::default())?;
+    for &number in &groups {
+        let group = RaftGroupView::read(&raft_store.load(number).map_err(Failure::failed)?);
+        for damage in &group.damage {
+            report.damage(damage)?;
+        }
+        let row = FieldList::default()
+            .with("group", number)
+            .with("members", member_names(&group.members))
+            .with("term", group.vote.as_ref().map(|vote| vote.term))
+            .with("committed_index", group.committed_index)
+            .with("snapshot_index", group.snapshot_index)
+            .with("entries", group.entries.len());
+        report.row("group", row)?;
+    }
+    report.end(FieldList::default().with("groups", groups.len()))
 }
 
 const DESCRIPTION: &str = "the replicated state of the Obelisks";
