@@ -342,3 +342,29 @@ async fn a_scrub_finds_damage_and_changes_nothing_else() {
     running.kill().await;
     assert!(matches!(store.scrub().await, Err(LogError::Closed)));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn partitions_that_are_created_together_share_their_syncs() {
+    let fixture = StoreFixture::new();
+    let running = fixture.start().await.unwrap();
+    let (store, disk) = (&running.store, &fixture.disk);
+    let first = store.create_partition(PartitionId::new(1, 0), Durability::Fsync).await.unwrap();
+    let before = disk.operations();
+    store.create_partition(PartitionId::new(1, 1), Durability::Fsync).await.unwrap();
+    let (alone, before) = (disk.operations() - before, disk.operations());
+    // The segment writer waits for a sync while the other jobs arrive.
+    disk.set_sync_time(Duration::from_millis(200));
+    let create = |number| store.create_partition(PartitionId::new(1, number), Durability::Fsync);
+    let raise = store.raise_epoch(&first, LeaderEpoch(5));
+    let all = futures::future::join(raise, futures::future::try_join_all((2..200).map(create)));
+    let (raised, created) = tokio::time::timeout(Duration::from_secs(20), all).await.unwrap();
+    assert_eq!((raised.unwrap(), created.unwrap().len()), ((), 198));
+    let together = disk.operations() - before;
+    assert!(together < 198 * alone - 100, "{together} operations, and {alone} for one partition");
+    fixture.disk.set_sync_time(Duration::ZERO);
+    fixture.disk.cut_power();
+    running.kill().await;
+    fixture.disk.crash(1);
+    let fixture = StoreFixture { health: HealthLatch::default(), ..fixture };
+    assert_eq!(fixture.start().await.unwrap().store.partition_ids().len(), 200);
+}

@@ -165,9 +165,26 @@ pub fn recover(
     Ok(RecoveredStore { committer, unsynced_committer, writer, partitions, damaged, report })
 }
 
-/// Like `SegmentWriter::create_partition`, but does not set the first leader epoch. The WAL can
-/// have frames up to `last_lsn` of a deleted partition with this id.
-pub(crate) fn create_partition(
+/// Creates the directory of a partition. The caller syncs the directory of its log.
+pub(crate) fn create_partition_dir(
+    disk: &dyn Disk,
+    pyramid: &Path,
+    id: PartitionId,
+) -> Result<(), LogError> {
+    let dir = paths::partition_dir(pyramid, id);
+    let (log, logs) = (paths::log_dir(pyramid, id.log), paths::logs_dir(pyramid));
+    // The name of an existing directory is durable: a failed sync stops the store, and recovery
+    // syncs every directory.
+    if !disk.exists(&log).map_err(io_error("cannot look at", &log))? {
+        disk.create_dir_all(&log).map_err(io_error("cannot create", &log))?;
+        disk.sync_dir(&logs).map_err(sync_error(&logs))?;
+    }
+    disk.create_dir_all(&dir).map_err(io_error("cannot create", &dir))
+}
+
+/// Opens a partition whose directory was just created. The WAL can have frames up to `last_lsn` of
+/// a deleted partition with this id.
+pub(crate) fn open_new_partition(
     disk: &Arc<dyn Disk>,
     pyramid: &Path,
     store: StoreId,
@@ -177,15 +194,6 @@ pub(crate) fn create_partition(
     options: &LogOptions,
 ) -> Result<Arc<PartitionLog>, LogError> {
     let dir = paths::partition_dir(pyramid, id);
-    let (log, logs) = (paths::log_dir(pyramid, id.log), paths::logs_dir(pyramid));
-    // The name of an existing directory is durable: a failed sync stops the store, and recovery
-    // syncs every directory.
-    if !disk.exists(&log).map_err(io_error("cannot look at", &log))? {
-        disk.create_dir_all(&log).map_err(io_error("cannot create", &log))?;
-        disk.sync_dir(&logs).map_err(sync_error(&logs))?;
-    }
-    disk.create_dir_all(&dir).map_err(io_error("cannot create", &dir))?;
-    disk.sync_dir(&log).map_err(sync_error(&log))?;
     if durability != Durability::Fsync {
         ReservationFile::create(disk, &dir, store, id, durability)?;
     }

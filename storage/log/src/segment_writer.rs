@@ -14,15 +14,17 @@ pub(crate) use log_deletion::finish_log_deletion;
 pub(crate) use partition_deletion::resume_partition_deletions;
 
 use crate::checkpoint::{CheckpointStore, PartitionCheckpoint, WalCheckpoint};
+use crate::error::sync_error;
 use crate::failure_latch::FailureLatch;
 use crate::mutation::{ActiveMutation, LogMutation};
 use crate::partition_log::PartitionLog;
-use crate::recovery::create_partition;
+use crate::recovery::{create_partition_dir, open_new_partition};
 use crate::wal::prepare_file;
-use crate::{LogError, LogOptions};
+use crate::{LogError, LogOptions, paths};
 use parallel::run_in_parallel;
 use pyralog_env::Disk;
 use pyralog_model::{Durability, LeaderEpoch, Lsn, PartitionId, StoreId};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -112,12 +114,46 @@ impl SegmentWriter {
         id: PartitionId,
         durability: Durability,
     ) -> Result<Arc<PartitionLog>, LogError> {
-        self.finish_earlier_deletion(id)?;
+        self.create_partitions(&[(id, durability)])?.remove(0)
+    }
+
+    /// Like `create_partition` for several partitions, with one sync for each log. Returns a result
+    /// for each partition, in order.
+    ///
+    /// # Errors
+    /// `Failed`, which concerns all of them and is final.
+    pub fn create_partitions(
+        &mut self,
+        partitions: &[(PartitionId, Durability)],
+    ) -> Result<Vec<Result<Arc<PartitionLog>, LogError>>, LogError> {
+        let (mut created, mut logs) = (Vec::new(), BTreeSet::new());
+        for &(id, _) in partitions {
+            let result = self
+                .finish_earlier_deletion(id)
+                .and_then(|()| create_partition_dir(&*self.disk, &self.pyramid, id));
+            logs.extend(result.is_ok().then_some(id.log));
+            created.push(unless_failed(result)?);
+        }
+        for log in logs {
+            let dir = paths::log_dir(&self.pyramid, log);
+            self.disk.sync_dir(&dir).map_err(sync_error(&dir))?;
+        }
         let (disk, pyramid, last_lsn) = (&self.disk, &self.pyramid, self.wal.last_lsn());
-        let log =
-            create_partition(disk, pyramid, self.store, id, durability, last_lsn, &self.options)?;
-        log.set_epoch_floor(self.wal.epoch_floor);
-        Ok(log)
+        let open = |(&(id, durability), created): (_, Result<(), LogError>)| {
+            let opened = created.and_then(|()| {
+                open_new_partition(
+                    disk,
+                    pyramid,
+                    self.store,
+                    id,
+                    durability,
+                    last_lsn,
+                    &self.options,
+                )
+            });
+            unless_failed(opened.inspect(|log| log.set_epoch_floor(self.wal.epoch_floor)))
+        };
+        partitions.iter().zip(created).map(open).collect()
     }
 
     /// Makes the next generations of a partition begin above this epoch, also after a restart. Its
@@ -307,6 +343,14 @@ fn sync_partition(
             Ok(Some(checkpoint))
         }
         Durability::Memory => Ok(None),
+    }
+}
+
+/// Separates `Failed`, which stops the store, from the errors of a single partition.
+fn unless_failed<T>(result: Result<T, LogError>) -> Result<Result<T, LogError>, LogError> {
+    match result {
+        Err(error @ LogError::Failed { .. }) => Err(error),
+        result => Ok(result),
     }
 }
 

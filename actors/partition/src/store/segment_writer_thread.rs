@@ -59,6 +59,8 @@ pub(crate) enum CleanupTask {
 }
 
 const DISK_FULL_RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// The most partitions that are created together. Checkpoints wait meanwhile.
+const CREATIONS_MAX: usize = 256;
 /// How often changed commit offsets and other marks of replicas are saved.
 const MARKS_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -79,10 +81,12 @@ pub(crate) struct SegmentWriterThread {
 
 impl SegmentWriterThread {
     pub(crate) fn run(mut self) {
+        let mut next_job = None;
         loop {
-            let job = match self.tasks.is_empty() {
-                true => self.queue.recv_timeout(MARKS_INTERVAL),
-                false => self.queue.recv_timeout(DISK_FULL_RETRY_INTERVAL),
+            let job = match next_job.take() {
+                Some(job) => Ok(job),
+                None if self.tasks.is_empty() => self.queue.recv_timeout(MARKS_INTERVAL),
+                None => self.queue.recv_timeout(DISK_FULL_RETRY_INTERVAL),
             };
             match job {
                 Ok(SegmentWriterJob::Write(task)) => self.tasks.push_back(task),
@@ -95,9 +99,7 @@ impl SegmentWriterThread {
                     return;
                 }
                 Ok(SegmentWriterJob::Create(id, durability, reply)) => {
-                    let created = self.change(|writer| writer.create_partition(id, durability));
-                    created.iter().filter(|_| self.is_alone).for_each(|log| log.set_original());
-                    let _ = reply.send(created);
+                    next_job = self.create_partitions((id, durability), reply);
                 }
                 Ok(SegmentWriterJob::RaiseEpoch(log, last, reply)) => {
                     let _ = reply.send(self.change(|writer| writer.raise_epoch(&log, last)));
@@ -128,6 +130,31 @@ impl SegmentWriterThread {
                 self.save_marks();
             }
         }
+    }
+
+    /// Creates a partition together with those whose jobs follow in the queue. Returns the first job
+    /// of another kind, if one was taken from the queue.
+    fn create_partitions(
+        &mut self,
+        first: (PartitionId, Durability),
+        reply: Reply<Arc<PartitionLog>>,
+    ) -> Option<SegmentWriterJob> {
+        let (mut partitions, mut replies, mut next_job) = (vec![first], vec![reply], None);
+        for job in self.queue.try_iter().take(CREATIONS_MAX - 1) {
+            let SegmentWriterJob::Create(id, durability, reply) = job else {
+                next_job = Some(job);
+                break;
+            };
+            partitions.push((id, durability));
+            replies.push(reply);
+        }
+        let results = self.change(|writer| writer.create_partitions(&partitions));
+        let results = results.unwrap_or_else(|error| vec![Err(error); partitions.len()]);
+        for (created, reply) in results.into_iter().zip(replies) {
+            created.iter().filter(|_| self.is_alone).for_each(|log| log.set_original());
+            let _ = reply.send(created);
+        }
+        next_job
     }
 
     fn save_marks(&mut self) {

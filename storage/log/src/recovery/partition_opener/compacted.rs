@@ -18,8 +18,11 @@ impl PartitionOpener<'_> {
         manifest: &CompactionManifest,
         log_start: Offset,
     ) -> Result<Vec<SegmentName>, LogError> {
-        self.disk.sync_dir(dir).map_err(io_error("cannot sync", dir))?;
         let entries = self.disk.list(dir).map_err(io_error("cannot list", dir))?;
+        // After a killed process, names may be visible and not durable. A new partition has none.
+        if !entries.is_empty() {
+            self.disk.sync_dir(dir).map_err(io_error("cannot sync", dir))?;
+        }
         let files = entries.iter().filter_map(|entry| SegmentName::of_file(&entry.name));
         let (mut names, mut leftovers) = (Vec::new(), Vec::new());
         for (name, extension) in files {
