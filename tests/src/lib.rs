@@ -16,6 +16,7 @@
 //!   all writes and reads.
 //! - [`workload`]: writers, readers and key lookups at the same time, and their check.
 //! - [`journal`]: a writer and a reader that record latencies.
+//! - [`timing`]: time limits that a busy machine can miss.
 //! - [`process`]: processor time and memory of a process.
 //! - [`actors`]: the supervision tree.
 //! - [`programs`]: a client for Batuta programs.
@@ -58,6 +59,7 @@ pub mod replicated_log;
 pub mod rng;
 pub mod sql;
 pub mod tiers;
+pub mod timing;
 pub mod volume;
 pub mod wait;
 pub mod workload;

@@ -1,8 +1,7 @@
 //! File systems that can lose their power or fill up.
 //!
-//! They require root, loop devices and the tools of ext4. Without them a test prints a message and
-//! passes. With `PYRALOG_CI=1` it fails. Other file systems are always optional, because not every
-//! kernel supports them.
+//! They require root, loop devices and the tools of ext4, so the tests are ignored unless `.ci/test`
+//! runs them.
 
 use crate::node::ServerProcess;
 use crate::wait;
@@ -34,8 +33,11 @@ pub enum FileSystem {
 }
 
 impl FileSystem {
-    /// Whether the kernel and the tools support it. Prints a message if not.
-    pub fn is_available(self) -> bool {
+    /// Checks that the kernel and the tools support it.
+    ///
+    /// # Panics
+    /// With the reason, if they do not.
+    pub fn require(self) {
         let (name, tool) = match self {
             FileSystem::Ext4 => ("ext4", "mkfs.ext4"),
             FileSystem::Xfs => ("xfs", "mkfs.xfs"),
@@ -43,10 +45,7 @@ impl FileSystem {
         };
         let known = fs::read_to_string("/proc/filesystems").unwrap_or_default();
         let is_known = known.split_whitespace().any(|word| word == name);
-        if !is_known || !is_installed(tool) {
-            eprintln!("skipped: {name} is not available, or {tool} is not installed");
-        }
-        is_known && is_installed(tool)
+        assert!(is_known && is_installed(tool), "this test needs {name} in the kernel, and {tool}");
     }
 
     fn format(self, image: &Path) -> Result<()> {
@@ -206,16 +205,14 @@ pub fn missing() -> Option<String> {
     }
 }
 
-/// Returns false and prints the reason if volumes cannot be created.
+/// Checks that volumes can be created.
 ///
 /// # Panics
-/// With `PYRALOG_CI=1`, where they are required.
-pub fn are_possible() -> bool {
-    let Some(why) = missing() else { return true };
-    let ci = std::env::var_os("PYRALOG_CI").is_some_and(|value| value == "1");
-    assert!(!ci, "this test {why}");
-    eprintln!("skipped: {why}");
-    false
+/// With the reason, if they cannot.
+pub fn require_volumes() {
+    if let Some(why) = missing() {
+        panic!("this test {why}");
+    }
 }
 
 fn is_installed(tool: &str) -> bool {

@@ -5,7 +5,7 @@ use pyralog_tests::batch::{PlainRecord, encode};
 use pyralog_tests::http;
 use pyralog_tests::kafka::{KafkaClient, code};
 use pyralog_tests::node::{NodePlan, READY_TIMEOUT};
-use pyralog_tests::volume::{FileSystem, Volume, are_possible};
+use pyralog_tests::volume::{FileSystem, Volume, require_volumes};
 use pyralog_tests::wait;
 use serde_json::json;
 use std::fs;
@@ -67,10 +67,9 @@ impl PartitionWriter {
 }
 
 #[test]
+#[ignore = "needs root and loop devices"]
 fn writes_resume_after_a_full_disk() {
-    if !are_possible() {
-        return;
-    }
+    require_volumes();
     let folder = tempfile::tempdir().unwrap();
     let mut volume = Volume::create(folder.path(), VOLUME_BYTES).unwrap();
     let ballast = volume.path().join("ballast");
@@ -124,10 +123,9 @@ fn writes_resume_after_a_full_disk() {
 
 /// The space is free at once, even if files of the log are still open.
 #[test]
+#[ignore = "needs root and loop devices"]
 fn deleting_a_log_frees_space() {
-    if !are_possible() {
-        return;
-    }
+    require_volumes();
     let folder = tempfile::tempdir().unwrap();
     let mut volume = Volume::create(folder.path(), VOLUME_BYTES).unwrap();
     let plan = NodePlan::new(&volume.path().join("data"), folder.path());
@@ -165,9 +163,8 @@ const LARGE_VOLUME_BYTES: u64 = 400 << 20;
 /// Afterwards it accepts as many records as the deleted log had.
 #[track_caller]
 fn check_full(file_system: FileSystem) {
-    if !are_possible() || !file_system.is_available() {
-        return;
-    }
+    require_volumes();
+    file_system.require();
     let folder = tempfile::tempdir().unwrap();
     let mut volume = Volume::with(file_system, folder.path(), LARGE_VOLUME_BYTES).unwrap();
     let plan = NodePlan::new(&volume.path().join("data"), folder.path());
@@ -223,16 +220,19 @@ fn check_full(file_system: FileSystem) {
 }
 
 #[test]
+#[ignore = "needs root and loop devices"]
 fn a_node_recovers_from_a_full_ext4() {
     check_full(FileSystem::Ext4);
 }
 
 #[test]
+#[ignore = "needs root and loop devices"]
 fn a_node_recovers_from_a_full_xfs() {
     check_full(FileSystem::Xfs);
 }
 
 #[test]
+#[ignore = "needs root and loop devices"]
 fn a_node_recovers_from_a_full_overlay() {
     check_full(FileSystem::Overlay);
 }

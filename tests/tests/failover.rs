@@ -4,23 +4,24 @@
 //! `PYRALOG_SEED` repeats the faults of a run. `PYRALOG_FULL=1` runs 200 faults instead of 20.
 
 use pyralog_tests::checker::assert_none;
-use pyralog_tests::failover::cluster::{HealingCluster, is_possible};
+use pyralog_tests::failover::cluster::{HealingCluster, require_machines};
 use pyralog_tests::failover::faults::{ClusterFault, FaultTarget, choose_faults};
 use pyralog_tests::failover::figures::WriteFigures;
 use pyralog_tests::failover::group_offsets::OffsetCommitter;
 use pyralog_tests::failover::{FailoverRun, LOG, PARTITIONS};
 use pyralog_tests::pyramids::PYRAMIDS;
 use pyralog_tests::rng::{self, SeededRng};
+use pyralog_tests::timing::TimeLimits;
 use pyralog_tests::{is_full_run, wait};
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// The longest time without a successful write, for 99 % of all faults and partitions of a full run.
+/// The longest time without a successful write, for 99 % of all faults and partitions.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
-/// The same for a short run. Its 99th percentile is nearly the longest time of all, on a machine that
-/// may be busy, so the median has to be below `PAUSE_MAX`.
-const SHORT_RUN_PAUSE_MAX: Duration = Duration::from_secs(10);
+/// The longest such time of all. A short run has too few faults for a 99th percentile, so 90 % of its
+/// times must be below `PAUSE_MAX`.
+const LONGEST_PAUSE_MAX: Duration = Duration::from_secs(2);
 /// A pause that must not change a leader, and one that always must. The time limit for a member that
 /// does not respond is 300 ms by default.
 const SHORT_PAUSE: Duration = Duration::from_millis(150);
@@ -33,16 +34,17 @@ const WATCH_INTERVAL: Duration = Duration::from_millis(10);
 const COMMITS_BETWEEN: i64 = 20;
 const EVENTUALLY: Duration = Duration::from_secs(30);
 
-/// These tests measure times, so only one of them runs at a time. `None` if this machine cannot run
-/// them.
-fn turn() -> Option<MutexGuard<'static, ()>> {
+/// These tests measure times, so only one of them runs at a time.
+fn turn() -> MutexGuard<'static, ()> {
     static TURN: Mutex<()> = Mutex::new(());
-    is_possible().then(|| TURN.lock().unwrap_or_else(PoisonError::into_inner))
+    require_machines();
+    TURN.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[test]
+#[ignore = "needs root, loop devices and network namespaces"]
 fn nothing_is_lost_when_a_member_restarts() {
-    let Some(_turn) = turn() else { return };
+    let _turn = turn();
     let mut run = FailoverRun::start(1).unwrap();
     run.record("no fault", |run| run.wait_written("without a fault")).unwrap();
     for distance in 1..PYRAMIDS {
@@ -52,30 +54,34 @@ fn nothing_is_lost_when_a_member_restarts() {
 }
 
 fn assert_short_pauses(figures: &WriteFigures, percent: usize) {
-    let [half, most] = [50, percent].map(|percent| figures.pause(percent));
-    let most_max = if is_full_run() { PAUSE_MAX } else { SHORT_RUN_PAUSE_MAX };
-    assert!(half < PAUSE_MAX && most < most_max, "no writes for {half:?}, at most {most:?}");
+    let (most, mut limits) = (figures.pause(percent), TimeLimits::default());
+    limits.check(most < PAUSE_MAX, format!("no writes for {most:?} (p{percent})"));
+    let longest = figures.pause(100);
+    limits.check(longest < LONGEST_PAUSE_MAX, format!("no writes for {longest:?}"));
+    limits.finish();
 }
 
 /// Runs faults from a seed. The time without a successful write must be short.
 fn run_faults(mut run: FailoverRun, kinds: &[ClusterFault]) {
-    let count = if is_full_run() { 200 } else { 20 };
+    let (count, percent) = if is_full_run() { (200, 99) } else { (20, 90) };
     let mut rng = SeededRng::new(rng::seed());
     for (fault, target) in choose_faults(&mut rng, (kinds, count), PARTITIONS) {
         run.inject(fault, target).unwrap();
     }
-    assert_short_pauses(&run.finish().unwrap(), 99);
+    assert_short_pauses(&run.finish().unwrap(), percent);
 }
 
 #[test]
+#[ignore = "needs root, loop devices and network namespaces"]
 fn writes_go_on_after_every_fault() {
-    let Some(_turn) = turn() else { return };
+    let _turn = turn();
     run_faults(FailoverRun::start(1).unwrap(), &ClusterFault::ALL);
 }
 
 #[test]
+#[ignore = "needs root, loop devices and network namespaces"]
 fn writes_go_on_after_every_fault_without_obelisks() {
-    let Some(_turn) = turn() else { return };
+    let _turn = turn();
     let mut run = FailoverRun::start(3).unwrap();
     run.cluster.kill_obelisks().unwrap();
     let mut kinds = ClusterFault::ALL.to_vec();
@@ -120,36 +126,45 @@ fn pause(cluster: &HealingCluster, pyramid: usize, time: Duration) -> PauseResul
 }
 
 #[test]
+#[ignore = "needs root, loop devices and network namespaces"]
 fn only_a_long_pause_changes_leaders() {
-    let Some(_turn) = turn() else { return };
+    let _turn = turn();
     let run = FailoverRun::start(1).unwrap();
     let rounds = if is_full_run() { 30 } else { 5 };
-    let mut short_pauses = 0;
+    let (mut short_pauses, mut limits) = (0, TimeLimits::default());
     for round in 0..3 * rounds {
         let leader = run.cluster.leaders(0, LOG).unwrap()[round % PARTITIONS].unwrap();
         let result = pause(&run.cluster, leader, SHORT_PAUSE);
         run.wait_written("after a short pause").unwrap();
         if result.took < SHORT_PAUSE_MAX {
-            assert!(result.changed.is_empty(), "a short pause changed leaders: {result:?}");
+            limits.check(
+                result.changed.is_empty(),
+                format!("a short pause changed leaders: {result:?}"),
+            );
             short_pauses += 1;
         }
         if short_pauses == rounds {
             break;
         }
     }
-    assert_eq!(short_pauses, rounds, "the machine is too busy for short pauses");
+    limits.check(short_pauses == rounds, "the machine is too busy for short pauses");
     for round in 0..rounds {
         let leader = run.cluster.leaders(0, LOG).unwrap()[round % PARTITIONS].unwrap();
         let result = pause(&run.cluster, leader, LONG_PAUSE);
-        assert!(result.kept.is_empty(), "pyramid-{} still leads: {result:?}", leader + 1);
+        limits.check(
+            result.kept.is_empty(),
+            format!("pyramid-{} still leads: {result:?}", leader + 1),
+        );
         run.wait_written("after a long pause").unwrap();
     }
     run.finish().unwrap();
+    limits.finish();
 }
 
 #[test]
+#[ignore = "needs root, loop devices and network namespaces"]
 fn a_rolling_restart_does_not_interrupt_writes() {
-    let Some(_turn) = turn() else { return };
+    let _turn = turn();
     let mut run = FailoverRun::start(1).unwrap();
     for pyramid in 0..PYRAMIDS {
         run.record("rolling restart", |run| {
@@ -164,7 +179,7 @@ fn a_rolling_restart_does_not_interrupt_writes() {
 /// Kills the coordinator of a group again and again. It starts again at once, or after another node
 /// has taken over.
 fn kill_coordinators(at_once: bool) {
-    let Some(_turn) = turn() else { return };
+    let _turn = turn();
     let mut cluster = HealingCluster::start(1).unwrap();
     cluster.create_log(LOG, 1).unwrap();
     let committer = OffsetCommitter::start(&cluster.brokers(), "riders", LOG);
@@ -191,11 +206,13 @@ fn kill_coordinators(at_once: bool) {
 }
 
 #[test]
+#[ignore = "needs root, loop devices and network namespaces"]
 fn no_committed_offset_goes_back_when_a_coordinator_restarts() {
     kill_coordinators(true);
 }
 
 #[test]
+#[ignore = "needs root, loop devices and network namespaces"]
 fn no_committed_offset_goes_back_when_another_node_coordinates() {
     kill_coordinators(false);
 }

@@ -3,7 +3,7 @@
 use pyralog_tests::kafka::{KafkaClient, code};
 use pyralog_tests::pyramids::{PYRAMIDS, PyramidProcesses};
 use pyralog_tests::replicated_log::{Attempt, LOG, ReplicatedLogClient};
-use pyralog_tests::volume::{Volume, are_possible};
+use pyralog_tests::volume::{Volume, require_volumes};
 use pyralog_tests::wait;
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -28,10 +28,9 @@ fn epoch(client: &mut KafkaClient) -> i32 {
 }
 
 #[test]
+#[ignore = "needs root and loop devices"]
 fn a_copy_with_room_takes_over() {
-    if !are_possible() {
-        return;
-    }
+    require_volumes();
     let folder = tempfile::tempdir().unwrap();
     let volumes: Vec<Volume> = (1..=PYRAMIDS)
         .map(|node| {

@@ -5,6 +5,7 @@
 
 mod manifests;
 mod sources;
+mod test_script;
 mod tree;
 
 use pyralog_tests::flights::repository;

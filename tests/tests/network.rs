@@ -1,6 +1,6 @@
 //! Three Obelisks and two Pyramids under load, with one fault after another. No value may be
 //! issued twice, values must be in order, and no acknowledged record may be lost. These tests keep
-//! the machine busy for minutes, so they run only with `PYRALOG_FULL=1`.
+//! the machine busy for minutes, so only `.ci/run` runs them.
 
 mod clocks;
 mod cuts;
@@ -10,7 +10,6 @@ use anyhow::Result;
 use pyralog_tests::checker::assert_none;
 use pyralog_tests::http;
 use pyralog_tests::idempotent::IdempotentLoad;
-use pyralog_tests::is_full_run;
 use pyralog_tests::kafka::KafkaClient;
 use pyralog_tests::network::client::{CallHistory, RequestedValue};
 use pyralog_tests::network::clients::ClusterClients;
@@ -30,15 +29,6 @@ const WRITE_INTERVAL: Duration = Duration::from_millis(10);
 /// The records that each Pyramid must have accepted. Otherwise the run proves nothing.
 const RECORDS_MIN: usize = 200;
 const LOG_WITHIN: Duration = Duration::from_secs(20);
-
-/// True in a full run. Prints a message otherwise.
-fn is_full() -> bool {
-    let full = is_full_run();
-    if !full {
-        println!("left out: PYRALOG_FULL=1 runs it");
-    }
-    full
-}
 
 /// The nodes and all their clients.
 struct ClusterTest {

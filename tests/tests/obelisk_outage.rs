@@ -8,6 +8,7 @@ use pyralog_tests::journal::{TimedWrite, WriteJournal, between, percentile};
 use pyralog_tests::kafka::{KafkaClient, code};
 use pyralog_tests::node::{NodePlan, READY_TIMEOUT};
 use pyralog_tests::tiers::{TierProcesses, scarab_ids, status};
+use pyralog_tests::timing::TimeLimits;
 use pyralog_tests::wait;
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -148,7 +149,7 @@ fn check_outage(away: Outage) {
     let (writes, errors) = journal.stop();
     assert!(errors.is_empty(), "{errors:?}");
     let moments = Moments { began, obelisk_stopped, lease_ended, stopped };
-    check_writes(away, &tiers.pyramid_plan, &writes, &moments);
+    let limits = check_writes(away, &tiers.pyramid_plan, &writes, &moments);
 
     let acknowledged = writes.len();
     pyramid_starts_alone(&mut tiers, acknowledged);
@@ -157,6 +158,7 @@ fn check_outage(away: Outage) {
     let once: BTreeSet<u64> = leased.iter().copied().collect();
     assert_eq!(once.len(), leased.len(), "a leased value was issued twice: {leased:?}");
     assert!(leased.is_sorted(), "{leased:?}");
+    limits.finish();
 }
 
 fn start(folder: &Path) -> TierProcesses {
@@ -209,7 +211,13 @@ fn check_waiting_changes_are_reported(http: SocketAddr) {
     }
 }
 
-fn check_writes(away: Outage, plan: &NodePlan, writes: &[TimedWrite], moments: &Moments) {
+fn check_writes(
+    away: Outage,
+    plan: &NodePlan,
+    writes: &[TimedWrite],
+    moments: &Moments,
+) -> TimeLimits {
+    let mut limits = TimeLimits::default();
     let ids = scarab_ids(plan, LOG, 0).unwrap();
     assert_eq!(ids.len(), writes.len(), "every record must exist exactly once");
     let before = between(writes, moments.began, moments.obelisk_stopped);
@@ -231,12 +239,14 @@ fn check_writes(away: Outage, plan: &NodePlan, writes: &[TimedWrite], moments: &
             percentile(writes, 99),
             percentile(writes, 100),
         );
-        assert!(writes.len() > 100, "this run proves nothing: {} writes", writes.len());
+        limits.check(writes.len() > 100, format!("{phase}: only {} writes", writes.len()));
         // Allows noise of a busy machine, but no waiting for the Obelisk.
         let limit = percentile(&before, 50) * 2 + Duration::from_millis(3);
-        assert!(percentile(writes, 50) < limit, "{phase}: p50 {:?}", percentile(writes, 50));
-        assert!(percentile(writes, 100) < Duration::from_secs(2), "{phase}: a write waited");
+        let [median, longest] = [50, 100].map(|percent| percentile(writes, percent));
+        limits.check(median < limit, format!("{phase}: p50 {median:?}"));
+        limits.check(longest < Duration::from_secs(2), format!("{phase}: a write waited"));
     }
+    limits
 }
 
 /// A Pyramid that starts without an Obelisk serves its data.

@@ -7,7 +7,7 @@ use pyralog_tests::kafka::{KafkaClient, code};
 use pyralog_tests::node::{NodePlan, READY_TIMEOUT};
 use pyralog_tests::rng::{self, SeededRng};
 use pyralog_tests::tiers::{TierProcesses, record_ids};
-use pyralog_tests::volume::{Volume, are_possible};
+use pyralog_tests::volume::{Volume, require_volumes};
 use pyralog_tests::wait;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -24,19 +24,19 @@ const BLOCK: u64 = 100_000;
 const VALUES_EACH: u64 = 150;
 
 #[test]
+#[ignore = "needs root and loop devices"]
 fn no_value_is_issued_twice_after_power_cuts() {
     cut(false);
 }
 
 #[test]
+#[ignore = "needs root and loop devices"]
 fn no_value_is_issued_twice_with_fsync_on_increment() {
     cut(true);
 }
 
 fn cut(fsync_on_increment: bool) {
-    if !are_possible() {
-        return;
-    }
+    require_volumes();
     let mut rng = SeededRng::new(rng::seed());
     let folder = tempfile::tempdir().unwrap();
     let mut volume = Volume::create(folder.path(), VOLUME_BYTES).unwrap();

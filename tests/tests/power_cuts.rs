@@ -5,7 +5,7 @@ use pyralog_tests::is_full_run;
 use pyralog_tests::kafka::{KafkaClient, code};
 use pyralog_tests::load::{LoadPlan, ProducerLoad};
 use pyralog_tests::node::{NodePlan, READY_TIMEOUT};
-use pyralog_tests::volume::{Volume, are_possible};
+use pyralog_tests::volume::{Volume, require_volumes};
 use pyralog_tests::wait;
 
 const VOLUME_BYTES: u64 = 1 << 30;
@@ -13,10 +13,9 @@ const PRODUCERS: usize = 4;
 const RECORDS_PER_CUT: u64 = 2_000;
 
 #[test]
+#[ignore = "needs root and loop devices"]
 fn acknowledged_records_survive_power_cuts() {
-    if !are_possible() {
-        return;
-    }
+    require_volumes();
     let folder = tempfile::tempdir().unwrap();
     let mut volume = Volume::create(folder.path(), VOLUME_BYTES).unwrap();
     let plan = NodePlan::new(&volume.path().join("data"), folder.path());

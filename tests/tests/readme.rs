@@ -69,10 +69,9 @@ fn run(folder: &Path, script: &str) -> String {
 }
 
 /// Creating a network namespace requires root.
-fn can_unshare() -> bool {
+fn require_unshare() {
     let can = Command::new("unshare").args(["--net", "true"]).status().is_ok_and(|s| s.success());
-    assert!(can || std::env::var_os("PYRALOG_CI").is_none(), "CI needs root for `unshare --net`");
-    can
+    assert!(can, "this test needs root for `unshare --net`");
 }
 
 /// Runs the commands beside a demo node. The demo has loaded its data when it has printed
@@ -88,10 +87,9 @@ fn run_beside_demo(typed: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs root and network namespaces"]
 fn the_readme_examples_work() {
-    if !can_unshare() {
-        return;
-    }
+    require_unshare();
     let said = run_beside_demo(&readme("Try it").join("\n"));
     for expected in ["hello\nworld\nhello\nworld\n", "EWR", "Bergen", "  1815\n", "invoices"] {
         assert!(said.contains(expected), "{expected:?} is missing from:\n{said}");
@@ -99,10 +97,9 @@ fn the_readme_examples_work() {
 }
 
 #[test]
+#[ignore = "needs root and network namespaces"]
 fn the_examples_in_docs_work() {
-    if !can_unshare() {
-        return;
-    }
+    require_unshare();
     let mut typed = String::new();
     for page in ["clients.md", "http.md", "logs.md", "sql.md"] {
         let page = fs::read_to_string(repository().join("docs").join(page)).unwrap();
@@ -115,10 +112,9 @@ fn the_examples_in_docs_work() {
 }
 
 #[test]
+#[ignore = "needs root and network namespaces"]
 fn the_programs_in_docs_work() {
-    if !can_unshare() {
-        return;
-    }
+    require_unshare();
     let page = fs::read_to_string(repository().join("docs/programs.md")).unwrap();
     let typed = blocks(&page).join("\n");
     let script = format!("serve pyralog dev\n{typed}\nkill -INT $server\nwait $server");
@@ -132,10 +128,9 @@ fn the_programs_in_docs_work() {
 }
 
 #[test]
+#[ignore = "needs root and network namespaces"]
 fn the_local_cluster_example_works() {
-    if !can_unshare() {
-        return;
-    }
+    require_unshare();
     let folder = tempfile::tempdir().unwrap();
     let [start, typed] = <[String; 2]>::try_from(readme("Try a cluster")).unwrap();
     let said =
@@ -144,10 +139,9 @@ fn the_local_cluster_example_works() {
 }
 
 #[test]
+#[ignore = "needs root and network namespaces"]
 fn the_two_tier_example_works() {
-    if !can_unshare() {
-        return;
-    }
+    require_unshare();
     let folder = tempfile::tempdir().unwrap();
     let [typed] = <[String; 1]>::try_from(readme("Run it for real")).unwrap();
     let mut script = String::new();

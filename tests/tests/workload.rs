@@ -6,7 +6,7 @@
 use pyralog_tests::is_full_run;
 use pyralog_tests::node::NodePlan;
 use pyralog_tests::rng::{SeededRng, seed};
-use pyralog_tests::volume::{Volume, are_possible};
+use pyralog_tests::volume::{Volume, require_volumes};
 use pyralog_tests::workload::Workload;
 use pyralog_tests::workload::faults::{BackgroundWork, Fault, inject, wait_for_work};
 use std::time::{Duration, Instant};
@@ -15,10 +15,9 @@ const VOLUME_BYTES: u64 = 3 << 30;
 const FULL_RUN: Duration = Duration::from_secs(30 * 60);
 
 #[test]
+#[ignore = "needs root and loop devices"]
 fn the_workload_loses_nothing_during_faults() {
-    if !are_possible() {
-        return;
-    }
+    require_volumes();
     let is_full = is_full_run();
     let seed = seed();
     let mut rng = SeededRng::new(seed);

@@ -48,12 +48,13 @@ pub struct HealingCluster {
     _folder: TempDir,
 }
 
-/// Returns false and prints the reason if this machine cannot have such a cluster.
+/// Checks that this machine can have such a cluster.
 ///
 /// # Panics
-/// With `PYRALOG_CI=1`, where it is required.
-pub fn is_possible() -> bool {
-    hosts::are_possible() && volume::are_possible()
+/// With the reason, if it cannot.
+pub fn require_machines() {
+    hosts::require_hosts();
+    volume::require_volumes();
 }
 
 impl HealingCluster {

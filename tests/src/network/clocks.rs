@@ -1,7 +1,6 @@
 //! Changes the clock of running nodes with libfaketime. Only the time of day changes. The
 //! monotonic clock stays correct, as on a machine whose clock is set.
 
-use super::hosts::possible;
 use crate::http;
 use crate::node::NodePlan;
 use anyhow::{Context, Result};
@@ -19,13 +18,14 @@ pub struct FakeClocks {
 }
 
 impl FakeClocks {
-    /// All clocks are correct at first. Returns `None` and prints a message if libfaketime is
-    /// missing.
-    pub fn new(folder: &Path) -> Option<FakeClocks> {
-        let library = library();
-        let missing = "libfaketime is not installed: `apt-get install faketime`";
-        possible(library.as_ref().map(drop).ok_or_else(|| missing.to_owned()))
-            .then(|| FakeClocks { folder: folder.to_owned(), library: library.unwrap_or_default() })
+    /// All clocks are correct at first.
+    ///
+    /// # Errors
+    /// libfaketime is missing.
+    pub fn new(folder: &Path) -> Result<FakeClocks> {
+        let library =
+            library().context("libfaketime is not installed: `apt-get install faketime`")?;
+        Ok(FakeClocks { folder: folder.to_owned(), library })
     }
 
     /// Changes a plan so that the node uses its own clock.

@@ -9,8 +9,7 @@
 //!
 //! A host can also lose all packets that it receives or sends, those of clients included.
 //!
-//! This requires root and some tools. Without them a test prints a message and passes. With
-//! `PYRALOG_CI=1` it fails.
+//! This requires root and some tools, so the tests are ignored unless `.ci/test` runs them.
 
 use crate::node::NodePlan;
 use anyhow::{Context, Result, bail};
@@ -132,26 +131,15 @@ fn remove_leftovers() -> Result<()> {
     Ok(())
 }
 
-/// Returns false and prints the reason if hosts cannot be created.
+/// Checks that hosts can be created.
 ///
 /// # Panics
-/// With `PYRALOG_CI=1`, where they are required.
-pub fn are_possible() -> bool {
-    if !rustix::process::geteuid().is_root() {
-        return possible(Err("network namespaces need root".into()));
+/// With the reason, if they cannot.
+pub fn require_hosts() {
+    assert!(rustix::process::geteuid().is_root(), "this test needs root for network namespaces");
+    if let Err(error) = NetworkHosts::new(1) {
+        panic!("this test needs network namespaces (iproute2, nftables): {error:#}");
     }
-    possible(
-        NetworkHosts::new(1).map(drop).map_err(|error| format!("{error:#} (iproute2, nftables)")),
-    )
-}
-
-/// Returns whether a requirement of a test is met, and prints what is missing.
-pub(super) fn possible(tried: Result<(), String>) -> bool {
-    let Err(why) = tried else { return true };
-    let ci = std::env::var_os("PYRALOG_CI").is_some_and(|value| value == "1");
-    assert!(!ci, "this test cannot run: {why}");
-    eprintln!("skipped: {why}");
-    false
 }
 
 /// Creates the bridge of a number whose addresses are not in use on this machine. If two tests

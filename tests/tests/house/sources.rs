@@ -10,8 +10,9 @@ const LINES_MAX: usize = 700;
 const VAGUE_FILE_NAMES: [&str; 7] =
     ["utils.rs", "util.rs", "common.rs", "helpers.rs", "types.rs", "manager.rs", "mod.rs"];
 /// Marks of unfinished work. They are split, so that this file does not contain them.
-const UNFINISHED: [(&str, &str); 4] =
-    [("#[ign", "ore"), ("todo", "!("), ("unimplemen", "ted!("), ("dbg", "!(")];
+const UNFINISHED: [(&str, &str); 3] = [("todo", "!("), ("unimplemen", "ted!("), ("dbg", "!(")];
+/// An ignored test says why, so that the report of a run does.
+const IGNORED_WITHOUT_REASON: [(&str, &str); 2] = [("#[ign", "ore]"), ("#[ign", "ore = \"\"")];
 /// Paths that exist only on one machine.
 const MACHINE_PATHS: [(&str, &str); 3] = [("/wo", "rk/"), ("/ro", "ot/"), ("/ho", "me/")];
 
@@ -135,6 +136,7 @@ fn violations(files: &[SourceFile]) -> Vec<String> {
         single
             .chain(restricted_calls(file))
             .chain(unfinished)
+            .chain(marks(file, &IGNORED_WITHOUT_REASON, "without a reason"))
             .chain(machine_paths(file))
             .collect::<Vec<_>>()
     });
@@ -215,7 +217,7 @@ fn planted_source_violations_are_found() {
     check("storage/log/src/a.rs", &format!("{module_docs}{}", "\n".repeat(701)), "702 lines");
     check("storage/log/src/utils.rs", module_docs, "a vague file name");
     check("storage/log/src/wal/mod.rs", module_docs, "a vague file name");
-    for (a, b) in UNFINISHED {
+    for (a, b) in UNFINISHED.into_iter().chain(IGNORED_WITHOUT_REASON) {
         check("storage/log/src/a.rs", &format!("{module_docs}{a}{b}"), "a.rs:2: ");
     }
     for (a, b) in MACHINE_PATHS {
@@ -256,6 +258,7 @@ fn allowed_calls_are_accepted() {
     }
     check("storage/env/src/real/clock.rs", "use std::time::Instant;\nlet now = Instant::now();");
     check("actors/disk/src/thread.rs", "std::thread::Builder::new();");
+    check("tests/tests/a.rs", "#[ignore = \"needs root\"]");
     check("actors/kafka/src/a.rs", "use tokio::time::Instant;\nlet now = Instant::now();");
     check("actors/kafka/src/a.rs", "// println!(\"in a comment\")");
     check("actors/kafka/src/a.rs", "#[cfg(test)]\nmod tests {\n    println!();\n}");

@@ -9,7 +9,7 @@ use std::path::Path;
 pub const CODE_FOLDERS: [&str; 6] =
     ["actors", "bin", "examples", "storage", "supervisors", "tests"];
 /// Text files at the top level.
-pub const ROOT_TEXTS: [&str; 8] = [
+pub const ROOT_TEXTS: [&str; 9] = [
     "ARCHITECTURE.md",
     "CHANGELOG.md",
     "Cargo.toml",
@@ -18,6 +18,7 @@ pub const ROOT_TEXTS: [&str; 8] = [
     "rust-toolchain.toml",
     "rustfmt.toml",
     ".ci/run",
+    ".ci/test",
 ];
 const OTHERS: [&str; 5] = [".ci", ".gitignore", "Cargo.lock", "LICENSE", "docs"];
 

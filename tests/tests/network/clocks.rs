@@ -10,12 +10,10 @@ use pyralog_tests::wait;
 const OFFSETS: [&str; 3] = ["+0", "+1d", "-1d"];
 
 #[test]
+#[ignore = "takes minutes; `.ci/run --full` runs it"]
 fn no_value_is_issued_twice_when_clocks_change() {
-    if !super::is_full() {
-        return;
-    }
     let folder = tempfile::tempdir().unwrap();
-    let Some(clocks) = FakeClocks::new(folder.path()) else { return };
+    let clocks = FakeClocks::new(folder.path()).unwrap();
     let mut cluster = ClusterTest::start(folder.path(), |at, plan| clocks.configure(at, plan));
     let mut steps = [0; OBELISKS + PYRAMIDS];
     for turn in 0..OBELISKS + PYRAMIDS {

@@ -2,15 +2,13 @@
 //! directions.
 
 use super::ClusterTest;
-use pyralog_tests::network::hosts::{NetworkHosts, are_possible};
+use pyralog_tests::network::hosts::{NetworkHosts, require_hosts};
 use pyralog_tests::network::{OBELISKS, PYRAMIDS};
 use rustix::process::Signal;
 
 #[test]
+#[ignore = "takes minutes; `.ci/run --full` runs it"]
 fn a_paused_leader_is_replaced() {
-    if !super::is_full() {
-        return;
-    }
     let folder = tempfile::tempdir().unwrap();
     let cluster = ClusterTest::start(folder.path(), |_, plan| plan);
     for turn in 0..4 {
@@ -39,13 +37,9 @@ const CUTS: [(&str, &[(usize, usize)]); 6] = [
 ];
 
 #[test]
+#[ignore = "takes minutes; `.ci/run --full` runs it"]
 fn no_value_is_issued_twice_during_network_cuts() {
-    if !super::is_full() {
-        return;
-    }
-    if !are_possible() {
-        return;
-    }
+    require_hosts();
     let hosts = NetworkHosts::new(OBELISKS + PYRAMIDS).unwrap();
     let folder = tempfile::tempdir().unwrap();
     let cluster = ClusterTest::start(folder.path(), |at, plan| hosts.configure(at, plan));

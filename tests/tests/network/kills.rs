@@ -7,12 +7,12 @@ use pyralog_tests::rng::{self, SeededRng};
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-/// `PYRALOG_KILLS`, or 1,000 in a full run and none otherwise.
+/// `PYRALOG_KILLS`, or 1,000 in a full run and 50 otherwise.
 fn kills() -> usize {
     match std::env::var("PYRALOG_KILLS") {
         Ok(wanted) => wanted.parse().expect("PYRALOG_KILLS is a number"),
-        Err(_) if super::is_full() => 1_000,
-        Err(_) => 0,
+        Err(_) if pyralog_tests::is_full_run() => 1_000,
+        Err(_) => 50,
     }
 }
 
@@ -26,11 +26,10 @@ fn victim(network: &ClusterProcesses, rng: &mut SeededRng) -> (usize, &'static s
 }
 
 #[test]
+#[ignore = "takes minutes; `.ci/run` runs it"]
 fn whoever_is_killed_no_value_comes_twice() {
     let (kills, seed) = (kills(), rng::seed());
-    if kills == 0 {
-        return;
-    }
+    assert!(kills > 0, "PYRALOG_KILLS must be at least 1");
     println!("seed {seed}");
     let mut rng = SeededRng::new(seed);
     let folder = tempfile::tempdir().unwrap();

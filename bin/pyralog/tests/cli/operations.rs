@@ -2,7 +2,6 @@
 //! they are written. They run in a network namespace, where the default ports are free, with a
 //! temporary directory in place of `/` and a shell function in place of systemd.
 
-use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Output};
 use tempfile::TempDir;
@@ -141,26 +140,20 @@ fn in_own_network(folder: &Path, script: &str) -> Output {
     command.current_dir(folder).output().unwrap()
 }
 
-/// Returns false and prints the reason if network namespaces are not available.
-fn is_possible() -> bool {
+/// Fails the test if network namespaces are not available.
+fn require_own_network() {
     let output = in_own_network(Path::new("/"), "ip link set lo up");
-    let ci = std::env::var_os("PYRALOG_CI").is_some_and(|value| value == "1");
-    let reason = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(output.status.success() || !ci, "this test needs a network namespace: {reason}");
-    if !output.status.success() {
-        let _ = writeln!(std::io::stderr(), "skipped: {reason}");
-    }
-    output.status.success()
+    let reason = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "this test needs root and a network namespace: {reason}");
 }
 
 /// Heading of the section with the two-tier services.
 const TWO_TIERS: &str = "# Operations";
 
 #[test]
+#[ignore = "needs root and network namespaces"]
 fn a_pyramid_is_restored_from_its_backup() {
-    if !is_possible() {
-        return;
-    }
+    require_own_network();
     let host = Host::new();
     let [start] = host.blocks(TWO_TIERS);
     let [back_up] = host.blocks("Back up");
@@ -191,10 +184,9 @@ fn a_pyramid_is_restored_from_its_backup() {
 }
 
 #[test]
+#[ignore = "needs root and network namespaces"]
 fn a_restored_pyramid_serves_nothing_before_an_obelisk_accepts_it() {
-    if !is_possible() {
-        return;
-    }
+    require_own_network();
     let host = Host::new();
     let [start] = host.blocks(TWO_TIERS);
     let [back_up] = host.blocks("Back up");
@@ -227,10 +219,9 @@ fn a_restored_pyramid_serves_nothing_before_an_obelisk_accepts_it() {
 }
 
 #[test]
+#[ignore = "needs root and network namespaces"]
 fn everything_is_restored_together() {
-    if !is_possible() {
-        return;
-    }
+    require_own_network();
     let host = Host::new();
     let [start] = host.blocks(TWO_TIERS);
     let [back_up] = host.blocks("Back up");
@@ -256,10 +247,9 @@ fn everything_is_restored_together() {
 }
 
 #[test]
+#[ignore = "needs root and network namespaces"]
 fn a_pyramid_moves_with_its_data() {
-    if !is_possible() {
-        return;
-    }
+    require_own_network();
     let host = Host::new();
     let [start] = host.blocks(TWO_TIERS);
     let [copy] = host.blocks("Move a node");
@@ -278,10 +268,9 @@ fn a_pyramid_moves_with_its_data() {
 }
 
 #[test]
+#[ignore = "needs root and network namespaces"]
 fn several_hosts_form_a_cluster_and_an_obelisk_is_replaced() {
-    if !is_possible() {
-        return;
-    }
+    require_own_network();
     let host = Host::new();
     let [obelisk, pyramid] = host.blocks("Three Obelisks");
     let [another_pyramid] = host.blocks("Several Pyramids");
@@ -330,10 +319,9 @@ fn several_hosts_form_a_cluster_and_an_obelisk_is_replaced() {
 }
 
 #[test]
+#[ignore = "needs root and network namespaces"]
 fn a_node_of_both_roles_is_split() {
-    if !is_possible() {
-        return;
-    }
+    require_own_network();
     let host = Host::new();
     let [split] = host.blocks("Split a node");
     let script = format!(
@@ -358,10 +346,9 @@ fn a_node_of_both_roles_is_split() {
 }
 
 #[test]
+#[ignore = "needs root and network namespaces"]
 fn the_readme_commands_start_two_tiers_on_one_host() {
-    if !is_possible() {
-        return;
-    }
+    require_own_network();
     let host = Host::reading("README.md");
     let section = host.section("Run it for real");
     let commands = section.split("```sh\n").nth(1).unwrap().split("```").next().unwrap();
