@@ -18,7 +18,11 @@ pub static LOGS: SystemTableDefinition = SystemTableDefinition {
         ("partitions", Number, "the number of partitions"),
         ("copies", Number, "the number of copies of each partition"),
         ("internal", Boolean, "true for logs of the system"),
-        ("records", Number, "the number of records; NULL while a partition is not available"),
+        (
+            "records",
+            Number,
+            "the number of offsets, also those of compacted records; NULL while a partition is not available",
+        ),
         ("bytes", Number, "the size in bytes; NULL while a partition is not available"),
         ("schema", Text, "the columns of the log's schema"),
         ("schema_version", Number, "1 for the first schema, raised by every change"),

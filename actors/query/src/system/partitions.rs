@@ -20,7 +20,7 @@ pub static PARTITIONS: SystemTableDefinition = SystemTableDefinition {
         ("partition", Number, "the partition's number, from 0"),
         ("log_start", Number, "the first available offset"),
         ("high", Number, "the high watermark: the offset after the last acknowledged record"),
-        ("records", Number, "the number of records"),
+        ("records", Number, "the number of offsets, also those of compacted records"),
         ("bytes", Number, "the size in bytes"),
         ("segments", Number, "the number of segment files"),
         ("epoch", Number, "the current leader epoch"),
