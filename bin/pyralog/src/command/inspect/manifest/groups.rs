@@ -66,7 +66,7 @@ fn show_circles(
         }
         let row = FieldList::default()
             .with("group", number)
-            .with("members", member_names(&group.members))
+            .with("members", group.members.len())
             .with("term", group.vote.as_ref().map(|vote| vote.term))
             .with("committed_index", group.committed_index)
             .with("snapshot_index", group.snapshot_index)
