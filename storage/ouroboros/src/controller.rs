@@ -61,6 +61,8 @@ pub enum ControllerEvent {
     LearnerIsNear(StoreId, PartitionId),
     /// A member reports that its neighbour has accepted no records for the time limit.
     NeighbourStuck(StoreId, PartitionId, LeaderEpoch),
+    /// A member asks for an epoch without itself. It may join again as soon as it offers to.
+    MemberLeaves(StoreId, PartitionId, LeaderEpoch),
 }
 
 /// An action that the caller must perform.
@@ -106,6 +108,8 @@ pub struct Controller {
     losses: Pauses<StoreId>,
     /// Members that accept no records in an epoch. They are left out of the next one.
     stuck: BTreeMap<PartitionId, (StoreId, LeaderEpoch)>,
+    /// Partitions whose stuck member has asked for that itself.
+    leaving: BTreeSet<PartitionId>,
     /// Learners that have reported that they lack little.
     near: BTreeSet<(PartitionId, StoreId)>,
     /// Learners that can join when this epoch ends.
@@ -156,6 +160,7 @@ impl Controller {
             sealed_at: BTreeMap::new(),
             losses: Pauses::new(timeout),
             stuck: BTreeMap::new(),
+            leaving: BTreeSet::new(),
             near: BTreeSet::new(),
             joining: BTreeMap::new(),
             pauses: Pauses::new(timeout),
@@ -210,6 +215,11 @@ impl Controller {
             }
             ControllerEvent::NeighbourStuck(store, partition, epoch) => {
                 self.stuck.insert(partition, (store, epoch));
+                self.leaving.remove(&partition);
+            }
+            ControllerEvent::MemberLeaves(store, partition, epoch) => {
+                self.stuck.insert(partition, (store, epoch));
+                self.leaving.insert(partition);
             }
         }
     }
@@ -274,6 +284,7 @@ impl Controller {
             is_present(*partition, *epoch) && !self.lost.contains(store)
         });
         self.stuck.retain(|partition, (_, epoch)| is_present(*partition, *epoch));
+        self.leaving.retain(|partition| self.stuck.contains_key(partition));
         self.proposed.retain(|partition, (epoch, _)| is_present(*partition, *epoch));
         self.losses.forget_old(now);
         self.pauses.forget_old(now);

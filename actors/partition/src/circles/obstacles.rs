@@ -20,6 +20,8 @@ pub(crate) enum ReplicaObstacle {
     WriteRefused(String),
     /// It lacks records, and this store sends none.
     NothingReceived(StoreId),
+    /// It lacks little, but the controller does not let it join yet.
+    HeldBack,
 }
 
 impl Circles {
@@ -85,6 +87,9 @@ impl Circles {
                  recover {}`, or give them up by starting it once with --restored",
                 self.node_name(self.0.store)
             ),
+            ReplicaObstacle::HeldBack => {
+                "it has failed repeatedly, and joins the other copies after a pause".to_owned()
+            }
             ReplicaObstacle::WriteRefused(error) => format!("it cannot write its copy ({error})"),
             ReplicaObstacle::NothingReceived(source) => {
                 format!("it receives no records from node {}", self.node_name(source))

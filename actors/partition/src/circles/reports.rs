@@ -42,6 +42,9 @@ impl MemberReport {
             Report::Sealed(sealed) => ControllerEvent::Sealed(from, partition, sealed),
             Report::CaughtUp(report) => ControllerEvent::CaughtUp(from, partition, report),
             Report::IsNear => ControllerEvent::LearnerIsNear(from, partition),
+            Report::NeighbourStuck(store, epoch) if store == from => {
+                ControllerEvent::MemberLeaves(store, partition, epoch)
+            }
             Report::NeighbourStuck(store, epoch) => {
                 ControllerEvent::NeighbourStuck(store, partition, epoch)
             }

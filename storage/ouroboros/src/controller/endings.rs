@@ -84,7 +84,8 @@ impl Controller {
             if row.is_some_and(|row| {
                 row.is_eligible(*store) && row.count(continues) >= row.members_min()
             }) {
-                if self.proposed.get(partition).is_none_or(|(known, _)| known != epoch) {
+                let is_new = self.proposed.get(partition).is_none_or(|(known, _)| known != epoch);
+                if is_new && !self.leaving.contains(partition) {
                     self.pauses.begin((*partition, *store), now);
                 }
                 ended.insert(*partition, *epoch);

@@ -137,6 +137,7 @@ impl Controller {
         let (timeout, lost, losses) = (self.timeout, &self.lost, &self.losses);
         let learners_lead = self.mutation.is(OuroborosMutation::LearnerIsSource);
         let stuck = self.stuck.get(&partition).map(|(store, _)| *store);
+        let leaving_head = self.leaving_head(partition, row);
         let preparation = self.preparations.entry(partition).or_default();
         if preparation.epoch != row.next_epoch() {
             *preparation = Preparation::new(row.next_epoch());
@@ -176,7 +177,7 @@ impl Controller {
         };
         let is_awaited = |store| {
             // A head that leaves may have records that no other member has.
-            let is_needed = !is_left_out(store) || stuck == Some(store) && row.head() == stuck;
+            let is_needed = !is_left_out(store) || leaving_head == Some(store);
             !lost.contains(&store)
                 && !has_answered(store)
                 && is_needed
@@ -205,6 +206,13 @@ impl Controller {
         !has_stopped && preparation.answered_at.is_some_and(|at| now.since(at) < self.read_lease)
     }
 
+    /// The head of the last epoch, if it has asked to leave and can still be reached.
+    fn leaving_head(&self, partition: PartitionId, row: &PartitionRow) -> Option<StoreId> {
+        let (store, _) =
+            self.stuck.get(&partition).filter(|_| self.leaving.contains(&partition))?;
+        row.head().filter(|head| head == store && !self.lost.contains(head))
+    }
+
     /// Tells the next head to copy the records that only a head that leaves has. They were acknowledged
     /// to producers that do not wait for the other members. Returns false if there are none, or if
     /// that takes too long.
@@ -215,9 +223,7 @@ impl Controller {
         (to, next): (StoreId, Sealed),
         effects: &mut Vec<ControllerEffect>,
     ) -> bool {
-        let stuck = self.stuck.get(&partition).map(|(store, _)| *store);
-        let leaving = row.head().filter(|head| stuck == Some(*head) && !self.lost.contains(head));
-        let Some(source) = leaving else { return false };
+        let Some(source) = self.leaving_head(partition, row) else { return false };
         let preparation = self.preparations.entry(partition).or_default();
         let waited = preparation.answered_at.map_or(Duration::ZERO, |at| now.since(at));
         let longer = preparation.sealed.get(&source).filter(|last| last.log > next.log);

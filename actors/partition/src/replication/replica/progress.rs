@@ -15,6 +15,8 @@ const LAST_COPY_TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval between ticks doubles at most this often. Otherwise the ticks of thousands of
 /// partitions that wait for the controller would delay the controller.
 const BACKOFFS_MAX: u32 = 3;
+/// A learner that is near usually joins within this many election timeouts.
+const JOIN_TIMEOUT_FACTOR: u32 = 16;
 /// A learner changes its source after this many election timeouts without records.
 const SOURCE_TIMEOUT_FACTOR: u32 = 8;
 /// That time doubles at most this often, because one batch can take long on a slow link.
@@ -36,6 +38,8 @@ pub(super) struct Progress {
     source_changes: u32,
     /// The last source that sent nothing, until records arrive.
     silent_source: Option<StoreId>,
+    /// Since when this learner offers to join the chain.
+    near_since: Option<Instant>,
     /// What operators are told.
     obstacle: Option<ReplicaObstacle>,
 }
@@ -50,6 +54,7 @@ impl Progress {
             received_at: Instant::now(),
             source_changes: 0,
             silent_source: None,
+            near_since: None,
             obstacle: None,
         }
     }
@@ -60,6 +65,15 @@ impl Progress {
             self.tick_due = None;
         }
         (self.received_at, self.silent_source) = (Instant::now(), None);
+        self.near_since = None;
+    }
+
+    /// Why this learner does not join although its disk works.
+    fn learner_obstacle(&self, timeout: Duration) -> Option<ReplicaObstacle> {
+        let is_held_back =
+            self.near_since.is_some_and(|at| at.elapsed() >= timeout * JOIN_TIMEOUT_FACTOR);
+        let silent = self.silent_source.map(ReplicaObstacle::NothingReceived);
+        silent.or(is_held_back.then_some(ReplicaObstacle::HeldBack))
     }
 }
 
@@ -106,6 +120,8 @@ impl Replica {
         if is_near {
             self.offer_to_join();
         }
+        self.progress.near_since =
+            is_near.then(|| self.progress.near_since.unwrap_or_else(Instant::now));
         let is_quiet = received == 0 && !self.member.is_in_chain() && self.refusal.is_none();
         self.progress.quiet_ticks = if is_quiet { self.progress.quiet_ticks + 1 } else { 0 };
         self.report_lagging_member();
@@ -153,9 +169,9 @@ impl Replica {
         let obstacle = match (self.error, &self.refusal) {
             (Some(_), _) => Some(ReplicaObstacle::AheadOfLeader),
             (None, Some(error)) => Some(ReplicaObstacle::WriteRefused(error.clone())),
-            (None, None) => self
-                .lack_of_room()
-                .or_else(|| self.progress.silent_source.map(ReplicaObstacle::NothingReceived)),
+            (None, None) => self.lack_of_room().or_else(|| {
+                self.progress.learner_obstacle(self.arguments.circles.timing().election_timeout)
+            }),
         };
         if obstacle != self.progress.obstacle {
             self.arguments.circles.set_obstacle(self.arguments.log.id(), obstacle.clone());

@@ -19,7 +19,7 @@ fn sealed_by(event: ControllerEvent) -> Fixture {
 
 fn head_leaves() -> Fixture {
     let partition = PartitionId::new(1, PARTITION);
-    sealed_by(ControllerEvent::NeighbourStuck(StoreId(1), partition, LeaderEpoch(1)))
+    sealed_by(ControllerEvent::MemberLeaves(StoreId(1), partition, LeaderEpoch(1)))
 }
 
 #[test]
@@ -69,4 +69,16 @@ fn a_head_that_leaves_delays_the_next_epoch_only_for_a_short_time() {
     fixture.decide();
     fixture.wait(TIMEOUT * 2);
     fixture.check_chain(Some(&[2, 3]));
+}
+
+#[test]
+fn a_member_that_has_left_by_its_own_wish_can_join_at_once() {
+    let mut fixture = head_leaves();
+    (1..=3).for_each(|store| fixture.sealed(store, PARTITION, 1, 5));
+    fixture.decide();
+    fixture.check_chain(Some(&[2, 3]));
+    let partition = PartitionId::new(1, PARTITION);
+    fixture.controller.record(ControllerEvent::LearnerIsNear(StoreId(1), partition));
+    fixture.decide();
+    fixture.check_chain(None);
 }
