@@ -253,6 +253,12 @@ impl Circles {
         })?;
         if circle.is_isolated() {
             leadership.leader = None;
+            // The table stands still. A client may ask only this node for the next leader.
+            let current =
+                self.disk_hang().and_then(|_| self.leadership_elsewhere(partition, stores));
+            return current
+                .filter(|current| current.leader != Some(self.0.store))
+                .or(Some(leadership));
         }
         Some(leadership)
     }

@@ -108,11 +108,15 @@ impl Circles {
         None
     }
 
-    /// Runs as long as the node.
+    /// Runs as long as the node. A store of the circle follows it only while its own disk hangs.
     async fn follow_circle(self, circle: CircleNumber, stores: Vec<StoreId>) {
         let mut version = 0_u64;
-        for store in stores.into_iter().cycle() {
-            while let Some(answer) = self.ask_leaders(store, circle, version).await {
+        let is_needed = || !stores.contains(&self.0.store) || self.disk_hang().is_some();
+        let others = stores.iter().copied().filter(|store| *store != self.0.store);
+        for store in others.cycle().take_while(|_| is_needed()) {
+            while is_needed()
+                && let Some(answer) = self.ask_leaders(store, circle, version).await
+            {
                 // A store that was just started may have an older table.
                 let Some(answer) = answer.filter(|answer| answer.version > version) else {
                     continue;
@@ -126,6 +130,7 @@ impl Circles {
             }
             tokio::time::sleep(RETRY_INTERVAL).await;
         }
+        self.others().0.lock().unwrap_or_else(PoisonError::into_inner).remove(&circle);
     }
 
     /// `None` if the store does not answer; `Some(None)` if nothing has changed.
