@@ -89,7 +89,13 @@ impl ElectionDriver {
                 }
                 _ => non_leader_role(self.replica, state, leader, leader_gone, membership),
             };
-            let (last_heard, rejection) = (signals.last_heard(), signals.rejection());
+            let patience = match role {
+                ElectionRole::Follower { leader_gone: None, .. } => {
+                    self.network.transport.patience()
+                }
+                _ => Duration::ZERO,
+            };
+            let (last_heard, rejection) = (signals.last_heard() + patience, signals.rejection());
             let now = signals.now();
             self.timer.step(now, &ElectionView { role, last_heard, rejection }, &mut actions);
             if self.timer.has_lost_quorum() && !signals.has_lost_quorum() {
@@ -205,8 +211,11 @@ impl ElectionDriver {
     /// When a majority last answered. None if there is no other member.
     fn quorum_answered(&self, membership: &Membership) -> Option<MonotonicTime> {
         let (signals, now) = (&self.network.signals, self.network.signals.now());
-        let answered =
-            |voter| if voter == self.replica { now } else { signals.last_response(voter) };
+        let patience = self.network.transport.patience();
+        let answered = |voter| match voter == self.replica {
+            true => now,
+            false => now.min(signals.last_response(voter) + patience),
+        };
         reached_by_majority(membership, answered).filter(|_| membership.nodes().count() > 1)
     }
 

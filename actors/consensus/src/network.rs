@@ -42,6 +42,11 @@ pub trait RaftTransport: Send + Sync + 'static {
     /// Whether there is a connection to the member. Must become false as soon as the connection
     /// is reset.
     fn watch_connection(&self, to: &RaftMember) -> watch::Receiver<bool>;
+
+    /// Time that is added to the limits for silent members, because messages are late at present.
+    fn patience(&self) -> Duration {
+        Duration::ZERO
+    }
 }
 
 /// Added to the timeout of a call for each MiB of its body.
@@ -98,7 +103,8 @@ impl PeerClient {
     ) -> Result<RaftResponse, PeerUnreachable> {
         let request = RaftRequest { group: self.network.group, to: self.replica, body }.encode();
         let mebibytes = request.len() as f64 / f64::from(1 << 20);
-        let timeout = timeout + TIMEOUT_PER_MEBIBYTE.mul_f64(mebibytes);
+        let timeout =
+            timeout + TIMEOUT_PER_MEBIBYTE.mul_f64(mebibytes) + self.network.transport.patience();
         let call = self.network.transport.call(&self.member, request, timeout);
         // The transport applies the timeout. This one is for a faulty transport.
         let response = tokio::time::timeout(timeout * 2, call).await;

@@ -23,6 +23,7 @@ mod leases;
 mod links;
 mod moves;
 mod obstacles;
+mod patience;
 mod rebuild;
 mod reports;
 mod restore;
@@ -46,6 +47,7 @@ use controller::ControllerTask;
 use leaders::OtherCircles;
 use links::{CIRCLE_SERVICE, CallKind, CircleTransport, StoreLinks, decode_call};
 use moves::MovesTask;
+use patience::Patience;
 use pyralog_behaviour::{ChildSpec, RestartIntensity, SupervisorSpec};
 use pyralog_cluster::{LinkService, Links, ServiceFuture};
 use pyralog_consensus::{ElectionTiming, RaftReplicaArguments, replica_child};
@@ -111,6 +113,7 @@ struct SharedCircles {
     last_incarnation: AtomicU64,
     /// This node is about to stop.
     is_leaving: AtomicBool,
+    patience: Mutex<Patience>,
     restore: restore::Restore,
     rebuilds: rebuild::Rebuilds,
     obstacles: Mutex<HashMap<PartitionId, ReplicaObstacle>>,
@@ -149,6 +152,7 @@ impl Circles {
             others: OtherCircles::default(),
             last_incarnation: AtomicU64::new(0),
             is_leaving: AtomicBool::new(false),
+            patience: Mutex::new(Patience::new(arguments.timing.election_timeout)),
             restore: restore::Restore::default(),
             rebuilds: rebuild::Rebuilds::default(),
             obstacles: Mutex::default(),
@@ -298,9 +302,15 @@ impl Circles {
     /// Sends the roles that have changed.
     fn assign_changed(&self, circle: &Circle) {
         let members = self.members();
-        match circle.table.take_changes() {
-            TableChanges::All => members.iter().for_each(|(id, member)| self.assign(*id, member)),
+        let changes = circle.table.take_changes();
+        let changed = match &changes {
+            TableChanges::All => members.len(),
             TableChanges::Some(partitions) if partitions.is_empty() => return,
+            TableChanges::Some(partitions) => partitions.len(),
+        };
+        self.lock_patience().add_changes(self.now(), changed);
+        match changes {
+            TableChanges::All => members.iter().for_each(|(id, member)| self.assign(*id, member)),
             TableChanges::Some(partitions) => {
                 let present = partitions.iter().filter_map(|id| Some((id, members.get(id)?)));
                 present.for_each(|(id, member)| self.assign(*id, member));
@@ -393,7 +403,8 @@ impl Circles {
     ) -> bool {
         let body = postcard::to_stdvec(reports).expect("reports can be encoded");
         let call = (CallKind::Reports, &body[..]);
-        let answer = self.0.links.call(leader, circle.number, call, CALL_TIMEOUT).await;
+        let answer =
+            self.0.links.call(leader, circle.number, call, CALL_TIMEOUT + self.patience()).await;
         answer.is_ok_and(|answer| answer == [1])
     }
 
@@ -429,6 +440,15 @@ impl Circles {
     /// How soon a silent node is replaced.
     pub(crate) fn timing(&self) -> ElectionTiming {
         self.0.arguments.timing
+    }
+
+    /// The time that is added to the limits for other nodes at present.
+    pub(crate) fn patience(&self) -> Duration {
+        self.lock_patience().get(self.now())
+    }
+
+    fn lock_patience(&self) -> MutexGuard<'_, Patience> {
+        self.0.patience.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn now(&self) -> MonotonicTime {

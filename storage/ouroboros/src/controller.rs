@@ -188,6 +188,11 @@ impl Controller {
         Controller { placement_check: self.placement_check.with_calm(calm), ..self }
     }
 
+    /// Changes how long an epoch waits for a store, for example while all stores are overloaded.
+    pub fn set_timeout(&mut self, timeout: Duration) {
+        self.timeout = timeout;
+    }
+
     /// Takes note of an event.
     pub fn record(&mut self, event: ControllerEvent) {
         match event {

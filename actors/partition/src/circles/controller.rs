@@ -217,17 +217,18 @@ impl ControllerTask {
 
     /// Tells the controller which stores can be reached.
     fn observe_stores(&self, active: &mut ActiveController, now: MonotonicTime) {
-        let timing = self.circles.timing();
+        let (timing, patience) = (self.circles.timing(), self.circles.patience());
+        active.controller.set_timeout(timing.election_timeout + patience);
         for store in self.circle.others() {
             let is_lost = !*self.circles.connection(store).borrow()
                 || match self.circle.group.silence_of(store) {
-                    Some(silence) if silence < timing.election_timeout => false,
+                    Some(silence) if silence < timing.election_timeout + patience => false,
                     // This process was paused, not the other one.
                     Some(_) if now.since(active.resumed) < timing.election_timeout => false,
                     // It was replaced because it was silent.
                     _ if self.last_leader == Some(store) => true,
                     // A new leader gives the others time to answer once.
-                    _ => now.since(active.since) >= timing.heartbeat_interval * 2,
+                    _ => now.since(active.since) >= timing.heartbeat_interval * 2 + patience,
                 };
             if is_lost == active.lost.contains(&store) {
                 continue;

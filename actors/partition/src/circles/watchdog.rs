@@ -59,4 +59,8 @@ impl RaftTransport for WatchedTransport {
     fn watch_connection(&self, to: &RaftMember) -> watch::Receiver<bool> {
         self.transport.watch_connection(to)
     }
+
+    fn patience(&self) -> Duration {
+        self.circles.patience()
+    }
 }

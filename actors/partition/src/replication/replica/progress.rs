@@ -106,7 +106,8 @@ impl Replica {
     }
 
     fn tick_interval(&self) -> Duration {
-        self.arguments.circles.timing().election_timeout / 2
+        let circles = &self.arguments.circles;
+        circles.timing().election_timeout / 2 + circles.patience() / 8
     }
 
     /// Tells the controller that this learner is near, or that another copy makes no progress. Returns
@@ -136,7 +137,7 @@ impl Replica {
                     0..=2 => LAST_COPY_TIMEOUT,
                     _ => circles.timing().election_timeout,
                 };
-                if since.elapsed() >= limit {
+                if since.elapsed() >= limit + circles.patience() {
                     circles.report(log.id(), Report::NeighbourStuck(lagging.0, self.epoch));
                 }
             }
