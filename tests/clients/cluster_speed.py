@@ -21,7 +21,14 @@ from contextlib import ExitStack, contextmanager
 
 from confluent_kafka import KafkaError, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
-from nodes import TIMEOUT_S, Node, free_addresses, single_node, three_pyramids, wait_until
+from nodes import (
+    TIMEOUT_S,
+    Node,
+    free_addresses,
+    single_node,
+    three_pyramids,
+    wait_until,
+)
 
 QUIET = {"log_level": 0}
 VALUE = bytes(1024)
