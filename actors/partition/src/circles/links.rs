@@ -116,7 +116,7 @@ impl StoreLinks {
     }
 
     fn is_connected(&self, store: StoreId) -> bool {
-        self.peer(store).is_some_and(|peer| is_up(&peer, store))
+        self.peer(store).is_some_and(|peer| has_connection(&peer, store))
     }
 
     /// Runs as long as the node.
@@ -129,7 +129,7 @@ impl StoreLinks {
             if let Some(states) = &mut states {
                 states.mark_unchanged();
             }
-            let is_connected = peer.is_some_and(|peer| is_up(&peer, store));
+            let is_connected = peer.is_some_and(|peer| has_connection(&peer, store));
             sender.send_if_modified(|sent| std::mem::replace(sent, is_connected) != is_connected);
             let state_changed = async {
                 match &mut states {
@@ -151,6 +151,12 @@ impl StoreLinks {
 fn is_up(peer: &PeerHandle, store: StoreId) -> bool {
     // Another node may have taken over the address.
     matches!(peer.state(), PeerState::Up { identity } if identity.store == store)
+}
+
+/// A silent link still counts. Circles have their own limits for silence, which grow under overload.
+fn has_connection(peer: &PeerHandle, store: StoreId) -> bool {
+    is_up(peer, store)
+        || matches!(peer.state(), PeerState::Silent { identity } if identity.store == store)
 }
 
 /// The `link` address of the node with this data directory.
