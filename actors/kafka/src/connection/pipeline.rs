@@ -184,6 +184,7 @@ async fn write_responses(
 ) -> Result<(), ConnectionError> {
     let mut writer = ResponseWriter::new(to, context.settings.transfer_timeout);
     let mut timer = RequestTimer::new();
+    let mut refused = produce::RefusedBatches::default();
     loop {
         let (QueuedRequest { work, memory }, in_flight) = match queue.try_pop() {
             Some(next) => next,
@@ -195,7 +196,7 @@ async fn write_responses(
                 }
             }
         };
-        let mut response = pin!(respond(context, addresses, work, &mut timer));
+        let mut response = pin!(respond(context, addresses, work, &mut timer, &mut refused));
         let response = match poll!(&mut response) {
             Poll::Ready(response) => response?,
             Poll::Pending => {
@@ -213,9 +214,10 @@ async fn respond(
     addresses: ConnectionAddresses,
     work: QueuedWork,
     timer: &mut RequestTimer,
+    refused: &mut produce::RefusedBatches,
 ) -> Result<Option<KafkaResponse>, CloseReason> {
     match work {
-        QueuedWork::Produce(pending) => pending.wait(timer).await,
+        QueuedWork::Produce(pending) => pending.wait(timer, refused).await,
         // Boxed, because the largest handler is far larger than an idle connection.
         QueuedWork::Other(request) => {
             Box::pin(handle(context, addresses, &request)).await.map(Some)

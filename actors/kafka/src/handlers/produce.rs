@@ -17,12 +17,12 @@ pub(crate) use refused_batches::RefusedBatches;
 use crate::context::KafkaContext;
 use crate::handlers::partition_id;
 use crate::kafka_errors::{
-    INVALID_REQUEST, INVALID_REQUIRED_ACKS, NOT_LEADER_OR_FOLLOWER, REQUEST_TIMED_OUT, kafka_error,
+    INVALID_REQUEST, INVALID_REQUIRED_ACKS, NOT_LEADER_OR_FOLLOWER, OUT_OF_ORDER_SEQUENCE_NUMBER,
+    REQUEST_TIMED_OUT, UNKNOWN_PRODUCER_ID, kafka_error,
 };
 use crate::request::{CloseReason, KafkaRequest};
 use crate::request_timer::RequestTimer;
 use crate::response::KafkaResponse;
-use crate::wire::WireReader;
 use bytes::Bytes;
 use pyralog_model::{ApiError, BatchError, BatchHeader, ErrorCode, RecordsError};
 use pyralog_partition::{AppendResponse, LogMetadata, PendingAppend, ValidatedAppend};
@@ -53,6 +53,8 @@ pub(crate) struct ProduceTopic {
 
 pub(crate) struct ProducePartition {
     index: i32,
+    /// The position of its records in the body of the request.
+    records_at: u32,
     append: Result<PendingAppend, ProduceError>,
 }
 
@@ -118,7 +120,12 @@ pub(crate) async fn start(
         let count = reader.count()?;
         let mut partitions = Vec::with_capacity(count.min(reader.remaining()));
         for _ in 0..count {
-            let (index, records) = read_partition(&mut reader)?;
+            let index = reader.i32()?;
+            // Null gets the same error as no bytes.
+            let records = reader.nullable_bytes()?.unwrap_or_default();
+            let records_at = request.body.len() - reader.remaining() - records.len();
+            let records_at = u32::try_from(records_at).unwrap_or(u32::MAX);
+            reader.skip_tagged_fields()?;
             let append = match request_error {
                 Some((code, message)) => Err(ProduceError::with_message(code, message)),
                 None => {
@@ -135,7 +142,7 @@ pub(crate) async fn start(
                     append
                 }
             };
-            partitions.push(ProducePartition { index, append });
+            partitions.push(ProducePartition { index, records_at, append });
         }
         reader.skip_tagged_fields()?;
         topics.push(ProduceTopic { name: request.body.slice_ref(name.as_bytes()), partitions });
@@ -150,14 +157,6 @@ fn request_error(is_transactional: bool, acks: i16) -> Option<(i16, &'static str
         -1..=1 => None,
         _ => Some((INVALID_REQUIRED_ACKS, "acks must be 0, 1 or -1 (all)")),
     }
-}
-
-fn read_partition<'a>(reader: &mut WireReader<'a>) -> Result<(i32, &'a [u8]), CloseReason> {
-    let index = reader.i32()?;
-    // Null gets the same error as no bytes.
-    let records = reader.nullable_bytes()?.unwrap_or_default();
-    reader.skip_tagged_fields()?;
-    Ok((index, records))
 }
 
 /// `refused` is an earlier batch of the same producer that has not reached the partition.
@@ -189,17 +188,22 @@ async fn append(
 
 impl PendingProduce {
     /// Waits until all batches are as durable as their logs promise. Returns no response with
-    /// acks=0.
+    /// acks=0. `answered` has the refusals in the earlier responses of the connection.
     pub(crate) async fn wait(
         self,
         timer: &mut RequestTimer,
+        answered: &mut RefusedBatches,
     ) -> Result<Option<KafkaResponse>, CloseReason> {
         let mut response = ProduceResponse::start(&self.request, &self.topics);
         let mut first_error = None;
         for topic in self.topics {
             response.start_topic(&topic);
-            for ProducePartition { index, append } in topic.partitions {
+            for ProducePartition { index, records_at, append } in topic.partitions {
                 let appended = wait_for_append(append, self.deadline, timer).await;
+                let appended = follow_refusal(appended, answered, || {
+                    let records = self.request.body.get(records_at as usize..)?;
+                    SentBatch::parse(str::from_utf8(&topic.name).ok()?, index, records)
+                });
                 if let (0, Err(error)) = (self.acks, &appended) {
                     first_error.get_or_insert_with(|| error.cause.to_string());
                 }
@@ -213,6 +217,28 @@ impl PendingProduce {
             _ => Ok(Some(response.finish(&self.request))),
         }
     }
+}
+
+/// Gives a batch that is out of order the error of the refused batch before it. After
+/// OUT_OF_ORDER_SEQUENCE_NUMBER, librdkafka would raise its epoch and send the undecided batches of all
+/// its partitions again, which would then be stored twice.
+fn follow_refusal<'a>(
+    appended: Result<AppendResponse, ProduceError>,
+    answered: &mut RefusedBatches,
+    sent: impl FnOnce() -> Option<SentBatch<'a>>,
+) -> Result<AppendResponse, ProduceError> {
+    match &appended {
+        Ok(_) if answered.is_empty() => {}
+        Ok(_) => answered.remove(sent()),
+        Err(ProduceError { code: OUT_OF_ORDER_SEQUENCE_NUMBER | UNKNOWN_PRODUCER_ID, .. }) => {
+            if let Some(code) = answered.error_before(sent()) {
+                let message = "an earlier batch of this producer was refused; send that one first";
+                return Err(ProduceError::with_message(code, message));
+            }
+        }
+        Err(error) => answered.add(sent(), error.code),
+    }
+    appended
 }
 
 async fn wait_for_append(

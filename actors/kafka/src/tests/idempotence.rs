@@ -119,8 +119,9 @@ async fn a_batch_does_not_overtake_one_that_came_before_its_partition_served() {
     let mut damaged = with_producer(&batch(&["a"]), 5, 0, 1).to_vec();
     *damaged.last_mut().unwrap() ^= 1;
     assert_eq!(client.append("flights", damaged.into()).await.error_code, 2);
+    // These get the error of the first batch. After 45, a producer would raise its epoch.
     for sequence in 1..4 {
-        assert_eq!(send(&mut client, 5, 0, sequence).await.0, 45);
+        assert_eq!(send(&mut client, 5, 0, sequence).await.0, 3);
     }
     // Another producer is not affected.
     assert_eq!(send(&mut client, 6, 0, 2).await, (0, 0, 0));

@@ -4,6 +4,10 @@
 //! a producer has five batches in flight, and the partition begins to serve after the first one was
 //! refused. The second batch would begin the producer's session, and every retry of the first one
 //! would be out of order. So the connection tells the partition about the refused batch.
+//!
+//! The batches behind a refused one are out of order. They get its error, so that the producer simply
+//! sends all of them again. A batch can also be refused after it was queued, so the half of the
+//! connection that writes the responses has a list of its own for this.
 
 use crate::kafka_errors::{
     KAFKA_STORAGE_ERROR, NOT_ENOUGH_REPLICAS, NOT_LEADER_OR_FOLLOWER, REQUEST_TIMED_OUT,
@@ -48,11 +52,17 @@ impl<'a> SentBatch<'a> {
     }
 }
 
+#[derive(Clone, Copy)]
+struct RefusedBatch {
+    sequence: i32,
+    code: i16,
+}
+
 /// The first refused batch of each producer and partition.
 #[derive(Default)]
 pub(crate) struct RefusedBatches {
-    /// Sequence numbers by a hash of log, partition, producer and epoch. Names would take more memory.
-    sequences: HashMap<u64, i32>,
+    /// Batches by a hash of log, partition, producer and epoch. Names would take more memory.
+    sequences: HashMap<u64, RefusedBatch>,
     last_refusal: Option<Instant>,
 }
 
@@ -63,12 +73,30 @@ impl RefusedBatches {
         &mut self,
         sent: impl FnOnce() -> Option<SentBatch<'a>>,
     ) -> Option<BatchHeader> {
+        self.expire()?;
+        let sent = sent()?;
+        let base_sequence = self.sequences.get(&self.key(&sent))?.sequence;
+        Some(BatchHeader { base_sequence, ..sent.header })
+    }
+
+    /// The error of a refused batch that the producer of `sent` must send first.
+    pub(super) fn error_before(&mut self, sent: Option<SentBatch<'_>>) -> Option<i16> {
+        self.expire()?;
+        let sent = sent?;
+        let first = self.sequences.get(&self.key(&sent))?;
+        (first.sequence < sent.header.base_sequence).then_some(first.code)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.sequences.is_empty()
+    }
+
+    /// Forgets old batches. Returns the time of the last refusal, if any batch is left.
+    fn expire(&mut self) -> Option<Instant> {
         if self.last_refusal?.elapsed() > REMEMBERED_FOR {
             *self = RefusedBatches::default();
         }
-        let sent = sent()?;
-        let base_sequence = *self.sequences.get(&self.key(&sent))?;
-        Some(BatchHeader { base_sequence, ..sent.header })
+        self.last_refusal
     }
 
     /// Remembers that `sent` was refused with `code`, if its producer will send it again.
@@ -78,9 +106,11 @@ impl RefusedBatches {
             && self.sequences.len() < REFUSED_BATCHES_MAX
         {
             // Sequence numbers wrap only after 2³¹ records, and then the partition knows the producer.
-            let sequence = sent.header.base_sequence;
-            let first = self.sequences.entry(self.key(&sent)).or_insert(sequence);
-            *first = sequence.min(*first);
+            let batch = RefusedBatch { sequence: sent.header.base_sequence, code };
+            let first = self.sequences.entry(self.key(&sent)).or_insert(batch);
+            if batch.sequence <= first.sequence {
+                *first = batch;
+            }
             self.last_refusal = Some(Instant::now());
         }
     }
