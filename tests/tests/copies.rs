@@ -118,8 +118,8 @@ fn writes_go_on_without_a_copy_that_is_missing() {
     cluster.kill(2).unwrap();
     assert_eq!(append(cluster.kafka(0), "b"), code::NONE, "{}", cluster.tails());
     assert_eq!(high(cluster.http(0)), Some(2));
-    // An explicit number of copies needs as many nodes.
-    let body = json!({ "name": "more", "replication_factor": 3 });
+    // An explicit number of copies needs as many nodes in the cluster.
+    let body = json!({ "name": "more", "replication_factor": 4 });
     let refused = http::post(cluster.http(0), "/v1/logs", &body).unwrap();
     assert!(refused.body.contains("replication-invalid"), "{}", refused.body);
     cluster.restart(2).unwrap();

@@ -6,6 +6,7 @@
     reason = "tests of real processes that use real time"
 )]
 
+mod administration;
 mod any_node;
 mod copies;
 mod copy_faults;

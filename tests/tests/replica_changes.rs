@@ -213,14 +213,14 @@ fn kafka_clients_move_a_partition_to_another_node() {
     cluster.stop().unwrap();
 }
 
-/// The data directory of a node with both roles. The first release created log `rides` there, with
-/// one partition and the 300 lines `old-1` to `old-300`. Each file is compressed.
-fn unpack_first_release(from: &Path, to: &Path) {
+/// Unpacks the data directory of a node with both roles. It has log `rides`, with one partition and the
+/// 300 lines `old-1` to `old-300`. Each file is compressed.
+pub(crate) fn unpack_fixture(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for entry in fs::read_dir(from).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
-            unpack_first_release(&path, &to.join(path.file_name().unwrap()));
+            unpack_fixture(&path, &to.join(path.file_name().unwrap()));
         } else {
             let mut file = File::create(to.join(path.file_stem().unwrap())).unwrap();
             zstd::stream::copy_decode(File::open(&path).unwrap(), &mut file).unwrap();
@@ -233,7 +233,7 @@ fn a_log_of_the_first_release_gets_three_copies() {
     let folder = tempfile::tempdir().unwrap();
     let old = NodePlan::new(&folder.path().join("old-data"), &folder.path().join("old-output"));
     let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/first-release");
-    unpack_first_release(&fixture, &old.data_dir);
+    unpack_fixture(&fixture, &old.data_dir);
     let old = NodePlan { role: Role::Both, ..old }
         .argument("--node-id=old-1")
         .argument(format!("--cookie-file={}", folder.path().join("cookie").display()));

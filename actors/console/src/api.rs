@@ -43,7 +43,7 @@ pub use log::{
 };
 pub use node::{
     NodeList, NodeSummary, OtherCopy, RecoverNodeRequest, RecoverNodeResponse, RecoveredPartition,
-    ReplaceNodeRequest, ReplaceNodeResponse,
+    ReplaceNodeRequest, ReplaceNodeResponse, SkippedPartition,
 };
 pub use obelisk::{ObeliskDescription, ObeliskList, ObeliskRoleName};
 pub use program::{

@@ -1,11 +1,14 @@
 //! `GET /v1/cluster`: all nodes and partitions of the cluster, as this node sees them.
 
+mod warnings;
+
 use crate::api::{ClusterResponse, NodeDescription};
 use crate::replicas::describe_partition;
 use crate::routes::ConsoleContext;
 use axum::Json;
 use axum::extract::State;
 use pyralog_directory::{NodeEntry, Roles};
+use pyralog_partition::Shen;
 
 /// `GET /v1/cluster`.
 pub async fn describe(State(context): State<ConsoleContext>) -> Json<ClusterResponse> {
@@ -14,7 +17,9 @@ pub async fn describe(State(context): State<ConsoleContext>) -> Json<ClusterResp
         Some(shen) => shen.replicas(None).await.ok(),
         None => None,
     };
+    let warnings = |shen: &Shen| warnings::of(&shen.directory(), &shen.pyramids_down());
     Json(ClusterResponse {
+        warnings: context.shen.as_ref().map(warnings).unwrap_or_default(),
         cluster: context.pharaoh.hub().directory().cluster().map(|cluster| cluster.to_string()),
         nodes: describe_nodes(&context),
         partitions: partitions.map(|all| all.iter().map(describe_partition).collect()),

@@ -124,11 +124,12 @@ struct LogChanges {
     schema: Option<Schema>,
     partitions: Option<u32>,
     copies: Option<u16>,
+    cancel_moves: bool,
 }
 
 impl LogChanges {
     fn parse(request: AlterLogRequest) -> Result<LogChanges, HttpError> {
-        let AlterLogRequest { settings, unset, schema, partitions, .. } = request;
+        let AlterLogRequest { settings, unset, schema, partitions, cancel_moves, .. } = request;
         let copies = request.replication_factor;
         if let Some(key) = unset.iter().find(|key| settings.contains_key(*key)) {
             let message = format!("'{key}' is both in settings and in unset; remove one of them");
@@ -137,13 +138,13 @@ impl LogChanges {
         let set = settings.into_iter().map(|(key, value)| (key, Some(value)));
         let settings: Vec<_> = set.chain(unset.into_iter().map(|key| (key, None))).collect();
         let has_numbers = partitions.is_some() || copies.is_some();
-        if settings.is_empty() && schema.is_none() && !has_numbers {
+        if settings.is_empty() && schema.is_none() && !has_numbers && !cancel_moves {
             let message = "the request changes nothing; give settings, unset, schema, partitions or \
                            replication_factor";
             return Err(HttpError::invalid(message));
         }
         let schema = schema.as_deref().map(parse_schema).transpose()?;
-        Ok(LogChanges { settings, schema, partitions, copies })
+        Ok(LogChanges { settings, schema, partitions, copies, cancel_moves })
     }
 
     fn has_only_copies(&self) -> bool {
@@ -155,6 +156,9 @@ impl LogChanges {
     /// Returns the log as it would be after the changes.
     async fn validate(&self, context: &LogContext, log: &LogEntry) -> Result<LogEntry, HttpError> {
         let mut altered = log.clone();
+        if self.cancel_moves {
+            context.shen.cancel_moves(log.number, true).await?;
+        }
         if !self.settings.is_empty() {
             let settings = self.settings.clone();
             altered.settings = context.shen.alter_settings(log.number, settings, true).await?;
@@ -177,6 +181,9 @@ impl LogChanges {
     }
 
     async fn apply(self, context: &LogContext, log: LogNumber) -> Result<(), HttpError> {
+        if self.cancel_moves {
+            context.shen.cancel_moves(log, false).await?;
+        }
         if !self.settings.is_empty() {
             context.shen.alter_settings(log, self.settings, false).await?;
         }

@@ -3,7 +3,7 @@
 
 use crate::api::{
     NodeDescription, NodeList, NodeSummary, OtherCopy, RecoverNodeRequest, RecoverNodeResponse,
-    RecoveredPartition, ReplaceNodeRequest, ReplaceNodeResponse,
+    RecoveredPartition, ReplaceNodeRequest, ReplaceNodeResponse, SkippedPartition,
 };
 use crate::cluster::describe_nodes;
 use crate::error::HttpError;
@@ -46,8 +46,16 @@ pub async fn replace(
     if old == new {
         return Err(HttpError::invalid("a node cannot replace itself".to_owned()));
     }
-    let copies = context.shen.replace_node(old, new).await? as u64;
-    Ok(Json(ReplaceNodeResponse { copies }))
+    let replacement = context.shen.replace_node(old, new).await?;
+    let directory = context.shen.directory();
+    let skipped = replacement.skipped.into_iter().filter_map(|(id, error)| {
+        let log = directory.log_by_number(id.log)?.name.to_string();
+        Some(SkippedPartition { log, partition: id.partition.0, reason: error.message })
+    });
+    Ok(Json(ReplaceNodeResponse {
+        copies: replacement.replicas as u64,
+        skipped: skipped.collect(),
+    }))
 }
 
 /// `POST /v1/nodes/{name}/recover`. That node answers, because only it knows its copies.
@@ -89,6 +97,7 @@ fn describe_recovered(partition: RecoverablePartition) -> RecoveredPartition {
         partition: partition.partition.partition.0,
         end: partition.end.0,
         was_in_sync: partition.was_in_sync,
+        is_ahead_of_leader: partition.is_ahead_of_leader,
         others: partition.others.into_iter().map(other).collect(),
     }
 }

@@ -9,6 +9,7 @@ pub fn describe_partition(partition: &PartitionReplicas) -> PartitionCopiesDescr
         partition: partition.partition.partition.0,
         leader: leader_name(partition),
         replicas: describe_replicas(partition),
+        min_in_sync: u32::try_from(partition.min_in_sync).unwrap_or(u32::MAX),
     }
 }
 
@@ -23,6 +24,7 @@ pub fn describe_replicas(partition: &PartitionReplicas) -> Vec<ReplicaDescriptio
         in_sync: replica.in_sync,
         end: replica.end.map(|end| end.0),
         lag: replica.lag,
+        obstacle: replica.obstacle.clone(),
     };
     partition.replicas.iter().map(describe).collect()
 }

@@ -70,6 +70,7 @@ pub async fn status(State(context): State<ConsoleContext>) -> Json<StatusRespons
         cluster: directory.cluster().map(|cluster| cluster.to_string()),
         incarnation: membership.map(|member| member.incarnation.0),
         directory_index: Some(directory.last_index()),
+        feature_level: Some(directory.level().0),
         directory_copy: has_logs.then(|| directory_copy(context.pharaoh.hub().state())),
         coordination_error: pharaoh.last_error.map(|error| error.to_string()),
         obelisks: pharaoh.endpoints.into_iter().map(obelisk).collect(),

@@ -11,7 +11,7 @@ use crate::membership::MembershipMessage;
 use crate::obelisk_group::CommittedChange;
 use crate::timestamp_oracle::TIMESTAMPS_MAX;
 use pyralog_directory::{
-    Directory, DirectoryCommand, DirectoryOutcome, LedgerCommand, LedgerOutcome,
+    Directory, DirectoryCommand, DirectoryOutcome, FeatureLevel, LedgerCommand, LedgerOutcome,
 };
 use pyralog_model::{
     ApiError, CounterNumber, ErrorCode, Incarnation, LogicalTime, NodeNumber, ProducerId,
@@ -137,6 +137,9 @@ impl ObeliskShared {
 
     async fn start_node(&self, start: NodeStart) -> ObeliskResult {
         let NodeStart { name, store, roles, presented, next, advertised } = start;
+        if roles.pyramid {
+            self.group.state().read().directory.check_pyramid_start(&name, store, &advertised)?;
+        }
         let start = DirectoryCommand::StartNode { name, store, roles, presented, next, advertised };
         let CommittedChange { index, outcome } = self.group.change_directory(start).await?;
         match (outcome, self.group.state().read().directory.cluster()) {
@@ -168,7 +171,11 @@ impl ObeliskShared {
             | DirectoryCommand::ChangeReplicas { .. }
             | DirectoryCommand::ContinueMoves { .. }
             | DirectoryCommand::RecoverPartitions { .. }
+            | DirectoryCommand::CancelMoves { .. }
+            | DirectoryCommand::RevertMoves { .. }
+            | DirectoryCommand::RaiseLevel { .. }
             | DirectoryCommand::ForgetNode { .. } => {
+                self.check_level(&command).await?;
                 if let DirectoryCommand::ForgetNode { number } = &command {
                     self.check_is_no_obelisk(*number)?;
                 }
@@ -185,6 +192,24 @@ impl ObeliskShared {
                 Err(ApiError::new(ErrorCode::RequestInvalid, message))
             }
         }
+    }
+
+    /// Refuses a command that an Obelisk or a node could not decode.
+    async fn check_level(&self, command: &DirectoryCommand) -> Result<(), ApiError> {
+        let is_raise = matches!(command, DirectoryCommand::RaiseLevel { .. });
+        if !is_raise && command.required_level() == FeatureLevel::FIRST {
+            return Ok(());
+        }
+        // The directory of a follower may lack the last start of a node.
+        self.group.confirm_leadership().await?;
+        let directory = self.directory()?;
+        directory.check_level(command)?;
+        if let DirectoryCommand::RaiseLevel { level } = command {
+            for state in self.group.raft_state().members.iter() {
+                directory.check_member_level(state.member.store, &state.member.name, *level)?;
+            }
+        }
+        Ok(())
     }
 
     /// An Obelisk must leave the consensus as well.

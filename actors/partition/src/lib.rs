@@ -57,7 +57,7 @@ pub use replication::{ReplicaLinks, replication_child};
 pub use served_partition::Watermarks;
 pub use services::{EpochLabelSource, PartitionServices, ScarabIdSource};
 pub use shen::{
-    BrokerAddress, CreateLog, FindKey, Leadership, NodeIdentity, PartitionCopies,
+    BrokerAddress, CreateLog, FindKey, Leadership, NodeIdentity, NodeReplacement, PartitionCopies,
     PartitionReplicas, PartitionView, ReadResponse, RecoverablePartition, ReplicaChange,
     ReplicaState, Shen, ShenSettings, StartedRead, StorageSpace, ValidatedAppend,
 };

@@ -18,6 +18,10 @@ pub(crate) fn min_in_sync(directory: &Directory, partition: PartitionId) -> usiz
     }
     match directory.partition_move(partition) {
         None => log.settings.min_in_sync(placement.replicas.len()),
+        // A single replica takes over only after its move. Until then the earlier ones commit as before.
+        Some(change) if placement.replicas.len() == 1 => {
+            log.settings.min_in_sync(change.from.len())
+        }
         Some(change) => {
             let staying = change.from.iter().filter(|node| placement.replicas.contains(node));
             log.settings.min_in_sync(change.to.len()).min(staying.count()).max(1)
@@ -76,6 +80,8 @@ mod tests {
             (0, 2, &[1, 3], 1),
             (0, 3, &[1, 2, 4], 2),
             (3, 2, &[1, 2, 3], 2),
+            (3, 3, &[1, 2], 2),
+            (0, 3, &[3], 2),
         ] {
             let found = minimum(configured, replicas, to);
             assert_eq!(found, expect, "{configured} of {replicas}, moving to {to:?}");

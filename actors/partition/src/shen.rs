@@ -39,9 +39,9 @@ pub use leadership::Leadership;
 pub use placement::{BrokerAddress, PartitionCopies};
 pub use records::{PartitionView, ReadResponse, StorageSpace, ValidatedAppend};
 pub use recovery::RecoverablePartition;
-pub(crate) use replica_states::CopyOffsets;
+pub(crate) use replica_states::{CopyOffsets, NodeCopies};
 pub use replica_states::{PartitionReplicas, ReplicaState};
-pub use replicas::ReplicaChange;
+pub use replicas::{NodeReplacement, ReplicaChange};
 
 /// A log to be created.
 #[derive(Debug, Clone)]
@@ -78,7 +78,7 @@ pub struct ShenSettings {
     pub partitions_per_log_max: u32,
     /// The most partitions that this node may have.
     pub partitions_max: u32,
-    /// The default number of copies, if so many Pyramids are up.
+    /// The default number of copies, if the cluster has that many Pyramids.
     pub replication_factor: u16,
     /// The default settings of a log.
     pub log_settings: LogSettings,

@@ -42,6 +42,7 @@ const RESPONSE_BYTES_MAX: usize = 64 * 1024 * 1024;
 pub struct ApiClient {
     servers: Vec<ServerAddress>,
     idempotency_key: Option<String>,
+    response_timeout: Duration,
 }
 
 /// Runs a future to completion on the current thread.
@@ -68,12 +69,17 @@ impl ApiClient {
         if servers.is_empty() {
             return Err(Failure::new(FailureStatus::Usage, "--server contains no address"));
         }
-        Ok(ApiClient { servers, idempotency_key: None })
+        Ok(ApiClient { servers, idempotency_key: None, response_timeout: RESPONSE_TIMEOUT })
     }
 
     /// Sends the header `Idempotency-Key` with each request.
     pub fn with_idempotency_key(self, idempotency_key: Option<String>) -> ApiClient {
         ApiClient { idempotency_key, ..self }
+    }
+
+    /// The same client without a time limit for responses. The caller must have its own.
+    pub fn without_timeout(&self) -> ApiClient {
+        ApiClient { response_timeout: Duration::MAX, ..self.clone() }
     }
 
     /// Sends a `GET` request and decodes the response.
@@ -134,12 +140,13 @@ impl ApiClient {
             let response = success_response(self.send(method, path, body).await?).await?;
             read_body(response).await
         };
-        let bytes = tokio::time::timeout(RESPONSE_TIMEOUT, exchange).await.map_err(|_| {
-            Failure::new(
-                FailureStatus::Retryable,
-                "the server did not answer within a minute; the outcome is unknown",
-            )
-        })??;
+        let bytes =
+            tokio::time::timeout(self.response_timeout, exchange).await.map_err(|_| {
+                Failure::new(
+                    FailureStatus::Retryable,
+                    "the server did not answer within a minute; the outcome is unknown",
+                )
+            })??;
         serde_json::from_slice(&bytes).map_err(|error| {
             Failure::failed(format!("cannot decode the server's response: {error}"))
         })

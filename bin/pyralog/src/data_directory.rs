@@ -20,7 +20,7 @@ pub use node_file::NodeFile;
 pub(crate) use node_file::host_name;
 pub use temporary::TemporaryDirectory;
 
-use pyralog_directory::Roles;
+use pyralog_directory::{FeatureLevel, Roles};
 use pyralog_env::{DirectoryLock, Disk, Entropy, LockError};
 use pyralog_model::{BootNumber, ClusterId, NodeNumber, StartToken, StoreId};
 use std::io;
@@ -133,6 +133,12 @@ impl DataDirectory {
         node.start_tokens = vec![token];
         node.accepted_here = Some(true);
         self.replace(node)
+    }
+
+    /// Records the feature level of the cluster, so that a release without it refuses this directory.
+    pub fn record_level(&mut self, level: FeatureLevel) -> Result<(), DataDirectoryError> {
+        let format_version = self.node.format_version.max(node_file::format_version(level));
+        self.replace(NodeFile { format_version, ..self.node.clone() })
     }
 
     /// Records that the cluster rejected this start. The next start must wait until an Obelisk

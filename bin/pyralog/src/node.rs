@@ -10,7 +10,7 @@ use pyralog_cluster::{Cookie, LinkIdentity, LinkSettings, Links};
 use pyralog_consensus::ElectionTiming;
 use pyralog_console::{NodeInfo, Readiness};
 use pyralog_counter::ArenaOptions;
-use pyralog_directory::Roles;
+use pyralog_directory::{FeatureLevel, NodeEntry, Roles};
 use pyralog_disk::DiskHealth;
 use pyralog_env::{Clock, Disk, Entropy};
 use pyralog_groups::GroupSettings;
@@ -427,7 +427,8 @@ fn query_settings(pyramid: &PyramidSettings) -> QuerySettings {
     }
 }
 
-/// The addresses at which other nodes and clients can reach this node, by protocol.
+/// The addresses at which other nodes and clients can reach this node, by protocol, and what the
+/// cluster checks before it accepts the node.
 fn advertised_addresses(options: &NodeStartOptions<'_>) -> BTreeMap<String, String> {
     let listeners = options.listeners;
     let kafka = match options.settings.pyramid.as_ref().and_then(|p| p.advertised.as_ref()) {
@@ -441,6 +442,9 @@ fn advertised_addresses(options: &NodeStartOptions<'_>) -> BTreeMap<String, Stri
     addresses.extend(kafka.map(|address| ("kafka".to_owned(), address)));
     let (capability, version) = pyralog_durable::ACTORS_CAPABILITY;
     addresses.insert(capability.to_owned(), version.to_owned());
+    addresses.insert(FeatureLevel::KEY.to_owned(), options.settings.feature_level.to_string());
+    let number = options.data_directory.node().number;
+    addresses.extend(number.map(|number| (NodeEntry::NUMBER_KEY.to_owned(), number.0.to_string())));
     addresses
 }
 

@@ -41,6 +41,7 @@ impl Directory {
     /// # Errors
     /// The errors of `apply`, except `Index`.
     pub fn check(&self, command: &DirectoryCommand) -> Result<(), DirectoryError> {
+        self.check_level(command)?;
         match command {
             DirectoryCommand::FoundCluster { cluster } => self.check_found_cluster(*cluster),
             DirectoryCommand::RegisterNode { name, store, advertised } => {
@@ -140,6 +141,12 @@ impl Directory {
             DirectoryCommand::RecoverPartitions { number, partitions, node, epoch } => {
                 check_bytes(command)?;
                 self.check_recover_partitions(*number, partitions, *node, *epoch)
+            }
+            DirectoryCommand::RaiseLevel { .. } => Ok(()),
+            DirectoryCommand::CancelMoves { number, .. }
+            | DirectoryCommand::RevertMoves { number, .. } => {
+                check_bytes(command)?;
+                self.check_log_exists(*number)
             }
         }
     }
@@ -268,6 +275,18 @@ impl Directory {
             }
             DirectoryCommand::RecoverPartitions { number, partitions, node, epoch } => {
                 self.recover_partitions(*number, partitions, *node, *epoch);
+                DirectoryOutcome::LogAltered(*number)
+            }
+            DirectoryCommand::RaiseLevel { level } => {
+                self.level = self.level.max(*level);
+                DirectoryOutcome::LevelRaised(self.level)
+            }
+            DirectoryCommand::CancelMoves { number, partitions } => {
+                self.cancel_moves(*number, partitions);
+                DirectoryOutcome::LogAltered(*number)
+            }
+            DirectoryCommand::RevertMoves { number, partitions } => {
+                self.revert_moves(*number, partitions);
                 DirectoryOutcome::LogAltered(*number)
             }
         }

@@ -86,6 +86,8 @@ fn outcome_without_change(
     match command {
         DirectoryCommand::FoundCluster { cluster } => (directory.cluster() == Some(*cluster))
             .then_some(DirectoryOutcome::ClusterFounded(*cluster)),
+        DirectoryCommand::RaiseLevel { level } => (directory.level() >= *level)
+            .then_some(DirectoryOutcome::LevelRaised(directory.level())),
         DirectoryCommand::CreateCounter { name, mode } => {
             let existing = directory.counter(name)?;
             directory.check(command).ok()?;

@@ -8,6 +8,7 @@
 use crate::codec;
 use crate::entry::{PartitionAssignment, Roles};
 use crate::error::DecodeError;
+use crate::level::FeatureLevel;
 use pyralog_model::{
     ClusterId, CounterMode, CounterName, CounterNumber, Incarnation, Lane, LeaderEpoch, LogName,
     LogNumber, LogSettings, LogicalTime, NodeName, NodeNumber, PartitionNumber, Schema, StartToken,
@@ -19,7 +20,7 @@ use std::collections::BTreeMap;
 /// Maximum length of an encoded command in bytes.
 pub(crate) const COMMAND_BYTES_MAX: usize = 64 * 1024;
 /// The newest and the oldest supported version.
-const VERSION: u16 = 8;
+const VERSION: u16 = 9;
 const OLDEST_VERSION: u16 = 2;
 
 /// A change of the directory.
@@ -233,6 +234,26 @@ pub enum DirectoryCommand {
         /// The lowest epoch in which the node goes on. It becomes the placement generation.
         epoch: LeaderEpoch,
     },
+    /// Raises the feature level. All nodes must advertise it, also those that are down.
+    RaiseLevel {
+        /// The new level. A lower one than the current one changes nothing.
+        level: FeatureLevel,
+    },
+    /// Asks the earlier nodes of these partitions to keep them. Their circle decides whether the
+    /// partitions have left already.
+    CancelMoves {
+        /// The log.
+        number: LogNumber,
+        /// The partitions with their placement generations. One that has changed since stays as it is.
+        partitions: Vec<(PartitionNumber, u64)>,
+    },
+    /// The earlier nodes have kept these partitions, whose moves were cancelled.
+    RevertMoves {
+        /// The log.
+        number: LogNumber,
+        /// The partitions with their placement generations. One that has changed since stays as it is.
+        partitions: Vec<(PartitionNumber, u64)>,
+    },
 }
 
 /// The result of an accepted command.
@@ -270,6 +291,8 @@ pub enum DirectoryOutcome {
     CounterCreated(CounterNumber),
     /// The node was removed.
     NodeForgotten(NodeNumber),
+    /// The cluster has this feature level.
+    LevelRaised(FeatureLevel),
 }
 
 impl DirectoryCommand {
@@ -291,6 +314,9 @@ impl DirectoryCommand {
             | DirectoryCommand::AddPlacedPartitions { .. } => 6,
             DirectoryCommand::ChangeReplicas { .. } | DirectoryCommand::ContinueMoves { .. } => 7,
             DirectoryCommand::RecoverPartitions { .. } => 8,
+            DirectoryCommand::RaiseLevel { .. }
+            | DirectoryCommand::CancelMoves { .. }
+            | DirectoryCommand::RevertMoves { .. } => 9,
             _ => 2,
         }
     }

@@ -4,6 +4,7 @@ use crate::counters::{CounterTable, row_of};
 use crate::entry::{CounterEntry, LaneEntry, LogEntry, NodeEntry, PartitionMove, Placement};
 use crate::history::{CommandHistory, DirectoryVersion, HistoryMatch};
 use crate::lanes::LaneTable;
+use crate::level::FeatureLevel;
 use crate::mutation::ActiveMutation;
 use pyralog_model::{
     ApiError, ClusterId, CounterMode, CounterName, CounterNumber, ErrorCode, LogName, LogNumber,
@@ -26,6 +27,7 @@ const INTERNAL_COUNTERS: [(&str, CounterNumber); 3] = [
 pub struct Directory {
     pub(crate) history: CommandHistory,
     pub(crate) cluster: Option<ClusterId>,
+    pub(crate) level: FeatureLevel,
     /// The largest assigned numbers. They are stored because nodes and logs can be deleted.
     pub(crate) last_node: u32,
     pub(crate) last_log: u64,

@@ -138,4 +138,19 @@ impl PartitionMove {
     pub fn earlier_nodes(&self) -> &[NodeNumber] {
         if self.has_arrived { &[] } else { &self.from }
     }
+
+    /// True while the circle of the earlier nodes may still have the partition.
+    pub fn can_be_cancelled(&self) -> bool {
+        self.earlier_nodes().len() > 1
+    }
+
+    /// True if the move is cancelled, and the earlier nodes have not confirmed that yet.
+    pub fn is_cancelled(&self) -> bool {
+        self.can_be_cancelled() && self.began_on(&self.to)
+    }
+
+    /// True if these are the earlier nodes, in any order.
+    pub fn began_on(&self, nodes: &[NodeNumber]) -> bool {
+        nodes.len() == self.from.len() && self.from.iter().all(|node| nodes.contains(node))
+    }
 }

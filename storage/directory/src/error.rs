@@ -1,5 +1,6 @@
 //! Errors of commands and of decoding.
 
+use crate::level::FeatureLevel;
 use pyralog_model::{
     ApiError, ClusterId, CounterMode, CounterName, ErrorCode, Lane, LeaseName, LogName, LogNumber,
     NodeName, NodeNumber, PartitionId, SchemaError, SettingError,
@@ -28,7 +29,9 @@ pub enum DirectoryError {
     NotFounded,
     /// Another data directory is registered under this name.
     #[error(
-        "the node name '{0}' is used by another data directory; give this node another name with --node-id"
+        "the node name '{0}' is used by another data directory; give this node another name with --node-id. \
+         If it replaces a Pyramid whose disk is lost, then run `pyralog node replace {0} --with NEW-NAME` \
+         and `pyralog node remove {0}`; after that the name is free"
     )]
     NodeNameTaken(NodeName),
     /// The data directory is registered under another name.
@@ -115,6 +118,47 @@ pub enum DirectoryError {
          only the newest copy may start: use that one, or an empty data directory and another --node-id"
     )]
     NodeCopied(NodeName),
+    /// The data directory belongs to a node that was removed.
+    #[error(
+        "node '{0}' was removed from the cluster; its data directory is unchanged, and cannot be used \
+         here any more; start the node with an empty one"
+    )]
+    NodeRemoved(NodeName),
+    /// A starting Pyramid runs a release without durable actors.
+    #[error(
+        "node '{0}' runs a release without durable actors, and would damage the log '__actors'; upgrade it"
+    )]
+    NodeLacksActors(NodeName),
+    /// A starting node does not support the level of the cluster.
+    #[error(
+        "the cluster has feature level {level}, which node '{name}' does not support; upgrade it, or \
+         raise its feature_level_max"
+    )]
+    NodeBelowLevel {
+        /// The node.
+        name: NodeName,
+        /// The level of the cluster.
+        level: FeatureLevel,
+    },
+    /// The level cannot be raised because of this node.
+    #[error(
+        "node '{name}' does not support feature level {level}; upgrade or remove it, or raise its \
+         feature_level_max"
+    )]
+    NodeLacksLevel {
+        /// The node.
+        name: NodeName,
+        /// The wanted level.
+        level: FeatureLevel,
+    },
+    /// The command needs a higher level.
+    #[error("the change needs feature level {needed}, but the cluster has level {current}")]
+    LevelTooLow {
+        /// The level of the command.
+        needed: FeatureLevel,
+        /// The level of the cluster.
+        current: FeatureLevel,
+    },
     /// The node has no role.
     #[error("a node is an Obelisk, a Pyramid or both; choose with --role")]
     NoRole,
@@ -282,6 +326,10 @@ impl From<DirectoryError> for ApiError {
             | DirectoryError::NoNodeStays(_)
             | DirectoryError::OneCopyOnly(_) => ErrorCode::ReplicationInvalid,
             DirectoryError::PartitionMoves(_) => ErrorCode::Unavailable,
+            DirectoryError::NodeLacksActors(_)
+            | DirectoryError::NodeBelowLevel { .. }
+            | DirectoryError::NodeLacksLevel { .. }
+            | DirectoryError::LevelTooLow { .. } => ErrorCode::NotSupported,
             DirectoryError::NotFounded => ErrorCode::Unavailable,
             DirectoryError::NodeNameTaken(_) | DirectoryError::StoreTaken(_) => {
                 ErrorCode::NodeNameTaken
@@ -302,6 +350,7 @@ impl From<DirectoryError> for ApiError {
             DirectoryError::AlreadyFounded(_)
             | DirectoryError::NodeDescription { .. }
             | DirectoryError::NoRole
+            | DirectoryError::NodeRemoved(_)
             | DirectoryError::Tokens { .. }
             | DirectoryError::LaneLeaseTerm { .. }
             | DirectoryError::LeaseTerm { .. }

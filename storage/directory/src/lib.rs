@@ -6,6 +6,7 @@
 //! are identical to the byte. This crate has no I/O, clock or randomness: timestamps and random
 //! values are part of the commands.
 
+mod admission;
 mod apply;
 mod cluster_state;
 mod codec;
@@ -17,6 +18,7 @@ mod error;
 mod history;
 mod lanes;
 mod ledger;
+mod level;
 mod mutation;
 mod snapshot;
 
@@ -39,5 +41,6 @@ pub use ledger::{
     AllocationLedger, CounterRange, LEASE_TERM_MS_MAX, LeaseEntry, LedgerCommand, LedgerOutcome,
     RANGE_REQUESTS_MAX, RangeRequest, UnusedRange,
 };
+pub use level::FeatureLevel;
 #[cfg(any(test, feature = "mutants"))]
 pub use mutation::DirectoryMutation;

@@ -7,6 +7,7 @@ use crate::entry::{LaneEntry, NodeEntry, PartitionMove};
 use crate::error::DecodeError;
 use crate::history::EncodedHistory;
 use crate::lanes::LaneTable;
+use crate::level::FeatureLevel;
 use crate::mutation::ActiveMutation;
 use pyralog_model::{ClusterId, LogNumber, LogicalTime, NodeNumber, PartitionId, Schema};
 use serde::{Deserialize, Serialize};
@@ -22,6 +23,8 @@ const _: () = assert!(NAMES_BYTES_MAX + 2 * (COUNTERS_MAX as usize) < SNAPSHOT_B
 const VERSION: u16 = 3;
 /// Version with the partitions whose replicas are changing.
 const VERSION_WITH_MOVES: u16 = 4;
+/// Version with the moves and the feature level, from the second level on.
+const VERSION_WITH_LEVEL: u16 = 5;
 
 /// An encoded directory. Writing uses references to logs and counters, reading owns them.
 #[derive(Debug, Serialize, Deserialize)]
@@ -59,6 +62,9 @@ impl Directory {
             counters: chunks.iter().map(|chunk| &**chunk).collect(),
             history: EncodedHistory::of(&self.history),
         };
+        if self.level > FeatureLevel::FIRST {
+            return codec::encode(VERSION_WITH_LEVEL, &(body, &*self.moves, self.level));
+        }
         // Earlier programs can read the directory again when the replicas do not change any more.
         match self.moves.is_empty() {
             true => codec::encode(VERSION, &body),
@@ -71,12 +77,18 @@ impl Directory {
     /// # Errors
     /// `TooLong` if there are too many bytes; otherwise the first problem of the encoding.
     pub fn restore(bytes: &[u8]) -> Result<Directory, DecodeError> {
-        let version = codec::version(bytes, SNAPSHOT_BYTES_MAX, VERSION..=VERSION_WITH_MOVES)?;
-        let (body, moves): (OwnedBody, Moves) = match version {
-            VERSION => (codec::decode(bytes)?, Moves::new()),
+        let version = codec::version(bytes, SNAPSHOT_BYTES_MAX, VERSION..=VERSION_WITH_LEVEL)?;
+        let (body, moves, level): (OwnedBody, Moves, FeatureLevel) = match version {
+            VERSION => (codec::decode(bytes)?, Moves::new(), FeatureLevel::FIRST),
+            VERSION_WITH_MOVES => {
+                let (body, moves) = codec::decode(bytes)?;
+                (body, moves, FeatureLevel::FIRST)
+            }
             _ => codec::decode(bytes)?,
         };
-        require(version == VERSION || !moves.is_empty(), "moves without a partition")?;
+        require(version != VERSION_WITH_MOVES || !moves.is_empty(), "moves without a partition")?;
+        let is_raised = level > FeatureLevel::FIRST && level <= FeatureLevel::LATEST;
+        require(version != VERSION_WITH_LEVEL || is_raised, "an unknown feature level")?;
         body.check()?;
         body.check_moves(&moves)?;
         let history = body.history.restore(body.last_index).map_err(DecodeError::Inconsistent)?;
@@ -90,6 +102,7 @@ impl Directory {
         Ok(Directory {
             history,
             cluster: body.cluster,
+            level,
             last_node: body.last_node,
             last_log: body.last_log,
             last_incarnation: body.last_incarnation,

@@ -15,6 +15,7 @@ mod golden;
 mod histories;
 mod lanes;
 mod leases;
+mod levels;
 mod moves;
 mod placement;
 mod ranges;

@@ -22,6 +22,7 @@
 //! │  ├─ queries         worker         SQL
 //! │  ├─ actors          one_for_one    the 16 shards of keyed and durable actors
 //! │  ├─ programs        dynamic        one supervisor for each Batuta program
+//! │  ├─ internal-logs   worker         gives internal logs their replicas when the cluster grows
 //! │  └─ doors           one_for_one
 //! │     ├─ kafka-connections  dynamic  one temporary child per connection
 //! │     └─ kafka        worker         accepts connections

@@ -182,6 +182,7 @@ pub(crate) fn pyramid_child(
         replication_child(&replica_links),
         durable_child(&durable),
         programs_child(&programs),
+        shen.internal_logs_child(),
         ChildSpec::supervisor("doors", move |_| SupervisorSpec::one_for_one(doors.clone())),
     ];
     let child = ChildSpec::supervisor("pyramid", move |_| {

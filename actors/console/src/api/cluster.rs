@@ -12,6 +12,9 @@ pub struct ClusterResponse {
     /// All partitions, by log, with those of internal logs. `null` if the node is an Obelisk.
     #[serde(default)]
     pub partitions: Option<Vec<PartitionCopiesDescription>>,
+    /// Sentences about logs that are less safe than they could be, and about moves that wait.
+    #[serde(default)]
+    pub warnings: Vec<String>,
 }
 
 /// The copies of a partition.
@@ -25,6 +28,9 @@ pub struct PartitionCopiesDescription {
     pub leader: Option<String>,
     /// One for each copy.
     pub replicas: Vec<ReplicaDescription>,
+    /// The number of copies that must be in sync for writes with `acks=all`.
+    #[serde(default)]
+    pub min_in_sync: u32,
 }
 
 /// A copy of a partition.
@@ -40,6 +46,9 @@ pub struct ReplicaDescription {
     pub end: Option<u64>,
     /// The number of records that the copy lacks compared with the leader. `null` if it is not known.
     pub lag: Option<u64>,
+    /// Why the copy makes no progress, or delays the others. Absent if nothing is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub obstacle: Option<String>,
 }
 
 /// A node of the cluster.

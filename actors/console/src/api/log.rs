@@ -69,6 +69,9 @@ pub struct AlterLogRequest {
     /// The new number of copies of each partition. They are made after the response.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replication_factor: Option<u16>,
+    /// Cancels the moves of all partitions, before the other changes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub cancel_moves: bool,
     /// Validates the request, but changes nothing.
     #[serde(default)]
     pub validate_only: bool,

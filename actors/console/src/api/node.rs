@@ -41,6 +41,20 @@ pub struct ReplaceNodeRequest {
 pub struct ReplaceNodeResponse {
     /// The number of copies that are being made.
     pub copies: u64,
+    /// The partitions that keep the old node, because they cannot change their nodes now.
+    #[serde(default)]
+    pub skipped: Vec<SkippedPartition>,
+}
+
+/// A partition in a [`ReplaceNodeResponse`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SkippedPartition {
+    /// The name of the log.
+    pub log: String,
+    /// The number of the partition.
+    pub partition: u32,
+    /// Why it cannot change its nodes.
+    pub reason: String,
 }
 
 /// `POST /v1/nodes/{name}/recover`.
@@ -60,7 +74,7 @@ pub struct RecoverNodeRequest {
 pub struct RecoverNodeResponse {
     /// True if the node now has the only copy of the partitions.
     pub recovered: bool,
-    /// The partitions of the node that cannot go on without nodes that are down.
+    /// The partitions of the node that cannot go on by themselves, or whose leaders lack its records.
     pub partitions: Vec<RecoveredPartition>,
 }
 
@@ -76,6 +90,9 @@ pub struct RecoveredPartition {
     /// The copy was in sync when its node last heard from the other ones, and the node has not restarted
     /// since.
     pub was_in_sync: bool,
+    /// The partition has a leader, which lacks acknowledged records of this copy.
+    #[serde(default)]
+    pub is_ahead_of_leader: bool,
     /// The copies that are given up.
     pub others: Vec<OtherCopy>,
 }

@@ -26,6 +26,9 @@ pub struct StatusResponse {
     pub incarnation: Option<u64>,
     /// The index of the last change in the node's copy of the directory.
     pub directory_index: Option<u64>,
+    /// The feature level of the cluster.
+    #[serde(default)]
+    pub feature_level: Option<u16>,
     /// The state of the node's copy of the directory: `following`, `kept`, `waiting: …` or
     /// `diverged: …`.
     pub directory_copy: Option<String>,

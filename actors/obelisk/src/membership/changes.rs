@@ -69,6 +69,7 @@ impl MembershipChanges {
         let state = self.group.state().read();
         let mut obelisks = state.directory.nodes().filter(|node| node.roles.obelisk);
         let node = obelisks.find(|node| node.name == *name).ok_or_else(|| no_obelisk(name))?;
+        state.directory.check_member_level(node.store, &name.0, state.directory.level())?;
         let endpoint = node.link().ok_or_else(|| no_obelisk(name))?.to_owned();
         Ok(RaftMember { store: node.store, name: node.name.0.clone(), endpoint })
     }

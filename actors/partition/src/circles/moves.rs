@@ -11,13 +11,17 @@
 //! single copy enters its first circle without an old one, and the last copy leaves its circle without
 //! a new one. A partition leaves only when its new circle can decide, because it has no leader in
 //! between. Each step is repeated until its effect is known.
+//!
+//! A cancelled move leaves the old circle for the same circle, with the next placement generation.
+//! The Raft log of that circle orders this `Leave` and that of the move, so only one of them counts.
 
 use super::circle::Circle;
-use super::{Circles, stores_of, stores_of_nodes};
+use super::reports::{MemberReport, Report};
+use super::{Circles, PartitionLeader, earlier_stores_of, stores_of, stores_of_nodes};
 use futures::{StreamExt, stream};
 use pyralog_behaviour::Vitals;
 use pyralog_directory::{Directory, DirectoryCommand};
-use pyralog_model::{LeaderEpoch, LogNumber, PartitionId, PartitionNumber, StoreId};
+use pyralog_model::{ClusterBug, LeaderEpoch, LogNumber, PartitionId, PartitionNumber, StoreId};
 use pyralog_ouroboros::{CircleNumber, Destination, PartitionRow, TableCommand};
 use pyralog_pharaoh::{CALL_TIMEOUT, ObeliskRequest};
 use ractor::ActorProcessingErr;
@@ -46,6 +50,17 @@ struct ChangingPartition {
     present: Vec<StoreId>,
     /// The stores that have it in the end.
     to: Vec<StoreId>,
+    /// The earlier stores are to keep it.
+    is_cancelled: bool,
+}
+
+/// Whether a partition may leave its circle for another one.
+#[derive(Debug, PartialEq, Eq)]
+enum Departure {
+    Now,
+    /// This head does not stay. It must first pass on the records that only it has.
+    AfterHandOver(StoreId),
+    Later,
 }
 
 /// What is to be done for the moves of a circle.
@@ -53,6 +68,8 @@ struct ChangingPartition {
 struct MoveSteps {
     /// Commands that make partitions leave this circle.
     leave: Vec<TableCommand>,
+    /// Reports that make heads pass their partitions on.
+    hand_over: Vec<MemberReport>,
     /// Partitions that have left this circle, and have no leader in the new one yet.
     between: usize,
     enter: Vec<(Arc<Circle>, TableCommand)>,
@@ -60,6 +77,8 @@ struct MoveSteps {
     arrived: FinishedSteps,
     /// Partitions whose final nodes have all records.
     copied: FinishedSteps,
+    /// Partitions that stay in this circle, because their moves were cancelled.
+    reverted: FinishedSteps,
 }
 
 /// Partitions with their placement generations, by log.
@@ -100,11 +119,16 @@ impl MovesTask {
                 from: stores_of_nodes(directory, change.earlier_nodes()),
                 present: stores_of(directory, id),
                 to: stores_of_nodes(directory, &change.to),
+                is_cancelled: change.is_cancelled(),
             };
             let row = self.circle.table.read(|table| table.row(id).cloned());
             if self.is_circle_of(&partition.from) {
-                if let Some(row) = &row {
-                    self.leave_circle(&partition, row, &mut steps);
+                match &row {
+                    Some(row) if partition.is_cancelled && can_stay(&partition, row) => {
+                        self.stay_in_circle(&partition, row, &mut steps);
+                    }
+                    Some(row) => self.leave_circle(&partition, row, &mut steps),
+                    None => self.enter_first_circle(&partition, &mut steps),
                 }
             } else if self.is_circle_of(&partition.present) {
                 self.join_circle(&partition, row.as_ref(), &mut steps);
@@ -115,6 +139,45 @@ impl MovesTask {
 
     fn is_circle_of(&self, stores: &[StoreId]) -> bool {
         stores.len() > 1 && CircleNumber::of(stores) == self.circle.number
+    }
+
+    /// A partition that was given other nodes before it had a row needs one to leave.
+    fn enter_first_circle(&self, partition: &ChangingPartition, steps: &mut MoveSteps) {
+        let epoch = LeaderEpoch(1);
+        if partition.generation == 2
+            && self.circle.leads()
+            && self.circles.next_epoch(partition.id) == Some(epoch)
+        {
+            let (partition, eligible) = (partition.id, partition.from.clone());
+            let enter = TableCommand::Enter { partition, generation: 1, epoch, eligible };
+            steps.enter.push((Arc::clone(&self.circle), enter));
+        }
+    }
+
+    fn stay_in_circle(
+        &self,
+        partition: &ChangingPartition,
+        row: &PartitionRow,
+        steps: &mut MoveSteps,
+    ) {
+        let (id, generation) = (partition.id, partition.generation + 1);
+        if row.left.is_some() {
+            let eligible = row.chain.iter().map(|member| member.store).collect();
+            let enter = TableCommand::Enter {
+                partition: id,
+                generation,
+                epoch: row.next_epoch(),
+                eligible,
+            };
+            steps.between += 1;
+            steps.enter.push((Arc::clone(&self.circle), enter));
+        } else if row.generation < generation {
+            let (number, stores) = (self.circle.number, partition.from.clone());
+            let destination = Destination::Circle { number, stores };
+            steps.leave.push(TableCommand::Leave { partition: id, generation, destination });
+        } else if self.circle.leads() {
+            add(&mut steps.reverted, partition);
+        }
     }
 
     fn leave_circle(
@@ -153,8 +216,18 @@ impl MovesTask {
                 steps.enter.extend(row.enter(*id).map(|enter| (next, enter)));
             }
             None if row.left.is_none() && self.circles.can_decide(&next) => {
-                let destination = Destination::Circle { number, stores: present.clone() };
-                steps.leave.push(leave(partition, destination));
+                match departure(partition, row) {
+                    Departure::Now => {
+                        let destination = Destination::Circle { number, stores: present.clone() };
+                        steps.leave.push(leave(partition, destination));
+                    }
+                    Departure::AfterHandOver(head) => steps.hand_over.push(MemberReport {
+                        partition: *id,
+                        from: self.circle.store,
+                        report: Report::NeighbourStuck(head, row.epoch),
+                    }),
+                    Departure::Later => {}
+                }
             }
             None => {}
         }
@@ -193,7 +266,10 @@ impl MovesTask {
     }
 
     async fn perform(&self, steps: MoveSteps) {
-        let MoveSteps { leave, between, enter, arrived, copied } = steps;
+        let MoveSteps { leave, hand_over, between, enter, arrived, copied, reverted } = steps;
+        if !hand_over.is_empty() {
+            self.circle.outbox.extend(hand_over.into_iter().take(CHANGED_AT_ONCE_MAX));
+        }
         let leave = leave.into_iter().take(CHANGED_AT_ONCE_MAX.saturating_sub(between));
         let leave = leave.map(|command| (Arc::clone(&self.circle), command));
         let commands = enter.into_iter().chain(leave).map(|(circle, command)| async move {
@@ -202,22 +278,59 @@ impl MovesTask {
             }
         });
         stream::iter(commands).buffer_unordered(CHANGED_AT_ONCE_MAX).collect::<()>().await;
-        self.report(arrived, false).await;
-        self.report(copied, true).await;
+        for (finished, are_copied) in [(arrived, false), (copied, true)] {
+            let command = |number, partitions| DirectoryCommand::ContinueMoves {
+                number,
+                partitions,
+                are_copied,
+            };
+            self.report(finished, command).await;
+        }
+        let command = |number, partitions| DirectoryCommand::RevertMoves { number, partitions };
+        self.report(reverted, command).await;
     }
 
     /// Tells the directory how far partitions have come.
-    async fn report(&self, finished: FinishedSteps, are_copied: bool) {
+    async fn report(
+        &self,
+        finished: FinishedSteps,
+        command: impl Fn(LogNumber, Vec<(PartitionNumber, u64)>) -> DirectoryCommand,
+    ) {
         for (number, partitions) in finished {
             for partitions in partitions.chunks(PARTITIONS_PER_COMMAND) {
-                let partitions = partitions.to_vec();
-                let command = DirectoryCommand::ContinueMoves { number, partitions, are_copied };
-                let request = ObeliskRequest::Propose(command);
+                let request = ObeliskRequest::Propose(command(number, partitions.to_vec()));
                 if let Err(error) = self.circles.pharaoh().call(request, CALL_TIMEOUT).await {
                     tracing::debug!(%error, "the Obelisks do not know the state of a move yet");
                 }
             }
         }
+    }
+}
+
+/// False if the partition has left for another circle, which may have committed records since. A single
+/// store commits none before the directory has ended its move.
+fn can_stay(partition: &ChangingPartition, row: &PartitionRow) -> bool {
+    row.left.as_ref().is_none_or(|(generation, destination)| match destination {
+        Destination::Store(_) => *generation == partition.generation,
+        Destination::Circle { .. } => *generation == partition.generation + 1,
+    })
+}
+
+fn departure(partition: &ChangingPartition, row: &PartitionRow) -> Departure {
+    let stays = |store: &StoreId| partition.present.contains(store);
+    let drops_complete_replica = row.chain.iter().any(|member| !stays(&member.store));
+    let mut staying = partition.from.iter().filter(|store| stays(store));
+    if drops_complete_replica
+        && !staying.all(|store| row.is_eligible(*store))
+        && !ClusterBug::ShrinksEarly.is_planted()
+    {
+        return Departure::Later;
+    }
+    let others_can_commit = row.chain.len() > usize::from(row.min_in_sync.max(1));
+    match row.chain.first().filter(|head| !stays(&head.store)) {
+        Some(_) if row.is_sealing => Departure::Later,
+        Some(head) if others_can_commit => Departure::AfterHandOver(head.store),
+        _ => Departure::Now,
     }
 }
 
@@ -238,6 +351,29 @@ impl Circles {
         circle.group.state().leader.is_some()
             && !circle.is_isolated()
             && circle.table.read(|table| table.has_booted(store, boot))
+    }
+
+    /// The replicas of a partition that has left its circle, and has not entered the next one. Its head
+    /// still counts as the leader if it stays and the next circle can decide: requests wait there.
+    pub(crate) fn leadership_between(
+        &self,
+        directory: &Directory,
+        partition: PartitionId,
+    ) -> Option<PartitionLeader> {
+        let generation = directory.placement(partition)?.generation;
+        let from = Some(earlier_stores_of(directory, partition)).filter(|from| from.len() > 1)?;
+        let circle = self.circle(CircleNumber::of(&from))?;
+        let row = circle.table.read(|table| table.row(partition).cloned())?;
+        let goes_on = match &row.left.as_ref().filter(|(left, _)| *left >= generation)?.1 {
+            Destination::Circle { number, .. } => {
+                self.circle(*number).is_some_and(|next| self.can_decide(&next))
+            }
+            Destination::Store(_) => false,
+        };
+        let chain = row.chain.iter().map(|member| member.store);
+        let in_sync = chain.clone().filter(|store| !row.is_left_by(*store)).collect();
+        let leader = chain.take(1).find(|head| goes_on && !row.is_left_by(*head));
+        Some(PartitionLeader { leader, epoch: row.epoch, in_sync })
     }
 
     /// True if the partitions with these stores need no circle, or their circle can decide.
@@ -266,5 +402,74 @@ impl Circles {
     /// The first placement generation of the partition's actor, if it runs as that of a replica.
     pub(crate) fn joined_generation(&self, partition: PartitionId) -> Option<u64> {
         self.members().get(&partition).map(|member| member.first_generation)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pyralog_model::Offset;
+    use pyralog_ouroboros::{ChainMember, MemberIncarnation};
+
+    fn stores(numbers: &[u128]) -> Vec<StoreId> {
+        numbers.iter().copied().map(StoreId).collect()
+    }
+
+    /// A partition that moves from the stores 1 to 3 to `present`, in generation 2.
+    fn moving(present: &[u128], chain: &[u128]) -> (ChangingPartition, PartitionRow) {
+        let partition = ChangingPartition {
+            id: PartitionId::new(1, 0),
+            generation: 2,
+            from: stores(&[1, 2, 3]),
+            present: stores(present),
+            to: stores(present),
+            is_cancelled: false,
+        };
+        let member = |store| ChainMember { store, incarnation: MemberIncarnation::default() };
+        let row = PartitionRow {
+            generation: 1,
+            epoch: LeaderEpoch(4),
+            start: Offset::ZERO,
+            chain: stores(chain).into_iter().map(member).collect(),
+            min_in_sync: 2,
+            is_sealing: false,
+            left: None,
+            label: None,
+        };
+        (partition, row)
+    }
+
+    #[test]
+    fn a_complete_replica_leaves_only_when_the_remaining_ones_are_complete() {
+        for (present, chain, expect) in [
+            (&[1, 2][..], &[1, 2, 3][..], Departure::Now),
+            (&[1, 2], &[1, 3], Departure::Later),
+            (&[1, 2, 4], &[1], Departure::Now),
+            (&[1, 2, 3, 4], &[1, 3], Departure::Now),
+            (&[2, 3], &[1, 2, 3], Departure::AfterHandOver(StoreId(1))),
+            (&[2, 4], &[1, 2], Departure::Now),
+        ] {
+            let (partition, row) = moving(present, chain);
+            assert_eq!(departure(&partition, &row), expect, "{chain:?} to {present:?}");
+        }
+    }
+
+    #[test]
+    fn a_partition_that_has_left_for_another_circle_cannot_stay() {
+        let circle = |numbers| {
+            let stores = stores(numbers);
+            Destination::Circle { number: CircleNumber::of(&stores), stores }
+        };
+        for (left, expect) in [
+            (None, true),
+            (Some((2, Destination::Store(StoreId(3)))), true),
+            (Some((3, circle(&[1, 2, 3]))), true),
+            (Some((2, circle(&[1, 2]))), false),
+            (Some((1, Destination::Store(StoreId(3)))), false),
+        ] {
+            let (partition, row) = moving(&[3], &[1, 2, 3]);
+            let row = PartitionRow { left, ..row };
+            assert_eq!(can_stay(&partition, &row), expect, "{:?}", row.left);
+        }
     }
 }

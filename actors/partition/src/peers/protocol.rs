@@ -98,6 +98,7 @@ pub(super) enum PeerResponse {
     Http {
         status: u16,
     },
+    /// The payload has the obstacles of the copies.
     Copies(Vec<(PartitionId, CopyOffsets)>),
 }
 

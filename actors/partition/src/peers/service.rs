@@ -1,5 +1,6 @@
 //! Answers the requests of other nodes.
 
+use super::copies::encode_copies;
 use super::forwarding::{ForwardedRequest, ForwardedResponse};
 use super::message::{
     HEARTBEAT_INTERVAL, MESSAGE_BYTES_MAX, Message, MessageBody, MessageReader, PAYLOAD_BYTES_MAX,
@@ -206,9 +207,7 @@ pub(super) async fn handle(shen: &Shen, request: PeerRequest, payload: Bytes) ->
             let ForwardedResponse { status, body } = handler(request).await;
             Ok((PeerResponse::Http { status }, vec![body]))
         }
-        PeerRequest::DescribeCopies(log) => {
-            Ok((PeerResponse::Copies(shen.own_copies(log)), Vec::new()))
-        }
+        PeerRequest::DescribeCopies(log) => Ok(encode_copies(shen.own_copies(log))),
     }
 }
 

@@ -1,7 +1,10 @@
 //! Creates, changes and deletes logs. Each change is proposed to the Obelisks, and the call returns
 //! when all Pyramids that are up have it in their copies of the directory.
 
+mod feature_level;
 mod other_pyramids;
+
+pub(super) use feature_level::{MinimumOrigin, apply_on_trial};
 
 use super::placement::{Copies, copies_of_new_log};
 use super::settings::check_min_in_sync;
@@ -10,14 +13,14 @@ use crate::log_metadata::LogMetadata;
 use other_pyramids::AwaitedChange;
 use pyralog_directory::{Directory, DirectoryCommand};
 use pyralog_model::{
-    ApiError, Durability, ErrorCode, LogName, LogNumber, LogSettings, NodeNumber, PartitionId,
-    Schema,
+    ApiError, Durability, ErrorCode, LogName, LogNumber, LogSettings, MIN_IN_SYNC_REPLICAS,
+    NodeNumber, PartitionId, Schema,
 };
 use pyralog_pharaoh::{CALL_TIMEOUT, CreatedObject, ObeliskRequest, ObeliskResponse};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a new log may take until it is served.
+/// How long the creation of a log may go on without progress.
 const CREATION_TIMEOUT: Duration = Duration::from_secs(5);
 /// The additional time for each partition: a slow disk needs it to create a directory.
 const PARTITION_CREATION_TIMEOUT: Duration = Duration::from_millis(2);
@@ -60,6 +63,14 @@ impl Shen {
         let possible = settings.validate();
         possible.map_err(|error| ApiError::new(ErrorCode::SettingInvalid, error.to_string()))?;
         let copies = self.copies(create.replication_factor, nodes.as_deref(), &settings)?;
+        let origin = match create.settings.iter().any(|(key, _)| key == MIN_IN_SYNC_REPLICAS) {
+            true => MinimumOrigin::Request,
+            false => MinimumOrigin::NodeDefault,
+        };
+        if !validate_only {
+            self.raise_level_of_new_cluster().await;
+        }
+        let settings = self.storable_settings(settings, self.count_of(copies), origin);
         let command = create_command(name.clone(), partitions, settings, schema);
         let command = self.placed(command, partitions, copies, nodes).await?;
         let given = create.settings.iter().map(|(key, value)| (key.as_str(), value.as_str()));
@@ -91,6 +102,9 @@ impl Shen {
         }
         let min_in_sync_replicas = self.settings.log_settings.min_in_sync_replicas;
         let settings = LogSettings { min_in_sync_replicas, ..settings };
+        self.raise_level_of_new_cluster().await;
+        let replicas = self.count_of(Copies::INTERNAL_LOG);
+        let settings = self.storable_settings(settings, replicas, MinimumOrigin::NodeDefault);
         let command = create_command(name.clone(), partitions, settings, None);
         let command = self.placed(command, partitions, Copies::INTERNAL_LOG, None).await?;
         match self.create(name.clone(), partitions, command).await {
@@ -159,11 +173,16 @@ impl Shen {
 
     /// Changes the directory. Waits until this node's copy has the change, so that the next request
     /// sees it, and for a moment until the other Pyramids have it, so that clients can go on with any
-    /// node.
+    /// node. Raises the feature level first if the command needs that.
     pub(super) async fn propose(
         &self,
         command: DirectoryCommand,
     ) -> Result<CreatedObject, ApiError> {
+        self.raise_level_for(&command).await?;
+        self.commit(command).await
+    }
+
+    async fn commit(&self, command: DirectoryCommand) -> Result<CreatedObject, ApiError> {
         match self.pharaoh.call(ObeliskRequest::Propose(command), CALL_TIMEOUT).await? {
             ObeliskResponse::Committed { index, created } => {
                 self.hub.wait_for_index(index, DIRECTORY_COPY_TIMEOUT).await?;
@@ -197,7 +216,7 @@ impl Shen {
         command: &DirectoryCommand,
     ) -> Result<Arc<LogMetadata>, ApiError> {
         let mut trial = Directory::clone(&self.hub.directory());
-        trial.apply(trial.last_index() + 1, command)?;
+        apply_on_trial(&mut trial, command)?;
         let log = trial.log(name).ok_or_else(|| ApiError::unavailable("the directory"))?;
         Ok(Arc::new(LogMetadata::new(&trial, log)))
     }
@@ -246,19 +265,32 @@ impl Shen {
         Err(ApiError::new(ErrorCode::PartitionsInvalid, message))
     }
 
-    /// Waits until all partitions of the log are served, except those on nodes that are down.
+    /// Waits until all partitions of the log are served, except those on nodes that are down. Gives up
+    /// when the nodes make no progress.
     async fn await_serving(&self, log: LogNumber, partitions: u32) -> Result<(), ApiError> {
         let timeout = CREATION_TIMEOUT + PARTITION_CREATION_TIMEOUT * partitions;
         let change = AwaitedChange { index: self.hub.directory().last_index(), log };
-        let here = tokio::time::timeout(timeout, self.wait_until_log_served(log));
-        let (here, elsewhere) = tokio::join!(here, self.wait_for_other_pyramids(change, timeout));
-        if here.is_ok() && elsewhere {
-            return Ok(());
+        let mut steps_before = 0;
+        loop {
+            let here = tokio::time::timeout(timeout, self.wait_until_log_served(log));
+            let (here, elsewhere) =
+                tokio::join!(here, self.wait_for_other_pyramids(change, timeout));
+            if here.is_ok() && elsewhere {
+                return Ok(());
+            }
+            let all = self.replicas(Some(log)).await?;
+            let served = all.iter().filter(|partition| partition.leader().is_some()).count();
+            let replicas = all.iter().flat_map(|partition| &partition.replicas);
+            let steps = served + replicas.filter(|replica| replica.end.is_some()).count();
+            if steps <= steps_before {
+                let message = format!(
+                    "the change is made, but not all partitions are served yet: {served} of \
+                     {partitions} have a leader, and the nodes make no progress; see `pyralog status`"
+                );
+                return Err(ApiError::new(ErrorCode::Timeout, message));
+            }
+            steps_before = steps;
         }
-        Err(ApiError::new(
-            ErrorCode::Timeout,
-            "the change is made, but not all partitions are served yet; see `pyralog actors`",
-        ))
     }
 
     /// Waits until this node serves all partitions of the log that it has.

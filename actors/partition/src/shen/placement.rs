@@ -58,7 +58,8 @@ impl Shen {
                 [stores_of(&directory, partition), earlier_stores_of(&directory, partition)];
             let in_circles = stores.iter().filter(|stores| stores.len() > 1);
             let mut known = in_circles.filter_map(|stores| circles.leadership(partition, stores));
-            return Some(match (known.next(), &stores[1][..]) {
+            let known = known.next().or_else(|| circles.leadership_between(&directory, partition));
+            return Some(match (known, &stores[1][..]) {
                 (Some(PartitionLeader { leader, epoch, in_sync }), _) => PartitionCopies {
                     leader: leader.as_ref().and_then(number_of),
                     epoch: Some(epoch),
@@ -113,8 +114,12 @@ impl Shen {
 
     /// The number of replicas of a new log whose creator does not give one.
     pub fn default_replication_factor(&self) -> u16 {
-        let known = self.hub.directory().pyramids().count();
-        Copies::AtMost(self.settings.replication_factor).in_cluster_of(known)
+        self.count_of(Copies::AtMost(self.settings.replication_factor))
+    }
+
+    /// The number of replicas in this cluster.
+    pub(super) fn count_of(&self, copies: Copies) -> u16 {
+        copies.in_cluster_of(self.hub.directory().pyramids().count())
     }
 
     pub(super) fn node_load(&self, directory: &Directory) -> NodeLoad {
@@ -193,7 +198,7 @@ impl Copies {
     pub(super) const INTERNAL_LOG: Copies = Copies::AtMost(3);
 
     /// The number of copies in a cluster with `known` Pyramids.
-    fn in_cluster_of(self, known: usize) -> u16 {
+    pub(super) fn in_cluster_of(self, known: usize) -> u16 {
         match self {
             // Two copies stop when one of them is missing, so they are less available than one.
             Copies::AtMost(3..) if known == 2 => 1,

@@ -3,7 +3,11 @@
 //! A circle never chooses a leader that may lack acknowledged records, and it decides nothing without a
 //! majority. If the missing nodes are lost for good, the directory takes the partition away from its
 //! circle. The node then serves it as a single copy, and the other nodes delete theirs.
+//!
+//! The same command ends every other state without a leader, and keeps a copy that has acknowledged
+//! records which its leader lacks.
 
+use super::leadership::LEADER_CHECK_INTERVAL;
 use super::replicas::PARTITIONS_PER_COMMAND;
 use super::{PartitionReplicas, ReplicaState, Shen};
 use crate::circles::is_replicated;
@@ -12,12 +16,18 @@ use pyralog_directory::DirectoryCommand;
 use pyralog_model::{ApiError, LeaderEpoch, LogNumber, NodeNumber, Offset, PartitionId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
 
 /// The lost nodes may have begun epochs that this one never saw. Clients ignore a leader with an
 /// earlier epoch, and copies take records with equal epochs and offsets for equal.
 const SKIPPED_EPOCHS: u32 = 100_000;
 
-/// A partition that cannot go on without nodes that are down, with its copy on this node.
+/// A partition whose nodes are up can be recovered after this time without a leader. A failover takes
+/// a small part of it.
+const LEADERLESS_TIME: Duration = Duration::from_secs(5);
+
+/// A partition that cannot go on by itself, with its copy on this node.
 #[derive(Debug, Clone)]
 pub struct RecoverablePartition {
     /// The log.
@@ -29,6 +39,8 @@ pub struct RecoverablePartition {
     /// The copy was in sync when this node last heard from the other ones, and it has not restarted
     /// since.
     pub was_in_sync: bool,
+    /// The partition has a leader, which lacks acknowledged records of this copy.
+    pub is_ahead_of_leader: bool,
     /// The copies that a recovery gives up.
     pub others: Vec<ReplicaState>,
     generation: u64,
@@ -37,7 +49,8 @@ pub struct RecoverablePartition {
 }
 
 impl Shen {
-    /// The partitions that this node could recover. With `log`, only of that log.
+    /// The partitions that this node could recover. With `log`, only of that log. This takes some
+    /// seconds if partitions have no leader although their nodes are up.
     ///
     /// # Errors
     /// This node is stopping.
@@ -46,8 +59,20 @@ impl Shen {
         log: Option<LogNumber>,
     ) -> Result<Vec<RecoverablePartition>, ApiError> {
         let up = self.answering_pyramids().await;
+        let directory = self.hub.directory();
+        let here = self.own_copies(log).offsets.into_iter().map(|(id, _)| id);
+        let replicated = here.filter(|id| is_replicated(&directory, *id));
+        let (stuck, others): (BTreeSet<_>, BTreeSet<_>) = replicated
+            .partition(|id| self.waits_for_lost_nodes(*id, &up) || self.is_ahead_of_leader(*id));
+        let leaderless = self.staying_without_leader(others, &up).await;
+        let is_recoverable = |id: PartitionId| {
+            let is_still_stuck =
+                || self.waits_for_lost_nodes(id, &up) || self.is_ahead_of_leader(id);
+            leaderless.contains(&id) || stuck.contains(&id) && is_still_stuck()
+        };
         let all = self.replicas(log).await?.into_iter();
-        Ok(all.filter_map(|replicas| self.recoverable(replicas, &up)).collect())
+        let recoverable = all.filter(|replicas| is_recoverable(replicas.partition));
+        Ok(recoverable.filter_map(|replicas| self.recoverable(replicas)).collect())
     }
 
     /// Makes the copies on this node the only ones.
@@ -81,30 +106,61 @@ impl Shen {
         Ok(())
     }
 
-    fn recoverable(
+    fn waits_for_lost_nodes(&self, id: PartitionId, up: &BTreeSet<NodeNumber>) -> bool {
+        let Some(copies) = self.partition_copies(id) else { return false };
+        let directory = self.hub.directory();
+        let nodes = PartitionNodes {
+            present: &copies.nodes,
+            earlier: directory.partition_move(id).map_or(&[], |change| change.earlier_nodes()),
+            in_sync: &copies.in_sync,
+            leader: copies.leader,
+        };
+        nodes.is_stuck(self.node(), up)
+    }
+
+    /// Those of the partitions that get no leader within [`LEADERLESS_TIME`].
+    async fn staying_without_leader(
         &self,
-        replicas: PartitionReplicas,
+        mut ids: BTreeSet<PartitionId>,
         up: &BTreeSet<NodeNumber>,
-    ) -> Option<RecoverablePartition> {
+    ) -> BTreeSet<PartitionId> {
+        let deadline = Instant::now() + LEADERLESS_TIME;
+        loop {
+            let leader = |id: &PartitionId| self.partition_copies(*id)?.leader;
+            ids.retain(|id| leader(id).is_none_or(|leader| !up.contains(&leader)));
+            if ids.is_empty() || Instant::now() >= deadline {
+                break;
+            }
+            sleep(LEADER_CHECK_INTERVAL).await;
+        }
+        // This node may be the only one that does not know the leader.
+        for node in up.iter().filter(|node| **node != self.node()) {
+            let Ok(peer) = self.peer(*node) else { continue };
+            for asked in Vec::from_iter(ids.clone()).chunks(PARTITIONS_PER_COMMAND) {
+                let views = peer.describe(asked.to_vec()).await.unwrap_or_default();
+                for (served, _) in asked.iter().zip(views).filter(|(_, view)| view.is_ok()) {
+                    ids.remove(served);
+                }
+            }
+        }
+        ids
+    }
+
+    fn recoverable(&self, replicas: PartitionReplicas) -> Option<RecoverablePartition> {
         let (directory, here, id) = (self.hub.directory(), self.node(), replicas.partition);
         let copy = self.registry.store()?.partition(id)?;
         let (placement, copies) = (directory.placement(id)?, self.partition_copies(id)?);
         let earlier = directory.partition_move(id).map_or(&[][..], |change| change.earlier_nodes());
-        let nodes = PartitionNodes {
-            present: &placement.replicas,
-            earlier,
-            in_sync: &copies.in_sync,
-            leader: copies.leader,
-        };
         let knows_this_start = self.circles.as_ref().is_some_and(|all| all.knows_this_start(id));
         let is_known = knows_this_start || earlier == [here];
         let has_copy = placement.replicas.contains(&here) || earlier.contains(&here);
-        let is_recoverable = has_copy && is_replicated(&directory, id) && nodes.is_stuck(here, up);
+        let is_recoverable = has_copy && is_replicated(&directory, id);
         is_recoverable.then(|| RecoverablePartition {
             log: replicas.log,
             partition: id,
             end: copy.end(),
             was_in_sync: copies.in_sync.contains(&here) && is_known,
+            is_ahead_of_leader: self.is_ahead_of_leader(id),
             others: replicas.replicas.into_iter().filter(|other| other.node != here).collect(),
             generation: placement.generation,
             epoch: copy.highest_epoch().max(copies.epoch.unwrap_or_default()),

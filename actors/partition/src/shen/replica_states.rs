@@ -7,12 +7,13 @@
 use super::leadership::LEADER_CHECK_INTERVAL;
 use super::{PartitionCopies, Shen};
 use crate::log_metadata::LogMetadata;
+use crate::min_in_sync::min_in_sync;
 use crate::peers::PeerNode;
 use futures::future::join_all;
 use pyralog_directory::Directory;
 use pyralog_model::{ApiError, LogNumber, NodeName, NodeNumber, Offset, PartitionId};
 use serde::{Deserialize, Serialize};
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -27,9 +28,11 @@ pub struct PartitionReplicas {
     pub log: Arc<LogMetadata>,
     /// The partition.
     pub partition: PartitionId,
-    /// In the order of the directory. While the partition moves, an earlier node that still leads it
-    /// comes last.
+    /// In the order of the directory. While the partition moves, the earlier nodes that are still in
+    /// sync come last.
     pub replicas: Vec<ReplicaState>,
+    /// The number of copies that must be in sync for writes with `acks=all`.
+    pub min_in_sync: usize,
 }
 
 /// A copy of a partition.
@@ -51,6 +54,8 @@ pub struct ReplicaState {
     /// The number of records that it lacks compared with the leader. `None` if one of the two ends is
     /// not known.
     pub lag: Option<u64>,
+    /// Why the copy makes no progress, or delays the others. The text follows the name of the node.
+    pub obstacle: Option<String>,
 }
 
 /// The first offset of a copy, and the offset after its last record.
@@ -60,8 +65,33 @@ pub(crate) struct CopyOffsets {
     pub(crate) end: Offset,
 }
 
+/// What a node says about its copies.
+#[derive(Debug, Default)]
+pub(crate) struct NodeCopies {
+    pub(crate) offsets: Vec<(PartitionId, CopyOffsets)>,
+    /// The partitions with each obstacle. Most have the same one, if any.
+    pub(crate) obstacles: BTreeMap<String, Vec<PartitionId>>,
+}
+
+/// `NodeCopies`, by partition.
+#[derive(Debug, Default)]
+struct NodeAnswer {
+    offsets: HashMap<PartitionId, CopyOffsets>,
+    obstacles: HashMap<PartitionId, Arc<str>>,
+}
+
 /// The copies of each node that has answered.
-type Answers = HashMap<NodeNumber, HashMap<PartitionId, CopyOffsets>>;
+type Answers = HashMap<NodeNumber, NodeAnswer>;
+
+impl From<NodeCopies> for NodeAnswer {
+    fn from(copies: NodeCopies) -> NodeAnswer {
+        let obstacles = copies.obstacles.into_iter().flat_map(|(text, ids)| {
+            let text = Arc::<str>::from(text);
+            ids.into_iter().map(move |id| (id, Arc::clone(&text)))
+        });
+        NodeAnswer { offsets: copies.offsets.into_iter().collect(), obstacles: obstacles.collect() }
+    }
+}
 
 impl ReplicaState {
     /// True if the copy would be complete without any further record.
@@ -74,6 +104,11 @@ impl PartitionReplicas {
     /// The copy that takes the writes. `None` while there is none, or its node does not answer.
     pub fn leader(&self) -> Option<&ReplicaState> {
         self.replicas.iter().find(|replica| replica.leads)
+    }
+
+    /// The number of copies that are in sync and whose nodes answer.
+    pub fn in_sync(&self) -> usize {
+        self.replicas.iter().filter(|replica| replica.is_complete()).count()
     }
 
     /// True if a copy is missing or lacks acknowledged records.
@@ -106,17 +141,25 @@ impl Shen {
         self.registry.leader_changes()
     }
 
-    /// The offsets of the copies on this node. With `log`, only of that log.
-    pub(crate) fn own_copies(&self, log: Option<LogNumber>) -> Vec<(PartitionId, CopyOffsets)> {
-        let Some(store) = self.registry.store() else { return Vec::new() };
-        let directory = self.hub.directory();
-        let here = directory.partitions_of(self.node()).map(|(id, _)| id);
-        let wanted = here.filter(|id| log.is_none_or(|log| id.log == log));
-        let copies = wanted.filter_map(|id| {
-            let copy = store.partition(id)?;
-            Some((id, CopyOffsets { log_start: copy.bounds().0, end: copy.end() }))
-        });
-        copies.collect()
+    /// The copies on this node, also those that are leaving it. With `log`, only of that log.
+    pub(crate) fn own_copies(&self, log: Option<LogNumber>) -> NodeCopies {
+        let mut copies = NodeCopies::default();
+        let Some(store) = self.registry.store() else { return copies };
+        let (directory, node) = (self.hub.directory(), self.node());
+        let leaving =
+            directory.moves().filter(|(_, change)| change.earlier_nodes().contains(&node));
+        let here = directory.partitions_of(node).map(|(id, _)| id).chain(leaving.map(|(id, _)| id));
+        for id in here.filter(|id| log.is_none_or(|log| id.log == log)).collect::<BTreeSet<_>>() {
+            if let Some(copy) = store.partition(id) {
+                let offsets = CopyOffsets { log_start: copy.bounds().0, end: copy.end() };
+                copies.offsets.push((id, offsets));
+            }
+            let damage = || store.damage(id).map(|_| "its copy is damaged".to_owned());
+            if let Some(obstacle) = self.obstacle(id).or_else(damage) {
+                copies.obstacles.entry(obstacle).or_default().push(id);
+            }
+        }
+        copies
     }
 
     async fn find_replicas(&self, log: Option<LogNumber>) -> Vec<PartitionReplicas> {
@@ -134,7 +177,8 @@ impl Shen {
         let replicas = partitions.into_iter().filter_map(|(log, partition)| {
             let copies = self.partition_copies(partition)?;
             let replicas = replica_states(partition, &copies, &answers, &directory);
-            Some(PartitionReplicas { log, partition, replicas })
+            let min_in_sync = min_in_sync(&directory, partition);
+            Some(PartitionReplicas { log, partition, replicas, min_in_sync })
         });
         replicas.collect()
     }
@@ -148,10 +192,10 @@ impl Shen {
             // The offsets do not depend on the state of the node's directory, so it need not wait for it.
             let node = PeerNode { directory_index: 0, ..self.peer(number).ok()? };
             let copies = timeout(ANSWER_TIMEOUT, node.copies(log)).await.ok()?.ok()?;
-            Some((number, copies.into_iter().collect()))
+            Some((number, copies.into()))
         });
         let mut answers: Answers = join_all(calls).await.into_iter().flatten().collect();
-        answers.insert(here, self.own_copies(log).into_iter().collect());
+        answers.insert(here, self.own_copies(log).into());
         answers
     }
 
@@ -176,7 +220,7 @@ fn replica_states(
     answers: &Answers,
     directory: &Directory,
 ) -> Vec<ReplicaState> {
-    let offsets = |node: &NodeNumber| answers.get(node)?.get(&partition).copied();
+    let offsets = |node: &NodeNumber| answers.get(node)?.offsets.get(&partition).copied();
     // The circle may not have noticed yet that a node is down.
     let leader = copies.leader.and_then(|node| Some((node, offsets(&node)?)));
     let state = |node: &NodeNumber| {
@@ -190,11 +234,14 @@ fn replica_states(
             in_sync: copies.in_sync.contains(node),
             end: own.map(|own| own.end),
             lag: own.zip(leader).map(|(own, (_, leader))| own.lag(leader)),
+            obstacle: answers
+                .get(node)
+                .and_then(|answer| Some(answer.obstacles.get(&partition)?.to_string())),
         }
     };
-    // While a partition moves, one of its earlier nodes may still lead it.
-    let earlier = leader.map(|(leader, _)| leader).filter(|leader| !copies.nodes.contains(leader));
-    copies.nodes.iter().chain(&earlier).map(state).collect()
+    // While a partition moves, its earlier nodes may still serve it.
+    let earlier = copies.in_sync.iter().filter(|node| !copies.nodes.contains(node));
+    copies.nodes.iter().chain(earlier).map(state).collect()
 }
 
 impl CopyOffsets {
@@ -219,7 +266,8 @@ mod tests {
         };
         let answer = |(node, end): &(u32, Option<u64>)| {
             let offsets = |end| CopyOffsets { log_start: Offset(100), end: Offset(end) };
-            (NodeNumber(*node), end.map(|end| (partition, offsets(end))).into_iter().collect())
+            let offsets = end.map(|end| (partition, offsets(end))).into_iter().collect();
+            (NodeNumber(*node), NodeAnswer { offsets, ..NodeAnswer::default() })
         };
         let answers = ends.iter().map(answer).collect();
         let states = replica_states(partition, &copies, &answers, &Directory::default());

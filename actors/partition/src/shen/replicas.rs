@@ -3,11 +3,16 @@
 //! A change returns when it is decided. The new nodes then copy the records. The present ones stay until
 //! the new ones have all of them.
 
+mod cancellation;
+mod internal_logs;
+
 use super::Shen;
 use super::placement::Copies;
 use crate::log_metadata::LogMetadata;
 use pyralog_directory::{Directory, DirectoryCommand};
-use pyralog_model::{ApiError, ErrorCode, LogNumber, NodeNumber, PartitionId, PartitionNumber};
+use pyralog_model::{
+    ApiError, ClusterBug, ErrorCode, LogNumber, NodeNumber, PartitionId, PartitionNumber,
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Partitions in one command of the directory.
@@ -15,6 +20,18 @@ pub(super) const PARTITIONS_PER_COMMAND: usize = 2_000;
 
 /// A partition with its new nodes, the preferred leader first.
 type NewReplicas = (PartitionNumber, Vec<NodeNumber>);
+
+/// New nodes for partitions, by log.
+type ReplicaPlan = Vec<(LogNumber, Vec<NewReplicas>)>;
+
+/// The result of [`Shen::replace_node`].
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct NodeReplacement {
+    /// The number of replicas that are being made.
+    pub replicas: usize,
+    /// The partitions that keep the old node, each with the reason.
+    pub skipped: Vec<(PartitionId, ApiError)>,
+}
 
 /// A partition whose copies are changing.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,8 +49,8 @@ pub struct ReplicaChange {
 }
 
 impl Shen {
-    /// Gives partitions of a log other nodes, the preferred leader first.
-    /// With `validate_only`, nothing changes.
+    /// Gives partitions of a log other nodes, the preferred leader first. This cancels their moves if
+    /// these are stuck, or began on the given nodes. With `validate_only`, nothing changes.
     ///
     /// # Errors
     /// `replication-invalid` if new nodes are down, or too few nodes with copies are up.
@@ -44,11 +61,20 @@ impl Shen {
         validate_only: bool,
     ) -> Result<(), ApiError> {
         self.log_by_number(number)?;
-        let up = self.answering_pyramids().await;
-        self.change_copies(vec![(number, partitions)], &up, validate_only).await
+        let (up, directory) = (self.answering_pyramids().await, self.hub.directory());
+        let outdated = |(partition, nodes): &NewReplicas| {
+            let id = PartitionId { log: number, partition: *partition };
+            let change = directory.partition_move(id).filter(|change| change.can_be_cancelled())?;
+            let is_replaced = change.to != *nodes && self.is_stuck(&directory, id, &up);
+            (is_replaced || change.began_on(nodes)).then_some(id)
+        };
+        let cancelled: Vec<PartitionId> = partitions.iter().filter_map(outdated).collect();
+        let plan = |_: &Directory| Ok(vec![(number, partitions.clone())]);
+        self.change_copies(&cancelled, plan, &up, validate_only).await
     }
 
-    /// Gives all partitions of a log this many copies. With `validate_only`, nothing changes.
+    /// Gives all partitions of a log this many copies. This cancels their moves that are stuck. With
+    /// `validate_only`, nothing changes.
     ///
     /// # Errors
     /// `replication-invalid` if too few Pyramids are up.
@@ -59,52 +85,71 @@ impl Shen {
         validate_only: bool,
     ) -> Result<(), ApiError> {
         let log = self.log_by_number(number)?;
-        let (directory, up) = (self.hub.directory(), self.answering_pyramids().await);
-        let copies = Copies::Exactly(copies).with_nodes(up.len(), up.len())?;
-        let change = |(partition, present): NewReplicas| {
-            let new = with_copies(&present, usize::from(copies), &up);
-            (new != present).then_some((partition, new))
+        let (up, directory) = (self.answering_pyramids().await, self.hub.directory());
+        let known = directory.pyramids().count();
+        let copies = usize::from(Copies::Exactly(copies).with_nodes(up.len(), known)?);
+        let moving = directory.moves().map(|(id, _)| id).filter(|id| id.log == number);
+        let stuck: Vec<_> = moving.filter(|id| self.is_stuck(&directory, *id, &up)).collect();
+        let plan = |directory: &Directory| {
+            let mut partitions = Vec::new();
+            for (partition, present) in final_replicas(directory, &log) {
+                let known = self.partition_copies(PartitionId { log: number, partition });
+                let new = with_copies(&present, copies, &up, &known.unwrap_or_default().in_sync);
+                check_count(&log, &new, copies)?;
+                partitions.extend((new != present).then_some((partition, new)));
+            }
+            Ok(vec![(number, partitions)])
         };
-        let partitions = final_replicas(&directory, &log).filter_map(change).collect();
-        self.change_copies(vec![(number, partitions)], &up, validate_only).await
+        self.change_copies(&stuck, plan, &up, validate_only).await
     }
 
     /// Gives the copies of one node to another one, for example because its machine is lost. Where the
-    /// new node has a copy already, a third one gets it. Returns the number of these copies.
+    /// new node has a copy already, a third one gets it. Stuck moves to the old node are cancelled first.
+    /// Partitions that cannot change their nodes now are skipped.
     ///
     /// # Errors
-    /// `replication-invalid` if a partition has too few other nodes that are up. Then nothing is changed.
-    pub async fn replace_node(&self, old: NodeNumber, new: NodeNumber) -> Result<usize, ApiError> {
-        let (directory, up) = (self.hub.directory(), self.answering_pyramids().await);
-        let mut others = up.clone();
+    /// The reason of the first partition, if all of them would be skipped.
+    pub async fn replace_node(
+        &self,
+        old: NodeNumber,
+        new: NodeNumber,
+    ) -> Result<NodeReplacement, ApiError> {
+        let (up, directory) = (self.answering_pyramids().await, self.hub.directory());
+        let of_old = directory.partitions_of(old).map(|(id, _)| id);
+        let stuck: Vec<_> =
+            of_old.filter(|id| up.contains(&new) && self.is_stuck(&directory, *id, &up)).collect();
+        let cancel_error = self.cancel(&stuck).await.err();
+        let (directory, mut others) = (self.hub.directory(), up.clone());
         others.remove(&old);
-        let replace = |(partition, nodes): NewReplicas| {
-            let mut replaced: Vec<NodeNumber> =
-                nodes.iter().map(|node| if *node == old { new } else { *node }).collect();
-            let mut seen = BTreeSet::new();
-            replaced.retain(|node| seen.insert(*node));
-            (partition, with_copies(&replaced, nodes.len(), &others), nodes.len())
-        };
-        let mut changes = Vec::new();
+        let (mut plan, mut replacement) = (ReplicaPlan::new(), NodeReplacement::default());
         for log in self.logs() {
-            let affected = final_replicas(&directory, &log);
             let mut partitions = Vec::new();
-            for affected in affected.filter(|(_, nodes)| nodes.contains(&old)) {
-                let (partition, nodes, copies) = replace(affected);
-                if nodes.len() < copies {
-                    let message = format!(
-                        "log '{}' has {copies} copies, and too few other Pyramids are up",
-                        log.name
-                    );
-                    return Err(ApiError::new(ErrorCode::ReplicationInvalid, message));
+            let affected = final_replicas(&directory, &log);
+            for (partition, before) in affected.filter(|(_, nodes)| nodes.contains(&old)) {
+                let mut seen = BTreeSet::new();
+                let replaced = before.iter().map(|node| if *node == old { new } else { *node });
+                let replaced: Vec<_> = replaced.filter(|node| seen.insert(*node)).collect();
+                let nodes = with_copies(&replaced, before.len(), &others, &[]);
+                let alone = vec![(log.number, vec![(partition, nodes.clone())])];
+                let checked = check_count(&log, &nodes, before.len())
+                    .and_then(|()| commands_of(&directory, alone, &up));
+                let id = PartitionId { log: log.number, partition };
+                match checked {
+                    Ok(_) => partitions.push((partition, nodes)),
+                    Err(error) => {
+                        let cause = cancel_error.clone().filter(|_| stuck.contains(&id));
+                        replacement.skipped.push((id, cause.unwrap_or(error)));
+                    }
                 }
-                partitions.push((partition, nodes));
             }
-            changes.push((log.number, partitions));
+            replacement.replicas += partitions.len();
+            plan.push((log.number, partitions));
         }
-        let copies = changes.iter().map(|(_, partitions)| partitions.len()).sum();
-        self.change_copies(changes, &up, false).await?;
-        Ok(copies)
+        if let (0, Some((_, error))) = (replacement.replicas, replacement.skipped.first()) {
+            return Err(error.clone());
+        }
+        self.change_copies(&[], |_| Ok(plan.clone()), &up, false).await?;
+        Ok(replacement)
     }
 
     /// Removes a Pyramid from the cluster. It must have stopped, and must not have partitions.
@@ -143,43 +188,91 @@ impl Shen {
         directory.moves().filter_map(|(id, _)| change(id)).collect()
     }
 
-    /// Checks all changes before the first one is made.
+    /// Cancels some moves, and then carries out the plan for the directory without them. Checks all
+    /// changes before the first one is made.
     async fn change_copies(
         &self,
-        changes: Vec<(LogNumber, Vec<NewReplicas>)>,
+        cancelled: &[PartitionId],
+        plan: impl Fn(&Directory) -> Result<ReplicaPlan, ApiError>,
         up: &BTreeSet<NodeNumber>,
         validate_only: bool,
     ) -> Result<(), ApiError> {
-        let directory = self.hub.directory();
-        let pyramids = directory.pyramids().map(|node| node.number);
-        let lost: Vec<NodeNumber> = pyramids.filter(|node| !up.contains(node)).collect();
-        let mut added: BTreeMap<NodeNumber, u32> = BTreeMap::new();
-        let mut commands = Vec::new();
-        for (number, partitions) in changes {
-            for (partition, nodes) in &partitions {
-                let id = PartitionId { log: number, partition: *partition };
-                let placement = directory.placement(id);
-                let present = placement.map_or(&[][..], |placement| &placement.replicas);
-                check_nodes_are_up(id, present, nodes, up)?;
-                for new in nodes.iter().filter(|node| !present.contains(node)) {
-                    *added.entry(*new).or_default() += 1;
-                }
-            }
-            for partitions in partitions.chunks(PARTITIONS_PER_COMMAND) {
-                let (partitions, lost) = (partitions.to_vec(), lost.clone());
-                let command = DirectoryCommand::ChangeReplicas { number, partitions, lost };
-                directory.check(&command)?;
-                commands.push(command);
-            }
+        let checked_commands = |directory: &Directory| {
+            let plan = plan(directory)?;
+            self.node_load(directory).check_room(&added_replicas(directory, &plan))?;
+            commands_of(directory, plan, up)
+        };
+        let mut commands =
+            checked_commands(&cancellation::after_cancelling(&self.hub.directory(), cancelled)?)?;
+        if validate_only {
+            return Ok(());
         }
-        self.node_load(&directory).check_room(&added)?;
-        if !validate_only {
-            for command in commands {
-                self.propose(command).await?;
-            }
+        if !cancelled.is_empty() {
+            self.cancel(cancelled).await?;
+            commands = checked_commands(&self.hub.directory())?;
+        }
+        for command in commands {
+            self.propose(command).await?;
         }
         Ok(())
     }
+}
+
+/// The commands that carry out a plan, if the directory accepts all of them.
+fn commands_of(
+    directory: &Directory,
+    plan: ReplicaPlan,
+    up: &BTreeSet<NodeNumber>,
+) -> Result<Vec<DirectoryCommand>, ApiError> {
+    let pyramids = directory.pyramids().map(|node| node.number);
+    let lost: Vec<NodeNumber> = pyramids.filter(|node| !up.contains(node)).collect();
+    let mut commands = Vec::new();
+    for (number, mut partitions) in plan {
+        let id = |partition: &PartitionNumber| PartitionId { log: number, partition: *partition };
+        // The directory would refuse a repeated request until the move has arrived.
+        partitions.retain(|(partition, nodes)| {
+            let change = directory.partition_move(id(partition));
+            change.is_none_or(|change| change.has_arrived || change.to != *nodes)
+        });
+        for (partition, nodes) in &partitions {
+            check_nodes_are_up(id(partition), replicas_of(directory, id(partition)), nodes, up)?;
+        }
+        for partitions in partitions.chunks(PARTITIONS_PER_COMMAND) {
+            let (partitions, lost) = (partitions.to_vec(), lost.clone());
+            let command = DirectoryCommand::ChangeReplicas { number, partitions, lost };
+            directory.check(&command)?;
+            commands.push(command);
+        }
+    }
+    Ok(commands)
+}
+
+/// The number of replicas that a plan adds to each node.
+fn added_replicas(directory: &Directory, plan: &ReplicaPlan) -> BTreeMap<NodeNumber, u32> {
+    let mut added = BTreeMap::new();
+    for (log, partitions) in plan {
+        for (partition, nodes) in partitions {
+            let present = replicas_of(directory, PartitionId { log: *log, partition: *partition });
+            for new in nodes.iter().filter(|node| !present.contains(node)) {
+                *added.entry(*new).or_default() += 1;
+            }
+        }
+    }
+    added
+}
+
+fn replicas_of(directory: &Directory, partition: PartitionId) -> &[NodeNumber] {
+    directory.placement(partition).map_or(&[], |placement| &placement.replicas)
+}
+
+/// Fails if fewer nodes were found than a partition needs.
+fn check_count(log: &LogMetadata, nodes: &[NodeNumber], copies: usize) -> Result<(), ApiError> {
+    if nodes.len() >= copies {
+        return Ok(());
+    }
+    let message =
+        format!("log '{}' needs {copies} copies, and too few other Pyramids are up", log.name);
+    Err(ApiError::new(ErrorCode::ReplicationInvalid, message))
 }
 
 /// The nodes that the partitions of a log have in the end, if they are changing.
@@ -221,17 +314,21 @@ fn check_nodes_are_up(
     Ok(())
 }
 
-/// The nodes of a partition with another number of copies. Present nodes stay as far as possible, and
-/// those that are down leave first. New ones follow the first node in the order of their numbers, so that
-/// few different sets of nodes arise.
+/// The nodes of a partition with another number of copies. Present nodes stay as far as possible.
+/// Those that are down leave first, and then those that are not in sync. New ones follow the first node in
+/// the order of their numbers, so that few different sets of nodes arise.
 fn with_copies(
     present: &[NodeNumber],
     copies: usize,
     up: &BTreeSet<NodeNumber>,
+    in_sync: &[NodeNumber],
 ) -> Vec<NodeNumber> {
-    let (answering, down): (Vec<NodeNumber>, Vec<NodeNumber>) =
-        present.iter().copied().partition(|node| up.contains(node));
-    let stay: Vec<NodeNumber> = answering.into_iter().chain(down).take(copies).collect();
+    let mut stay = present.to_vec();
+    if !ClusterBug::ShrinksEarly.is_planted() {
+        stay.sort_by_key(|node| !in_sync.contains(node));
+    }
+    stay.sort_by_key(|node| !up.contains(node));
+    stay.truncate(copies);
     let mut nodes: Vec<NodeNumber> =
         present.iter().copied().filter(|node| stay.contains(node)).collect();
     let first = present.first().copied().unwrap_or_default();
@@ -264,8 +361,13 @@ mod tests {
             (&[9, 2], 2, &[9, 2]),
             (&[2, 9], 3, &[2, 9, 3]),
         ] {
-            assert_eq!(with_copies(&nodes(present), copies, &up), nodes(expect), "{present:?}");
+            assert_eq!(
+                with_copies(&nodes(present), copies, &up, &[]),
+                nodes(expect),
+                "{present:?}"
+            );
         }
+        assert_eq!(with_copies(&nodes(&[1, 2, 3]), 2, &up, &nodes(&[3, 1])), nodes(&[1, 3]));
     }
 
     #[test]

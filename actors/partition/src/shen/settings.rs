@@ -1,7 +1,8 @@
 //! Changes the settings of logs. The reconciler applies them to the running partitions.
 
 use super::Shen;
-use pyralog_directory::DirectoryCommand;
+use super::logs::{MinimumOrigin, apply_on_trial};
+use pyralog_directory::{Directory, DirectoryCommand};
 use pyralog_model::{ApiError, ErrorCode, LogNumber, LogSettings, MIN_IN_SYNC_REPLICAS};
 
 /// A key and its new value. `None` restores the node's default.
@@ -59,9 +60,16 @@ impl Shen {
         }
         let given =
             changes.iter().filter_map(|(key, value)| Some((key.as_str(), value.as_deref()?)));
-        check_min_in_sync(given, self.log_by_number(number)?.replication_factor)?;
+        let replicas = self.log_by_number(number)?.replication_factor;
+        check_min_in_sync(given, replicas)?;
+        let origin = match changes.iter().any(|change| is_min_in_sync(change) && change.1.is_some())
+        {
+            true => MinimumOrigin::Request,
+            false => MinimumOrigin::NodeDefault,
+        };
+        let settings = self.storable_settings(settings, replicas, origin);
         let command = DirectoryCommand::AlterLog { number, settings: settings.clone() };
-        self.hub.directory().check(&command)?;
+        apply_on_trial(&mut Directory::clone(&self.hub.directory()), &command)?;
         if !validate_only {
             self.propose(command).await?;
         }

@@ -1,5 +1,7 @@
 //! `pyralog log`: creates, lists, describes, alters and deletes logs.
 
+mod progress;
+
 use super::produce::read_schema_argument;
 use crate::client::{Resource, block_on};
 use crate::failure::{Failure, FailureStatus};
@@ -7,6 +9,7 @@ use crate::flags::ApiFlags;
 use crate::output::{format_count, format_size, or_dash, table};
 use crate::{config, suggest};
 use clap::{Args, Subcommand};
+use progress::with_progress;
 use pyralog_console::api::{
     AlterLogRequest, CreateLogRequest, LogDescription, LogList, LogSummary, PartitionDescription,
     ReplicaDescription, ValidatedLog,
@@ -82,6 +85,9 @@ pub struct AlterArguments {
     /// New number of copies of each partition, on as many Pyramids
     #[arg(long, value_name = "N")]
     pub replication_factor: Option<u16>,
+    /// Cancel the moves of its partitions, for example to a node that is lost
+    #[arg(long)]
+    pub cancel_moves: bool,
     /// Validate the request without changing the log
     #[arg(long)]
     pub validate_only: bool,
@@ -152,7 +158,9 @@ fn create(api: &ApiFlags, request: &CreateLogRequest) -> Result<(), Failure> {
             format!("valid: {} would be created with {partitions}", log.name)
         });
     }
-    let log: LogDescription = block_on(client.post("/v1/logs", request)).map_err(explained)?;
+    let patient = client.without_timeout();
+    let created = with_progress(&client, &request.name, patient.post("/v1/logs", request));
+    let log: LogDescription = block_on(created).map_err(explained)?;
     api.print(&log, || {
         let partitions = format_count(log.summary.partition_count.into(), "partition");
         format!("created {} with {partitions}", log.summary.name)
@@ -162,9 +170,10 @@ fn create(api: &ApiFlags, request: &CreateLogRequest) -> Result<(), Failure> {
 fn alter(arguments: AlterArguments) -> Result<(), Failure> {
     let AlterArguments { name, settings, unset, schema, partitions, validate_only, api, .. } =
         arguments;
-    let replication_factor = arguments.replication_factor;
+    let (replication_factor, cancel_moves) = (arguments.replication_factor, arguments.cancel_moves);
     let has_numbers = partitions.is_some() || replication_factor.is_some();
-    if settings.is_empty() && unset.is_empty() && schema.is_none() && !has_numbers {
+    if settings.is_empty() && unset.is_empty() && schema.is_none() && !has_numbers && !cancel_moves
+    {
         return Err(Failure::new(FailureStatus::Usage, "no change was given")
             .help("use --set, --unset, --schema, --partitions or --replication-factor"));
     }
@@ -174,6 +183,7 @@ fn alter(arguments: AlterArguments) -> Result<(), Failure> {
         schema: schema.as_deref().map(read_schema_argument).transpose()?,
         partitions,
         replication_factor,
+        cancel_moves,
         validate_only,
     };
     let (client, path) = (api.client()?, Resource::Log.path(&name));
@@ -183,8 +193,9 @@ fn alter(arguments: AlterArguments) -> Result<(), Failure> {
             client.run(Resource::Log, &name, client.patch(&path, &request)).map_err(explained)?;
         return api.print(&log, || format!("valid: {name} can be altered like this"));
     }
-    let log: LogDescription =
-        client.run(Resource::Log, &name, client.patch(&path, &request)).map_err(explained)?;
+    let patient = client.without_timeout();
+    let altered = with_progress(&client, &name, patient.patch(&path, &request));
+    let log: LogDescription = client.run(Resource::Log, &name, altered).map_err(explained)?;
     api.print(&log, || describe_changes(&request, &log))
 }
 
@@ -212,6 +223,9 @@ fn describe_changes(request: &AlterLogRequest, log: &LogDescription) -> String {
     }
     if let Some(copies) = request.replication_factor {
         parts.push(format!("replication factor {copies}"));
+    }
+    if request.cancel_moves {
+        parts.push("moves cancelled".to_owned());
     }
     let incomplete = incomplete_copies(log);
     format!("changed {}: {}{incomplete}", log.summary.name, parts.join(", "))
@@ -281,7 +295,7 @@ fn describe(log: &LogDescription) -> String {
     let partitions =
         table(&header, &[0, 1, 2, 3, 4, 5, 6], log.partitions.iter().map(partition_row));
     let copies = (*replication_factor > 1).then(|| {
-        let header = ["partition", "copy on", "state", "end", "lag"];
+        let header = ["partition", "copy on", "state", "end", "lag", ""];
         format!("\n\n{}", table(&header, &[0, 3, 4], log.partitions.iter().flat_map(copy_rows)))
     });
     let incomplete = incomplete_copies(log);
@@ -314,6 +328,8 @@ fn copy_rows(partition: &PartitionDescription) -> impl Iterator<Item = Vec<Strin
         let state = match replica {
             ReplicaDescription { up: false, .. } => "down",
             ReplicaDescription { end: None, .. } => "not open",
+            ReplicaDescription { in_sync: false, obstacle: Some(_), .. } => "stalled",
+            ReplicaDescription { in_sync: false, .. } if partition.leader.is_none() => "waiting",
             ReplicaDescription { in_sync: false, .. } => "copying",
             _ if partition.leader.as_ref() == Some(&replica.node) => "leader",
             _ => "in sync",
@@ -324,6 +340,7 @@ fn copy_rows(partition: &PartitionDescription) -> impl Iterator<Item = Vec<Strin
             state.to_owned(),
             or_dash(replica.end),
             or_dash(replica.lag),
+            replica.obstacle.clone().unwrap_or_default(),
         ]
     })
 }

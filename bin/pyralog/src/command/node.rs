@@ -13,6 +13,9 @@ use pyralog_console::api::{
     ReplaceNodeResponse,
 };
 
+/// Skipped partitions that are listed with their reasons.
+const SKIPPED_NAMES_MAX: usize = 8;
+
 #[derive(Debug, Subcommand)]
 pub enum NodeCommand {
     /// List all nodes, and how many copies of partitions they are still making
@@ -30,7 +33,7 @@ pub enum NodeCommand {
         #[command(flatten)]
         api: ApiFlags,
     },
-    /// Let one Pyramid go on alone with partitions whose other nodes are lost; this can lose records
+    /// Let one Pyramid go on alone with partitions that have no leader; this can lose records
     Recover {
         /// Name of the Pyramid whose copies are kept
         name: String,
@@ -65,7 +68,8 @@ pub fn run(command: NodeCommand) -> Result<(), Failure> {
                     "{copies} of {old} will be copied to {}; `pyralog node list` shows the progress",
                     request.with
                 )
-            })
+            })?;
+            check_none_skipped(&old, &response)
         }
         NodeCommand::Recover { name, log, accept_data_loss, api } => {
             let path = format!("{}/recover", path(&name));
@@ -77,6 +81,23 @@ pub fn run(command: NodeCommand) -> Result<(), Failure> {
             print_list(&api, &block_on(api.client()?.delete(&path(&name)))?)
         }
     }
+}
+
+/// Fails with the partitions that keep the old node.
+fn check_none_skipped(old: &str, response: &ReplaceNodeResponse) -> Result<(), Failure> {
+    let skipped = &response.skipped;
+    if skipped.is_empty() {
+        return Ok(());
+    }
+    let named = skipped.iter().take(SKIPPED_NAMES_MAX);
+    let lines: Vec<String> =
+        named.map(|one| format!("{}/{}: {}", one.log, one.partition, one.reason)).collect();
+    let count = format_count(skipped.len() as u64, "partition");
+    Err(Failure::failed(format!(
+        "{count} of {old} cannot be copied now:\n  {}",
+        lines.join("\n  ")
+    ))
+    .help("repeat the command when the causes are removed; --json lists all of them"))
 }
 
 fn print_list(api: &ApiFlags, NodeList { nodes }: &NodeList) -> Result<(), Failure> {

@@ -18,6 +18,7 @@ use tiers::{ClusterStatus, TierStatus};
 struct StatusReport {
     /// `None` if the server is an Obelisk or of an earlier version.
     copies: Option<CopiesStatus>,
+    warnings: Vec<String>,
     tiers: [TierStatus; 2],
     nodes: Vec<NodeDescription>,
     #[serde(flatten)]
@@ -25,9 +26,10 @@ struct StatusReport {
 }
 
 pub fn run(api: &ApiFlags) -> Result<(), Failure> {
-    let ClusterStatus { tiers, node, nodes, partitions } = block_on(tiers::fetch(&api.client()?))?;
+    let ClusterStatus { tiers, node, nodes, partitions, warnings } =
+        block_on(tiers::fetch(&api.client()?))?;
     let copies = partitions.as_deref().map(CopiesStatus::of);
-    let report = StatusReport { copies, tiers, nodes, node };
+    let report = StatusReport { copies, warnings, tiers, nodes, node };
     api.print(&report, || {
         let rows = rows(report.node.clone()).into_iter();
         let lines: Vec<_> =
@@ -40,7 +42,10 @@ pub fn run(api: &ApiFlags) -> Result<(), Failure> {
                 format!("{}\n\n", tiers::node_table(&report.nodes, partitions))
             }
         };
-        let copies = report.copies.as_ref().map(|copies| format!("{}\n\n", copies.describe()));
+        let warnings: Vec<_> =
+            report.warnings.iter().map(|text| format!("\nwarning: {text}")).collect();
+        let copies = report.copies.as_ref();
+        let copies = copies.map(|copies| format!("{}{}\n\n", copies.describe(), warnings.concat()));
         let (copies, tiers) = (copies.unwrap_or_default(), tiers::table(&report.tiers));
         format!("{copies}{tiers}\n\n{nodes}{}", lines.join("\n"))
     })
@@ -59,6 +64,7 @@ fn rows(status: StatusResponse) -> Vec<(&'static str, Option<String>)> {
         ("state", Some(state)),
         ("version", Some(status.version)),
         ("cluster", status.cluster),
+        ("level", status.feature_level.map(|level| format!("feature level {level}"))),
         ("start", status.incarnation.map(|count| format!("number {count}"))),
         ("index", status.directory_index.map(|index| directory(index, status.directory_copy))),
         ("error", status.coordination_error),

@@ -162,6 +162,7 @@ pub static KEYS: &[ConfigKey] = &[
     pyramid("cookie_file", ValueKind::Path, "", KeyEffect::Now, "File with the shared secret of the cluster. Not set: a file in the user's state directory, which is only suitable for nodes on one machine."),
     pyramid("insecure", ValueKind::Switch, "false", KeyEffect::Now, "Allows listen addresses that other machines can reach, although there is no TLS."),
     pyramid("cluster_id", ValueKind::Identity, "", KeyEffect::Now, "Cluster that a new data directory belongs to. Not set: a new cluster, or for a Pyramid without the Obelisk role the cluster of its Obelisks."),
+    pyramid("feature_level_max", ValueKind::Count(1, 1_000), "", KeyEffect::Now, "Highest feature level that this node supports. With 1, the cluster stays able to return to a release without feature levels. Not set: the latest."),
     pyramid("auto_create_logs", ValueKind::Switch, "false", KeyEffect::Now, "Creates a log when a Kafka client uses a topic that does not exist. Enabled in `dev`."),
     pyramid("default_partitions", ValueKind::Count(1, 10_000), "1", KeyEffect::Now, "Number of partitions of a new log, unless specified."),
     pyramid("max_message_bytes", ValueKind::Bytes, "1048588", KeyEffect::Now, "Maximum size of a record batch in a new log."),
@@ -194,5 +195,6 @@ pub static KEYS: &[ConfigKey] = &[
     obelisk("insecure", ValueKind::Switch, "false", KeyEffect::Now, "Allows listen addresses that other machines can reach, although there is no TLS."),
     obelisk("cookie_file", ValueKind::Path, "", KeyEffect::Now, "File with the shared secret of the cluster. Not set: a file in the user's state directory, which is only suitable for nodes on one machine."),
     obelisk("cluster_id", ValueKind::Identity, "", KeyEffect::Now, "Cluster that a new data directory belongs to. Not set: a new cluster."),
+    obelisk("feature_level_max", ValueKind::Count(1, 1_000), "", KeyEffect::Now, "Highest feature level that this node supports. With 1, the cluster stays able to return to a release without feature levels. Not set: the latest."),
     obelisk("pharaoh_endpoints", ValueKind::Addresses, "", KeyEffect::Now, "Addresses of all Obelisks; all Obelisks must have the same list. It may include this node. Not set: this is the only Obelisk."),
 ];

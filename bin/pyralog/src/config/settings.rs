@@ -10,7 +10,7 @@ use super::layers::SettingOrigin;
 use super::{
     ConfigError, ConfigLayers, ConfigSection, ConfigSettingRow, ConfigValue, MergedConfig,
 };
-use pyralog_directory::Roles;
+use pyralog_directory::{FeatureLevel, Roles};
 use pyralog_model::ClusterId;
 use pyralog_query::ConfigRow;
 use std::path::PathBuf;
@@ -38,6 +38,8 @@ pub struct NodeSettings {
     pub cookie_file: Option<PathBuf>,
     /// Allows listen addresses that other machines can reach.
     pub insecure: bool,
+    /// The highest feature level that the node advertises.
+    pub feature_level: FeatureLevel,
     pub pyramid: Option<PyramidSettings>,
     pub obelisk: Option<ObeliskSettings>,
 }
@@ -118,6 +120,11 @@ impl NodeSettings {
             pharaoh_endpoints: own.list("pharaoh_endpoints"),
             cookie_file: own.path("cookie_file"),
             insecure: own.switch("insecure"),
+            feature_level: own
+                .configured_number("feature_level_max")
+                .and_then(|level| u16::try_from(level).ok())
+                .map_or(FeatureLevel::LATEST, FeatureLevel)
+                .min(FeatureLevel::LATEST),
             pyramid: roles.pyramid.then(|| PyramidSettings::of(&own.of(ConfigSection::Pyramid))),
             obelisk: roles.obelisk.then(|| ObeliskSettings::of(&own.of(ConfigSection::Obelisk))),
         }
@@ -248,10 +255,13 @@ impl SectionValues<'_> {
         }
     }
 
-    /// `None` if the key has its default.
+    /// `None` if the key has its default, or no value.
     fn configured_number(&self, name: &str) -> Option<u64> {
-        let origin = &self.configuration.get(self.section, name).origin;
-        (*origin != SettingOrigin::Default).then(|| self.number(name))
+        let setting = self.configuration.get(self.section, name);
+        match setting.value {
+            ConfigValue::Count(number) if setting.origin != SettingOrigin::Default => Some(number),
+            _ => None,
+        }
     }
 
     fn duration(&self, name: &str) -> Duration {

@@ -1,7 +1,7 @@
 //! `node.toml`: the identity of a data directory.
 //!
 //! ```toml
-//! format_version = 5
+//! format_version = 6
 //! cluster_id = "0123…"   # 128 random bits, created with the cluster;
 //!                        # absent until the node has joined a cluster
 //! name = "pyramid-1"     # name of the node
@@ -17,13 +17,14 @@
 //! checksum = "89abcdef"  # CRC-32C of all lines above
 //! ```
 //!
-//! Version 4 has no `file_identity` and no checksum. No release wrote an earlier version.
+//! Version 6 says that the cluster has feature level 2. Until then a node writes version 5, which has
+//! the same fields. Version 4 has no `file_identity` and no checksum. No release wrote an earlier version.
 //!
 //! The file is replaced atomically: a new file is written and synced, renamed over the old one,
 //! and the directory is synced. After a power failure either the old or the new file exists.
 
 use super::{DataDirectoryError, ExpectedIdentity};
-use pyralog_directory::Roles;
+use pyralog_directory::{FeatureLevel, Roles};
 use pyralog_env::{Disk, DiskFile, Entropy, file_identity};
 use pyralog_model::{BootNumber, ClusterId, NodeNumber, StartToken, StoreId};
 use serde::{Deserialize, Serialize};
@@ -31,8 +32,13 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-/// The version that this program writes, and the newest one it can read.
-pub const FORMAT_VERSION: u32 = 5;
+/// The newest version that this program can read.
+pub const FORMAT_VERSION: u32 = format_version(FeatureLevel::LATEST);
+
+/// The version of a data directory in a cluster with this feature level.
+pub(super) const fn format_version(level: FeatureLevel) -> u32 {
+    4 + level.0 as u32
+}
 
 const NAME: &str = "node.toml";
 const NEXT_NAME: &str = "node.toml.new";
@@ -45,6 +51,8 @@ const START_TOKENS_MAX: usize = 16;
 /// The contents of `node.toml`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeFile {
+    /// The version that is written. It never decreases.
+    pub format_version: u32,
     pub cluster: Option<ClusterId>,
     pub name: String,
     /// Number of the node, once it is registered.
@@ -85,6 +93,7 @@ struct VersionOnly {
 impl NodeFile {
     pub(super) fn create(expected: &ExpectedIdentity, entropy: &dyn Entropy) -> NodeFile {
         NodeFile {
+            format_version: format_version(FeatureLevel::FIRST),
             cluster: match expected.cluster {
                 None if expected.creates_cluster => Some(ClusterId(entropy.next_u128())),
                 named => named,
@@ -177,6 +186,7 @@ impl NodeFile {
         let is_this =
             |identity_text: String| file_identity(&path).is_ok_and(|found| found == identity_text);
         Ok(Some(NodeFile {
+            format_version: written.format_version.max(format_version(FeatureLevel::FIRST)),
             accepted_here: written.file_identity.map(is_this),
             start_tokens: tokens
                 .map(|token| token.map(StartToken))
@@ -203,7 +213,7 @@ impl NodeFile {
             Some(false) | None => String::new(),
         };
         let written = NodeToml {
-            format_version: FORMAT_VERSION,
+            format_version: self.format_version,
             cluster_id: self.cluster.map(|id| id.to_string()),
             name: self.name.clone(),
             number: self.number.map(|number| number.0),

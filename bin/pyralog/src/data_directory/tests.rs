@@ -147,6 +147,17 @@ fn copies_of_earlier_versions_are_detected_by_their_lock_file() {
 }
 
 #[test]
+fn the_format_version_follows_the_feature_level_and_never_decreases() {
+    let dir = tempfile::tempdir().unwrap();
+    for (level, expect) in [(1, 5), (2, 6), (1, 6)] {
+        let mut data = open(dir.path(), &ExpectedIdentity::default()).unwrap();
+        data.record_level(FeatureLevel(level)).unwrap();
+        let text = std::fs::read_to_string(dir.path().join("node.toml")).unwrap();
+        assert!(text.starts_with(&format!("format_version = {expect}\n")), "{text}");
+    }
+}
+
+#[test]
 fn files_and_missing_permissions_are_reported() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("file");
@@ -163,10 +174,10 @@ fn files_and_missing_permissions_are_reported() {
 #[test]
 fn newer_formats_and_damaged_files_are_rejected() {
     let dir = tempfile::tempdir().unwrap();
-    std::fs::write(dir.path().join("node.toml"), "format_version = 6\nsomething = 'new'\n")
+    std::fs::write(dir.path().join("node.toml"), "format_version = 7\nsomething = 'new'\n")
         .unwrap();
     let refused = open(dir.path(), &ExpectedIdentity::default()).unwrap_err();
-    assert!(matches!(refused, DataDirectoryError::TooNew { found: 6, known: 5, .. }), "{refused}");
+    assert!(matches!(refused, DataDirectoryError::TooNew { found: 7, known: 6, .. }), "{refused}");
     std::fs::write(dir.path().join("node.toml"), "format_version = 4\nboot = 3\n").unwrap();
     let refused = open(dir.path(), &ExpectedIdentity::default()).unwrap_err();
     assert!(matches!(refused, DataDirectoryError::Damaged { .. }), "{refused}");

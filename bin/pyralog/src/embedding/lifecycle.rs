@@ -163,8 +163,18 @@ impl NodeLifecycle {
             (node.join(), node.wait_until_serving(), node.wait_until_unanswered());
         tokio::pin!(joining, serving, unanswered);
         let (mut joined, mut is_serving, mut warned) = (false, false, false);
+        let mut directories = node.parts().pharaoh.hub().watch();
+        directories.mark_changed();
         loop {
             tokio::select! {
+                Ok(()) = directories.changed() => {
+                    let level = directories.borrow_and_update().level();
+                    // The next change of the directory repeats this.
+                    if let Err(error) = self.data.record_level(level) {
+                        tracing::warn!(%error, "cannot record the feature level in node.toml");
+                    }
+                    continue;
+                }
                 membership = &mut joining, if !joined => {
                     self.record(&membership?)?;
                     joined = true;

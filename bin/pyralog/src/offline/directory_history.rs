@@ -135,6 +135,14 @@ pub fn describe_command(command: &DirectoryCommand) -> String {
             let count = count(partitions.len() as u32);
             format!("recover {count} of log {} from the copy on node {}", number.0, node.0)
         }
+        DirectoryCommand::RaiseLevel { level } => format!("raise the feature level to {level}"),
+        DirectoryCommand::CancelMoves { number, partitions } => {
+            format!("cancel the moves of {} of log {}", count(partitions.len() as u32), number.0)
+        }
+        DirectoryCommand::RevertMoves { number, partitions } => {
+            let count = count(partitions.len() as u32);
+            format!("{count} of log {} kept by the earlier nodes", number.0)
+        }
     }
 }
 

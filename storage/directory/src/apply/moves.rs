@@ -10,6 +10,10 @@
 //! fewer copies than before. After each change of the replicas, the present nodes first take the
 //! partition over from the earlier ones. Until then, the replicas cannot change again.
 //!
+//! `CancelMoves` makes the earlier nodes the final ones. The partition may be leaving their circle at
+//! that moment, so the placement stays until that circle has decided. If the circle keeps the partition,
+//! `RevertMoves` restores the earlier placement. Otherwise the partition arrives, and then moves back.
+//!
 //! `RecoverPartitions` is the exception: it leaves a single node at once, and ends any move.
 
 use crate::directory::{Directory, PlacedLog};
@@ -104,6 +108,10 @@ impl Directory {
                 let (Some(placement), Some(change)) = (placement, moves.get_mut(&id)) else {
                     continue;
                 };
+                if change.is_cancelled() {
+                    move_back(placement, change);
+                    continue;
+                }
                 change.has_arrived = true;
                 if !are_copied {
                     continue;
@@ -113,6 +121,53 @@ impl Directory {
                 } else {
                     change.from = replace(placement, change.to.clone());
                     change.has_arrived = false;
+                }
+            }
+        });
+        self.moves = moves;
+    }
+
+    pub(super) fn cancel_moves(
+        &mut self,
+        number: LogNumber,
+        partitions: &[(PartitionNumber, u64)],
+    ) {
+        let mut moves = std::mem::take(&mut self.moves);
+        self.change_log(number, |log| {
+            let moves = Arc::make_mut(&mut moves);
+            for (partition, generation) in partitions {
+                let placement = log.placements.get(partition.0 as usize);
+                let change = moves.get_mut(&PartitionId { log: number, partition: *partition });
+                if let (Some(placement), Some(change)) = (placement, change)
+                    && placement.generation == *generation
+                    && change.can_be_cancelled()
+                    && next_replicas(&placement.replicas, &change.from, &[], true).len()
+                        <= REPLICAS_MAX
+                {
+                    change.to.clone_from(&change.from);
+                }
+            }
+            count_copies(log, moves);
+        });
+        self.moves = moves;
+    }
+
+    pub(super) fn revert_moves(
+        &mut self,
+        number: LogNumber,
+        partitions: &[(PartitionNumber, u64)],
+    ) {
+        let mut moves = std::mem::take(&mut self.moves);
+        self.change_log(number, |log| {
+            let moves = Arc::make_mut(&mut moves);
+            for (partition, generation) in partitions {
+                let id = PartitionId { log: number, partition: *partition };
+                if let Some(placement) = log.placements.get_mut(partition.0 as usize)
+                    && placement.generation == *generation
+                    && let Some(change) = moves.get(&id).filter(|change| change.is_cancelled())
+                {
+                    replace(placement, change.from.clone());
+                    moves.remove(&id);
                 }
             }
         });
@@ -160,6 +215,21 @@ impl Directory {
             count_copies(log, moves);
         });
         self.moves = moves;
+    }
+}
+
+/// Continues a move that was cancelled after the partition had left its earlier circle.
+fn move_back(placement: &mut Placement, change: &mut PartitionMove) {
+    // A single node serves only after its move has ended. So the earlier circle still has all records,
+    // and takes the partition again.
+    if placement.replicas.len() == 1 {
+        return;
+    }
+    let next = next_replicas(&placement.replicas, &change.to, &[], true);
+    if is_same_set(&next, &placement.replicas) {
+        (placement.replicas, change.has_arrived) = (next, true);
+    } else {
+        change.from = replace(placement, next);
     }
 }
 

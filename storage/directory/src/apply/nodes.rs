@@ -34,6 +34,7 @@ impl Directory {
         advertised: &BTreeMap<String, String>,
     ) -> Result<(), DirectoryError> {
         self.check_is_founded()?;
+        self.check_node_level(name, advertised)?;
         let fits = |text: &str| (1..=TEXT_BYTES_MAX).contains(&text.len());
         let addresses_fit =
             advertised.iter().all(|(service, address)| fits(service) && fits(address));

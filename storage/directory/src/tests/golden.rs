@@ -60,6 +60,9 @@ fn encoding_of_commands_is_stable() {
     check(moves::change(300, &[(1, &[2, 400])], &[3]), "0711ac020101020290030103");
     check(moves::go_on(300, &[(1, 2)], true), "0712ac0201010201");
     check(moves::recover(300, &[(1, 2)], 3, 400), "0813ac02010102039003");
+    check(levels::raise(2), "091402");
+    check(moves::cancel(300, &[(1, 2)]), "0915ac02010102");
+    check(moves::revert(300, &[(1, 2)]), "0916ac02010102");
 }
 
 /// Each variant is only accepted with the version that introduced it.
@@ -81,6 +84,11 @@ fn encoding_of_snapshots_is_stable() {
     apply(&mut directory, &counter("b", CounterMode::Leased)).unwrap();
     apply(&mut directory, &alter_schema(1, "a TEXT")).unwrap();
     let expect = SNAPSHOT.concat();
+    assert_eq!(hex(&directory.snapshot()), expect);
+    assert_eq!(Directory::restore(&bytes(&expect)).unwrap(), directory);
+    // Version 5 ends with the moves and the feature level.
+    directory.level = crate::FeatureLevel(2);
+    let expect = format!("05{}0002", &expect[2..]);
     assert_eq!(hex(&directory.snapshot()), expect);
     assert_eq!(Directory::restore(&bytes(&expect)).unwrap(), directory);
 }
@@ -112,8 +120,8 @@ const SNAPSHOT: [&str; 20] = [
 fn invalid_encodings_are_rejected() {
     let good = delete(1).encode();
     assert_eq!(
-        DirectoryCommand::decode(&[9, 3, 1]),
-        Err(DecodeError::Version { found: 9, known: 8 }),
+        DirectoryCommand::decode(&[10, 3, 1]),
+        Err(DecodeError::Version { found: 10, known: 9 }),
         "a newer version"
     );
     assert_eq!(
@@ -126,7 +134,7 @@ fn invalid_encodings_are_rejected() {
     assert!(matches!(unknown, Err(DecodeError::Malformed(_))));
     for found in [0, 1] {
         let old = DirectoryCommand::decode(&[found, 0]);
-        assert_eq!(old, Err(DecodeError::Version { found: found.into(), known: 8 }));
+        assert_eq!(old, Err(DecodeError::Version { found: found.into(), known: 9 }));
     }
     assert!(matches!(DirectoryCommand::decode(&good[..2]), Err(DecodeError::Malformed(_))));
     let long = vec![1; 65_537];
@@ -224,7 +232,7 @@ proptest! {
     fn hostile_bytes_never_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
         let _ = DirectoryCommand::decode(&bytes);
         let _ = Directory::restore(&bytes);
-        for version in [1, 2, 3, 4, 5, 6] {
+        for version in [1, 2, 3, 4, 5, 6, 7, 8, 9] {
             let with_version = [&[version][..], &bytes].concat();
             let _ = DirectoryCommand::decode(&with_version);
             let _ = Directory::restore(&with_version);

@@ -16,6 +16,16 @@ pub(super) fn go_on(log: u64, partitions: &[(u32, u64)], are_copied: bool) -> Di
     DirectoryCommand::ContinueMoves { number, partitions, are_copied }
 }
 
+pub(super) fn cancel(log: u64, partitions: &[(u32, u64)]) -> DirectoryCommand {
+    let partitions = partitions.iter().map(|(at, generation)| (PartitionNumber(*at), *generation));
+    DirectoryCommand::CancelMoves { number: LogNumber(log), partitions: partitions.collect() }
+}
+
+pub(super) fn revert(log: u64, partitions: &[(u32, u64)]) -> DirectoryCommand {
+    let partitions = partitions.iter().map(|(at, generation)| (PartitionNumber(*at), *generation));
+    DirectoryCommand::RevertMoves { number: LogNumber(log), partitions: partitions.collect() }
+}
+
 pub(super) fn recover(
     log: u64,
     partitions: &[(u32, u64)],
@@ -174,4 +184,51 @@ fn a_recovery_leaves_one_copy_and_ends_a_move() {
     assert_eq!(directory.log_by_number(LogNumber(1)).unwrap().replication_factor, 1);
     apply(&mut directory, &DirectoryCommand::ForgetNode { number: NodeNumber(2) }).unwrap();
     assert_eq!(Directory::restore(&directory.snapshot()).unwrap(), directory);
+}
+
+/// A partition that leaves the nodes 1 to 3 for these, in generation 3, and whose move is cancelled.
+fn cancelled_move(to: &[u32]) -> Directory {
+    let mut directory = levels::raised_cluster(4);
+    for command in [
+        create_placed(explicitly_on(&[1]), "a", 1, None),
+        change(1, &[(0, &[1, 2, 3])], &[]),
+        go_on(1, &[(0, 2)], true),
+        change(1, &[(0, to)], &[]),
+        // These change nothing: the move is not cancelled yet, and the generation is over.
+        revert(1, &[(0, 3)]),
+        cancel(1, &[(0, 2), (7, 3)]),
+    ] {
+        apply(&mut directory, &command).unwrap();
+    }
+    assert!(directory.moves().all(|(_, change)| !change.is_cancelled()));
+    apply(&mut directory, &cancel(1, &[(0, 3)])).unwrap();
+    assert_eq!(Directory::restore(&directory.snapshot()).unwrap(), directory);
+    directory
+}
+
+#[test]
+fn a_single_node_cannot_take_over_after_a_cancellation() {
+    let mut directory = cancelled_move(&[3]);
+    apply(&mut directory, &go_on(1, &[(0, 3)], true)).unwrap();
+    assert_eq!(placed(&directory, 0), (3, vec![3], vec![1, 2, 3]));
+    for _ in 0..2 {
+        apply(&mut directory, &revert(1, &[(0, 3)])).unwrap();
+        assert_eq!(placed(&directory, 0), (4, vec![1, 2, 3], vec![]));
+    }
+    assert_eq!(directory.moves().count(), 0);
+    assert_eq!(directory.log_by_number(LogNumber(1)).unwrap().replication_factor, 3);
+}
+
+#[test]
+fn a_partition_that_has_left_before_the_cancellation_moves_back() {
+    let mut directory = cancelled_move(&[2, 3]);
+    for late in [go_on(1, &[(0, 3)], true), revert(1, &[(0, 3)]), revert(1, &[(0, 4)])] {
+        apply(&mut directory, &late).unwrap();
+        assert_eq!(placed(&directory, 0), (4, vec![1, 2, 3], vec![2, 3]));
+    }
+    let mut directory = cancelled_move(&[1, 2, 4]);
+    apply(&mut directory, &go_on(1, &[(0, 3)], true)).unwrap();
+    assert_eq!(placed(&directory, 0), (3, vec![1, 2, 3, 4], vec![]));
+    apply(&mut directory, &go_on(1, &[(0, 3)], true)).unwrap();
+    assert_eq!(placed(&directory, 0), (4, vec![1, 2, 3], vec![1, 2, 3, 4]));
 }

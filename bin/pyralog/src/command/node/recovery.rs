@@ -15,6 +15,14 @@ pub fn describe(node: &str, response: &RecoverNodeResponse) -> String {
     let mut lines = vec![table(&header, &[1], partitions.iter().map(row)), String::new()];
     let count = format_count(partitions.len() as u64, "partition");
     let behind = partitions.iter().filter(|partition| !partition.was_in_sync).count();
+    if partitions.iter().any(|partition| partition.is_ahead_of_leader) {
+        lines.push(format!(
+            "A partition marked `ahead` is being served by a leader that lacks records of {node}."
+        ));
+        lines.push(
+            "A recovery brings them back, and loses all that this leader has accepted.".to_owned(),
+        );
+    }
     lines.push("Records from END on are lost, and new records get their offsets.".to_owned());
     if behind > 0 {
         lines.push(
@@ -40,7 +48,8 @@ pub fn describe(node: &str, response: &RecoverNodeResponse) -> String {
         let advice = |other| format!("{} is up and has more records.", escape_control(other));
         lines.extend(longer.into_iter().map(advice));
         lines.push(
-            "Nothing was changed. If the nodes that are down cannot come back, add".to_owned(),
+            "Nothing was changed. If the other copies cannot come back, or may be given up, add"
+                .to_owned(),
         );
         lines.push(format!("--accept-data-loss: {node} then has the only copy of {count}."));
     }
@@ -55,7 +64,12 @@ fn row(partition: &RecoveredPartition) -> Vec<String> {
     vec![
         format!("{}/{}", partition.log, partition.partition),
         partition.end.to_string(),
-        if partition.was_in_sync { "yes" } else { "not known" }.to_owned(),
+        match partition {
+            RecoveredPartition { is_ahead_of_leader: true, .. } => "ahead",
+            RecoveredPartition { was_in_sync: true, .. } => "yes",
+            _ => "not known",
+        }
+        .to_owned(),
         partition.others.iter().map(other).collect::<Vec<_>>().join(", "),
     ]
 }
@@ -72,6 +86,7 @@ mod tests {
             partition: 0,
             end: 7,
             was_in_sync: false,
+            is_ahead_of_leader: false,
             others: vec![other("b", Some(9)), other("c", Some(7)), other("d", None)],
         };
         let text =

@@ -42,6 +42,7 @@ pub struct ClusterStatus {
     pub nodes: Vec<NodeDescription>,
     /// `None` if the server is an Obelisk or of an earlier version.
     pub partitions: Option<Vec<PartitionCopiesDescription>>,
+    pub warnings: Vec<String>,
 }
 
 /// Requests the status of a node, and that of the cluster as this node sees it.
@@ -54,8 +55,8 @@ pub async fn fetch(client: &ApiClient) -> Result<ClusterStatus, Failure> {
     let (obelisks, cluster, ()) =
         tokio::join!(obelisks, client.get("/v1/cluster"), tokio::time::sleep(SAMPLE_INTERVAL));
     let after: StatusResponse = client.get("/v1/status").await?;
-    let (nodes, partitions) = cluster
-        .map(|cluster: ClusterResponse| (cluster.nodes, cluster.partitions))
+    let (nodes, partitions, warnings) = cluster
+        .map(|cluster: ClusterResponse| (cluster.nodes, cluster.partitions, cluster.warnings))
         .unwrap_or_default();
     let seconds = after.uptime_ms.saturating_sub(before.uptime_ms).max(1) as f64 / 1e3;
     let rate = |count: fn(&StatusResponse) -> Option<u64>| {
@@ -70,7 +71,7 @@ pub async fn fetch(client: &ApiClient) -> Result<ClusterStatus, Failure> {
         Err(_) => Err("no leader answers".to_owned()),
     };
     let tiers = [coordination(&after, decided, ids), storage(&after, &nodes, records)];
-    Ok(ClusterStatus { tiers, node: after, nodes, partitions })
+    Ok(ClusterStatus { tiers, node: after, nodes, partitions, warnings })
 }
 
 /// Uses the leader's list of Obelisks, or without a leader what this node knows.

@@ -1,0 +1,68 @@
+//! What operators should know although no copy is missing: logs that are less safe than they could be,
+//! and moves that cannot end.
+
+use pyralog_directory::{Directory, LogEntry};
+use pyralog_model::{Durability, NodeNumber, PartitionId};
+use std::collections::BTreeSet;
+
+/// Logs that a warning lists by name.
+const NAMES_MAX: usize = 8;
+
+/// The warnings about a cluster in which the nodes `down` do not answer.
+pub fn of(directory: &Directory, down: &BTreeSet<NodeNumber>) -> Vec<String> {
+    let mut warnings = Vec::new();
+    let pyramids = directory.pyramids().count();
+    let single = names(directory, |log| {
+        pyramids >= 3
+            && log.settings.durability == Durability::Fsync
+            && fewest_replicas(directory, log) == 1
+    });
+    warnings.extend(single.map(|names| {
+        format!(
+            "logs with only one copy, although there are {pyramids} Pyramids: {names}; give them \
+             more with `pyralog log alter NAME --replication-factor 3`"
+        )
+    }));
+    let lowered = names(directory, |log| {
+        usize::from(log.settings.min_in_sync_replicas) > fewest_replicas(directory, log)
+    });
+    warnings.extend(lowered.map(|names| {
+        format!(
+            "logs with fewer copies than their min.insync.replicas: {names}; they acknowledge a \
+             record when the copies that they have are in sync"
+        )
+    }));
+    for node in down.iter().filter_map(|node| directory.node(*node)) {
+        let waiting = directory.moves().filter(|(_, change)| change.to.contains(&node.number));
+        let logs: BTreeSet<_> = waiting.map(|(id, _)| id.log).collect();
+        warnings.extend(names(directory, |log| logs.contains(&log.number)).map(|names| {
+            format!(
+                "logs whose moves wait for node {}, which is down: {names}; start it, replace it, or \
+                 use `pyralog log alter NAME --cancel-moves`",
+                node.name
+            )
+        }));
+    }
+    warnings
+}
+
+/// The fewest replicas that a partition of the log has when its move has ended.
+fn fewest_replicas(directory: &Directory, log: &LogEntry) -> usize {
+    let replicas = (0..log.partitions).filter_map(|partition| {
+        let id = PartitionId::new(log.number.0, partition);
+        let moving = directory.partition_move(id).map(|change| change.to.len());
+        moving.or_else(|| Some(directory.placement(id)?.replicas.len()))
+    });
+    replicas.min().unwrap_or(0)
+}
+
+/// The names of the logs that `is_meant` accepts. `None` if there are none.
+fn names(directory: &Directory, is_meant: impl Fn(&LogEntry) -> bool) -> Option<String> {
+    let logs = directory.logs().filter(|log| is_meant(log));
+    let all: Vec<&str> = logs.map(|log| log.name.as_str()).collect();
+    match all.len() {
+        0 => None,
+        1..=NAMES_MAX => Some(all.join(", ")),
+        count => Some(format!("{}, and {} more", all[..NAMES_MAX].join(", "), count - NAMES_MAX)),
+    }
+}

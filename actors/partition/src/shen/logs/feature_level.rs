@@ -1,0 +1,102 @@
+//! Raises the feature level of the cluster at the first use of a feature that needs it.
+
+use super::Shen;
+use pyralog_directory::{Directory, DirectoryCommand, FeatureLevel};
+use pyralog_model::{ApiError, ErrorCode, LogNumber, LogSettings};
+
+/// Who has chosen the `min.insync.replicas` of a log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::shen) enum MinimumOrigin {
+    Request,
+    NodeDefault,
+}
+
+impl Shen {
+    /// Raises the level if the command needs that.
+    ///
+    /// # Errors
+    /// `not-supported` names a node that prevents it.
+    pub(super) async fn raise_level_for(&self, command: &DirectoryCommand) -> Result<(), ApiError> {
+        let level = command.required_level();
+        if level <= self.hub.directory().level() {
+            return Ok(());
+        }
+        self.raise_level(level).await.map_err(|error| explain(command, error))
+    }
+
+    /// A cluster that never had a log has no data to take back to an earlier release. So it begins with
+    /// the latest level, if all of its nodes support that.
+    pub(super) async fn raise_level_of_new_cluster(&self) {
+        let directory = self.hub.directory();
+        if directory.next_log_number() == LogNumber(1)
+            && directory.level() < FeatureLevel::LATEST
+            && let Err(error) = self.raise_level(FeatureLevel::LATEST).await
+        {
+            tracing::debug!(%error, "the new cluster keeps its feature level");
+        }
+    }
+
+    async fn raise_level(&self, level: FeatureLevel) -> Result<(), ApiError> {
+        let command = DirectoryCommand::RaiseLevel { level };
+        // An Obelisk of an earlier release could not even decode the request.
+        self.hub.directory().check(&command)?;
+        self.commit(command).await?;
+        tracing::info!(%level, "the feature level is raised; earlier releases cannot join any more");
+        Ok(())
+    }
+
+    /// The settings that a log with this number of replicas stores.
+    ///
+    /// The first level cannot store `min.insync.replicas=1`. The setting is dropped instead of raising
+    /// the level if the default has the same effect. It is also dropped if it is only the node's default
+    /// and the level cannot be raised, so that logs can be created during an upgrade.
+    pub(in crate::shen) fn storable_settings(
+        &self,
+        settings: LogSettings,
+        replicas: u16,
+        origin: MinimumOrigin,
+    ) -> LogSettings {
+        let (directory, level) = (self.hub.directory(), FeatureLevel::of_settings(&settings));
+        if level <= directory.level() {
+            return settings;
+        }
+        let without = LogSettings { min_in_sync_replicas: 0, ..settings.clone() };
+        if without.min_in_sync(replicas.into()) == settings.min_in_sync(replicas.into()) {
+            return without;
+        }
+        match directory.check(&DirectoryCommand::RaiseLevel { level }) {
+            Err(error) if origin == MinimumOrigin::NodeDefault => {
+                tracing::warn!(%error, "a log gets min.insync.replicas=2 instead of the configured 1");
+                without
+            }
+            _ => settings,
+        }
+    }
+}
+
+/// Applies a command to a copy of the directory, as `Shen::propose` would apply it to the cluster.
+pub(in crate::shen) fn apply_on_trial(
+    trial: &mut Directory,
+    command: &DirectoryCommand,
+) -> Result<(), ApiError> {
+    let level = command.required_level();
+    if level > trial.level() {
+        let raised = trial.apply(trial.last_index() + 1, &DirectoryCommand::RaiseLevel { level });
+        raised.map_err(|error| explain(command, error.into()))?;
+    }
+    trial.apply(trial.last_index() + 1, command)?;
+    Ok(())
+}
+
+/// Adds the feature to the reason why the level cannot be raised.
+fn explain(command: &DirectoryCommand, error: ApiError) -> ApiError {
+    if error.code != ErrorCode::NotSupported {
+        return error;
+    }
+    let feature = match command {
+        DirectoryCommand::CancelMoves { .. } => "cancelling a move",
+        _ => "min.insync.replicas=1 for a log with three or more copies",
+    };
+    let message = format!("{feature} needs a higher feature level: {}", error.message);
+    ApiError::new(error.code, message)
+}

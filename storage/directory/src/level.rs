@@ -1,0 +1,154 @@
+//! The feature level: which commands and meanings all nodes of a cluster understand.
+//!
+//! Each node advertises the highest level that it supports. A cluster stays at its level until a
+//! feature needs a higher one, so that its nodes can return to the earlier release. A level is never
+//! lowered.
+//!
+//! | level | adds |
+//! |---|---|
+//! | 1 | all that releases without a level know |
+//! | 2 | the cancellation of moves; `min.insync.replicas=1` as a setting of a log |
+
+use crate::command::DirectoryCommand;
+use crate::directory::Directory;
+use crate::entry::NodeEntry;
+use crate::error::DirectoryError;
+use pyralog_model::{LogSettings, NodeName, StoreId};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fmt;
+
+/// A feature level. Each change that earlier releases cannot read takes the next number.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct FeatureLevel(pub u16);
+
+impl FeatureLevel {
+    /// The level of a new cluster, and of a node that advertises none.
+    pub const FIRST: FeatureLevel = FeatureLevel(1);
+    /// The highest level that this release supports.
+    pub const LATEST: FeatureLevel = FeatureLevel(2);
+    /// The key under which a node advertises its level, beside its addresses.
+    pub const KEY: &str = "level";
+
+    fn advertised(advertised: &BTreeMap<String, String>) -> FeatureLevel {
+        let level = advertised.get(FeatureLevel::KEY).and_then(|text| text.parse().ok());
+        level.map_or(FeatureLevel::FIRST, FeatureLevel).max(FeatureLevel::FIRST)
+    }
+
+    /// The level that a log with these settings needs.
+    pub fn of_settings(settings: &LogSettings) -> FeatureLevel {
+        match settings.min_in_sync_replicas {
+            1 => FeatureLevel(2),
+            _ => FeatureLevel::FIRST,
+        }
+    }
+}
+
+impl Default for FeatureLevel {
+    fn default() -> FeatureLevel {
+        FeatureLevel::FIRST
+    }
+}
+
+impl fmt::Display for FeatureLevel {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl NodeEntry {
+    /// The highest level that the node supported at its last start.
+    pub fn level(&self) -> FeatureLevel {
+        FeatureLevel::advertised(&self.advertised)
+    }
+}
+
+impl DirectoryCommand {
+    /// The level that the cluster must have before this command is proposed.
+    pub fn required_level(&self) -> FeatureLevel {
+        match self {
+            DirectoryCommand::CreateLog { settings, .. }
+            | DirectoryCommand::CreateTypedLog { settings, .. }
+            | DirectoryCommand::CreateLocalLog { settings, .. }
+            | DirectoryCommand::CreatePlacedLog { settings, .. }
+            | DirectoryCommand::AlterLog { settings, .. } => FeatureLevel::of_settings(settings),
+            DirectoryCommand::CancelMoves { .. } | DirectoryCommand::RevertMoves { .. } => {
+                FeatureLevel(2)
+            }
+            DirectoryCommand::FoundCluster { .. }
+            | DirectoryCommand::RegisterNode { .. }
+            | DirectoryCommand::DeleteLog { .. }
+            | DirectoryCommand::StartNode { .. }
+            | DirectoryCommand::LeaseLane { .. }
+            | DirectoryCommand::ReleaseLane { .. }
+            | DirectoryCommand::CreateCounter { .. }
+            | DirectoryCommand::AlterSchema { .. }
+            | DirectoryCommand::AddPartitions { .. }
+            | DirectoryCommand::ForgetNode { .. }
+            | DirectoryCommand::AddLocalPartitions { .. }
+            | DirectoryCommand::AddPlacedPartitions { .. }
+            | DirectoryCommand::ChangeReplicas { .. }
+            | DirectoryCommand::ContinueMoves { .. }
+            | DirectoryCommand::RecoverPartitions { .. }
+            // It depends on the levels of the nodes instead.
+            | DirectoryCommand::RaiseLevel { .. } => FeatureLevel::FIRST,
+        }
+    }
+}
+
+impl Directory {
+    /// The feature level of the cluster.
+    pub fn level(&self) -> FeatureLevel {
+        self.level
+    }
+
+    /// Checks that every node can decode the command. Even a command that the directory would reject
+    /// must not enter the Raft log without this, because an earlier release stops at it.
+    ///
+    /// # Errors
+    /// `LevelTooLow`; `NodeLacksLevel` for a `RaiseLevel`.
+    pub fn check_level(&self, command: &DirectoryCommand) -> Result<(), DirectoryError> {
+        if let &DirectoryCommand::RaiseLevel { level } = command {
+            self.check_is_founded()?;
+            // A node of the first level cannot decode the command, whatever level it names.
+            let level = level.max(FeatureLevel(2));
+            let behind = self.nodes().find(|node| node.level() < level);
+            return behind.map_or(Ok(()), |node| {
+                Err(DirectoryError::NodeLacksLevel { name: node.name.clone(), level })
+            });
+        }
+        match command.required_level() {
+            needed if needed <= self.level => Ok(()),
+            needed => Err(DirectoryError::LevelTooLow { needed, current: self.level }),
+        }
+    }
+
+    /// Checks that a member of the Obelisks' Raft group supports a level. A member that has never
+    /// registered a start may run any release.
+    ///
+    /// # Errors
+    /// `NodeLacksLevel`.
+    pub fn check_member_level(
+        &self,
+        store: StoreId,
+        name: &str,
+        level: FeatureLevel,
+    ) -> Result<(), DirectoryError> {
+        match self.node_of_store(store).map_or(FeatureLevel::FIRST, NodeEntry::level) >= level {
+            true => Ok(()),
+            false => Err(DirectoryError::NodeLacksLevel { name: NodeName(name.to_owned()), level }),
+        }
+    }
+
+    /// Refuses a node that does not support the level of the cluster.
+    pub(crate) fn check_node_level(
+        &self,
+        name: &NodeName,
+        advertised: &BTreeMap<String, String>,
+    ) -> Result<(), DirectoryError> {
+        match FeatureLevel::advertised(advertised) >= self.level {
+            true => Ok(()),
+            false => Err(DirectoryError::NodeBelowLevel { name: name.clone(), level: self.level }),
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! The feature level, and the data directories of each format.
+
+use super::{EVENTUALLY, minimum, refused};
+use crate::replica_changes::{run, unpack_fixture};
+use pyralog_tests::checker::read_values;
+use pyralog_tests::kafka::KafkaClient;
+use pyralog_tests::node::{NodePlan, Role, ServerProcess};
+use pyralog_tests::{http, wait};
+use std::fs;
+use std::path::Path;
+
+#[track_caller]
+fn wait_for_format(node: &ServerProcess, version: u32) {
+    let text = || fs::read_to_string(node.plan.data_dir.join("node.toml")).unwrap();
+    let line = format!("format_version = {version}\n");
+    assert!(wait::holds(EVENTUALLY, || text().starts_with(&line)), "{}", text());
+}
+
+fn level(node: &ServerProcess) -> u64 {
+    let status = http::get(node.plan.http(), "/v1/status").unwrap().json().unwrap();
+    status["feature_level"].as_u64().unwrap()
+}
+
+#[test]
+fn the_first_use_of_a_feature_raises_the_level_if_all_nodes_support_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let obelisk = NodePlan::obelisk(folder.path()).start().unwrap();
+    let plan = |name| NodePlan::pyramid(folder.path(), name, &[obelisk.plan.link_port]);
+    let [first, _second] = ["pyramid-1", "pyramid-2"].map(|name| plan(name).start().unwrap());
+    let third = plan("pyramid-3");
+    let limited = third.clone().variable("PYRALOG_PYRAMID_FEATURE_LEVEL_MAX", "1");
+    let running = limited.start().unwrap();
+    let http = running.plan.http();
+    run(http, &["log", "create", "rides"]);
+    let alter = ["log", "alter", "rides", "--set=min.insync.replicas=1"];
+    let refusal = refused(http, &alter);
+    assert!(refusal.contains("'pyramid-3' does not support feature level 2"), "{refusal}");
+    assert_eq!(minimum(http, "rides"), "2");
+
+    running.stop().unwrap();
+    let running = third.start().unwrap();
+    // For a single copy, the default has the same effect.
+    run(http, &["log", "create", "one", "--replication-factor=1", "--set=min.insync.replicas=1"]);
+    assert_eq!(level(&running), 1);
+    wait_for_format(&first, 5);
+    run(http, &alter);
+    assert_eq!((level(&running), minimum(http, "rides")), (2, "1".to_owned()));
+    [&obelisk, &first, &running].into_iter().for_each(|node| wait_for_format(node, 6));
+
+    running.stop().unwrap();
+    let mut rejected = limited.spawn().unwrap();
+    assert!(!rejected.wait_end(EVENTUALLY).unwrap().success());
+    assert!(rejected.stderr().contains("the cluster has feature level 2"), "{}", rejected.tail());
+}
+
+#[test]
+fn a_new_cluster_raises_the_level_with_its_first_log() {
+    let folder = tempfile::tempdir().unwrap();
+    let node = NodePlan::new(&folder.path().join("data"), folder.path()).start().unwrap();
+    assert_eq!(level(&node), 1);
+    run(node.plan.http(), &["log", "create", "rides"]);
+    assert_eq!(level(&node), 2);
+    wait_for_format(&node, 6);
+}
+
+#[test]
+fn the_data_directory_of_each_format_opens_and_keeps_its_level() {
+    for (fixture, expect) in [("first-release", 1), ("format-5", 1), ("format-6", 2)] {
+        let folder = tempfile::tempdir().unwrap();
+        let plan = NodePlan::new(&folder.path().join("data"), &folder.path().join("output"));
+        let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures");
+        unpack_fixture(&fixtures.join(fixture), &plan.data_dir);
+        let node = NodePlan { role: Role::Both, ..plan }.start().unwrap();
+        let mut client = KafkaClient::connect(node.plan.kafka()).unwrap();
+        let lines = read_values(&mut client, "rides", 0).unwrap().into_iter().map(|(_, line)| line);
+        assert!(lines.eq((1..=300).map(|number| format!("old-{number}"))), "{fixture}");
+        run(node.plan.http(), &["log", "create", "new"]);
+        assert_eq!(level(&node), expect, "{fixture}");
+        wait_for_format(&node, 4 + expect as u32);
+    }
+}

@@ -1,0 +1,100 @@
+//! Moves that wait for a lost node, and the commands that end them.
+
+use super::{EVENTUALLY, describe, refused, wait_for_nodes, wait_for_status};
+use crate::replica_changes::run;
+use kafka_protocol::messages::alter_partition_reassignments_request::{
+    ReassignablePartition, ReassignableTopic,
+};
+use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, TopicName};
+use kafka_protocol::protocol::StrBytes;
+use pyralog_tests::kafka::{KafkaClient, code};
+use pyralog_tests::programs::ProgramClient;
+use pyralog_tests::pyramids::PyramidProcesses;
+use pyralog_tests::wait;
+use serde_json::json;
+use std::time::Duration;
+
+/// Gives the first partition of a log these Pyramids. `None` cancels its move.
+#[track_caller]
+fn reassign(cluster: &PyramidProcesses, log: &'static str, pyramids: Option<&[usize]>) {
+    let mut client = KafkaClient::connect(cluster.kafka(0)).unwrap();
+    let brokers = client.brokers().unwrap();
+    let broker = |at: &usize| {
+        let found = brokers.iter().find(|(_, address)| **address == cluster.kafka(*at));
+        (*found.unwrap().0).into()
+    };
+    let replicas = pyramids.map(|pyramids| pyramids.iter().map(broker).collect());
+    let topic = ReassignableTopic::default()
+        .with_name(TopicName(StrBytes::from_static_str(log)))
+        .with_partitions(vec![ReassignablePartition::default().with_replicas(replicas)]);
+    let request = AlterPartitionReassignmentsRequest::default().with_topics(vec![topic]);
+    let response = client.call(0, &request.with_timeout_ms(30_000)).unwrap();
+    assert_eq!(response.responses[0].partitions[0].error_code, code::NONE, "{response:?}");
+}
+
+fn append(cluster: &PyramidProcesses, log: &str, value: &str) {
+    ProgramClient(cluster.http(0)).produce(log, [json!({ "value": value })]).unwrap();
+}
+
+#[test]
+fn a_move_to_a_lost_node_is_ended_by_each_command() {
+    const LOGS: [&str; 4] = ["by_kafka", "by_flag", "by_factor", "by_replace"];
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = PyramidProcesses::start(folder.path()).unwrap();
+    let http = cluster.http(0);
+    cluster.add().unwrap();
+    for log in LOGS {
+        run(http, &["log", "create", log, "--replication-factor=4"]);
+        append(&cluster, log, "before");
+    }
+    cluster.add().unwrap();
+    cluster.kill(2).unwrap();
+    let is_out_of_sync = |log: &str| {
+        let replicas = describe(http, log)["partitions"][0]["replicas"].take();
+        replicas.as_array().unwrap().iter().filter(|one| one["in_sync"] == true).count() == 3
+    };
+    assert!(wait::holds(EVENTUALLY, || LOGS.into_iter().all(is_out_of_sync)));
+    // The complete copy of the fourth Pyramid must stay until the third one is in sync.
+    LOGS.into_iter().for_each(|log| reassign(&cluster, log, Some(&[0, 1, 2])));
+    let status = wait_for_status(http, "node pyramid-3 is down; writes go on");
+    assert!(status.contains("moves wait for node pyramid-3"), "{status}");
+    assert!(!status.contains("no leader"), "{status}");
+
+    reassign(&cluster, "by_kafka", None);
+    run(http, &["log", "alter", "by_flag", "--cancel-moves"]);
+    run(http, &["log", "alter", "by_factor", "--replication-factor=4"]);
+    for log in &LOGS[..3] {
+        assert_eq!(describe(http, log)["replication_factor"], 4, "{log}");
+    }
+    run(http, &["node", "replace", "pyramid-3", "--with", "pyramid-5"]);
+    for log in LOGS {
+        wait_for_nodes(http, log, &[0, 1, 3, 4]);
+        append(&cluster, log, "after");
+        let rows = format!("SELECT text(_value) FROM {log} ORDER BY _offset");
+        ProgramClient(http).wait_for_rows(&rows, &json!([["before"], ["after"]]));
+    }
+
+    // The removed node must not return as a new one, which would delete its copies.
+    run(http, &["node", "remove", "pyramid-3"]);
+    cluster.spawn(2).unwrap();
+    let removed = cluster.process(2).unwrap();
+    let is_refused = || removed.stderr().contains("was removed from the cluster");
+    assert!(wait::holds(Duration::from_secs(30), is_refused), "{}", removed.tail());
+    assert!(cluster.data_dir(2).join("pyramid/logs/1/0").exists());
+}
+
+#[test]
+fn a_replacement_skips_and_names_the_partitions_that_cannot_move() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = PyramidProcesses::start(folder.path()).unwrap();
+    let http = cluster.http(0);
+    run(http, &["log", "create", "three"]);
+    run(http, &["log", "create", "single", "--partitions=3", "--replication-factor=1"]);
+    cluster.kill(2).unwrap();
+    cluster.add().unwrap();
+    let printed = refused(http, &["node", "replace", "pyramid-3", "--with", "pyramid-4"]);
+    assert!(printed.contains("1 partition of pyramid-3 will be copied"), "{printed}");
+    assert!(printed.contains("1 partition of pyramid-3 cannot be copied"), "{printed}");
+    assert!(printed.contains("single/"), "{printed}");
+    wait_for_nodes(http, "three", &[0, 1, 3]);
+}
