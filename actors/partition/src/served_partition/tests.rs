@@ -121,7 +121,7 @@ impl TestPartition {
         let Ok(CommitterResponse::Opened(opened)) = response else { panic!("{response:?}") };
         let durable = Arc::new(HighWatermark::new(opened.end));
         let (epoch, committed) = (LeaderEpoch(opened.last_epoch.0 + 1), Some(Arc::clone(&durable)));
-        let state = LeaderState { opened, epoch, durable, committed };
+        let state = LeaderState { opened, epoch, durable, committed, in_sync: 1 };
         let name = LogName::for_user("flights").unwrap();
         ServedPartition::new(name, log, self.store.clone(), services, state)
     }
