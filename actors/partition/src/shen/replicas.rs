@@ -9,6 +9,7 @@ mod internal_logs;
 use super::Shen;
 use super::placement::Copies;
 use crate::log_metadata::LogMetadata;
+use crate::min_in_sync::minimum_lowered_by_removal;
 use pyralog_directory::{Directory, DirectoryCommand};
 use pyralog_model::{
     ApiError, ClusterBug, ErrorCode, LogNumber, NodeNumber, PartitionId, PartitionNumber,
@@ -159,6 +160,13 @@ impl Shen {
     pub async fn remove_node(&self, number: NodeNumber) -> Result<(), ApiError> {
         let command = DirectoryCommand::ForgetNode { number };
         self.hub.directory().check(&command)?;
+        if let Some(id) = minimum_lowered_by_removal(&self.hub.directory(), number) {
+            let message = format!(
+                "partition {id} needs the replacement of this node for min.insync.replicas, and that \
+                 is still copying; try again when `pyralog status` shows all copies"
+            );
+            return Err(ApiError::new(ErrorCode::RequestInvalid, message));
+        }
         if self.answering_pyramids().await.contains(&number) {
             let message = "the node still runs; stop it first";
             return Err(ApiError::new(ErrorCode::RequestInvalid, message));
