@@ -325,3 +325,76 @@ async fn reserve(memory: &Arc<Semaphore>, bytes: usize, bytes_max: usize) -> Own
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pyralog_behaviour::{Supervisor, SupervisorSpec};
+    use pyralog_cluster::{
+        Cookie, LinkArguments, LinkIdentity, LinkSettings, SimulatedNetwork, SimulatedSocket,
+        link_child,
+    };
+    use pyralog_directory::{Directory, DirectoryCommand, Roles};
+    use pyralog_env::{RealClock, RealEntropy};
+    use pyralog_model::{BootNumber, ClusterId, NodeName};
+    use std::net::SocketAddr;
+    use tokio::sync::watch;
+
+    /// Counts the attempts to connect, and panics in the first one.
+    struct PanickingNetwork(watch::Sender<u32>);
+
+    impl SimulatedNetwork for PanickingNetwork {
+        fn connect(
+            &self,
+            _: SocketAddr,
+        ) -> ServiceFuture<std::io::Result<Box<dyn SimulatedSocket>>> {
+            self.0.send_modify(|attempts| *attempts += 1);
+            let attempts = *self.0.borrow();
+            assert!(attempts > 1, "the first attempt panics");
+            Box::pin(std::future::pending())
+        }
+
+        fn accept(&self) -> ServiceFuture<(Box<dyn SimulatedSocket>, SocketAddr)> {
+            Box::pin(std::future::pending())
+        }
+    }
+
+    #[tokio::test]
+    async fn a_peer_is_dialled_again_after_a_panic() {
+        let (peer, mut directory) = (StoreId(2), Directory::default());
+        let (name, advertised) =
+            (NodeName("p2".into()), [("link".into(), "192.0.2.2:7070".into())].into());
+        directory.apply(1, &DirectoryCommand::FoundCluster { cluster: ClusterId(1) }).unwrap();
+        directory
+            .apply(2, &DirectoryCommand::RegisterNode { name, store: peer, advertised })
+            .unwrap();
+        let hub = DirectoryHub::not_serving();
+        hub.publish(Arc::new(directory));
+        let (clock, (counter, mut attempts)) = (Arc::new(RealClock::new()), watch::channel(0));
+        let settings = LinkSettings {
+            identity: LinkIdentity {
+                cluster: None,
+                node: None,
+                store: StoreId(1),
+                boot: BootNumber(1),
+                roles: Roles::BOTH,
+            },
+            cookie: Cookie::from_bytes([1; 32]),
+            clock: clock.clone(),
+            entropy: Arc::new(RealEntropy),
+        };
+        let links = Links::simulated(settings, Arc::new(PanickingNetwork(counter)));
+        let replicas = ReplicaLinks::new(&links, hub);
+        let children =
+            vec![link_child(LinkArguments { links, listener: None }), replication_child(&replicas)];
+        let _root = Supervisor::start("node", SupervisorSpec::one_for_one(children), clock, None)
+            .await
+            .unwrap();
+        replicas.peer(peer);
+        let second = tokio::time::timeout(
+            Duration::from_secs(30),
+            attempts.wait_for(|attempts| *attempts > 1),
+        );
+        assert!(second.await.is_ok(), "the peer is not dialled again");
+    }
+}
