@@ -215,6 +215,24 @@ impl DirectoryFollower {
     }
 }
 
+impl Pharaoh {
+    /// Waits until this node's copy has the changes that an Obelisk has now. A copy that follows an
+    /// Obelisk can still be behind, for example while its disk hangs.
+    ///
+    /// # Errors
+    /// `obelisk-away`; `timeout` if the copy stays behind.
+    pub async fn wait_for_current_directory(&self, timeout: Duration) -> Result<(), ApiError> {
+        let after = self.hub().directory().last_index();
+        let request = ObeliskRequest::FetchChanges { after, wait_ms: 0 };
+        let index = match self.call(request, timeout).await? {
+            ObeliskResponse::Commands(commands) => after + commands.len() as u64,
+            ObeliskResponse::SnapshotAvailable { index, .. } => index,
+            other => return Err(Pharaoh::unexpected(&other)),
+        };
+        self.hub().wait_for_index(index, timeout).await.map(drop)
+    }
+}
+
 /// The directory and the log of its commands.
 struct StoredDirectory {
     directory: Arc<Directory>,

@@ -7,14 +7,20 @@
 
 use crate::context::KafkaContext;
 use crate::handlers::partition_id;
-use crate::kafka_errors::{INVALID_REQUEST, NONE, UNKNOWN_SERVER_ERROR, group_error};
+use crate::kafka_errors::{
+    COORDINATOR_LOAD_IN_PROGRESS, INVALID_REQUEST, NONE, UNKNOWN_SERVER_ERROR, group_error,
+};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::{
     MalformedRequest, TopicPartitions, WireArray, WireElement, WireReader, WireWriter,
 };
-use pyralog_groups::{CommittedOffset, FetchOffsets, PartitionOffset, TopicPartition};
+use pyralog_groups::{CommittedOffset, FetchOffsets, GROUPS_LOG, PartitionOffset, TopicPartition};
 use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// How long a request waits for the latest changes of the directory.
+const DIRECTORY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Partitions whose offsets are fetched together.
 const CHUNK_PARTITIONS: usize = 256;
@@ -70,6 +76,7 @@ pub(crate) async fn handle(
     let groups = read(request)?;
     let topics = groups.clone().filter_map(|group| group.topics).flatten();
     let partitions = topics.map(|topic| topic.partitions.len()).sum::<usize>();
+    let knows_logs = has_logs(context, &groups) || is_directory_current(context).await;
     let capacity = 64 + request.body.len() + PARTITION_BYTES * partitions;
     let memory = context.acquire_group_response_memory(capacity).await;
     let mut out = WireWriter::new(request.is_flexible(), capacity);
@@ -89,6 +96,7 @@ pub(crate) async fn handle(
         let is_duplicate = !seen.insert(group.group);
         let written = match is_duplicate || has_duplicates(&group) {
             true => Err(INVALID_REQUEST),
+            false if !knows_logs => Err(COORDINATOR_LOAD_IN_PROGRESS),
             false => write_offsets(context, version, &group, &mut out).await,
         };
         let error = match written {
@@ -109,6 +117,24 @@ pub(crate) async fn handle(
     out.end_struct();
     chunks.push(out.take_written());
     Ok(KafkaResponse::from_chunks(request, chunks).with_permit(memory))
+}
+
+/// True if this node knows `__groups` and all logs that the request names.
+fn has_logs<'a>(context: &KafkaContext, groups: &WireArray<'a, OffsetFetchGroup<'a>>) -> bool {
+    let mut topics = groups.clone().filter_map(|group| group.topics).flatten();
+    let has_log = |name: &str| context.shen.log(name).is_some();
+    has_log(GROUPS_LOG) && topics.all(|topic| has_log(topic.name))
+}
+
+/// False if a log may be missing only in this node's copy of the directory. The answer "no offset"
+/// would then make a consumer start again.
+async fn is_directory_current(context: &KafkaContext) -> bool {
+    let shen = &context.shen;
+    if shen.directory().pyramids().nth(1).is_none() {
+        return true;
+    }
+    !shen.may_lack_logs()
+        && shen.pharaoh().wait_for_current_directory(DIRECTORY_TIMEOUT).await.is_ok()
 }
 
 /// True if a topic, or a partition of a topic, occurs more than once.
