@@ -16,7 +16,7 @@ use pyralog_durable::{DurableActors, DurableSettings};
 use pyralog_env::{Clock, Disk, Entropy};
 use pyralog_messaging::{Messaging, MessagingArguments, messaging_child};
 use pyralog_model::{ClusterId, NodeName, StoreId};
-use pyralog_partition::{Shen, StoreGauges};
+use pyralog_partition::{Shen, StoreGauges, StoreHandle};
 use pyralog_pharaoh::{
     DirectoryHub, NodeStart, Pharaoh, PharaohArguments, PharaohOptions, RemoteObelisk,
     pharaoh_child,
@@ -111,12 +111,14 @@ pub struct NodeInternals {
     pub slots: Arc<dyn SlotSource>,
     /// The size of the segments of `__actors`.
     pub actors_segment_bytes: u64,
+    /// Gets the store when it has opened, so that a test can compare the replicas of a partition.
+    pub opened_store: Option<watch::Sender<Option<StoreHandle>>>,
 }
 
 impl Default for NodeInternals {
     fn default() -> NodeInternals {
         let actors_segment_bytes = DurableSettings::default().segment_bytes;
-        NodeInternals { slots: Arc::new(MappedSource), actors_segment_bytes }
+        NodeInternals { slots: Arc::new(MappedSource), actors_segment_bytes, opened_store: None }
     }
 }
 
@@ -165,6 +167,7 @@ pub async fn start_node_with(
         links: arguments.links.clone(),
         messaging: messaging.clone(),
         actors_segment_bytes: internals.actors_segment_bytes,
+        opened_store: internals.opened_store,
     });
     let handles = arguments.pyramid.map(|pyramid| {
         let (child, handles) = pyramid_child(&context, pyramid);

@@ -34,6 +34,7 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tokio::sync::watch;
 
 /// For the store to return its handle, and to stop.
 const STORE_TIMEOUT: Duration = Duration::from_secs(8);
@@ -85,6 +86,7 @@ pub(crate) struct NodeContext {
     pub(crate) links: Links,
     pub(crate) messaging: Messaging,
     pub(crate) actors_segment_bytes: u64,
+    pub(crate) opened_store: Option<watch::Sender<Option<StoreHandle>>>,
 }
 
 /// The handles of a Pyramid. They outlive its actors.
@@ -269,6 +271,9 @@ async fn start_reconciler(
     let timeout_ms = u64::try_from(STORE_TIMEOUT.as_millis()).unwrap_or(u64::MAX);
     let store: StoreHandle = call_t!(store, StoreMessage::GiveHandle, timeout_ms)
         .map_err(|error| SpawnErr::StartupFailed(error.into()))?;
+    if let Some(opened) = &node.opened_store {
+        opened.send_replace(Some(store.clone()));
+    }
     let arguments = ReconcilerArguments {
         hub: node.pharaoh.hub().clone(),
         store_id: node.store,

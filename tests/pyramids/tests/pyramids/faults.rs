@@ -1,0 +1,117 @@
+//! The rounds of faults of a run. A round begins several faults at random times, so they overlap. Each
+//! fault ends by itself. The next round may begin before the cluster has recovered.
+
+mod damage;
+mod machines;
+mod operations;
+
+use crate::cluster::Cluster;
+use crate::expectations::{expect_service, wait_until_whole};
+use crate::report::count;
+use crate::world::Node;
+use futures::FutureExt;
+use futures::future::{LocalBoxFuture, join_all};
+use machines::Outage;
+use std::rc::Rc;
+
+/// The counts of faults and operations. A long series of runs must have each of them.
+pub const FAULT_COUNTS: [&str; 22] = [
+    "faults: kills",
+    "faults: power cuts",
+    "faults: power cuts of all nodes",
+    "faults: clean stops",
+    "faults: pauses",
+    "faults: isolations",
+    "faults: one-way cuts",
+    "faults: splits",
+    "faults: delays",
+    "faults: hung disks",
+    "faults: slow disks",
+    "faults: outages of the Obelisk",
+    "faults: flipped bits",
+    "faults: restores",
+    "faults: lost nodes",
+    "operations: rolling restarts",
+    "operations: moves",
+    "operations: cancelled moves",
+    "operations: fewer replicas",
+    "operations: more replicas",
+    "operations: new logs",
+    "operations: ends of compaction",
+];
+
+pub async fn run_round(cluster: &Rc<Cluster>) {
+    if cluster.random.chance(8) {
+        operations::stop_compaction(cluster).await;
+    }
+    match cluster.random.below(20) {
+        0..=6 => overlap(cluster).await,
+        7..=12 => long_outage(cluster).await,
+        13..=16 => damage::destroy_one_node(cluster).await,
+        17 => operations::rolling_restart(cluster).await,
+        18 => operations::move_calmly(cluster).await,
+        _ => operations::stop_leader_calmly(cluster).await,
+    }
+}
+
+/// A Pyramid whose process no other fault controls.
+fn free_pyramid(cluster: &Cluster) -> Option<Rc<Node>> {
+    let mut nodes = cluster.pyramids();
+    nodes.retain(|node| !node.is_claimed.get());
+    cluster.random.pick(&nodes)
+}
+
+/// Runs up to four faults and operations that overlap.
+pub async fn overlap(cluster: &Rc<Cluster>) {
+    let random = &cluster.random;
+    // The steps of a protocol take milliseconds, and timeouts take seconds.
+    let spread = [8, 40, 400, 1_500][random.below(4)];
+    let faults = (0..=random.below(4)).map(|_| async {
+        random.sleep(0..spread).await;
+        random_fault(cluster).await;
+    });
+    join_all(faults).await;
+}
+
+fn random_fault(cluster: &Rc<Cluster>) -> LocalBoxFuture<'_, ()> {
+    match cluster.random.below(24) {
+        0..=10 => machines::short_outage(cluster).boxed_local(),
+        11 => machines::cut_all_power(cluster).boxed_local(),
+        12..=13 => machines::cut_one_way(cluster).boxed_local(),
+        14 => machines::split(cluster).boxed_local(),
+        15 => machines::delay(cluster).boxed_local(),
+        16 => machines::slow_down_disk(cluster).boxed_local(),
+        17 => machines::stop_obelisk(cluster).boxed_local(),
+        18..=20 => operations::move_partition(cluster).boxed_local(),
+        21..=22 => operations::resize(cluster).boxed_local(),
+        _ => operations::create_log(cluster).boxed_local(),
+    }
+}
+
+/// One node is out until the others have shown that they serve without it. Then another node may go out
+/// at the moment when the first one returns.
+async fn long_outage(cluster: &Rc<Cluster>) {
+    wait_until_whole(cluster).await;
+    let mut outage =
+        Outage::begin(cluster, free_pyramid(cluster).expect("no fault is in effect"), true).await;
+    if cluster.random.chance(20) {
+        operations::move_partition(cluster).await;
+    }
+    if cluster.random.chance(60) {
+        overlap(cluster).await;
+    }
+    expect_service(cluster, outage.node_number()).await;
+    if cluster.random.chance(30) {
+        count("outages that follow at once");
+        let next =
+            Outage::begin(cluster, free_pyramid(cluster).expect("one fault is in effect"), true)
+                .await;
+        std::mem::replace(&mut outage, next).end(cluster).await;
+        expect_service(cluster, outage.node_number()).await;
+    }
+    if cluster.random.chance(50) {
+        // Compaction removes tombstones that the absent node has not seen.
+        cluster.random.sleep(1_000..3_000).await;
+    }
+    outage.end(cluster).await;
+}

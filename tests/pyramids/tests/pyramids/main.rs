@@ -1,0 +1,28 @@
+//! Whole Pyramids in one process, under seeded faults. `docs/testing.md` describes these runs.
+//!
+//! ```text
+//!   seeds ── a child process for each seed ──▶ run
+//!                                               ├─ faults     kills, cuts, restores, moves …
+//!                                               ├─ workload   clients, which check every answer
+//!                                               └─ world      nodes, their disks and their network
+//! ```
+//!
+//! `PYRALOG_SEED` sets the first seed and `PYRALOG_RUNS` the number of runs. `PYRALOG_FULL=1` runs
+//! 2,000 seeds.
+
+#![allow(clippy::disallowed_macros, reason = "the runs print their reports")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "the runs start threads, and read the simulated time"
+)]
+
+mod cluster;
+mod expectations;
+mod faults;
+mod model;
+mod random;
+mod report;
+mod run;
+mod seeds;
+mod workload;
+mod world;

@@ -1,0 +1,91 @@
+//! One run: the cluster starts, suffers some rounds of faults, heals, and is checked.
+
+use crate::cluster::{Cluster, RunShape};
+use crate::expectations::{check_end_of_run, wait_until_whole};
+use crate::faults;
+use crate::model::LogKind;
+use crate::random::Random;
+use crate::report::{self, note};
+use crate::workload;
+use futures::future::join_all;
+use std::rc::Rc;
+use tokio::runtime::Builder;
+use tokio::task::LocalSet;
+
+/// Takes over the process, and ends it with status 0 or 1.
+pub fn run(seed: u64, processor: usize) -> ! {
+    pyralog_scheduler::start(seed, processor);
+    report::start();
+    // This thread has seeded its hash maps before, so the run gets a new one.
+    let thread = std::thread::Builder::new().stack_size(16 << 20).spawn(move || {
+        let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
+        LocalSet::new().block_on(&runtime, Box::pin(run_cluster(Random::new(seed))));
+        report::finish()
+    });
+    let _ = thread.expect("a thread").join();
+    unreachable!("the run ends the process")
+}
+
+async fn run_cluster(random: Random) {
+    let shape = RunShape {
+        pyramids: [3, 3, 3, 4, 4, 4, 4, 5][random.below(8)],
+        has_groups: random.chance(12),
+        has_actors: random.chance(12),
+        has_sql: random.chance(25),
+    };
+    note(format_args!("{shape:?}"));
+    let cluster = Cluster::new(shape, random);
+    start_nodes(&cluster).await;
+    workload::start(&cluster);
+    match cluster.random.chance(40) {
+        true => _ = tokio::join!(create_logs(&cluster), faults::overlap(&cluster)),
+        false => create_logs(&cluster).await,
+    }
+    for _ in 0..=cluster.random.below(3) {
+        cluster.random.sleep(0..1_000).await;
+        faults::run_round(&cluster).await;
+    }
+    wait_until_whole(&cluster).await;
+    check_end_of_run(&cluster).await;
+    cluster
+        .pyramids()
+        .iter()
+        .filter_map(|node| node.process())
+        .for_each(|process| process.count_compactions());
+}
+
+/// The nodes start in any order.
+async fn start_nodes(cluster: &Cluster) {
+    let mut nodes = cluster.pyramids();
+    nodes.push(cluster.obelisk.clone());
+    for node in cluster.random.shuffled(nodes) {
+        node.start();
+        cluster.random.sleep(0..60).await;
+    }
+    wait_until_whole(cluster).await;
+    for node in cluster.pyramids() {
+        let knows_all = async || {
+            let directory =
+                node.process().expect("it runs").ask(|shen| async move { shen.directory() }).await;
+            let knows_all = directory
+                .is_some_and(|directory| directory.pyramids().count() == cluster.shape.pyramids);
+            Ok(knows_all.then_some(()).ok_or("it does not")?)
+        };
+        cluster.eventually(format_args!("{node} knows all Pyramids"), knows_all).await;
+        note(format_args!("{node} is {:?}", node.number()));
+    }
+}
+
+async fn create_logs(cluster: &Rc<Cluster>) {
+    let random = &cluster.random;
+    let mut logs = vec![
+        ("events", LogKind::Plain, 1 + random.chance(20) as u32),
+        ("states", LogKind::Compacted, 1),
+    ];
+    logs.extend(random.chance(25).then_some(("recent", LogKind::Expiring, 1)));
+    logs.extend(random.chance(25).then_some(("strict", LogKind::Strict, 1)));
+    join_all(
+        logs.into_iter().map(|(name, kind, partitions)| cluster.create_log(name, kind, partitions)),
+    )
+    .await;
+}

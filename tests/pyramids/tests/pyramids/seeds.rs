@@ -1,0 +1,216 @@
+//! The tests. The scheduler takes over its process, so each run is a child process of this program.
+
+use crate::faults::FAULT_COUNTS;
+use crate::report::{COUNT_PREFIX, FAILURE_PREFIX};
+use pyralog_model::ClusterBug;
+use std::collections::BTreeMap;
+use std::ops::{ControlFlow, Range};
+use std::process::Command;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+
+const RUNS: u64 = 50;
+const SPARE_RUNS: u64 = 100;
+const RUNS_FULL: u64 = 2_000;
+/// A planted bug must be found within this many runs.
+const RUNS_PER_BUG_MAX: u64 = 400;
+/// A run that computes for this long is in an endless loop. Waiting for a processor does not count.
+const PROCESSOR_SECONDS_MAX: u32 = 120;
+/// Tells a child process its processor.
+const CHILD_VARIABLE: &str = "PYRALOG_RUN_ON";
+const MAIN_TEST: &str = "seeds::whole_pyramids_keep_their_promises";
+
+/// Besides the faults, a series of runs must have each of these.
+const EFFECT_COUNTS: [&str; 13] = [
+    "acknowledged records",
+    "checked actor states",
+    "checked fetches",
+    "checked group offsets",
+    "checked lists of offsets",
+    "checked lookups",
+    "checked queries",
+    "checks of service without a node",
+    "compactions",
+    "deleted replicas",
+    "epochs",
+    "expired offsets",
+    "truncations",
+];
+
+const BUGS: [ClusterBug; 19] = [
+    ClusterBug::OneDiskAcknowledges,
+    ClusterBug::ReadyBeforeInSync,
+    ClusterBug::RestoredStoreIsTrusted,
+    ClusterBug::RestoredStoreNeverRejoins,
+    ClusterBug::HungDiskStays,
+    ClusterBug::DeletedKeyReturns,
+    ClusterBug::MoveRefusesWrites,
+    ClusterBug::NewCircleWaitsForAll,
+    ClusterBug::MoveCannotBeCancelled,
+    ClusterBug::ReplicasFollowLiveNodes,
+    ClusterBug::OutOfRangeNeedsAllNodes,
+    ClusterBug::UnreadableBelowMinimum,
+    ClusterBug::DamagedReplicaStays,
+    ClusterBug::GapsAreForgotten,
+    ClusterBug::ShrinksEarly,
+    ClusterBug::AnyBatchBeginsSession,
+    ClusterBug::ReadsWithoutLease,
+    ClusterBug::CleanStopDropsRecords,
+    ClusterBug::IndexSkipsUncommitted,
+];
+
+fn number(variable: &str) -> Option<u64> {
+    let text = std::env::var(variable).ok()?;
+    Some(text.parse().unwrap_or_else(|_| panic!("{variable} must be a number, not '{text}'")))
+}
+
+fn seeds(runs: u64) -> Range<u64> {
+    let first = number("PYRALOG_SEED").unwrap_or(1);
+    first..first + number("PYRALOG_RUNS").unwrap_or(runs)
+}
+
+/// The bugs that `PYRALOG_BUG` names, separated by commas.
+fn chosen_bugs() -> Option<Vec<ClusterBug>> {
+    let named = |name: &str| {
+        let bug = BUGS.into_iter().find(|bug| format!("{bug:?}") == name);
+        bug.unwrap_or_else(|| panic!("PYRALOG_BUG names '{name}', which is none of {BUGS:?}"))
+    };
+    Some(std::env::var("PYRALOG_BUG").ok()?.split(',').map(named).collect())
+}
+
+struct RunOutcome {
+    seed: u64,
+    output: String,
+    /// The cause, if the run has failed.
+    failure: Option<String>,
+}
+
+fn run_child(seed: u64, bug: Option<ClusterBug>, processor: usize) -> RunOutcome {
+    let mut command = Command::new("sh");
+    command.args(["-c", &format!("ulimit -t {PROCESSOR_SECONDS_MAX}; exec \"$0\" \"$@\" 2>&1")]);
+    command.arg(std::env::current_exe().expect("this program has a path"));
+    command.args([MAIN_TEST, "--exact", "--nocapture", "--quiet"]).env_remove("PYRALOG_BUG");
+    command.env(CHILD_VARIABLE, processor.to_string()).env("PYRALOG_SEED", seed.to_string());
+    command.envs(bug.map(|bug| ("PYRALOG_BUG", format!("{bug:?}"))));
+    let ended = command.output().expect("a child process starts");
+    let output = String::from_utf8_lossy(&ended.stdout).into_owned();
+    let cause = output.lines().find_map(|line| line.strip_prefix(FAILURE_PREFIX));
+    let has_passed = ended.status.success() && output.contains(COUNT_PREFIX);
+    let cause = cause.map_or_else(|| format!("the run ended with {}", ended.status), str::to_owned);
+    RunOutcome { seed, failure: (!has_passed).then_some(cause), output }
+}
+
+/// Runs the seeds on all processors, in their order, until `handle` breaks.
+fn run_seeds(
+    seeds: Range<u64>,
+    bug: Option<ClusterBug>,
+    handle: impl FnMut(RunOutcome) -> ControlFlow<()> + Send,
+) {
+    // Tests that run at the same time begin with different processors.
+    static NEXT_PROCESSOR: AtomicUsize = AtomicUsize::new(0);
+    let (next, is_over, handle) =
+        (AtomicU64::new(seeds.start), AtomicBool::new(false), Mutex::new(handle));
+    let work = || {
+        let processor =
+            std::process::id() as usize + NEXT_PROCESSOR.fetch_add(1, Ordering::Relaxed);
+        while !is_over.load(Ordering::Relaxed) {
+            let seed = next.fetch_add(1, Ordering::Relaxed);
+            if seed >= seeds.end {
+                return;
+            }
+            let outcome = run_child(seed, bug, processor % 1_024);
+            is_over.fetch_or(handle.lock().unwrap()(outcome).is_break(), Ordering::Relaxed);
+        }
+    };
+    let processors = std::thread::available_parallelism().map_or(1, usize::from);
+    std::thread::scope(|scope| (0..processors).for_each(|_| _ = scope.spawn(work)));
+}
+
+#[test]
+fn whole_pyramids_keep_their_promises() {
+    let bug = chosen_bugs().map(|bugs| bugs[0]);
+    if let Some(processor) = number(CHILD_VARIABLE) {
+        bug.into_iter().for_each(ClusterBug::plant);
+        crate::run::run(seeds(1).start, processor as usize);
+    }
+    let seeds = seeds(if number("PYRALOG_FULL") == Some(1) { RUNS_FULL } else { RUNS });
+    let runs = seeds.end - seeds.start;
+    let (mut counts, mut failures) = (BTreeMap::<String, u64>::new(), Vec::new());
+    let lacking = |counts: &BTreeMap<String, u64>| {
+        let names = FAULT_COUNTS.into_iter().chain(EFFECT_COUNTS).filter(|_| runs >= RUNS);
+        names.filter(|name| counts.get(*name).is_none_or(|count| *count == 0)).collect::<Vec<_>>()
+    };
+    let mut finished = 0;
+    // By chance the first seeds may lack a rare fault. Then more of them run.
+    let spare = if runs >= RUNS { SPARE_RUNS } else { 0 };
+    run_seeds(seeds.start..seeds.end + spare, bug, |RunOutcome { seed, output, failure }| {
+        finished += 1;
+        if runs == 1 || failure.is_some() && failures.is_empty() {
+            println!("seed {seed}:\n{output}");
+        }
+        for line in output.lines().filter_map(|line| line.strip_prefix(COUNT_PREFIX)) {
+            let (count, name) = line.split_once(' ').expect("a count has a name");
+            *counts.entry(name.to_owned()).or_default() += count.parse::<u64>().expect("a number");
+        }
+        if let Some(cause) = failure {
+            println!("seed {seed} fails {cause}");
+            failures.push(seed);
+        }
+        match finished >= runs && (!failures.is_empty() || lacking(&counts).is_empty()) {
+            true => ControlFlow::Break(()),
+            false => ControlFlow::Continue(()),
+        }
+    });
+    println!(
+        "{} of {finished} seeds from {} on pass",
+        finished - failures.len() as u64,
+        seeds.start
+    );
+    counts.iter().for_each(|(name, count)| println!("{count:>12}  {name}"));
+    assert!(
+        failures.is_empty(),
+        "{failures:?} fail; repeat one with PYRALOG_SEED=<seed> PYRALOG_RUNS=1"
+    );
+    assert!(lacking(&counts).is_empty(), "the runs have no {:?}", lacking(&counts));
+}
+
+#[test]
+fn a_seed_repeats_its_run() {
+    let counts = |processor| {
+        let output = run_child(seeds(1).start, None, processor).output;
+        output
+            .lines()
+            .filter(|line| line.starts_with(COUNT_PREFIX))
+            .map(str::to_owned)
+            .collect::<Vec<_>>()
+    };
+    let first = counts(0);
+    assert!(!first.is_empty(), "the run has failed");
+    assert_eq!(first, counts(1));
+}
+
+/// A seed counts only if it passes without the bug.
+#[test]
+#[ignore = "it takes about ten minutes"]
+fn the_runs_find_the_planted_bugs() {
+    let (seeds, mut missed) = (seeds(RUNS_PER_BUG_MAX), Vec::new());
+    for bug in chosen_bugs().unwrap_or(BUGS.to_vec()) {
+        let mut found = BTreeMap::new();
+        run_seeds(seeds.clone(), Some(bug), |RunOutcome { seed, failure, .. }| {
+            let failure =
+                failure.filter(|_| run_child(seed, None, seed as usize % 1_024).failure.is_none());
+            found.extend(failure.map(|cause| (seed, cause)));
+            if found.is_empty() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        });
+        match found.first_key_value() {
+            Some((seed, cause)) => {
+                println!("{bug:?}: found by run {}, {cause}", seed - seeds.start + 1)
+            }
+            None => {
+                println!("{bug:?}: not found");
+                missed.push(bug);
+            }
+        }
+    }
+    assert!(missed.is_empty(), "the seeds {seeds:?} do not find {missed:?}");
+}

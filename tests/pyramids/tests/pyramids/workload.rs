@@ -1,0 +1,59 @@
+//! The clients of a run. Each checks every answer that it gets.
+
+mod actors;
+mod groups;
+pub mod kafka;
+mod producer;
+pub mod reads;
+
+pub use actors::{Account, ActorModel};
+pub use groups::GroupModel;
+pub use producer::produce;
+
+use crate::cluster::Cluster;
+use crate::world::NodeProcess;
+use std::rc::Rc;
+use std::sync::Arc;
+use tokio::task::spawn_local;
+
+/// Starts the clients other than the producers.
+pub fn start(cluster: &Rc<Cluster>) {
+    spawn_local(read_randomly(cluster.clone()));
+    if cluster.shape.has_groups {
+        spawn_local(groups::commit_offsets(cluster.clone()));
+    }
+    if cluster.shape.has_actors {
+        spawn_local(actors::deposit(cluster.clone()));
+    }
+}
+
+async fn read_randomly(cluster: Rc<Cluster>) {
+    while !cluster.is_ending.get() {
+        cluster.random.sleep(20..300).await;
+        if let Some(process) = cluster.any_process() {
+            start_read(&cluster, &process);
+        }
+    }
+}
+
+/// Starts a random read at this process, whether it leads or not.
+pub fn start_read(cluster: &Rc<Cluster>, process: &Arc<NodeProcess>) {
+    let (cluster, process) = (cluster.clone(), process.clone());
+    let Some(model) = cluster.random.pick(&cluster.partitions()) else { return };
+    spawn_local(async move {
+        let (random, shape) = (&cluster.random, cluster.shape);
+        let key = random.below(crate::model::KEYS);
+        // A read that gets an error proves nothing.
+        let _ = match random.below(16) {
+            0 if shape.has_sql => reads::query(&process, &model, key, random.chance(50)).await,
+            1..=3 if shape.has_groups => cluster.group.read(&cluster, &process).await,
+            4..=6 if shape.has_actors => cluster.actors.read(&process, key).await,
+            7..=8 => reads::list_offsets(&process, &model).await,
+            9..=11 => {
+                let from = random.below(model.acknowledged.get() as usize + 1) as u64;
+                reads::fetch(&process, &model, from).await.map(drop)
+            }
+            _ => reads::get(&process, &model, key).await,
+        };
+    });
+}

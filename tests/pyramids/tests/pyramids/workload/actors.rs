@@ -1,0 +1,79 @@
+//! Durable actors that count their deposits. Each deposit is repeated until it is acknowledged, and must
+//! count once.
+
+use super::reads::answered;
+use crate::cluster::Cluster;
+use crate::report::{count, require};
+use crate::world::NodeProcess;
+use pyralog_durable::{CommandEffects, DurableActor, DurableHandle};
+use pyralog_trees::NodeTree;
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::Duration;
+
+pub const ACCOUNTS: usize = 2;
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+pub struct Account;
+
+impl DurableActor for Account {
+    const KIND: &'static str = "account";
+    type State = u64;
+    type Command = u64;
+    type Event = u64;
+    type Reply = u64;
+
+    fn decide(balance: &u64, amount: u64, effects: &mut CommandEffects<u64>) -> u64 {
+        effects.event(amount);
+        balance + amount
+    }
+
+    fn apply(balance: &mut u64, amount: &u64) {
+        *balance += amount;
+    }
+}
+
+fn account(tree: NodeTree, number: usize) -> DurableHandle<Account> {
+    tree.durable.expect("a Pyramid").durable(&format!("a{number}"))
+}
+
+/// The acknowledged balances.
+#[derive(Default)]
+pub struct ActorModel([Cell<u64>; ACCOUNTS]);
+
+impl ActorModel {
+    pub fn deposits(&self) -> u64 {
+        self.0.iter().map(Cell::get).sum()
+    }
+
+    /// Reads the state of an account. Any number names one.
+    pub async fn read(&self, process: &NodeProcess, number: usize) -> Result<(), String> {
+        let number = number % ACCOUNTS;
+        let acknowledged = self.0[number].get();
+        let state = process.call(|tree| async move { account(tree, number).state(TIMEOUT).await });
+        let balance = answered(state.await)?;
+        let possible = acknowledged..=self.0[number].get() + 1;
+        require!(possible.contains(&balance), "account {number} has {balance}, not {possible:?}");
+        count("checked actor states");
+        Ok(())
+    }
+}
+
+pub async fn deposit(cluster: Rc<Cluster>) {
+    while !cluster.is_ending.get() {
+        cluster.random.sleep(20..300).await;
+        let Some(process) = cluster.any_process() else { continue };
+        let number = cluster.random.below(ACCOUNTS);
+        let expected = cluster.actors.0[number].get() + 1;
+        let reply = process.call(|tree| async move {
+            account(tree, number).call_once(&format!("deposit-{expected}"), 1, TIMEOUT).await
+        });
+        if let Ok(balance) = answered(reply.await) {
+            require!(
+                balance == expected,
+                "deposit {expected} to account {number} answers {balance}"
+            );
+            cluster.actors.0[number].set(expected);
+        }
+    }
+}

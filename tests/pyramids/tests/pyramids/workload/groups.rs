@@ -1,0 +1,62 @@
+//! A consumer group that commits increasing offsets.
+
+use super::kafka::{self, TopicPartition};
+use super::reads::kafka_error;
+use crate::cluster::Cluster;
+use crate::report::{count, require};
+use crate::world::{Node, NodeProcess};
+use pyralog_model::NodeNumber;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+const GROUP: &str = "readers";
+
+#[derive(Default)]
+pub struct GroupModel {
+    /// The last offset whose commit was acknowledged. Offsets begin with 1.
+    pub acknowledged: Cell<i64>,
+    sent: Cell<i64>,
+    /// Commits without an acknowledgement. Each may still replace a later one.
+    undecided: RefCell<BTreeSet<i64>>,
+}
+
+impl GroupModel {
+    pub async fn read(&self, cluster: &Cluster, process: &NodeProcess) -> Result<(), String> {
+        let (acknowledged, model) = (self.acknowledged.get(), &cluster.partitions()[0]);
+        let offset = kafka::fetch_offset(process, GROUP, TopicPartition(&model.log, 0)).await;
+        let offset = offset.map_err(kafka_error)?.max(0);
+        let is_possible = (acknowledged..=self.sent.get()).contains(&offset)
+            || self.undecided.borrow().contains(&offset);
+        require!(is_possible, "the group has offset {offset}, but {acknowledged} was committed");
+        count("checked group offsets");
+        Ok(())
+    }
+
+    pub async fn coordinator(&self, cluster: &Cluster) -> Option<Rc<Node>> {
+        let number = kafka::find_coordinator(&*cluster.free_process()?, GROUP).await.ok()?;
+        cluster.pyramid(NodeNumber(number))
+    }
+}
+
+pub async fn commit_offsets(cluster: Rc<Cluster>) {
+    let (group, mut coordinator) = (&cluster.group, None);
+    while !cluster.is_ending.get() {
+        cluster.random.sleep(50..500).await;
+        let Some(model) = cluster.partitions().first().cloned() else { continue };
+        if coordinator.is_none() {
+            coordinator = group.coordinator(&cluster).await;
+        }
+        let Some(node) = coordinator.take() else { continue };
+        let Some(process) = node.process() else { continue };
+        let offset = group.sent.get() + 1;
+        group.sent.set(offset);
+        match kafka::commit_offset(&process, GROUP, TopicPartition(&model.log, 0), offset).await {
+            Ok(()) => {
+                group.acknowledged.set(offset);
+                coordinator = Some(node);
+            }
+            Err(_) => _ = group.undecided.borrow_mut().insert(offset),
+        }
+    }
+}

@@ -1,0 +1,148 @@
+//! The reads of a partition. Each fails the run if its answer is wrong, and returns an error if it gets
+//! no answer.
+
+use super::kafka::{self, TopicPartition};
+use crate::model::{PartitionModel, StoredRecord, decode_batches, key_name};
+use crate::report::{count, fail, require};
+use crate::world::NodeProcess;
+use bytes::Bytes;
+use pyralog_model::ApiError;
+use pyralog_partition::FindKey;
+use pyralog_query::{CollectedRows, RunOptions, SqlScalar};
+use std::time::Duration;
+
+pub fn kafka_error(code: i16) -> String {
+    format!("Kafka's error {code}")
+}
+
+/// The result of a call in a process.
+pub fn answered<T>(answer: Option<Result<T, ApiError>>) -> Result<T, String> {
+    answer.ok_or("no answer")?.map_err(|error| error.to_string())
+}
+
+fn partition(model: &PartitionModel) -> TopicPartition<'_> {
+    TopicPartition(&model.log, model.id.partition.0)
+}
+
+/// Returns the records from an offset on, and the offset after them. All earlier records must be
+/// acknowledged.
+pub async fn fetch(
+    process: &NodeProcess,
+    model: &PartitionModel,
+    from: u64,
+) -> Result<(Vec<StoredRecord>, u64), String> {
+    let batches = kafka::fetch(process, partition(model), from).await.map_err(|code| {
+        let is_wrong = code == kafka::OFFSET_OUT_OF_RANGE && !model.may_have_expired(from);
+        require!(!is_wrong, "offset {from} of {model} is out of range");
+        kafka_error(code)
+    })?;
+    let (mut records, end) = decode_batches(batches);
+    let end = end.unwrap_or(from);
+    model.check_range("a fetch", from, end, &records);
+    count("checked fetches");
+    records.retain(|record| record.offset >= from);
+    Ok((records, end))
+}
+
+/// Fetches an offset that no record has.
+pub async fn fetch_beyond_end(process: &NodeProcess, model: &PartitionModel) -> Result<(), String> {
+    match kafka::fetch(process, partition(model), model.sent() + 1_000_000).await {
+        Err(kafka::OFFSET_OUT_OF_RANGE) => Ok(()),
+        other => Err(format!("a fetch beyond the end gets {other:?}")),
+    }
+}
+
+pub async fn list_offsets(process: &NodeProcess, model: &PartitionModel) -> Result<(), String> {
+    let (acknowledged, known_start) = (model.acknowledged.get(), model.log_start.get());
+    let end = kafka::list_offset(process, partition(model), kafka::LATEST).await;
+    model.check_end("the latest offset", acknowledged, end.map_err(kafka_error)?);
+    let start = kafka::list_offset(process, partition(model), kafka::EARLIEST).await;
+    let start = start.map_err(kafka_error)?;
+    model.check_log_start("the list of offsets", start);
+    require!(
+        start >= known_start,
+        "the first offset of {model} went from {known_start} to {start}"
+    );
+    model.log_start.set(start.max(model.log_start.get()));
+    count("checked lists of offsets");
+    Ok(())
+}
+
+pub async fn get(process: &NodeProcess, model: &PartitionModel, key: usize) -> Result<(), String> {
+    let (acknowledged, log, key) = (model.acknowledged.get(), model.log.clone(), key_name(key));
+    let find = FindKey {
+        key: key.clone(),
+        partition: Some(model.id.partition.0),
+        before: None,
+        records_max: 1,
+        timeout: Duration::from_secs(2),
+    };
+    let found = process.ask(|shen| async move {
+        let log = shen.log(&log).ok_or_else(|| ApiError::unavailable("the log"))?;
+        shen.find_key(&log, &find).await
+    });
+    let found = answered(found.await)?.into_iter().next().map(StoredRecord::from);
+    model.check_lookup("get", &key, acknowledged, found.as_ref());
+    count("checked lookups");
+    Ok(())
+}
+
+/// Runs a query for the newest record of a key, or one for the extent of the partition.
+pub async fn query(
+    process: &NodeProcess,
+    model: &PartitionModel,
+    key: usize,
+    is_lookup: bool,
+) -> Result<(), String> {
+    let (acknowledged, log, number) = (model.acknowledged.get(), &model.log, model.id.partition.0);
+    if is_lookup {
+        let condition = format!("_partition = {number} AND _key = 'k{key}'");
+        let sql = format!(
+            "SELECT _offset, _value FROM {log} WHERE {condition} ORDER BY _offset DESC LIMIT 1"
+        );
+        let found = run_sql(process, sql).await?.pop().map(|row| StoredRecord {
+            offset: integer(&row[0]).expect("a record has an offset"),
+            key: Some(key_name(key)),
+            value: bytes(&row[1]),
+        });
+        model.check_lookup("SQL by key", &key_name(key), acknowledged, found.as_ref());
+    } else if model.kind.keeps_all() {
+        let sql = format!("SELECT count(*) FROM {log} WHERE _partition = {number}");
+        model.check_end("count(*)", acknowledged, count_rows(process, sql).await?);
+    } else {
+        return Ok(());
+    }
+    count("checked queries");
+    Ok(())
+}
+
+pub async fn count_rows(process: &NodeProcess, sql: String) -> Result<u64, String> {
+    Ok(integer(&run_sql(process, sql).await?[0][0]).expect("a count is not null"))
+}
+
+async fn run_sql(
+    process: &NodeProcess,
+    sql: String,
+) -> Result<Vec<Vec<SqlScalar<'static>>>, String> {
+    let rows = process.call(|tree| async move {
+        let result = tree.queries.expect("a Pyramid").run(&sql, RunOptions::default()).await?;
+        Ok(CollectedRows::collect(result, usize::MAX, usize::MAX).await?.rows)
+    });
+    answered(rows.await)
+}
+
+fn integer(value: &SqlScalar<'_>) -> Option<u64> {
+    match value {
+        SqlScalar::Integer(number) => Some(*number as u64),
+        _ => None,
+    }
+}
+
+fn bytes(value: &SqlScalar<'_>) -> Option<Bytes> {
+    match value {
+        SqlScalar::Bytes(bytes) => Some(Bytes::copy_from_slice(bytes)),
+        SqlScalar::Text(text) => Some(Bytes::copy_from_slice(text.as_bytes())),
+        SqlScalar::Null => None,
+        other => fail(format_args!("SQL returns {other:?} as a value")),
+    }
+}

@@ -1,0 +1,261 @@
+//! One process of a node: its threads, its runtime and its supervision tree. It starts, joins and stops
+//! in the same steps as `bin/pyralog`.
+
+use super::NodeDisk;
+use super::node::NodeFile;
+use super::settings::{DATA_DIRECTORY, SEGMENT_BYTES, client_listener, node_arguments};
+use crate::report::{self, fail};
+use crate::workload::Account;
+use pyralog_cluster::SimulatedNetwork;
+use pyralog_counter::slots::BufferedSource;
+use pyralog_disk::DiskHealth;
+use pyralog_model::{ErrorCode, StartToken};
+use pyralog_partition::{Shen, StoreHandle, mark_restored};
+use pyralog_pharaoh::NodeStart;
+use pyralog_scheduler::SimProcess;
+use pyralog_trees::{NodeInternals, NodeTree, start_node_with};
+use std::net::{SocketAddr, TcpListener};
+use std::path::Path;
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+use tokio::net::TcpStream;
+use tokio::runtime::{Builder, Handle};
+use tokio::sync::{Notify, watch};
+use tokio::time::{sleep, timeout};
+
+/// A node that was accepted before serves its data if no Obelisk has answered in this time.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
+const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(2);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
+/// Clients wait this long for an answer.
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(3);
+
+pub struct ProcessStart {
+    pub name: String,
+    pub host: usize,
+    pub seed: u64,
+    pub disk: NodeDisk,
+    pub network: Arc<dyn SimulatedNetwork>,
+    pub file: Arc<Mutex<NodeFile>>,
+    pub earlier_tokens: Vec<StartToken>,
+    pub token: StartToken,
+    pub hosts_actors: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ProcessPhase {
+    Starting,
+    /// The node answers clients.
+    Joined,
+    Ready,
+    Ended,
+}
+
+pub struct NodeProcess {
+    pub threads: OnceLock<SimProcess>,
+    pub kafka_address: SocketAddr,
+    /// Kafka connections that no client uses now.
+    pub idle_connections: Mutex<Vec<TcpStream>>,
+    phase: watch::Sender<ProcessPhase>,
+    stop_request: Notify,
+    running: OnceLock<(Handle, NodeTree)>,
+    store: watch::Sender<Option<StoreHandle>>,
+}
+
+impl NodeProcess {
+    pub fn start(start: ProcessStart) -> Arc<NodeProcess> {
+        let (kafka, name) = (client_listener(), start.name.clone());
+        let process = Arc::new(NodeProcess {
+            threads: OnceLock::new(),
+            kafka_address: kafka.local_addr().expect("it is bound"),
+            idle_connections: Mutex::default(),
+            phase: watch::Sender::new(ProcessPhase::Starting),
+            stop_request: Notify::new(),
+            running: OnceLock::new(),
+            store: watch::Sender::new(None),
+        });
+        let own = process.clone();
+        let threads = SimProcess::spawn(move || {
+            let mut runtime = Builder::new_multi_thread();
+            let runtime = runtime.worker_threads(1).thread_stack_size(8 << 20).enable_all().build();
+            runtime.expect("a runtime").block_on(Box::pin(own.run(start, kafka)));
+        });
+        report::name_process(threads, &name);
+        process.threads.get_or_init(|| threads);
+        process
+    }
+
+    pub fn phase(&self) -> ProcessPhase {
+        *self.phase.borrow()
+    }
+
+    /// Waits for this phase or a later one.
+    pub async fn reached(&self, phase: ProcessPhase) {
+        let _ = self.phase.subscribe().wait_for(|current| *current >= phase).await;
+    }
+
+    pub fn request_stop(&self) {
+        self.stop_request.notify_one();
+    }
+
+    /// Ends the threads, wherever they are.
+    pub fn kill(&self) {
+        self.threads.get().expect("it has started").kill();
+        self.idle_connections.lock().unwrap().clear();
+        self.advance(ProcessPhase::Ended);
+        self.count_compactions();
+    }
+
+    pub fn count_compactions(&self) {
+        let gauges = self.running.get().and_then(|(_, tree)| tree.gauges.as_ref());
+        let cleanup = gauges.map(|gauges| gauges.snapshot().cleanup);
+        report::add("compactions", cleanup.as_ref().map_or(0, |cleanup| cleanup.compactions));
+        report::add("expired offsets", cleanup.map_or(0, |cleanup| cleanup.expired_offsets));
+    }
+
+    pub fn store(&self) -> Option<StoreHandle> {
+        self.store.borrow().clone()
+    }
+
+    /// Runs a request in this process. `None` if it gives no answer in time.
+    pub async fn call<T, F>(&self, request: impl FnOnce(NodeTree) -> F) -> Option<T>
+    where
+        T: Send + 'static,
+        F: Future<Output = T> + Send + 'static,
+    {
+        let (runtime, tree) =
+            self.running.get().filter(|_| self.phase() >= ProcessPhase::Joined)?;
+        let mut task = runtime.spawn(request(tree.clone()));
+        let answer = self.while_running(&mut task).await;
+        task.abort();
+        answer?.ok()
+    }
+
+    /// Like `call`, with the façade for the partitions of all nodes.
+    pub async fn ask<T, F>(&self, request: impl FnOnce(Shen) -> F + Send + 'static) -> Option<T>
+    where
+        T: Send + 'static,
+        F: Future<Output = T> + Send + 'static,
+    {
+        self.call(
+            |tree| async move { request(tree.shen.expect("a Pyramid").for_all_nodes()).await },
+        )
+        .await
+    }
+
+    /// Waits for an answer of this process, as long as a client would.
+    pub async fn while_running<T>(&self, answer: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            answer = timeout(CLIENT_TIMEOUT, answer) => answer.ok(),
+            () = self.reached(ProcessPhase::Ended) => None,
+        }
+    }
+
+    fn advance(&self, phase: ProcessPhase) {
+        self.phase.send_modify(|current| *current = phase.max(*current));
+    }
+
+    /// Never returns: the fixture kills the threads after a clean stop, too.
+    async fn run(&self, start: ProcessStart, kafka: TcpListener) {
+        let name = &start.name;
+        if start.file.lock().unwrap().is_restored {
+            let groups = Path::new(DATA_DIRECTORY).join("pyramid/groups.redb");
+            mark_restored(&start.disk, &groups).expect("the disk works");
+        }
+        let arguments = node_arguments(&start, kafka);
+        let registration = arguments.registration.clone();
+        let internals = NodeInternals {
+            slots: Arc::new(BufferedSource),
+            actors_segment_bytes: SEGMENT_BYTES,
+            opened_store: Some(self.store.clone()),
+        };
+        let tree = start_node_with(arguments, internals).await;
+        let tree = tree.unwrap_or_else(|error| fail(format_args!("{name} cannot start: {error}")));
+        self.running.get_or_init(|| (Handle::current(), tree.clone()));
+        let mut health = tree.health.watch();
+        let serving = async {
+            let joining = join_or_serve_alone(&tree, &start, registration);
+            tokio::join!(joining, self.serve(&tree), host_actors(&tree, &start));
+            std::future::pending().await
+        };
+        tokio::select! {
+            () = serving => {}
+            () = self.stop_request.notified() => {}
+            health = health.wait_for(|health| *health != DiskHealth::Good) => {
+                fail(format_args!("the store of {name} failed: {:?}", *health.unwrap()))
+            }
+            outcome = tree.tree.outcome() => fail(format_args!("{name} ended: {outcome:?}")),
+        }
+        let _ = timeout(SHUTDOWN_TIMEOUT, stop(&tree)).await;
+        self.advance(ProcessPhase::Ended);
+        std::future::pending().await
+    }
+
+    async fn serve(&self, tree: &NodeTree) {
+        if let Some(shen) = &tree.shen {
+            shen.wait_until_joined().await;
+            self.advance(ProcessPhase::Joined);
+            shen.wait_until_all_served().await;
+        }
+        self.advance(ProcessPhase::Ready);
+    }
+}
+
+async fn join_or_serve_alone(tree: &NodeTree, start: &ProcessStart, registration: NodeStart) {
+    let serve_alone = async {
+        sleep(ANSWER_TIMEOUT).await;
+        let file = start.file.lock().unwrap().clone();
+        if file.number.is_some() && !file.is_restored {
+            tree.pharaoh.hub().allow_serving();
+        }
+        std::future::pending().await
+    };
+    tokio::select! {
+        () = join(tree, start, registration) => {}
+        () = serve_alone => {}
+    }
+}
+
+async fn join(tree: &NodeTree, start: &ProcessStart, mut registration: NodeStart) {
+    loop {
+        let refusal = match tree.pharaoh.join(registration.clone()).await {
+            Ok(membership) => return start.file.lock().unwrap().accept(&membership, start.token),
+            Err(refusal) => refusal,
+        };
+        if refusal.code != ErrorCode::NodeCopied || !start.file.lock().unwrap().is_restored {
+            fail(format_args!("the cluster rejected {}: {refusal}", start.name));
+        }
+        let mut directory = tree.pharaoh.hub().watch();
+        registration.presented = loop {
+            let token = directory
+                .borrow_and_update()
+                .node_of_store(registration.store)
+                .and_then(|node| node.token);
+            match token.filter(|token| !registration.presented.contains(token)) {
+                Some(newer) => break vec![newer],
+                None => _ = directory.changed().await,
+            }
+        };
+    }
+}
+
+async fn host_actors(tree: &NodeTree, start: &ProcessStart) {
+    let (Some(shen), Some(durable), true) = (&tree.shen, &tree.durable, start.hosts_actors) else {
+        return;
+    };
+    shen.wait_until_joined().await;
+    // Hosting creates `__actors`. With fewer Pyramids it would begin with one replica.
+    let _ = shen.watch_directory().wait_for(|directory| directory.pyramids().count() >= 3).await;
+    while durable.host::<Account>().await.is_err() {
+        sleep(Duration::from_millis(200)).await;
+    }
+}
+
+async fn stop(tree: &NodeTree) {
+    tree.messaging.drain(DRAIN_TIMEOUT).await;
+    if let Some(shen) = &tree.shen {
+        shen.hand_over(HAND_OVER_TIMEOUT).await;
+    }
+    let _ = tree.tree.shutdown(SHUTDOWN_TIMEOUT).await;
+}
