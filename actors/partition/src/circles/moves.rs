@@ -163,12 +163,10 @@ impl MovesTask {
         let (id, generation) = (partition.id, partition.generation + 1);
         if row.left.is_some() {
             let eligible = row.chain.iter().map(|member| member.store).collect();
-            let enter = TableCommand::Enter {
-                partition: id,
-                generation,
-                epoch: row.next_epoch(),
-                eligible,
-            };
+            // No epoch may be lower than its placement generation, and the cancelled one had no epoch.
+            let lowest = LeaderEpoch(u32::try_from(generation).unwrap_or(u32::MAX));
+            let epoch = row.next_epoch().max(lowest);
+            let enter = TableCommand::Enter { partition: id, generation, epoch, eligible };
             steps.between += 1;
             steps.enter.push((Arc::clone(&self.circle), enter));
         } else if row.generation < generation {
