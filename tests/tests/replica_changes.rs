@@ -55,13 +55,13 @@ fn wait_for_copies(kafka: SocketAddr, http: SocketAddr, wanted: usize) {
 }
 
 /// Producers that write while the copies change.
-struct Load {
+pub(crate) struct Load {
     producers: IdempotentLoad,
     changes: Vec<(String, Instant, Instant)>,
 }
 
 impl Load {
-    fn start(cluster: &PyramidProcesses) -> Load {
+    pub(crate) fn start(cluster: &PyramidProcesses) -> Load {
         let brokers: Vec<SocketAddr> = (0..PYRAMIDS).map(|at| cluster.kafka(at)).collect();
         let producers = IdempotentLoad::start_in_cluster(&brokers, LOG, PARTITIONS, 5, PAUSE);
         assert!(wait::holds(EVENTUALLY, || producers.acknowledged() > 100));
@@ -75,7 +75,7 @@ impl Load {
     }
 
     /// Checks that every record is there once and in order, and that writes never paused for long.
-    fn stop(self, kafka: SocketAddr) {
+    pub(crate) fn stop(self, kafka: SocketAddr) {
         let now = Instant::now();
         let goes_on = wait::holds(EVENTUALLY, || self.producers.has_written_since(now));
         assert!(

@@ -8,7 +8,7 @@ pub(super) use feature_level::{MinimumOrigin, apply_on_trial};
 
 use super::placement::{Copies, copies_of_new_log};
 use super::settings::check_min_in_sync;
-use super::{CreateLog, Shen, internal};
+use super::{CreateLog, ReplicaState, Shen, internal};
 use crate::log_metadata::LogMetadata;
 use other_pyramids::AwaitedChange;
 use pyralog_directory::{Directory, DirectoryCommand};
@@ -281,11 +281,14 @@ impl Shen {
             let all = self.replicas(Some(log)).await?;
             let served = all.iter().filter(|partition| partition.leader().is_some()).count();
             let replicas = all.iter().flat_map(|partition| &partition.replicas);
-            let steps = served + replicas.filter(|replica| replica.end.is_some()).count();
+            let steps_of = |replica: &ReplicaState| {
+                usize::from(replica.end.is_some()) + usize::from(replica.in_sync)
+            };
+            let steps = served + replicas.map(steps_of).sum::<usize>();
             if steps <= steps_before {
                 let message = format!(
-                    "the change is made, but not all partitions are served yet: {served} of \
-                     {partitions} have a leader, and the nodes make no progress; see `pyralog status`"
+                    "the change is made, and {served} of {partitions} partitions have a leader, but \
+                     some copies make no progress; see `pyralog status`"
                 );
                 return Err(ApiError::new(ErrorCode::Timeout, message));
             }
