@@ -24,6 +24,10 @@ use std::time::Duration;
 const CREATION_TIMEOUT: Duration = Duration::from_secs(5);
 /// The additional time for each partition: a slow disk needs it to create a directory.
 const PARTITION_CREATION_TIMEOUT: Duration = Duration::from_millis(2);
+/// Nodes that create this many partitions may be too busy to report their progress in time.
+const MANY_PARTITIONS: u32 = 100;
+/// The creation of that many partitions fails after this number of waits in a row without progress.
+const STALLS_MAX: u32 = 3;
 /// How long this node's copy of the directory may take to follow a change.
 const DIRECTORY_COPY_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a change waits for the copies of other Pyramids. They follow in any case.
@@ -270,7 +274,8 @@ impl Shen {
     async fn await_serving(&self, log: LogNumber, partitions: u32) -> Result<(), ApiError> {
         let timeout = CREATION_TIMEOUT + PARTITION_CREATION_TIMEOUT * partitions;
         let change = AwaitedChange { index: self.hub.directory().last_index(), log };
-        let mut steps_before = 0;
+        let stalls_max = if partitions < MANY_PARTITIONS { 1 } else { STALLS_MAX };
+        let (mut steps_before, mut stalls) = (0, 0);
         loop {
             let here = tokio::time::timeout(timeout, self.wait_until_log_served(log));
             let (here, elsewhere) =
@@ -285,14 +290,15 @@ impl Shen {
                 usize::from(replica.end.is_some()) + usize::from(replica.in_sync)
             };
             let steps = served + replicas.map(steps_of).sum::<usize>();
-            if steps <= steps_before {
+            stalls = if steps > steps_before { 0 } else { stalls + 1 };
+            if stalls == stalls_max {
                 let message = format!(
                     "the change is made, and {served} of {partitions} partitions have a leader, but \
                      some copies make no progress; see `pyralog status`"
                 );
                 return Err(ApiError::new(ErrorCode::Timeout, message));
             }
-            steps_before = steps;
+            steps_before = steps.max(steps_before);
         }
     }
 

@@ -7,10 +7,10 @@ use pyralog_console::api::ClusterResponse;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// The pause between two questions. An answer about 10,000 partitions takes a node 0.3 s.
+/// The shortest pause between two questions. An answer about 10,000 partitions takes a node 0.3 s.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// The server gives up sooner, so this applies only if it does not answer.
-const STALL_TIMEOUT: Duration = Duration::from_secs(90);
+const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 /// Fewer partitions are served within moments, and need no progress lines.
 const SHOWN_PARTITIONS_MIN: usize = 100;
 
@@ -30,9 +30,13 @@ pub async fn with_progress<T>(
 /// Returns when there has been no progress for too long.
 async fn show_progress(client: &ApiClient, log: &str) -> Failure {
     let (mut steps_before, mut progress_at) = (0, Instant::now());
+    let mut pause = POLL_INTERVAL;
     while progress_at.elapsed() < STALL_TIMEOUT {
-        sleep(POLL_INTERVAL).await;
+        sleep(pause).await;
+        let asked_at = Instant::now();
         let cluster = client.get::<ClusterResponse>("/v1/cluster").await;
+        // A busy node needs its time for the partitions.
+        pause = (asked_at.elapsed() * 4).clamp(POLL_INTERVAL, POLL_INTERVAL * 5);
         let mut partitions = cluster.ok().and_then(|all| all.partitions).unwrap_or_default();
         partitions.retain(|partition| partition.log == log);
         let served = partitions.iter().filter(|partition| partition.leader.is_some()).count();
