@@ -171,7 +171,7 @@ impl Circles {
     pub(crate) async fn circle_child(&self, stores: &[StoreId]) -> Result<ChildSpec, RaftLogError> {
         let logs = self.0.logs.get_or_try_init(|| self.open_logs()).await?.clone();
         let mut circles = self.0.circles.write().unwrap_or_else(PoisonError::into_inner);
-        let new = || Arc::new(Circle::new(stores, self.0.store, self.0.links.clone()));
+        let new = || Arc::new(Circle::new(stores, self.0.store, self.0.links.clone(), self.now()));
         let circle = Arc::clone(circles.entry(CircleNumber::of(stores)).or_insert_with(new));
         Ok(self.child_of(circle, logs))
     }
@@ -544,7 +544,9 @@ impl Circles {
             return (kind == CallKind::Lease).then(|| leases::REFUSED.to_vec());
         };
         match kind {
-            CallKind::Lease => self.grant_lease(&circle).or_else(|| Some(leases::REFUSED.to_vec())),
+            CallKind::Lease => {
+                self.grant_lease(&circle, body).or_else(|| Some(leases::REFUSED.to_vec()))
+            }
             CallKind::Raft if self.disk_hang().is_some() => None,
             CallKind::Raft => Some(circle.group.receive(body.to_vec()).await),
             CallKind::Propose => Some(circle.receive_proposal(body).await),

@@ -61,6 +61,16 @@ pub enum ControllerEvent {
     LearnerIsNear(StoreId, PartitionId),
     /// A member reports that its neighbour has accepted no records for the time limit.
     NeighbourStuck(StoreId, PartitionId, LeaderEpoch),
+    /// A store has granted no read lease to another one after this time. It must be recorded anew
+    /// with each version of the table, and is known only for the store of the controller.
+    LastLease {
+        /// The store that has granted it.
+        grantor: StoreId,
+        /// The store that holds it.
+        holder: StoreId,
+        /// When it was granted.
+        at: MonotonicTime,
+    },
     /// A member asks for an epoch without itself. It may join again as soon as it offers to.
     MemberLeaves(StoreId, PartitionId, LeaderEpoch),
 }
@@ -97,6 +107,8 @@ pub struct Controller {
     timeout: Duration,
     /// How long a head may serve reads after a member has last confirmed its epoch.
     read_lease: Duration,
+    /// The grantor and the time of the last known lease of each store.
+    last_leases: BTreeMap<StoreId, (StoreId, MonotonicTime)>,
     /// When each store last reported a partition for the first time in its epoch.
     reported_at: BTreeMap<StoreId, MonotonicTime>,
     /// Stores with such a report since the last decision.
@@ -154,6 +166,7 @@ impl Controller {
         Controller {
             timeout,
             read_lease: Duration::ZERO,
+            last_leases: BTreeMap::new(),
             reported_at: BTreeMap::new(),
             reporting: BTreeSet::new(),
             lost: BTreeSet::new(),
@@ -221,6 +234,9 @@ impl Controller {
             ControllerEvent::NeighbourStuck(store, partition, epoch) => {
                 self.stuck.insert(partition, (store, epoch));
                 self.leaving.remove(&partition);
+            }
+            ControllerEvent::LastLease { grantor, holder, at } => {
+                self.last_leases.insert(holder, (grantor, at));
             }
             ControllerEvent::MemberLeaves(store, partition, epoch) => {
                 self.stuck.insert(partition, (store, epoch));

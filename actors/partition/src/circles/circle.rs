@@ -39,7 +39,12 @@ pub(super) struct Circle {
 }
 
 impl Circle {
-    pub(super) fn new(stores: &[StoreId], store: StoreId, links: StoreLinks) -> Circle {
+    pub(super) fn new(
+        stores: &[StoreId],
+        store: StoreId,
+        links: StoreLinks,
+        now: MonotonicTime,
+    ) -> Circle {
         let mut stores = stores.to_vec();
         stores.sort_unstable();
         let number = CircleNumber::of(&stores);
@@ -47,7 +52,7 @@ impl Circle {
         let members = stores.iter().copied().map(member).collect();
         Circle {
             number,
-            leases: CircleLeases::new(&stores),
+            leases: CircleLeases::new(&stores, now),
             has_lost_votes: OnceLock::new(),
             restored_together_at: OnceLock::new(),
             stores,

@@ -205,6 +205,7 @@ impl ControllerTask {
         let mut effects = Vec::new();
         self.circle.table.read(|table| {
             let placement = |partition| partition_placement(directory, partition);
+            self.circle.last_leases().for_each(|lease| active.controller.record(lease));
             active.controller.decide(now, table, placement, &mut effects);
         });
         self.active = Some(active);

@@ -6,8 +6,8 @@
 //!
 //! When the leader has applied these versions and still leads, no member had stopped the epoch at
 //! time t. A later epoch needs the report of a member that has stopped. If the leader itself does not
-//! report, the controller waits for the time of a lease after the first report. So no other leader
-//! acknowledges anything before t plus this time.
+//! report, the controller waits for the time of a lease after the first report, or after the last
+//! grant of its own store. So no other leader acknowledges anything before t plus this time.
 //!
 //! One lease covers all partitions of a circle. It is renewed in the background while there are
 //! reads, and costs nothing otherwise.
@@ -17,6 +17,7 @@ use super::{Circle, Circles};
 use futures::future::try_join_all;
 use pyralog_env::MonotonicTime;
 use pyralog_model::{LeaderEpoch, PartitionId, StoreId};
+use pyralog_ouroboros::ControllerEvent;
 use ractor::ActorProcessingErr;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -38,6 +39,8 @@ pub(super) const REFUSED: &[u8] = &[0];
 pub(super) struct CircleLeases {
     /// For each other store: reads that begin before this time need no further answer of it.
     valid_until: BTreeMap<StoreId, AtomicU64>,
+    /// For each other store: when this one last granted it a lease.
+    granted_at: BTreeMap<StoreId, AtomicU64>,
     /// The leases are renewed until this time.
     wanted_until: watch::Sender<MonotonicTime>,
     /// Partitions for which this store acts by the table of a later circle.
@@ -45,9 +48,12 @@ pub(super) struct CircleLeases {
 }
 
 impl CircleLeases {
-    pub(super) fn new(stores: &[StoreId]) -> CircleLeases {
+    /// An earlier process of this node may have granted leases until `now`.
+    pub(super) fn new(stores: &[StoreId], now: MonotonicTime) -> CircleLeases {
+        let times = |time| stores.iter().map(|store| (*store, AtomicU64::new(time))).collect();
         CircleLeases {
-            valid_until: stores.iter().map(|store| (*store, AtomicU64::new(0))).collect(),
+            valid_until: times(0),
+            granted_at: times(now.0),
             wanted_until: watch::Sender::default(),
             moved_on: Mutex::default(),
         }
@@ -66,6 +72,17 @@ impl CircleLeases {
         if *self.wanted_until.borrow() < now + RENEWAL_TIME / 2 {
             self.wanted_until.send_replace(now + RENEWAL_TIME);
         }
+    }
+}
+
+impl Circle {
+    /// The last leases that this store has granted. Call it while the table is locked, so that it has
+    /// all grants with an earlier version.
+    pub(super) fn last_leases(&self) -> impl Iterator<Item = ControllerEvent> {
+        self.others().map(|holder| {
+            let at = MonotonicTime(self.leases.granted_at[&holder].load(Ordering::Acquire));
+            ControllerEvent::LastLease { grantor: self.store, holder, at }
+        })
     }
 }
 
@@ -121,7 +138,7 @@ impl Circles {
 
     /// Succeeds when this store's table is as new as that of the other store.
     async fn request_lease(&self, circle: &Circle, store: StoreId) -> Option<()> {
-        let call = (CallKind::Lease, &[][..]);
+        let call = (CallKind::Lease, &circle.store.0.to_le_bytes()[..]);
         let answer = self.0.links.call(store, circle.number, call, ANSWER_TIMEOUT).await.ok()?;
         if answer.is_empty() {
             // An earlier release knows no leases. Reads go on as they did there.
@@ -135,12 +152,15 @@ impl Circles {
 
     /// The version of this store's table. `None` if the store may have stopped an epoch that the table
     /// does not show as stopped: before it restarted, or in another circle.
-    pub(super) fn grant_lease(&self, circle: &Circle) -> Option<Vec<u8>> {
+    pub(super) fn grant_lease(&self, circle: &Circle, holder: &[u8]) -> Option<Vec<u8>> {
+        let holder = StoreId(u128::from_le_bytes(holder.try_into().ok()?));
+        let granted_at = circle.leases.granted_at.get(&holder)?;
         let boot = self.boot();
         let mut moved_on = circle.leases.moved_on.lock().unwrap_or_else(PoisonError::into_inner);
         circle.table.read(|table| {
             moved_on.retain(|id| table.row(*id).is_some_and(|row| row.left.is_none()));
             let is_current = table.has_booted(self.0.store, boot) && moved_on.is_empty();
+            granted_at.fetch_max(self.now().0, Ordering::AcqRel);
             is_current.then(|| table.version().to_le_bytes().to_vec())
         })
     }

@@ -199,11 +199,16 @@ impl Controller {
         row: &PartitionRow,
     ) -> bool {
         let Some(preparation) = self.preparations.get(&partition) else { return false };
+        let has_expired = |at: MonotonicTime| now.since(at) >= self.read_lease;
+        let has_no_lease = |head: StoreId| {
+            let last = self.last_leases.get(&head).filter(|(grantor, _)| row.is_eligible(*grantor));
+            preparation.sealed.contains_key(&head) || last.is_some_and(|(_, at)| has_expired(*at))
+        };
         let has_stopped = match row.has_just_entered() {
             true => row.generation == 1,
-            false => row.head().is_some_and(|head| preparation.sealed.contains_key(&head)),
+            false => row.head().is_some_and(has_no_lease),
         };
-        !has_stopped && preparation.answered_at.is_some_and(|at| now.since(at) < self.read_lease)
+        !has_stopped && !preparation.answered_at.is_some_and(has_expired)
     }
 
     /// The head of the last epoch, if it has asked to leave and can still be reached.

@@ -82,3 +82,18 @@ fn a_member_that_has_left_by_its_own_wish_can_join_at_once() {
     fixture.decide();
     fixture.check_chain(None);
 }
+
+#[test]
+fn a_lease_ends_with_the_last_grant_of_any_member() {
+    for (grantor, expect) in [(2, Some(&[2, 3][..])), (4, None)] {
+        let mut fixture = sealed_by(ControllerEvent::StoreLost(StoreId(1)));
+        let (grantor, holder, at) = (StoreId(grantor), StoreId(1), fixture.now);
+        fixture.controller.record(ControllerEvent::LastLease { grantor, holder, at });
+        fixture.wait(LEASE / 2);
+        (2..=3).for_each(|store| fixture.sealed(store, PARTITION, 1, 5));
+        fixture.decide();
+        fixture.check_chain(None);
+        fixture.wait(LEASE / 2);
+        fixture.check_chain(expect);
+    }
+}
