@@ -5,6 +5,7 @@ mod reads;
 mod restores;
 mod storage;
 
+use pyralog_tests::binary::{self, FinishedCommand};
 use pyralog_tests::pyramids::{PYRAMIDS, PyramidProcesses};
 use pyralog_tests::replicated_log::{LOG, ReplicatedLogClient};
 use pyralog_tests::wait;
@@ -66,6 +67,12 @@ impl Cluster {
         assert_eq!(records, end, "{}", self.nodes.tails());
     }
 
+    /// The output of a command that is sent to a node.
+    fn run(&self, at: usize, arguments: &[&str]) -> FinishedCommand {
+        let server = format!("--server=http://{}", self.nodes.http(at));
+        binary::run(arguments.iter().copied().chain([server.as_str()]))
+    }
+
     /// Waits until the log of a node has this text.
     #[track_caller]
     fn wait_logged(&self, at: usize, text: &str) {
@@ -73,4 +80,25 @@ impl Cluster {
         let is_logged = wait::holds(EVENTUALLY, || process.stderr().contains(text));
         assert!(is_logged, "no '{text}' in\n{}", process.tail());
     }
+}
+
+#[test]
+fn a_node_that_has_missed_a_move_does_not_wait_for_a_dead_one() {
+    let mut cluster = Cluster::start(&[]);
+    cluster.append(5, b"before");
+    let new = cluster.nodes.add().unwrap();
+    cluster.nodes.kill(2).unwrap();
+    cluster.wait_in_sync(2);
+    let replaced = cluster.run(0, &["node", "replace", "pyramid-2", "--with", "pyramid-4"]);
+    assert_eq!(replaced.code, 0, "{}", replaced.stderr);
+    // The second node still runs, and the first one has a circle with the new one.
+    let has_copy = || cluster.nodes.data_dir(new).join("pyramid/logs/1/0").exists();
+    assert!(wait::holds(EVENTUALLY, has_copy));
+    cluster.wait_in_sync(3);
+    let end = cluster.append(5, b"during the move");
+
+    cluster.nodes.kill(1).unwrap();
+    cluster.nodes.restart(2).unwrap();
+    cluster.check_records(end);
+    cluster.append(1, b"after");
 }

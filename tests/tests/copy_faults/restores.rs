@@ -2,6 +2,8 @@
 
 use super::{Cluster, EVENTUALLY};
 use pyralog_tests::pyramids::PYRAMIDS;
+use pyralog_tests::wait;
+use rustix::process::Signal;
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
@@ -14,15 +16,23 @@ impl Cluster {
 
     fn back_up(&mut self, at: usize) {
         self.nodes.stop_one(at).unwrap();
+        self.copy_data(at);
+    }
+
+    fn copy_data(&self, at: usize) {
         let mut copy = Command::new("cp");
         copy.args(["-a", "--sparse=always"]).arg(self.nodes.data_dir(at)).arg(self.backup_of(at));
         assert!(copy.status().unwrap().success());
     }
 
-    /// Replaces the data directory of a Pyramid that does not run, and starts it.
-    fn restore(&mut self, at: usize) {
+    /// Replaces the data directory of a Pyramid that does not run.
+    fn roll_back(&self, at: usize) {
         fs::remove_dir_all(self.nodes.data_dir(at)).unwrap();
         fs::rename(self.backup_of(at), self.nodes.data_dir(at)).unwrap();
+    }
+
+    fn restore(&mut self, at: usize) {
+        self.roll_back(at);
         self.nodes.spawn_restored(at).unwrap();
     }
 }
@@ -87,4 +97,32 @@ fn a_cluster_heals_when_all_nodes_have_lost_their_raft_groups() {
     cluster.wait_in_sync(PYRAMIDS);
     cluster.check_records(end);
     cluster.append(1, b"later");
+}
+
+#[test]
+fn a_copy_that_is_ahead_of_a_rolled_back_leader_keeps_its_records() {
+    let mut cluster = Cluster::start(&[]);
+    let old_end = cluster.append(5, b"old");
+    // A snapshot of a running node.
+    cluster.nodes.process(0).unwrap().halt().unwrap();
+    cluster.copy_data(0);
+    cluster.nodes.process(0).unwrap().signal(Signal::CONT).unwrap();
+    cluster.nodes.kill(2).unwrap();
+    let end = cluster.append(20, b"acknowledged");
+    // A clean stop stores the commit offset.
+    cluster.nodes.kill(0).unwrap();
+    cluster.nodes.stop_one(1).unwrap();
+
+    cluster.roll_back(0);
+    [0, 2].into_iter().for_each(|at| cluster.nodes.spawn(at).unwrap());
+    cluster.check_records(old_end);
+    cluster.nodes.spawn(1).unwrap();
+    cluster.wait_logged(1, "another copy lacks records that were acknowledged");
+    let advice = "pyralog node recover pyramid-2";
+    assert!(wait::holds(EVENTUALLY, || cluster.run(0, &["status"]).stdout.contains(advice)));
+
+    let recovered = cluster.run(1, &["node", "recover", "pyramid-2", "--accept-data-loss"]);
+    assert_eq!(recovered.code, 0, "{}", recovered.stderr);
+    assert!(wait::holds(EVENTUALLY, || cluster.leader() == 1));
+    cluster.check_records(end);
 }
