@@ -13,6 +13,9 @@ pub enum Readiness {
     /// The node recovers its data and serves nothing yet.
     #[default]
     Starting,
+    /// The node serves, but its replicas are not in sync yet. Clients see it as starting.
+    #[serde(rename(serialize = "starting"))]
+    Copying,
     /// The node serves.
     Ready,
     /// The store has failed. Nothing more is acknowledged, and the process will end.
@@ -24,7 +27,7 @@ pub enum Readiness {
 impl fmt::Display for Readiness {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Readiness::Starting => "starting",
+            Readiness::Starting | Readiness::Copying => "starting",
             Readiness::Ready => "ready",
             Readiness::Failed => "failed",
             Readiness::Stopping => "stopping",
@@ -60,6 +63,11 @@ fn check_response(is_ok: bool, context: &ConsoleContext) -> (StatusCode, String)
 
 /// Returns what a starting node waits for. `None` if it is only the recovery of its own data.
 pub fn waits_for(context: &ConsoleContext) -> Option<String> {
+    if *context.readiness.borrow() == Readiness::Copying {
+        return Some(
+            "the copies of this node are not in sync yet; see `pyralog status`".to_owned(),
+        );
+    }
     let state = context.pharaoh.state();
     if *context.readiness.borrow() != Readiness::Starting || state.membership.is_some() {
         return None;

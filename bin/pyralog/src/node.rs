@@ -33,6 +33,8 @@ const PARTITIONS_PER_LOG_MAX: u32 = 10_000;
 /// Maximum number of partitions of a node. Each one needs an actor and a segment.
 const PARTITIONS_MAX: u32 = 20_000;
 
+/// How long a start waits for the partitions of the node. Readiness waits longer.
+const PARTITIONS_TIMEOUT: Duration = Duration::from_secs(11);
 /// Timeout for the first response of an Obelisk.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for the decision about a start when Obelisks respond. They may have to elect a leader
@@ -189,6 +191,14 @@ impl RunningNode {
                 let _ = membership.wait_for(Option::is_some).await;
             }
         }
+    }
+
+    /// Returns when a Pyramid has had the time to start its partitions. If it is not ready then, its
+    /// replicas are catching up, which can take hours. Startup probes and programs must not wait for that.
+    pub async fn wait_until_copying(&self) {
+        let Some(shen) = &self.tree.shen else { return std::future::pending().await };
+        shen.wait_until_joined().await;
+        tokio::time::sleep(PARTITIONS_TIMEOUT).await;
     }
 
     /// Explains why this node has not joined the cluster.

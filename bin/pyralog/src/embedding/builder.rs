@@ -134,7 +134,7 @@ impl PyralogBuilder {
         let node = launch.start().await?;
         let ready = node.wait_for(|progress| match &progress.outcome {
             Some(outcome) => Some(outcome.clone()),
-            None => progress.ready_in.map(|_| Ok(())),
+            None => progress.serves.then_some(Ok(())),
         });
         let error = match tokio::time::timeout(self.start_timeout, ready).await {
             Ok(Ok(Ok(()))) => return Ok(StartedNode(Some(node))),

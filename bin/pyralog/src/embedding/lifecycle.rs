@@ -37,6 +37,8 @@ pub(crate) struct NodeLaunch<'a> {
 /// How far a node has come.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct NodeProgress {
+    /// The node serves requests. Its replicas may still be catching up.
+    pub serves: bool,
     /// The node's cluster, once the node has become ready.
     pub ready_in: Option<ClusterId>,
     /// How the node has ended. A failed node serves reads until it is stopped.
@@ -161,8 +163,9 @@ impl NodeLifecycle {
         let node = Arc::clone(&self.running);
         let (joining, serving, unanswered) =
             (node.join(), node.wait_until_serving(), node.wait_until_unanswered());
-        tokio::pin!(joining, serving, unanswered);
-        let (mut joined, mut is_serving, mut warned) = (false, false, false);
+        let copying = node.wait_until_copying();
+        tokio::pin!(joining, serving, copying, unanswered);
+        let (mut joined, mut is_serving, mut is_copying, mut warned) = (false, false, false, false);
         let mut directories = node.parts().pharaoh.hub().watch();
         directories.mark_changed();
         loop {
@@ -180,6 +183,10 @@ impl NodeLifecycle {
                     joined = true;
                 }
                 () = &mut serving, if !is_serving => is_serving = true,
+                () = &mut copying, if !is_copying && !is_serving => {
+                    tracing::info!("the copies of this node are not in sync yet; see `pyralog status`");
+                    is_copying = true;
+                }
                 () = &mut unanswered, if !warned && !joined => {
                     if self.data.was_accepted_here() {
                         node.allow_serving();
@@ -192,10 +199,13 @@ impl NodeLifecycle {
                 ended = node.wait_for_exit() => return Ok(Some(ended)),
             }
             let cluster = self.data.node().cluster;
-            if is_serving && (joined || cluster.is_some()) {
-                self.readiness.send_replace(Readiness::Ready);
-                let cluster = cluster.unwrap_or(ClusterId(0));
-                self.progress.send_modify(|progress| progress.ready_in = Some(cluster));
+            if (is_serving || is_copying) && (joined || cluster.is_some()) {
+                let readiness = if is_serving { Readiness::Ready } else { Readiness::Copying };
+                self.readiness.send_replace(readiness);
+                let ready_in = is_serving.then(|| cluster.unwrap_or(ClusterId(0)));
+                self.progress.send_modify(|progress| {
+                    (progress.serves, progress.ready_in) = (true, ready_in)
+                });
             }
         }
     }
