@@ -55,6 +55,21 @@ impl ActiveReplica {
         }
     }
 
+    /// True if the current leader has another entry at an index that this replica has applied.
+    pub(crate) fn contradicts_applied(&self, request: &RaftRequestBody) -> bool {
+        let RaftRequestBody::Append(request) = request else { return false };
+        let (vote, applied) = {
+            let metrics = self.raft.metrics();
+            let metrics = metrics.borrow();
+            (metrics.vote, metrics.last_applied)
+        };
+        let Some(applied) = applied else { return false };
+        let entries = request.entries.iter().map(|entry| entry.log_id);
+        let mut ids = request.prev_log_id.into_iter().chain(entries);
+        request.vote.leader_id >= vote.leader_id
+            && ids.any(|id| id.index <= applied.index && id > applied)
+    }
+
     async fn vote(&self, request: VoteRequest<u64>) -> RaftResponse {
         if self.tail.lacks_required(request.last_log_id, self.signals().now()) {
             return RaftResponse::NotServing;

@@ -13,6 +13,7 @@ use crate::{
 };
 use pyralog_env::MonotonicTime;
 use pyralog_model::StoreId;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
@@ -48,6 +49,10 @@ pub(crate) struct RaftGroupShared {
     pub(crate) learned: watch::Sender<GroupKnowledge>,
     /// The replica, while it takes part.
     pub(crate) replica: watch::Sender<Option<Arc<ActiveReplica>>>,
+    /// The leader lacks entries that this replica has applied. Its next start discards its log.
+    pub(crate) has_diverged: AtomicBool,
+    /// How often a log was discarded in this process.
+    pub(crate) discards: AtomicU64,
     pub(crate) core_lock: CoreLock,
     pub(crate) mutation: ActiveMutation,
 }
@@ -74,6 +79,8 @@ impl RaftGroup {
             admission: watch::Sender::new(None),
             learned: watch::Sender::default(),
             replica: watch::Sender::new(None),
+            has_diverged: AtomicBool::new(false),
+            discards: AtomicU64::new(0),
             core_lock: CoreLock::default(),
             mutation,
         }))
@@ -136,11 +143,36 @@ impl RaftGroup {
             (Ok(request), Some(replica))
                 if request.group == self.0.id.0 && request.to == replica.id =>
             {
-                replica.handle(request.body).await
+                let can_discard = self.0.fixed_members.get().is_some();
+                match can_discard && replica.contradicts_applied(&request.body) {
+                    true => self.stop_diverged(replica),
+                    false => replica.handle(request.body).await,
+                }
             }
             _ => RaftResponse::NotServing,
         };
         response.encode()
+    }
+
+    /// A majority has lost committed entries, so a disk was rolled back. This replica could never
+    /// follow it again. It stops, and its supervisor starts it with an empty log.
+    fn stop_diverged(&self, replica: Arc<ActiveReplica>) -> RaftResponse {
+        if !self.0.has_diverged.swap(true, Ordering::AcqRel) {
+            tracing::error!(
+                group = self.0.id.0,
+                "the other nodes have lost decisions that this one knows; was a disk rolled back? \
+                 This node follows their decisions"
+            );
+        }
+        tokio::spawn(async move { replica.raft.shutdown().await });
+        RaftResponse::NotServing
+    }
+
+    /// How often the replica has discarded its log in this process, because a majority had lost
+    /// committed entries. What earlier state machines have applied is void then. Only groups with
+    /// fixed members do this.
+    pub fn discards(&self) -> u64 {
+        self.0.discards.load(Ordering::Acquire)
     }
 
     /// Tells the replica what another one knows. Has no effect after the admission. The

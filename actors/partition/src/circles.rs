@@ -184,13 +184,16 @@ impl Circles {
 
     fn child_of(&self, circle: Arc<Circle>, logs: RaftLogs) -> ChildSpec {
         let CirclesArguments { clock, health, timing, .. } = self.0.arguments.clone();
-        let (latest, number) = (circle.table.clone(), circle.number);
+        let (latest, group, number) = (circle.table.clone(), circle.group.clone(), circle.number);
         let transport = CircleTransport { links: self.0.links.clone(), circle: number };
         let replica = replica_child(RaftReplicaArguments {
             group: circle.group.clone(),
             me: circle.me(),
             logs,
-            state_machine: Arc::new(move || Box::new(CircleMachine::new(latest.clone()))),
+            state_machine: Arc::new(move || {
+                latest.follow_discards(group.discards());
+                Box::new(CircleMachine::new(latest.clone()))
+            }),
             transport: Arc::new(WatchedTransport { circles: self.clone(), transport }),
             timing,
             initial_state: Arc::new(|| Ok(None)),
@@ -337,10 +340,11 @@ impl Circles {
         let latest = circles.values().filter_map(role).max_by_key(|(generation, ..)| *generation);
         let (generation, assignment, is_left, is_isolated) =
             latest.unwrap_or((0, Assignment::Idle, false, false));
-        let is_outdated = |row: &PartitionRow| row.generation < generation && row.left.is_none();
         for circle in circles.values() {
-            if circle.table.read(|table| table.row(id).is_some_and(is_outdated)) {
-                circle.leases.add_moved_on(id);
+            let in_use = |row: &PartitionRow| row.left.is_none().then_some(row.generation);
+            let earlier = circle.table.read(|table| table.row(id).and_then(in_use));
+            if let Some(earlier) = earlier.filter(|earlier| *earlier < generation) {
+                circle.leases.add_moved_on(id, earlier);
             }
         }
         // The actor may have heard this last from another circle.

@@ -149,6 +149,11 @@ pub enum RaftStoreChange {
         /// Metadata of the snapshot.
         metadata: Vec<u8>,
     },
+    /// Removes everything of a group but its vote.
+    Discard {
+        /// The group.
+        group: u64,
+    },
 }
 
 impl RaftStoreChange {
@@ -159,7 +164,9 @@ impl RaftStoreChange {
             | RaftStoreChange::SnapshotChunk { bytes, .. } => bytes.len(),
             RaftStoreChange::Append { entries, .. } => entries.iter().map(Vec::len).sum(),
             RaftStoreChange::Snapshot { metadata, .. } => metadata.len(),
-            RaftStoreChange::Truncate { .. } | RaftStoreChange::Purge { .. } => 0,
+            RaftStoreChange::Truncate { .. }
+            | RaftStoreChange::Purge { .. }
+            | RaftStoreChange::Discard { .. } => 0,
         }
     }
 }
@@ -355,6 +362,17 @@ fn apply(
             let older = (*group, 0, 0)..=(*group, counts.0, u32::MAX);
             table
                 .retain_in(older, |(_, index, number), _| index == counts.0 && number < counts.1)?;
+        }
+        RaftStoreChange::Discard { group } => {
+            let mut metadata = transaction.open_table(METADATA)?;
+            for kind in [RaftMetadata::Committed, RaftMetadata::Purged, RaftMetadata::Required] {
+                metadata.remove(kind.key(*group))?;
+            }
+            let entries = (*group, 0)..=(*group, u64::MAX);
+            transaction.open_table(ENTRIES)?.retain_in(entries, |_, _| false)?;
+            transaction.open_table(SNAPSHOTS)?.remove(*group)?;
+            let chunks = (*group, 0, 0)..=(*group, u64::MAX, u32::MAX);
+            transaction.open_table(CHUNKS)?.retain_in(chunks, |_, _| false)?;
         }
     }
     Ok(None)

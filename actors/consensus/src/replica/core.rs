@@ -17,10 +17,11 @@ use crate::{GroupKnowledge, RaftGroupState, RaftMember, RaftMemberState, RaftRol
 use openraft::storage::RaftStateMachine;
 use openraft::{Config, LogIdOptionExt, ServerState, SnapshotPolicy};
 use pyralog_disk::RaftLog;
-use pyralog_meta::RaftSnapshot;
+use pyralog_meta::{RaftGroupData, RaftSnapshot, RaftStoreChange};
 use ractor::{ActorProcessingErr, ActorRef};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::{Mutex, mpsc, watch};
 use tokio::task::JoinSet;
@@ -49,6 +50,14 @@ pub(super) async fn open_group(
     let (storage, mut stored) = logs.open(group.0.id.0).await?;
     let guard =
         group.0.core_lock.acquire().await.ok_or("the last core of this group does not end")?;
+    if group.0.has_diverged.load(Ordering::Acquire) {
+        storage.write(vec![RaftStoreChange::Discard { group: storage.group() }]).await?.await?;
+        stored = RaftGroupData { vote: stored.vote, ..RaftGroupData::default() };
+        // What other replicas have told may be older than the loss.
+        group.0.learned.send_replace(GroupKnowledge::default());
+        group.0.discards.fetch_add(1, Ordering::AcqRel);
+        group.0.has_diverged.store(false, Ordering::Release);
+    }
     if stored.is_empty()
         && let Some(machine) = tokio::task::block_in_place(|| (arguments.initial_state)())?
     {

@@ -19,7 +19,7 @@ use pyralog_env::MonotonicTime;
 use pyralog_model::{LeaderEpoch, PartitionId, StoreId};
 use pyralog_ouroboros::ControllerEvent;
 use ractor::ActorProcessingErr;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -43,8 +43,9 @@ pub(super) struct CircleLeases {
     granted_at: BTreeMap<StoreId, AtomicU64>,
     /// The leases are renewed until this time.
     wanted_until: watch::Sender<MonotonicTime>,
-    /// Partitions for which this store acts by the table of a later circle.
-    moved_on: Mutex<BTreeSet<PartitionId>>,
+    /// Partitions for which this store acts by the table of a later circle, with the placement
+    /// generation of their rows here.
+    moved_on: Mutex<BTreeMap<PartitionId, u64>>,
 }
 
 impl CircleLeases {
@@ -60,8 +61,8 @@ impl CircleLeases {
     }
 
     /// The partition has entered another circle, and the table of this one does not say so yet.
-    pub(super) fn add_moved_on(&self, partition: PartitionId) {
-        self.moved_on.lock().unwrap_or_else(PoisonError::into_inner).insert(partition);
+    pub(super) fn add_moved_on(&self, partition: PartitionId, generation: u64) {
+        self.moved_on.lock().unwrap_or_else(PoisonError::into_inner).insert(partition, generation);
     }
 
     fn covers(&self, store: StoreId, time: MonotonicTime) -> bool {
@@ -158,7 +159,11 @@ impl Circles {
         let boot = self.boot();
         let mut moved_on = circle.leases.moved_on.lock().unwrap_or_else(PoisonError::into_inner);
         circle.table.read(|table| {
-            moved_on.retain(|id| table.row(*id).is_some_and(|row| row.left.is_none()));
+            moved_on.retain(|id, generation| {
+                table
+                    .row(*id)
+                    .is_some_and(|row| row.generation == *generation && row.left.is_none())
+            });
             let is_current = table.has_booted(self.0.store, boot) && moved_on.is_empty();
             granted_at.fetch_max(self.now().0, Ordering::AcqRel);
             is_current.then(|| table.version().to_le_bytes().to_vec())

@@ -27,6 +27,8 @@ struct SharedTable {
 struct TableState {
     table: ConfigurationTable,
     changes: TableChanges,
+    /// How often the Raft replica had discarded its log when it made this table.
+    discards: u64,
 }
 
 /// The partitions whose roles may have changed.
@@ -57,6 +59,17 @@ impl LatestTable {
         self.0.version.subscribe()
     }
 
+    /// Forgets the table if the Raft replica has discarded its log since. The store has no role until
+    /// it has the table of the majority.
+    pub(super) fn follow_discards(&self, discards: u64) {
+        let mut state = self.state();
+        if state.discards != discards {
+            *state = TableState { changes: TableChanges::All, discards, ..TableState::default() };
+            drop(state);
+            self.0.version.send_replace(0);
+        }
+    }
+
     /// `table` has just applied `command`.
     fn follow(&self, table: &ConfigurationTable, command: &TableCommand) {
         let mut state = self.state();
@@ -83,7 +96,7 @@ impl LatestTable {
         if table.version() <= state.table.version() {
             return;
         }
-        *state = TableState { table: table.clone(), changes: TableChanges::All };
+        (state.table, state.changes) = (table.clone(), TableChanges::All);
         drop(state);
         self.0.version.send_replace(table.version());
     }
