@@ -29,8 +29,6 @@ pub enum ClusterBug {
     MoveRefusesWrites,
     /// A store that has never seen a circle waits for all of its other stores.
     NewCircleWaitsForAll,
-    /// A Raft group never starts if its founder stops at the wrong moment.
-    FoundingIsNotRepeated,
     /// A move cannot be cancelled.
     MoveCannotBeCancelled,
     /// The number of replicas of a new log depends on the nodes that are up.
