@@ -82,7 +82,8 @@ impl Controller {
             let row = active_row(table, *partition, *epoch);
             let continues = |other| other != *store && !self.lost.contains(&other);
             if row.is_some_and(|row| {
-                row.is_eligible(*store) && row.count(continues) >= row.members_min()
+                row.is_eligible(*store)
+                    && row.count(continues) >= self.others_needed(*partition, row)
             }) {
                 let is_new = self.proposed.get(partition).is_none_or(|(known, _)| known != epoch);
                 if is_new && !self.leaving.contains(partition) {

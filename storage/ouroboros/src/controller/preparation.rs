@@ -138,6 +138,7 @@ impl Controller {
         let learners_lead = self.mutation.is(OuroborosMutation::LearnerIsSource);
         let stuck = self.stuck.get(&partition).map(|(store, _)| *store);
         let leaving_head = self.leaving_head(partition, row);
+        let others_needed = self.others_needed(partition, row);
         let preparation = self.preparations.entry(partition).or_default();
         if preparation.epoch != row.next_epoch() {
             *preparation = Preparation::new(row.next_epoch());
@@ -162,7 +163,7 @@ impl Controller {
         let reliable =
             row.count(|store| has_answered(store) && stuck != Some(store) && !is_lost_often(store));
         let is_left_out = |store| {
-            stuck == Some(store) && others >= row.members_min()
+            stuck == Some(store) && others >= others_needed
                 || is_lost_often(store) && reliable >= row.members_min().max(RELIABLE_MIN)
         };
         let waited = now.since(*preparation.answered_at.get_or_insert(now));
@@ -209,6 +210,16 @@ impl Controller {
             false => row.head().is_some_and(has_no_lease),
         };
         !has_stopped && !preparation.answered_at.is_some_and(has_expired)
+    }
+
+    /// The members that must remain when a stuck one is left out. A member that asks to leave may make
+    /// the chain too short for commits, if two remain. Otherwise a damaged replica could never be
+    /// rebuilt in a partition that requires all of its replicas.
+    pub(super) fn others_needed(&self, partition: PartitionId, row: &PartitionRow) -> usize {
+        match self.leaving.contains(&partition) {
+            true => row.members_min().min(2),
+            false => row.members_min(),
+        }
     }
 
     /// The head of the last epoch, if it has asked to leave and can still be reached.

@@ -207,6 +207,20 @@ fn a_stuck_neighbour_stays_if_it_is_needed() {
 }
 
 #[test]
+fn a_needed_member_may_leave_if_two_remain() {
+    let mut fixture = Fixture::new(1);
+    fixture.placement.min_in_sync = 3;
+    (1..=3).for_each(|store| fixture.sealed(store, PARTITION, 0, 0));
+    fixture.decide();
+    let partition = PartitionId::new(1, PARTITION);
+    fixture.controller.record(ControllerEvent::MemberLeaves(StoreId(2), partition, LeaderEpoch(1)));
+    fixture.decide();
+    (1..=3).for_each(|store| fixture.sealed(store, PARTITION, 0, 0));
+    fixture.decide();
+    fixture.check_chain(Some(&[1, 3]));
+}
+
+#[test]
 fn thousands_of_partitions_change_their_epoch_together() {
     let partitions = 10_000;
     let mut fixture = Fixture::new(partitions);
