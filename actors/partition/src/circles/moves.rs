@@ -221,7 +221,8 @@ impl MovesTask {
                     }
                     Departure::AfterHandOver(head) => steps.hand_over.push(MemberReport {
                         partition: *id,
-                        from: self.circle.store,
+                        // In its own name, so that the next head copies its last records.
+                        from: head,
                         report: Report::NeighbourStuck(head, row.epoch),
                     }),
                     Departure::Later => {}
