@@ -234,7 +234,7 @@ pub async fn check_end_of_run(cluster: &Cluster) {
 }
 
 async fn check_replicas(cluster: &Cluster, model: &PartitionModel) -> Result<(), String> {
-    let mut epoch = 0;
+    let (mut epoch, mut start) = (0, 0);
     for node in nodes_of(cluster, model.id).await? {
         let (replica, reader) =
             (read_replica(&node, model.id).await?, format!("the replica on {node}"));
@@ -248,9 +248,10 @@ async fn check_replicas(cluster: &Cluster, model: &PartitionModel) -> Result<(),
             model.check_lookup(&reader, &key_name(key), model.sent(), newest.as_ref());
         }
         replica.check(&reader, model);
-        epoch = epoch.max(replica.epoch);
+        (epoch, start) = (epoch.max(replica.epoch), start.max(replica.start));
     }
     add("epochs", epoch.into());
+    add("expired offsets", start);
     Ok(())
 }
 

@@ -111,7 +111,6 @@ impl NodeProcess {
         let gauges = self.running.get().and_then(|(_, tree)| tree.gauges.as_ref());
         let cleanup = gauges.map(|gauges| gauges.snapshot().cleanup);
         report::add("compactions", cleanup.as_ref().map_or(0, |cleanup| cleanup.compactions));
-        report::add("expired offsets", cleanup.map_or(0, |cleanup| cleanup.expired_offsets));
     }
 
     pub fn store(&self) -> Option<StoreHandle> {
