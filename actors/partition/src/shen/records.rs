@@ -189,7 +189,15 @@ impl Shen {
         if let Some(refused) = refused {
             served.appender.remember_refused(&refused);
         }
-        let pending = self.append_to(&served, batches).await?;
+        let pending = match self.append_to(&served, batches).await {
+            Err(error) if error.code == ErrorCode::SequenceGap => {
+                // A deposed leader lacks the batches that its successor has stored. This refusal
+                // can end a producer, so only a confirmed leader gives it.
+                self.confirm_leadership(partition).await?;
+                return Err(error);
+            }
+            appended => appended?,
+        };
         Ok(if waits_for_copies { pending } else { pending.without_copies() })
     }
 
