@@ -150,7 +150,7 @@ pub static KEYS: &[ConfigKey] = &[
     pyramid("segment_size", ValueKind::Bytes, "1GB", KeyEffect::Now, "Maximum size of a segment of a new log. A full segment is sealed and a new one is started."),
     pyramid("segment_cache_size", ValueKind::Bytes, "16GB", KeyEffect::Now, "Maximum size of all segments that are mapped into memory at the same time, for reads of single records."),
     pyramid("pharaoh_endpoints", ValueKind::Addresses, "", KeyEffect::Now, "Addresses of the Obelisks, in order of preference. Required for a Pyramid without the Obelisk role."),
-    pyramid("raft_election_timeout_ms", ValueKind::Count(10, 60_000), "300", KeyEffect::Now, "Time after which the copies of a partition go on without a silent node, in milliseconds."),
+    pyramid("raft_election_timeout_ms", ValueKind::Count(10, 60_000), "300", KeyEffect::Now, "Time after which the copies of a partition go on without a silent node, in milliseconds. Give all Pyramids the same value, because read leases depend on it."),
     pyramid("raft_heartbeat_interval_ms", ValueKind::Count(1, 30_000), "100", KeyEffect::Now, "Interval between heartbeats of nodes with the same partitions, in milliseconds. At most a third of the timeout."),
     pyramid("replication_factor", ValueKind::Count(1, 32), "3", KeyEffect::Now, "Number of copies of a new log. One if there are fewer than three Pyramids."),
     pyramid("min_in_sync_replicas", ValueKind::Count(1, 32), "2", KeyEffect::Now, "Copies of a partition that must be in sync for writes with acks=all. New logs get this value. Not set: 2 for logs with three or more copies, otherwise 1."),
