@@ -75,7 +75,7 @@ impl Circles {
 
     fn rebuild_obstacle(&self, id: PartitionId) -> Option<String> {
         let cause = self.rebuild_cause(id)?;
-        let needs = if cause.may_run() { "the other copies are" } else { "another copy is" };
+        let needs = if cause.may_run() { "two other copies are" } else { "another copy is" };
         Some(format!("its copy is rebuilt when {needs} in sync, because {cause}"))
     }
 

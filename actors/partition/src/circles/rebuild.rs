@@ -12,7 +12,7 @@ use std::io;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
-/// A damaged replica is given up only if this many others are in sync, or all others.
+/// A damaged replica is given up only if this many others are in sync.
 const SOURCES_MIN: usize = 2;
 /// A recovery raises the placement generation far above all epochs. A move raises it by a few.
 const RECOVERY_GAP_MIN: u64 = 50_000;
@@ -152,5 +152,5 @@ impl Circles {
 /// One source could be damaged too. Then only this replica would have some of the records.
 fn has_enough_sources(circle: &Circle, row: &PartitionRow) -> bool {
     let others = row.chain.iter().filter(|member| member.store != circle.store).count();
-    others >= SOURCES_MIN.min(circle.stores.len() - 1)
+    others >= SOURCES_MIN
 }
