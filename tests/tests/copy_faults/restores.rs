@@ -70,11 +70,14 @@ fn a_backup_and_a_copy_that_is_behind_wait_for_the_complete_one() {
 #[test]
 fn a_cluster_goes_on_from_the_backups_of_all_nodes() {
     let mut cluster = Cluster::start(&[]);
-    let end = cluster.append(5, b"in the backups");
-    (0..PYRAMIDS).for_each(|at| cluster.back_up(at));
-    (0..PYRAMIDS).for_each(|at| cluster.nodes.spawn(at).unwrap());
+    // The last backup has the most records, and says that its node has left the chain.
+    let mut end = 0;
+    for at in 0..PYRAMIDS {
+        end = cluster.append(5, b"in a backup");
+        cluster.back_up(at);
+        cluster.nodes.restart(at).unwrap();
+    }
     cluster.append(5, b"lost with all disks");
-    (0..PYRAMIDS).for_each(|at| cluster.nodes.wait_ready(at).unwrap());
     (0..PYRAMIDS).for_each(|at| cluster.nodes.kill(at).unwrap());
 
     (0..PYRAMIDS).for_each(|at| cluster.restore(at));

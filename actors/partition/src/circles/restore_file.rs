@@ -140,8 +140,15 @@ pub fn mark_restored(disk: &dyn Disk, groups_file: &Path) -> io::Result<()> {
     let mut state = RestoreState::restored(skipped.saturating_add(SKIPPED_BOOTS));
     if ClusterBug::RestoredStoreIsTrusted.is_planted() {
         (state.partitions, state.circles) = Default::default();
+        return state.write(disk, groups_file);
     }
-    state.write(disk, groups_file)
+    state.write(disk, groups_file)?;
+    // Its chains name the replicas that were complete at the time of the backup. If all stores are
+    // restored from different times, the longest log must lead instead.
+    if disk.exists(groups_file)? {
+        disk.remove_file(groups_file)?;
+    }
+    groups_file.parent().map_or(Ok(()), |folder| disk.sync_dir(folder))
 }
 
 fn path_beside(groups_file: &Path) -> PathBuf {

@@ -13,6 +13,8 @@ use std::time::Duration;
 /// The first epoch of a new partition waits this many time limits for a store that can be reached. The
 /// stores create their files at different speeds, and no client writes yet.
 const FIRST_EPOCH_FACTOR: u32 = 8;
+/// Ordinary epochs without records are far fewer than this.
+const LOST_ROW_GAP_MIN: u32 = 50_000;
 /// A store that is still reporting other partitions is waited for this many times as long. It needs
 /// seconds to open or stop thousands of them.
 const BUSY_STORE_FACTOR: u32 = 10;
@@ -170,7 +172,12 @@ impl Controller {
         let is_new = row.has_just_entered()
             && preparation.sealed.values().all(|sealed| sealed.log.end == Offset::ZERO)
             && row.generation == 1;
-        let limit = if is_new { timeout * FIRST_EPOCH_FACTOR } else { timeout };
+        // A row that was lost has entered again far above the epochs of the logs. Any store may have
+        // the longest log then.
+        let is_far_above =
+            |sealed: &Sealed| row.epoch.0.saturating_sub(sealed.log.epoch.0) >= LOST_ROW_GAP_MIN;
+        let was_lost = row.has_just_entered() && preparation.sealed.values().any(is_far_above);
+        let limit = if is_new || was_lost { timeout * FIRST_EPOCH_FACTOR } else { timeout };
         let is_busy = |store| {
             let reported_at = self.reported_at.get(&store);
             waited < limit * BUSY_STORE_FACTOR
