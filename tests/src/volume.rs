@@ -118,6 +118,10 @@ impl Volume {
         }
         run(Command::new("umount").arg(&self.mount))?;
         self.mounted = false;
+        // A node that another test has started with `ip netns exec` has a copy of this mount.
+        // Removing the mount point ends all copies.
+        fs::remove_dir(&self.mount)?;
+        fs::create_dir(&self.mount)?;
         // The kernel detaches the loop device in the background. A mount that finds it still
         // attached uses it, and then gets I/O errors.
         let is_detached = || {

@@ -1,4 +1,5 @@
-//! Copies of a log on disks that are full. Writes go on while one disk has room.
+//! Copies of a log on disks that are full. With `min.insync.replicas=1`, writes go on while one disk
+//! has room.
 
 use pyralog_tests::kafka::{KafkaClient, code};
 use pyralog_tests::pyramids::{PYRAMIDS, PyramidProcesses};
@@ -44,7 +45,8 @@ fn a_copy_with_room_takes_over() {
         })
         .collect();
     let cluster = PyramidProcesses::start(folder.path()).unwrap();
-    let mut client = ReplicatedLogClient::create(&cluster, &[]).unwrap();
+    let settings = [("min.insync.replicas", "1")];
+    let mut client = ReplicatedLogClient::create(&cluster, &settings).unwrap();
     client.append(&BULK, EVENTUALLY).unwrap();
 
     // The disk of the leader.
