@@ -6,6 +6,7 @@ use crate::replication::ReplicaEvent;
 use pyralog_ouroboros::MemberEvent;
 use ractor::ActorProcessingErr;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::Instant;
 
 /// Follows the table of a circle. Returns only errors.
@@ -17,6 +18,7 @@ pub(super) async fn assign_roles(
     let mut versions = circle.table.watch();
     let mut raft = circle.group.watch();
     let (mut leader, mut isolated_at) = (None, None::<Instant>);
+    let mut last_delay = Duration::ZERO;
     loop {
         versions.mark_unchanged();
         circles.assign_changed(&circle);
@@ -38,7 +40,10 @@ pub(super) async fn assign_roles(
             changed = raft.changed() => changed?,
             () = tokio::time::sleep_until(due) => {}
         }
-        circles.lock_patience().add_delay(circles.now(), due.elapsed());
+        // One late timer is a pause of the process. Two in a row are overload.
+        let delay = due.elapsed();
+        let lasting = delay.min(std::mem::replace(&mut last_delay, delay));
+        circles.lock_patience().add_delay(circles.now(), lasting);
     }
 }
 

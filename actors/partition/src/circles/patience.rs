@@ -36,7 +36,7 @@ impl Patience {
         self.extra.mul_f64(0.5_f64.powf(half_lives))
     }
 
-    /// A timer of this node was late by `delay`. One pause of the process adds little, however long it is.
+    /// Timers of this node were late by `delay`. One such event adds little, however long it is.
     pub(super) fn add_delay(&mut self, now: MonotonicTime, delay: Duration) {
         if delay >= self.timeout / 4 {
             let current = self.get(now);
@@ -63,7 +63,7 @@ mod tests {
     const START: MonotonicTime = MonotonicTime(1);
 
     #[test]
-    fn lasting_delays_add_more_than_one_pause() {
+    fn repeated_delays_add_more_than_a_long_one() {
         let mut patience = Patience::new(TIMEOUT);
         patience.add_delay(START, TIMEOUT / 5);
         assert_eq!(patience.get(START), Duration::ZERO);
