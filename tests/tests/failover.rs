@@ -131,9 +131,14 @@ fn only_a_long_pause_changes_leaders() {
     let _turn = turn();
     let run = FailoverRun::start(1).unwrap();
     let rounds = if is_full_run() { 30 } else { 5 };
+    // A partition has no leader for a moment whenever a copy joins its chain.
+    let leader_of = |partition: usize| {
+        let leader = wait::until(EVENTUALLY, || run.cluster.leaders(0, LOG).ok()?[partition]);
+        leader.expect("the partition has no leader")
+    };
     let (mut short_pauses, mut limits) = (0, TimeLimits::default());
     for round in 0..3 * rounds {
-        let leader = run.cluster.leaders(0, LOG).unwrap()[round % PARTITIONS].unwrap();
+        let leader = leader_of(round % PARTITIONS);
         let result = pause(&run.cluster, leader, SHORT_PAUSE);
         run.wait_written("after a short pause").unwrap();
         if result.took < SHORT_PAUSE_MAX {
@@ -149,7 +154,7 @@ fn only_a_long_pause_changes_leaders() {
     }
     limits.check(short_pauses == rounds, "the machine is too busy for short pauses");
     for round in 0..rounds {
-        let leader = run.cluster.leaders(0, LOG).unwrap()[round % PARTITIONS].unwrap();
+        let leader = leader_of(round % PARTITIONS);
         let result = pause(&run.cluster, leader, LONG_PAUSE);
         limits.check(
             result.kept.is_empty(),
