@@ -91,15 +91,7 @@ impl Cluster {
                 };
                 let needed = end.min(model.acknowledged.get());
                 let mut disks = cluster.pyramids();
-                // A disk does not report a write that a crash has interrupted and recovery has kept.
-                let recovered_end = |other: &Node| {
-                    let log = other.process()?.store()?.partition(id)?;
-                    Some(log.end().0)
-                };
-                disks.retain(|other| {
-                    other.disk().stored_end(id) >= needed
-                        || !Rc::ptr_eq(other, &node) && recovered_end(other) >= Some(needed)
-                });
+                disks.retain(|node| node.disk().stored_end(id) >= needed);
                 let is_safe =
                     disks.len() >= 2 || cluster.has_damage.get() || !model.kind.keeps_all();
                 require!(
