@@ -15,7 +15,8 @@ use ractor::ActorProcessingErr;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// After all stores were restored, a store says for this long that it was, so that each learns it.
+/// After all stores were restored, a store keeps reporting its restore for this time. The other stores
+/// may ask later.
 const RESTORED_TOGETHER_TIME: Duration = Duration::from_secs(60);
 
 /// What a store may have lost. It follows the knowledge in an answer; earlier releases omit it.
@@ -132,8 +133,8 @@ impl Circles {
     }
 }
 
-/// True if the answers of the other stores tell all that anybody knows of this store's votes: every
-/// majority with this store contains one that has answered and has lost nothing, or all have answered.
+/// True if the answers cover all votes of this store. They do if all other stores have answered. They
+/// also do if every majority with this store contains an intact store that has answered.
 fn knows_all_votes(answers: &[Option<StoreLoss>]) -> bool {
     let others_in_majority = answers.len().div_ceil(2);
     let unreliable = answers.iter().filter(|loss| **loss != Some(StoreLoss::Nothing)).count();

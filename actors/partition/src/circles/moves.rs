@@ -221,7 +221,7 @@ impl MovesTask {
                     }
                     Departure::AfterHandOver(head) => steps.hand_over.push(MemberReport {
                         partition: *id,
-                        // In its own name, so that the next head copies its last records.
+                        // The next head copies the last records only if the report comes from the head.
                         from: head,
                         report: Report::NeighbourStuck(head, row.epoch),
                     }),

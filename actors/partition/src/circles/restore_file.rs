@@ -143,8 +143,8 @@ pub fn mark_restored(disk: &dyn Disk, groups_file: &Path) -> io::Result<()> {
         return state.write(disk, groups_file);
     }
     state.write(disk, groups_file)?;
-    // Its chains name the replicas that were complete at the time of the backup. If all stores are
-    // restored from different times, the longest log must lead instead.
+    // The file of Raft groups names the replicas that were complete at the time of the backup. If all
+    // stores are restored from different times, the longest log must lead instead.
     if disk.exists(groups_file)? {
         disk.remove_file(groups_file)?;
     }

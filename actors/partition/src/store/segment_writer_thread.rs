@@ -132,8 +132,8 @@ impl SegmentWriterThread {
         }
     }
 
-    /// Creates a partition together with those whose jobs follow in the queue. Returns the first job
-    /// of another kind, if one was taken from the queue.
+    /// Runs consecutive `Create` jobs of the queue as one batch. Returns the job that has ended the
+    /// batch, if there is one.
     fn create_partitions(
         &mut self,
         first: (PartitionId, Durability),

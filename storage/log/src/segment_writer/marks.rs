@@ -6,7 +6,7 @@ use pyralog_model::Offset;
 use std::sync::Arc;
 
 impl SegmentWriter {
-    /// Saves the marks of those logs whose marks have changed, in one transaction.
+    /// Saves all changed marks in one transaction.
     ///
     /// # Errors
     /// After `DiskFull` the next call saves them. Any other error is final.

@@ -4,7 +4,7 @@ use super::Shen;
 use pyralog_directory::{Directory, DirectoryCommand, FeatureLevel};
 use pyralog_model::{ApiError, ErrorCode, LogNumber, LogSettings};
 
-/// Who has chosen the `min.insync.replicas` of a log.
+/// The origin of a log's `min.insync.replicas` setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::shen) enum MinimumOrigin {
     Request,
