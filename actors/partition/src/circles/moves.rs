@@ -256,7 +256,7 @@ impl MovesTask {
             Some(row) if !row.is_sealing && self.circle.leads() => {
                 if to.iter().all(|store| row.is_eligible(*store)) {
                     add(&mut steps.copied, partition);
-                } else if !from.is_empty() {
+                } else if !from.is_empty() && may_release_earlier_stores(partition, row) {
                     add(&mut steps.arrived, partition);
                 }
             }
@@ -313,6 +313,15 @@ fn can_stay(partition: &ChangingPartition, row: &PartitionRow) -> bool {
         Destination::Store(_) => *generation == partition.generation,
         Destination::Circle { .. } => *generation == partition.generation + 1,
     })
+}
+
+/// False while a store that is to delete its replica may have the only second copy of records. The chain
+/// can have become shorter between the decision to leave and the `Leave`.
+fn may_release_earlier_stores(partition: &ChangingPartition, row: &PartitionRow) -> bool {
+    partition.is_cancelled
+        || partition.from.iter().all(|store| partition.present.contains(store))
+        || row.chain.len() > 1
+        || ClusterBug::ShrinksEarly.is_planted()
 }
 
 fn departure(partition: &ChangingPartition, row: &PartitionRow) -> Departure {
@@ -450,6 +459,19 @@ mod tests {
         ] {
             let (partition, row) = moving(present, chain);
             assert_eq!(departure(&partition, &row), expect, "{chain:?} to {present:?}");
+        }
+    }
+
+    #[test]
+    fn a_replica_is_released_only_beside_two_complete_ones() {
+        for (present, chain, expect) in [
+            (&[1, 2][..], &[1][..], false),
+            (&[1, 2, 4], &[1], false),
+            (&[1, 2, 4], &[1, 4], true),
+            (&[1, 2, 3, 4], &[1], true),
+        ] {
+            let (partition, row) = moving(present, chain);
+            assert_eq!(may_release_earlier_stores(&partition, &row), expect, "{present:?}");
         }
     }
 
