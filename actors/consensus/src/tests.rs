@@ -8,6 +8,7 @@ mod codec;
 mod command_history;
 mod disks;
 mod election;
+mod fixed_members;
 mod inspection;
 mod leadership;
 mod lost_data;

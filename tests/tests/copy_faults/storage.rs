@@ -19,6 +19,18 @@ impl Cluster {
         assert!(wait::holds(EVENTUALLY, || self.leader() == 0), "{}", self.nodes.tails());
     }
 
+    /// Flips a bit in the first segment of a Pyramid, while that is stopped.
+    fn restart_with_flipped_bit(&mut self, at: usize, position: usize) {
+        self.nodes.stop_one(at).unwrap();
+        let folder = fs::read_dir(self.nodes.data_dir(at).join("pyramid/logs/1/0")).unwrap();
+        let files = folder.map(|entry| entry.unwrap().path());
+        let first = files.filter(|path| path.extension().is_some_and(|end| end == "segment")).min();
+        let mut bytes = fs::read(first.as_ref().unwrap()).unwrap();
+        bytes[position] ^= 1;
+        fs::write(first.unwrap(), bytes).unwrap();
+        self.nodes.restart(at).unwrap();
+    }
+
     fn put(&mut self, key: &str, value: Option<&str>) {
         let (key, value) = (Some(key.into()), value.map(Into::into));
         let batch = encode(&[PlainRecord { key, value, ..PlainRecord::value("") }]);
@@ -36,20 +48,33 @@ impl Cluster {
 fn a_leader_with_a_flipped_bit_is_rebuilt() {
     let mut cluster = Cluster::start(&[("segment.bytes", "1048576")]);
     let end = cluster.append(30, &[7; 100_000]);
-    cluster.nodes.stop_one(0).unwrap();
-    let folder = fs::read_dir(cluster.nodes.data_dir(0).join("pyramid/logs/1/0")).unwrap();
-    let files = folder.map(|entry| entry.unwrap().path());
-    let first = files.filter(|path| path.extension().is_some_and(|end| end == "segment")).min();
-    let mut bytes = fs::read(first.as_ref().unwrap()).unwrap();
-    bytes[500_000] ^= 1;
-    fs::write(first.unwrap(), bytes).unwrap();
-
-    cluster.nodes.restart(0).unwrap();
+    cluster.restart_with_flipped_bit(0, 500_000);
     cluster.wait_for_preferred_leader();
     cluster.check_records(end);
     cluster.wait_logged(0, "it is damaged");
     cluster.wait_for_preferred_leader();
     assert_eq!(cluster.client.connection().unwrap().read_all(LOG, 0).unwrap().len(), end as usize);
+}
+
+/// The only other copy may be damaged in another place.
+#[test]
+fn a_damaged_copy_stays_until_two_others_are_in_sync() {
+    let mut cluster = Cluster::start(&[("segment.bytes", "1048576")]);
+    let end = cluster.append(30, &[7; 100_000]);
+    cluster.restart_with_flipped_bit(0, 500_000);
+    cluster.wait_for_preferred_leader();
+    cluster.wait_in_sync(PYRAMIDS);
+    cluster.nodes.kill(2).unwrap();
+    cluster.wait_in_sync(2);
+    assert_eq!(cluster.leader(), 0);
+    assert!(cluster.client.connection().unwrap().read_all(LOG, 0).is_err());
+    let is_removed = || cluster.nodes.process(0).unwrap().stderr().contains("a copy is removed");
+    assert!(!wait::holds(Duration::from_secs(3), is_removed));
+
+    cluster.nodes.restart(2).unwrap();
+    cluster.wait_logged(0, "a copy is removed");
+    cluster.wait_in_sync(PYRAMIDS);
+    cluster.check_records(end);
 }
 
 #[test]

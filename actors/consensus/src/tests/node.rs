@@ -28,6 +28,7 @@ pub struct Node {
     pub timing: ElectionTiming,
     pub mutation: Option<RaftMutation>,
     pub seed: Option<Vec<u8>>,
+    pub fixed_members: Option<Vec<RaftMember>>,
     pub process: Option<Process>,
 }
 
@@ -52,16 +53,19 @@ impl Node {
         disk: Arc<dyn Disk>,
         file: PathBuf,
     ) -> Node {
-        let (sim, mutation, seed, process) = (None, None, None, None);
-        Node { member, disk, file, sim, network, timing, mutation, seed, process }
+        let (sim, mutation, seed, fixed_members, process) = (None, None, None, None, None);
+        Node { member, disk, file, sim, network, timing, mutation, seed, fixed_members, process }
     }
 
     /// Starts the process, and admits the replica if `admitted`.
     pub fn start(&mut self, admitted: bool) {
         assert!(self.process.is_none(), "one process per node");
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
-        let group =
-            RaftGroup::with_mutation(RaftGroupId::OBELISKS, ActiveMutation::new(self.mutation));
+        let id = RaftGroupId::OBELISKS;
+        let group = match self.fixed_members.clone() {
+            Some(members) => RaftGroup::with_fixed_members(id, members),
+            None => RaftGroup::with_mutation(id, ActiveMutation::new(self.mutation)),
+        };
         let history = History::default();
         let health = HealthLatch::default();
         let logs = RaftLogs::start(Arc::clone(&self.disk), &self.file, health.clone());
