@@ -127,7 +127,10 @@ async fn retention_removes_segments_on_a_full_disk() {
     // Sealing needs room, which records get only when the reserve is whole.
     fixture.disk.set_capacity(u64::MAX);
     running.store.run_cleanup().await.unwrap();
-    assert_kept_to_size(&writer.log);
+    // The first pass may have found room for one segment. The records after it then stay in memory.
+    let PartitionSizes { segment_bytes, tail_bytes, .. } = writer.log.sizes();
+    let bytes = segment_bytes + tail_bytes as u64;
+    assert!((BYTES_MAX..BYTES_MAX + SMALL).contains(&bytes), "{segment_bytes} + {tail_bytes}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
