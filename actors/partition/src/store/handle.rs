@@ -281,8 +281,12 @@ impl StoreHandle {
     ) -> Result<Offset, LogError> {
         let action = RetentionAction { start, seal: start >= log.end() };
         let (task, of_log) = (CleanupTask::Expire(action), Arc::clone(log));
+        let (earlier_start, earlier_bytes) = (log.bounds().0, log.sizes().segment_bytes);
         self.run_on_writer(|reply| SegmentWriterJob::Cleanup(of_log, task, reply)).await?;
-        Ok(log.bounds().0)
+        let (start, bytes) = (log.bounds().0, log.sizes().segment_bytes);
+        let offsets = start.0.saturating_sub(earlier_start.0);
+        self.gauges.cleanup.expired(offsets, earlier_bytes.saturating_sub(bytes));
+        Ok(start)
     }
 
     async fn run_on_writer<T>(
