@@ -243,7 +243,8 @@ fn commands_of(
             change.is_none_or(|change| change.has_arrived || change.to != *nodes)
         });
         for (partition, nodes) in &partitions {
-            check_nodes_are_up(id(partition), replicas_of(directory, id(partition)), nodes, up)?;
+            let present = replicas_of(directory, id(partition));
+            check_nodes_are_up(directory, id(partition), present, nodes, up)?;
         }
         for partitions in partitions.chunks(PARTITIONS_PER_COMMAND) {
             let (partitions, lost) = (partitions.to_vec(), lost.clone());
@@ -299,6 +300,7 @@ fn final_replicas<'a>(
 /// A node that is down cannot copy anything. Both the present and the next nodes need a majority to agree
 /// on the change.
 fn check_nodes_are_up(
+    directory: &Directory,
     partition: PartitionId,
     present: &[NodeNumber],
     nodes: &[NodeNumber],
@@ -307,7 +309,9 @@ fn check_nodes_are_up(
     let refuse = |message| Err(ApiError::new(ErrorCode::ReplicationInvalid, message));
     let mut new = nodes.iter().filter(|node| !present.contains(node));
     if let Some(down) = new.find(|node| !up.contains(node)) {
-        return refuse(format!("node {} is down, or is no Pyramid", down.0));
+        let name = directory.node(*down).map(|node| format!(" ({})", node.name.0));
+        let name = name.unwrap_or_default();
+        return refuse(format!("node {}{name} is down, or is no Pyramid", down.0));
     }
     for nodes in [present, nodes] {
         let answering = nodes.iter().filter(|node| up.contains(node)).count();
@@ -391,7 +395,8 @@ mod tests {
             (&[1], &[1, 9], false),
         ] {
             let (present, new) = (nodes(present), nodes(new));
-            let checked = check_nodes_are_up(PartitionId::new(1, 0), &present, &new, &up);
+            let (directory, id) = (Directory::default(), PartitionId::new(1, 0));
+            let checked = check_nodes_are_up(&directory, id, &present, &new, &up);
             assert_eq!(checked.is_ok(), is_possible, "{present:?} to {new:?}");
         }
     }

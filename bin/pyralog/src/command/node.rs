@@ -65,7 +65,8 @@ pub fn run(command: NodeCommand) -> Result<(), Failure> {
             api.print(&response, || {
                 let copies = format_count(response.copies, "partition");
                 format!(
-                    "{copies} of {old} will be copied to {}; `pyralog node list` shows the progress",
+                    "{copies} of {old} will be copied to {}, or to another node where that one has a \
+                     copy; `pyralog node list` shows the progress",
                     request.with
                 )
             })?;
