@@ -62,8 +62,8 @@ use pyralog_ouroboros::{
 use pyralog_pharaoh::{DirectoryHub, Pharaoh};
 use ractor::ActorRef;
 use reports::MemberReport;
-use std::collections::{BTreeMap, HashMap};
-use std::path::PathBuf;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Duration;
@@ -492,6 +492,11 @@ impl Circles {
     }
 }
 
+/// The file for the Raft groups of all circles, in the folder of a Pyramid.
+pub fn groups_file(pyramid: &Path) -> PathBuf {
+    pyramid.join("groups.redb")
+}
+
 /// The stores of all copies of a partition, in the order of the directory.
 pub(crate) fn stores_of(directory: &Directory, partition: PartitionId) -> Vec<StoreId> {
     let replicas = directory.placement(partition).map(|placement| placement.replicas.as_slice());
@@ -502,6 +507,13 @@ pub(crate) fn stores_of(directory: &Directory, partition: PartitionId) -> Vec<St
 pub(crate) fn earlier_stores_of(directory: &Directory, partition: PartitionId) -> Vec<StoreId> {
     let change = directory.partition_move(partition);
     change.map(|change| stores_of_nodes(directory, change.earlier_nodes())).unwrap_or_default()
+}
+
+/// The partitions that the directory places on a node, and those that are leaving it.
+pub(crate) fn partitions_on(directory: &Directory, node: NodeNumber) -> BTreeSet<PartitionId> {
+    let leaving = directory.moves().filter(|(_, change)| change.earlier_nodes().contains(&node));
+    let here = directory.partitions_of(node).map(|(id, _)| id);
+    here.chain(leaving.map(|(id, _)| id)).collect()
 }
 
 /// True if a circle decides about the partition. A partition with one copy that does not move needs none.

@@ -43,7 +43,7 @@ mod shen;
 mod store;
 
 pub use appender::{AppendResponse, PendingAppend};
-pub use circles::{Circles, CirclesArguments, mark_restored};
+pub use circles::{Circles, CirclesArguments, groups_file, mark_restored};
 pub use log_metadata::LogMetadata;
 pub use partition::{Partition, PartitionArguments, PartitionMessage};
 pub use peers::{

@@ -10,7 +10,9 @@
 
 mod rebuilding;
 
-use crate::circles::{Circles, earlier_stores_of, first_generation, is_replicated, stores_of};
+use crate::circles::{
+    Circles, earlier_stores_of, first_generation, is_replicated, partitions_on, stores_of,
+};
 use crate::partition::{Partition, PartitionArguments};
 use crate::registry::PartitionRegistry;
 use crate::replication::ReplicaLinks;
@@ -464,11 +466,7 @@ impl WantedPartition {
     }
 }
 
-/// The partitions that the directory places on a node, and those that are leaving it.
 fn wanted_partitions(directory: &Directory, node: NodeNumber) -> Vec<WantedPartition> {
-    let leaving = directory.moves().filter(|(_, change)| change.earlier_nodes().contains(&node));
-    let here = directory.partitions_of(node).map(|(id, _)| id);
-    let ids: BTreeSet<PartitionId> = here.chain(leaving.map(|(id, _)| id)).collect();
     let wanted = |id: PartitionId| {
         let log_name = directory.log_by_number(id.log)?.name.clone();
         let change = directory.partition_move(id);
@@ -480,5 +478,5 @@ fn wanted_partitions(directory: &Directory, node: NodeNumber) -> Vec<WantedParti
             is_only_source: change.is_some_and(|change| change.earlier_nodes() == [node]),
         })
     };
-    ids.into_iter().filter_map(wanted).collect()
+    partitions_on(directory, node).into_iter().filter_map(wanted).collect()
 }

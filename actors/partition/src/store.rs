@@ -48,6 +48,7 @@ pub use retention_time::ClusterTime;
 pub use shared_committer::take_commit_turns;
 pub use start_requests::StartRequest;
 
+use crate::circles::groups_file;
 use cleanup_thread::{CleanupJob, CleanupThread, RetryDelays};
 use findings::DamageFindings;
 use key_index::{KeyIndexJob, KeyIndexThread, KeyIndexes};
@@ -293,7 +294,7 @@ fn open(arguments: StoreArguments) -> Result<StoreState, Box<dyn std::error::Err
     }
     gauges.set_partitions_damaged(recovered.damaged.len());
     // A store receives batches from other stores only as a member of a circle.
-    let is_alone = !disk.exists(&pyramid.join("groups.redb"))?;
+    let is_alone = !disk.exists(&groups_file(&pyramid))?;
     if is_alone {
         recovered.partitions.values().for_each(|log| log.set_original());
     }

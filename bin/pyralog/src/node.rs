@@ -17,7 +17,9 @@ use pyralog_groups::GroupSettings;
 use pyralog_kafka::KafkaSettings;
 use pyralog_log::{LogOptions, SegmentCache};
 use pyralog_model::{BootNumber, ErrorCode, LogSettings, NodeName, StartToken};
-use pyralog_partition::{CleanupOptions, KeyIndexSettings, ShenSettings, mark_restored};
+use pyralog_partition::{
+    CleanupOptions, KeyIndexSettings, ShenSettings, groups_file, mark_restored,
+};
 use pyralog_pharaoh::{NodeMembership, NodeStart};
 use pyralog_query::{ConfigRow, QuerySettings};
 use pyralog_trees::{LocalObeliskSettings, NodeArguments, NodeTree, PyramidArguments, start_node};
@@ -91,7 +93,7 @@ impl RunningNode {
     /// Starts the supervision tree. Returns when all listeners accept connections.
     pub async fn start(options: NodeStartOptions<'_>) -> Result<RunningNode, Failure> {
         if options.restored && options.settings.pyramid.is_some() {
-            let file = options.data_directory.path().join("pyramid").join("groups.redb");
+            let file = groups_file(&options.data_directory.path().join("pyramid"));
             mark_restored(&*options.disk, &file).map_err(|error| {
                 Failure::failed(format!("cannot record that the node was restored: {error}"))
                     .help("check the disk of the data directory, and start again with --restored")

@@ -13,6 +13,7 @@
 mod codec;
 mod configuration;
 mod controller;
+mod epoch_gap;
 mod member;
 mod mutation;
 mod table;
@@ -22,6 +23,7 @@ mod tests;
 pub use codec::ReplicationDecodeError;
 pub use configuration::{Assignment, Configuration, MemberIncarnation};
 pub use controller::{Controller, ControllerEffect, ControllerEvent, PartitionPlacement};
+pub use epoch_gap::{epoch_after_gap, is_epoch_gap};
 pub use member::{
     CatchUp, CaughtUp, Chunk, FollowMode, LogEnd, Member, MemberEffect, MemberEvent, MemberMessage,
     Sealed, Session, Ticket,

@@ -20,7 +20,7 @@ use pyralog_partition::{
     Circles, CirclesArguments, CleanupOptions, KeyIndexSettings, NodeIdentity, PEER_SERVICE,
     PartitionRegistry, PartitionServices, PeerService, Peers, Reconciler, ReconcilerArguments,
     ReconcilerMessage, ReplicaLinks, ReplicationArguments, Shen, ShenSettings, Store,
-    StoreArguments, StoreGauges, StoreHandle, StoreMessage, replication_child,
+    StoreArguments, StoreGauges, StoreHandle, StoreMessage, groups_file, replication_child,
 };
 use pyralog_pharaoh::{DirectoryCopyArguments, Pharaoh, directory_child, read_directory_copy};
 use pyralog_programs::{Programs, ProgramsArguments, programs_child};
@@ -111,7 +111,7 @@ pub(crate) fn pyramid_child(
     let circles = Circles::new(CirclesArguments {
         disk: Arc::clone(&node.disk),
         clock: Arc::clone(&node.clock),
-        file: node.data_dir.join("pyramid").join("groups.redb"),
+        file: groups_file(&node.data_dir.join("pyramid")),
         health: node.health.clone(),
         links: node.links.clone(),
         pharaoh: pharaoh.clone(),

@@ -11,7 +11,7 @@ use pyralog_env::MonotonicTime;
 use pyralog_model::{LeaderEpoch, LogNumber, PartitionId, StoreId};
 use pyralog_ouroboros::{
     CatchUp, CircleNumber, Controller, ControllerEffect, ControllerEvent, PartitionRow,
-    TableCommand,
+    TableCommand, epoch_after_gap,
 };
 use ractor::ActorProcessingErr;
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,9 +24,6 @@ use tokio::time::Instant;
 const CONCURRENT_PROPOSALS: usize = 1_024;
 /// Partitions in one `SealPartitions`.
 const SEALED_PARTITIONS_MAX: usize = 2_000;
-/// A partition whose row was lost skips this many epochs. Other stores may have used later epochs than
-/// this one knows.
-const LOST_EPOCHS_MAX: u32 = 100_000;
 /// A turn that takes this long is followed by a pause, so that the next one handles many reports.
 const LONG_TURN: Duration = Duration::from_millis(2);
 
@@ -316,8 +313,7 @@ impl ControllerTask {
         let generation = first_generation(directory, partition);
         let next = self.circles.next_epoch(partition).unwrap_or(LeaderEpoch(1));
         let may_be_lost = generation > 1 || self.circle.has_lost_votes.get().is_some();
-        let skipped = if may_be_lost { LOST_EPOCHS_MAX } else { 0 };
-        let epoch = LeaderEpoch(next.0.saturating_add(skipped));
+        let epoch = if may_be_lost { epoch_after_gap(next) } else { next };
         TableCommand::Enter { partition, generation, epoch, eligible: self.circle.stores.clone() }
     }
 

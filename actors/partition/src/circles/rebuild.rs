@@ -5,7 +5,7 @@
 
 use super::{Circle, Circles, Report, first_generation};
 use pyralog_model::{ClusterBug, LeaderEpoch, PartitionId};
-use pyralog_ouroboros::{ConfigurationTable, PartitionRow};
+use pyralog_ouroboros::{ConfigurationTable, PartitionRow, is_epoch_gap};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io;
@@ -14,8 +14,6 @@ use tokio::sync::Notify;
 
 /// A damaged replica is given up only if this many others are in sync.
 const SOURCES_MIN: usize = 2;
-/// A recovery raises the placement generation far above all epochs. A move raises it by a few.
-const RECOVERY_GAP_MIN: u64 = 50_000;
 
 /// Why a replica is rebuilt.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -95,8 +93,9 @@ impl Circles {
 
     /// True if an operator has recovered the partition after this epoch.
     pub(crate) fn was_recovered_after(&self, id: PartitionId, epoch: LeaderEpoch) -> bool {
+        // A recovery raises the placement generation to its first epoch. A move raises it by a few.
         let generation = first_generation(&self.hub().directory(), id);
-        generation.saturating_sub(u64::from(epoch.0)) >= RECOVERY_GAP_MIN
+        is_epoch_gap(epoch, LeaderEpoch(u32::try_from(generation).unwrap_or(u32::MAX)))
     }
 
     /// Returns when a replica may have to be rebuilt or started again.

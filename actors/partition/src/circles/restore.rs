@@ -6,7 +6,7 @@
 //!   copied again when the others have gone on without it (`rebuild.rs`).
 
 use super::restore_file::{Affected, RestoreState, SKIPPED_BOOTS};
-use super::{Circles, earlier_stores_of, is_replicated, stores_of};
+use super::{Circles, earlier_stores_of, is_replicated, partitions_on, stores_of};
 use pyralog_directory::Directory;
 use pyralog_model::{BootNumber, ClusterBug, LeaderEpoch, PartitionId};
 use pyralog_ouroboros::CircleNumber;
@@ -75,9 +75,8 @@ impl Circles {
     /// The partitions of this store of which other stores may have newer records.
     fn shared_partitions(&self, directory: &Directory) -> BTreeSet<PartitionId> {
         let Some(node) = directory.node_of_store(self.0.store) else { return BTreeSet::new() };
-        let leaving = directory.moves().filter(|(_, to)| to.earlier_nodes().contains(&node.number));
-        let here = directory.partitions_of(node.number).map(|(id, _)| id);
-        here.chain(leaving.map(|(id, _)| id)).filter(|id| self.is_shared(directory, *id)).collect()
+        let ids = partitions_on(directory, node.number).into_iter();
+        ids.filter(|id| self.is_shared(directory, *id)).collect()
     }
 
     fn is_shared(&self, directory: &Directory, id: PartitionId) -> bool {

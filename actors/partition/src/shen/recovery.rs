@@ -14,14 +14,11 @@ use crate::circles::is_replicated;
 use crate::log_metadata::LogMetadata;
 use pyralog_directory::DirectoryCommand;
 use pyralog_model::{ApiError, LeaderEpoch, LogNumber, NodeNumber, Offset, PartitionId};
+use pyralog_ouroboros::epoch_after_gap;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-
-/// The lost nodes may have begun epochs that this one never saw. Clients ignore a leader with an
-/// earlier epoch, and copies take records with equal epochs and offsets for equal.
-const SKIPPED_EPOCHS: u32 = 100_000;
 
 /// A partition whose nodes are up can be recovered after this time without a leader. A failover takes
 /// a small part of it.
@@ -82,7 +79,7 @@ impl Shen {
     pub async fn recover(&self, partitions: &[RecoverablePartition]) -> Result<(), ApiError> {
         let logs = partitions.chunk_by(|one, next| one.partition.log == next.partition.log);
         for chunk in logs.flat_map(|of_log| of_log.chunks(PARTITIONS_PER_COMMAND)) {
-            let known = chunk.iter().map(|one| one.epoch.0).max().unwrap_or(0);
+            let known = chunk.iter().map(|one| one.epoch).max().unwrap_or_default();
             let command = DirectoryCommand::RecoverPartitions {
                 number: chunk[0].partition.log,
                 partitions: chunk
@@ -90,7 +87,7 @@ impl Shen {
                     .map(|one| (one.partition.partition, one.generation))
                     .collect(),
                 node: self.node(),
-                epoch: LeaderEpoch(known.saturating_add(SKIPPED_EPOCHS)),
+                epoch: epoch_after_gap(known),
             };
             self.propose(command).await?;
             for one in chunk {

@@ -65,9 +65,7 @@ impl Directory {
         changes: &NewReplicas,
         lost: &[NodeNumber],
     ) {
-        let mut moves = std::mem::take(&mut self.moves);
-        self.change_log(number, |log| {
-            let moves = Arc::make_mut(&mut moves);
+        self.change_log_and_moves(number, |log, moves| {
             let id = |partition| PartitionId { log: number, partition };
             for (partition, to) in changes {
                 let placement = &mut log.placements[partition.0 as usize];
@@ -87,7 +85,6 @@ impl Directory {
             }
             count_copies(log, moves);
         });
-        self.moves = moves;
     }
 
     /// Continues the moves of these partitions, given with their placement generations. Others have
@@ -98,9 +95,7 @@ impl Directory {
         partitions: &[(PartitionNumber, u64)],
         are_copied: bool,
     ) {
-        let mut moves = std::mem::take(&mut self.moves);
-        self.change_log(number, |log| {
-            let moves = Arc::make_mut(&mut moves);
+        self.change_log_and_moves(number, |log, moves| {
             for (partition, generation) in partitions {
                 let id = PartitionId { log: number, partition: *partition };
                 let placement = log.placements.get_mut(partition.0 as usize);
@@ -124,7 +119,6 @@ impl Directory {
                 }
             }
         });
-        self.moves = moves;
     }
 
     pub(super) fn cancel_moves(
@@ -132,9 +126,7 @@ impl Directory {
         number: LogNumber,
         partitions: &[(PartitionNumber, u64)],
     ) {
-        let mut moves = std::mem::take(&mut self.moves);
-        self.change_log(number, |log| {
-            let moves = Arc::make_mut(&mut moves);
+        self.change_log_and_moves(number, |log, moves| {
             for (partition, generation) in partitions {
                 let placement = log.placements.get(partition.0 as usize);
                 let change = moves.get_mut(&PartitionId { log: number, partition: *partition });
@@ -149,7 +141,6 @@ impl Directory {
             }
             count_copies(log, moves);
         });
-        self.moves = moves;
     }
 
     pub(super) fn revert_moves(
@@ -157,9 +148,7 @@ impl Directory {
         number: LogNumber,
         partitions: &[(PartitionNumber, u64)],
     ) {
-        let mut moves = std::mem::take(&mut self.moves);
-        self.change_log(number, |log| {
-            let moves = Arc::make_mut(&mut moves);
+        self.change_log_and_moves(number, |log, moves| {
             for (partition, generation) in partitions {
                 let id = PartitionId { log: number, partition: *partition };
                 if let Some(placement) = log.placements.get_mut(partition.0 as usize)
@@ -171,7 +160,6 @@ impl Directory {
                 }
             }
         });
-        self.moves = moves;
     }
 
     pub(super) fn check_recover_partitions(
@@ -201,9 +189,7 @@ impl Directory {
         node: NodeNumber,
         epoch: LeaderEpoch,
     ) {
-        let mut moves = std::mem::take(&mut self.moves);
-        self.change_log(number, |log| {
-            let moves = Arc::make_mut(&mut moves);
+        self.change_log_and_moves(number, |log, moves| {
             for (partition, generation) in partitions {
                 let placement = &mut log.placements[partition.0 as usize];
                 if placement.generation == *generation {
@@ -214,7 +200,16 @@ impl Directory {
             }
             count_copies(log, moves);
         });
-        self.moves = moves;
+    }
+
+    fn change_log_and_moves(
+        &mut self,
+        number: LogNumber,
+        change: impl FnOnce(&mut PlacedLog, &mut BTreeMap<PartitionId, PartitionMove>),
+    ) {
+        if let Some(log) = Arc::make_mut(&mut self.logs).get_mut(&number) {
+            change(Arc::make_mut(log), Arc::make_mut(&mut self.moves));
+        }
     }
 }
 

@@ -3,7 +3,7 @@
 use super::{Controller, ControllerEffect, PartitionPlacement, RELIABLE_MIN};
 use crate::mutation::OuroborosMutation;
 use crate::table::{Activation, ChainMember, ConfigurationTable, PartitionRow};
-use crate::{CatchUp, CaughtUp, MemberIncarnation, Sealed};
+use crate::{CatchUp, CaughtUp, MemberIncarnation, Sealed, is_epoch_gap};
 use pyralog_env::MonotonicTime;
 use pyralog_model::{ClusterBug, LeaderEpoch, Offset, PartitionId, StoreId};
 use std::cmp::Reverse;
@@ -13,8 +13,6 @@ use std::time::Duration;
 /// The first epoch of a new partition waits this many time limits for a store that can be reached. The
 /// stores create their files at different speeds, and no client writes yet.
 const FIRST_EPOCH_FACTOR: u32 = 8;
-/// Ordinary epochs without records are far fewer than this.
-const LOST_ROW_GAP_MIN: u32 = 50_000;
 /// A store that is still reporting other partitions is waited for this many times as long. It needs
 /// seconds to open or stop thousands of them.
 const BUSY_STORE_FACTOR: u32 = 10;
@@ -174,8 +172,7 @@ impl Controller {
             && row.generation == 1;
         // A row that was lost has entered again far above the epochs of the logs. Any store may have
         // the longest log then.
-        let is_far_above =
-            |sealed: &Sealed| row.epoch.0.saturating_sub(sealed.log.epoch.0) >= LOST_ROW_GAP_MIN;
+        let is_far_above = |sealed: &Sealed| is_epoch_gap(sealed.log.epoch, row.epoch);
         let was_lost = row.has_just_entered() && preparation.sealed.values().any(is_far_above);
         let limit = if is_new || was_lost { timeout * FIRST_EPOCH_FACTOR } else { timeout };
         let is_busy = |store| {

@@ -10,7 +10,7 @@ use pyralog_cluster::SimulatedNetwork;
 use pyralog_counter::slots::BufferedSource;
 use pyralog_disk::DiskHealth;
 use pyralog_model::{ErrorCode, StartToken};
-use pyralog_partition::{Shen, StoreHandle, mark_restored};
+use pyralog_partition::{Shen, StoreHandle, groups_file, mark_restored};
 use pyralog_pharaoh::NodeStart;
 use pyralog_scheduler::SimProcess;
 use pyralog_trees::{NodeInternals, NodeTree, start_node_with};
@@ -159,7 +159,7 @@ impl NodeProcess {
     async fn run(&self, start: ProcessStart, kafka: TcpListener) {
         let name = &start.name;
         if start.file.lock().unwrap().is_restored {
-            let groups = Path::new(DATA_DIRECTORY).join("pyramid/groups.redb");
+            let groups = groups_file(&Path::new(DATA_DIRECTORY).join("pyramid"));
             mark_restored(&start.disk, &groups).expect("the disk works");
         }
         let arguments = node_arguments(&start, kafka);

@@ -1,0 +1,19 @@
+//! The gap between the epochs of a partition whose history was lost.
+//!
+//! After an unclean recovery, or after all stores have lost the table, other stores may have used epochs
+//! that no running one knows. Clients ignore a leader with an earlier epoch, and replicas take records
+//! with equal epochs and offsets for equal. So the partition goes on far above its last known epoch.
+
+use pyralog_model::LeaderEpoch;
+
+const SKIPPED_EPOCHS: u32 = 100_000;
+
+/// An epoch that no store can have used, if `known` is the last one that a running store knows.
+pub fn epoch_after_gap(known: LeaderEpoch) -> LeaderEpoch {
+    LeaderEpoch(known.0.saturating_add(SKIPPED_EPOCHS))
+}
+
+/// True if there is such a gap between two epochs. Ordinary epochs without records are far fewer.
+pub fn is_epoch_gap(earlier: LeaderEpoch, later: LeaderEpoch) -> bool {
+    later.0.saturating_sub(earlier.0) >= SKIPPED_EPOCHS / 2
+}
