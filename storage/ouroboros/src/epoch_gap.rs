@@ -1,8 +1,9 @@
 //! The gap between the epochs of a partition whose history was lost.
 //!
-//! After an unclean recovery, or after all stores have lost the table, other stores may have used epochs
-//! that no running one knows. Clients ignore a leader with an earlier epoch, and replicas take records
-//! with equal epochs and offsets for equal. So the partition goes on far above its last known epoch.
+//! After an unclean recovery, a restore of the only copy, or the loss of the table in all stores, the
+//! partition may have used epochs that no running store knows. Clients ignore a leader with an
+//! earlier epoch, and replicas take records with equal epochs and offsets for equal. So the partition
+//! goes on far above its last known epoch.
 
 use pyralog_model::LeaderEpoch;
 

@@ -313,8 +313,19 @@ impl ControllerTask {
         let generation = first_generation(directory, partition);
         let next = self.circles.next_epoch(partition).unwrap_or(LeaderEpoch(1));
         let may_be_lost = generation > 1 || self.circle.has_lost_votes.get().is_some();
-        let epoch = if may_be_lost { epoch_after_gap(next) } else { next };
+        let epoch = match may_be_lost {
+            true => epoch_after_gap(next.max(self.stored_epoch(partition, generation))),
+            false => next,
+        };
         TableCommand::Enter { partition, generation, epoch, eligible: self.circle.stores.clone() }
+    }
+
+    /// The highest epoch of a partition that this node knows without the table. After a restore, the
+    /// actor of the partition may not run yet. No epoch is lower than its placement generation.
+    fn stored_epoch(&self, partition: PartitionId, generation: u64) -> LeaderEpoch {
+        let log = self.circles.registry().store().and_then(|store| store.partition(partition));
+        let lowest = LeaderEpoch(u32::try_from(generation).unwrap_or(u32::MAX));
+        log.map_or(lowest, |log| log.highest_epoch().max(lowest))
     }
 
     /// Returns false if one of the commands may not be applied.

@@ -13,6 +13,9 @@ use std::time::Duration;
 /// The first epoch of a new partition waits this many time limits for a store that can be reached. The
 /// stores create their files at different speeds, and no client writes yet.
 const FIRST_EPOCH_FACTOR: u32 = 8;
+/// A row that was lost waits this many time limits for all stores, also for those that seem lost. The
+/// stores rejoin their circle at different times, and any of them may have the longest log.
+const LOST_ROW_FACTOR: u32 = 100;
 /// A store that is still reporting other partitions is waited for this many times as long. It needs
 /// seconds to open or stop thousands of them.
 const BUSY_STORE_FACTOR: u32 = 10;
@@ -71,6 +74,13 @@ impl Preparation {
         is_later && self.sealed.insert(store, sealed).is_none()
     }
 
+    /// True if all stores had lost the row. It has then entered again far above the epochs of the logs,
+    /// and names all stores as eligible, although any of them may lack committed records.
+    fn was_row_lost(&self, row: &PartitionRow) -> bool {
+        let is_far_below = |sealed: &Sealed| is_epoch_gap(sealed.log.epoch, row.epoch);
+        row.has_just_entered() && self.sealed.values().any(is_far_below)
+    }
+
     pub(super) fn record_caught_up(&mut self, store: StoreId, report: CaughtUp) {
         self.caught_up.insert(store, report);
     }
@@ -108,13 +118,17 @@ impl Controller {
         }
         let learners = self.caught_up_learners(now, table, partition, row, order, effects)?;
 
-        let members = sealed.iter().map(|(store, sealed)| (*store, sealed.incarnation));
+        let preparation = self.preparations.entry(partition).or_default();
+        preparation.proposed_at = Some(now);
+        let was_lost = preparation.was_row_lost(row);
+        // A member counts as a store with all committed records. The others join as learners.
+        let complete = sealed.iter().filter(|(_, sealed)| !was_lost || sealed.log == head.log);
+        let members = complete.map(|(store, sealed)| (*store, sealed.incarnation));
         let mut chain: Vec<ChainMember> = members
             .chain(learners)
             .map(|(store, incarnation)| ChainMember { store, incarnation })
             .collect();
         chain.sort_by_key(|member| (member.store != source, rank(member.store), member.store));
-        self.preparations.entry(partition).or_default().proposed_at = Some(now);
         Some(Activation {
             partition,
             generation: row.generation,
@@ -170,11 +184,12 @@ impl Controller {
         let is_new = row.has_just_entered()
             && preparation.sealed.values().all(|sealed| sealed.log.end == Offset::ZERO)
             && row.generation == 1;
-        // A row that was lost has entered again far above the epochs of the logs. Any store may have
-        // the longest log then.
-        let is_far_above = |sealed: &Sealed| is_epoch_gap(sealed.log.epoch, row.epoch);
-        let was_lost = row.has_just_entered() && preparation.sealed.values().any(is_far_above);
-        let limit = if is_new || was_lost { timeout * FIRST_EPOCH_FACTOR } else { timeout };
+        let was_lost = preparation.was_row_lost(row);
+        let limit = match (is_new, was_lost) {
+            (true, _) => timeout * FIRST_EPOCH_FACTOR,
+            (false, true) => timeout * LOST_ROW_FACTOR,
+            (false, false) => timeout,
+        };
         let is_busy = |store| {
             let reported_at = self.reported_at.get(&store);
             waited < limit * BUSY_STORE_FACTOR
@@ -183,7 +198,7 @@ impl Controller {
         let is_awaited = |store| {
             // A head that leaves may have records that no other member has.
             let is_needed = !is_left_out(store) || leaving_head == Some(store);
-            !lost.contains(&store)
+            (was_lost || !lost.contains(&store))
                 && !has_answered(store)
                 && is_needed
                 && (waited < limit || is_busy(store))

@@ -6,7 +6,7 @@ mod liveness;
 use crate::table::{CircleNumber, Destination};
 use crate::{
     CatchUp, CaughtUp, ConfigurationTable, Controller, ControllerEffect, ControllerEvent, LogEnd,
-    MemberIncarnation, PartitionPlacement, Sealed, TableCommand,
+    MemberIncarnation, PartitionPlacement, Sealed, TableCommand, epoch_after_gap,
 };
 use pyralog_env::MonotonicTime;
 use pyralog_model::{BootNumber, LeaderEpoch, Offset, PartitionId, StoreId};
@@ -134,6 +134,25 @@ fn a_new_partition_waits_longer_for_a_slow_store() {
     fixture.wait(TIMEOUT * 7);
     fixture.check_chain(None);
     fixture.wait(TIMEOUT);
+    fixture.check_chain(Some(&[2, 3]));
+}
+
+#[test]
+fn a_row_that_was_lost_waits_for_all_stores_and_keeps_only_the_longest_logs() {
+    let mut fixture = Fixture::new(0);
+    let (partition, epoch) = (PartitionId::new(1, PARTITION), epoch_after_gap(LeaderEpoch(3)));
+    let eligible = (1..=3).map(StoreId).collect();
+    let enter = TableCommand::Enter { partition, generation: 1, epoch, eligible };
+    fixture.table.apply(&enter).unwrap();
+    fixture.controller.record(ControllerEvent::StoreLost(StoreId(3)));
+    fixture.sealed(1, PARTITION, 3, 10);
+    fixture.sealed(2, PARTITION, 3, 20);
+    fixture.decide();
+    fixture.wait(TIMEOUT * 20);
+    fixture.check_chain(None);
+    fixture.controller.record(ControllerEvent::StoreFound(StoreId(3)));
+    fixture.sealed(3, PARTITION, 3, 20);
+    fixture.decide();
     fixture.check_chain(Some(&[2, 3]));
 }
 
