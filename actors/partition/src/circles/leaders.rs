@@ -17,6 +17,8 @@ const ANSWER_TIMEOUT: Duration = Duration::from_millis(200);
 /// The pause after a call that failed.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
+/// No table has this version, so a store answers at once.
+const NO_VERSION: u64 = u64::MAX;
 /// The answer if the table has not changed. An encoded answer is longer.
 const UNCHANGED: &[u8] = &[0];
 
@@ -110,17 +112,15 @@ impl Circles {
 
     /// Runs as long as the node. A store of the circle follows it only while its own disk hangs.
     async fn follow_circle(self, circle: CircleNumber, stores: Vec<StoreId>) {
-        let mut version = 0_u64;
         let is_needed = || !stores.contains(&self.0.store) || self.disk_hang().is_some();
         let others = stores.iter().copied().filter(|store| *store != self.0.store);
         for store in others.cycle().take_while(|_| is_needed()) {
+            // A table begins again when all stores have lost it. So an earlier version says nothing.
+            let mut version = NO_VERSION;
             while is_needed()
                 && let Some(answer) = self.ask_leaders(store, circle, version).await
             {
-                // A store that was just started may have an older table.
-                let Some(answer) = answer.filter(|answer| answer.version > version) else {
-                    continue;
-                };
+                let Some(answer) = answer else { continue };
                 version = answer.version;
                 let leaders = Arc::new(answer.into_map());
                 let mut circles = self.others().0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -156,8 +156,10 @@ impl Circles {
         let mut versions = circle.table.watch();
         let changed = versions.wait_for(|version| *version != known);
         let changed = tokio::time::timeout(self.timing().election_timeout, changed).await;
-        // Another store may know more.
-        if circle.is_isolated() {
+        // Another store may know more. A store that has just started has an old table.
+        let boot = self.boot();
+        if circle.is_isolated() || !circle.table.read(|table| table.has_booted(circle.store, boot))
+        {
             return None;
         }
         if changed.is_err() {
