@@ -18,6 +18,7 @@ use pyralog_messaging::{ActorAddress, BodyFormat, Envelope, signature};
 use pyralog_model::{ApiError, ErrorCode, NodeNumber};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -230,8 +231,13 @@ impl DurableActors {
         message: Envelope,
         deadline: Instant,
     ) -> Result<ShardResponse, ApiError> {
+        // A node that is joining has no directory yet. The flag is read first, as it is cleared later.
+        let is_loading = self.0.is_loading_kinds.load(Ordering::Acquire);
         if self.0.partition(shard).is_none() {
-            return Ok(ShardResponse::NotHosted);
+            return match is_loading {
+                true => Err(ApiError::unavailable("the node")),
+                false => Ok(ShardResponse::NotHosted),
+            };
         }
         let Some(leader) = self.leader(shard) else {
             let message = format!("a node is being chosen for actor '{actor}'; try again");

@@ -8,6 +8,9 @@
 //! that it has only in part, and the next batch is then half as long. If a single output does not
 //! follow either, the target has lost records, which a log without fsync may do. It is then
 //! searched, and the remaining outputs go under a new session.
+//!
+//! The shard's own log can lose records too, by a restore or an unclean recovery. A target may then
+//! know the next numbers already, and would drop new outputs as repeats. So these get a new session.
 
 use crate::output::RoutedOutput;
 use crate::record::{OutboxProgress, OutputRun, OutputsRecord, StoredOutput, TargetProgress};
@@ -50,6 +53,8 @@ struct TargetQueue {
     bytes: usize,
     session: Option<u64>,
     is_session_saved: bool,
+    /// The number of the first output that needs a new session.
+    session_end: Option<u64>,
     /// The target is in `ready`, or has a job in flight.
     is_scheduled: bool,
     /// The most outputs of the next batch, while the end of the stored ones is searched.
@@ -182,6 +187,14 @@ impl Outbox {
         }
     }
 
+    /// The current sessions are used only for the outputs that were added so far.
+    pub(crate) fn end_sessions(&mut self) {
+        for queue in self.targets.values_mut().filter(|queue| queue.session.is_some()) {
+            queue.session_end = Some(queue.next_number());
+            self.is_changed |= queue.drop_ended_session();
+        }
+    }
+
     /// The next job of a target that has none in flight. A target may have forgotten a session that
     /// was last used before `expired_before`. `bytes_max` is the size of a batch for a target.
     pub(crate) fn next_job(
@@ -197,7 +210,8 @@ impl Outbox {
             return Some((target, DeliveryJob::Search { session, first, since }));
         }
         let (mut outputs, mut room) = (Vec::new(), bytes_max(target));
-        for waiting in queue.waiting.iter().take(queue.batch_max.unwrap_or(usize::MAX)) {
+        let outputs_max = queue.batch_max.unwrap_or(usize::MAX).min(queue.waiting_in_session());
+        for waiting in queue.waiting.iter().take(outputs_max) {
             if waiting.output.bytes() > room && !outputs.is_empty() {
                 break;
             }
@@ -220,6 +234,7 @@ impl Outbox {
         match result {
             DeliveryResult::Session(session) => {
                 (queue.session, queue.is_session_saved) = (Some(session), false);
+                queue.session_end = None;
                 (self.is_changed, self.has_new_session) = (true, true);
                 queue.confirmed_at = now;
             }
@@ -233,7 +248,7 @@ impl Outbox {
                 if std::mem::take(&mut queue.has_gap) && outputs == 0 {
                     queue.session = None;
                 }
-                (count, queue.confirmed_at) = (outputs.min(queue.waiting.len()), now);
+                (count, queue.confirmed_at) = (outputs.min(queue.waiting_in_session()), now);
             }
             DeliveryResult::Failed => {}
             DeliveryResult::LogDeleted => count = queue.waiting.len(),
@@ -311,12 +326,27 @@ impl Outbox {
                 self.records.remove(&record);
             }
         }
+        queue.drop_ended_session();
     }
 }
 
 impl TargetQueue {
     fn next_number(&self) -> u64 {
         self.delivered + self.waiting.len() as u64
+    }
+
+    /// The number of waiting outputs that may use the current session.
+    fn waiting_in_session(&self) -> usize {
+        self.session_end.map_or(self.waiting.len(), |end| (end - self.delivered) as usize)
+    }
+
+    /// Returns true if the last output of the session is delivered.
+    fn drop_ended_session(&mut self) -> bool {
+        let has_ended = self.session_end.take_if(|end| *end <= self.delivered).is_some();
+        if has_ended {
+            (self.session, self.batch_max, self.has_gap) = (None, None, false);
+        }
+        has_ended
     }
 }
 

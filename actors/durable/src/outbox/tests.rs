@@ -187,6 +187,26 @@ fn a_target_that_lost_acknowledged_records_gets_the_later_ones() {
 }
 
 #[test]
+fn new_outputs_arrive_after_the_shard_has_lost_records() {
+    for seed in 0..50 {
+        let mut world = World::new(seed);
+        (0..10).for_each(|_| world.commit());
+        world.deliver_all();
+        // The backup has outputs that are not delivered yet.
+        (0..seed % 3).for_each(|_| world.commit());
+        let backup = (world.slots.clone(), world.saved.clone(), world.end);
+        (0..10).for_each(|_| world.commit());
+        world.deliver_all();
+        (world.slots, world.saved, world.end) = backup;
+        world.restart();
+        world.outbox.end_sessions();
+        (0..10).for_each(|_| world.commit());
+        world.deliver_all();
+        world.check(seed);
+    }
+}
+
+#[test]
 fn slots_are_used_again_and_a_full_target_blocks_no_other() {
     let mut world = World::new(2);
     for _ in 0..100 {

@@ -105,6 +105,9 @@ impl<'a> ShardCommitter<'a> {
         let mut outbox = Outbox::new(&progress);
         let end =
             log.read_outputs(progress.from, |offset, record| outbox.add(offset, record)).await?;
+        if log.may_have_lost_records_after(PROGRESS_KEY).await? {
+            outbox.end_sessions();
+        }
         let (sender, commits) = mpsc::unbounded_channel();
         let committer = ShardCommitter {
             shard,

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use pyralog_model::{
     ApiError, BATCH_RECORDS_BYTES_MAX, BatchHeader, ErrorCode, Offset, PartitionId, decode_records,
 };
-use pyralog_partition::{FindKey, Leadership, LogMetadata, Shen};
+use pyralog_partition::{FindKey, FoundRecord, Leadership, LogMetadata, Shen};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -65,6 +65,23 @@ impl ShardLog {
 
     /// The values of the last records with this key, newest first.
     pub(super) async fn find(&self, key: &str, records_max: usize) -> Result<Vec<Bytes>, ApiError> {
+        let found = self.find_records(key, records_max).await?;
+        Ok(found.into_iter().map(|found| found.record.value.unwrap_or_default()).collect())
+    }
+
+    /// True if the log may have lost committed records after the last record with this key.
+    pub(super) async fn may_have_lost_records_after(&self, key: &str) -> Result<bool, ApiError> {
+        match self.find_records(key, 1).await?.first() {
+            Some(last) => self.shen.may_have_lost_records_after(self.id, last.offset).await,
+            None => Ok(false),
+        }
+    }
+
+    async fn find_records(
+        &self,
+        key: &str,
+        records_max: usize,
+    ) -> Result<Vec<FoundRecord>, ApiError> {
         let find = FindKey {
             key: Bytes::copy_from_slice(key.as_bytes()),
             partition: Some(self.id.partition.0),
@@ -72,8 +89,7 @@ impl ShardLog {
             records_max,
             timeout: LOOKUP_TIMEOUT,
         };
-        let found = self.shen.find_key(&self.metadata, &find).await?;
-        Ok(found.into_iter().map(|found| found.record.value.unwrap_or_default()).collect())
+        self.shen.find_key(&self.metadata, &find).await
     }
 
     /// Calls `each` for the `Outputs` records from `from` to the high watermark, and returns that.

@@ -50,8 +50,12 @@ async fn a_node_without_kinds_has_no_log_and_says_so() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_actor_is_not_reported_missing_while_its_node_loads_its_kinds() {
     let node = Machine::new(1).start().await;
-    node.actors.create_log().await.unwrap();
     let call = node.actors.durable::<Account>("ada");
+    node.actors.set_loading_kinds(true);
+    let answer = call.call(cents(1), Duration::from_secs(2)).await;
+    assert_error(answer, ErrorCode::Unavailable, "the node is starting");
+    node.actors.set_loading_kinds(false);
+    node.actors.create_log().await.unwrap();
     assert_error(call.call(cents(1), TIMEOUT).await, ErrorCode::ActorNotFound, "does not host");
     node.actors.set_loading_kinds(true);
     let answer = call.call(cents(1), Duration::from_secs(2)).await;

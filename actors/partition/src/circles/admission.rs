@@ -26,6 +26,8 @@ pub(super) enum StoreLoss {
     Nothing,
     Votes,
     VotesAndRecords,
+    /// The store has lost its Raft groups while this circle had no partitions, or did not exist yet.
+    EarlierVotes,
 }
 
 impl Circles {
@@ -47,6 +49,7 @@ impl Circles {
             let answers: Vec<Option<StoreLoss>> = answers.await;
             let may_vote = match self.loss_in(circle) {
                 StoreLoss::Nothing => !waits_for_all || !answers.contains(&None),
+                StoreLoss::EarlierVotes => knows_of_earlier_use(&answers),
                 StoreLoss::Votes => knows_all_votes(&answers),
                 // The list of the affected partitions is needed below.
                 StoreLoss::VotesAndRecords => {
@@ -64,9 +67,9 @@ impl Circles {
         circle.group.admit(match loss {
             _ if !answers.contains(&None) => ReplicaAdmission::AllAnswered,
             StoreLoss::Nothing => ReplicaAdmission::NothingLost,
-            StoreLoss::Votes | StoreLoss::VotesAndRecords => ReplicaAdmission::SomeUnreachable,
+            _ => ReplicaAdmission::SomeUnreachable,
         });
-        if loss != StoreLoss::Nothing {
+        if matches!(loss, StoreLoss::Votes | StoreLoss::VotesAndRecords) {
             let is_restored =
                 |other: &Option<StoreLoss>| *other == Some(StoreLoss::VotesAndRecords);
             let all_restored = is_restored(&Some(loss)) && answers.iter().all(is_restored);
@@ -104,8 +107,10 @@ impl Circles {
 
     /// What this store may have lost of a circle, and has not learned from the others yet.
     pub(super) fn loss_in(&self, circle: &Circle) -> StoreLoss {
+        let is_new = !circle.group.is_admitted() && circle.group.state().last_index == 0;
         let state = self.restore_state();
         match (state.circles.contains(&circle.number), state.partitions.is_empty()) {
+            (false, _) if is_new && state.has_lost_groups => StoreLoss::EarlierVotes,
             (false, _) => StoreLoss::Nothing,
             (true, true) => StoreLoss::Votes,
             (true, false) => StoreLoss::VotesAndRecords,
@@ -141,9 +146,23 @@ fn knows_all_votes(answers: &[Option<StoreLoss>]) -> bool {
     unreliable < others_in_majority || !answers.contains(&None)
 }
 
+/// True if the answers would show that the circle had partitions earlier. Most such circles are new, and
+/// must start while a store is down. So one intact store is enough.
+fn knows_of_earlier_use(answers: &[Option<StoreLoss>]) -> bool {
+    answers.contains(&Some(StoreLoss::Nothing)) || !answers.contains(&None)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn two_restored_stores_do_not_begin_a_circle_alone() {
+        let (good, restored) = (Some(StoreLoss::Nothing), Some(StoreLoss::EarlierVotes));
+        assert!(!knows_of_earlier_use(&[restored, None]));
+        assert!(knows_of_earlier_use(&[good, None]));
+        assert!(knows_of_earlier_use(&[restored, restored]));
+    }
 
     #[test]
     fn a_store_without_its_votes_hears_from_every_majority() {

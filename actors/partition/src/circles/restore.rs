@@ -8,8 +8,9 @@
 use super::restore_file::{Affected, RestoreState, SKIPPED_BOOTS};
 use super::{Circles, earlier_stores_of, is_replicated, partitions_on, stores_of};
 use pyralog_directory::Directory;
+use pyralog_log::LogError;
 use pyralog_model::{BootNumber, ClusterBug, LeaderEpoch, PartitionId};
-use pyralog_ouroboros::CircleNumber;
+use pyralog_ouroboros::{CircleNumber, epoch_after_gap};
 use pyralog_pharaoh::DirectoryCopyState;
 use std::collections::BTreeSet;
 use std::io;
@@ -59,6 +60,9 @@ impl Circles {
         let read =
             move || io::Result::Ok((RestoreState::read(&*disk, &file)?, disk.exists(&file)?));
         let (state, has_groups_file) = tokio::task::spawn_blocking(read).await??;
+        if state.partitions == Affected::All {
+            self.skip_epochs_of_single_copies().await.map_err(io::Error::other)?;
+        }
         self.0.restore.is_known.store(!state.partitions.is_empty(), Ordering::Release);
         *self.0.restore.state.write().unwrap_or_else(PoisonError::into_inner) = state;
         if !has_groups_file && self.has_replicated_records() {
@@ -67,7 +71,25 @@ impl Circles {
                 "the file is missing; this node asks the other nodes for what it contained"
             );
             // The next start finds a new file, and could not tell.
-            self.change_restore_state(|state| state.circles = Affected::All).await?;
+            self.change_restore_state(|state| {
+                (state.circles, state.has_lost_groups) = (Affected::All, true);
+            })
+            .await?;
+        }
+        Ok(())
+    }
+
+    /// The partitions with one copy go on from the backup. They may have used later epochs since.
+    async fn skip_epochs_of_single_copies(&self) -> Result<(), LogError> {
+        let (directory, Some(store)) = (self.hub().directory(), self.registry().store()) else {
+            return Ok(());
+        };
+        let single =
+            store.partition_ids().into_iter().filter(|id| !self.is_shared(&directory, *id));
+        let logs: Vec<_> = single.filter_map(|id| store.partition(id)).collect();
+        let known = logs.iter().map(|log| log.highest_epoch()).max().unwrap_or_default();
+        for log in &logs {
+            store.raise_epoch(log, epoch_after_gap(known)).await?;
         }
         Ok(())
     }

@@ -30,6 +30,8 @@ pub(super) struct RestoreState {
     pub(super) partitions: Affected<PartitionId>,
     /// Circles in which this store may have given votes that it does not remember.
     pub(super) circles: Affected<CircleNumber>,
+    /// The store has lost its Raft groups at some time, also those that had no partitions then.
+    pub(super) has_lost_groups: bool,
 }
 
 /// Partitions or circles that a loss concerns.
@@ -75,7 +77,8 @@ impl<T: Ord> Affected<T> {
 impl RestoreState {
     /// The state of a store that may have lost anything.
     pub(super) fn restored(skipped_boots: u64) -> RestoreState {
-        RestoreState { skipped_boots, partitions: Affected::All, circles: Affected::All }
+        let (partitions, circles) = (Affected::All, Affected::All);
+        RestoreState { skipped_boots, partitions, circles, has_lost_groups: true }
     }
 
     pub(super) fn is_pending(&self) -> bool {
@@ -164,7 +167,7 @@ mod tests {
         let mut state = RestoreState::restored(5);
         state.partitions.narrow(BTreeSet::from([PartitionId::new(7, 2)]));
         let bytes = state.encode();
-        assert_eq!(bytes[4..], [1, 5, 1, 1, 7, 2, 0]);
+        assert_eq!(bytes[4..], [1, 5, 1, 1, 7, 2, 0, 1]);
         assert_eq!(RestoreState::decode(&bytes), Some(state));
         for bit in 0..bytes.len() * 8 {
             let mut damaged = bytes.clone();

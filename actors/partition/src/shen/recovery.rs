@@ -13,8 +13,10 @@ use super::{PartitionReplicas, ReplicaState, Shen};
 use crate::circles::is_replicated;
 use crate::log_metadata::LogMetadata;
 use pyralog_directory::DirectoryCommand;
-use pyralog_model::{ApiError, LeaderEpoch, LogNumber, NodeNumber, Offset, PartitionId};
-use pyralog_ouroboros::epoch_after_gap;
+use pyralog_model::{
+    ApiError, BatchHeader, LeaderEpoch, LogNumber, NodeNumber, Offset, PartitionId,
+};
+use pyralog_ouroboros::{epoch_after_gap, is_epoch_gap};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -101,6 +103,23 @@ impl Shen {
             }
         }
         Ok(())
+    }
+
+    /// True if a partition of this node was recovered or restored after this offset was written. It
+    /// may then have lost committed records.
+    ///
+    /// # Errors
+    /// As `read`.
+    pub async fn may_have_lost_records_after(
+        &self,
+        id: PartitionId,
+        offset: Offset,
+    ) -> Result<bool, ApiError> {
+        let batches = self.read(id, offset, 1).await?.batches;
+        let header = batches.first().and_then(|batch| BatchHeader::parse(batch).ok());
+        let header = header.ok_or_else(|| ApiError::unavailable("the partition"))?;
+        let written_in = LeaderEpoch(u32::try_from(header.leader_epoch).unwrap_or(0));
+        Ok(is_epoch_gap(written_in, self.watermarks(id)?.epoch))
     }
 
     fn waits_for_lost_nodes(&self, id: PartitionId, up: &BTreeSet<NodeNumber>) -> bool {
