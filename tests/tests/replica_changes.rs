@@ -1,6 +1,7 @@
 //! The number of copies and their nodes change while producers write.
 
 use crate::copies::stored_batches;
+use anyhow::Context;
 use kafka_protocol::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
 };
@@ -91,9 +92,14 @@ impl Load {
             println!("{what}: {:?}, the longest pause is {longest:?}", ended - began);
             assert!(longest < LONGEST_PAUSE, "{what}: writes paused for {longest:?}");
         }
-        let leaders = KafkaClient::connect(kafka).unwrap().leaders(LOG).unwrap();
-        let leaders: Vec<SocketAddr> = leaders.into_iter().map(Option::unwrap).collect();
-        assert_none(&outcome.find_anomalies_at(&leaders, LOG).unwrap(), "records");
+        // A partition may be returning to its preferred leader, and refuses reads meanwhile.
+        let find_anomalies = || {
+            let leaders = KafkaClient::connect(kafka)?.leaders(LOG)?;
+            let leaders: Option<Vec<SocketAddr>> = leaders.into_iter().collect();
+            outcome.find_anomalies_at(&leaders.context("a partition has no leader")?, LOG)
+        };
+        let anomalies = wait::until(EVENTUALLY, || find_anomalies().ok());
+        assert_none(&anomalies.unwrap_or_else(|| find_anomalies().unwrap()), "records");
     }
 }
 
@@ -124,7 +130,10 @@ fn a_log_gets_three_copies_and_one_again_under_load() {
             let alter = ["log", "alter", LOG, "--replication-factor", copies];
             let printed = run(cluster.http(at), &alter);
             assert!(printed.contains(&format!("replication factor {copies}")), "{printed}");
-            wait_for_copies(cluster.kafka(at), cluster.http(at), copies.parse().unwrap());
+            // Each node learns of the end of the move from the Obelisk, some of them later.
+            for at in 0..PYRAMIDS {
+                wait_for_copies(cluster.kafka(at), cluster.http(at), copies.parse().unwrap());
+            }
         });
     }
     load.stop(cluster.kafka(0));

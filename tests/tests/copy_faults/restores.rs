@@ -1,10 +1,16 @@
 //! Pyramids that return from a backup, or without their file of Raft groups.
 
 use super::{Cluster, EVENTUALLY};
+use crate::replica_changes::is_settled;
+use pyralog_tests::kafka::KafkaClient;
+use pyralog_tests::programs::{ProgramClient, success};
 use pyralog_tests::pyramids::PYRAMIDS;
-use pyralog_tests::wait;
+use pyralog_tests::replicated_log::LOG;
+use pyralog_tests::{http, wait};
 use rustix::process::Signal;
+use serde_json::json;
 use std::fs;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
@@ -70,20 +76,85 @@ fn a_backup_and_a_copy_that_is_behind_wait_for_the_complete_one() {
 #[test]
 fn a_cluster_goes_on_from_the_backups_of_all_nodes() {
     let mut cluster = Cluster::start(&[]);
-    // The last backup has the most records, and says that its node has left the chain.
-    let mut end = 0;
+    // The second restore must go on above the epochs that the first one has skipped.
+    for _ in 0..2 {
+        // The last backup has the most records, and says that its node has left the chain.
+        let mut end = 0;
+        for at in 0..PYRAMIDS {
+            end = cluster.append(5, b"in a backup");
+            cluster.back_up(at);
+            cluster.nodes.restart(at).unwrap();
+        }
+        cluster.append(5, b"lost with all disks");
+        (0..PYRAMIDS).for_each(|at| cluster.nodes.kill(at).unwrap());
+
+        (0..PYRAMIDS).for_each(|at| cluster.restore(at));
+        cluster.wait_in_sync(PYRAMIDS);
+        cluster.check_records(end);
+        assert_eq!(cluster.client.append(b"later", EVENTUALLY).unwrap(), end);
+    }
+}
+
+#[test]
+fn a_node_without_a_copy_follows_a_circle_that_has_begun_again() {
+    let mut cluster = Cluster::start(&[]);
+    let outside = cluster.nodes.add().unwrap();
+    let end = cluster.append(5, b"old");
+    let wait_for_epoch_above = |cluster: &Cluster, earlier: i32| {
+        let epoch = wait::until(EVENTUALLY, || {
+            let mut client = KafkaClient::connect(cluster.nodes.kafka(outside)).ok()?;
+            let state = client.partitions(LOG).ok()?.pop()?;
+            (state.leader.is_some() && state.epoch > earlier).then_some(state.epoch)
+        });
+        epoch.unwrap_or_else(|| panic!("{}", cluster.nodes.tails()))
+    };
+    // The first table gets more commands than the second one.
     for at in 0..PYRAMIDS {
-        end = cluster.append(5, b"in a backup");
         cluster.back_up(at);
         cluster.nodes.restart(at).unwrap();
     }
-    cluster.append(5, b"lost with all disks");
-    (0..PYRAMIDS).for_each(|at| cluster.nodes.kill(at).unwrap());
+    wait_for_epoch_above(&cluster, 0);
 
+    (0..PYRAMIDS).for_each(|at| cluster.nodes.kill(at).unwrap());
     (0..PYRAMIDS).for_each(|at| cluster.restore(at));
-    cluster.wait_in_sync(PYRAMIDS);
     cluster.check_records(end);
-    assert_eq!(cluster.client.append(b"later", EVENTUALLY).unwrap(), end);
+    wait_for_epoch_above(&cluster, 1_000);
+}
+
+#[test]
+fn outputs_of_new_commands_arrive_after_the_only_copy_of_the_actors_was_restored() {
+    const PROGRAM: &str = "(defactor clerk [n] :durable true (init [] 0)
+        (receive [:add id] -> (do (append :replicated {:value id}) (reply id) (recur (+ n 1)))))";
+    let mut cluster = Cluster::start(&[]);
+    let client = ProgramClient(cluster.nodes.http(0));
+    client.deploy("bank", PROGRAM);
+    let add = |ids: Range<u32>| {
+        for id in ids.clone() {
+            let (path, body) = ("/v1/actors/bank.clerk/a", json!(["add", id]));
+            let key = id.to_string();
+            let ask = || http::post_with_header(client.0, path, &body, ("idempotency-key", &key));
+            assert_eq!(wait::until(EVENTUALLY, || success(ask()).ok()), Some(json!(id)));
+        }
+        client.wait_for_rows("SELECT count(*) FROM replicated", &json!([[ids.end]]));
+    };
+    add(0..3);
+    let altered = cluster.run(0, &["log", "alter", "__actors", "--replication-factor=1"]);
+    assert_eq!(altered.code, 0, "{}", altered.stderr);
+    assert!(wait::holds(EVENTUALLY, || is_settled(client.0)));
+    for at in 0..PYRAMIDS {
+        cluster.back_up(at);
+        cluster.nodes.restart(at).unwrap();
+        cluster.wait_in_sync(PYRAMIDS);
+    }
+    add(3..10);
+    // One node after the other, so that the log with the outputs loses nothing.
+    for at in 0..PYRAMIDS {
+        cluster.nodes.kill(at).unwrap();
+        cluster.restore(at);
+        cluster.wait_logged(at, "it is from a backup");
+        cluster.wait_in_sync(PYRAMIDS);
+    }
+    add(10..20);
 }
 
 #[test]
@@ -120,12 +191,16 @@ fn a_copy_that_is_ahead_of_a_rolled_back_leader_keeps_its_records() {
     [0, 2].into_iter().for_each(|at| cluster.nodes.spawn(at).unwrap());
     cluster.check_records(old_end);
     cluster.nodes.spawn(1).unwrap();
-    cluster.wait_logged(1, "another copy lacks records that were acknowledged");
-    let advice = "pyralog node recover pyramid-2";
-    assert!(wait::holds(EVENTUALLY, || cluster.run(0, &["status"]).stdout.contains(advice)));
-
-    let recovered = cluster.run(1, &["node", "recover", "pyramid-2", "--accept-data-loss"]);
-    assert_eq!(recovered.code, 0, "{}", recovered.stderr);
+    let is_advised =
+        |cluster: &Cluster| cluster.run(0, &["status"]).stdout.contains("node recover pyramid-2");
+    // If its Raft log has the later term, the other nodes follow it, and no command is needed.
+    let is_decided = wait::holds(EVENTUALLY, || is_advised(&cluster) || cluster.leader() == 1);
+    assert!(is_decided, "{}", cluster.nodes.tails());
+    if cluster.leader() != 1 {
+        cluster.wait_logged(1, "another copy lacks records that were acknowledged");
+        let recovered = cluster.run(1, &["node", "recover", "pyramid-2", "--accept-data-loss"]);
+        assert_eq!(recovered.code, 0, "{}", recovered.stderr);
+    }
     assert!(wait::holds(EVENTUALLY, || cluster.leader() == 1));
     cluster.check_records(end);
 }

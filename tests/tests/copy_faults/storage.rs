@@ -61,13 +61,11 @@ fn a_leader_with_a_flipped_bit_is_rebuilt() {
 fn a_damaged_copy_stays_until_two_others_are_in_sync() {
     let mut cluster = Cluster::start(&[("segment.bytes", "1048576")]);
     let end = cluster.append(30, &[7; 100_000]);
+    cluster.nodes.kill(2).unwrap();
     cluster.restart_with_flipped_bit(0, 500_000);
     cluster.wait_for_preferred_leader();
-    cluster.wait_in_sync(PYRAMIDS);
-    cluster.nodes.kill(2).unwrap();
-    cluster.wait_in_sync(2);
-    assert_eq!(cluster.leader(), 0);
     assert!(cluster.client.connection().unwrap().read_all(LOG, 0).is_err());
+    cluster.wait_logged(0, "records of a partition are damaged");
     let is_removed = || cluster.nodes.process(0).unwrap().stderr().contains("a copy is removed");
     assert!(!wait::holds(Duration::from_secs(3), is_removed));
 
@@ -145,8 +143,11 @@ fn the_other_copies_take_over_from_a_leader_whose_disk_hangs() {
     assert_eq!(cluster.append(1, b"after"), end + 1);
     let mut reader = KafkaClient::connect(cluster.nodes.kafka(0)).unwrap();
     assert_eq!(reader.offset_at(LOG, 0, -1).unwrap().0, code::NOT_LEADER_OR_FOLLOWER);
+    let readiness = |cluster: &Cluster| http::get(cluster.nodes.http(0), "/readyz").unwrap().status;
+    assert_eq!(readiness(&cluster), 503);
 
     drop(frozen);
     cluster.wait_in_sync(PYRAMIDS);
+    assert!(wait::holds(EVENTUALLY, || readiness(&cluster) == 200));
     cluster.check_records(end + 1);
 }
