@@ -3,6 +3,7 @@
 use crate::routes::ConsoleContext;
 use axum::extract::State;
 use axum::http::StatusCode;
+use pyralog_partition::Shen;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -48,6 +49,10 @@ pub async fn started(State(context): State<ConsoleContext>) -> (StatusCode, Stri
 
 /// `GET /readyz`: 200 while the node serves.
 pub async fn ready(State(context): State<ConsoleContext>) -> (StatusCode, String) {
+    if let Some(hang) = context.shen.as_ref().and_then(Shen::disk_hang) {
+        let reason = format!("not ready: the disk has not answered for {} s\n", hang.as_secs());
+        return (StatusCode::SERVICE_UNAVAILABLE, reason);
+    }
     let readiness = *context.readiness.borrow();
     check_response(readiness == Readiness::Ready, &context)
 }

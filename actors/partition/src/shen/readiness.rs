@@ -73,6 +73,11 @@ impl Shen {
         circles.obstacle(id)
     }
 
+    /// For how long the disk of this node has not answered, if it hangs.
+    pub fn disk_hang(&self) -> Option<Duration> {
+        self.circles.as_ref()?.disk_hang()
+    }
+
     /// True if this node's replica has acknowledged records that the leader lacks. Only an operator can
     /// decide which of the two logs counts.
     pub fn is_ahead_of_leader(&self, id: PartitionId) -> bool {

@@ -69,9 +69,15 @@ pub struct StoreHandle {
 pub struct CommitSlot {
     committer: Arc<SharedCommitter>,
     slot: OwnedSemaphorePermit,
+    allows_turn: bool,
 }
 
 impl CommitSlot {
+    /// Leaves the request to the committer's thread, so that this thread goes on if the disk hangs.
+    pub fn without_turn(self) -> CommitSlot {
+        CommitSlot { allows_turn: false, ..self }
+    }
+
     /// Queues the request without waiting. Requests are committed in the order of the calls.
     pub fn submit(
         self,
@@ -79,8 +85,9 @@ impl CommitSlot {
         high_watermark: Option<Arc<HighWatermark>>,
     ) -> oneshot::Receiver<CommitterResponse> {
         let (reply, response) = oneshot::channel();
-        let CommitSlot { committer, slot } = self;
-        committer.submit(QueuedRequest { request, high_watermark, reply, _slot: slot });
+        let CommitSlot { committer, slot, allows_turn } = self;
+        committer
+            .submit(QueuedRequest { request, high_watermark, reply, _slot: slot }, allows_turn);
         response
     }
 }
@@ -94,7 +101,7 @@ impl StoreHandle {
             Durability::PageCache | Durability::Memory => &self.unsynced_committer,
         };
         let slot = committer.reserve().await.ok_or_else(|| self.closed())?;
-        Ok(CommitSlot { committer: Arc::clone(committer), slot })
+        Ok(CommitSlot { committer: Arc::clone(committer), slot, allows_turn: true })
     }
 
     /// Queues a request and waits for the response.

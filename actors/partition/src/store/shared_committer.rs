@@ -10,7 +10,8 @@
 //! serves connections takes *commit turns*: once all its ready connections have queued their
 //! requests, it commits them itself. The next requests arrive during the sync and form the next
 //! group. Large groups go to the committer's own thread, so that connections are served meanwhile.
-//! So does everything while the disk is slow.
+//! So does everything while the disk is slow, and every append to a partition with several replicas:
+//! if the disk hangs, the connections must still tell their clients about the next leader.
 //!
 //! A thread reads nothing during its sync. Reading would split the group in two and add wake-ups. On
 //! two cores that was no faster.
@@ -123,14 +124,14 @@ impl SharedCommitter {
     }
 
     /// Queues a request. It is committed in the commit turn of this thread, or by the committer's
-    /// thread if this thread takes no turns. After the end it is dropped without a response.
-    pub(crate) fn submit(self: &Arc<SharedCommitter>, request: QueuedRequest) {
+    /// thread if there is no such turn. After the end it is dropped without a response.
+    pub(crate) fn submit(self: &Arc<SharedCommitter>, request: QueuedRequest, allows_turn: bool) {
         let mut state = self.state();
         if state.stop.is_some() {
             return;
         }
         state.queue.push(request);
-        if !CommitTurns::request(self) {
+        if !allows_turn || !CommitTurns::request(self) {
             self.call_thread(&mut state);
         }
     }

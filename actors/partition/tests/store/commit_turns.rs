@@ -62,3 +62,21 @@ async fn the_committer_finishes_the_requests_of_a_thread_that_ends() {
     let response = timeout(TIMEOUT, response).await.unwrap().unwrap();
     assert!(matches!(response, CommitterResponse::Appended(_)), "{response:?}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[expect(clippy::async_yields_async, reason = "the response comes while the runtime stands still")]
+async fn a_request_without_a_turn_does_not_need_the_thread_that_has_queued_it() {
+    let running = StoreFixture::new().start().await.unwrap();
+    let writer = running.writer().await;
+    let request = CommitterRequest::Append(writer.request(batch(b"value")));
+    let store = running.store.clone();
+    let submit_and_wait = move || {
+        let runtime = connection_runtime();
+        let mut response = runtime.block_on(async move {
+            store.reserve(Durability::Fsync).await.unwrap().without_turn().submit(request, None)
+        });
+        tokio::runtime::Handle::current().block_on(timeout(TIMEOUT, &mut response))
+    };
+    let response = spawn_blocking(submit_and_wait).await.unwrap().unwrap().unwrap();
+    assert!(matches!(response, CommitterResponse::Appended(_)), "{response:?}");
+}
