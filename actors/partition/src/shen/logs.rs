@@ -71,18 +71,16 @@ impl Shen {
             true => MinimumOrigin::Request,
             false => MinimumOrigin::NodeDefault,
         };
-        if !validate_only {
-            self.raise_level_of_new_cluster().await;
-        }
         let settings = self.storable_settings(settings, self.count_of(copies), origin);
         let command = create_command(name.clone(), partitions, settings, schema);
         let command = self.placed(command, partitions, copies, nodes).await?;
         let given = create.settings.iter().map(|(key, value)| (key.as_str(), value.as_str()));
         check_min_in_sync(given, copies_of_new_log(&command))?;
-        match validate_only {
-            true => self.dry_run_create(&name, &command),
-            false => self.create(name, partitions, command).await,
+        if validate_only {
+            return self.dry_run_create(&name, &command);
         }
+        self.raise_level_of_new_cluster().await;
+        self.create(name, partitions, command).await
     }
 
     /// Finds one of the cluster's own logs, or creates it. Concurrent calls get the same log. A

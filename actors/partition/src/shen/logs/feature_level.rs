@@ -27,9 +27,7 @@ impl Shen {
     /// A cluster that never had a log has no data to take back to an earlier release. So it begins with
     /// the latest level, if all of its nodes support that.
     pub(super) async fn raise_level_of_new_cluster(&self) {
-        let directory = self.hub.directory();
-        if directory.next_log_number() == LogNumber(1)
-            && directory.level() < FeatureLevel::LATEST
+        if begins_with_latest_level(&self.hub.directory())
             && let Err(error) = self.raise_level(FeatureLevel::LATEST).await
         {
             tracing::debug!(%error, "the new cluster keeps its feature level");
@@ -57,7 +55,7 @@ impl Shen {
         origin: MinimumOrigin,
     ) -> LogSettings {
         let (directory, level) = (self.hub.directory(), FeatureLevel::of_settings(&settings));
-        if level <= directory.level() {
+        if level <= directory.level() || begins_with_latest_level(&directory) {
             return settings;
         }
         let without = LogSettings { min_in_sync_replicas: 0, ..settings.clone() };
@@ -72,6 +70,14 @@ impl Shen {
             _ => settings,
         }
     }
+}
+
+/// True if the cluster never had a log, and all of its nodes support a higher level.
+fn begins_with_latest_level(directory: &Directory) -> bool {
+    let level = FeatureLevel::LATEST;
+    directory.next_log_number() == LogNumber(1)
+        && directory.level() < level
+        && directory.check(&DirectoryCommand::RaiseLevel { level }).is_ok()
 }
 
 /// Applies a command to a copy of the directory, as `Shen::propose` would apply it to the cluster.
