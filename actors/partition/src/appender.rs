@@ -213,7 +213,7 @@ impl PartitionAppender {
         let mut has_waited = false;
         loop {
             let slot = self.store.reserve(durability).await?;
-            let slot = if self.committed.is_some() { slot.without_turn() } else { slot };
+            let slot = if self.committed.is_some() { slot.delegated() } else { slot };
             self.check_open()?;
             let attempt = match self.try_queue(slot, &mut batches, session_batch, has_waited) {
                 Err(error) if error.code == ErrorCode::SequenceDuplicate => {

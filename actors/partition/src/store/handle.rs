@@ -69,13 +69,13 @@ pub struct StoreHandle {
 pub struct CommitSlot {
     committer: Arc<SharedCommitter>,
     slot: OwnedSemaphorePermit,
-    allows_turn: bool,
+    is_delegated: bool,
 }
 
 impl CommitSlot {
     /// Leaves the request to the committer's thread, so that this thread goes on if the disk hangs.
-    pub fn without_turn(self) -> CommitSlot {
-        CommitSlot { allows_turn: false, ..self }
+    pub fn delegated(self) -> CommitSlot {
+        CommitSlot { is_delegated: true, ..self }
     }
 
     /// Queues the request without waiting. Requests are committed in the order of the calls.
@@ -85,9 +85,9 @@ impl CommitSlot {
         high_watermark: Option<Arc<HighWatermark>>,
     ) -> oneshot::Receiver<CommitterResponse> {
         let (reply, response) = oneshot::channel();
-        let CommitSlot { committer, slot, allows_turn } = self;
+        let CommitSlot { committer, slot, is_delegated } = self;
         committer
-            .submit(QueuedRequest { request, high_watermark, reply, _slot: slot }, allows_turn);
+            .submit(QueuedRequest { request, high_watermark, reply, _slot: slot }, is_delegated);
         response
     }
 }
@@ -101,7 +101,7 @@ impl StoreHandle {
             Durability::PageCache | Durability::Memory => &self.unsynced_committer,
         };
         let slot = committer.reserve().await.ok_or_else(|| self.closed())?;
-        Ok(CommitSlot { committer: Arc::clone(committer), slot, allows_turn: true })
+        Ok(CommitSlot { committer: Arc::clone(committer), slot, is_delegated: false })
     }
 
     /// Queues a request and waits for the response.

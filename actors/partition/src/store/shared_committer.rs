@@ -80,6 +80,8 @@ struct CommitterState {
     /// The committer's thread has work.
     is_thread_called: bool,
     is_thread_waiting: bool,
+    /// A queued request must be committed by the committer's thread.
+    is_delegated: bool,
     /// The thread ends: `Some(true)` for a clean stop. The queue takes no further request.
     stop: Option<bool>,
 }
@@ -105,6 +107,7 @@ impl SharedCommitter {
             slow_commits: 0,
             is_thread_called: false,
             is_thread_waiting: false,
+            is_delegated: false,
             stop: None,
         };
         SharedCommitter {
@@ -124,14 +127,16 @@ impl SharedCommitter {
     }
 
     /// Queues a request. It is committed in the commit turn of this thread, or by the committer's
-    /// thread if there is no such turn. After the end it is dropped without a response.
-    pub(crate) fn submit(self: &Arc<SharedCommitter>, request: QueuedRequest, allows_turn: bool) {
+    /// thread if this thread takes no turns. With `is_delegated`, the turn only collects the group and
+    /// calls the committer's thread. After the end the request is dropped without a response.
+    pub(crate) fn submit(self: &Arc<SharedCommitter>, request: QueuedRequest, is_delegated: bool) {
         let mut state = self.state();
         if state.stop.is_some() {
             return;
         }
         state.queue.push(request);
-        if !allows_turn || !CommitTurns::request(self) {
+        state.is_delegated |= is_delegated;
+        if !CommitTurns::request(self) {
             self.call_thread(&mut state);
         }
     }
@@ -162,6 +167,7 @@ impl SharedCommitter {
             let group = state.queue.take_group();
             // The rest of a queue that is larger than one group.
             state.is_thread_called |= !state.queue.is_empty();
+            state.is_delegated &= !state.queue.is_empty();
             let stop = state.stop.filter(|_| state.queue.is_empty());
             drop(state);
             let is_quick = self.commit(&mut *committer, group);
@@ -176,6 +182,9 @@ impl SharedCommitter {
     /// Commits what is queued on this thread if that is quick, else calls the committer's thread.
     fn take_turn(&self) {
         let mut state = self.state();
+        if state.is_delegated {
+            return self.call_thread(&mut state);
+        }
         if state.committer.is_none() && state.is_disk_quick() {
             // The present commit is probably as quick as the last ones.
             state.waiting += 1;

@@ -64,19 +64,23 @@ async fn the_committer_finishes_the_requests_of_a_thread_that_ends() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[expect(clippy::async_yields_async, reason = "the response comes while the runtime stands still")]
-async fn a_request_without_a_turn_does_not_need_the_thread_that_has_queued_it() {
-    let running = StoreFixture::new().start().await.unwrap();
+async fn a_thread_goes_on_during_the_sync_of_a_delegated_request() {
+    let fixture = StoreFixture::new();
+    let running = fixture.start().await.unwrap();
     let writer = running.writer().await;
     let request = CommitterRequest::Append(writer.request(batch(b"value")));
-    let store = running.store.clone();
-    let submit_and_wait = move || {
-        let runtime = connection_runtime();
-        let mut response = runtime.block_on(async move {
-            store.reserve(Durability::Fsync).await.unwrap().without_turn().submit(request, None)
-        });
-        tokio::runtime::Handle::current().block_on(timeout(TIMEOUT, &mut response))
+    let (store, disk) = (running.store.clone(), fixture.disk.clone());
+    disk.set_sync_time(Duration::from_secs(3));
+    let submit = move || {
+        connection_runtime().block_on(async move {
+            let slot = store.reserve(Durability::Fsync).await.unwrap();
+            let mut response = slot.delegated().submit(request, None);
+            let early = timeout(Duration::from_millis(100), &mut response).await;
+            assert!(early.is_err(), "the timer has waited for the sync");
+            disk.set_sync_time(Duration::ZERO);
+            response.await.unwrap()
+        })
     };
-    let response = spawn_blocking(submit_and_wait).await.unwrap().unwrap().unwrap();
+    let response = timeout(TIMEOUT, spawn_blocking(submit)).await.unwrap().unwrap();
     assert!(matches!(response, CommitterResponse::Appended(_)), "{response:?}");
 }
