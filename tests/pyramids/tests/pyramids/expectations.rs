@@ -250,7 +250,8 @@ async fn check_replicas(cluster: &Cluster, model: &PartitionModel) -> Result<(),
         replica.check(&reader, model);
         (epoch, start) = (epoch.max(replica.epoch), start.max(replica.start));
     }
-    add("epochs", epoch.into());
+    // A recovery skips 100,000 epochs.
+    add("epochs", (epoch % 100_000).into());
     add("expired offsets", start);
     Ok(())
 }

@@ -4,6 +4,7 @@
 mod damage;
 mod machines;
 mod operations;
+mod recovery;
 
 use crate::cluster::Cluster;
 use crate::expectations::{expect_service, wait_until_whole};

@@ -3,6 +3,7 @@
 
 use super::machines::Outage;
 use super::operations::{cancel_move, grow_all};
+use super::recovery::recover_from_longest_replicas;
 use super::{free_pyramid, overlap};
 use crate::cluster::Cluster;
 use crate::expectations::wait_until_whole;
@@ -10,6 +11,11 @@ use crate::report::{count, note};
 use crate::workload::reads::answered;
 use crate::world::Node;
 use std::rc::Rc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// An operator looks for partitions without a leader if a replacement takes this long.
+const RECOVERY_DELAY: Duration = Duration::from_secs(15);
 
 pub async fn destroy_one_node(cluster: &Rc<Cluster>) {
     grow_all(cluster).await;
@@ -100,7 +106,11 @@ pub async fn replace(cluster: &Rc<Cluster>, lost: &Node) {
     let new = cluster
         .eventually(format_args!("{node} joins"), async || Ok(node.number().ok_or("it has not")?))
         .await;
+    let joined_at = Instant::now();
     let attempt = async || {
+        if joined_at.elapsed() >= RECOVERY_DELAY {
+            recover_from_longest_replicas(cluster, old).await;
+        }
         let process = cluster.free_process().ok_or("no node runs")?;
         let directory = cluster.directory().await.ok_or("no answer")?;
         for model in cluster.partitions() {

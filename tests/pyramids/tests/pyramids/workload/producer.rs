@@ -128,7 +128,10 @@ impl Producer {
         let (Ok(base), model) = (result, &self.model) else { return };
         require!(base == offsets.start, "the batch {offsets:?} of {model} was stored at {base}");
         let disks = self.cluster.nodes_that_synced(model.id, offsets.end);
-        let disks_min = if model.kind == LogKind::Strict { 3 } else { model.disks_min.get() };
+        let disks_min = match model.disks_min.get() {
+            2 if model.kind == LogKind::Strict => 3,
+            disks => disks,
+        };
         require!(
             disks >= disks_min,
             "the batch {offsets:?} of {model} was acknowledged on {disks} disks"
