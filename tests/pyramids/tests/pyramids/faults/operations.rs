@@ -48,6 +48,11 @@ pub async fn move_partition(cluster: &Cluster) {
 async fn cancel_soon(cluster: &Cluster, model: &PartitionModel) {
     let delay_max = [10, 100, 1_000][cluster.random.below(3)];
     cluster.random.sleep(0..delay_max).await;
+    if model.disks_min.get() < 2 {
+        // Two replicas decide nothing while one is out, and that outage may wait for this function.
+        let _ = cancel_move(cluster, model).await;
+        return;
+    }
     // Other faults may be in the way. They end, and then the move is cancelled or complete.
     let attempt = async || cancel_move(cluster, model).await;
     cluster.eventually(format_args!("the move of {model} is cancelled"), attempt).await;
