@@ -48,8 +48,9 @@ pub async fn move_partition(cluster: &Cluster) {
 async fn cancel_soon(cluster: &Cluster, model: &PartitionModel) {
     let delay_max = [10, 100, 1_000][cluster.random.below(3)];
     cluster.random.sleep(0..delay_max).await;
-    if model.disks_min.get() < 2 {
-        // Two replicas decide nothing while one is out, and that outage may wait for this function.
+    if model.disks_min.get() < 2 || cluster.has_damage.get() {
+        // With two replicas, or a restored one, one outage takes the majority. That outage may end
+        // only after this function.
         let _ = cancel_move(cluster, model).await;
         return;
     }
