@@ -1,10 +1,10 @@
 //! Short forms of requests for the group `g`.
 
 use bytes::Bytes;
-use pyralog_behaviour::SupervisorMessage;
+use pyralog_behaviour::{SupervisionTree, SupervisorMessage};
 use pyralog_groups::*;
 use pyralog_model::LogNumber;
-use ractor::{ActorRef, call_t};
+use ractor::ActorRef;
 use std::time::Duration;
 
 pub fn settings() -> GroupSettings {
@@ -91,16 +91,22 @@ pub async fn committed(groups: &Groups) -> Vec<(u32, i64)> {
     found.into_iter().filter_map(pair).collect()
 }
 
-/// Kills the coordinator of a group, as soon as its supervisor has registered it.
+/// Kills the coordinator of a group, as soon as its supervisor has registered it. Returns when its
+/// successor is starting, because an actor may still answer for a moment after it was killed.
 pub async fn kill_coordinator(tree: &ActorRef<SupervisorMessage>, group: &str) {
-    loop {
-        let path = format!("node/groups/{}", coordinator_of(group));
-        let kill = |reply| SupervisorMessage::Kill { path, reply };
-        if call_t!(tree, kill, 5_000).unwrap().is_ok() {
-            return;
-        }
-        tokio::task::yield_now().await;
-    }
+    let (tree, path) =
+        (SupervisionTree::new(tree.clone()), format!("node/groups/{}", coordinator_of(group)));
+    let generation = async || {
+        let snapshot = tree.snapshot(Duration::from_secs(5)).await;
+        snapshot.find(&path).map(|coordinator| coordinator.generation)
+    };
+    let mut killed = None;
+    eventually("the coordinator is killed", async || {
+        killed = generation().await;
+        killed.is_some() && tree.kill(&path).await.is_ok()
+    })
+    .await;
+    eventually("the coordinator is replaced", async || generation().await > killed).await;
 }
 
 pub async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
