@@ -1,7 +1,8 @@
-//! What operators decide about copies, with real processes: minimums, moves that cannot end, and the
-//! feature level.
+//! What operators decide about copies, with real processes: minimums, moves that cannot end, the
+//! feature level, and what Kafka's tools see.
 
 mod feature_level;
+mod kafka_tools;
 mod minimums;
 mod stuck_moves;
 

@@ -42,8 +42,8 @@ pub use log::{
     PartitionDescription, SchemaDescription, ValidatedLog,
 };
 pub use node::{
-    NodeList, NodeSummary, OtherCopy, RecoverNodeRequest, RecoverNodeResponse, RecoveredPartition,
-    ReplaceNodeRequest, ReplaceNodeResponse, SkippedPartition,
+    LevelResponse, NodeList, NodeSummary, OtherCopy, RecoverNodeRequest, RecoverNodeResponse,
+    RecoveredPartition, ReplaceNodeRequest, ReplaceNodeResponse, SkippedPartition,
 };
 pub use obelisk::{ObeliskDescription, ObeliskList, ObeliskRoleName};
 pub use program::{

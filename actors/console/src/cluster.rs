@@ -1,10 +1,12 @@
 //! `GET /v1/cluster`: all nodes and partitions of the cluster, as this node sees them.
+//! `POST /v1/cluster/level` raises the feature level.
 
 mod warnings;
 
-use crate::api::{ClusterResponse, NodeDescription};
+use crate::api::{ClusterResponse, LevelResponse, NodeDescription};
+use crate::error::HttpError;
 use crate::replicas::describe_partition;
-use crate::routes::ConsoleContext;
+use crate::routes::{ConsoleContext, WithLogs};
 use axum::Json;
 use axum::extract::State;
 use pyralog_directory::{NodeEntry, Roles};
@@ -24,6 +26,11 @@ pub async fn describe(State(context): State<ConsoleContext>) -> Json<ClusterResp
         nodes: describe_nodes(&context),
         partitions: partitions.map(|all| all.iter().map(describe_partition).collect()),
     })
+}
+
+/// `POST /v1/cluster/level`.
+pub async fn raise_level(WithLogs(context): WithLogs) -> Result<Json<LevelResponse>, HttpError> {
+    Ok(Json(LevelResponse { feature_level: context.shen.raise_level_to_latest().await?.0 }))
 }
 
 /// All nodes, by number.

@@ -114,6 +114,7 @@ fn status_of_code(code: ErrorCode) -> StatusCode {
         | ErrorCode::RecordCorrupt
         | ErrorCode::FormatUnsupported
         | ErrorCode::KeyMissing
+        | ErrorCode::TimestampInvalid
         | ErrorCode::ProducerUnknown
         | ErrorCode::CounterNameInvalid
         | ErrorCode::ClockAhead

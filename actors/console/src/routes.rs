@@ -112,6 +112,7 @@ pub fn router(context: ConsoleContext) -> Router {
         .route("/metrics", get(metrics::metrics))
         .route("/v1/status", get(status::status))
         .route("/v1/cluster", get(cluster::describe))
+        .route("/v1/cluster/level", post(cluster::raise_level))
         .route("/v1/logs", get(logs::list).post(logs::create))
         .route("/v1/logs/{name}", get(logs::describe).patch(logs::alter).delete(logs::delete))
         .route("/v1/logs/{name}/records", get(records::consume).post(records::produce))

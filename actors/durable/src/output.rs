@@ -108,7 +108,7 @@ pub(crate) fn route(
 
 /// The most bytes of records in one batch of a log.
 pub(crate) fn batch_bytes_max(settings: &LogSettings) -> usize {
-    (settings.max_message_bytes as usize).saturating_sub(BATCH_HEADER_BYTES)
+    (settings.batch_bytes_max() as usize).saturating_sub(BATCH_HEADER_BYTES)
 }
 
 impl StoredOutput {

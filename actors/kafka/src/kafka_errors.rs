@@ -78,6 +78,7 @@ pub(crate) fn kafka_error(code: ErrorCode) -> i16 {
         // Retriable in Kafka, because a batch may have been damaged in transit.
         ErrorCode::RecordCorrupt => CORRUPT_MESSAGE,
         ErrorCode::KeyMissing => INVALID_RECORD,
+        ErrorCode::TimestampInvalid => INVALID_TIMESTAMP,
         ErrorCode::FormatUnsupported => UNSUPPORTED_FOR_MESSAGE_FORMAT,
         ErrorCode::ProducerUnknown => UNKNOWN_PRODUCER_ID,
         ErrorCode::RequestInvalid | ErrorCode::NotSupported => INVALID_REQUEST,

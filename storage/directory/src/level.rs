@@ -7,7 +7,7 @@
 //! | level | adds |
 //! |---|---|
 //! | 1 | all that releases without a level know |
-//! | 2 | the cancellation of moves; `min.insync.replicas=1` as a setting of a log |
+//! | 2 | the cancellation of moves; the settings of logs that [`LogSettings::fit_first_level`] rejects; `TIMESTAMPTZ` and widened columns; epochs in the states of triggers |
 
 use crate::command::DirectoryCommand;
 use crate::directory::Directory;
@@ -37,10 +37,7 @@ impl FeatureLevel {
 
     /// The level that a log with these settings needs.
     pub fn of_settings(settings: &LogSettings) -> FeatureLevel {
-        match settings.min_in_sync_replicas {
-            1 => FeatureLevel(2),
-            _ => FeatureLevel::FIRST,
-        }
+        if settings.fit_first_level() { FeatureLevel::FIRST } else { FeatureLevel(2) }
     }
 }
 

@@ -11,6 +11,7 @@
 //! Never retry a failed sync: the kernel drops the dirty pages, so a second sync can return
 //! `Ok` although the bytes are lost. Callers stop writing instead.
 
+use crate::WallMillis;
 use std::fmt::Debug;
 use std::io;
 use std::ops::Range;
@@ -120,6 +121,11 @@ pub trait DiskFile: Debug + Send + Sync + 'static {
     /// Starts writing these bytes to the disk in the background. This shortens later syncs.
     /// Errors are reported by the next sync.
     fn start_writing(&self, _position: u64, _bytes: u64) {}
+
+    /// When the content was last changed. `None` if this is not known.
+    fn modified(&self) -> Option<WallMillis> {
+        None
+    }
 
     /// Maps the current content of the file into memory. Returns `None` if this is not
     /// supported; use `read_at` then. Callers may only access bytes that are never changed or

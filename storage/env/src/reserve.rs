@@ -14,7 +14,7 @@
 //! ```
 
 use crate::disk::is_disk_full;
-use crate::{Disk, DiskEntry, DiskFile, FileMapping};
+use crate::{Disk, DiskEntry, DiskFile, FileMapping, WallMillis};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -182,6 +182,10 @@ struct ReserveFile {
 }
 
 impl DiskFile for ReserveFile {
+    fn modified(&self) -> Option<WallMillis> {
+        self.file.modified()
+    }
+
     fn len(&self) -> io::Result<u64> {
         self.file.len()
     }

@@ -8,6 +8,7 @@
 //! only briefly and never during I/O. Everything in the view is as durable as the log demands, so
 //! readers need no watermark of their own.
 
+mod arrival_times;
 mod cleanup;
 mod durability;
 mod epochs;

@@ -6,8 +6,8 @@
 //!
 //! As in Kafka, the age of a segment is that of its newest record by timestamp. A segment without
 //! timestamps counts as old as the next segment. So a log without timestamps is never emptied by
-//! age, and a record with a timestamp in the far future keeps all records after it.
-//! `retention.bytes` limits both.
+//! age; `retention.bytes` limits it. Unlike in Kafka, a segment with a timestamp in the future is as
+//! old as the arrival of its last record.
 
 use crate::PartitionLog;
 use crate::partition_log::SegmentFacts;
@@ -34,7 +34,8 @@ pub fn retention_action(
     let settings = log.cleanup_settings()?;
     let below = below.min(log.bounds().1);
     if log.durability() == Durability::Memory {
-        let oldest = settings.retention_ms.map_or(i64::MIN, |ms| time_before(now, ms));
+        let retention_ms = settings.retention_ms.filter(|_| settings.policy.deletes());
+        let oldest = retention_ms.map_or(i64::MIN, |ms| time_before(now, ms));
         let start = log.retained_start(oldest, settings.retention_bytes).min(below);
         return (start > log.bounds().0).then_some(RetentionAction { start, seal: false });
     }
@@ -42,11 +43,11 @@ pub fn retention_action(
         // Most logs keep everything, so skip the segments.
         return None;
     }
-    let action = expired(&log.segment_facts(), &settings, now, below)?;
+    let action = expired(&log.segment_ages(), &settings, now, below)?;
     // The index of a segment from an older version may not have its newest timestamp. If the
     // segment cannot be read, the index decides.
     match log.load_record_times_before(action.start) {
-        Ok(true) => expired(&log.segment_facts(), &settings, now, below),
+        Ok(true) => expired(&log.segment_ages(), &settings, now, below),
         Ok(false) | Err(_) => Some(action),
     }
 }
@@ -194,11 +195,6 @@ mod tests {
         assert_eq!(by_age(&[(1, -1), (1, i64::MIN), (1, 5), (1, 999_999)], 100), Some((30, false)));
         assert_eq!(by_age(&[(1, 5), (1, -1), (1, 999_999)], 100), Some((10, false)));
         assert_eq!(by_age(&[(1, -1), (1, -1)], 100), None);
-        assert_eq!(
-            by_age(&[(1, i64::MAX), (1, 5), (1, 5)], 100),
-            None,
-            "a timestamp in the future keeps all segments"
-        );
     }
 
     #[test]

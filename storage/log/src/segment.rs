@@ -198,6 +198,21 @@ impl Segment {
         Ok(None)
     }
 
+    /// The epoch of the batch that contains `from`, or of the next batch.
+    pub(crate) fn epoch_from(&self, from: Offset) -> Result<Option<LeaderEpoch>, LogError> {
+        let (end, start) = self.extent(|extent| (extent.bytes, extent.index.position_of(from)));
+        let mut cursor = FrameCursor::for_read(self, end, 0);
+        let mut position = start.unwrap_or(SEGMENT_HEADER_BYTES as u64);
+        while position < end {
+            let header = self.frame_at(&mut cursor, position)?;
+            if header.next_offset() > from {
+                return Ok(Some(header.epoch));
+            }
+            position += header.frame_bytes() as u64;
+        }
+        Ok(None)
+    }
+
     /// The extent of the frames that end at or before `end`.
     pub(crate) fn extent_below(&self, end: Offset) -> Result<SegmentExtent, LogError> {
         self.extent_below_with(end, |_| {})

@@ -114,6 +114,7 @@ error_codes! {
     ProgramNotFound, "program-not-found", GiveUp, "No program has this name, version or function.";
     ProgramInvalid, "program-invalid", GiveUp, "The program does not compile, or cannot replace the running version.";
     ProgramFault, "program-fault", GiveUp, "The program ended with a fault.";
+    TimestampInvalid, "timestamp-invalid", GiveUp, "The timestamp of a record is further from the present than the log allows.";
 }
 
 impl fmt::Display for ErrorCode {

@@ -36,7 +36,8 @@ pub use identity::{
 };
 pub use log_name::{ACTORS_LOG, LogName, LogNameError};
 pub use log_settings::{
-    CleanupPolicy, CleanupSettings, LogSettings, MIN_IN_SYNC_REPLICAS, SettingError, SettingRow,
+    CleanupPolicy, CleanupSettings, LOG_BATCH_BYTES_MAX, LogSettings, MIN_IN_SYNC_REPLICAS,
+    SettingError, SettingRow, TimestampLimits,
 };
 pub use numbers::{LeaderEpoch, Lsn, Offset};
 pub use partitioner::partition_of;

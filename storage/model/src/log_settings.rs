@@ -1,14 +1,18 @@
 //! Settings of a log, under the names of Kafka's topic settings.
 //! `encoding` defines how they are stored. `cleanup` has the settings for retention and
-//! compaction. `ignored` lists settings of Kafka that are accepted but have no effect.
+//! compaction, `timestamps` the limits for timestamps. `ignored` lists settings of Kafka that are
+//! accepted but have no effect. `first_level` has what feature level 1 can store.
 
 mod cleanup;
 mod encoding;
+mod first_level;
 mod ignored;
 #[cfg(test)]
 mod tests;
+mod timestamps;
 
 pub use cleanup::{CleanupPolicy, CleanupSettings};
+pub use timestamps::TimestampLimits;
 
 use crate::Durability;
 use cleanup::CLEANUP_KEYS;
@@ -17,13 +21,17 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use thiserror::Error;
 
+/// The largest batch that any log accepts, in bytes. A batch must fit into one file of the
+/// write-ahead log, which has 32 MiB.
+pub const LOG_BATCH_BYTES_MAX: u32 = 32_000_000;
+
 /// The settings of one log. Settings that are not given at creation get the node's defaults.
 /// Later changes of those defaults do not affect existing logs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogSettings {
     /// Maximum size of a segment in bytes.
     pub segment_bytes: u64,
-    /// Maximum size of a record batch in bytes.
+    /// `max.message.bytes`. See [`LogSettings::batch_bytes_max`] for the limit that applies.
     pub max_message_bytes: u32,
     /// When records are acknowledged.
     pub durability: Durability,
@@ -38,8 +46,9 @@ pub struct LogSettings {
     pub min_in_sync_replicas: u8,
     /// Retention and compaction.
     pub cleanup: CleanupSettings,
-    /// Kafka settings that were set but have no effect, with their values.
-    pub ignored: BTreeMap<String, String>,
+    /// The settings that were given for this log, with their values as they were written. Tools that
+    /// compare wanted with actual settings need them. Settings without a field are only here.
+    pub given: BTreeMap<String, String>,
 }
 
 impl Default for LogSettings {
@@ -53,7 +62,7 @@ impl Default for LogSettings {
             log_append_time: false,
             min_in_sync_replicas: 0,
             cleanup: CleanupSettings::default(),
-            ignored: BTreeMap::new(),
+            given: BTreeMap::new(),
         }
     }
 }
@@ -123,27 +132,38 @@ const CREATE_TIME: &str = "CreateTime";
 const APPEND_TIME: &str = "LogAppendTime";
 
 impl LogSettings {
-    /// Parses and sets one setting.
+    /// Parses and sets one setting, and remembers that it was given.
     pub fn set(&mut self, key: &str, value: &str) -> Result<(), SettingError> {
+        let value = ignored::shorten(key, value.trim());
+        self.set_field(key, value)?;
+        self.given.insert(key.to_owned(), value.to_owned());
+        Ok(())
+    }
+
+    /// Checks a value, and sets the field of the setting if it has one.
+    fn set_field(&mut self, key: &str, value: &str) -> Result<(), SettingError> {
         let invalid = |expect| {
             Err(SettingError::InvalidValue { key: key.to_owned(), value: value.to_owned(), expect })
         };
         match key {
+            _ if value.len() > ignored::value_bytes_max(key) => {
+                return invalid("a text of at most 1000 bytes");
+            }
             "segment.bytes" => match value.parse() {
                 Ok(bytes @ 65_536..=4_000_000_000) => self.segment_bytes = bytes,
                 _ => return invalid("a number of bytes from 65536 to 4000000000"),
             },
             "max.message.bytes" => match value.parse() {
-                Ok(bytes @ 1_024..=16_000_000) => self.max_message_bytes = bytes,
-                _ => return invalid("a number of bytes from 1024 to 16000000"),
+                Ok(bytes @ 0..=2_147_483_647) => self.max_message_bytes = bytes,
+                _ => return invalid("a number of bytes from 0 to 2147483647"),
             },
             "pyralog.durability" => match value.parse() {
                 Ok(durability) => self.durability = durability,
                 Err(()) => return invalid("'fsync', 'page-cache' or 'memory'"),
             },
-            "scarab.ids" => match value.parse() {
-                Ok(ids) => self.scarab_ids = ids,
-                Err(_) => return invalid("'true' or 'false'"),
+            "scarab.ids" => match parse_boolean(value) {
+                Some(ids) => self.scarab_ids = ids,
+                None => return invalid("'true' or 'false'"),
             },
             "message.timestamp.type" => match value {
                 CREATE_TIME => self.log_append_time = false,
@@ -154,9 +174,9 @@ impl LogSettings {
                 Ok(replicas @ 1..=MIN_IN_SYNC_REPLICAS_MAX) => self.min_in_sync_replicas = replicas,
                 _ => return invalid("a number from 1 to the number of copies, at most 32"),
             },
-            "pyralog.keys" => match value.parse() {
-                Ok(keys) => self.key_index = keys,
-                Err(_) => return invalid("'true' or 'false'"),
+            "pyralog.keys" => match parse_boolean(value) {
+                Some(keys) => self.key_index = keys,
+                None => return invalid("'true' or 'false'"),
             },
             _ => return self.set_other(key, value),
         }
@@ -176,24 +196,21 @@ impl LogSettings {
                 None => invalid(setting.expect),
             };
         }
-        match ignored::validate(key, value) {
-            Some(Ok(())) => {
-                self.set_ignored(key, value);
-                Ok(())
-            }
+        match timestamps::validate(key, value).or_else(|| ignored::validate(key, value)) {
+            Some(Ok(())) => Ok(()),
             Some(Err(expect)) => invalid(expect),
             None => Err(SettingError::UnknownKey { key: key.to_owned(), known: known_keys() }),
         }
     }
 
-    /// Stores an ignored setting. The default of `compression.type` is not stored, because it
-    /// is always shown.
-    fn set_ignored(&mut self, key: &str, value: &str) {
-        if (key, value) == ("compression.type", COMPRESSION_DEFAULT) {
-            self.ignored.remove(key);
-        } else {
-            self.ignored.insert(key.to_owned(), value.to_owned());
-        }
+    /// True if a log can have a setting with this key.
+    pub fn is_key(key: &str) -> bool {
+        !matches!(LogSettings::default().set_field(key, ""), Err(SettingError::UnknownKey { .. }))
+    }
+
+    /// The largest batch that the log accepts, in bytes.
+    pub fn batch_bytes_max(&self) -> u32 {
+        self.max_message_bytes.min(LOG_BATCH_BYTES_MAX)
     }
 
     /// Checks that the settings are compatible with each other.
@@ -244,15 +261,15 @@ impl LogSettings {
             // The row cannot express that there is no setting.
             Some(_) if key == MIN_IN_SYNC_REPLICAS => {
                 self.min_in_sync_replicas = defaults.min_in_sync_replicas;
-                Ok(())
             }
-            Some(row) => self.set(key, &row.value),
-            None if ignored::is_ignored(key) => {
-                self.ignored.remove(key);
-                Ok(())
+            Some(row) => self.set_field(key, &row.value)?,
+            None if LogSettings::is_key(key) => {}
+            None => {
+                return Err(SettingError::UnknownKey { key: key.to_owned(), known: known_keys() });
             }
-            None => Err(SettingError::UnknownKey { key: key.to_owned(), known: known_keys() }),
         }
+        self.given.remove(key);
+        Ok(())
     }
 
     fn timestamp_type(&self) -> &'static str {
@@ -279,8 +296,14 @@ impl LogSettings {
         ];
         let format_value = |key: &cleanup::CleanupKey| (key.format)((key.get)(&self.cleanup));
         rows.extend(CLEANUP_KEYS.iter().map(|key| row(key.key, format_value(key))));
-        rows.extend(self.ignored.iter().map(|(key, value)| row(key, value.clone())));
-        if !self.ignored.contains_key("compression.type") {
+        rows.extend(self.timestamp_limits().rows().map(|(key, ms)| row(key, ms.to_string())));
+        let is_listed = |rows: &[SettingRow], key: &str| rows.iter().any(|row| row.key == key);
+        for (key, value) in &self.given {
+            if !is_listed(&rows, key) {
+                rows.push(row(key, value.clone()));
+            }
+        }
+        if !is_listed(&rows, "compression.type") {
             rows.push(row("compression.type", COMPRESSION_DEFAULT.to_owned()));
         }
         rows.sort_by(|a, b| a.key.cmp(&b.key));
@@ -291,4 +314,9 @@ impl LogSettings {
 fn known_keys() -> String {
     let rows = LogSettings::default().rows();
     rows.iter().map(|row| row.key.as_str()).collect::<Vec<_>>().join(", ")
+}
+
+/// Parses `true` or `false` in any letter case, as Kafka does.
+fn parse_boolean(text: &str) -> Option<bool> {
+    text.to_ascii_lowercase().parse().ok()
 }

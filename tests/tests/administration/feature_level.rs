@@ -36,6 +36,14 @@ fn the_first_use_of_a_feature_raises_the_level_if_all_nodes_support_it() {
     let refusal = refused(http, &alter);
     assert!(refusal.contains("'pyramid-3' does not support feature level 2"), "{refusal}");
     assert_eq!(minimum(http, "rides"), "2");
+    run(
+        http,
+        &["log", "alter", "rides", "--set=retention.ms=-1", "--set=remote.log.copy.disable=TRUE"],
+    );
+    let refusal =
+        refused(http, &["log", "alter", "rides", "--set=message.timestamp.after.max.ms=5"]);
+    assert!(refusal.contains("a limit for timestamps needs a higher feature level"), "{refusal}");
+    assert!(refused(http, &["node", "raise-level"]).contains("'pyramid-3' does not support"));
 
     running.stop().unwrap();
     let running = third.start().unwrap();
@@ -74,8 +82,10 @@ fn the_data_directory_of_each_format_opens_and_keeps_its_level() {
         let mut client = KafkaClient::connect(node.plan.kafka()).unwrap();
         let lines = read_values(&mut client, "rides", 0).unwrap().into_iter().map(|(_, line)| line);
         assert!(lines.eq((1..=300).map(|number| format!("old-{number}"))), "{fixture}");
-        run(node.plan.http(), &["log", "create", "new"]);
+        run(node.plan.http(), &["log", "create", "new", "--set=retention.ms=-1"]);
         assert_eq!(level(&node), expect, "{fixture}");
         wait_for_format(&node, 4 + expect as u32);
+        run(node.plan.http(), &["node", "raise-level"]);
+        wait_for_format(&node, 6);
     }
 }

@@ -46,6 +46,13 @@ pub struct ReplaceNodeResponse {
     pub skipped: Vec<SkippedPartition>,
 }
 
+/// The response of `POST /v1/cluster/level`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LevelResponse {
+    /// The feature level that the cluster has now.
+    pub feature_level: u16,
+}
+
 /// A partition in a [`ReplaceNodeResponse`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SkippedPartition {

@@ -5,7 +5,7 @@ use crate::error::HttpError;
 use crate::logs::check_partition;
 use bytes::Bytes;
 use pyralog_model::partition_of;
-use pyralog_model::{BATCH_HEADER_BYTES, BatchBuilder, BatchHeader, ErrorCode};
+use pyralog_model::{BATCH_HEADER_BYTES, BatchBuilder, BatchHeader, ErrorCode, TimestampLimits};
 use std::collections::BTreeMap;
 
 /// A batch is full when it has this many bytes …
@@ -35,6 +35,7 @@ pub struct BatchCollector {
     partitions: u32,
     /// `max.message.bytes` of the log.
     batch_bytes_max: usize,
+    timestamp_limits: TimestampLimits,
     /// The partition of all records that name no partition, if the request gives one.
     default_partition: Option<u32>,
     /// The partition of the next record without a key.
@@ -58,12 +59,18 @@ impl BatchCollector {
         Ok(BatchCollector {
             partitions,
             batch_bytes_max,
+            timestamp_limits: TimestampLimits::default(),
             default_partition,
             next_partition,
             growing: BTreeMap::new(),
             growing_bytes: 0,
             records_added: 0,
         })
+    }
+
+    /// Makes the collector refuse records with timestamps outside these limits.
+    pub fn with_timestamp_limits(self, timestamp_limits: TimestampLimits) -> BatchCollector {
+        BatchCollector { timestamp_limits, ..self }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -91,6 +98,7 @@ impl BatchCollector {
         let partition = self.choose_partition(record.partition, key.as_deref())?;
 
         let timestamp = record.timestamp.unwrap_or(now_ms);
+        self.timestamp_limits.check(timestamp, now_ms)?;
         let (key, value) = (key.as_deref(), value.as_deref());
         let record_bytes_max = encoded_bytes_max(key, value, &headers);
         let push = |batch: &mut BatchBuilder| batch.push(timestamp, key, value, &headers);

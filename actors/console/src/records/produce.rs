@@ -66,9 +66,10 @@ pub async fn produce(
         return Err(HttpError::new(ErrorCode::LogNameInvalid, message));
     }
     let next_partition = next_partition(&context, &log);
-    let batch_bytes_max = log.settings.max_message_bytes as usize;
+    let batch_bytes_max = log.settings.batch_bytes_max() as usize;
     let collector =
-        BatchCollector::new(log.partitions, batch_bytes_max, query.partition, next_partition)?;
+        BatchCollector::new(log.partitions, batch_bytes_max, query.partition, next_partition)?
+            .with_timestamp_limits(log.settings.timestamp_limits());
     let mut producing = ProduceStream::new(context, log, collector, body.into_data_stream());
     let first = match producing.next_response_line().await {
         Some(Ok(first)) => first,

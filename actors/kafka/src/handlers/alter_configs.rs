@@ -4,7 +4,7 @@
 use crate::context::KafkaContext;
 use crate::handlers::admin::{ErrorMessages, KafkaError, duplicates, error_with_message};
 use crate::handlers::configs::{
-    AlterableConfig, ConfigResource, alterable_log, write_alter_result,
+    AlterableConfig, BROKER, ConfigResource, alter_broker, alterable_log, write_alter_result,
 };
 use crate::kafka_errors::INVALID_REQUEST;
 use crate::request::{CloseReason, KafkaRequest};
@@ -68,6 +68,9 @@ async fn alter(
     settings: WireArray<'_, AlterableConfig<'_>>,
     validate_only: bool,
 ) -> Result<(), KafkaError> {
+    if resource.0 == BROKER {
+        return alter_broker(settings);
+    }
     let log = alterable_log(context, resource)?;
     if let Some(key) = duplicates(settings.clone().map(|setting| setting.key)).first() {
         return Err((INVALID_REQUEST, format!("'{key}' is set more than once")));

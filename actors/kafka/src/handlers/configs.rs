@@ -2,13 +2,13 @@
 
 mod descriptions;
 
-pub(super) use descriptions::{describe_setting, is_list};
+pub(super) use descriptions::is_list;
 
 use crate::context::KafkaContext;
 use crate::handlers::admin::KafkaError;
-use crate::kafka_errors::{INVALID_REQUEST, REQUEST_TIMED_OUT};
+use crate::kafka_errors::{INVALID_CONFIG, INVALID_REQUEST, REQUEST_TIMED_OUT};
 use crate::wire::{MalformedRequest, WireElement, WireReader, WireWriter};
-use descriptions::config_type;
+use descriptions::{config_type, describe_setting};
 use pyralog_model::SettingRow;
 use pyralog_partition::LogMetadata;
 use std::sync::Arc;
@@ -51,19 +51,45 @@ pub(super) struct ConfigEntry {
     pub synonyms: Vec<(String, String, i8)>,
 }
 
-/// The log whose settings a request alters. The settings of a node cannot be altered.
+/// The broker settings with which `kafka-reassign-partitions` limits the rate of moves.
+const THROTTLE_RATES: [&str; 3] = [
+    "follower.replication.throttled.rate",
+    "leader.replication.throttled.rate",
+    "replica.alter.log.dirs.io.max.bytes.per.second",
+];
+
+/// The log whose settings a request alters.
 pub(super) fn alterable_log(
     context: &KafkaContext,
     (resource_type, name): ConfigResource<'_>,
 ) -> Result<Arc<LogMetadata>, KafkaError> {
     match resource_type {
         TOPIC => find_log(context, name),
-        BROKER => {
-            let message = "the settings of a node are in its configuration; change them there";
-            Err((INVALID_REQUEST, message.to_owned()))
-        }
         _ => Err(unknown_resource_type(resource_type)),
     }
+}
+
+/// Answers a request to alter the settings of a node; a value of `None` deletes one. Deletions and
+/// the throttle rates are accepted without effect, because Kafka's tools fail otherwise.
+pub(super) fn alter_broker<'a>(
+    settings: impl Iterator<Item = AlterableConfig<'a>>,
+) -> Result<(), KafkaError> {
+    let mut is_throttled = false;
+    for AlterableConfig { key, value } in settings {
+        let Some(value) = value else { continue };
+        if !THROTTLE_RATES.contains(&key) {
+            let message = "the settings of a node are in its configuration; change them there";
+            return Err((INVALID_REQUEST, message.to_owned()));
+        }
+        if value.trim().parse::<u64>().is_err() {
+            return Err((INVALID_CONFIG, format!("'{key}' must be a number of bytes per second")));
+        }
+        is_throttled = true;
+    }
+    if is_throttled {
+        tracing::warn!("a client has set a throttle for moves; it has no effect");
+    }
+    Ok(())
 }
 
 pub(super) fn find_log(context: &KafkaContext, name: &str) -> Result<Arc<LogMetadata>, KafkaError> {
@@ -88,16 +114,19 @@ pub(super) fn write_alter_result(
     out.end_struct();
 }
 
-/// All settings of a log. A value that equals the node's default is reported as the default.
+/// All settings of a log. Given values are reported as they were written, also if they equal the
+/// node's default.
 pub(super) fn topic_configs(context: &KafkaContext, log: &LogMetadata) -> Vec<ConfigEntry> {
     let replicas = usize::from(log.replication_factor);
     let defaults = context.shen.settings().log_settings.rows_for_replicas(replicas);
-    let entry = |row: SettingRow| {
+    let entry = |mut row: SettingRow| {
+        let given = log.settings.given.get(&row.key);
+        row.value = given.cloned().unwrap_or(row.value);
         let default = defaults.iter().find(|default| default.key == row.key);
         let (Some(description), Some(default)) = (describe_setting(&row.key), default) else {
             return ignored_config(row);
         };
-        let is_default = row.value == default.value;
+        let is_default = given.is_none() && row.value == default.value;
         let mut synonyms =
             vec![(description.broker_key.to_owned(), default.value.clone(), DEFAULT_CONFIG)];
         if !is_default {
@@ -120,11 +149,11 @@ pub(super) fn topic_configs(context: &KafkaContext, log: &LogMetadata) -> Vec<Co
 fn ignored_config(row: SettingRow) -> ConfigEntry {
     ConfigEntry {
         synonyms: vec![(row.key.clone(), row.value.clone(), TOPIC_CONFIG)],
+        config_type: if is_list(&row.key) { config_type::LIST } else { config_type::STRING },
         key: row.key,
         value: row.value,
         source: TOPIC_CONFIG,
         read_only: false,
-        config_type: config_type::STRING,
         documentation: "Stored for Kafka's tools. It has no effect.",
     }
 }

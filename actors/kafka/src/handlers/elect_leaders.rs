@@ -101,7 +101,12 @@ async fn elect(
     election: i8,
     deadline: Instant,
 ) -> Result<(), KafkaError> {
-    let copies = || id.and_then(|id| context.shen.partition_copies(id));
+    let copies = || {
+        let copies = context.shen.partition_copies(id?)?;
+        // A partition without a majority keeps the name of its last leader.
+        let leader = copies.leader.filter(|node| !context.shen.pyramids_down().contains(node));
+        Some(PartitionCopies { leader, ..copies })
+    };
     let mut present = copies().ok_or_else(|| {
         let message = "no log has this name and partition".to_owned();
         (context.unknown_log(REQUEST_TIMED_OUT), message)

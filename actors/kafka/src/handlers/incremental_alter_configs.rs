@@ -3,7 +3,8 @@
 use crate::context::KafkaContext;
 use crate::handlers::admin::{ErrorMessages, KafkaError, duplicates, error_with_message};
 use crate::handlers::configs::{
-    ConfigResource, alterable_log, describe_setting, is_list, write_alter_result,
+    AlterableConfig, BROKER, ConfigResource, alter_broker, alterable_log, is_list,
+    write_alter_result,
 };
 use crate::kafka_errors::{INVALID_CONFIG, INVALID_REQUEST};
 use crate::request::{CloseReason, KafkaRequest};
@@ -90,10 +91,20 @@ async fn alter(
     changes: WireArray<'_, SettingChange<'_>>,
     validate_only: bool,
 ) -> Result<(), KafkaError> {
+    if resource.0 == BROKER {
+        let setting = |SettingChange { key, operation, value }| AlterableConfig {
+            key,
+            value: (operation != DELETE).then(|| value.unwrap_or_default()),
+        };
+        return alter_broker(changes.map(setting));
+    }
     let log = alterable_log(context, resource)?;
     if let Some(key) = duplicates(changes.clone().map(|change| change.key)).first() {
         return Err((INVALID_REQUEST, format!("'{key}' is changed more than once")));
     }
+    // As in Kafka, a setting that does not exist can be deleted.
+    let changes =
+        changes.filter(|change| change.operation != DELETE || LogSettings::is_key(change.key));
     let values = changes.map(|change| new_value(&log.settings, change));
     let values = values.collect::<Result<_, _>>()?;
     let altered = context.shen.alter_settings(log.number, values, validate_only).await;
@@ -113,13 +124,14 @@ fn new_value(
         SET => Some(value()?),
         DELETE => None,
         operation @ (APPEND | SUBTRACT) => {
-            if !describe_setting(key).is_some_and(is_list) {
+            if !is_list(key) {
                 let message =
                     format!("'{key}' is not a list: set it instead of appending or subtracting");
                 return Err((INVALID_CONFIG, message));
             }
             let rows = present.rows();
-            let list = rows.iter().find(|row| row.key == key).map_or("", |row| row.value.as_str());
+            let shown = rows.iter().find(|row| row.key == key).map(|row| &row.value);
+            let list = present.given.get(key).or(shown).map_or("", String::as_str);
             Some(changed_list(list, &value()?, operation == APPEND))
         }
         other => return Err((INVALID_REQUEST, format!("there is no operation {other}"))),
@@ -128,12 +140,14 @@ fn new_value(
 }
 
 /// Adds elements to a comma-separated list, or removes them.
-fn changed_list(list: &str, elements: &str, append: bool) -> String {
-    let elements: Vec<&str> = elements.split(',').map(str::trim).collect();
-    let kept = list.split(',').filter(|present| append || !elements.contains(present));
-    let mut changed: Vec<&str> = kept.collect();
-    if append {
-        changed.extend(elements.iter().filter(|new| !list.split(',').any(|old| old == **new)));
+fn changed_list<'a>(list: &'a str, elements: &'a str, append: bool) -> String {
+    let split = |text| str::split(text, ',').map(str::trim).filter(|element| !element.is_empty());
+    let (present, elements): (Vec<&str>, Vec<&str>) =
+        (split(list).collect(), split(elements).collect());
+    let mut changed = present.clone();
+    match append {
+        true => changed.extend(elements.iter().filter(|new| !present.contains(new))),
+        false => changed.retain(|old| !elements.contains(old)),
     }
     changed.join(",")
 }
@@ -148,5 +162,6 @@ mod tests {
         assert_eq!(changed_list("delete,compact", " compact", false), "delete");
         assert_eq!(changed_list("delete", "compact", false), "delete");
         assert_eq!(changed_list("delete", "delete", false), "");
+        assert_eq!(changed_list("", "compact", true), "compact");
     }
 }

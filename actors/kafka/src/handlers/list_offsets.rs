@@ -106,7 +106,13 @@ async fn find_offset(
         |offset: Offset| Ok(FoundOffset { offset: offset.0 as i64, timestamp: -1, leader_epoch });
     match partition.timestamp {
         LATEST => found(watermarks.high),
-        EARLIEST => found(watermarks.log_start),
+        EARLIEST if watermarks.log_start == watermarks.high => found(watermarks.log_start),
+        EARLIEST => {
+            // A consumer needs the offset also if the first batch is damaged. -1 is an unknown epoch.
+            let first = context.shen.first_epoch(id).await.ok().flatten();
+            let leader_epoch = first.map_or(-1, |epoch| epoch.0 as i32);
+            Ok(FoundOffset { offset: watermarks.log_start.0 as i64, timestamp: -1, leader_epoch })
+        }
         MAX_TIMESTAMP if version >= MAX_TIMESTAMP_SINCE => {
             let found = find_max_timestamp(context, id, watermarks.log_start).await?;
             Ok(found.unwrap_or(NOT_FOUND))

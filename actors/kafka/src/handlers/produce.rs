@@ -75,7 +75,7 @@ enum ProduceErrorCause {
     Batch(BatchError),
     #[error("the batch is not stored, because consumers could not read it: {0}")]
     Records(RecordsError),
-    #[error("the batch has {bytes} bytes, max.message.bytes of this log is {bytes_max}")]
+    #[error("the batch has {bytes} bytes, max.message.bytes of this log allows {bytes_max}")]
     TooLarge { bytes: usize, bytes_max: u32 },
     #[error("{0}")]
     Api(Box<ApiError>),
@@ -174,7 +174,12 @@ async fn append(
     let id = partition_id(Some(log), index);
     let id = id.ok_or_else(|| unknown("the log has no partition with this number"))?;
     let validated = validate_records_field(context, &log.settings, records).await?;
-    let ValidatedBatches { batches, first_without_key } = validated;
+    let ValidatedBatches { batches, first_without_key, timestamps } = validated;
+    let limits = log.settings.timestamp_limits();
+    if let Some((min, max)) = timestamps.filter(|_| limits.is_set()) {
+        let now = context.shen.wall_time(id)?.0;
+        limits.check(min, now).and(limits.check(max, now))?;
+    }
     let append =
         ValidatedAppend { batches, first_without_key, waits_for_copies: acks == ALL, refused };
     let append = context.shen.append_validated(id, append).await;

@@ -176,7 +176,6 @@ async fn each_error_has_its_code_and_changes_nothing() {
         (&[good, ("max.message.bytes", APPEND, Some("1"))], 40),
         (&[good, ("max.message.bytes", SUBTRACT, Some("1"))], 40),
         (&[good, ("cleanup.policy", APPEND, Some("shrink"))], 40),
-        (&[good, ("cleanup.policy", SUBTRACT, Some("delete"))], 40),
         (&[good, ("retention.ms", SET, Some("-2"))], 40),
         (&[good, ("min.cleanable.dirty.ratio", SET, Some("1.5"))], 40),
         (&[good, ("max.message.bytes", 9, Some("2000"))], 42),
@@ -204,9 +203,10 @@ async fn a_list_can_be_appended_to_and_subtracted_from() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
     for (operation, value, policy, source) in [
-        (APPEND, Some("compact"), "compact,delete", 1),
+        (APPEND, Some("compact"), "delete,compact", 1),
         (SUBTRACT, Some("delete"), "compact", 1),
-        (SET, Some("delete,compact"), "compact,delete", 1),
+        (SUBTRACT, Some("compact"), "", 1),
+        (SET, Some("delete, compact"), "delete, compact", 1),
         (DELETE, None, "delete", 5),
     ] {
         assert_eq!(alter(&mut client, "flights", &[("cleanup.policy", operation, value)]).await, 0);
@@ -274,4 +274,88 @@ async fn unsupported_values_are_refused() {
     assert_eq!(alter(&mut client, "flights", &in_sync).await, 40, "it has one copy");
     let durable = [("pyralog.durability", SET, Some("fsync"))];
     assert_eq!(alter(&mut client, "flights", &durable).await, 40, "it cannot be changed");
+}
+
+/// All topic settings of Kafka 4.3, with its defaults.
+const KAFKA_SETTINGS: [(&str, &str); 33] = [
+    ("cleanup.policy", "delete"),
+    ("compression.gzip.level", "-1"),
+    ("compression.lz4.level", "9"),
+    ("compression.type", "producer"),
+    ("compression.zstd.level", "3"),
+    ("delete.retention.ms", "86400000"),
+    ("file.delete.delay.ms", "60000"),
+    ("flush.messages", "9223372036854775807"),
+    ("flush.ms", "9223372036854775807"),
+    ("follower.replication.throttled.replicas", ""),
+    ("index.interval.bytes", "4096"),
+    ("leader.replication.throttled.replicas", ""),
+    ("local.retention.bytes", "-2"),
+    ("local.retention.ms", "-2"),
+    ("max.compaction.lag.ms", "9223372036854775807"),
+    ("max.message.bytes", "1048588"),
+    ("message.timestamp.after.max.ms", "3600000"),
+    ("message.timestamp.before.max.ms", "9223372036854775807"),
+    ("message.timestamp.type", "CreateTime"),
+    ("min.cleanable.dirty.ratio", "0.5"),
+    ("min.compaction.lag.ms", "0"),
+    ("min.insync.replicas", "1"),
+    ("preallocate", "false"),
+    ("remote.log.copy.disable", "false"),
+    ("remote.log.delete.on.disable", "false"),
+    ("remote.storage.enable", "false"),
+    ("retention.bytes", "-1"),
+    ("retention.ms", "604800000"),
+    ("segment.bytes", "1073741824"),
+    ("segment.index.bytes", "10485760"),
+    ("segment.jitter.ms", "0"),
+    ("segment.ms", "604800000"),
+    ("unclean.leader.election.enable", "false"),
+];
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_setting_of_kafka_is_accepted_and_reported_as_it_was_given() {
+    let harness = Harness::start().await;
+    let mut client = harness.with_log("flights", 1).await;
+    harness.shen.raise_level_to_latest().await.unwrap();
+    let as_people_write_them = [
+        ("preallocate", "True"),
+        ("remote.storage.enable", "FALSE"),
+        ("min.cleanable.dirty.ratio", "0.50"),
+        ("max.message.bytes", "104857600"),
+    ];
+    for settings in [&KAFKA_SETTINGS[..], &as_people_write_them] {
+        let set: Vec<_> = settings.iter().map(|(key, value)| (*key, SET, Some(*value))).collect();
+        assert_eq!(alter(&mut client, "flights", &set).await, 0);
+        for (key, value) in settings {
+            assert_eq!(setting(&mut client, key).await, ((*value).to_owned(), 1), "{key}");
+        }
+    }
+    let keys = KAFKA_SETTINGS.iter().map(|(key, _)| *key).chain(["of.another.vendor"]);
+    let delete: Vec<_> = keys.map(|key| (key, DELETE, None)).collect();
+    assert_eq!(alter(&mut client, "flights", &delete).await, 0);
+    let described = describe(&mut client, 2, "flights").await;
+    assert!(described.configs.iter().all(|row| row.config_source == 5), "{described:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_throttles_of_a_reassignment_can_be_set_and_removed() {
+    let harness = Harness::start().await;
+    let mut client = harness.with_log("flights", 1).await;
+    let rates = [
+        "leader.replication.throttled.rate",
+        "follower.replication.throttled.rate",
+        "replica.alter.log.dirs.io.max.bytes.per.second",
+    ];
+    for (operation, value, error) in
+        [(SET, Some("1000"), 0), (DELETE, None, 0), (SET, Some("x"), 40)]
+    {
+        let changes = rates.map(|key| (key, operation, value));
+        assert_eq!(alter_in(&mut client, 1, (4, "1"), &changes, false).await, error, "{value:?}");
+    }
+    let key = "leader.replication.throttled.replicas";
+    for replicas in ["0:1", "0:2"] {
+        assert_eq!(alter(&mut client, "flights", &[(key, APPEND, Some(replicas))]).await, 0);
+    }
+    assert_eq!(setting(&mut client, key).await, ("0:1,0:2".to_owned(), 1));
 }

@@ -2,6 +2,7 @@
 
 use super::client::Client;
 use super::harness::{Harness, eventually};
+use super::requests::{topic, with_configs};
 use bytes::Bytes;
 use pyralog_model::{BatchBuilder, BatchHeader, Offset, decode_records, split_stored_batches};
 use std::collections::BTreeMap;
@@ -152,4 +153,42 @@ async fn a_fetch_skips_segments_without_records() {
         let found: Vec<_> = batches.iter().map(|(h, _)| (h.base_offset, h.records())).collect();
         assert_eq!(found, [(59, 1)], "from {offset}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_timestamp_in_the_future_does_not_stop_retention() {
+    for durability in ["fsync", "memory"] {
+        let harness = Harness::start().await;
+        let mut client = harness.connect().await;
+        let log = with_configs(topic("flights", 1), &[("pyralog.durability", durability)]);
+        assert_eq!(client.create_topic(log).await.error_code, 0);
+        for time in [1_000, i64::MAX / 2, 1_001] {
+            append(&mut client, keyed("k", Some("v"), time)).await;
+        }
+        harness.set("flights", &[("retention.ms", "200")]).await;
+        let (shen, id) = (&harness.shen, harness.partition_id("flights"));
+        let is_empty = || async { shen.watermarks(id).unwrap().log_start.0 == 3 };
+        clean_up_until(&harness, "all records go", is_empty).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn timestamps_outside_the_limits_of_a_log_are_refused() {
+    let harness = Harness::start().await;
+    let mut client = harness.with_log("flights", 1).await;
+    let limits = [
+        ("message.timestamp.after.max.ms", "3600000"),
+        ("message.timestamp.before.max.ms", "3600000"),
+    ];
+    harness.set("flights", &limits).await;
+    let now = harness.shen.wall_time(harness.partition_id("flights")).unwrap().0;
+    for (times, error) in
+        [([now, now + 7_200_000], 32), ([now, now - 7_200_000], 32), ([-1, now + 60_000], 0)]
+    {
+        let mut batch = BatchBuilder::new();
+        times.iter().for_each(|time| batch.push(*time, None, Some(b"v"), &[]));
+        let appended = client.append("flights", batch.finish().unwrap()).await;
+        assert_eq!(appended.error_code, error, "{times:?}");
+    }
+    assert_eq!(client.offset_at(-1).await, 2);
 }

@@ -24,7 +24,7 @@ use tokio::time::{Instant, Interval, interval_at};
 const PREFIX_BYTES: usize = 9;
 const MARKER: u8 = 1;
 const HEAD_BYTES_MAX: usize = 4 << 20;
-/// A batch has at most 16 MB, and a lookup by key returns at most 16 MiB and one value.
+/// A batch has at most 32 MB, and a lookup by key returns at most 16 MiB and one value.
 pub(super) const PAYLOAD_BYTES_MAX: usize = 48 << 20;
 pub(super) const MESSAGE_BYTES_MAX: usize = PREFIX_BYTES + HEAD_BYTES_MAX + PAYLOAD_BYTES_MAX;
 /// The time between two zeros.

@@ -212,7 +212,7 @@ pub(super) async fn handle(shen: &Shen, request: PeerRequest, payload: Bytes) ->
 }
 
 async fn append(shen: &Shen, partition: PartitionId, payload: Bytes) -> Answer {
-    let bytes_max = shen.log_by_number(partition.log)?.settings.max_message_bytes as usize;
+    let bytes_max = shen.log_by_number(partition.log)?.settings.batch_bytes_max() as usize;
     // Decompression would block other requests.
     let validated = tokio::task::spawn_blocking(move || validate(payload, bytes_max)).await;
     let (batches, first_without_key) =

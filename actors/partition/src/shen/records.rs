@@ -7,6 +7,7 @@ use super::{Leadership, Shen, after_queueing, internal};
 use crate::appender::PendingAppend;
 use crate::served_partition::{ServedPartition, Watermarks};
 use bytes::Bytes;
+use pyralog_env::WallMillis;
 use pyralog_log::{PartitionSizes, RetentionTime};
 use pyralog_model::{
     ApiError, BatchHeader, ErrorCode, LeaderEpoch, Offset, PartitionId, ScarabId, with_append_time,
@@ -348,6 +349,21 @@ async fn epoch_end_here(
 
 /// The state of partitions.
 impl Shen {
+    /// The time by the clock of the store that has this partition of this node.
+    pub fn wall_time(&self, partition: PartitionId) -> Result<WallMillis, ApiError> {
+        Ok(self.served(partition)?.store.clock().wall())
+    }
+
+    /// The epoch in which the first record of a partition of this node was appended. `None` if the
+    /// partition has no record.
+    pub async fn first_epoch(
+        &self,
+        partition: PartitionId,
+    ) -> Result<Option<LeaderEpoch>, ApiError> {
+        let served = self.served(partition)?;
+        Ok(served.store.first_epoch(&served.log).await?)
+    }
+
     /// The offsets of a partition of this node. They may be outdated if another node has just taken
     /// over: see [`confirm_leadership`](Shen::confirm_leadership).
     pub fn watermarks(&self, partition: PartitionId) -> Result<Watermarks, ApiError> {

@@ -91,7 +91,7 @@ pub(super) fn check_min_in_sync<'a>(
     copies: u16,
 ) -> Result<(), ApiError> {
     let is_too_great = |(key, value): (&str, &str)| {
-        key == MIN_IN_SYNC_REPLICAS && value.parse().is_ok_and(|wanted: u16| wanted > copies)
+        key == MIN_IN_SYNC_REPLICAS && value.trim().parse().is_ok_and(|wanted: u16| wanted > copies)
     };
     match given.any(is_too_great) {
         false => Ok(()),

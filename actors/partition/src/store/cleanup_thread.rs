@@ -222,6 +222,7 @@ impl CleanupThread {
         if log.cleanup_settings().is_none() || self.should_stop() {
             return Ok(());
         }
+        log.observe_time(self.time.now().latest);
         let sealed = self.seal_if_due(log);
         if !matches!(sealed, Ok(()) | Err(LogError::DiskFull { .. })) {
             return sealed;

@@ -350,6 +350,14 @@ impl StoreHandle {
         self.read_log(log, move |log| log.newest_batch()).await
     }
 
+    /// The epoch of the first record.
+    pub async fn first_epoch(
+        &self,
+        log: &Arc<PartitionLog>,
+    ) -> Result<Option<LeaderEpoch>, LogError> {
+        self.read_log(log, move |log| log.first_epoch()).await
+    }
+
     /// The greatest epoch up to `epoch` that has records, and the offset after them.
     pub async fn epoch_end(
         &self,

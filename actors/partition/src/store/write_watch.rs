@@ -3,7 +3,7 @@
 //! The store uses its disk through a [`WatchedDisk`]. Each operation that changes the disk holds a
 //! slot with the time at which it began, whichever thread runs it. Reading the slots takes no lock.
 
-use pyralog_env::{Clock, Disk, DiskEntry, DiskFile, FileMapping, MonotonicTime};
+use pyralog_env::{Clock, Disk, DiskEntry, DiskFile, FileMapping, MonotonicTime, WallMillis};
 use std::cell::Cell;
 use std::io;
 use std::path::Path;
@@ -165,6 +165,10 @@ impl Disk for WatchedDisk {
 }
 
 impl DiskFile for WatchedFile {
+    fn modified(&self) -> Option<WallMillis> {
+        self.file.modified()
+    }
+
     fn len(&self) -> io::Result<u64> {
         self.file.len()
     }

@@ -1,5 +1,5 @@
-//! `pyralog node`: lists nodes, moves the copies of one to another, recovers partitions, and removes
-//! Pyramids.
+//! `pyralog node`: lists nodes, moves the copies of one to another, recovers partitions, removes
+//! Pyramids, and raises the feature level.
 
 mod recovery;
 
@@ -9,8 +9,8 @@ use crate::flags::ApiFlags;
 use crate::output::{format_count, or_dash, table};
 use clap::Subcommand;
 use pyralog_console::api::{
-    NodeList, NodeSummary, RecoverNodeRequest, RecoverNodeResponse, ReplaceNodeRequest,
-    ReplaceNodeResponse,
+    LevelResponse, NodeList, NodeSummary, RecoverNodeRequest, RecoverNodeResponse,
+    ReplaceNodeRequest, ReplaceNodeResponse,
 };
 
 /// Skipped partitions that are listed with their reasons.
@@ -53,6 +53,11 @@ pub enum NodeCommand {
         #[command(flatten)]
         api: ApiFlags,
     },
+    /// Turn on all features after an upgrade; no node can return to an earlier release then
+    RaiseLevel {
+        #[command(flatten)]
+        api: ApiFlags,
+    },
 }
 
 pub fn run(command: NodeCommand) -> Result<(), Failure> {
@@ -80,6 +85,10 @@ pub fn run(command: NodeCommand) -> Result<(), Failure> {
         }
         NodeCommand::Remove { name, api } => {
             print_list(&api, &block_on(api.client()?.delete(&path(&name)))?)
+        }
+        NodeCommand::RaiseLevel { api } => {
+            let response: LevelResponse = block_on(api.client()?.post("/v1/cluster/level", &()))?;
+            api.print(&response, || format!("the feature level is {}", response.feature_level))
         }
     }
 }

@@ -174,7 +174,7 @@ impl LogHandle {
             None => self.next_partition.fetch_add(1, Ordering::Relaxed) % log.partitions,
         };
         let check_size = |bytes: usize| {
-            let bytes_max = log.settings.max_message_bytes;
+            let bytes_max = log.settings.batch_bytes_max();
             let message = || format!("the record is larger than max.message.bytes, {bytes_max}");
             let fits = bytes <= bytes_max as usize;
             fits.then_some(()).ok_or_else(|| ApiError::new(ErrorCode::RecordTooLarge, message()))

@@ -1,7 +1,7 @@
 //! A file of the pool. It may be closed between two calls.
 
 use super::Pool;
-use crate::{Disk, DiskFile, FileMapping};
+use crate::{Disk, DiskFile, FileMapping, WallMillis};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -174,6 +174,10 @@ impl Drop for PooledFile {
 }
 
 impl DiskFile for PooledFile {
+    fn modified(&self) -> Option<WallMillis> {
+        self.with(|file| Ok(file.modified())).ok()?
+    }
+
     fn len(&self) -> io::Result<u64> {
         self.with(|file| file.len())
     }

@@ -1,7 +1,7 @@
 //! An open file of the operating system.
 
 use super::mapping::RealMapping;
-use crate::{DiskFile, FileMapping};
+use crate::{DiskFile, FileMapping, WallMillis};
 use rustix::fs::{Advice, FallocateFlags, SeekFrom, fadvise, fallocate, seek};
 use rustix::io::{Errno, retry_on_intr};
 use std::fs::File;
@@ -9,6 +9,7 @@ use std::io::{self, ErrorKind};
 use std::num::NonZeroU64;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
+use std::time::UNIX_EPOCH;
 
 /// Implements `DiskFile` for a file descriptor.
 #[derive(Debug)]
@@ -26,6 +27,11 @@ impl DiskFile for RealFile {
     fn map(&self) -> io::Result<Option<Arc<dyn FileMapping>>> {
         let mapping = RealMapping::of(&self.file)?;
         Ok(mapping.map(|mapping| Arc::new(mapping) as Arc<dyn FileMapping>))
+    }
+
+    fn modified(&self) -> Option<WallMillis> {
+        let modified = self.file.metadata().ok()?.modified().ok()?;
+        modified.duration_since(UNIX_EPOCH).ok()?.as_millis().try_into().ok().map(WallMillis)
     }
 
     fn len(&self) -> io::Result<u64> {

@@ -29,7 +29,7 @@ pub fn dirty_range(log: &PartitionLog, now: WallMillis, below: Offset) -> Option
     let settings = log.cleanup_settings().filter(|settings| settings.policy.compacts())?;
     let (start, committed) = log.bounds();
     let (from, below) = (log.first_dirty_offset().max(start), below.min(committed));
-    compute_dirty_range(&log.segment_facts(), &settings, now, below, from, log.mutation)
+    compute_dirty_range(&log.segment_ages(), &settings, now, below, from, log.mutation)
 }
 
 fn compute_dirty_range(

@@ -2,6 +2,7 @@
 //! and segments that are no longer in use.
 
 use super::PartitionLog;
+use super::arrival_times::ArrivalTimes;
 use crate::LogError;
 use crate::paths::KEYS_DIR;
 use crate::segment::{SEGMENT_HEADER_BYTES, Segment};
@@ -30,6 +31,7 @@ pub(super) struct CleanupState {
     requested_hold: Option<Duration>,
     /// Compaction removes no tombstone before this time.
     tombstones_held_until: Option<MonotonicTime>,
+    pub(super) arrivals: ArrivalTimes,
 }
 
 /// The facts about a segment that determine its age and size. The tail counts as a part of the
@@ -290,7 +292,7 @@ impl PartitionLog {
         self.retired.lock().expect("no panic while holding the lock")
     }
 
-    fn cleanup(&self) -> MutexGuard<'_, CleanupState> {
+    pub(super) fn cleanup(&self) -> MutexGuard<'_, CleanupState> {
         self.cleanup.lock().expect("no panic while holding the lock")
     }
 

@@ -29,6 +29,21 @@ impl PartitionLog {
         Ok(found.filter(|_| next > start).map(|(found, _)| (found, next.min(committed))))
     }
 
+    /// The epoch of the first record. `None` if the log has none. Reads only headers.
+    pub fn first_epoch(&self) -> Result<Option<LeaderEpoch>, LogError> {
+        let (start, segments, in_tail) = self.view(|view| {
+            let start = view.log_start;
+            let first = view.tail.iter().find(|frame| frame.header.next_offset() > start);
+            (start, view.segments.clone(), first.map(|frame| frame.header.epoch))
+        });
+        for segment in segments {
+            if let Some(epoch) = segment.epoch_from(start)? {
+                return Ok(Some(epoch));
+            }
+        }
+        Ok(in_tail)
+    }
+
     /// Compares the log with that of another copy. Returns the highest epoch up to `epoch` that has
     /// records, and the offset after its last batch, also if it is not committed. `None` if all
     /// records have a later epoch, or there are none.

@@ -64,6 +64,7 @@ impl PartitionLog {
     /// milliseconds), and without the first frames while the log has more than `bytes`. A frame
     /// without a timestamp counts as old as the next frame.
     pub(crate) fn retained_start(&self, oldest: i64, bytes: Option<u64>) -> Offset {
+        let arrivals = self.arrival_times();
         self.view(|view| {
             let mut start = view.log_start;
             let mut left = view.memory_bytes() as u64;
@@ -76,7 +77,7 @@ impl PartitionLog {
                 start = frame.header.next_offset();
             }
             for frame in &view.tail {
-                match frame.max_timestamp {
+                match arrivals.effective_time(frame.max_timestamp, frame.header.next_offset()) {
                     ..0 => {}
                     time if time < oldest => start = start.max(frame.header.next_offset()),
                     _ => break,

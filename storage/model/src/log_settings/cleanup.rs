@@ -13,17 +13,19 @@ pub enum CleanupPolicy {
     Compact,
     /// Delete and compact.
     CompactAndDelete,
+    /// Neither delete nor compact. Kafka writes this as an empty list.
+    Keep,
 }
 
 impl CleanupPolicy {
     /// True if segments are deleted by age and size.
     pub fn deletes(self) -> bool {
-        self != CleanupPolicy::Compact
+        matches!(self, CleanupPolicy::Delete | CleanupPolicy::CompactAndDelete)
     }
 
     /// True if the log is compacted. Every record must then have a key.
     pub fn compacts(self) -> bool {
-        self != CleanupPolicy::Delete
+        matches!(self, CleanupPolicy::Compact | CleanupPolicy::CompactAndDelete)
     }
 }
 
@@ -108,7 +110,7 @@ pub(super) const CLEANUP_KEYS: [CleanupKey; 8] = [
     CleanupKey {
         key: "cleanup.policy",
         number: 1,
-        expect: "'delete', 'compact' or 'compact,delete'",
+        expect: "'delete', 'compact', 'compact,delete', or nothing (keep everything)",
         get: |settings| settings.policy as u64,
         set: |settings, number| settings.policy = POLICIES[number as usize].0,
         parse: parse_policy,
@@ -129,7 +131,8 @@ pub(super) const CLEANUP_KEYS: [CleanupKey; 8] = [
         expect: "a number of bytes, or -1 (keep everything)",
         get: |settings| settings.retention_bytes.unwrap_or(UNLIMITED),
         set: |settings, number| settings.retention_bytes = limit_from_number(number),
-        parse: parse_limit,
+        // Kafka takes every negative size for "no limit".
+        parse: |text| text.parse().ok().map(|bytes: i64| bytes.try_into().unwrap_or(UNLIMITED)),
         format: format_limit,
     },
     CleanupKey {
@@ -171,7 +174,7 @@ pub(super) const CLEANUP_KEYS: [CleanupKey; 8] = [
     CleanupKey {
         key: "min.cleanable.dirty.ratio",
         number: 8,
-        expect: "a number from 0 to 1, with at most six digits after the point",
+        expect: "a number from 0 to 1",
         get: |settings| u64::from(settings.min_dirty_millionths),
         set: |settings, number| settings.min_dirty_millionths = number as u32,
         parse: parse_ratio,
@@ -179,10 +182,11 @@ pub(super) const CLEANUP_KEYS: [CleanupKey; 8] = [
     },
 ];
 
-const POLICIES: [(CleanupPolicy, &str); 3] = [
+const POLICIES: [(CleanupPolicy, &str); 4] = [
     (CleanupPolicy::Delete, "delete"),
     (CleanupPolicy::Compact, "compact"),
     (CleanupPolicy::CompactAndDelete, "compact,delete"),
+    (CleanupPolicy::Keep, ""),
 ];
 
 impl CleanupKey {
@@ -218,15 +222,10 @@ fn limit_from_number(number: u64) -> Option<u64> {
     (number != UNLIMITED).then_some(number)
 }
 
+/// Rounds to millionths.
 fn parse_ratio(text: &str) -> Option<u64> {
-    let (whole, part) = text.split_once('.').unwrap_or((text, "0"));
-    let digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    if !digits(whole) || !digits(part) || part.len() > 6 {
-        return None;
-    }
-    let whole: u64 = whole.parse().ok().filter(|whole| *whole <= 1)?;
-    let part: u64 = format!("{part:0<6}").parse().ok()?;
-    Some(whole * MILLION + part).filter(|ratio| *ratio <= MILLION)
+    let ratio = text.parse().ok().filter(|ratio: &f64| (0.0..=1.0).contains(ratio))?;
+    Some((ratio * MILLION as f64).round() as u64)
 }
 
 fn format_ratio(millionths: u64) -> String {

@@ -3,24 +3,24 @@
 //!
 //! ```text
 //! ├─ segment bytes ─┼─ greatest batch ─┼─ durability and flags ─┼─ cleanup, if flag 32 ─┤
-//! ├─ ignored settings, if flag 256 ─┤
+//! ├─ given settings, if flag 256 ─┤
 //!
 //! durability and flags   bits 0..4 durability · 16 no Scarab ids · 32 cleanup follows
 //!                        64 no key index · 128 log append time
-//!                        256 ignored settings follow · bits 9..14 min.insync.replicas - 1
+//!                        256 given settings follow · bits 9..14 min.insync.replicas - 1
 //!                        16384 min.insync.replicas is 1; needs feature level 2
 //! cleanup                count, then for each setting: its number, its value
-//! ignored settings       count, then for each setting: its key, its value
+//! given settings         count, then for each setting: its key, its value as text
 //! ```
 //!
 //! Fields cannot be appended inside a command. So the third number, which first held only the
 //! durability in four bits, also carries the flags. Settings without flags therefore keep their
 //! original encoding. The cleanup list contains only values that differ from the defaults, in
 //! ascending order of their numbers, so that equal settings have equal bytes. A node rejects
-//! settings with flags that it does not know.
+//! settings with flags or keys that it does not know. `first_level` has what earlier releases know.
 
 use super::cleanup::{CLEANUP_KEYS, CleanupSettings};
-use super::{LogSettings, MIN_IN_SYNC_REPLICAS_MAX, ignored};
+use super::{LogSettings, MIN_IN_SYNC_REPLICAS_MAX};
 use crate::Durability;
 use serde::de::{Error, SeqAccess, Visitor};
 use serde::ser::SerializeTuple;
@@ -40,8 +40,8 @@ const HAS_CLEANUP: u32 = 0x20;
 const NO_KEY_INDEX: u32 = 0x40;
 /// Set if records get the time of the append.
 const LOG_APPEND_TIME: u32 = 0x80;
-/// Set if ignored settings follow.
-const HAS_IGNORED: u32 = 0x100;
+/// Set if given settings follow.
+const HAS_GIVEN: u32 = 0x100;
 /// The bits of `min.insync.replicas` - 1. They are 0 in logs without this setting.
 const MIN_IN_SYNC_SHIFT: u32 = 9;
 const MIN_IN_SYNC_MASK: u32 = (MIN_IN_SYNC_REPLICAS_MAX as u32 - 1) << MIN_IN_SYNC_SHIFT;
@@ -51,7 +51,7 @@ const FLAGS: u32 = NO_SCARAB_IDS
     | HAS_CLEANUP
     | NO_KEY_INDEX
     | LOG_APPEND_TIME
-    | HAS_IGNORED
+    | HAS_GIVEN
     | MIN_IN_SYNC_MASK
     | MIN_IN_SYNC_IS_ONE;
 
@@ -61,7 +61,7 @@ type EncodedCleanup = Vec<(u32, u64)>;
 impl Serialize for LogSettings {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let cleanup = encode_cleanup(&self.cleanup);
-        let lists = [cleanup.is_empty(), self.ignored.is_empty()];
+        let lists = [cleanup.is_empty(), self.given.is_empty()];
         let lists = lists.iter().filter(|is_empty| !**is_empty).count();
         let mut stored = serializer.serialize_tuple(3 + lists)?;
         stored.serialize_element(&self.segment_bytes)?;
@@ -70,8 +70,8 @@ impl Serialize for LogSettings {
         if !cleanup.is_empty() {
             stored.serialize_element(&cleanup)?;
         }
-        if !self.ignored.is_empty() {
-            stored.serialize_element(&self.ignored)?;
+        if !self.given.is_empty() {
+            stored.serialize_element(&self.given)?;
         }
         stored.end()
     }
@@ -111,11 +111,11 @@ impl<'de> Visitor<'de> for LogSettingsVisitor {
             _ => decode_cleanup(&stored.next_element::<EncodedCleanup>()?.ok_or_else(|| short(3))?)
                 .map_err(A::Error::custom)?,
         };
-        let ignored_settings = match flags & HAS_IGNORED {
+        let given = match flags & HAS_GIVEN {
             0 => BTreeMap::new(),
             _ => stored.next_element()?.ok_or_else(|| short(4))?,
         };
-        validate_ignored(&ignored_settings, flags & HAS_IGNORED != 0).map_err(A::Error::custom)?;
+        validate_given(&given, flags & HAS_GIVEN != 0).map_err(A::Error::custom)?;
         let min_in_sync_bits = ((flags & MIN_IN_SYNC_MASK) >> MIN_IN_SYNC_SHIFT) as u8;
         let min_in_sync_replicas = match (min_in_sync_bits, flags & MIN_IN_SYNC_IS_ONE != 0) {
             (0, is_one) => u8::from(is_one),
@@ -131,7 +131,7 @@ impl<'de> Visitor<'de> for LogSettingsVisitor {
             log_append_time: flags & LOG_APPEND_TIME != 0,
             min_in_sync_replicas,
             cleanup,
-            ignored: ignored_settings,
+            given,
         })
     }
 }
@@ -142,26 +142,27 @@ fn durability_and_flags(settings: &LogSettings, cleanup: bool) -> u32 {
     let ids = if settings.scarab_ids { 0 } else { NO_SCARAB_IDS };
     let keys = if settings.key_index { 0 } else { NO_KEY_INDEX };
     let append_time = if settings.log_append_time { LOG_APPEND_TIME } else { 0 };
-    let ignored_settings = if settings.ignored.is_empty() { 0 } else { HAS_IGNORED };
+    let given = if settings.given.is_empty() { 0 } else { HAS_GIVEN };
     let cleanup = if cleanup { HAS_CLEANUP } else { 0 };
     let min_in_sync = match settings.min_in_sync_replicas.min(MIN_IN_SYNC_REPLICAS_MAX) {
         0 => 0,
         1 => MIN_IN_SYNC_IS_ONE,
         replicas => u32::from(replicas - 1) << MIN_IN_SYNC_SHIFT,
     };
-    durability | ids | keys | append_time | ignored_settings | cleanup | min_in_sync
+    durability | ids | keys | append_time | given | cleanup | min_in_sync
 }
 
-fn validate_ignored(
+fn validate_given(
     settings: &BTreeMap<String, String>,
     is_listed: bool,
 ) -> Result<(), &'static str> {
     if is_listed && settings.is_empty() {
-        return Err("the list of ignored settings is empty");
+        return Err("the list of given settings is empty");
     }
-    match settings.iter().all(|(key, value)| ignored::validate(key, value) == Some(Ok(()))) {
+    let mut trial = LogSettings::default();
+    match settings.iter().all(|(key, value)| trial.set_field(key, value).is_ok()) {
         true => Ok(()),
-        false => Err("an ignored setting of a log is unknown or has an invalid value"),
+        false => Err("a given setting of a log is unknown or has an invalid value"),
     }
 }
 

@@ -1,24 +1,24 @@
 //! Kafka topic settings that have no effect here, such as flush intervals. Some tools fail if
 //! such a setting is rejected or not returned. So values are validated, stored and returned.
 
+use super::parse_boolean;
+
 /// Valid values of a setting.
 #[derive(Debug, Clone, Copy)]
 enum ValueKind {
     Number,
     Boolean,
+    /// A boolean that must be false; the text says why.
+    False(&'static str),
     Text,
+    /// A list of replicas, which grows with the number of partitions.
+    Replicas,
     /// One of these values; the text describes them.
     OneOf(&'static [&'static str], &'static str),
 }
 
 /// Value of `compression.type`: batches are stored as the producer compressed them.
 pub(super) const COMPRESSION_DEFAULT: &str = "producer";
-
-/// Kafka's largest number, which means "no limit".
-const NO_LIMIT: ValueKind = ValueKind::OneOf(
-    &["9223372036854775807"],
-    "only 9223372036854775807 (no limit): records are accepted with any timestamp",
-);
 
 const IGNORED_SETTINGS: &[(&str, ValueKind)] = &[
     ("compression.gzip.level", ValueKind::Number),
@@ -34,44 +34,73 @@ const IGNORED_SETTINGS: &[(&str, ValueKind)] = &[
     ("file.delete.delay.ms", ValueKind::Number),
     ("flush.messages", ValueKind::Number),
     ("flush.ms", ValueKind::Number),
-    ("follower.replication.throttled.replicas", ValueKind::Text),
+    ("follower.replication.throttled.replicas", ValueKind::Replicas),
     ("index.interval.bytes", ValueKind::Number),
-    ("leader.replication.throttled.replicas", ValueKind::Text),
+    ("leader.replication.throttled.replicas", ValueKind::Replicas),
     ("local.retention.bytes", ValueKind::Number),
     ("local.retention.ms", ValueKind::Number),
     ("message.downconversion.enable", ValueKind::Boolean),
     ("message.format.version", ValueKind::Text),
-    ("message.timestamp.after.max.ms", NO_LIMIT),
-    ("message.timestamp.before.max.ms", NO_LIMIT),
-    ("message.timestamp.difference.max.ms", NO_LIMIT),
     ("preallocate", ValueKind::Boolean),
-    (
-        "remote.storage.enable",
-        ValueKind::OneOf(&["false"], "only 'false': tiered storage is not supported"),
-    ),
+    ("remote.storage.enable", ValueKind::False("only 'false': tiered storage is not supported")),
     ("segment.index.bytes", ValueKind::Number),
     ("segment.jitter.ms", ValueKind::Number),
     ("unclean.leader.election.enable", ValueKind::Boolean),
 ];
 
+/// Settings that feature level 1 does not know.
+const LATER_SETTINGS: &[(&str, ValueKind)] = &[
+    ("internal.segment.bytes", ValueKind::Number),
+    ("remote.log.copy.disable", ValueKind::Boolean),
+    ("remote.log.delete.on.disable", ValueKind::Boolean),
+];
+
 /// Maximum length of a value in bytes. Every node stores these values. Numbers need it too,
 /// because they may have any number of leading zeros.
 const VALUE_BYTES_MAX: usize = 1_000;
+/// Maximum length of a list of replicas in bytes.
+const REPLICAS_BYTES_MAX: usize = 16_000;
 
-/// True if `key` is an ignored setting.
-pub(super) fn is_ignored(key: &str) -> bool {
-    IGNORED_SETTINGS.iter().any(|(known, _)| *known == key)
+fn kind_of(key: &str) -> Option<ValueKind> {
+    let mut settings = IGNORED_SETTINGS.iter().chain(LATER_SETTINGS);
+    settings.find(|(known, _)| *known == key).map(|(_, kind)| *kind)
+}
+
+/// True for an ignored setting whose value is a boolean.
+pub(super) fn is_boolean(key: &str) -> bool {
+    matches!(kind_of(key), Some(ValueKind::Boolean | ValueKind::False(_)))
+}
+
+/// Maximum length of the value of any setting in bytes.
+pub(super) fn value_bytes_max(key: &str) -> usize {
+    match kind_of(key) {
+        Some(ValueKind::Replicas) => REPLICAS_BYTES_MAX,
+        _ => VALUE_BYTES_MAX,
+    }
+}
+
+/// Replaces a list of replicas that is too long to store by `*`, which means all replicas.
+pub(super) fn shorten<'a>(key: &str, value: &'a str) -> &'a str {
+    let is_list = matches!(kind_of(key), Some(ValueKind::Replicas));
+    if is_list && value.len() > REPLICAS_BYTES_MAX { "*" } else { value }
 }
 
 /// Validates a value. The error describes the valid values. Returns `None` if `key` is not an
 /// ignored setting.
 pub(super) fn validate(key: &str, value: &str) -> Option<Result<(), &'static str>> {
-    let (_, kind) = IGNORED_SETTINGS.iter().find(|(known, _)| *known == key)?;
-    let (is_valid, expect) = match kind {
+    let (is_valid, expect) = match kind_of(key)? {
         ValueKind::Number => (value.parse::<i64>().is_ok(), "a whole number"),
-        ValueKind::Boolean => (value.parse::<bool>().is_ok(), "'true' or 'false'"),
-        ValueKind::Text => (true, "a text of at most 1000 bytes"),
-        ValueKind::OneOf(words, expect) => (words.contains(&value), *expect),
+        ValueKind::Boolean => (parse_boolean(value).is_some(), "'true' or 'false'"),
+        ValueKind::False(expect) => (parse_boolean(value) == Some(false), expect),
+        ValueKind::Text | ValueKind::Replicas => return Some(Ok(())),
+        ValueKind::OneOf(words, expect) => (words.contains(&value), expect),
     };
-    Some(if is_valid && value.len() <= VALUE_BYTES_MAX { Ok(()) } else { Err(expect) })
+    Some(if is_valid { Ok(()) } else { Err(expect) })
+}
+
+/// True if this is an ignored setting with a valid value that feature level 1 can store.
+pub(super) fn fits_first_level(key: &str, value: &str) -> bool {
+    IGNORED_SETTINGS.iter().any(|(known, _)| *known == key)
+        && value.len() <= VALUE_BYTES_MAX
+        && (!is_boolean(key) || value.parse::<bool>().is_ok())
 }

@@ -10,6 +10,18 @@ fn kept(settings: &LogSettings) -> Vec<u8> {
     postcard::to_stdvec(settings).unwrap()
 }
 
+/// Sets a value as a cluster of feature level 1 stores it.
+fn set_at_first_level(settings: &mut LogSettings, key: &str, value: &str) {
+    settings.set(key, value).unwrap();
+    *settings = settings.clone().with_first_level_entries();
+}
+
+fn with(given: &[(&str, &str)]) -> LogSettings {
+    let mut settings = LogSettings::default();
+    given.iter().for_each(|(key, value)| settings.set(key, value).unwrap());
+    settings
+}
+
 #[test]
 fn every_row_can_be_set_to_its_own_value() {
     let mut settings = LogSettings::default();
@@ -17,6 +29,8 @@ fn every_row_can_be_set_to_its_own_value() {
         settings.set(&row.key, &row.value).unwrap();
     }
     // The row of the minimum has the value that applies without a setting.
+    assert_eq!(settings.given.len(), settings.rows().len());
+    settings.given.clear();
     assert_eq!(settings, LogSettings { min_in_sync_replicas: 2, ..LogSettings::default() });
 }
 
@@ -63,11 +77,11 @@ fn settings_without_flags_keep_their_original_encoding() {
         ..LogSettings::default()
     };
     assert_eq!(kept(&settings), [0x80, 0x80, 0x04, 0x80, 0x08, 2]);
-    settings.set("scarab.ids", "false").unwrap();
+    set_at_first_level(&mut settings, "scarab.ids", "false");
     let bytes = kept(&settings);
     assert_eq!(bytes, [0x80, 0x80, 0x04, 0x80, 0x08, 0x12]);
     assert_eq!(postcard::from_bytes::<LogSettings>(&bytes).unwrap(), settings);
-    settings.set("pyralog.keys", "false").unwrap();
+    set_at_first_level(&mut settings, "pyralog.keys", "false");
     let bytes = kept(&settings);
     assert_eq!(bytes, [0x80, 0x80, 0x04, 0x80, 0x08, 0x52]);
     assert_eq!(postcard::from_bytes::<LogSettings>(&bytes).unwrap(), settings);
@@ -85,7 +99,7 @@ fn the_copies_that_must_be_in_sync_are_stored_beside_the_flags() {
     for (replicas, sum) in
         [("1", &[0xc0, 0x80, 0x01][..]), ("2", &[0xc0, 0x04]), ("32", &[0xc0, 0x7c])]
     {
-        settings.set("min.insync.replicas", replicas).unwrap();
+        set_at_first_level(&mut settings, "min.insync.replicas", replicas);
         let bytes = kept(&settings);
         assert_eq!(bytes[2..], *sum, "{replicas}");
         assert_eq!(postcard::from_bytes::<LogSettings>(&bytes).unwrap(), settings);
@@ -119,7 +133,7 @@ fn only_cleanup_settings_that_are_not_default_are_stored() {
         ("segment.ms", "604800000"),
         ("min.cleanable.dirty.ratio", "0.25"),
     ] {
-        settings.set(key, value).unwrap();
+        set_at_first_level(&mut settings, key, value);
     }
     let bytes = kept(&settings);
     assert_eq!(bytes, [1, 2, 0x20, 4, 1, 2, 2, 0, 3, 0xac, 2, 8, 0x90, 0xa1, 0x0f]);
@@ -127,7 +141,7 @@ fn only_cleanup_settings_that_are_not_default_are_stored() {
     // An invalid policy, an unknown number, a default value, a duplicate, a wrong order, a
     // ratio above 1, and an empty list.
     for list in [
-        &[1_u8, 1, 3][..],
+        &[1_u8, 1, 4][..],
         &[1, 9, 1],
         &[1, 1, 0],
         &[2, 2, 5, 2, 5],
@@ -151,13 +165,19 @@ fn values_are_parsed_as_kafka_does() {
         ("max.compaction.lag.ms", "9223372036854775807", "9223372036854775807"),
         ("min.cleanable.dirty.ratio", "1", "1.0"),
         ("min.cleanable.dirty.ratio", "0.050", "0.05"),
+        ("min.cleanable.dirty.ratio", "1e-2", "0.01"),
+        ("min.cleanable.dirty.ratio", "0.3333333333", "0.333333"),
+        ("cleanup.policy", "", ""),
+        ("retention.bytes", "-2", "-1"),
+        ("retention.ms", " 5 ", "5"),
+        ("pyralog.keys", "FALSE", "false"),
+        ("max.message.bytes", "104857600", "104857600"),
     ] {
         settings.set(key, good).unwrap();
         let rows = settings.rows();
         assert_eq!(rows.iter().find(|row| row.key == key).unwrap().value, shown);
     }
     for (key, bad) in [
-        ("cleanup.policy", ""),
         ("cleanup.policy", "compact,keep"),
         ("retention.ms", "-2"),
         ("retention.ms", "9223372036854775808"),
@@ -166,6 +186,8 @@ fn values_are_parsed_as_kafka_does() {
         ("min.cleanable.dirty.ratio", "1.000001"),
         ("min.cleanable.dirty.ratio", "-0.1"),
         ("min.cleanable.dirty.ratio", "."),
+        ("min.cleanable.dirty.ratio", "NaN"),
+        ("max.message.bytes", "2147483648"),
     ] {
         let refused = settings.set(key, bad);
         assert!(matches!(refused, Err(SettingError::InvalidValue { .. })), "{key} = {bad}");
@@ -201,7 +223,7 @@ fn ignored_settings_are_validated_stored_and_returned() {
         ("compression.type", "rar", "'zstd'"),
         ("flush.ms", "soon", "a whole number"),
         ("preallocate", "1", "'true' or 'false'"),
-        ("message.timestamp.before.max.ms", "1000", "no limit"),
+        ("message.timestamp.before.max.ms", "-1", "milliseconds"),
         ("remote.storage.enable", "true", "only 'false'"),
     ] {
         let refused = settings.set(key, bad).unwrap_err().to_string();
@@ -209,7 +231,7 @@ fn ignored_settings_are_validated_stored_and_returned() {
     }
     // A command that is too long to be read again would keep every node from starting.
     assert!(settings.set("flush.ms", &"0".repeat(1_001)).is_err());
-    for key in settings.ignored.clone().into_keys() {
+    for key in settings.given.clone().into_keys() {
         settings.reset(&key, &defaults()).unwrap();
     }
     assert_eq!(settings, defaults());
@@ -217,14 +239,14 @@ fn ignored_settings_are_validated_stored_and_returned() {
 }
 
 #[test]
-fn ignored_settings_have_one_encoding() {
+fn given_settings_have_one_encoding() {
     // Flag 256 and a list: one known setting, none, an unknown one, an invalid value.
     let with = |settings: &[(&str, &str)]| {
         let mut bytes = vec![1, 2, 0x80, 0x02];
         bytes.extend(postcard::to_stdvec(settings).unwrap());
         postcard::from_bytes::<LogSettings>(&bytes)
     };
-    assert_eq!(with(&[("flush.ms", "5")]).unwrap().ignored["flush.ms"], "5");
+    assert_eq!(with(&[("flush.ms", "5")]).unwrap().given["flush.ms"], "5");
     for bad in [&[][..], &[("flush.us", "5")], &[("flush.ms", "x")]] {
         assert!(with(bad).is_err(), "{bad:?}");
     }
@@ -233,12 +255,69 @@ fn ignored_settings_have_one_encoding() {
 #[test]
 fn timestamp_type_is_stored_in_a_flag() {
     let mut settings = defaults();
-    settings.set("message.timestamp.type", "LogAppendTime").unwrap();
+    set_at_first_level(&mut settings, "message.timestamp.type", "LogAppendTime");
     assert!(settings.log_append_time);
     let bytes = kept(&settings);
     assert_eq!(bytes[bytes.len() - 2..], [0x80, 0x01], "flag 128");
     assert_eq!(postcard::from_bytes::<LogSettings>(&bytes).unwrap(), settings);
     assert!(settings.set("message.timestamp.type", "logappendtime").is_err());
-    settings.set("message.timestamp.type", "CreateTime").unwrap();
+    set_at_first_level(&mut settings, "message.timestamp.type", "CreateTime");
     assert_eq!(settings, defaults());
+}
+
+#[test]
+fn given_values_are_stored_as_they_were_written() {
+    let given =
+        [("cleanup.policy", "delete,compact"), ("preallocate", "True"), ("retention.ms", "-1")];
+    let stored = postcard::from_bytes::<LogSettings>(&kept(&with(&given))).unwrap();
+    assert_eq!(stored, with(&given));
+    assert!(stored.given.iter().map(|(key, value)| (key.as_str(), value.as_str())).eq(given));
+}
+
+#[test]
+fn the_first_level_stores_the_same_behaviour_or_names_what_it_lacks() {
+    let harmless = with(&[
+        ("retention.ms", "5"),
+        ("preallocate", "True"),
+        ("remote.log.copy.disable", "false"),
+        ("message.timestamp.after.max.ms", "9223372036854775807"),
+        ("leader.replication.throttled.replicas", &"0:1,".repeat(300)),
+    ]);
+    assert!(!harmless.fit_first_level() && harmless.later_feature().is_none());
+    let stored = harmless.clone().with_first_level_entries();
+    assert!(stored.fit_first_level());
+    assert_eq!(stored.cleanup, harmless.cleanup);
+    assert!(stored.given.keys().eq(["message.timestamp.after.max.ms", "preallocate"]));
+    assert_eq!(stored.given["preallocate"], "true");
+    for setting in [
+        ("max.message.bytes", "16000001"),
+        ("cleanup.policy", ""),
+        ("message.timestamp.difference.max.ms", "1000"),
+    ] {
+        let settings = with(&[setting]);
+        assert!(settings.later_feature().is_some() && !settings.fit_first_level(), "{setting:?}");
+    }
+}
+
+#[test]
+fn a_list_of_replicas_of_any_length_is_accepted() {
+    let key = "follower.replication.throttled.replicas";
+    assert_eq!(with(&[(key, &"0:1,".repeat(4_000))]).given[key].len(), 16_000);
+    assert_eq!(with(&[(key, &"0:1,".repeat(4_001))]).given[key], "*");
+}
+
+#[test]
+fn timestamps_are_limited_in_both_directions() {
+    let accepted = |given: &[(&str, &str)]| {
+        let limits = with(given).timestamp_limits();
+        [i64::MIN, -1, 899, 900, 1_010, 1_011].map(|time| limits.check(time, 1_000).is_ok())
+    };
+    let before = ("message.timestamp.before.max.ms", "100");
+    let after = ("message.timestamp.after.max.ms", "10");
+    let both = ("message.timestamp.difference.max.ms", "100");
+    assert_eq!(accepted(&[]), [true; 6]);
+    assert_eq!(accepted(&[before, after]), [false, true, false, true, true, false]);
+    assert_eq!(accepted(&[both, after]), accepted(&[before, after]));
+    assert_eq!(accepted(&[after]), [true, true, true, true, true, false]);
+    assert_eq!(accepted(&[both, after, ("message.timestamp.type", "LogAppendTime")]), [true; 6]);
 }

@@ -23,6 +23,8 @@ const BUFFER_BYTES: usize = 32 << 10;
 pub struct RecordsSummary {
     /// The largest timestamp of a record in milliseconds.
     pub max_timestamp: i64,
+    /// The smallest timestamp other than -1, which means "none".
+    pub min_timestamp: Option<i64>,
     /// Index of the first record without a key.
     pub first_without_key: Option<i32>,
 }
@@ -71,11 +73,18 @@ impl<R: BufRead> RecordValidator<R> {
     }
 
     fn batch(mut self, header: &BatchHeader) -> Result<RecordsSummary, RecordsError> {
-        let mut facts = RecordsSummary { max_timestamp: i64::MIN, first_without_key: None };
+        let mut facts = RecordsSummary {
+            max_timestamp: i64::MIN,
+            min_timestamp: None,
+            first_without_key: None,
+        };
         while self.index < header.record_count {
             let (time_delta, has_key) = self.record()?;
             let timestamp = header.base_timestamp.wrapping_add(time_delta);
             facts.max_timestamp = facts.max_timestamp.max(timestamp);
+            if timestamp != -1 && facts.min_timestamp.is_none_or(|min| timestamp < min) {
+                facts.min_timestamp = Some(timestamp);
+            }
             if !has_key {
                 facts.first_without_key.get_or_insert(self.index);
             }

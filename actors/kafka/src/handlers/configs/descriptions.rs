@@ -35,8 +35,9 @@ pub(in crate::handlers) fn describe_setting(key: &str) -> Option<&'static Settin
 }
 
 /// True for a setting whose value is a list.
-pub(in crate::handlers) fn is_list(setting: &SettingDescription) -> bool {
-    setting.config_type == config_type::LIST
+pub(in crate::handlers) fn is_list(key: &str) -> bool {
+    key.ends_with(".replication.throttled.replicas")
+        || describe_setting(key).is_some_and(|setting| setting.config_type == config_type::LIST)
 }
 
 const SETTINGS: &[SettingDescription] = &[
@@ -69,7 +70,19 @@ const SETTINGS: &[SettingDescription] = &[
         "max.message.bytes",
         "message.max.bytes",
         config_type::INT,
-        "The largest record batch in bytes, after compression.",
+        "The largest record batch in bytes, after compression. No log accepts more than 32000000.",
+    ),
+    setting(
+        "message.timestamp.after.max.ms",
+        "log.message.timestamp.after.max.ms",
+        config_type::LONG,
+        "Milliseconds by which the timestamp of a new record may be in the future.",
+    ),
+    setting(
+        "message.timestamp.before.max.ms",
+        "log.message.timestamp.before.max.ms",
+        config_type::LONG,
+        "Milliseconds by which the timestamp of a new record may be in the past.",
     ),
     setting(
         "message.timestamp.type",

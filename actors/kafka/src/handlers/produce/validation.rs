@@ -20,6 +20,8 @@ pub(super) struct ValidatedBatches {
     pub(super) batches: Vec<(BatchHeader, Bytes)>,
     /// The index of the first record without a key in its batch. A compacted log refuses it.
     pub(super) first_without_key: Option<i32>,
+    /// The smallest and the greatest timestamp, if any record has one.
+    pub(super) timestamps: Option<(i64, i64)>,
 }
 
 /// Splits the records field of a partition into batches and validates them.
@@ -65,7 +67,7 @@ fn split_batches(
 }
 
 fn validate_header(settings: &LogSettings, header: &BatchHeader) -> Result<(), ProduceError> {
-    let (bytes, bytes_max) = (header.batch_bytes, settings.max_message_bytes);
+    let (bytes, bytes_max) = (header.batch_bytes, settings.batch_bytes_max());
     if bytes > bytes_max as usize {
         let cause = ProduceErrorCause::TooLarge { bytes, bytes_max };
         return Err(ProduceError::new(MESSAGE_TOO_LARGE, cause));
@@ -88,8 +90,11 @@ fn validate_header(settings: &LogSettings, header: &BatchHeader) -> Result<(), P
 /// Validates the records, and corrects the greatest timestamp in the headers. Some producers
 /// always write −1 there, but retention and searches by time rely on it.
 fn validate_batches(batches: Vec<(BatchHeader, Bytes)>) -> Result<ValidatedBatches, ProduceError> {
-    let mut validated =
-        ValidatedBatches { batches: Vec::with_capacity(batches.len()), first_without_key: None };
+    let mut validated = ValidatedBatches {
+        batches: Vec::with_capacity(batches.len()),
+        first_without_key: None,
+        timestamps: None,
+    };
     for (header, batch) in batches {
         let facts =
             validate_records(&header, &batch, BATCH_RECORDS_BYTES_MAX).map_err(|error| {
@@ -97,6 +102,10 @@ fn validate_batches(batches: Vec<(BatchHeader, Bytes)>) -> Result<ValidatedBatch
                 ProduceError { code, cause: ProduceErrorCause::Records(error), record }
             })?;
         validated.first_without_key = validated.first_without_key.or(facts.first_without_key);
+        if let Some(min) = facts.min_timestamp {
+            let (low, high) = validated.timestamps.unwrap_or((min, facts.max_timestamp));
+            validated.timestamps = Some((low.min(min), high.max(facts.max_timestamp)));
+        }
         validated.batches.push(with_max_timestamp(header, batch, facts.max_timestamp));
     }
     Ok(validated)

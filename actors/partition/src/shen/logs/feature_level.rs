@@ -34,6 +34,17 @@ impl Shen {
         }
     }
 
+    /// Raises the level to the highest one of this release. Returns that level.
+    ///
+    /// # Errors
+    /// `not-supported` names a node that prevents it.
+    pub async fn raise_level_to_latest(&self) -> Result<FeatureLevel, ApiError> {
+        if self.hub.directory().level() < FeatureLevel::LATEST {
+            self.raise_level(FeatureLevel::LATEST).await?;
+        }
+        Ok(self.hub.directory().level())
+    }
+
     async fn raise_level(&self, level: FeatureLevel) -> Result<(), ApiError> {
         let command = DirectoryCommand::RaiseLevel { level };
         // An Obelisk of an earlier release could not even decode the request.
@@ -45,9 +56,10 @@ impl Shen {
 
     /// The settings that a log with this number of replicas stores.
     ///
-    /// The first level cannot store `min.insync.replicas=1`. The setting is dropped instead of raising
-    /// the level if the default has the same effect. It is also dropped if it is only the node's default
-    /// and the level cannot be raised, so that logs can be created during an upgrade.
+    /// The first level cannot store how values were written, nor `min.insync.replicas=1`. They are
+    /// dropped instead of raising the level if the log then behaves in the same way. The minimum is also
+    /// dropped if it is only the node's default and the level cannot be raised, so that logs can be
+    /// created during an upgrade.
     pub(in crate::shen) fn storable_settings(
         &self,
         settings: LogSettings,
@@ -55,10 +67,15 @@ impl Shen {
         origin: MinimumOrigin,
     ) -> LogSettings {
         let (directory, level) = (self.hub.directory(), FeatureLevel::of_settings(&settings));
-        if level <= directory.level() || begins_with_latest_level(&directory) {
+        let is_supported = level <= directory.level() || begins_with_latest_level(&directory);
+        if is_supported || settings.later_feature().is_some() {
             return settings;
         }
-        let without = LogSettings { min_in_sync_replicas: 0, ..settings.clone() };
+        let plain = settings.clone().with_first_level_entries();
+        if plain.fit_first_level() {
+            return plain;
+        }
+        let without = LogSettings { min_in_sync_replicas: 0, ..plain };
         if without.min_in_sync(replicas.into()) == settings.min_in_sync(replicas.into()) {
             return without;
         }
@@ -101,7 +118,17 @@ fn explain(command: &DirectoryCommand, error: ApiError) -> ApiError {
     }
     let feature = match command {
         DirectoryCommand::CancelMoves { .. } => "cancelling a move",
-        _ => "min.insync.replicas=1 for a log with three or more copies",
+        DirectoryCommand::CreateLog { settings, .. }
+        | DirectoryCommand::CreateTypedLog { settings, .. }
+        | DirectoryCommand::CreateLocalLog { settings, .. }
+        | DirectoryCommand::CreatePlacedLog { settings, .. }
+        | DirectoryCommand::AlterLog { settings, .. }
+            if !settings.fit_first_level() =>
+        {
+            let minimum = "min.insync.replicas=1 for a log with three or more copies";
+            settings.later_feature().unwrap_or(minimum)
+        }
+        _ => "this schema",
     };
     let message = format!("{feature} needs a higher feature level: {}", error.message);
     ApiError::new(error.code, message)

@@ -184,7 +184,7 @@ impl PyramidSettings {
         require(
             request_bytes.contains(&self.kafka_request_bytes_max),
             format!("kafka_request_size_max is {} bytes", self.kafka_request_bytes_max),
-            "choose from 17MiB, which holds the largest batch of a log, to 2147483647 bytes",
+            "choose from 17MiB to 2147483647 bytes",
         )?;
         require(
             self.query_memory_bytes >= QUERY_MEMORY_BYTES_MIN,

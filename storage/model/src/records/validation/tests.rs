@@ -39,7 +39,11 @@ fn check(batch: &Bytes) -> Result<RecordsSummary, RecordsError> {
 
 #[test]
 fn each_error_is_reported() {
-    let facts = RecordsSummary { max_timestamp: 1_000, first_without_key: None };
+    let facts = RecordsSummary {
+        max_timestamp: 1_000,
+        min_timestamp: Some(1_000),
+        first_without_key: None,
+    };
     assert_eq!(check(&batch(2, &[plain(0), plain(1)].concat())), Ok(facts));
 
     let short = |index| RecordsError::Short { index };
@@ -95,7 +99,8 @@ fn decompressed_size_is_limited() {
         let bytes = builder.bytes() - BATCH_HEADER_BYTES;
         let batch = builder.finish_compressed(compression).unwrap();
         let header = BatchHeader::verify(&batch).unwrap();
-        let facts = RecordsSummary { max_timestamp: 5, first_without_key: Some(0) };
+        let facts =
+            RecordsSummary { max_timestamp: 5, min_timestamp: Some(5), first_without_key: Some(0) };
         assert_eq!(validate_records(&header, &batch, bytes), Ok(facts), "{compression:?}");
         let refused = CompressionError::TooLarge { bytes_max: bytes - 1 };
         assert_eq!(validate_records(&header, &batch, bytes - 1), Err(refused.into()));
@@ -133,6 +138,7 @@ proptest! {
         let header = BatchHeader::verify(&batch).unwrap();
         let facts = RecordsSummary {
             max_timestamp: records.iter().map(|record| record.0).max().unwrap(),
+            min_timestamp: records.iter().map(|record| record.0).filter(|time| *time != -1).min(),
             first_without_key: records.iter().position(|record| record.1.is_none()).map(|at| at as i32),
         };
         prop_assert_eq!(validate_records(&header, &batch, BATCH_RECORDS_BYTES_MAX), Ok(facts));
