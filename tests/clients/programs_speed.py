@@ -27,7 +27,7 @@ ACTORS = """
 TRIGGERS = {
     "without state": "(deftrigger t :on :input [r] (count (:value r)))",
     "with a state of 1,000 keys": "(deftrigger t :on :input :state {} [s r] (update s (:key r) (fnil inc 0)))",
-    "that appends each record": "(deftrigger t :on :input [r] (append :output {:key (:key r) :value (:value r)}))",
+    "that appends each record": "(deftrigger t :on :input [r] (append-record :output {:key (:key r) :value (:value r)}))",
 }
 PROCESSES = 9_000
 

@@ -6,8 +6,10 @@
 mod calls;
 pub(crate) mod functions;
 mod liveness;
+mod map_patterns;
 pub(crate) mod patterns;
 mod templates;
+mod warnings;
 
 use crate::code::{Operation, Register};
 use crate::loader::{Loader, Resolved};
@@ -159,6 +161,8 @@ impl<'a> Compiler<'a> {
         if self.function.variables.len() >= REGISTERS_MAX {
             return Err(self.too_many_values());
         }
+        self.function.known_values.truncate(self.function.variables.len());
+        self.function.known_values.push(None);
         self.function.variables.push((name.to_owned(), register));
         Ok(())
     }
@@ -325,6 +329,18 @@ impl<'a> Compiler<'a> {
             ("atom" | "swap!" | "reset!" | "set!", _) => {
                 error.help("values never change; state lives in a `loop` or in an actor")
             }
+            ("iterate" | "cycle" | "lazy-seq", _) => {
+                error.help("nothing is lazy; use `loop`, `range` or `reductions`")
+            }
+            ("defmulti" | "defmethod" | "defprotocol" | "defrecord", _) => {
+                error.help("use maps, and `match` to tell them apart")
+            }
+            ("memoize", _) => {
+                error.help("values never change; keep the results in a map or an actor")
+            }
+            ("print" | "printf", _) => error.help("use `println`, with `format` or `str`"),
+            ("System/currentTimeMillis", _) => error.help("use `(now)`"),
+            ("Integer/parseInt" | "Long/parseLong", _) => error.help("use `parse-long`"),
             (_, Some(known)) => error.help(format!("did you mean `{known}`?")),
             _ if name.starts_with('%') => error.help("`%` is a parameter inside `#(…)` only"),
             _ if name.contains('/') => {
@@ -354,7 +370,10 @@ impl<'a> Compiler<'a> {
                 self.loader.release(expansion);
                 result
             }
-            Some(Resolved::Native(native)) => self.native_call(native, arguments, to),
+            Some(Resolved::Native(native)) => match self.check_native_call(native, arguments)? {
+                Some((native, arguments)) => self.native_call(native, &arguments, to),
+                None => self.native_call(native, arguments, to),
+            },
             Some(Resolved::Global(index)) => self.global_call(index, arguments, to),
             None => self.value_call(head, arguments, to),
         }
@@ -372,8 +391,7 @@ impl<'a> Compiler<'a> {
             ("if", [test, then, otherwise]) => self.conditional(test, then, otherwise, to),
             ("let", [Value::Vector(bindings), body @ ..]) => {
                 for [pattern, value] in self.pairs(&bindings.to_vec())? {
-                    let register = self.operand(value)?;
-                    self.destructure(pattern, register, &mut Vec::new())?;
+                    self.binding(pattern, value)?;
                 }
                 self.body(body, to)
             }
@@ -409,6 +427,20 @@ impl<'a> Compiler<'a> {
         }
     }
 
+    /// One pair of `let`.
+    fn binding(&mut self, pattern: &Value, value: &Value) -> Compiled {
+        let known = self.known_value(value)?;
+        for key in map_patterns::keys_of_names(pattern) {
+            self.check_lookup(value, &key)?;
+        }
+        let register = self.operand(value)?;
+        self.destructure(pattern, register, &mut Vec::new())?;
+        if pattern.as_symbol().is_some_and(|name| name != "_") {
+            self.function.known_values[self.function.variables.len() - 1] = known;
+        }
+        Ok(())
+    }
+
     fn pairs<'f>(&self, bindings: &'f [Value]) -> Compiled<&'f [[Value; 2]]> {
         match bindings.as_chunks() {
             (pairs, []) => Ok(pairs),
@@ -435,6 +467,7 @@ impl<'a> Compiler<'a> {
         otherwise: &Value,
         to: ResultTarget,
     ) -> Compiled {
+        self.check_test(test)?;
         let skip = self.jump_unless(test)?;
         self.expression(then, to)?;
         let end = self.leave_branch(to)?;

@@ -1,5 +1,6 @@
 //! Effects: everything that a program cannot do by itself. The host performs them.
 
+use crate::record::LogRecord;
 use crate::value::Value;
 
 /// The actor that an effect refers to.
@@ -63,13 +64,7 @@ pub enum ProgramEffect {
     /// Runs SQL with the parameters `$1`, `$2` and so on. A vector of maps.
     Query { sql: String, parameters: Vec<Value> },
     /// Appends a record. The host chooses the result.
-    Append {
-        log: String,
-        key: Option<Vec<u8>>,
-        value: Option<Vec<u8>>,
-        headers: Vec<(String, Vec<u8>)>,
-        partition: Option<u32>,
-    },
+    Append { log: String, partition: Option<u32>, record: LogRecord },
     /// The latest record with a key, or `nil`.
     GetRecord { log: String, key: Vec<u8> },
     /// A vector of at most `limit` records from an offset on.

@@ -16,6 +16,7 @@ mod machine;
 mod natives;
 mod program;
 mod reader;
+mod record;
 #[allow(clippy::result_large_err, reason = "a fault is returned once for a whole run")]
 mod scheduler;
 mod source;
@@ -33,6 +34,7 @@ pub use machine::meter::MachineLimits;
 pub use machine::{FUEL_SLICE, Machine, RunResult};
 pub use program::{Program, TopLevelStep};
 pub use reader::is_complete;
+pub use record::{LogRecord, StoredRecord};
 pub use scheduler::{LocalScheduler, LocalWorld};
-pub use source::{ProgramSource, SOURCE_BYTES_MAX, SourceDiagnostic, SourcePlace};
+pub use source::{ProgramSource, SOURCE_BYTES_MAX, SourceDiagnostic, SourcePlace, with_line_feeds};
 pub use value::{DEPTH_MAX, Value, ValueError};

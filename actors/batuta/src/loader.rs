@@ -31,6 +31,16 @@ const REQUIRE_DEPTH_MAX: usize = 64;
 /// Maximum size of all sources of a prompt. Offsets in them have 32 bits.
 const EXTENDED_BYTES_MAX: u32 = 64 << 20;
 const BUILT_IN_NAMESPACES: [&str; 6] = ["core", "str", "math", "json", "time", "pyralog"];
+/// Further names for built-in namespaces. A file of the program with such a name takes precedence.
+const OTHER_NAMESPACES: [(&str, &str); 7] = [
+    ("set", "set"),
+    ("base64", "base64"),
+    ("clojure.core", "core"),
+    ("clojure.math", "math"),
+    ("clojure.set", "set"),
+    ("clojure.string", "str"),
+    ("Math", "math"),
+];
 
 /// The meaning of a name that is no variable.
 #[derive(Clone, Copy)]
@@ -67,6 +77,10 @@ pub(crate) struct Loader {
     supervisor_steps: Vec<(usize, String)>,
     /// The supervisors that another supervisor starts.
     supervised: BTreeSet<String>,
+    /// The logs that the forms since the start of the last trigger name in appends.
+    pub(crate) appended_logs: Vec<(String, Span)>,
+    /// The starts of the forms with a warning. A macro may have a form compiled several times.
+    warned: BTreeSet<u32>,
     diagnostics: Vec<SourceDiagnostic>,
 }
 
@@ -76,7 +90,7 @@ pub(crate) fn load_prelude() -> Program {
     loader.scope = FileScope::new("core", CORE);
     let source = ProgramSource {
         name: "prelude.ba".to_owned(),
-        text: include_str!("prelude.ba").to_owned(),
+        text: concat!(include_str!("prelude.ba"), include_str!("clojure.ba")).to_owned(),
     };
     loader.file(&source, &[]);
     assert!(loader.diagnostics.is_empty(), "the prelude has errors: {:?}", loader.diagnostics);
@@ -104,6 +118,7 @@ pub(crate) fn load(
     sources.iter().for_each(|source| (&source.name, &source.text).hash(&mut hasher));
     program.origin = hasher.finish();
     program.top_level.clear();
+    program.warnings.clear();
 
     let mut loader = Loader::new(program, limits);
     loader.file(main, sources);
@@ -175,12 +190,21 @@ impl Loader {
             loading: Vec::new(),
             supervisor_steps: Vec::new(),
             supervised: BTreeSet::new(),
+            appended_logs: Vec::new(),
+            warned: BTreeSet::new(),
             diagnostics: Vec::new(),
         }
     }
 
     fn report(&mut self, error: SourceError) {
         self.diagnostics.push(self.program.sources.diagnostic(error));
+    }
+
+    pub(crate) fn warn(&mut self, warning: SourceError) {
+        if self.program.warnings.len() < DIAGNOSTICS_MAX && self.warned.insert(warning.span.start) {
+            let warning = self.program.sources.diagnostic(warning);
+            self.program.warnings.push(warning);
+        }
     }
 
     fn file(&mut self, source: &ProgramSource, sources: &[ProgramSource]) {
@@ -217,6 +241,15 @@ impl Loader {
         let arguments: Vec<Value> = form.items().into_iter().flatten().skip(1).cloned().collect();
         self.charge(8 + arguments.len(), span)?;
         with_stack(|| match form.operator().and_then(|name| self.resolve(name)) {
+            // They are no steps, because the last step of the top level has a special role.
+            Some(Resolved::Macro(index))
+                if matches!(
+                    &*self.program.definitions[usize::from(index)].name,
+                    "core/comment" | "core/declare"
+                ) =>
+            {
+                Ok(())
+            }
             Some(Resolved::Macro(index)) => {
                 let expansion = self.expand(index, form, span)?;
                 let result = self.top_form(&expansion.form, span, nesting + 1, sources);
@@ -297,6 +330,9 @@ impl Loader {
             return Ok(());
         }
         let Some(source) = sources.iter().find(|source| source.name == file) else {
+            if OTHER_NAMESPACES.iter().any(|(name, _)| *name == namespace) {
+                return Ok(());
+            }
             self.is_exhausted = true;
             return Err(SourceError::new(format!("the program has no file {file}"), span)
                 .help("the path starts at the folder of the main file"));
@@ -369,7 +405,12 @@ impl Loader {
                 self.built_in(&format!("{namespace}/{rest}"))
             }
             namespace if namespace == self.scope.namespace => own(rest),
-            namespace => self.global(&format!("{namespace}/{rest}")),
+            namespace => self.global(&format!("{namespace}/{rest}")).or_else(|| {
+                match OTHER_NAMESPACES.iter().find(|(name, _)| *name == namespace)? {
+                    (_, "core") => self.built_in(rest),
+                    (_, built_in) => self.built_in(&format!("{built_in}/{rest}")),
+                }
+            }),
         }
     }
 

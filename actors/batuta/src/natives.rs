@@ -5,13 +5,18 @@
 //! and checks the size of its result before it allocates.
 
 pub(crate) mod collections;
+mod destructuring;
 mod effects;
+mod encodings;
+mod format;
 pub(crate) mod iteration;
 mod numbers;
+pub(crate) mod records;
 pub(crate) mod results;
 mod sequences;
 pub(crate) mod sql;
 mod strings;
+mod times;
 mod values;
 
 use crate::effect::ProgramEffect;
@@ -105,6 +110,9 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Native> {
         sequences::NATIVES,
         iteration::NATIVES,
         strings::NATIVES,
+        encodings::NATIVES,
+        times::NATIVES,
+        destructuring::NATIVES,
         results::NATIVES,
         sql::NATIVES,
         effects::NATIVES,
@@ -116,6 +124,16 @@ pub(crate) fn find(name: &str) -> Option<&'static Native> {
     static BY_NAME: LazyLock<BTreeMap<&str, &Native>> =
         LazyLock::new(|| all().map(|native| (native.name, native)).collect());
     BY_NAME.get(name).copied()
+}
+
+/// Checks the patterns and time zones that a call has as strings in the source.
+pub(crate) fn check_literals(function: &str, arguments: &[Value]) -> Result<(), String> {
+    match (function, arguments) {
+        ("format", [pattern, values @ ..]) if let Some(pattern) = pattern.as_str() => {
+            format::check_pattern(pattern, values.len())
+        }
+        _ => times::check_literals(function, arguments),
+    }
 }
 
 /// Conversions of arguments. Their faults name the running function.

@@ -43,6 +43,7 @@ pub struct Program {
     pub(crate) generated_names: u64,
     pub(crate) declarations: Declarations,
     pub(crate) top_level: Vec<TopLevelStep>,
+    pub(crate) warnings: Vec<SourceDiagnostic>,
 }
 
 /// A form of the top level that the host must run.
@@ -136,12 +137,18 @@ impl Program {
             generated_names: 0,
             declarations: Declarations::default(),
             top_level: Vec::new(),
+            warnings: Vec::new(),
         }
     }
 
     /// The actors, triggers and other things that the program offers.
     pub fn declarations(&self) -> &Declarations {
         &self.declarations
+    }
+
+    /// Forms that probably do not do what their author wants. An extension has only its own.
+    pub fn warnings(&self) -> &[SourceDiagnostic] {
+        &self.warnings
     }
 
     /// The value of a definition: `name` in the main file, or `namespace/name` in another one.

@@ -4,6 +4,7 @@
 //! Processes take turns. A turn ends when the process waits, or after a slice of fuel.
 
 mod effects;
+mod logs;
 mod process;
 mod supervision;
 
@@ -13,6 +14,7 @@ use crate::machine::meter::MachineLimits;
 use crate::machine::{FUEL_SLICE, Machine, RunResult};
 use crate::program::Program;
 use crate::value::Value;
+use logs::MemoryLogs;
 use process::{LocalMessage, LocalProcess, ProcessId, ProcessRole, ProcessTask, ProcessWait};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -38,7 +40,7 @@ pub trait LocalWorld {
     fn is_interrupted(&mut self) -> bool;
 }
 
-/// A host for programs that need no log.
+/// A host for programs without a node.
 pub struct LocalScheduler<W> {
     world: W,
     program: Arc<Program>,
@@ -57,6 +59,8 @@ pub struct LocalScheduler<W> {
     last_number: u64,
     last_process: ProcessId,
     script_result: Option<Result<Value, ProgramFault>>,
+    /// Only tests have logs, because records that are silently lost would mislead elsewhere.
+    logs: Option<MemoryLogs>,
 }
 
 enum LocalTimer {
@@ -84,7 +88,13 @@ impl<W: LocalWorld> LocalScheduler<W> {
             last_number: 0,
             last_process: SCRIPT,
             script_result: None,
+            logs: None,
         }
+    }
+
+    /// Gives the program empty logs and counters in memory, for a test.
+    pub fn with_logs(self) -> LocalScheduler<W> {
+        LocalScheduler { logs: Some(MemoryLogs::default()), ..self }
     }
 
     /// The program that runs.

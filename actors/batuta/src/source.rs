@@ -1,6 +1,7 @@
 //! Source files, places in them, and diagnostics.
 
 use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
 use std::fmt;
 use std::sync::Arc;
 
@@ -142,7 +143,16 @@ impl SourceMap {
     }
 }
 
+/// The text with line feeds if all its lines end with a carriage return alone. Offsets stay valid.
+pub fn with_line_feeds(text: &str) -> Cow<'_, str> {
+    match text.contains('\n') || !text.contains('\r') {
+        true => Cow::Borrowed(text),
+        false => Cow::Owned(text.replace('\r', "\n")),
+    }
+}
+
 pub(crate) fn line_and_column(text: &str, offset: usize) -> (usize, usize) {
+    let text = with_line_feeds(text);
     let before = text[..offset].trim_start_matches('\u{feff}');
     let in_line = before.rsplit('\n').next().unwrap_or_default();
     (1 + before.bytes().filter(|byte| *byte == b'\n').count(), 1 + in_line.chars().count())

@@ -4,6 +4,7 @@
 //! refuses values whose extent exceeds its limits. Comparing, printing, encoding and dropping
 //! therefore take bounded time and stack, however much structure a value shares.
 
+pub(crate) mod decimal;
 mod encoding;
 mod json;
 pub(crate) mod number;

@@ -49,6 +49,7 @@ pub use obelisk::{ObeliskDescription, ObeliskList, ObeliskRoleName};
 pub use program::{
     CallFunctionRequest, DeletedProgram, DeployProgramRequest, DeployProgramResponse,
     InvalidProgramResponse, OpenedPrompt, ProgramList, RollbackProgramRequest,
+    RollbackProgramResponse,
 };
 pub use pyralog_programs::{
     ProgramLogLine, ProgramLogPage, ProgramSources, ProgramStatus, PromptOutcome,

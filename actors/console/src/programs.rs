@@ -4,6 +4,7 @@ use crate::actors::messages::{idempotency_key, time_max};
 use crate::api::{
     CallFunctionRequest, DeletedProgram, DeployProgramRequest, DeployProgramResponse,
     InvalidProgramResponse, OpenedPrompt, ProgramList, RollbackProgramRequest,
+    RollbackProgramResponse,
 };
 use crate::error::HttpError;
 use crate::request::{OptionalJsonBody, PathName, QueryParameters, parse_json, read_body};
@@ -87,7 +88,9 @@ async fn deploy(
     Ok(match programs(&context)?.deploy(&name, sources).await? {
         DeployOutcome::Deployed { status, is_new_version } => {
             let code = if is_new_version { StatusCode::CREATED } else { StatusCode::OK };
-            let response = DeployProgramResponse { new_version: is_new_version, program: *status };
+            let warnings = programs(&context)?.source_warnings(&name);
+            let response =
+                DeployProgramResponse { new_version: is_new_version, warnings, program: *status };
             (code, Json(response)).into_response()
         }
         DeployOutcome::Invalid(diagnostics) => {
@@ -129,8 +132,10 @@ async fn rollback(
     State(context): State<ConsoleContext>,
     PathName(name): PathName,
     OptionalJsonBody(request): OptionalJsonBody<RollbackProgramRequest>,
-) -> Result<Json<ProgramStatus>, HttpError> {
-    Ok(Json(programs(&context)?.rollback(&name, request.version).await?))
+) -> Result<Json<RollbackProgramResponse>, HttpError> {
+    let programs = programs(&context)?;
+    let program = programs.rollback(&name, request.version).await?;
+    Ok(Json(RollbackProgramResponse { warnings: programs.state_warnings(&name).await, program }))
 }
 
 async fn sources(

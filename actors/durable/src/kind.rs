@@ -1,6 +1,6 @@
 //! A kind of durable actor, with states, commands and replies as bytes. `typed` builds on it.
 
-use crate::{ActorIdentity, ActorOutput};
+use crate::{ActorIdentity, TimedOutput};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use pyralog_messaging::Envelope;
@@ -60,7 +60,7 @@ pub struct DurableDecision {
     /// Sent to the caller after the commit.
     pub reply: Envelope,
     /// Appended exactly once after the commit, in this order within each partition.
-    pub outputs: Vec<ActorOutput>,
+    pub outputs: Vec<TimedOutput>,
     /// Runs at most once, after the commit and before the reply is sent. It also runs if there is
     /// nothing to commit. It must not block.
     pub after_commit: Option<Box<dyn FnOnce() + Send>>,

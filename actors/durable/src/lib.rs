@@ -49,7 +49,7 @@ pub use kind::{
 };
 pub use metrics::DurableMetrics;
 pub use mutation::DurableMutation;
-pub use output::{ActorOutput, OUTPUTS_BYTES_MAX};
+pub use output::{ActorOutput, OUTPUTS_BYTES_MAX, TimedOutput};
 pub use pyralog_model::ACTORS_LOG;
 pub use shard::durable_child;
 pub use typed::{CommandEffects, DurableActor, DurableHandle};

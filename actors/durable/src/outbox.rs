@@ -87,7 +87,7 @@ pub(crate) enum DeliveryJob {
     NewSession,
     /// Append these outputs, each with its timestamp.
     Append { session: u64, first: u64, outputs: Vec<(i64, StoredOutput)> },
-    /// Count the outputs from `first` on that the target has. None is older than `since`.
+    /// Count the outputs from `first` on that the target has. The first is not older than `since`.
     Search { session: u64, first: u64, since: i64 },
 }
 
@@ -205,8 +205,9 @@ impl Outbox {
         let target = self.ready.pop_front()?;
         let queue = &self.targets[&target];
         let Some(session) = queue.session else { return Some((target, DeliveryJob::NewSession)) };
-        let (first, since) = (queue.delivered, queue.waiting[0].timestamp);
-        if queue.has_gap || since.max(queue.confirmed_at) < expired_before {
+        let (first, committed_at) = (queue.delivered, queue.waiting[0].timestamp);
+        if queue.has_gap || committed_at.max(queue.confirmed_at) < expired_before {
+            let since = committed_at.min(queue.waiting[0].output.timestamp.unwrap_or(i64::MAX));
             return Some((target, DeliveryJob::Search { session, first, since }));
         }
         let (mut outputs, mut room) = (Vec::new(), bytes_max(target));
@@ -216,7 +217,10 @@ impl Outbox {
                 break;
             }
             room = room.saturating_sub(waiting.output.bytes());
-            outputs.push((waiting.timestamp, waiting.output.clone()));
+            outputs.push((
+                waiting.output.timestamp.unwrap_or(waiting.timestamp),
+                waiting.output.clone(),
+            ));
         }
         Some((target, DeliveryJob::Append { session, first, outputs }))
     }

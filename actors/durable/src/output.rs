@@ -34,6 +34,21 @@ pub struct ActorOutput {
     pub headers: Vec<(String, Option<Bytes>)>,
 }
 
+/// An output that may have a timestamp of its own.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TimedOutput {
+    /// The record.
+    pub output: ActorOutput,
+    /// Milliseconds since 1970. `None` for the time of the commit.
+    pub timestamp: Option<i64>,
+}
+
+impl From<ActorOutput> for TimedOutput {
+    fn from(output: ActorOutput) -> TimedOutput {
+        TimedOutput { output, timestamp: None }
+    }
+}
+
 /// An output with the partition that it goes to.
 pub(crate) type RoutedOutput = (PartitionId, StoredOutput);
 
@@ -89,18 +104,19 @@ impl ActorOutput {
 pub(crate) fn route(
     shen: &Shen,
     actor: &ActorIdentity,
-    outputs: Vec<ActorOutput>,
+    outputs: Vec<TimedOutput>,
 ) -> Result<Vec<RoutedOutput>, ApiError> {
-    let bytes = outputs.iter().map(ActorOutput::bytes).sum();
+    let bytes = outputs.iter().map(|timed| timed.output.bytes()).sum();
     check_size("the outputs of the command", bytes, OUTPUTS_BYTES_MAX)?;
-    let routed = outputs.into_iter().map(|output| {
+    let routed = outputs.into_iter().map(|TimedOutput { output, timestamp }| {
         let log = output.check(shen)?;
         let ActorOutput { partition, key, value, headers, .. } = output;
         let partition = partition.unwrap_or_else(|| {
             partition_of(key.as_deref().unwrap_or(actor.as_str().as_bytes()), log.partitions)
         });
         let headers = headers.into_iter().map(|(name, value)| (name, value.map(Blob))).collect();
-        let stored = StoredOutput { key: key.map(Blob), value: value.map(Blob), headers };
+        let stored =
+            StoredOutput { key: key.map(Blob), value: value.map(Blob), headers, timestamp };
         Ok((PartitionId::new(log.number.0, partition), stored))
     });
     routed.collect()

@@ -35,6 +35,9 @@ const VERSION: u8 = 1;
 pub(crate) const OUTBOX_KEY_PREFIX: &str = "outbox/";
 pub(crate) const PROGRESS_KEY: &str = "shard/progress";
 pub(crate) const START_KEY: &str = "shard/start";
+/// The header of an `Outputs` record with an optional timestamp for each output, in postcard. Earlier
+/// releases ignore it, and deliver the outputs with the time of their commit.
+pub(crate) const TIMESTAMPS_HEADER: &str = "timestamps";
 
 /// The value of a record.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,7 +62,7 @@ pub(crate) enum ShardRecord {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct OutputsRecord {
     pub(crate) slot: u32,
-    /// The timestamp of the outputs, in milliseconds since 1970.
+    /// The time of the commit, in milliseconds since 1970.
     pub(crate) timestamp: i64,
     pub(crate) runs: Vec<OutputRun>,
 }
@@ -78,6 +81,27 @@ pub(crate) struct StoredOutput {
     pub(crate) key: Option<Blob>,
     pub(crate) value: Option<Blob>,
     pub(crate) headers: Vec<(String, Option<Blob>)>,
+    /// Its own timestamp. It is stored in [`TIMESTAMPS_HEADER`].
+    #[serde(skip)]
+    pub(crate) timestamp: Option<i64>,
+}
+
+impl OutputsRecord {
+    /// The value of [`TIMESTAMPS_HEADER`], if an output has a timestamp of its own.
+    pub(crate) fn encode_timestamps(&self) -> Option<Vec<u8>> {
+        let outputs = self.runs.iter().flat_map(|run| &run.outputs);
+        let timestamps: Vec<Option<i64>> = outputs.map(|output| output.timestamp).collect();
+        let encode = || postcard::to_stdvec(&timestamps).expect("numbers can be encoded");
+        timestamps.iter().any(Option::is_some).then(encode)
+    }
+
+    /// Gives the outputs the timestamps in the value of [`TIMESTAMPS_HEADER`].
+    pub(crate) fn decode_timestamps(&mut self, header: &[u8]) -> Result<(), ApiError> {
+        let timestamps: Vec<Option<i64>> = postcard::from_bytes(header).map_err(malformed)?;
+        let outputs = self.runs.iter_mut().flat_map(|run| &mut run.outputs);
+        outputs.zip(timestamps).for_each(|(output, timestamp)| output.timestamp = timestamp);
+        Ok(())
+    }
 }
 
 /// How far the outputs of a shard are delivered.

@@ -249,7 +249,7 @@ fn decide<K: DurableActor>(turn: &DurableTurn) -> Result<DurableDecision, ApiErr
             StateChange::Events(events)
         },
         reply: encode_reply(turn.command.format, &reply)?,
-        outputs: effects.outputs,
+        outputs: effects.outputs.into_iter().map(Into::into).collect(),
         after_commit: None,
     })
 }

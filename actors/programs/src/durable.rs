@@ -7,6 +7,7 @@ use crate::address;
 use crate::effects::EffectFailure;
 use crate::execution::{CodePlace, Execution, FaultCause, Halt};
 use crate::limits::{MemoryCharge, SEND_TIMEOUT};
+use crate::other_versions::variables_for;
 use crate::process::unmatched;
 use crate::programs::{FunctionCall, SharedPrograms, parse_arguments};
 use crate::running::{ProgramCode, RunningProgram};
@@ -14,8 +15,8 @@ use crate::services::run_on;
 use futures::future::BoxFuture;
 use pyralog_batuta::{ActorOutcome, ActorTarget, ProgramFault, Value};
 use pyralog_durable::{
-    ActorIdentity, ActorOutput, CommandOptions, DurableDecision, DurableKind, DurableTurn,
-    OUTPUTS_BYTES_MAX, StateChange,
+    ActorIdentity, CommandOptions, DurableDecision, DurableKind, DurableTurn, OUTPUTS_BYTES_MAX,
+    StateChange, TimedOutput,
 };
 use pyralog_messaging::{BodyFormat, Envelope};
 use pyralog_model::{ApiError, ErrorCode, partition_of};
@@ -46,7 +47,7 @@ pub struct PendingCommit {
     /// The address of a durable actor.
     pub actor: Option<Value>,
     pub reply: Option<Value>,
-    outputs: Vec<ActorOutput>,
+    outputs: Vec<TimedOutput>,
     output_bytes: usize,
     sends: Vec<DelayedSend>,
     sends_charge: MemoryCharge,
@@ -67,12 +68,13 @@ pub struct CommittedSends {
 }
 
 impl PendingCommit {
-    pub fn append(&mut self, output: ActorOutput) -> Result<(), EffectFailure> {
-        if self.output_bytes + output.bytes() > OUTPUTS_BYTES_MAX {
+    pub fn append(&mut self, output: TimedOutput) -> Result<(), EffectFailure> {
+        let bytes = output.output.bytes();
+        if self.output_bytes + bytes > OUTPUTS_BYTES_MAX {
             let limit = OUTPUTS_BYTES_MAX >> 20;
             return Err(format!("one commit may append at most {limit} MiB").into());
         }
-        self.output_bytes += output.bytes();
+        self.output_bytes += bytes;
         self.outputs.push(output);
         Ok(())
     }
@@ -82,6 +84,11 @@ impl PendingCommit {
         self.sends_charge.resize(self.sends_charge.bytes().saturating_add(bytes))?;
         self.sends.push(send);
         Ok(())
+    }
+
+    /// True if the commit has a record for this log.
+    pub fn appends_to(&self, log: &str) -> bool {
+        self.outputs.iter().any(|timed| timed.output.log == log)
     }
 
     pub fn mark(&self) -> CommitMark {
@@ -167,7 +174,10 @@ pub async fn send_committed(program: Arc<RunningProgram>) -> Result<(), ActorPro
         for send in committed.sends {
             if send.delay_ms.is_none() {
                 program.send_logged(&send.to, send.message, &code).await;
-            } else if let Err(EffectFailure::Fault(cause)) = program.send_later(send) {
+            } else if let Err(
+                EffectFailure::Fault(cause) | EffectFailure::Error(ApiError { message: cause, .. }),
+            ) = program.send_later(send)
+            {
                 program.output.event("node", &format!("a message was dropped: {cause}"));
             }
             tokio::task::consume_budget().await;
@@ -203,19 +213,32 @@ pub struct BatutaKind {
 
 impl DurableKind for BatutaKind {
     fn decide(&self, turn: DurableTurn) -> BoxFuture<'static, Result<DurableDecision, ApiError>> {
-        let definition = self.definition.clone();
-        decide_in(&self.shared, &self.program, |program, code| {
-            receive(program, code, definition, turn)
+        let (shared, definition) = (self.shared.clone(), self.definition.clone());
+        decide_in(&self.shared, &self.program, |program, code| async move {
+            let Some(stored) = &turn.state else {
+                return receive(program, code, definition, turn, None).await;
+            };
+            let mut state =
+                variables_for(&code, &definition, stored, true).map(|it| (Arc::clone(&code), it));
+            if state.is_none()
+                && let Some(shared) = shared.upgrade()
+            {
+                state = shared.version_for_state(&program, &code, &definition, stored).await?;
+            }
+            let (code, variables) = state.map_or((code, None), |(code, state)| (code, Some(state)));
+            receive(program, code, definition, turn, variables).await
         })
     }
 }
 
-/// A fault leaves the state as it was. `:terminate` deletes it.
+/// A fault leaves the state as it was. `:terminate` deletes it. `variables` is the stored state, if
+/// the code can take it.
 async fn receive(
     program: Arc<RunningProgram>,
     code: Arc<ProgramCode>,
     definition: String,
     turn: DurableTurn,
+    variables: Option<Vec<Value>>,
 ) -> Result<DurableDecision, ApiError> {
     let declaration = code.program.declarations().actor(&definition).filter(|it| it.durable);
     let declaration = declaration.ok_or_else(|| {
@@ -230,8 +253,11 @@ async fn receive(
         let unset = vec![Value::Nil; declaration.state.len()];
         let state = match (&turn.state, &declaration.init) {
             (Some(stored), _) => {
-                let stored = Value::decode(stored, &code.program).map_err(unreadable)?;
-                let variables = stored.items().into_iter().flatten().cloned().collect();
+                let decode = || {
+                    let stored = Value::decode(stored, &code.program).map_err(unreadable)?;
+                    Ok::<_, Halt>(stored.items().into_iter().flatten().cloned().collect())
+                };
+                let variables = variables.map_or_else(decode, Ok)?;
                 execution.convert_state(declaration, variables, false).await?
             }
             (None, Some(init)) => declaration

@@ -9,12 +9,13 @@ use crate::execution::{CodePlace, EffectHost};
 use crate::limits::{MemoryExceeded, OPERATIONS_MAX};
 use crate::process::ProcessHandle;
 use pyralog_batuta::{ProgramEffect, Value};
-use pyralog_model::ApiError;
+use pyralog_model::{ApiError, ErrorCode};
 use std::sync::Arc;
 
 /// Why an effect has no result.
 #[derive(Debug)]
 pub enum EffectFailure {
+    /// The arguments are wrong, or exceed a limit for one message.
     Fault(String),
     /// A part of the node has refused it. This is a fault, too.
     Error(ApiError),
@@ -38,7 +39,7 @@ impl From<ApiError> for EffectFailure {
 
 impl From<MemoryExceeded> for EffectFailure {
     fn from(error: MemoryExceeded) -> EffectFailure {
-        EffectFailure::Fault(error.message())
+        EffectFailure::Error(ApiError::new(ErrorCode::ProgramFault, error.message()))
     }
 }
 
@@ -47,7 +48,7 @@ fn ok() -> Value {
 }
 
 fn not_supported(what: &str) -> EffectFailure {
-    EffectFailure::Fault(format!("{what} is not supported in a node"))
+    ApiError::new(ErrorCode::NotSupported, format!("{what} is not supported in a node")).into()
 }
 
 impl EffectHost {
@@ -96,8 +97,8 @@ impl EffectHost {
                 Ok(Value::Float(bits as f64 / (1_u64 << 53) as f64))
             }
 
-            ProgramEffect::Append { log, key, value, headers, partition } => {
-                let output = records::output(log, key, value, headers, partition);
+            ProgramEffect::Append { log, partition, record } => {
+                let output = records::output(log, partition, record);
                 match self.place {
                     CodePlace::Durable(_) => self.append_at_commit(output),
                     CodePlace::Process(_) => Box::pin(self.append(output)).await,
@@ -138,7 +139,9 @@ impl EffectHost {
     /// The running process, for an effect that needs a mailbox.
     fn own_process(&self, effect: &str) -> Result<&Arc<ProcessHandle>, EffectFailure> {
         self.process().ok_or_else(|| {
-            format!("`{effect}` is not allowed in a trigger, a procedure or a durable actor").into()
+            let message =
+                format!("`{effect}` is not allowed in a trigger, a procedure or a durable actor");
+            ApiError::new(ErrorCode::NotSupported, message).into()
         })
     }
 

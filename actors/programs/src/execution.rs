@@ -21,6 +21,10 @@ use tokio::time::Instant;
 /// The steps that a return to the host counts as, so that short functions yield, too.
 const RETURN_STEPS: u64 = 50;
 const FAULT_BYTES_MAX: usize = 4_000;
+/// The start of the error for a message that matches no clause.
+pub const UNMATCHED_PREFIX: &str = "no clause of ";
+/// The end of the error for a fault that has another cause than the message.
+const OTHER_CAUSE_NOTE: &str = "\n  the message has not caused this fault";
 
 pub struct Execution {
     machine: Machine,
@@ -79,12 +83,16 @@ pub enum Halt {
     Exit(Value),
 }
 
-/// Whether a fault would happen again.
+/// Whether a fault would happen again, and whether the input has caused it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FaultCause {
     /// The code or its input is wrong.
     Code,
-    /// An effect was refused, for example because its log is missing.
+    /// An effect was refused because of its arguments, for example a record that is too large.
+    Arguments,
+    /// Another actor has failed at the message.
+    Callee,
+    /// An effect was refused for another reason, for example because its log is missing.
     Effect,
     /// Another actor is missing or has not answered.
     Actor,
@@ -96,10 +104,32 @@ impl FaultCause {
     pub fn of(error: &ApiError) -> FaultCause {
         match error.code {
             ErrorCode::ActorNotFound => FaultCause::Actor,
+            ErrorCode::RecordTooLarge
+            | ErrorCode::KeyMissing
+            | ErrorCode::TimestampInvalid
+            | ErrorCode::MessageInvalid
+            | ErrorCode::CounterNameInvalid
+            | ErrorCode::RequestInvalid
+            | ErrorCode::QueryFailed => FaultCause::Arguments,
             _ if is_transient(error) => FaultCause::Cluster,
             _ => FaultCause::Effect,
         }
     }
+}
+
+/// True if a call has failed because of its message. Only the text of an error says so, because
+/// clients depend on the codes.
+pub fn is_caused_by_message(error: &ApiError) -> bool {
+    match error.code {
+        ErrorCode::ProgramFault => !error.message.ends_with(OTHER_CAUSE_NOTE),
+        ErrorCode::MessageInvalid => error.message.starts_with(UNMATCHED_PREFIX),
+        _ => false,
+    }
+}
+
+/// The error for a call that has failed although its message may be right.
+pub fn fault_with_other_cause(text: &str) -> ApiError {
+    ApiError::new(ErrorCode::ProgramFault, format!("{text}{OTHER_CAUSE_NOTE}"))
 }
 
 impl Halt {
@@ -118,6 +148,12 @@ impl Halt {
     /// True if the same code with the same input may succeed another time.
     pub fn may_pass(&self) -> bool {
         matches!(self, Halt::Fault { cause, .. } if *cause != FaultCause::Code)
+    }
+
+    /// True if the message or the record has caused the fault, as far as the node can tell.
+    pub fn is_caused_by_input(&self) -> bool {
+        use FaultCause::{Arguments, Callee, Code};
+        matches!(self, Halt::Fault { cause: Code | Arguments | Callee, .. })
     }
 
     /// The cause without its calls, for the supervision tree.
@@ -139,7 +175,10 @@ impl Halt {
     pub fn report(&self, program: &RunningProgram, origin: &str) -> ApiError {
         let text = self.to_string();
         program.output.fault(origin, &text);
-        ApiError::new(ErrorCode::ProgramFault, text)
+        match self.is_caused_by_input() {
+            true => ApiError::new(ErrorCode::ProgramFault, text),
+            false => fault_with_other_cause(&text),
+        }
     }
 }
 
@@ -238,7 +277,10 @@ impl Execution {
                 RunResult::Effect(effect) => match self.perform(effect).await {
                     Ok(value) => self.machine.resume(value),
                     Err(EffectFailure::Exit(reason)) => return Err(Halt::Exit(reason)),
-                    Err(EffectFailure::Fault(message)) => self.machine.fail(message),
+                    Err(EffectFailure::Fault(message)) => {
+                        self.host.last_failure = Some(FaultCause::Arguments);
+                        self.machine.fail(message);
+                    }
                     Err(EffectFailure::Error(error)) => {
                         self.host.last_failure = Some(FaultCause::of(&error));
                         self.machine.fail(error.message);

@@ -40,6 +40,7 @@ mod effects;
 mod execution;
 
 mod durable;
+mod other_versions;
 mod sql;
 mod triggers;
 

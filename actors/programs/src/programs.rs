@@ -12,6 +12,7 @@ pub(crate) use functions::parse_arguments;
 pub use prompts::PromptGuard;
 
 use crate::catalog::{CatalogLog, ProgramEntry, no_program};
+use crate::execution::fault_with_other_cause;
 use crate::output::ProgramOutput;
 use crate::running::{ProgramCode, RunningProgram};
 use crate::services::NodeServices;
@@ -125,6 +126,20 @@ impl Programs {
         }))
     }
 
+    /// The warnings of the compiler for the version that should run.
+    pub fn source_warnings(&self, name: &str) -> Vec<SourceDiagnostic> {
+        let running = self.0.known(name).ok().and_then(|known| known.running);
+        running.map(|it| it.wanted.borrow().program.warnings().to_vec()).unwrap_or_default()
+    }
+
+    /// Names the durable actors whose stored states the version that should run may not take.
+    pub async fn state_warnings(&self, name: &str) -> Vec<String> {
+        let Ok(program) = self.0.running(name).await else { return Vec::new() };
+        self.0.state_warnings(&program).await.unwrap_or_else(|error| {
+            vec![format!("the durable actors of later versions could not be checked: {error}")]
+        })
+    }
+
     /// The SQL functions of all programs that are not stopped.
     pub fn sql_functions(&self) -> Vec<ProgramSqlFunction> {
         let running = self.0.running_programs();
@@ -159,7 +174,7 @@ impl SharedPrograms {
             }
             Some(_) => {
                 let cause = known.output.faults().1.unwrap_or_default();
-                ApiError::new(ErrorCode::ProgramFault, format!("program '{name}' failed: {cause}"))
+                fault_with_other_cause(&format!("program '{name}' failed: {cause}"))
             }
         })
     }

@@ -285,7 +285,9 @@ fn failure_of(program: &RunningProgram, halt: &Halt) -> RootFailure {
     let error = halt.report(program, ORIGIN);
     match halt {
         Halt::Fault { cause: FaultCause::Cluster, .. } => RootFailure::Transient,
-        Halt::Fault { cause: FaultCause::Actor, .. } => RootFailure::MissingActor(error.message),
+        Halt::Fault { cause: FaultCause::Actor | FaultCause::Callee, .. } => {
+            RootFailure::MissingActor(error.message)
+        }
         _ => RootFailure::Fault(error.message),
     }
 }

@@ -6,6 +6,7 @@ use crate::execution::DeferredCaller;
 use crate::limits::{
     CONCURRENT_OPERATIONS_MAX, CONCURRENT_QUERIES_MAX, MemoryAccount, MemoryCharge, TASKS_MAX,
 };
+use crate::other_versions::OtherVersions;
 use crate::output::ProgramOutput;
 use crate::process::ProcessTable;
 use crate::programs::reject_version;
@@ -17,7 +18,7 @@ use pyralog_behaviour::{ChildSpec, RestartIntensity, SupervisorMessage, Supervis
 use pyralog_model::{ApiError, ErrorCode};
 use ractor::ActorRef;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -56,6 +57,9 @@ pub struct RunningProgram {
     pub callers: Mutex<HashMap<u64, DeferredCaller>>,
     pub views: Mutex<HashMap<u64, Arc<FlockView>>>,
     pub triggers: Mutex<BTreeMap<u64, TriggerStatus>>,
+    /// The triggers whose appends to their own input the program's log has reported.
+    pub feeding_triggers: Mutex<BTreeSet<String>>,
+    pub other_versions: tokio::sync::Mutex<OtherVersions>,
     pub outbox: mpsc::Sender<CommittedSends>,
     pub outbox_receiver: tokio::sync::Mutex<mpsc::Receiver<CommittedSends>>,
     pub operations: Semaphore,
@@ -211,6 +215,8 @@ impl RunningProgram {
             callers: Mutex::default(),
             views: Mutex::default(),
             triggers: Mutex::default(),
+            feeding_triggers: Mutex::default(),
+            other_versions: tokio::sync::Mutex::default(),
             outbox,
             outbox_receiver: tokio::sync::Mutex::new(outbox_receiver),
             operations: Semaphore::new(CONCURRENT_OPERATIONS_MAX),

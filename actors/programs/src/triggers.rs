@@ -6,6 +6,8 @@
 //! committed state, and commits the next offset, its new state and its appends as one record.
 
 mod advance;
+mod dead_letters;
+mod stored;
 
 pub use advance::TriggerKind;
 
@@ -16,7 +18,8 @@ use crate::{TriggerStatus, lock};
 use advance::{AdvanceRequest, TriggerProgress};
 use pyralog_durable::{ActorIdentity, CommandOptions};
 use pyralog_messaging::{BodyFormat, Envelope};
-use pyralog_model::{ApiError, PartitionId};
+use pyralog_model::{ApiError, LeaderEpoch, PartitionId};
+use pyralog_partition::Shen;
 use ractor::ActorProcessingErr;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,6 +36,8 @@ const ATTEMPTS: u32 = 3;
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// How often a trigger that has stopped at such a fault tries again.
 const STOPPED_RETRY_INTERVAL: Duration = Duration::from_secs(5);
+/// How often a trigger without new records looks whether its partition has a new epoch.
+const EPOCH_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// One trigger in one partition.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -100,6 +105,17 @@ async fn run_where_led(program: Arc<RunningProgram>, input: TriggerInput, permit
     }
 }
 
+/// The epoch of a partition, as far as this node knows it without a request.
+fn known_epoch(shen: &Shen, partition: PartitionId) -> Option<LeaderEpoch> {
+    shen.partition_copies(partition)?.epoch
+}
+
+async fn wait_for_other_epoch(shen: &Shen, partition: PartitionId, epoch: Option<LeaderEpoch>) {
+    while known_epoch(shen, partition) == epoch {
+        sleep(EPOCH_CHECK_INTERVAL).await;
+    }
+}
+
 /// Advances a trigger while this node leads its shard, and shows its status meanwhile.
 struct TriggerDriver<'a> {
     program: &'a Arc<RunningProgram>,
@@ -131,6 +147,7 @@ impl TriggerDriver<'_> {
         self.show("running", None);
         loop {
             let sequence = self.program.sequence();
+            let epoch = known_epoch(&self.program.services.shen, partition);
             let exhausted =
                 faults.filter(|(_, count)| *count + 1 >= ATTEMPTS).map(|(offset, _)| offset);
             let progress = match self.advance(AdvanceRequest { last_attempt_at: exhausted }).await {
@@ -147,7 +164,12 @@ impl TriggerDriver<'_> {
                 faults = None;
                 self.show("running", None);
                 if next >= end {
-                    wait_for_record(&self.program.services.shen, partition, next).await;
+                    let shen = &self.program.services.shen;
+                    tokio::select! {
+                        () = wait_for_record(shen, partition, next) => {}
+                        // After a loss of records, the new ones come before `next`.
+                        () = wait_for_other_epoch(shen, partition, epoch) => {}
+                    }
                 }
                 continue;
             };

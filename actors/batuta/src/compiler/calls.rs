@@ -40,6 +40,9 @@ impl Compiler<'_> {
         arguments: &[Value],
         to: ResultTarget,
     ) -> Compiled {
+        if let Some(map) = arguments.first().filter(|_| function.as_keyword().is_some()) {
+            self.check_lookup(map, function)?;
+        }
         let at = self.call_register(to)?;
         self.expression(function, ResultTarget::scratch(at))?;
         let n = self.arguments(arguments)?;

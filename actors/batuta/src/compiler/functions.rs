@@ -1,6 +1,7 @@
 //! Compiles functions: their arities, parameters and captured variables.
 
 use super::patterns::Clause;
+use super::warnings::KnownValue;
 use super::{Compiled, Compiler, ResultTarget, Variable, liveness};
 use crate::code::{FunctionCode, OPERATIONS_PER_STEP, Operation, Register};
 use crate::declarations::UNMATCHED_MARK;
@@ -76,6 +77,8 @@ pub(super) struct FunctionScope {
     /// The variables of outer functions that it reads. All arities share them.
     pub(super) captures: Vec<String>,
     pub(super) variables: Vec<(String, Register)>,
+    /// For each variable, what warnings may assume about it.
+    pub(super) known_values: Vec<Option<KnownValue>>,
     /// The first register that is not in use.
     pub(super) free: Register,
     pub(super) registers: Register,
@@ -89,6 +92,10 @@ pub(super) struct FunctionScope {
 }
 
 impl FunctionScope {
+    pub(super) fn known_value(&self, name: &str) -> Option<KnownValue> {
+        self.known_values[self.variables.iter().rposition(|(known, _)| known == name)?]
+    }
+
     pub(super) fn own_variable(&self, name: &str) -> Option<Variable> {
         match self.variables.iter().rev().find(|(known, _)| known == name) {
             Some((_, register)) => Some(Variable::Register(*register)),
@@ -177,6 +184,40 @@ impl Compiler<'_> {
         Ok((first as u16, scope.captures))
     }
 
+    /// A body may begin with `{:pre [tests] :post [tests]}`. In `:post`, `%` is its result.
+    fn body_with_conditions(&mut self, forms: &[Value]) -> Compiled {
+        let has_conditions = |first: &Value| first.field("pre").or(first.field("post")).is_some();
+        let Some((conditions, body @ [_, ..])) =
+            forms.split_first().filter(|(first, _)| has_conditions(first))
+        else {
+            return self.body(forms, ResultTarget::RETURN);
+        };
+        self.assert_all(conditions.field("pre"))?;
+        if conditions.field("post").is_none() {
+            return self.body(body, ResultTarget::RETURN);
+        }
+        let result = self.allocate()?;
+        self.body(
+            body,
+            ResultTarget { register: Some(result), is_scratch: false, can_recur: true },
+        )?;
+        self.bind("%", result)?;
+        self.assert_all(conditions.field("post"))?;
+        self.deliver(result, ResultTarget::RETURN)
+    }
+
+    fn assert_all(&mut self, tests: Option<&Value>) -> Compiled {
+        let tests = match tests {
+            None => return Ok(()),
+            Some(Value::Vector(tests)) => tests.to_vec(),
+            Some(test) => vec![test.clone()],
+        };
+        tests.iter().try_for_each(|test| {
+            let assertion = Value::list([Value::symbol("core/assert"), test.clone()]);
+            self.nested(test, |this| this.scoped(|this| this.temporary(&assertion).map(drop)))
+        })
+    }
+
     fn arity(&mut self, arity: &Arity) -> Compiled<FunctionCode> {
         let is_marker = |parameter: &&Value| parameter.as_symbol() == Some("&");
         let patterns: Vec<&Value> =
@@ -202,7 +243,7 @@ impl Compiler<'_> {
         match &arity.body {
             FunctionBody::Forms(forms) => {
                 self.function.recursion = Recursion::Jump { registers, start: 0 };
-                self.body(forms, ResultTarget::RETURN)?;
+                self.body_with_conditions(forms)?;
             }
             FunctionBody::Script(forms) => self.body(forms, ResultTarget::RETURN)?,
             FunctionBody::Message(clauses) => {

@@ -12,6 +12,15 @@ pub(crate) struct Clause<'a> {
     body: &'a Value,
 }
 
+/// A pattern while it is compiled.
+pub(super) struct PatternState<'a> {
+    /// True in `let`, `loop` and parameters, where a mismatch is a fault. False in a clause.
+    pub(super) must_match: bool,
+    /// The jumps for a mismatch.
+    pub(super) failures: Vec<u16>,
+    bound: &'a mut Vec<String>,
+}
+
 /// The content of `receive` or `receive-timeout`.
 pub(crate) struct ReceiveClauses<'a> {
     pub(crate) clauses: Vec<Clause<'a>>,
@@ -105,8 +114,10 @@ impl Compiler<'_> {
         let mut ends = Vec::new();
         for clause in clauses {
             self.scoped(|this| {
-                let mut failures = Vec::new();
-                this.pattern(clause.pattern, source, &mut failures, &mut Vec::new())?;
+                let bound = &mut Vec::new();
+                let mut state = PatternState { must_match: false, failures: Vec::new(), bound };
+                this.pattern(clause.pattern, source, &mut state)?;
+                let mut failures = state.failures;
                 failures.extend(clause.guard.map(|guard| this.jump_unless(guard)).transpose()?);
                 if let Some(index) = mailbox_index {
                     this.scoped(|this| this.native_with_registers("%accept", &[index]))?;
@@ -152,11 +163,11 @@ impl Compiler<'_> {
         bound: &mut Vec<String>,
     ) -> Compiled {
         self.nested(pattern, |this| {
-            let mut failures = Vec::new();
-            this.pattern(pattern, s, &mut failures, bound)?;
-            if !failures.is_empty() {
+            let mut state = PatternState { must_match: true, failures: Vec::new(), bound };
+            this.pattern(pattern, s, &mut state)?;
+            if !state.failures.is_empty() {
                 let matched = this.emit(Operation::Jump { to: 0 })?;
-                this.land(failures);
+                this.land(state.failures);
                 this.emit(Operation::NoMatch { s })?;
                 this.land([matched]);
             }
@@ -164,40 +175,24 @@ impl Compiler<'_> {
         })
     }
 
-    /// Tests the value in `a`, and adds the jumps for a mismatch to `failures`.
-    fn pattern(
+    /// Tests the value in `a`.
+    pub(super) fn pattern(
         &mut self,
         pattern: &Value,
         a: Register,
-        failures: &mut Vec<u16>,
-        bound: &mut Vec<String>,
+        state: &mut PatternState,
     ) -> Compiled {
         self.nested(pattern, |this| match pattern {
-            Value::Symbol(symbol) => this.name_pattern(&symbol.name, a, bound),
-            Value::Vector(items) => this.vector_pattern(&items.to_vec(), a, failures, bound),
-            Value::Map(table) => {
-                if table.len() == 0 {
-                    failures.push(this.emit(Operation::JumpUnlessMap { a, to: 0 })?);
-                }
-                for (key, inner) in table.iter() {
-                    let key = constant_of(key).ok_or_else(|| {
-                        this.error_at(key, format!("the key `{}` of a map pattern is not a constant", key.shown()))
-                            .help("write the key first: {:name name}")
-                    })?;
-                    let (k, d) = (this.add_constant(key.clone())?, this.allocate()?);
-                    failures.push(this.emit(Operation::JumpUnlessHas { a, k, to: 0 })?);
-                    this.emit(Operation::Field { d, a, k })?;
-                    this.pattern(inner, d, failures, bound)?;
-                }
-                Ok(())
-            }
+            Value::Symbol(symbol) => this.name_pattern(&symbol.name, a, state.bound),
+            Value::Vector(items) => this.vector_pattern(&items.to_vec(), a, state),
+            Value::Map(_) => this.map_pattern(pattern, a, state),
             _ => {
                 let constant = constant_of(pattern).ok_or_else(|| {
                     this.error(format!("`{}` is not a pattern", pattern.shown()))
                         .help("a pattern is a name, a constant, a vector or a map; put a test after `when`")
                 })?;
                 let test = this.equality_test(a, constant)?;
-                failures.push(this.emit(test)?);
+                state.failures.push(this.emit(test)?);
                 Ok(())
             }
         })
@@ -218,6 +213,9 @@ impl Compiler<'_> {
                 .error(format!("the name `{name}` is bound twice"))
                 .help("use two names, and compare them after `when`")),
             _ => {
+                if name.len() > 1 && name.starts_with('^') {
+                    self.warn(format!("`{name}` is a name here, not a type hint"), "remove it");
+                }
                 bound.push(name.to_owned());
                 self.bind(name, register)
             }
@@ -228,8 +226,36 @@ impl Compiler<'_> {
         &mut self,
         items: &[Value],
         a: Register,
-        failures: &mut Vec<u16>,
-        bound: &mut Vec<String>,
+        state: &mut PatternState,
+    ) -> Compiled {
+        let (elements, name) = match items {
+            [elements @ .., option, name]
+                if option.as_keyword() == Some("as")
+                    && name.as_symbol().is_some()
+                    && !elements.is_empty() =>
+            {
+                (elements, name)
+            }
+            _ => return self.elements_pattern(items, a, state),
+        };
+        if elements.iter().any(|element| element.as_symbol() == Some("&")) {
+            self.elements_pattern(elements, a, state)?;
+            return self.pattern(name, a, state);
+        }
+        if !state.must_match {
+            self.warn_of_as();
+            return self.elements_pattern(items, a, state);
+        }
+        let count = self.temporary(&Value::count(elements.len()))?;
+        let parts = self.native_with_registers("%vector-as", &[a, count])?;
+        self.elements_pattern(&[Value::vector(elements.to_vec()), name.clone()], parts, state)
+    }
+
+    fn elements_pattern(
+        &mut self,
+        items: &[Value],
+        a: Register,
+        state: &mut PatternState,
     ) -> Compiled {
         let (fixed, rest) = match items.iter().position(|item| item.as_symbol() == Some("&")) {
             None => (items, None),
@@ -241,7 +267,7 @@ impl Compiler<'_> {
             }
         };
         let n = u16::try_from(fixed.len()).map_err(|_| self.too_many_values())?;
-        failures.push(self.emit(match rest {
+        state.failures.push(self.emit(match rest {
             Some(_) => Operation::JumpUnlessMinLength { a, n, to: 0 },
             None => Operation::JumpUnlessLength { a, n, to: 0 },
         })?);
@@ -254,14 +280,14 @@ impl Compiler<'_> {
             } else {
                 Operation::Tail { d, a, i }
             })?;
-            self.pattern(item, d, failures, bound)?;
+            self.pattern(item, d, state)?;
         }
         Ok(())
     }
 }
 
 /// The value that a constant pattern stands for.
-fn constant_of(form: &Value) -> Option<&Value> {
+pub(super) fn constant_of(form: &Value) -> Option<&Value> {
     match form {
         Value::List(items)
             if items.len() == 2 && matches!(form.operator(), Some("quote" | "core/quote")) =>

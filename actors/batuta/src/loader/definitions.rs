@@ -73,7 +73,7 @@ impl Loader {
         let defines = |operator: &str| {
             operator.starts_with("def")
                 && !matches!(operator, "defmacro" | "deftest")
-                && (operator == "deferror"
+                && (matches!(operator, "deferror" | "defn-" | "defonce")
                     || SPECIAL_FORMS.iter().any(|(name, _)| *name == operator))
         };
         if form.operator().is_some_and(defines)

@@ -325,6 +325,7 @@ impl Loader {
             };
             return Err(SourceError::new(message, self.span_of(&forms[0], new.span)));
         }
+        self.appended_logs.clear();
         let trigger = TriggerDeclaration {
             name: new.name.clone(),
             log: options.name(self, "on")?,
@@ -332,6 +333,11 @@ impl Loader {
             skip_faults: options.choice(self, "on-fault", &[("stop", false), ("skip", true)])?,
             function: self.set_function(new, &annotations, &arities)?,
         };
+        if let Some((log, span)) = self.appended_logs.iter().find(|(log, _)| *log == trigger.log) {
+            let message = format!("the trigger appends to its own input '{log}'");
+            let help = "each such record runs the trigger again; make sure that this ends";
+            self.warn(SourceError::new(message, *span).help(help));
+        }
         self.program.declarations.triggers.push(trigger);
         Ok(())
     }

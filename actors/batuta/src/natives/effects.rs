@@ -1,6 +1,6 @@
 //! Checks the arguments of the functions with effects, and describes each effect for the host.
 
-use super::{EffectFunction, MANY, Native, NativeBody, Outcome, sql, strings};
+use super::{EffectFunction, MANY, Native, NativeBody, Outcome, records, sql, strings};
 use crate::effect::{ActorTarget, ProgramEffect as Effect};
 use crate::machine::meter::{Meter, Raised};
 use crate::program::Program;
@@ -9,8 +9,6 @@ use std::mem::take;
 
 const CALL_TIMEOUT_MS: u64 = 5_000;
 const READ_LIMIT: usize = 100;
-/// The keys of a record that `read` returns.
-const RECORD_KEYS: [&str; 6] = ["key", "value", "headers", "partition", "timestamp", "offset"];
 
 const fn effect(
     name: &'static str,
@@ -45,8 +43,12 @@ pub(super) static NATIVES: &[Native] = &[
     effect("%accept", (1, 1), "", |a, m, _| Ok(Effect::Accept { index: m.amount(&a[0])? })),
 
     effect("query", (1, MANY), "(query sql parameters…)\nThe rows of SQL text with $1, $2 …, or of a query vector, as maps.", query),
-    effect("append", (2, 2), "(append log record)\nAppends {:key k :value v :headers {…}}, or any other value as a record without a key.", append),
-    effect("get-record", (2, 2), "(get-record log key)\nThe latest record with the key, or nil.", |a, m, _| Ok(Effect::GetRecord { log: m.name(&a[0])?, key: key_bytes(&a[1], m)? })),
+    effect("append-record", (2, 2), "(append-record log record)\nAppends a map with :value, and optionally :key, :headers, :timestamp and :partition. A record that was read is copied whole.", |a, m, _| records::append_record(a, m)),
+    effect("%append-record", (2, 2), "", |a, m, _| records::append_record(a, m)),
+    effect("append-value", (2, 2), "(append-value log value)\nAppends a record without a key. Strings and bytes are stored unchanged, other values as JSON.", |a, m, _| records::append_value(a, m)),
+    effect("append", (2, 2), "(append log data)\nFor older programs: `append-record` if the data looks like a record, else `append-value`.", |a, m, _| records::append(a, m)),
+    effect("insert!", (2, 2), "(insert! log data)\nThe same as `append`.", |a, m, _| records::append(a, m)),
+    effect("get-record", (2, 2), "(get-record log key)\nThe latest record with the key, or nil.", |a, m, _| Ok(Effect::GetRecord { log: m.name(&a[0])?, key: records::key_bytes(&a[1], m)? })),
     effect("read", (1, 7), "(read log :partition 0 :from 0 :limit 100)\nRecords from an offset on.", read),
     effect("scarab-id", (0, 0), "(scarab-id)\nA new id that is unique in the cluster.", |_, _, _| Ok(Effect::ScarabId)),
     effect("timestamp", (0, 0), "(timestamp)\nA strict timestamp: it is greater than all earlier ones in the cluster.", |_, _, _| Ok(Effect::Timestamp)),
@@ -211,67 +213,6 @@ fn query(arguments: &mut [Value], meter: &mut Meter, _: &Program) -> Outcome<Eff
         sql,
         parameters: bound.chain(&arguments[1..]).map(parameter).collect::<Outcome<_>>()?,
     })
-}
-
-fn payload(value: &Value, meter: &mut Meter) -> Outcome<Vec<u8>> {
-    match value.as_str().map(str::as_bytes).or(value.as_bytes()) {
-        Some(bytes) => meter.charge_text(bytes.len()).map(|()| bytes.to_vec()),
-        None => {
-            meter.charge(1 + value.size_bytes() / 4)?;
-            Ok(value
-                .to_json_within(meter.memory_bytes() / 4)
-                .map_err(|error| error.0)?
-                .into_bytes())
-        }
-    }
-}
-
-/// A keyword as a key is its name, without the quotes of JSON.
-fn key_bytes(key: &Value, meter: &mut Meter) -> Outcome<Vec<u8>> {
-    key.as_keyword().map_or_else(|| payload(key, meter), |name| Ok(name.as_bytes().to_vec()))
-}
-
-fn append(arguments: &mut [Value], meter: &mut Meter, _: &Program) -> Outcome<Effect> {
-    let (log, record) = (meter.name(&arguments[0])?, &arguments[1]);
-    let is_record_key =
-        |key: &Value| key.as_keyword().is_some_and(|name| RECORD_KEYS.contains(&name));
-    if record.field("value").is_none()
-        || !record.entries().into_iter().flatten().all(|(key, _)| is_record_key(key))
-    {
-        return Ok(Effect::Append {
-            log,
-            key: None,
-            value: Some(payload(record, meter)?),
-            headers: Vec::new(),
-            partition: None,
-        });
-    }
-    let field = |name: &str| record.field(name).filter(|value| !matches!(value, Value::Nil));
-    // A record that was read has the partition of its own log.
-    let partition = field("partition").filter(|_| field("offset").is_none());
-    Ok(Effect::Append {
-        log,
-        key: field("key").map(|key| key_bytes(key, meter)).transpose()?,
-        value: field("value").map(|value| payload(value, meter)).transpose()?,
-        headers: field("headers").map_or(Ok(Vec::new()), |all| headers(all, meter))?,
-        partition: partition
-            .map(|number| meter.natural(number, "the number of a partition"))
-            .transpose()?,
-    })
-}
-
-/// A map, or a vector of `[name value]` if names repeat.
-fn headers(all: &Value, meter: &mut Meter) -> Outcome<Vec<(String, Vec<u8>)>> {
-    let mut headers = Vec::new();
-    for pair in super::sequences::elements(all.clone(), meter)?.iter() {
-        let parts = pair
-            .as_sequence()
-            .filter(|parts| parts.len() == 2)
-            .and_then(|parts| parts.get(0).zip(parts.get(1)));
-        let (name, value) = parts.ok_or_else(|| meter.needs("a map of headers", all))?;
-        headers.push((meter.name(name)?, key_bytes(value, meter)?));
-    }
-    Ok(headers)
 }
 
 fn read(arguments: &mut [Value], meter: &mut Meter, _: &Program) -> Outcome<Effect> {

@@ -4,13 +4,16 @@
 //! therefore have effects, and the machine can stop between any two steps.
 
 use super::sequences::{append_all, elements, take_elements};
-use super::{MANY, Native, NativeBody, Outcome};
+use super::{MANY, Native, NativeBody, Outcome, pure};
 use crate::machine::meter::Meter;
 use crate::machine::{store_copy, store_taken, transfer};
 use crate::value::sequence::{Sequence, SequenceCursor};
 use crate::value::{SLOT_BYTES, Value};
 use std::mem;
 use triomphe::Arc;
+
+/// The first element of the list that `reduced` returns. No source can contain this symbol.
+const REDUCED_MARK: &str = "#reduced";
 
 const fn iterating(
     name: &'static str,
@@ -32,6 +35,9 @@ pub(super) static NATIVES: &[Native] = &[
     iterating("some", (2, 2), "(some f coll)\nThe first true result of f, or nil.", |a, m| begin(Purpose::Some, a, m)),
     iterating("every?", (2, 2), "(every? test coll)\nWhether all elements pass the test.", |a, m| begin(Purpose::Every, a, m)),
     iterating("reduce", (2, 3), "(reduce f start? coll)\nCalls f with the result so far and each element.", reduce),
+    pure("reduced", (1, 1), "(reduced value)\nAs a result of its function, it ends `reduce` with the value.", |a, _| Ok(Value::list([Value::symbol(REDUCED_MARK), mem::take(&mut a[0])]))),
+    pure("reduced?", (1, 1), "(reduced? value)\nWhether the value is a result of `reduced`.", |a, _| Ok(reduced_value(&a[0]).is_some().into())),
+    pure("unreduced", (1, 1), "(unreduced value)\nThe value in a result of `reduced`, or the value itself.", |a, _| Ok(reduced_value(&a[0]).unwrap_or(&a[0]).clone())),
     iterating("apply", (2, MANY), "(apply f values… coll)\nCalls f with the values and the elements as arguments.", apply),
 ];
 
@@ -68,6 +74,12 @@ pub(crate) enum IterationStep {
     Call(usize),
     /// The first slot of the window has the result.
     Done,
+}
+
+#[inline]
+fn reduced_value(value: &Value) -> Option<&Value> {
+    let Value::List(items) = value else { return None };
+    items.get(1).filter(|_| items.len() == 2 && value.operator() == Some(REDUCED_MARK))
 }
 
 fn check_callable(function: &Value, meter: &Meter) -> Outcome<()> {
@@ -168,6 +180,9 @@ impl Iteration {
             Purpose::Reduce => {
                 if !has_result {
                     store_taken(&mut window[0], &mut self.held);
+                } else if let Some(result) = reduced_value(&window[0]) {
+                    window[0] = result.clone();
+                    return Ok(IterationStep::Done);
                 }
                 let Some(item) = self.source.advance() else { return Ok(IterationStep::Done) };
                 transfer(window, 1, 0);

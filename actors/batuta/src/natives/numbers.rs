@@ -33,6 +33,12 @@ pub(super) static NATIVES: &[Native] = &[
     pure("even?", (1, 1), "(even? integer)\nWhether 2 divides the integer.", |a, m| is_odd(&a[0], m).map(|odd| Value::Bool(!odd))),
     pure("int", (1, 1), "(int number)\nThe integer towards zero.", |a, m| rounded(&a[0], f64::trunc, BigRational::trunc, m)),
     pure("float", (1, 1), "(float number)\nThe nearest float.", |a, m| of_float(&a[0], |x| x, m)),
+    pure("bit-and", (2, MANY), "(bit-and integers…)\nThe bits that all integers of 64 bits have.", |a, m| bitwise(|x, y| x & y, a, m)),
+    pure("bit-or", (2, MANY), "(bit-or integers…)\nThe bits that any integer of 64 bits has.", |a, m| bitwise(|x, y| x | y, a, m)),
+    pure("bit-xor", (2, MANY), "(bit-xor integers…)\nThe bits that an odd number of the integers of 64 bits have.", |a, m| bitwise(|x, y| x ^ y, a, m)),
+    pure("bit-not", (1, 1), "(bit-not integer)\nThe integer of 64 bits with all bits inverted.", |a, m| Ok(Value::Int(!m.integer(&a[0])?))),
+    pure("bit-shift-left", (2, 2), "(bit-shift-left integer n)\nShifts 64 bits to the left by n modulo 64.", |a, m| bitwise(|x, n| x << (n & 63), a, m)),
+    pure("bit-shift-right", (2, 2), "(bit-shift-right integer n)\nShifts 64 bits to the right by n modulo 64, and keeps the sign.", |a, m| bitwise(|x, n| x >> (n & 63), a, m)),
     pure("math/floor", (1, 1), "(math/floor number)\nThe next integer downwards.", |a, m| rounded(&a[0], f64::floor, BigRational::floor, m)),
     pure("math/ceil", (1, 1), "(math/ceil number)\nThe next integer upwards.", |a, m| rounded(&a[0], f64::ceil, BigRational::ceil, m)),
     pure("math/round", (1, 2), "(math/round number places?)\nThe nearest integer, or a float with so many decimal places. Halves go away from zero.", round),
@@ -54,6 +60,12 @@ fn fold(operation: Arithmetic, neutral: i64, arguments: &[Value], meter: &mut Me
                 .try_fold(first.clone(), |result, next| operation.apply(&result, next, meter))
         }
     }
+}
+
+fn bitwise(combine: fn(i64, i64) -> i64, arguments: &[Value], meter: &mut Meter) -> Outcome {
+    meter.charge(arguments.len() / 4)?;
+    let next = |bits, value| Ok(combine(bits, meter.integer(value)?));
+    arguments[1..].iter().try_fold(meter.integer(&arguments[0])?, next).map(Value::Int)
 }
 
 fn checked<'v>(value: &'v Value, meter: &Meter) -> Outcome<&'v Value> {

@@ -4,6 +4,7 @@ use super::collections::count;
 use super::sequences::elements;
 use super::{MANY, Native, Outcome, pure};
 use crate::machine::meter::Meter;
+use crate::value::pattern::RegexPattern;
 use crate::value::print::BoundedText;
 use crate::value::sequence::Sequence;
 use crate::value::{Value, number};
@@ -15,18 +16,22 @@ use std::ops::Range;
 pub(super) static NATIVES: &[Native] = &[
     pure("str", (0, MANY), "(str values…)\nJoins the values to a string. Strings have no quotes in it, and nil is empty.", concatenate),
     pure("pr-str", (0, MANY), "(pr-str values…)\nThe values as the reader would read them.", |a, m| spaced(a, |_| false, m).map(Value::from)),
+    pure("format", (1, MANY), "(format pattern values…)\nThe pattern with a value for each %s, %d, %f, %x and %X, as in \"%-8s %,8.2f\".", super::format::format),
     pure("parse-int", (1, 1), "(parse-int text)\n{:ok integer}, or {:error :not-a-number}.", parse_int),
     pure("parse-float", (1, 1), "(parse-float text)\n{:ok float}, or {:error :not-a-number}.", parse_float),
     pure("str/upper-case", (1, 1), "(str/upper-case text)\nThe text in upper case.", |a, m| change_case(&a[0], str::to_uppercase, m)),
     pure("str/lower-case", (1, 1), "(str/lower-case text)\nThe text in lower case.", |a, m| change_case(&a[0], str::to_lowercase, m)),
     pure("str/trim", (1, 1), "(str/trim text)\nThe text without space at both ends.", |a, m| Ok(m.text(&a[0])?.trim().into())),
+    pure("str/triml", (1, 1), "(str/triml text)\nThe text without space at its start.", |a, m| Ok(m.text(&a[0])?.trim_start().into())),
+    pure("str/trimr", (1, 1), "(str/trimr text)\nThe text without space at its end.", |a, m| Ok(m.text(&a[0])?.trim_end().into())),
     pure("str/blank?", (1, 1), "(str/blank? text)\nWhether the text is nil or has only space.", |a, m| Ok((matches!(a[0], Value::Nil) || m.text(&a[0])?.trim().is_empty()).into())),
     pure("str/starts-with?", (2, 2), "(str/starts-with? text part)\nWhether the text starts with the part.", |a, m| Ok(unread(&a[0], m)?.starts_with(m.text(&a[1])?).into())),
     pure("str/ends-with?", (2, 2), "(str/ends-with? text part)\nWhether the text ends with the part.", |a, m| Ok(unread(&a[0], m)?.ends_with(m.text(&a[1])?).into())),
     pure("str/includes?", (2, 2), "(str/includes? text part)\nWhether the part occurs in the text.", |a, m| Ok(m.text(&a[0])?.contains(m.text(&a[1])?).into())),
     pure("str/index-of", (2, 3), "(str/index-of text part from?)\nThe position of the first occurrence, or nil.", index_of),
+    pure("str/last-index-of", (2, 2), "(str/last-index-of text part)\nThe position of the last occurrence, or nil.", last_index_of),
     pure("str/slice", (2, 3), "(str/slice text start end?)\nThe characters from start up to but without end. Negative positions count from the end.", slice),
-    pure("str/split", (2, 2), "(str/split text separator)\nThe parts between the matches of a string or a regular expression, also empty ones.", split),
+    pure("str/split", (2, 3), "(str/split text separator limit?)\nThe parts between the matches of a string or a regular expression, also empty ones. With a limit above 0, the last part is the rest.", split),
     pure("str/split-lines", (1, 1), "(str/split-lines text)\nThe lines without their line breaks.", |a, m| { let text = m.text(&a[0])?; pieces(text.lines(), m) }),
     pure("str/join", (1, 2), "(str/join separator? coll)\nJoins the elements as `str` does.", join),
     pure("str/replace", (3, 3), "(str/replace text old new)\nReplaces all matches. After a regular expression, $1 or ${name} in the new text is a group.", replace),
@@ -34,6 +39,8 @@ pub(super) static NATIVES: &[Native] = &[
     pure("str/pad-left", (2, 2), "(str/pad-left value width)\nThe value as a string, with spaces before it up to the width.", |a, m| pad(a, true, m)),
     pure("str/pad-right", (2, 2), "(str/pad-right value width)\nThe value as a string, with spaces after it up to the width.", |a, m| pad(a, false, m)),
     pure("re-find", (2, 2), "(re-find regex text)\nThe first match, or nil. With groups, a match is [whole group…].", |a, m| Ok(find(a, false, m)?.get(0).cloned().unwrap_or_default())),
+    pure("re-matches", (2, 2), "(re-matches regex text)\nLike `re-find`, but the whole text must match.", match_whole),
+    pure("re-pattern", (1, 1), "(re-pattern text)\nThe regular expression that a string describes.", compile_pattern),
     pure("re-seq", (2, 2), "(re-seq regex text)\nAll matches.", |a, m| Ok(find(a, true, m)?.into_value(false))),
 ];
 
@@ -138,6 +145,11 @@ fn index_of(arguments: &mut [Value], meter: &mut Meter) -> Outcome {
     Ok(found.map_or(Value::Nil, |offset| Value::count(from + rest[..offset].chars().count())))
 }
 
+fn last_index_of(arguments: &mut [Value], meter: &mut Meter) -> Outcome {
+    let (text, part) = (meter.text(&arguments[0])?, meter.text(&arguments[1])?);
+    Ok(text.rfind(part).map_or(Value::Nil, |offset| Value::count(text[..offset].chars().count())))
+}
+
 fn slice(arguments: &mut [Value], meter: &mut Meter) -> Outcome {
     let (text, characters) = (unread(&arguments[0], meter)?, count(&arguments[0], meter)?);
     let position = |value: &Value| {
@@ -176,14 +188,22 @@ fn literal<'v>(value: &'v Value, meter: &mut Meter) -> Outcome<&'v str> {
 
 fn split(arguments: &mut [Value], meter: &mut Meter) -> Outcome {
     let text = meter.text(&arguments[0])?;
+    let limit = arguments.get(2).map(|limit| meter.amount(limit)).transpose()?;
+    let limit = limit.filter(|limit| *limit > 0).unwrap_or(usize::MAX);
     let Value::Regex(pattern) = &arguments[1] else {
         return match literal(&arguments[1], meter)? {
-            "" => elements(mem::take(&mut arguments[0]), meter).map(Value::Vector),
-            separator => pieces(text.split(separator), meter),
+            "" if limit == usize::MAX => {
+                elements(mem::take(&mut arguments[0]), meter).map(Value::Vector)
+            }
+            "" => Err(meter.needs("a separator beside a limit", &arguments[1])),
+            separator => pieces(text.splitn(limit, separator), meter),
         };
     };
     let (mut items, mut start) = (Sequence::default(), 0);
     pattern.for_each_match(text, meter, |groups, meter| {
+        if items.len() + 1 == limit {
+            return Ok(false);
+        }
         let found = groups.get_match().range();
         // An empty match at an end of the text separates nothing.
         if !found.is_empty() || (1..text.len()).contains(&found.start) {
@@ -264,6 +284,20 @@ fn find(arguments: &[Value], wants_all: bool, meter: &mut Meter) -> Outcome<Sequ
         push_piece(&mut matches, found, meter).map(|()| wants_all)
     })?;
     Ok(matches)
+}
+
+fn match_whole(arguments: &mut [Value], meter: &mut Meter) -> Outcome {
+    if let Value::Regex(pattern) = &arguments[0] {
+        arguments[0] = pattern.anchored(meter)?;
+    }
+    Ok(find(arguments, false, meter)?.get(0).cloned().unwrap_or_default())
+}
+
+fn compile_pattern(arguments: &mut [Value], meter: &mut Meter) -> Outcome {
+    match &arguments[0] {
+        Value::Regex(_) => Ok(mem::take(&mut arguments[0])),
+        source => RegexPattern::compile_for_fuel(meter.text(source)?, meter),
+    }
 }
 
 fn match_value(groups: &Captures<'_>, meter: &mut Meter) -> Outcome {

@@ -1,12 +1,9 @@
-//! Equality, types and conversions of all values, JSON and time.
+//! Equality, types and conversions of all values, and JSON.
 
 use super::{MANY, Native, Outcome, collections, pure, sequences};
 use crate::machine::meter::Meter;
 use crate::value::sequence::Sequence;
 use crate::value::{SLOT_BYTES, Value, number};
-use jiff::Timestamp;
-use jiff::civil::DateTime;
-use jiff::tz::Offset;
 use std::mem;
 
 #[rustfmt::skip]
@@ -38,16 +35,17 @@ pub(super) static NATIVES: &[Native] = &[
     pure("fn?", (1, 1), "(fn? value)\nWhether the value is a function.", |a, _| Ok(matches!(a[0], Value::Function(_) | Value::Native(_)).into())),
     pure("regex?", (1, 1), "(regex? value)\nWhether the value is a regular expression.", |a, _| Ok(matches!(a[0], Value::Regex(_)).into())),
     pure("actor?", (1, 1), "(actor? value)\nWhether the value is an actor.", |a, _| Ok(a[0].as_actor().is_some().into())),
-    pure("keyword", (1, 1), "(keyword name)\nThe keyword with the name of a string or a symbol.", |a, m| name_of(&a[0], m).map(Value::keyword)),
+    pure("type", (1, 1), "(type value)\nThe type as a keyword, such as :integer or :map.", |a, _| Ok(type_of(&a[0]))),
+    pure("keyword", (1, 2), "(keyword namespace? name)\nThe keyword with the name of a string or a symbol.", keyword),
     pure("symbol", (1, 1), "(symbol name)\nThe symbol with the name of a string or a keyword.", |a, m| name_of(&a[0], m).map(Value::symbol)),
-    pure("name", (1, 1), "(name keyword)\nThe name of a keyword or a symbol, as a string.", |a, m| name_of(&a[0], m).map(Value::string)),
+    pure("name", (1, 1), "(name keyword)\nThe name of a keyword or a symbol, as a string and without its namespace.", |a, m| split_name(&a[0], m).map(|(_, name)| name.into())),
+    pure("namespace", (1, 1), "(namespace keyword)\nThe part of a keyword or a symbol before its `/`, or nil.", |a, m| Ok(split_name(&a[0], m)?.0.map_or(Value::Nil, Value::string))),
+    pure("%full-name", (1, 1), "", |a, m| name_of(&a[0], m).map(Value::string)),
     pure("gensym", (0, 1), "(gensym prefix?)\nA new symbol for a macro.", generate_symbol),
     pure("bytes", (1, 1), "(bytes value)\nThe bytes of a string in UTF-8, or of integers from 0 to 255.", to_bytes),
     pure("%template", (1, MANY), "", fill_template),
     pure("json/read", (1, 1), "(json/read text)\n{:ok value} with keywords as keys, or {:error message}.", read_json),
     pure("json/write", (1, 1), "(json/write value)\nThe value as JSON text.", write_json),
-    pure("time/iso", (1, 1), "(time/iso ms)\nA time in milliseconds since 1970 as ISO 8601 text in UTC.", iso_time),
-    pure("time/parse", (1, 1), "(time/parse text)\n{:ok ms} for an ISO 8601 date or time, or {:error :not-a-time}. Without an offset it is in UTC.", parse_time),
 ];
 
 fn equal(arguments: &[Value], meter: &mut Meter) -> Outcome<bool> {
@@ -70,6 +68,34 @@ fn name_of<'v>(value: &'v Value, meter: &mut Meter) -> Outcome<&'v str> {
         .or(value.as_symbol())
         .ok_or_else(|| meter.needs("a string, a keyword or a symbol", value))?;
     meter.charge_text(name.len()).map(|()| name)
+}
+
+/// The namespace and the name. A string has no namespace.
+fn split_name<'v>(value: &'v Value, meter: &mut Meter) -> Outcome<(Option<&'v str>, &'v str)> {
+    let full = name_of(value, meter)?;
+    Ok(match full.split_once('/').filter(|_| value.as_str().is_none()) {
+        Some((namespace, name)) if !namespace.is_empty() && !name.is_empty() => {
+            (Some(namespace), name)
+        }
+        _ => (None, full),
+    })
+}
+
+fn keyword(arguments: &mut [Value], meter: &mut Meter) -> Outcome {
+    match &*arguments {
+        [name] | [Value::Nil, name] => name_of(name, meter).map(Value::keyword),
+        _ => {
+            let (namespace, name) =
+                (name_of(&arguments[0], meter)?, name_of(&arguments[1], meter)?);
+            meter.check_size(2 * (namespace.len() + name.len()))?;
+            Ok(Value::keyword(&format!("{namespace}/{name}")))
+        }
+    }
+}
+
+fn type_of(value: &Value) -> Value {
+    let name = value.type_name().trim_start_matches("an ").trim_start_matches("a ");
+    Value::keyword(if matches!(value, Value::Regex(_)) { "regex" } else { name })
 }
 
 fn generate_symbol(arguments: &mut [Value], meter: &mut Meter) -> Outcome {
@@ -126,28 +152,4 @@ fn read_json(arguments: &mut [Value], meter: &mut Meter) -> Outcome {
 fn write_json(arguments: &mut [Value], meter: &mut Meter) -> Outcome {
     meter.charge(1 + arguments[0].size_bytes() / 4)?;
     Ok(arguments[0].to_json_within(meter.memory_bytes() / 2).map_err(|error| error.0)?.into())
-}
-
-fn iso_time(arguments: &mut [Value], meter: &mut Meter) -> Outcome {
-    meter.charge(8)?;
-    let time = arguments[0].as_int().and_then(|time_ms| Timestamp::from_millisecond(time_ms).ok());
-    let time = time.ok_or_else(|| {
-        meter.needs("milliseconds between the years -9999 and 9999", &arguments[0])
-    })?;
-    Ok(format!("{time:.3}").into())
-}
-
-fn parse_time(arguments: &mut [Value], meter: &mut Meter) -> Outcome {
-    meter.charge(8)?;
-    let text = meter.text(&arguments[0])?.trim();
-    // A named time zone would be ignored without an offset beside it.
-    let in_utc = || {
-        Offset::UTC
-            .to_timestamp(text.parse::<DateTime>().ok().filter(|_| !text.contains('['))?)
-            .ok()
-    };
-    Ok(match text.parse::<Timestamp>().ok().or_else(in_utc) {
-        Some(time) => Value::ok(Value::Int(time.as_millisecond())),
-        None => Value::error(Value::keyword("not-a-time")),
-    })
 }

@@ -1,6 +1,6 @@
 //! Splits text into tokens. It never fails: an invalid token is reported and becomes `nil`.
 
-use crate::source::{DIAGNOSTICS_MAX, SourceError, Span};
+use crate::source::{DIAGNOSTICS_MAX, SourceError, Span, with_line_feeds};
 use crate::value::pattern::{RegexBudget, RegexPattern};
 use crate::value::{Value, number};
 
@@ -64,11 +64,12 @@ struct Lexer<'a> {
 }
 
 pub(super) fn tokenize(text: &str, base: u32, regexes: Option<&mut RegexBudget>) -> SourceTokens {
+    let text = &*with_line_feeds(text);
     let mut lexer = Lexer { text, base, at: 0, regexes, found: SourceTokens::default() };
     lexer.eat("\u{feff}");
     let (mut line_start, mut previous) = (lexer.at, lexer.at);
     if lexer.eat("#!") {
-        lexer.take_while(|character| character != '\n');
+        lexer.take_while(is_in_line);
     }
     while lexer.skip_space() && lexer.found.errors.len() < DIAGNOSTICS_MAX {
         let start = lexer.at;
@@ -90,6 +91,10 @@ pub(super) fn tokenize(text: &str, base: u32, regexes: Option<&mut RegexBudget>)
 
 fn is_space(character: char) -> bool {
     character.is_whitespace() || character == ','
+}
+
+fn is_in_line(character: char) -> bool {
+    !matches!(character, '\n' | '\r')
 }
 
 fn is_in_word(character: char) -> bool {
@@ -126,7 +131,7 @@ impl<'a> Lexer<'a> {
             self.take_while(is_space);
             let start = self.at;
             if self.eat(";") {
-                self.take_while(|character| character != '\n');
+                self.take_while(is_in_line);
             } else if self.eat("#|") {
                 let opener = self.span(start);
                 let mut depth = 1;
@@ -203,7 +208,7 @@ impl<'a> Lexer<'a> {
                     None => {
                         let error = SourceError::new("the escape is not valid", self.span(before));
                         first_error.get_or_insert(
-                            error.help(r#"the escapes are \n \t \r \" \\ and \u{e9}"#),
+                            error.help(r#"the escapes are \n \t \r \" \\ \u00e9 and \u{1f600}"#),
                         );
                     }
                 },
@@ -222,8 +227,22 @@ impl<'a> Lexer<'a> {
                 let digits = self.take_while(|digit| digit.is_ascii_hexdigit());
                 self.eat("}").then(|| char::from_u32(u32::from_str_radix(digits, 16).ok()?))?
             }
+            'u' => {
+                let first = self.utf16_unit()?;
+                let is_pair = (0xd800..0xdc00).contains(&first) && self.eat("\\u");
+                let second = if is_pair { Some(self.utf16_unit()?) } else { None };
+                char::decode_utf16([first].into_iter().chain(second)).next()?.ok()
+            }
             _ => None,
         }
+    }
+
+    /// Four hexadecimal digits.
+    fn utf16_unit(&mut self) -> Option<u16> {
+        let digits = self.text.get(self.at..self.at + 4)?;
+        let unit = u16::from_str_radix(digits, 16).ok().filter(|_| !digits.starts_with('+'))?;
+        self.at += 4;
+        Some(unit)
     }
 
     fn regex(&mut self, start: usize) -> Result<Value, SourceError> {

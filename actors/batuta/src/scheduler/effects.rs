@@ -1,5 +1,6 @@
 //! Performs the effects that need no node.
 
+use super::logs::needs_node;
 use super::process::{
     LocalMessage, LocalProcess, MAILBOX_BYTES_MAX, PROCESSES_MAX, ProcessId, ProcessRole,
     ProcessTask, ProcessWait, WaitingCall, id_in,
@@ -131,12 +132,10 @@ impl<W: LocalWorld> LocalScheduler<W> {
                 self.processes.entry(actor).and_modify(|process| process.is_traced = on);
                 return done();
             }
-            other => {
-                return Err(format!(
-                    "`{}` needs a node, and this program runs without one",
-                    other.name()
-                ));
-            }
+            other => match &mut self.logs {
+                Some(logs) => logs.perform(other, self.world.now_ms())?,
+                None => return Err(needs_node(&other)),
+            },
         };
         Ok(Some(value))
     }

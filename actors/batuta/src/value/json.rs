@@ -3,7 +3,7 @@
 use super::print::BoundedText;
 use super::sequence::Sequence;
 use super::table::SortedTable;
-use super::{Value, ValueError, number};
+use super::{Value, ValueError, decimal, number};
 use base64::Engine;
 use serde::de::{self, DeserializeSeed, MapAccess, SeqAccess, Visitor};
 use std::cell::Cell;
@@ -14,8 +14,8 @@ use triomphe::Arc;
 const HOST_BYTES_MAX: usize = 256 << 20;
 
 impl Value {
-    /// The value as JSON. Keywords and actors become strings, sets become arrays, ratios become
-    /// floats, and bytes become Base64.
+    /// The value as JSON. Keywords and actors become strings, sets become arrays, and bytes become
+    /// Base64. A ratio whose decimal digits do not end becomes a float.
     pub fn to_json(&self) -> Result<String, ValueError> {
         self.to_json_within(HOST_BYTES_MAX)
     }
@@ -40,7 +40,7 @@ impl Value {
             .map_err(|error| ValueError(error.to_string()))
     }
 
-    /// The bytes that `append` stores: strings and bytes unchanged, and other values as JSON.
+    /// The bytes that `append-value` stores: strings and bytes unchanged, and other values as JSON.
     pub fn to_payload(&self) -> Result<Vec<u8>, ValueError> {
         match self.as_str().map(str::as_bytes).or(self.as_bytes()) {
             Some(bytes) => Ok(bytes.to_vec()),
@@ -113,7 +113,9 @@ fn write_atom(value: &Value, out: &mut BoundedText) -> Result<(), ValueError> {
             write_string(&base64::engine::general_purpose::STANDARD.encode(&***bytes), out)?;
         }
         _ if let Some(number) = value.as_float().filter(|number| number.is_finite()) => {
-            write!(out, "{number:?}")?;
+            let Value::Ratio(ratio) = value else { return Ok(write!(out, "{number:?}")?) };
+            let exact = decimal::exact_digits(ratio, number);
+            out.write_str(&exact.unwrap_or_else(|| format!("{number:?}")))?;
         }
         _ => match value.as_name().or(value.as_symbol()).or(value.as_actor()) {
             Some(text) => write_string(text, out)?,
@@ -145,7 +147,7 @@ struct JsonReader<'a> {
 
 impl JsonReader<'_> {
     /// Reads the number that the parser has just accepted from its text. The parser would round
-    /// integers beyond 64 bits, and the last digit of some floats.
+    /// integers beyond 64 bits, long decimals, and the last digit of some floats.
     fn number<E: de::Error>(self) -> Result<Value, E> {
         let (mut is_in_string, mut is_escaped) = (false, false);
         let start = self.rest.get().bytes().position(|byte| {
@@ -159,11 +161,11 @@ impl JsonReader<'_> {
         let (text, rest) = rest.split_at(end.unwrap_or(rest.len()));
         self.rest.set(rest);
         let value = if text.contains(['.', 'e', 'E']) {
-            text.parse().ok().map(Value::Float)
+            decimal::read(text)
         } else {
             text.parse().map(Value::Int).ok().or_else(|| number::from_big(text.parse().ok()?).ok())
         };
-        let value = value.ok_or_else(|| E::custom("invalid number"))?;
+        let value = value.ok_or_else(|| E::custom("the number has too many digits"))?;
         self.spend(value.size_bytes()).map(|()| value)
     }
 

@@ -11,6 +11,7 @@ use regex_automata::Input;
 use regex_automata::hybrid::dfa::{Cache, DFA};
 use regex_automata::nfa::thompson;
 use regex_syntax::ast::{self, Ast, ClassSetBinaryOp, ClassSetItem, Flag, Visitor};
+use std::sync::OnceLock;
 use triomphe::Arc;
 
 const SOURCE_BYTES_MAX: usize = 4_096;
@@ -97,6 +98,8 @@ pub struct RegexPattern {
     regex: Regex,
     counter: DFA,
     folded_width: usize,
+    /// The expression that matches only whole texts.
+    anchored: OnceLock<Value>,
 }
 
 impl RegexPattern {
@@ -134,9 +137,26 @@ impl RegexPattern {
             .thompson(thompson::Config::new().nfa_size_limit(Some(COMPILED_BYTES_MAX)))
             .build(source)
             .map_err(|_| too_large())?;
-        let pattern = RegexPattern { regex, counter, folded_width };
+        let pattern = RegexPattern { regex, counter, folded_width, anchored: OnceLock::new() };
         budget.spend(pattern.size_bytes())?;
         Ok(Value::Regex(Arc::new(pattern)))
+    }
+
+    /// Compiles while a program runs.
+    pub(crate) fn compile_for_fuel(source: &str, meter: &mut Meter) -> Result<Value, Raised> {
+        let mut budget = RegexBudget::default();
+        let compiled = RegexPattern::compile(source, &mut budget)?;
+        meter.charge(RegexBudget::default().0 - budget.0).map(|()| compiled)
+    }
+
+    /// The same expression for whole texts. The first use pays for compiling it.
+    pub(crate) fn anchored(&self, meter: &mut Meter) -> Result<Value, Raised> {
+        if let Some(anchored) = self.anchored.get() {
+            return Ok(anchored.clone());
+        }
+        let anchored =
+            RegexPattern::compile_for_fuel(&format!(r"\A(?:{})\z", self.as_str()), meter)?;
+        Ok(self.anchored.get_or_init(|| anchored).clone())
     }
 
     /// The part of a [`RegexBudget`] that compiling has taken.

@@ -2,8 +2,8 @@
 
 use crate::world::{compile, source};
 use pyralog_batuta::{
-    ActorOutcome, ActorTarget, FaultKind, Machine, MachineLimits, Program, ProgramEffect,
-    RunResult, SqlFunctionType, Value, is_complete, required_files,
+    ActorOutcome, ActorTarget, FaultKind, LogRecord, Machine, MachineLimits, Program,
+    ProgramEffect, RunResult, SqlFunctionType, Value, is_complete, required_files,
 };
 
 pub const FIXTURE: &[u8] = include_bytes!("../../fixtures/v1.value");
@@ -189,13 +189,16 @@ fn effects_carry_their_checked_arguments() {
     let append =
         |key: Option<&str>, value: Option<&str>, headers: &[(&str, &str)], partition| Append {
             log: "log".to_owned(),
-            key: key.map(Vec::from),
-            value: value.map(Vec::from),
-            headers: headers
-                .iter()
-                .map(|(name, value)| ((*name).to_owned(), Vec::from(*value)))
-                .collect(),
             partition,
+            record: LogRecord {
+                key: key.map(Vec::from),
+                value: value.map(Vec::from),
+                headers: headers
+                    .iter()
+                    .map(|(name, value)| ((*name).to_owned(), Some(Vec::from(*value))))
+                    .collect(),
+                timestamp: None,
+            },
         };
     let query = |sql: &str, parameters: &[Value]| Query {
         sql: sql.to_owned(),

@@ -5,4 +5,5 @@ mod conformance;
 mod fuzzing;
 mod host;
 mod random_programs;
+mod warnings;
 mod world;

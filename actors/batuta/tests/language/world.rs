@@ -78,7 +78,9 @@ pub fn run(
             return (Err(texts.join("\n")), Vec::new());
         }
     };
-    let mut scheduler = LocalScheduler::new(program, limits, world);
+    let has_tests = !program.declarations().tests.is_empty();
+    let scheduler = LocalScheduler::new(program, limits, world);
+    let mut scheduler = if has_tests { scheduler.with_logs() } else { scheduler };
     let result = scheduler.run_top_level().and_then(|value| {
         for test in scheduler.program().declarations().tests.clone() {
             scheduler.call(test.function, Vec::new())?;

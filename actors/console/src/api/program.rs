@@ -18,6 +18,20 @@ pub struct DeployProgramRequest {
 pub struct DeployProgramResponse {
     /// False if the sources are those of the present version.
     pub new_version: bool,
+    /// Forms that probably do not do what their author wants.
+    #[serde(default)]
+    pub warnings: Vec<SourceDiagnostic>,
+    /// The program.
+    #[serde(flatten)]
+    pub program: ProgramStatus,
+}
+
+/// The response to a rollback.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RollbackProgramResponse {
+    /// One for each durable actor whose instances may keep running a later version.
+    #[serde(default)]
+    pub warnings: Vec<String>,
     /// The program.
     #[serde(flatten)]
     pub program: ProgramStatus,

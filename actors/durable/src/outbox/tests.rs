@@ -31,7 +31,7 @@ struct World {
 
 fn output(value: u64) -> StoredOutput {
     let value = Some(Blob(value.to_le_bytes().to_vec().into()));
-    StoredOutput { key: None, value, headers: Vec::new() }
+    StoredOutput { key: None, value, headers: Vec::new(), timestamp: None }
 }
 
 impl World {

@@ -20,7 +20,8 @@ fn records() -> Vec<ShardRecord> {
     replies.insert(lane);
     let target = PartitionId::new(7, 2);
     let headers = vec![("by".to_owned(), Some(blob("ada"))), ("none".to_owned(), None)];
-    let outputs = vec![StoredOutput { key: None, value: Some(blob("30")), headers }];
+    let outputs =
+        vec![StoredOutput { key: None, value: Some(blob("30")), headers, timestamp: None }];
     vec![
         ShardRecord::Snapshot { revision: 33, state: Some(blob("state")), replies },
         ShardRecord::Delta { revision: 34, events: vec![blob("a"), blob("")], reply: Some(key) },

@@ -11,7 +11,7 @@ use crate::outbox::{DeliveryResult, Outbox, PendingProgress};
 use crate::output::{RoutedOutput, batch_bytes_max};
 use crate::record::{
     OUTBOX_KEY_PREFIX, OutboxProgress, OutputsRecord, PROGRESS_KEY, START_KEY, ShardRecord,
-    malformed,
+    TIMESTAMPS_HEADER, malformed,
 };
 use crate::{ActorIdentity, OUTPUTS_BYTES_MAX, STATE_BYTES_MAX};
 use futures::FutureExt;
@@ -185,7 +185,10 @@ impl<'a> ShardCommitter<'a> {
         if !all_outputs.is_empty() {
             let outputs = self.outbox.number(all_outputs, now);
             let key = format!("{OUTBOX_KEY_PREFIX}{}", outputs.slot);
-            push(&mut batch, now, &key, &ShardRecord::Outputs(outputs.clone()));
+            let (value, timestamps) =
+                (ShardRecord::Outputs(outputs.clone()).encode(), outputs.encode_timestamps());
+            let header = timestamps.as_deref().map(|bytes| (TIMESTAMPS_HEADER, Some(bytes)));
+            batch.push(now, Some(key.as_bytes()), Some(&value), header.as_slice());
             group.outputs = Some(outputs);
         }
         let is_late = mutation.is(DurableMutation::OutputsBeforeCommit);

@@ -80,10 +80,16 @@ async fn search(
         let invalid = |error| format!("the log has an invalid batch: {error}");
         BatchHeader::parse(batch).map_err(|it| ApiError::new(ErrorCode::RecordCorrupt, invalid(it)))
     };
-    let since = since.saturating_sub(SEARCH_MARGIN_MS).max(0);
-    let Some(start) = shen.batch_at_time(target, since).await? else { return Ok(0) };
+    // A search by time does not find records without a timestamp.
+    let start = match since.saturating_sub(SEARCH_MARGIN_MS) {
+        ..0 => 0,
+        since => match shen.batch_at_time(target, since).await? {
+            Some(batch) => parse(&batch)?.base_offset as u64,
+            None => return Ok(0),
+        },
+    };
     let offsets = shen.offsets(&[target]).await.remove(0)?;
-    let mut from = Offset(parse(&start)?.base_offset as u64).max(offsets.log_start);
+    let mut from = Offset(start).max(offsets.log_start);
     let mut found = 0;
     while from < offsets.high {
         let batches = shen.read(target, from, READ_BYTES).await?.batches;

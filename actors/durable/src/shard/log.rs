@@ -1,7 +1,7 @@
 //! The partition of a shard, under one leadership of this node.
 
 use crate::actors::DurableNode;
-use crate::record::{OUTBOX_KEY_PREFIX, OutputsRecord, ShardRecord, malformed};
+use crate::record::{OUTBOX_KEY_PREFIX, OutputsRecord, ShardRecord, TIMESTAMPS_HEADER, malformed};
 use bytes::Bytes;
 use pyralog_model::{
     ApiError, BATCH_RECORDS_BYTES_MAX, BatchHeader, ErrorCode, Offset, PartitionId, decode_records,
@@ -115,7 +115,14 @@ impl ShardLog {
                         continue;
                     }
                     match ShardRecord::decode(&record.value.unwrap_or_default())? {
-                        ShardRecord::Outputs(outputs) => each(base, outputs),
+                        ShardRecord::Outputs(mut outputs) => {
+                            let header =
+                                record.headers.iter().find(|it| it.key == TIMESTAMPS_HEADER);
+                            if let Some(timestamps) = header.and_then(|it| it.value.as_deref()) {
+                                outputs.decode_timestamps(timestamps)?;
+                            }
+                            each(base, outputs);
+                        }
                         _ => return Err(malformed("a record of the outbox has another type")),
                     }
                 }

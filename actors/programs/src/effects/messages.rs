@@ -3,7 +3,7 @@
 use super::{EffectFailure, EffectResult, not_supported, ok};
 use crate::address::{self, BATUTA_KIND, ParsedAddress};
 use crate::durable::DelayedSend;
-use crate::execution::{CodePlace, DeferredCaller, EffectHost, FaultCause};
+use crate::execution::{CodePlace, DeferredCaller, EffectHost, FaultCause, is_caused_by_message};
 use crate::limits::{CALL_TIME_MAX, MAILBOX_MESSAGES_MAX, SEND_TIMEOUT};
 use crate::lock;
 use crate::process::{Caller, Mail, NameTenure, ProcessHandle, SendFailure};
@@ -251,6 +251,7 @@ impl EffectHost {
         };
         self.last_failure = reply.as_ref().err().map(|error| match error.code {
             ErrorCode::Unavailable => FaultCause::Cluster,
+            _ if is_caused_by_message(error) => FaultCause::Callee,
             _ => FaultCause::Actor,
         });
         Ok(reply.map_or_else(|error| Value::error(reason_of(&error)), Value::ok))

@@ -6,9 +6,9 @@ use crate::execution::{CodePlace, EffectHost};
 use crate::limits::{APPENDED_BYTES_MAX, RESULT_BYTES_MAX, RESULT_ROWS_MAX};
 use crate::services::{NodeServices, run_on};
 use bytes::Bytes;
-use pyralog_batuta::Value;
+use pyralog_batuta::{LogRecord, StoredRecord, Value};
 use pyralog_directory::Directory;
-use pyralog_durable::ActorOutput;
+use pyralog_durable::{ActorOutput, TimedOutput};
 use pyralog_model::{
     ApiError, BATCH_RECORDS_BYTES_MAX, BatchBuilder, BatchHeader, CounterMode, ErrorCode,
     LeaderEpoch, Offset, PartitionId, Record, RecordIter, decode_records, partition_of,
@@ -31,6 +31,7 @@ pub struct RecordReader {
     batch: Option<(u64, u64, RecordIter)>,
     position: u64,
     end: u64,
+    epoch: LeaderEpoch,
 }
 
 impl RecordReader {
@@ -56,25 +57,60 @@ impl RecordReader {
             }
             end = read.watermarks.high.0;
         }
-        Ok(RecordReader { batches: read.batches.into_iter(), batch: None, position, end })
+        let (batches, epoch) = (read.batches.into_iter(), read.watermarks.epoch);
+        Ok(RecordReader { batches, batch: None, position, end, epoch })
     }
 
-    /// Like `open`, for a reader that has processed all records before `from`. If the partition has
-    /// lost records and ends before `from`, it reads from the start of the current leader epoch. The
-    /// loss has begun a new epoch, so the reader has seen none of these records.
-    pub async fn resume(shen: &Shen, partition: PartitionId, from: u64) -> Result<Self, ApiError> {
-        let error = match RecordReader::open(shen, partition, from).await {
-            Err(error) if error.code == ErrorCode::OffsetOutOfRange => error,
-            opened => return opened,
+    /// Like `open`, for a reader that has processed all records before `from`. `epoch` is the epoch of
+    /// the partition at its last read, if it is known. If the partition has lost records since, the
+    /// reader begins earlier: a loss begins a new epoch, and it has seen no record of that.
+    pub async fn resume(
+        shen: &Shen,
+        partition: PartitionId,
+        from: u64,
+        epoch: Option<LeaderEpoch>,
+    ) -> Result<Self, ApiError> {
+        let error = match (RecordReader::open(shen, partition, from).await, epoch) {
+            (Ok(reader), Some(epoch)) if epoch < reader.epoch => {
+                return Ok(RecordReader::after_loss(shen, partition, from, epoch)
+                    .await?
+                    .unwrap_or(reader));
+            }
+            (Err(error), _) if error.code == ErrorCode::OffsetOutOfRange => error,
+            (opened, _) => return opened,
         };
         let offsets = shen.offsets(&[partition]).await.remove(0)?;
         let previous = offsets.epoch.0.checked_sub(1).filter(|_| offsets.high.0 < from);
-        let Some(previous) = previous else { return Err(error) };
-        let Some((_, start)) = shen.epoch_end(partition, LeaderEpoch(previous)).await? else {
+        let Some(previous) = previous.map(LeaderEpoch) else { return Err(error) };
+        let last_seen = epoch.map_or(previous, |epoch| epoch.min(previous));
+        let Some((_, start)) = shen.epoch_end(partition, last_seen).await? else {
             return Err(error);
         };
-        tracing::warn!(%partition, from, %start, "the partition has lost records that a trigger has processed; it continues with the new ones");
         RecordReader::open(shen, partition, start.0).await
+    }
+
+    /// A reader at the first record after `epoch`, if that lies before `from`.
+    async fn after_loss(
+        shen: &Shen,
+        partition: PartitionId,
+        from: u64,
+        epoch: LeaderEpoch,
+    ) -> Result<Option<Self>, ApiError> {
+        let end = shen.epoch_end(partition, epoch).await?.filter(|(_, end)| end.0 < from);
+        let Some((_, end)) = end else { return Ok(None) };
+        // A new leader may report too early an end. Only a later record proves the loss.
+        let reader = RecordReader::open(shen, partition, end.0).await?;
+        let first = reader.batches.as_slice().first().and_then(|it| BatchHeader::parse(it).ok());
+        match first {
+            Some(first) if first.base_offset.unsigned_abs() >= from => Ok(None),
+            Some(first) if i64::from(first.leader_epoch) > i64::from(epoch.0) => Ok(Some(reader)),
+            _ => Err(ApiError::unavailable("the partition")),
+        }
+    }
+
+    /// The epoch of the partition at the time of the read.
+    pub fn epoch(&self) -> LeaderEpoch {
+        self.epoch
     }
 
     /// The offset at which the next read continues.
@@ -127,47 +163,45 @@ pub async fn wait_for_record(shen: &Shen, partition: PartitionId, offset: u64) {
     }
 }
 
-/// Makes the maps that programs see as records.
-pub struct RecordMaps([Value; 6]);
-
-impl RecordMaps {
-    pub fn new() -> RecordMaps {
-        RecordMaps(
-            ["headers", "key", "offset", "partition", "timestamp", "value"].map(Value::keyword),
-        )
-    }
-
-    pub fn of(&self, partition: u32, offset: u64, record: &Record) -> Value {
-        let text =
-            |bytes: &Option<Bytes>| bytes.as_deref().map_or(Value::Nil, Value::text_or_bytes);
-        let headers = record.headers.iter().map(|it| (Value::string(&it.key), text(&it.value)));
-        let values = [
-            Value::map(headers),
-            text(&record.key),
-            Value::integer(offset.into()),
-            Value::Int(partition.into()),
-            Value::Int(record.timestamp),
-            text(&record.value),
-        ];
-        Value::map(self.0.iter().cloned().zip(values))
-    }
+/// The map that programs see as a record.
+pub fn record_map(partition: u32, offset: u64, record: &Record) -> Value {
+    let headers = record.headers.iter().map(|it| (it.key.as_str(), it.value.as_deref())).collect();
+    let (key, value) = (record.key.as_deref(), record.value.as_deref());
+    StoredRecord { partition, offset, timestamp: record.timestamp, key, value, headers }.to_map()
 }
 
-pub fn output(
-    log: String,
-    key: Option<Vec<u8>>,
-    value: Option<Vec<u8>>,
-    headers: Vec<(String, Vec<u8>)>,
-    partition: Option<u32>,
-) -> ActorOutput {
-    let headers = headers.into_iter().map(|(name, value)| (name, Some(value.into()))).collect();
-    ActorOutput {
-        log,
-        partition,
-        key: key.map(Bytes::from),
-        value: value.map(Bytes::from),
-        headers,
-    }
+pub fn output(log: String, partition: Option<u32>, record: LogRecord) -> TimedOutput {
+    let LogRecord { key, value, headers, timestamp } = record;
+    let headers = headers.into_iter().map(|(name, value)| (name, value.map(Bytes::from))).collect();
+    let (key, value) = (key.map(Bytes::from), value.map(Bytes::from));
+    TimedOutput { output: ActorOutput { log, partition, key, value, headers }, timestamp }
+}
+
+/// Checks that the log would accept the record now.
+pub fn check_output(services: &NodeServices, timed: &TimedOutput) -> Result<(), ApiError> {
+    services.durable.check_output(&timed.output)?;
+    let Some(timestamp) = timed.timestamp else { return Ok(()) };
+    let limits = find_log(&services.shen, &timed.output.log)?.settings.timestamp_limits();
+    limits.check(timestamp, services.clock.wall().0)
+}
+
+/// Appends a checked record, and returns when it is durable. Without a key, `sender` decides the
+/// partition.
+pub async fn append_now(
+    services: Arc<NodeServices>,
+    TimedOutput { output, timestamp }: TimedOutput,
+    sender: String,
+) -> Result<(), ApiError> {
+    let (log, key) = (find_log(&services.shen, &output.log)?, output.key.as_deref());
+    let by_key = || partition_of(key.unwrap_or(sender.as_bytes()), log.partitions);
+    let partition = PartitionId::new(log.number.0, output.partition.unwrap_or_else(by_key));
+    let headers = output.headers.iter().map(|(name, value)| (name.as_str(), value.as_deref()));
+    let mut batch = BatchBuilder::new();
+    let timestamp = timestamp.unwrap_or_else(|| services.clock.wall().0);
+    batch.push(timestamp, key, output.value.as_deref(), &headers.collect::<Vec<_>>());
+    let batches = split_produced_batches(batch.finish().expect("it has a record"));
+    let batches = batches.expect("the builder makes valid batches");
+    services.shen.append(partition, batches).await?.await.map(drop)
 }
 
 fn find_log(shen: &Shen, name: &str) -> Result<Arc<LogMetadata>, ApiError> {
@@ -195,8 +229,8 @@ impl EffectHost {
     }
 
     /// The record is appended exactly once after the commit.
-    pub(super) fn append_at_commit(&mut self, output: ActorOutput) -> EffectResult {
-        self.program.services.durable.check_output(&output)?;
+    pub(super) fn append_at_commit(&mut self, output: TimedOutput) -> EffectResult {
+        check_output(&self.program.services, &output)?;
         if let CodePlace::Durable(commit) = &mut self.place {
             commit.append(output)?;
         }
@@ -204,28 +238,17 @@ impl EffectHost {
     }
 
     /// Returns when the record is durable. Without a key, a process always uses the same partition.
-    pub(super) async fn append(&mut self, output: ActorOutput) -> EffectResult {
-        self.program.services.durable.check_output(&output)?;
-        self.appended_bytes += output.bytes();
+    pub(super) async fn append(&mut self, output: TimedOutput) -> EffectResult {
+        check_output(&self.program.services, &output)?;
+        self.appended_bytes += output.output.bytes();
         if self.appended_bytes > APPENDED_BYTES_MAX {
             let limit = APPENDED_BYTES_MAX >> 20;
             return Err(format!("one message may append at most {limit} MiB").into());
         }
-        let log = find_log(&self.program.services.shen, &output.log)?;
-        let key = output.key.as_deref();
-        let sender = self.own_process("append")?.address().as_bytes();
-        let by_key = || partition_of(key.unwrap_or(sender), log.partitions);
-        let partition = PartitionId::new(log.number.0, output.partition.unwrap_or_else(by_key));
-        let headers = output.headers.iter().map(|(name, value)| (name.as_str(), value.as_deref()));
-        let mut batch = BatchBuilder::new();
-        let now = self.program.services.clock.wall().0;
-        batch.push(now, key, output.value.as_deref(), &headers.collect::<Vec<_>>());
-        let batches = split_produced_batches(batch.finish().expect("it has a record"));
-        let batches = batches.expect("the builder makes valid batches");
-        let append = |services: Arc<NodeServices>| async move {
-            services.shen.append(partition, batches).await?.await
-        };
-        self.operation("append", append).await.map(|_| ok())
+        let sender = self.own_process("append")?.address().to_owned();
+        self.operation("append", |services| append_now(services, output, sender))
+            .await
+            .map(|()| ok())
     }
 
     /// The newest record with a key, or nil if there is none or it is a tombstone.
@@ -243,7 +266,7 @@ impl EffectHost {
         let found = self.operation("get-record", lookup).await?;
         let newest = found.first().filter(|found| found.record.value.is_some());
         Ok(newest.map_or(Value::Nil, |found| {
-            RecordMaps::new().of(found.partition.partition.0, found.offset.0, &found.record)
+            record_map(found.partition.partition.0, found.offset.0, &found.record)
         }))
     }
 
@@ -262,7 +285,7 @@ impl EffectHost {
             );
         }
         let id = PartitionId::new(find_log(&self.program.services.shen, &log)?.number.0, partition);
-        let (maps, mut records, mut bytes) = (RecordMaps::new(), Vec::new(), 0);
+        let (mut records, mut bytes) = (Vec::new(), 0);
         loop {
             let open = move |services: Arc<NodeServices>| async move {
                 RecordReader::open(&services.shen, id, offset).await
@@ -270,7 +293,7 @@ impl EffectHost {
             let mut reader = self.operation("read", open).await?;
             while records.len() < limit && bytes < RESULT_BYTES_MAX {
                 let Some((offset, record)) = reader.next()? else { break };
-                let map = maps.of(partition, offset, &record);
+                let map = record_map(partition, offset, &record);
                 bytes += map.size_bytes();
                 records.push(map);
             }

@@ -6,7 +6,7 @@
 //! the program is rolled back.
 
 use super::{Mail, ProcessGuard, ProcessHandle};
-use crate::execution::{Execution, Halt};
+use crate::execution::{Execution, Halt, UNMATCHED_PREFIX};
 use crate::limits::MemoryCharge;
 use crate::running::ProgramCode;
 use crate::services::TaskGuard;
@@ -423,7 +423,8 @@ impl Execution {
 
 /// The error for a call that matches no clause.
 pub fn unmatched(actor: &str, message: &Value) -> ApiError {
-    let message = format!("no clause of `{actor}` matches {}", message.brief(MESSAGE_BYTES_SHOWN));
+    let message =
+        format!("{UNMATCHED_PREFIX}`{actor}` matches {}", message.brief(MESSAGE_BYTES_SHOWN));
     ApiError::new(ErrorCode::MessageInvalid, message)
 }
 

@@ -1,40 +1,28 @@
 //! One decision of a trigger: it reads up to 1 MiB, and processes record after record.
-//!
-//! ```text
-//!   stored state, version 1:
-//!   ├─────────┼──────────────────┼───────────────────┼──────────────────────────────────────┤
-//!   │ 1 (1 B) │ log number (8 B) │ next offset (8 B) │ :state in Batuta's encoding, or empty │
-//! ```
-//!
-//! Numbers are big-endian. A log that is created again has another number, and the trigger begins
-//! anew.
 
+use super::dead_letters;
+use super::stored::{StoredTrigger, USER_STATE_BYTES_MAX};
 use crate::durable::{decide_in, unreadable, unstorable};
-use crate::effects::records::{RecordMaps, RecordReader};
+use crate::effects::records::{RecordReader, append_now, record_map};
 use crate::execution::{Execution, Halt};
-use crate::output::shortened;
+use crate::lock;
 use crate::programs::SharedPrograms;
 use crate::running::{ProgramCode, RunningProgram};
 use crate::services::run_on;
-use bytes::Bytes;
 use futures::future::BoxFuture;
 use pyralog_batuta::{TriggerDeclaration, Value};
-use pyralog_durable::{
-    ActorOutput, DurableDecision, DurableKind, DurableTurn, OUTPUTS_BYTES_MAX, STATE_BYTES_MAX,
-    StateChange,
-};
+use pyralog_directory::FeatureLevel;
+use pyralog_durable::{DurableDecision, DurableKind, DurableTurn, OUTPUTS_BYTES_MAX, StateChange};
 use pyralog_messaging::{BodyFormat, Envelope};
-use pyralog_model::{ApiError, ErrorCode, LogName, PartitionId, Record};
-use pyralog_partition::CreateLog;
+use pyralog_model::{ApiError, Durability, ErrorCode, PartitionId, Record};
+use pyralog_partition::LogMetadata;
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::Instant;
 
-const FORMAT_VERSION: u8 = 1;
 /// A decision takes no further record after this time.
 const DECISION_TIME: Duration = Duration::from_millis(250);
-const HEADER_BYTES_MAX: usize = 1_000;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub struct AdvanceRequest {
@@ -54,30 +42,6 @@ pub struct TriggerProgress {
 pub struct TriggerFault {
     pub text: String,
     pub may_pass: bool,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct StoredTrigger<'a> {
-    log: u64,
-    next: u64,
-    state: &'a [u8],
-}
-
-impl StoredTrigger<'_> {
-    fn encode(&self) -> Vec<u8> {
-        [&[FORMAT_VERSION][..], &self.log.to_be_bytes(), &self.next.to_be_bytes(), self.state]
-            .concat()
-    }
-
-    fn decode(bytes: &[u8]) -> Option<StoredTrigger<'_>> {
-        let (log, rest) = bytes.strip_prefix(&[FORMAT_VERSION])?.split_first_chunk()?;
-        let (next, state) = rest.split_first_chunk()?;
-        Some(StoredTrigger {
-            log: u64::from_be_bytes(*log),
-            next: u64::from_be_bytes(*next),
-            state,
-        })
-    }
 }
 
 /// The triggers of all programs.
@@ -100,24 +64,37 @@ async fn advance(
     let (name, input, partition) = parse_key(turn.actor.key()).ok_or_else(gone)?;
     let triggers = &code.program.declarations().triggers;
     let trigger = triggers.iter().find(|it| it.name == name && it.log == input).ok_or_else(gone)?;
-    let log = program.services.shen.log(&trigger.log).ok_or_else(gone)?.number.0;
+    let metadata = program.services.shen.log(&trigger.log).ok_or_else(gone)?;
+    let log = metadata.number.0;
     let stored = turn.state.as_deref().map(|bytes| {
         let message = "the position of the trigger has a newer format; upgrade this node";
         StoredTrigger::decode(bytes).ok_or_else(|| ApiError::new(ErrorCode::NotSupported, message))
     });
     let stored = stored.transpose()?.filter(|stored| stored.log == log);
     let position = stored.as_ref().map_or(0, |it| it.next);
-    let open = |from| {
+    let open = |from, epoch| {
         let (shen, id) = (program.services.shen.clone(), PartitionId::new(log, partition));
-        run_on(&program.services.main, async move { RecordReader::resume(&shen, id, from).await })
+        run_on(
+            &program.services.main,
+            async move { RecordReader::resume(&shen, id, from, epoch).await },
+        )
     };
-    let reader = open(position).await?;
+    let reader = open(position, stored.as_ref().and_then(|it| it.epoch)).await?;
     // The reader begins earlier if the partition has lost records.
     let from = position.min(reader.position());
-    let end = reader.end();
+    let (first, end) = (reader.position(), reader.end());
+    let has_epochs = program.services.shen.directory().level() > FeatureLevel::FIRST;
+    let epoch = has_epochs.then_some(reader.epoch());
     let execution = Execution::durable(&program, Arc::clone(&code), name.to_owned());
-    let mut run =
-        TriggerRun { trigger, partition, execution, state: None, next: from, checks_states: false };
+    let mut run = TriggerRun {
+        trigger,
+        partition,
+        execution,
+        state: None,
+        next: from,
+        checks_states: false,
+        has_processed: false,
+    };
     let start = run.execution.commit().mark();
     let processed = async {
         run.state = match (&trigger.state, stored.as_ref().map(|it| it.state)) {
@@ -132,19 +109,27 @@ async fn advance(
         if state.is_err() {
             // The second pass finds the record whose state cannot be stored.
             run.execution.commit().truncate(start);
-            (run.state, run.next, run.checks_states) = (initial, from, true);
-            let reader = open(from).await.map_err(|error| Halt::fault(error.message))?;
+            (run.state, run.next) = (initial, from);
+            (run.checks_states, run.has_processed) = (true, false);
+            let reader = open(from, None).await.map_err(|error| Halt::fault(error.message))?;
             fault = run.process(reader, &request).await?;
             state = run.state.as_ref().map(|state| encode_state(state, &code)).transpose();
         }
-        // A version without `:state` keeps the state of the versions before it.
+        // A version without `:state` keeps the state of the versions before it. Before the first
+        // record, a new version can still change the initial state.
         let kept = || stored.as_ref().map(|it| it.state.to_vec()).unwrap_or_default();
-        Ok::<_, Halt>((state?.unwrap_or_else(kept), fault))
+        Ok::<_, Halt>((state?.filter(|_| run.has_processed).unwrap_or_else(kept), fault))
     };
     let (change, next, fault) = match processed.await {
-        Ok((_, fault)) if run.next == position => (StateChange::Unchanged, position, fault),
+        // The first decision stores a position in any case, so that later ones notice removed records.
+        Ok((_, fault)) if stored.is_some() && run.next == position && first == position => {
+            (StateChange::Unchanged, position, fault)
+        }
         Ok((state, fault)) => {
-            let stored = StoredTrigger { log, next: run.next, state: &state }.encode();
+            if stored.is_some() {
+                report_gap(&program, name, &metadata, partition, (position, first));
+            }
+            let stored = StoredTrigger { log, next: run.next, epoch, state: &state }.encode();
             (StateChange::Replace(stored.into()), run.next, fault)
         }
         Err(halt) => {
@@ -154,6 +139,13 @@ async fn advance(
     };
     if program.is_stopping() {
         return Err(ApiError::unavailable("the program"));
+    }
+    if run.execution.commit().appends_to(input)
+        && lock(&program.feeding_triggers).insert(name.to_owned())
+    {
+        let text =
+            format!("it appends to its own input '{input}', and runs again for each such record");
+        program.output.event(name, &text);
     }
     let fault = match fault {
         Some(halt) if halt.is_transient() && next == from => {
@@ -183,6 +175,8 @@ struct TriggerRun<'a> {
     next: u64,
     /// True if the state is encoded after each record, which is slow.
     checks_states: bool,
+    /// True if `state` includes a record of this decision.
+    has_processed: bool,
 }
 
 impl TriggerRun<'_> {
@@ -192,14 +186,7 @@ impl TriggerRun<'_> {
         mut reader: RecordReader,
         request: &AdvanceRequest,
     ) -> Result<Option<Halt>, Halt> {
-        let (maps, deadline, first) =
-            (RecordMaps::new(), Instant::now() + DECISION_TIME, self.next);
-        if first > 0 && reader.position() > first && reader.position() < reader.end() {
-            let (from, to) = (first, reader.position());
-            let text = format!("offsets {from} to {to} were deleted before the trigger read them");
-            self.execution.host.program.output.event(&self.trigger.name, &text);
-        }
-        let mut is_first = true;
+        let (deadline, mut is_first) = (Instant::now() + DECISION_TIME, true);
         loop {
             let (offset, record) = match reader.next() {
                 Ok(Some(next)) => next,
@@ -213,14 +200,16 @@ impl TriggerRun<'_> {
                 return Ok(None);
             }
             let arguments =
-                self.state.iter().cloned().chain([maps.of(self.partition, offset, &record)]);
+                self.state.iter().cloned().chain([record_map(self.partition, offset, &record)]);
             let result = self.execution.call(self.trigger.function.clone(), arguments.collect());
             let result = result.await.and_then(|state| match self.checks_states {
-                true => encode_state(&state, &self.execution.host.code).map(|_| state),
+                true => self.check_state(&state).map(|()| state),
                 false => Ok(state),
             });
             match result {
-                Ok(state) => self.state = self.state.as_ref().map(|_| state),
+                Ok(state) => {
+                    (self.state, self.has_processed) = (self.state.as_ref().map(|_| state), true)
+                }
                 Err(halt) => {
                     self.execution.commit().truncate(mark);
                     // The outputs of the earlier records may have left no room for those of this one.
@@ -228,12 +217,20 @@ impl TriggerRun<'_> {
                         return Ok(None);
                     }
                     let is_faulty = !halt.may_pass() || request.last_attempt_at == Some(offset);
-                    let is_fault = matches!(halt, Halt::Fault { .. }) && !halt.is_transient();
-                    if !(self.trigger.skip_faults && is_faulty && is_fault) {
+                    if !(self.trigger.skip_faults && is_faulty && halt.is_caused_by_input()) {
                         return Ok(Some(halt));
                     }
-                    if let Err(refusal) = self.skip(offset, record, &halt).await {
-                        return Ok(is_first.then(|| Halt::fault(format!("{halt}\n  {refusal}"))));
+                    match self.skip(offset, record, &halt, is_first).await {
+                        Ok(false) => {}
+                        // The commit follows at once, so that the copy is rarely repeated.
+                        Ok(true) => {
+                            self.next = offset + 1;
+                            return Ok(None);
+                        }
+                        Err(error) => {
+                            let text = format!("{halt}\n  the record cannot be skipped: {error}");
+                            return Ok(is_first.then(|| Halt::fault(text)));
+                        }
                     }
                 }
             }
@@ -243,68 +240,91 @@ impl TriggerRun<'_> {
         Ok(None)
     }
 
-    /// Copies a faulty record to `LOG.dead`, with its fault and its place as headers.
-    async fn skip(&mut self, offset: u64, record: Record, halt: &Halt) -> Result<(), String> {
+    /// Copies a faulty record to `LOG.dead`. Returns true if it is there already before the commit.
+    async fn skip(
+        &mut self,
+        offset: u64,
+        record: Record,
+        halt: &Halt,
+        is_first: bool,
+    ) -> Result<bool, ApiError> {
         let (program, trigger) = (Arc::clone(&self.execution.host.program), self.trigger);
-        let log = format!("{}.dead", trigger.log);
-        let refusal =
-            |cause: &dyn std::fmt::Display| format!("the record cannot be skipped: {cause}");
-        if program.services.shen.log(&log).is_none() {
-            let create = CreateLog {
-                name: LogName::for_user(&log).map_err(|error| refusal(&error))?,
-                partitions: Some(1),
-                replication_factor: None,
-                settings: Vec::new(),
-                schema: None,
-                validate_only: false,
-            };
-            let shen = program.services.shen.clone();
-            // Another partition may create it meanwhile. If nobody has, the check below fails.
-            let _ =
-                run_on(&program.services.main, async move { shen.create_log(create).await }).await;
-        }
         let source = format!("{}/{}:{}:{offset}", program.name, trigger.name, self.partition);
-        let fault = shortened(&halt.to_string(), HEADER_BYTES_MAX);
-        let added = [("pyralog.source", source), ("pyralog.fault", fault)];
-        let added = added.map(|(name, value)| (name.to_owned(), Some(Bytes::from(value))));
-        let headers =
-            record.headers.into_iter().map(|it| (it.key, it.value)).chain(added).collect();
-        let output =
-            ActorOutput { log, partition: None, key: record.key, value: record.value, headers };
-        program.services.durable.check_output(&output).map_err(|error| refusal(&error))?;
-        self.execution
-            .commit()
-            .append(output)
-            .map_err(|_| refusal(&"it is larger than a commit"))?;
+        let letter =
+            dead_letters::prepare(&program.services, &trigger.log, record, &source, halt).await?;
+        let fits_commit = self.execution.commit().append(letter.clone()).is_ok();
+        if !fits_commit {
+            if !is_first {
+                return Err(ApiError::new(ErrorCode::Overloaded, "the commit is full"));
+            }
+            let append = append_now(Arc::clone(&program.services), letter, source);
+            run_on(&program.services.main, append).await?;
+        }
         let text = format!("skipped offset {offset} of partition {}: {halt}", self.partition);
         program.output.fault(&trigger.name, &text);
-        Ok(())
+        Ok(!fits_commit)
+    }
+
+    /// Fails if the state after a record cannot be stored.
+    fn check_state(&self, state: &Value) -> Result<(), Halt> {
+        let program = &self.execution.host.code.program;
+        let bytes = state.encode(program).map_err(unstorable)?.len();
+        let before =
+            || self.state.as_ref().and_then(|it| it.encode(program).ok()).map_or(0, |it| it.len());
+        match bytes > USER_STATE_BYTES_MAX {
+            // No state would have room for this record.
+            true if bytes.saturating_sub(before()) > USER_STATE_BYTES_MAX => {
+                Err(unstorable(too_large(bytes)))
+            }
+            true => Err(full(bytes)),
+            false => Ok(()),
+        }
     }
 }
 
 fn encode_state(state: &Value, code: &ProgramCode) -> Result<Vec<u8>, Halt> {
     let encoded = state.encode(&code.program).map_err(unstorable)?;
-    let bytes_max = STATE_BYTES_MAX - StoredTrigger { log: 0, next: 0, state: &[] }.encode().len();
-    if encoded.len() <= bytes_max {
-        return Ok(encoded);
-    }
-    Err(unstorable(format!(
-        "it has {} bytes, and the limit is {bytes_max}; use more partitions, or keep it in a log",
-        encoded.len()
-    )))
+    if encoded.len() <= USER_STATE_BYTES_MAX { Ok(encoded) } else { Err(full(encoded.len())) }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+fn full(bytes: usize) -> Halt {
+    Halt::fault(format!("the state cannot be stored: {}", too_large(bytes)))
+}
 
-    #[test]
-    fn the_fixture_of_version_1_is_read_and_written() {
-        let bytes = include_bytes!("../../fixtures/trigger-v1.bin");
-        let stored = StoredTrigger { log: 5, next: 258, state: &[] };
-        assert_eq!(stored.encode(), bytes);
-        assert_eq!(StoredTrigger::decode(bytes), Some(stored));
-        assert_eq!(StoredTrigger::decode(&bytes[..16]), None);
-        assert_eq!(StoredTrigger::decode(&[2; 17]), None);
+fn too_large(bytes: usize) -> String {
+    format!(
+        "it has {bytes} bytes, and the limit is {USER_STATE_BYTES_MAX}; use more partitions, or keep it in a log"
+    )
+}
+
+/// Reports the records between a trigger's position and the place where its reader began.
+fn report_gap(
+    program: &RunningProgram,
+    trigger: &str,
+    log: &LogMetadata,
+    partition: u32,
+    (position, start): (u64, u64),
+) {
+    if start < position {
+        let text = format!(
+            "partition {partition} has lost offsets {start} to {} after the trigger processed them; it continues \
+             with the new records at these offsets",
+            position - 1
+        );
+        program.output.fault(trigger, &text);
+    } else if start > position {
+        let offsets = format!("offsets {position} to {} of partition {partition}", start - 1);
+        match log.settings.durability {
+            // Its offsets also jump at each start.
+            Durability::Memory => {
+                program.output.event(
+                    trigger,
+                    &format!("{offsets} are not in memory; the trigger has not read them"),
+                );
+            }
+            _ => program
+                .output
+                .fault(trigger, &format!("{offsets} were deleted before the trigger read them")),
+        }
     }
 }

@@ -110,6 +110,7 @@ fn run_file(file: &Path, input: &Path, limits: MachineLimits) -> Result<(), Fail
     let sources = sources::load(file)?;
     let program = Program::compile(&sources, limits)
         .map_err(|diagnostics| report::not_compiled(&diagnostics, &sources))?;
+    report::print_warnings(&program, &sources);
     let mut scheduler =
         LocalScheduler::new(program, limits, TerminalWorld::with_input(sources, input)?);
     let outcome = scheduler.run_top_level().and_then(|_| scheduler.settle(true));
@@ -118,15 +119,23 @@ fn run_file(file: &Path, input: &Path, limits: MachineLimits) -> Result<(), Fail
 
 fn check(file: &Path, limits: MachineLimits, format: OutputFormat) -> Result<(), Failure> {
     let sources = sources::load(file)?;
-    let diagnostics = Program::compile(&sources, limits).err().unwrap_or_default();
-    match (format, diagnostics.is_empty()) {
-        (OutputFormat::Table, true) => {
-            output::print_line(format!("{} has no errors", file.display()))
+    match (format, Program::compile(&sources, limits)) {
+        (OutputFormat::Table, Ok(program)) => {
+            report::print_warnings(&program, &sources);
+            let warnings = match program.warnings().len() as u64 {
+                0 => String::new(),
+                count => format!(", and {}", output::format_count(count, "warning")),
+            };
+            output::print_line(format!("{} has no errors{warnings}", file.display()))
         }
-        (OutputFormat::Table, false) => Err(report::not_compiled(&diagnostics, &sources)),
-        (OutputFormat::Json, is_correct) => {
-            output::print_json(&serde_json::json!({ "diagnostics": diagnostics }))?;
-            if is_correct { Ok(()) } else { Err(Failure::failed("the program has errors")) }
+        (OutputFormat::Table, Err(errors)) => Err(report::not_compiled(&errors, &sources)),
+        (OutputFormat::Json, compiled) => {
+            let errors = compiled.as_ref().err().map_or(&[][..], Vec::as_slice);
+            let warnings = compiled.as_ref().map_or(&[][..], Program::warnings);
+            output::print_json(
+                &serde_json::json!({ "diagnostics": errors, "warnings": warnings }),
+            )?;
+            compiled.map(drop).map_err(|_| Failure::failed("the program has errors"))
         }
     }
 }

@@ -36,7 +36,9 @@ impl<'a> Parser<'a> {
         loop {
             self.0 = self.0.trim_start();
             match self.0.strip_prefix("--") {
-                Some(comment) => self.0 = comment.split_once('\n').map_or("", |(_, rest)| rest),
+                Some(comment) => {
+                    self.0 = comment.split_once(['\n', '\r']).map_or("", |(_, rest)| rest)
+                }
                 None => return,
             }
         }

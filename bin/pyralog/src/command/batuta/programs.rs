@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use pyralog_batuta::{MachineLimits, Program};
 use pyralog_console::api::{
     CallFunctionRequest, DeletedProgram, DeployProgramRequest, DeployProgramResponse, ProgramList,
-    ProgramLogLine, ProgramLogPage, ProgramStatus, RollbackProgramRequest,
+    ProgramLogLine, ProgramLogPage, ProgramStatus, RollbackProgramRequest, RollbackProgramResponse,
 };
 use pyralog_model::ErrorCode;
 use serde_json::value::RawValue;
@@ -118,8 +118,11 @@ pub fn run(command: ProgramCommand) -> Result<(), Failure> {
         ProgramCommand::Rollback { name, to, api } => {
             let (path, request) =
                 (format!("{}/rollback", path(&name)), RollbackProgramRequest { version: to });
-            let program: ProgramStatus = block_on(api.client()?.post(&path, &request))?;
-            api.print(&program, || headline(&program))
+            let response: RollbackProgramResponse = block_on(api.client()?.post(&path, &request))?;
+            for warning in &response.warnings {
+                output::print_note(&format!("warning: {warning}"));
+            }
+            api.print(&response, || headline(&response.program))
         }
         ProgramCommand::Delete { name, api } => {
             let deleted: DeletedProgram = block_on(api.client()?.delete(&path(&name)))?;
@@ -135,8 +138,9 @@ fn path(name: &str) -> String {
 /// Compiles the program here first, because here its mistakes can be drawn with their lines.
 fn deploy(file: &Path, name: Option<String>, api: &ApiFlags) -> Result<(), Failure> {
     let sources = sources::load(file)?;
-    Program::compile(&sources, MachineLimits::default())
+    let program = Program::compile(&sources, MachineLimits::default())
         .map_err(|diagnostics| report::not_compiled(&diagnostics, &sources))?;
+    report::print_warnings(&program, &sources);
     let stem = || file.file_stem().unwrap_or_default().to_string_lossy().to_lowercase();
     let name = name.unwrap_or_else(stem);
     let deployed = block_on(api.client()?.put(&path(&name), &DeployProgramRequest { sources }));

@@ -116,6 +116,7 @@ impl FormEvaluator for LocalEvaluator {
             .program()
             .extend(&sources, self.limits)
             .map_err(|diagnostics| report::not_compiled(&diagnostics, &sources))?;
+        report::print_warnings(&program, &sources);
         // A required file is loaded once, so the first text under its name is the one that runs.
         let is_new =
             |source: &ProgramSource| scheduler.program().source_text(&source.name).is_none();

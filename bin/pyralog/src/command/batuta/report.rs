@@ -3,11 +3,21 @@
 use crate::failure::Failure;
 use crate::output;
 use annotate_snippets::{AnnotationKind, Group, Level, Renderer, Snippet};
-use pyralog_batuta::{ProgramFault, ProgramSource, SourceDiagnostic, SourcePlace};
+use pyralog_batuta::{
+    Program, ProgramFault, ProgramSource, SourceDiagnostic, SourcePlace, with_line_feeds,
+};
 
 pub fn draw_diagnostic(diagnostic: &SourceDiagnostic, sources: &[ProgramSource]) -> String {
     let place = diagnostic.place.as_ref();
     draw("error", &diagnostic.message, place, None, &[], diagnostic.help.as_deref(), sources)
+}
+
+/// Prints the warnings of a program to standard error.
+pub fn print_warnings(program: &Program, sources: &[ProgramSource]) {
+    for SourceDiagnostic { message, place, help } in program.warnings() {
+        let drawing = draw("warning", message, place.as_ref(), None, &[], help.as_deref(), sources);
+        output::print_note(&drawing);
+    }
 }
 
 pub fn draw_fault(fault: &ProgramFault, sources: &[ProgramSource]) -> String {
@@ -49,18 +59,17 @@ fn draw(
     sources: &[ProgramSource],
 ) -> String {
     let title = Level::ERROR.with_name(Some(kind)).primary_title(output::escape_control(message));
+    let source = place.and_then(|place| sources.iter().rev().find(|it| it.name == place.file));
+    let text = source.map(|source| with_line_feeds(&source.text));
     let mut group = Group::with_title(title);
     if let Some(place) = place {
-        let source = sources.iter().rev().find(|source| source.name == place.file);
-        group = match source
-            .and_then(|source| Some((source, source.text.get(place.start..place.end)?)))
-        {
-            Some((source, form)) => {
+        let form = text.as_deref().and_then(|text| Some((text, text.get(place.start..place.end)?)));
+        group = match form {
+            Some((text, form)) => {
                 // The first line of a long form is enough to find it.
                 let marked = place.start..place.start + form.lines().next().map_or(0, str::len);
                 let annotation = AnnotationKind::Primary.span(marked).label(label);
-                group
-                    .element(Snippet::source(&source.text).path(&place.file).annotation(annotation))
+                group.element(Snippet::source(text).path(&place.file).annotation(annotation))
             }
             None => group.element(Level::NOTE.message(format!("at {place}"))),
         };
@@ -73,7 +82,7 @@ fn draw(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use pyralog_batuta::{MachineLimits, Program};
+    use pyralog_batuta::MachineLimits;
 
     #[test]
     fn any_source_can_be_drawn() {

@@ -108,7 +108,7 @@ fn run_test(
         draws: 0,
         printed: String::new(),
     };
-    let mut scheduler = LocalScheduler::new(program.without_bindings(), limits, world);
+    let mut scheduler = LocalScheduler::new(program.without_bindings(), limits, world).with_logs();
     let mut fault = scheduler
         .run_top_level()
         .and_then(|_| scheduler.call(test.function.clone(), Vec::new()))

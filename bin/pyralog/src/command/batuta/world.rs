@@ -6,7 +6,7 @@ use crate::failure::Failure;
 use crate::output;
 use pyralog_batuta::{LocalWorld, ProgramFault, ProgramSource};
 use pyralog_env::{Clock, Entropy, MonotonicTime, RealClock, RealEntropy};
-use std::io::{BufRead, Read};
+use std::io::{BufRead, Cursor, Read};
 use std::path::Path;
 use std::time::Duration;
 use tokio::runtime::Runtime;
@@ -29,6 +29,8 @@ pub struct TerminalWorld {
     start_ms: i64,
     input: ProgramInput,
     lines_read: u64,
+    /// The byte that ends a line of the input.
+    line_end: u8,
     /// Ctrl-C, if it must not end the process.
     interrupts: Option<(Runtime, Signal)>,
     last_check: MonotonicTime,
@@ -55,6 +57,7 @@ impl TerminalWorld {
             clock,
             input,
             lines_read: 0,
+            line_end: b'\n',
             interrupts: None,
             is_interrupted: false,
             failure: None,
@@ -138,7 +141,14 @@ impl LocalWorld for TerminalWorld {
             ProgramInput::Lines(lines) => lines,
         };
         let mut line = Vec::new();
-        let read = lines.by_ref().take(LINE_BYTES_MAX + 1).read_until(b'\n', &mut line);
+        let read = lines.by_ref().take(LINE_BYTES_MAX + 1).read_until(self.line_end, &mut line);
+        let is_first = self.lines_read == 0 && self.line_end == b'\n';
+        if is_first && !line.ends_with(b"\n") && line.contains(&b'\r') {
+            // The lines end with a carriage return alone.
+            self.line_end = b'\r';
+            self.input = ProgramInput::Lines(Box::new(Cursor::new(line).chain(lines)));
+            return self.read_line();
+        }
         self.input = ProgramInput::Lines(lines);
         self.lines_read += 1;
         let problem = |problem: &str| format!("line {} of the input {problem}", self.lines_read);
@@ -147,7 +157,7 @@ impl LocalWorld for TerminalWorld {
             bytes if bytes > LINE_BYTES_MAX => return Err(problem("is longer than 16 MiB")),
             _ => {}
         }
-        if line.pop_if(|last| *last == b'\n').is_some() {
+        if line.pop_if(|last| *last == self.line_end).is_some() {
             line.pop_if(|last| *last == b'\r');
         }
         String::from_utf8(line)
