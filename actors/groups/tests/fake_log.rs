@@ -142,7 +142,7 @@ impl GroupLog for LedLog {
     }
 }
 
-/// All coordinators have the same log, because the tests use one group only.
+/// `log` belongs to the coordinator of the group `g`. The others get empty logs of their own.
 #[derive(Debug)]
 pub struct FakeLogs {
     node: u32,
@@ -159,7 +159,12 @@ impl GroupLogs for FakeLogs {
         async { Ok(()) }.boxed()
     }
 
-    fn lead(&self, _: u32) -> BoxFuture<'_, Arc<dyn GroupLog>> {
+    fn lead(&self, number: u32) -> BoxFuture<'_, Arc<dyn GroupLog>> {
+        if number != coordinator_of("g") {
+            let log = FakeLog::new();
+            let leadership = *log.leader.borrow();
+            return std::future::ready(Arc::new(LedLog { log, leadership }) as _).boxed();
+        }
         async {
             let mut leader = self.log.leader.subscribe();
             let is_here = |now: &(Leader, u64)| now.0 == Leader::Node(self.node);

@@ -185,8 +185,7 @@ async fn requests_during_a_replay_are_answered_after_it() {
     let calls = waits(fixture.groups.clone());
     fixture.log.set_leader(Leader::Node(0));
     let (listed, described, found) = calls.await.unwrap();
-    // All coordinators have the same log, so more than one may list the group.
-    assert!(listed.as_ref().is_ok_and(|groups| *groups >= 1), "{listed:?}");
+    assert_eq!(listed, Ok(1));
     assert!(described.is_ok(), "{described:?}");
     assert_eq!(found, Ok(1));
     fixture.stop().await;
