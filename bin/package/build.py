@@ -5,8 +5,8 @@
     bin/package/build.py --binary PATH       # packs this program
     bin/package/build.py --out FOLDER        # default: target/package
 
-Each package contains the program, completions for bash, zsh and fish, and manual
-pages. It names the oldest glibc that the program runs with: for older systems, build on one.
+Each package contains the program, its documentation, completions for bash, zsh and fish,
+and manual pages. The Debian package also has systemd units. Each package names the oldest glibc that the program runs with: for older systems, build on one.
 Needs Python 3.9; the Debian package needs dpkg-deb.
 """
 
@@ -24,7 +24,8 @@ import tempfile
 import zipfile
 from pathlib import Path
 
-REPOSITORY = Path(__file__).resolve().parents[2]
+HERE = Path(__file__).resolve().parent
+REPOSITORY = HERE.parents[1]
 SUMMARY = "A log database that Kafka clients, SQL and HTTP can use"
 COMPLETIONS = {
     "bash": "share/bash-completion/completions/pyralog",
@@ -73,8 +74,9 @@ def lay_out(program: Path, prefix: Path) -> None:
     subprocess.run([installed, "man", prefix / "share" / "man" / "man1"], check=True)
     documents = prefix / "share" / "doc" / "pyralog"
     documents.mkdir(parents=True)
-    for name in ["LICENSE", "README.md", "CHANGELOG.md"]:
+    for name in ["LICENSE", "README.md", "CHANGELOG.md", "ARCHITECTURE.md"]:
         shutil.copy(REPOSITORY / name, documents / name)
+    shutil.copytree(REPOSITORY / "docs", documents / "docs")
 
 
 def files_below(folder: Path) -> list[Path]:
@@ -106,7 +108,7 @@ def c_library(program: Path) -> str:
 
 
 def write_debian(prefix: Path, version: str, machine: str, out: Path) -> Path:
-    """Packs everything below /usr."""
+    """Packs everything below /usr, with the services and a script that creates their user."""
     architecture = DEBIAN_ARCHITECTURES[machine]
     path = out / f"pyralog_{version}_{architecture}.deb"
     with tempfile.TemporaryDirectory() as folder:
@@ -115,13 +117,16 @@ def write_debian(prefix: Path, version: str, machine: str, out: Path) -> Path:
         # Debian's zsh does not search site-functions below /usr.
         zsh = root / "usr" / "share" / "zsh"
         (zsh / "site-functions").rename(zsh / "vendor-completions")
+        shutil.copytree(HERE / "systemd", root / "lib" / "systemd" / "system")
         size = sum(file.stat().st_size for file in files_below(root)) // 1024
         (root / "DEBIAN").mkdir()
+        shutil.copy(HERE / "postinst.sh", root / "DEBIAN" / "postinst")
+        (root / "DEBIAN" / "postinst").chmod(0o755)
         (root / "DEBIAN" / "control").write_text(
             f"Package: pyralog\nVersion: {version}\nArchitecture: {architecture}\n"
             "Maintainer: The Pyralog authors\n"
             f"Installed-Size: {size}\n"
-            f"Depends: libc6 (>= {c_library(prefix / 'bin/pyralog')}), libgcc-s1\n"
+            f"Depends: libc6 (>= {c_library(prefix / 'bin/pyralog')}), libgcc-s1, passwd\n"
             f"Section: database\nPriority: optional\n"
             f"Description: {SUMMARY}\n"
         )

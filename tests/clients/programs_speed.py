@@ -3,7 +3,7 @@
 
 Usage: tests/clients/programs_speed.py PATH_OF_PYRALOG [--scale 0.1]
 
-The node has both roles and a temporary directory. Programs have idle priority, so the
+The node has both roles and a temporary directory. Programs have low priority, so the
 machine must have no other work. Times are the best of three runs.
 """
 

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// Programs have idle priority, so on a busy machine they may take long.
+/// Programs have low priority, so on a busy machine they may take long.
 pub const PROGRAM_TIMEOUT: Duration = Duration::from_secs(120);
 /// Longer than any call of a test, and shorter than the timeout of the HTTP client.
 const CALL_QUERY: &str = "?timeout_ms=25000";
@@ -145,7 +145,7 @@ pub fn assert_refused(response: Result<HttpResponse>, code: &str, words: &str) {
     assert!(error["code"] == code && has_words, "not {code} with {words:?}: {}", response.body);
 }
 
-/// Like [`wait::until`], with pauses that leave the processors to threads of idle priority.
+/// Like [`wait::until`], with pauses that leave the processors to threads of low priority.
 pub fn eventually<T>(mut condition: impl FnMut() -> Option<T>) -> Option<T> {
     wait::until(PROGRAM_TIMEOUT, || {
         condition().or_else(|| {

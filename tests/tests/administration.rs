@@ -6,6 +6,8 @@ mod kafka_tools;
 mod minimums;
 mod stuck_moves;
 
+pub use stuck_moves::reassign;
+
 use pyralog_tests::{binary, http, wait};
 use serde_json::Value;
 use std::net::SocketAddr;
@@ -36,7 +38,7 @@ fn minimum(http: SocketAddr, log: &str) -> String {
 
 /// Waits until each partition of the log has a leader and is in sync on exactly these Pyramids.
 #[track_caller]
-fn wait_for_nodes(http: SocketAddr, log: &str, pyramids: &[usize]) {
+pub fn wait_for_nodes(http: SocketAddr, log: &str, pyramids: &[usize]) {
     let expect: Vec<String> = pyramids.iter().map(|at| format!("pyramid-{}", at + 1)).collect();
     let is_there = |partition: &Value| {
         let replicas = partition["replicas"].as_array().unwrap();

@@ -7,6 +7,7 @@ mod durable;
 mod kills;
 mod runaways;
 mod sql;
+mod triggers;
 mod upgrades;
 
 use pyralog_tests::node::{NodePlan, ServerProcess};

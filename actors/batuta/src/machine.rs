@@ -51,7 +51,7 @@ pub struct Machine {
     /// The slot for the result of that effect.
     effect_slot: usize,
     /// The last fault was a read of a definition that has no value yet.
-    pub(crate) met_unbound: bool,
+    pub met_unbound: bool,
 }
 
 #[derive(Clone, Copy)]

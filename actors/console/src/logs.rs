@@ -164,7 +164,7 @@ impl LogChanges {
             altered.settings = context.shen.alter_settings(log.number, settings, true).await?;
         }
         if let Some(new) = &self.schema {
-            let extended = log.schema.as_ref().map(|schema| schema.append_columns(new)).transpose();
+            let extended = log.schema.as_ref().map(|schema| schema.changed_to(new)).transpose();
             let extended = extended
                 .map_err(|error| HttpError::new(ErrorCode::SchemaInvalid, error.to_string()))?;
             altered.schema = Some(extended.unwrap_or_else(|| new.clone()));

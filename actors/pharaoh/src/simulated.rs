@@ -12,7 +12,7 @@ use crate::protocol::{ObeliskFuture, ObeliskRequest, ObeliskService};
 use pyralog_behaviour::ChildSpec;
 use pyralog_directory::{
     ClusterCommand, ClusterOutcome, ClusterState, Directory, DirectoryCommand, DirectoryOutcome,
-    Roles,
+    FeatureLevel, Roles,
 };
 use pyralog_disk::HealthLatch;
 use pyralog_env::{Clock, Disk, RealEntropy};
@@ -123,7 +123,10 @@ impl SimObelisk {
     /// If the directory refuses the node.
     pub fn member_client(&self, disk: Arc<dyn Disk>, store: StoreId) -> (Pharaoh, ChildSpec) {
         let name = NodeName(format!("node-{:x}", store.0));
-        let advertised = BTreeMap::from([("kafka".to_owned(), format!("{}:9092", name.0))]);
+        let advertised = BTreeMap::from([
+            ("kafka".to_owned(), format!("{}:9092", name.0)),
+            (FeatureLevel::KEY.to_owned(), FeatureLevel::LATEST.to_string()),
+        ]);
         let roles = Roles { obelisk: false, pyramid: true };
         let token = self.directory().node_of_store(store).map(|node| node.token);
         let presented: Vec<StartToken> = token.flatten().into_iter().collect();

@@ -92,7 +92,8 @@ pub enum FaultCause {
     Arguments,
     /// Another actor has failed at the message.
     Callee,
-    /// An effect was refused for another reason, for example because its log is missing.
+    /// An effect was refused for another reason, for example because its log is missing. Or a definition
+    /// has no value on this node.
     Effect,
     /// Another actor is missing or has not answered.
     Actor,
@@ -270,6 +271,7 @@ impl Execution {
                             cause
                         }
                         (None, FaultKind::Host) => FaultCause::Effect,
+                        _ if self.machine.met_unbound => FaultCause::Effect,
                         _ => FaultCause::Code,
                     };
                     return Err(Halt::Fault { fault: Box::new(fault), cause });

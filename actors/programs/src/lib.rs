@@ -5,7 +5,7 @@
 //!                                                                       │ every Pyramid follows
 //!  programs             dynamic                                         ▼
 //!  ├─ _catalog          starts, upgrades and stops programs ◀───────────┘
-//!  └─ NAME              dynamic, on threads of idle priority
+//!  └─ NAME              dynamic, on threads of low priority
 //!     ├─ _main          runs the top level on one node; the other nodes copy its definitions
 //!     ├─ _triggers      advances each trigger whose shard this node leads
 //!     ├─ _outbox        sends the messages of durable code after its commit

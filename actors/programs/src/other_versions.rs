@@ -4,6 +4,7 @@
 //! version, as actors in memory do.
 
 use crate::catalog::{CatalogLog, no_program};
+use crate::execution::Execution;
 use crate::programs::SharedPrograms;
 use crate::running::{ProgramCode, RunningProgram, WantedVersion};
 use crate::services::run_on;
@@ -45,7 +46,7 @@ impl SharedPrograms {
     /// convert it, because that version was rolled back.
     pub async fn version_for_state(
         &self,
-        program: &RunningProgram,
+        program: &Arc<RunningProgram>,
         present: &ProgramCode,
         definition: &str,
         stored: &[u8],
@@ -119,10 +120,11 @@ impl SharedPrograms {
         Ok((1..=self.known(&program.name)?.entry.latest_version).rev().take(VERSIONS_MAX))
     }
 
-    /// Its top level does not run. It gets the definitions that the present one has made.
+    /// It gets the definitions that the present top level has made. Of its own top level, only the
+    /// other definitions run, and what they append or send is dropped.
     async fn other_code(
         &self,
-        program: &RunningProgram,
+        program: &Arc<RunningProgram>,
         present: &ProgramCode,
         number: u64,
     ) -> Result<Option<Arc<ProgramCode>>, ApiError> {
@@ -132,6 +134,18 @@ impl SharedPrograms {
         let code = ProgramCode::new(&version, &program.services, &program.memory);
         for (name, value) in present.program.bindings() {
             code.program.bind(&name, code.adopt(value, present));
+        }
+        for step in code.program.top_level() {
+            let missing = step.binds.as_ref().filter(|name| code.program.global(name).is_none());
+            let Some(name) = missing else { continue };
+            let mut execution = Execution::durable(program, Arc::clone(&code), name.to_string());
+            let value = execution.call(step.function.clone(), Vec::new()).await;
+            match value.and_then(|value| execution.keep(&value).map(|()| value)) {
+                Ok(value) => drop(code.program.bind(name, value)),
+                Err(halt) if halt.is_transient() => return Err(ApiError::unavailable("the actor")),
+                // Only the code that uses the definition fails.
+                Err(halt) => drop(halt.report(program, name)),
+            }
         }
         Ok(Some(code))
     }

@@ -19,7 +19,7 @@ use crate::services::NodeServices;
 use crate::{ProgramQueries, ProgramSqlFunction, follower, lock};
 use pyralog_batuta::{MachineLimits, Program, ProgramSource, SourceDiagnostic};
 use pyralog_behaviour::{ChildSpec, RestartIntensity, SupervisorMessage, SupervisorSpec};
-use pyralog_disk::{IdleRuntime, IdleThreads};
+use pyralog_disk::{BackgroundRuntime, BackgroundThreads};
 use pyralog_durable::DurableActors;
 use pyralog_env::{Clock, Entropy};
 use pyralog_messaging::Messaging;
@@ -74,7 +74,7 @@ pub(crate) struct SharedPrograms {
     /// One compilation at a time, because each may take the memory of a process.
     compiling: Arc<Semaphore>,
     /// Started with the first program.
-    runtime: Mutex<Option<IdleRuntime>>,
+    runtime: Mutex<Option<BackgroundRuntime>>,
 }
 
 #[derive(Clone)]
@@ -204,15 +204,19 @@ impl SharedPrograms {
         }
         let count = std::thread::available_parallelism().map_or(1, |cores| cores.get());
         let (name, alive) = ("pyralog-program", Arc::default());
-        let started =
-            IdleRuntime::start(IdleThreads { name, count, stack_bytes: STACK_BYTES, alive });
+        let started = BackgroundRuntime::start(BackgroundThreads {
+            name,
+            count,
+            stack_bytes: STACK_BYTES,
+            alive,
+        });
         let started = started.map_err(|error| {
             ApiError::new(ErrorCode::Overloaded, format!("cannot start threads: {error}"))
         })?;
         Ok(runtime.insert(started).handle().clone())
     }
 
-    /// Macros and definitions run while a program compiles, so this has idle priority, too. A
+    /// Macros and definitions run while a program compiles, so this has low priority, too. A
     /// prompt extends `base`.
     pub async fn compile(
         &self,

@@ -36,7 +36,7 @@ const OUTBOX_COMMITS_MAX: usize = 1_024;
 pub struct RunningProgram {
     pub name: String,
     pub services: Arc<NodeServices>,
-    /// The threads of idle priority.
+    /// The threads of low priority.
     pub runtime: Handle,
     pub output: Arc<ProgramOutput>,
     pub memory: MemoryAccount,

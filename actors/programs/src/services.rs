@@ -19,7 +19,7 @@ pub struct NodeServices {
     pub queries: Arc<dyn ProgramQueries>,
     pub clock: Arc<dyn Clock>,
     pub entropy: Arc<dyn Entropy>,
-    /// The node's main runtime. Reads and appends run there: a thread of idle priority must not
+    /// The node's main runtime. Reads and appends run there: a thread of low priority must not
     /// hold a lock that producers wait for.
     pub main: Handle,
     /// Makes the addresses of this process differ from those of earlier ones.

@@ -6,8 +6,12 @@
 
 use datafusion::arrow::datatypes::{FieldRef, Schema, SchemaRef};
 use datafusion::sql::parser::Statement;
-use datafusion::sql::sqlparser::ast::{Expr, Ident, Query, SelectItem, SetExpr, Statement as Sql};
+use datafusion::sql::sqlparser::ast::{
+    Expr, GroupByExpr, Ident, OrderByKind, Query, SelectItem, SetExpr, Statement as Sql, VisitMut,
+    VisitorMut,
+};
 use std::collections::BTreeSet;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 /// Gives an alias to each column whose name occurred before.
@@ -49,6 +53,71 @@ fn name_query(query: &mut Query) {
         let alias = Ident::with_quote('"', other.unwrap_or_default());
         *item = SelectItem::ExprWithAlias { expr: expr.clone(), alias };
     }
+}
+
+/// Gives an expression its SQL text as an alias where DataFusion fails without one.
+pub(crate) fn add_needed_aliases(statement: &mut Statement) {
+    match statement {
+        Statement::Statement(sql) => _ = sql.visit(&mut NeededAliases),
+        Statement::Explain(explain) => add_needed_aliases(&mut explain.statement),
+        _ => {}
+    }
+}
+
+struct NeededAliases;
+
+impl VisitorMut for NeededAliases {
+    type Break = ();
+
+    fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
+        let SetExpr::Select(select) = query.body.as_mut() else { return ControlFlow::Continue(()) };
+        // `ORDER BY 1` does not find an expression of the groups.
+        let is_grouped =
+            !matches!(&select.group_by, GroupByExpr::Expressions(by, _) if by.is_empty());
+        let positions: BTreeSet<String> = match query.order_by.as_ref().map(|order| &order.kind) {
+            Some(OrderByKind::Expressions(by)) if is_grouped => {
+                by.iter().map(|by| by.expr.to_string()).collect()
+            }
+            _ => BTreeSet::new(),
+        };
+        // A cast has the name of its argument, so `a, a::TEXT` would be one name twice.
+        let names: Vec<Option<String>> = select.projection.iter().map(name_without_casts).collect();
+        let has_wildcard = select.projection.iter().any(|item| {
+            matches!(item, SelectItem::Wildcard(_) | SelectItem::QualifiedWildcard(..))
+        });
+        for (index, item) in select.projection.iter_mut().enumerate() {
+            let SelectItem::UnnamedExpr(expr) = item else { continue };
+            let is_needed = match expr {
+                Expr::Identifier(_) | Expr::CompoundIdentifier(_) => false,
+                _ if positions.contains(&(index + 1).to_string()) => true,
+                Expr::Cast { .. } | Expr::AtTimeZone { .. } => {
+                    has_wildcard || names.iter().filter(|name| **name == names[index]).count() > 1
+                }
+                _ => false,
+            };
+            if is_needed {
+                let alias = Ident::with_quote('"', expr.to_string());
+                *item = SelectItem::ExprWithAlias { expr: expr.clone(), alias };
+            }
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+/// The name that DataFusion derives a column's name from. `None` if the column has an alias.
+fn name_without_casts(item: &SelectItem) -> Option<String> {
+    let SelectItem::UnnamedExpr(expression) = item else { return None };
+    let mut expression = expression;
+    while let Expr::Cast { expr: inner, .. }
+    | Expr::AtTimeZone { timestamp: inner, .. }
+    | Expr::Nested(inner) = expression
+    {
+        expression = inner;
+    }
+    Some(match expression {
+        Expr::CompoundIdentifier(names) => names.last()?.to_string(),
+        other => other.to_string(),
+    })
 }
 
 /// The SQL text of each result column that has no name. Empty if only the planner knows the

@@ -1,5 +1,6 @@
 //! The columns of a log's table: eight system columns, then the columns of the log's schema.
 
+use crate::functions::UTC;
 use datafusion::arrow::datatypes::{DataType, Field, Fields, Schema, SchemaRef, TimeUnit};
 use pyralog_model::ColumnKind;
 use std::sync::{Arc, LazyLock};
@@ -100,6 +101,7 @@ fn data_type(kind: ColumnKind) -> DataType {
         ColumnKind::Text => DataType::Utf8,
         ColumnKind::Date => DataType::Date32,
         ColumnKind::Timestamp => DataType::Timestamp(TimeUnit::Microsecond, None),
+        ColumnKind::TimestampTz => DataType::Timestamp(TimeUnit::Microsecond, Some(UTC.into())),
         ColumnKind::Decimal { precision, scale } => {
             // The scale is at most the precision, which is at most 38.
             DataType::Decimal128(precision, scale as i8)

@@ -9,15 +9,19 @@
 mod decimal;
 mod document;
 mod field;
+mod framing;
 mod layout;
 mod system;
 pub(crate) mod time;
+mod time_numbers;
 
 pub(crate) use document::json_field;
 pub(crate) use field::JsonValue;
-pub use field::column_accepts;
+pub use field::{column_accepts, is_doubtful_time};
+pub(crate) use framing::probable_format;
 
 use crate::columns::SystemColumn;
+use crate::warnings::QueryWarnings;
 use datafusion::arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::arrow::error::ArrowError;
@@ -134,6 +138,11 @@ impl RowDecoder {
         let value = record.value.as_deref();
         self.bytes += value.map_or(0, <[u8]>::len);
         document.push(value)
+    }
+
+    /// Hands over what the records of this log have caused since the last call.
+    pub(crate) fn report(&mut self, log: &str, warnings: &QueryWarnings) {
+        self.document.iter_mut().for_each(|document| document.report(log, warnings));
     }
 
     /// Returns the rows as columns, and starts an empty batch.

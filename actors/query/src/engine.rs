@@ -11,9 +11,9 @@ mod time_slices;
 use crate::catalog::QuerySnapshot;
 use crate::catalog::{CATALOG, LOGS, QueryCatalog, SingleCatalogList};
 use crate::counters::AtomicQueryCounters;
-use crate::functions::{self, FunctionMemory};
+use crate::functions::{self, FunctionMemory, SubstringPlanner, ZonedTypePlanner};
 use crate::result_stream::ResultStream;
-use crate::{ProgramFunctions, QuerySettings, RunOptions, SqlScalar};
+use crate::{ProgramFunctions, QuerySettings, QueryWarnings, RunOptions, SqlScalar};
 use admission::QueryAdmission;
 use datafusion::catalog::SchemaProvider;
 use datafusion::error::Result;
@@ -91,7 +91,7 @@ impl Engine {
 impl EngineContext {
     /// A session for one query. It has the present logs and its own memory limit, which also
     /// covers the output of functions.
-    fn new_session(&self) -> Result<(SessionState, Arc<FunctionMemory>)> {
+    fn new_session(&self, warnings: &QueryWarnings) -> Result<(SessionState, Arc<FunctionMemory>)> {
         let settings = &self.settings;
         let memory =
             QueryMemory::new(Arc::clone(&self.memory), settings, Arc::clone(&self.counters));
@@ -107,6 +107,7 @@ impl EngineContext {
             .with_runtime_env(Arc::clone(&environment))
             .with_catalog_list(Arc::new(SingleCatalogList(catalog)))
             .build();
+        functions::collect_warnings(&mut session, warnings);
         let function_memory = functions::guard(&mut session, &environment.memory_pool);
         if let Some(programs) = &self.sources.programs {
             functions::register_programs(&mut session, programs.functions(), &function_memory);
@@ -123,6 +124,8 @@ fn session_template(settings: &QuerySettings, sources: &QuerySources) -> Session
         .with_default_catalog_and_schema(CATALOG, LOGS);
     let mut state = SessionStateBuilder::new()
         .with_config(config)
+        .with_expr_planners(vec![Arc::new(SubstringPlanner)])
+        .with_type_planner(Arc::new(ZonedTypePlanner))
         .with_default_features()
         .with_physical_optimizer_rules(optimizer::physical_rules())
         .build();

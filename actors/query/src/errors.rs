@@ -135,6 +135,11 @@ fn with_hint(message: String) -> String {
              numbers"
         );
     }
+    if let Some(function) = function_without_bytes(&message) {
+        return format!("{function} takes no bytes; text(…) makes text of bytes");
+    }
+    // DataFusion calls a wrong type of argument an internal error.
+    let message = message.replace("Internal error: Function '", "Function '");
     let is_about_types = ABOUT_TYPES.iter().any(|words| message.contains(words));
     if is_about_types && message.contains("Binary") {
         return format!("{message}; text(…) makes text of bytes");
@@ -148,6 +153,12 @@ fn function_without_text(message: &str) -> Option<&str> {
     let (before, after) = message.split_once("' failed to match any signature")?;
     let function = before.rsplit('\'').next()?;
     after.contains("received String").then_some(function)
+}
+
+/// The function that was called with bytes and does not accept them.
+fn function_without_bytes(message: &str) -> Option<&str> {
+    let (before, _) = message.split_once(", but received Binary")?;
+    before.rsplit("Function '").next()?.split('\'').next()
 }
 
 /// Removes backtraces and references to DataFusion's own settings and issue tracker.

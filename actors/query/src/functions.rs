@@ -2,6 +2,7 @@
 //! their input.
 //!
 //! - `ids`, `text`: functions that only Pyralog has.
+//! - `substring`, `time_zones`: replace what DataFusion does with bytes and with zones.
 //! - `programs`: functions that Batuta programs define.
 //! - `arithmetic`, `sum`: as in DataFusion, but an overflow is an error.
 //! - `guarded`, `function_memory`: limit and account for the output of functions.
@@ -13,9 +14,12 @@ mod guarded;
 mod ids;
 mod programs;
 mod rewriting;
+mod substring;
 mod sum;
 mod text;
+mod time_zones;
 
+use crate::warnings::QueryWarnings;
 use arithmetic::SignedDifference;
 use datafusion::arrow::array::ArrayRef;
 use datafusion::arrow::datatypes::DataType;
@@ -36,8 +40,10 @@ pub(crate) use programs::register_programs;
 use pyralog_partition::ScarabIdSource;
 use rewriting::RewriteExpressions;
 use std::sync::Arc;
+pub(crate) use substring::SubstringPlanner;
 use sum::CheckedSum;
 use text::{LengthFunction, TEXT};
+pub(crate) use time_zones::{UTC, ZonedTypePlanner};
 
 /// Registers the functions. `scarab_id()` takes its ids from `ids`.
 pub(crate) fn register(state: &mut SessionState, ids: Option<Arc<dyn ScarabIdSource>>) {
@@ -45,7 +51,6 @@ pub(crate) fn register(state: &mut SessionState, ids: Option<Arc<dyn ScarabIdSou
         Arc::new(ScalarUDF::from(ScarabIdFunction::new(ids))),
         ids::scarab_time(),
         Arc::clone(&TEXT),
-        text::json_text(),
         Arc::new(ScalarUDF::from(LengthFunction::new())),
         Arc::new(ScalarUDF::from(LengthFunction::octets())),
     ];
@@ -57,13 +62,19 @@ pub(crate) fn register(state: &mut SessionState, ids: Option<Arc<dyn ScarabIdSou
     let _ = state.register_expr_planner(Arc::new(SignedDifference));
 }
 
+/// Lets the scans and functions of one query add to its warnings.
+pub(crate) fn collect_warnings(state: &mut SessionState, warnings: &QueryWarnings) {
+    state.config_mut().set_extension(Arc::new(warnings.clone()));
+    let _ = state.register_udf(text::json_text(warnings.clone()));
+}
+
 /// Creates a function whose result depends only on its arguments. `signatures` are the accepted
 /// argument types.
 pub(crate) fn simple_function(
     name: &str,
     signatures: Vec<TypeSignature>,
     return_type: DataType,
-    compute: fn(&[ArrayRef]) -> Result<ArrayRef>,
+    compute: impl Fn(&[ArrayRef]) -> Result<ArrayRef> + Send + Sync + 'static,
 ) -> Arc<ScalarUDF> {
     let signature = Signature::one_of(signatures, Volatility::Immutable);
     let invoke = move |arguments: &[ColumnarValue]| {

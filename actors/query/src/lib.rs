@@ -46,11 +46,12 @@ mod system;
 mod table;
 mod unknown_table;
 mod unsupported_clauses;
+mod warnings;
 
 pub use actor::{Queries, QueryEngine, QueryEngineArguments, QueryEngineMessage, queries_child};
 pub use cluster_groups::ClusterGroups;
 pub use counters::QueryCounters;
-pub use decode::column_accepts;
+pub use decode::{column_accepts, is_doubtful_time};
 pub use programs::{
     CollectedRows, ProgramFunction, ProgramFunctionCalls, ProgramFunctions, ProgramTable,
     SqlScalar, SqlScalarType,
@@ -59,3 +60,4 @@ pub use result_encoder::{ResultEncoder, ResultFormat};
 pub use result_stream::ResultStream;
 pub use settings::{QuerySettings, RunOptions};
 pub use system::{ConfigRow, SystemSchema, SystemSources};
+pub use warnings::QueryWarnings;

@@ -13,7 +13,7 @@ use datafusion::sql::sqlparser::ast::{
 use datafusion::sql::sqlparser::dialect::GenericDialect;
 use datafusion::sql::sqlparser::keywords::Keyword;
 use datafusion::sql::sqlparser::parser::ParserError;
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer};
+use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer, Whitespace};
 use pyralog_model::{ApiError, ErrorCode};
 use std::ops::ControlFlow;
 
@@ -30,7 +30,11 @@ pub(crate) fn parse(sql: &str, failures: &ErrorTranslator<'_>) -> Result<Stateme
         let bytes = sql.len();
         return invalid(format!("the query has {bytes} bytes, more than {SQL_BYTES_MAX}"));
     }
-    let tokens = Tokenizer::new(&GenericDialect {}, sql).tokenize_with_location();
+    let tokenize = |sql: &str| Tokenizer::new(&GenericDialect {}, sql).tokenize_with_location();
+    let tokens = tokenize(sql).and_then(|tokens| match tokens.iter().any(hides_lines) {
+        true => tokenize(&sql.replace("\r\n", "\n").replace('\r', "\n")),
+        false => Ok(tokens),
+    });
     let tokens = tokens.map_err(|error| failures.to_api_error(&ParserError::from(error).into()))?;
     let operators = tokens.iter().filter(|token| adds_depth(token)).count();
     if operators > OPERATORS_MAX {
@@ -61,6 +65,14 @@ pub(crate) fn visit<V: Visitor>(statement: &Statement, visitor: &mut V) -> Optio
         Statement::Explain(explain) => visit(&explain.statement, visitor),
         _ => None,
     }
+}
+
+/// True for a comment that continues behind a carriage return, because lines end with that alone.
+fn hides_lines(token: &TokenWithSpan) -> bool {
+    let Token::Whitespace(Whitespace::SingleLineComment { comment, .. }) = &token.token else {
+        return false;
+    };
+    comment.trim_end().contains('\r')
 }
 
 /// True for tokens that can form a chain. Parentheses are limited by `DEPTH_MAX`.

@@ -109,7 +109,8 @@ impl CollectedRows {
         let (mut rows, mut bytes) = (Vec::new(), 0);
         let too_large = |limit: String| {
             let message = format!("the result has more than {limit}; add a LIMIT, or aggregate");
-            ApiError::new(ErrorCode::QueryFailed, message)
+            // Not `QueryFailed`: a trigger would blame its record for that.
+            ApiError::new(ErrorCode::ProgramFault, message)
         };
         while let Some(batch) = result.next().await {
             let (batch, first) = (batch?, rows.len());

@@ -13,7 +13,7 @@
 //! ```
 //!
 //! A `rows` line has at most `LINE_ROWS` rows, and gets no further row after `LINE_BYTES` bytes. A
-//! result without the `done` line is incomplete.
+//! result without the `done` line is incomplete. That line has `warnings` if there are any.
 //!
 //! **CSV** follows RFC 4180. It has a header, and lines end with a newline. NULL is an empty
 //! field; the empty text is `""`.
@@ -23,7 +23,7 @@ mod cells;
 #[cfg(test)]
 mod tests;
 
-use crate::ResultStream;
+use crate::{QueryWarnings, ResultStream};
 use bytes::Bytes;
 pub(crate) use cells::Cells;
 use datafusion::arrow::array::RecordBatch;
@@ -61,6 +61,7 @@ pub struct ResultEncoder {
     /// Rows that were received but not encoded yet.
     remaining: Option<RecordBatch>,
     rows_written: u64,
+    warnings: QueryWarnings,
 }
 
 /// The next part of the result.
@@ -79,7 +80,11 @@ impl ResultEncoder {
         clock: Arc<dyn Clock>,
         started: MonotonicTime,
     ) -> ResultEncoder {
-        ResultEncoder::from_stream(Arc::clone(rows.schema()), rows.boxed(), form, clock, started)
+        let (schema, warnings) = (Arc::clone(rows.schema()), rows.warnings());
+        ResultEncoder {
+            warnings,
+            ..ResultEncoder::from_stream(schema, rows.boxed(), form, clock, started)
+        }
     }
 
     fn from_stream(
@@ -98,6 +103,7 @@ impl ResultEncoder {
             stage: Stage::Head,
             remaining: None,
             rows_written: 0,
+            warnings: QueryWarnings::default(),
         }
     }
 
@@ -199,7 +205,12 @@ impl ResultEncoder {
         let elapsed_ms = u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX);
         if self.form == ResultFormat::Ndjson {
             let rows = self.rows_written;
-            let done = format!("{{\"done\":{{\"rows\":{rows},\"elapsed_ms\":{elapsed_ms}}}}}\n");
+            let warnings = match self.warnings.messages() {
+                messages if messages.is_empty() => String::new(),
+                messages => format!(",\"warnings\":{}", json!(messages)),
+            };
+            let done =
+                format!("{{\"done\":{{\"rows\":{rows},\"elapsed_ms\":{elapsed_ms}{warnings}}}}}\n");
             out.extend_from_slice(done.as_bytes());
         }
     }

@@ -1,6 +1,7 @@
 //! The rows of a query, received from its task while it runs.
 
 use crate::errors::internal_error;
+use crate::warnings::QueryWarnings;
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::SchemaRef;
 use futures::Stream;
@@ -17,6 +18,7 @@ use tokio::time::{Instant, Sleep, sleep_until, timeout_at};
 pub struct ResultStream {
     schema: SchemaRef,
     batches: mpsc::Receiver<RecordBatch>,
+    warnings: QueryWarnings,
     query: QueryTask,
     /// Ends a query that does not yield and so misses its deadline.
     hard_timeout: Pin<Box<Sleep>>,
@@ -54,6 +56,7 @@ impl ResultStream {
         mut query: QueryTask,
         schema: oneshot::Receiver<SchemaRef>,
         batches: mpsc::Receiver<RecordBatch>,
+        warnings: QueryWarnings,
         deadline: Deadline,
     ) -> Result<ResultStream, ApiError> {
         let planned = deadline.with_grace().timeout(schema).await?;
@@ -65,12 +68,17 @@ impl ResultStream {
                 .unwrap_or_else(|| internal_error("its task ended without a result")));
         };
         let hard_timeout = Box::pin(deadline.with_grace().sleep());
-        Ok(ResultStream { schema, batches, query, hard_timeout, deadline, ended: false })
+        Ok(ResultStream { schema, batches, warnings, query, hard_timeout, deadline, ended: false })
     }
 
     /// The columns. Several columns can have the same name.
     pub fn schema(&self) -> &SchemaRef {
         &self.schema
+    }
+
+    /// What the query could not read as it was written.
+    pub fn warnings(&self) -> QueryWarnings {
+        self.warnings.clone()
     }
 
     /// The next batch. `None` after the last one and after an error.

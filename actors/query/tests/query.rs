@@ -35,3 +35,7 @@ mod overflow;
 mod pushdown;
 #[path = "query/snapshots.rs"]
 mod snapshots;
+#[path = "query/time_zones.rs"]
+mod time_zones;
+#[path = "query/warnings.rs"]
+mod warnings;

@@ -24,15 +24,14 @@ use std::net::SocketAddr;
 
 /// Loads the data into the node with this HTTP address and prints example queries. A failure is
 /// only logged, since the node also works without the data.
-pub fn start(http: SocketAddr) {
-    tokio::spawn(async move {
-        match run(&format!("http://{http}")).await {
-            Err(failure) if !failure.is_broken_pipe() => {
-                tracing::warn!("the example data is incomplete: {failure}");
-            }
-            _ => {}
+pub async fn load(http: SocketAddr) {
+    // The task of the caller also handles signals, and reading the data blocks.
+    match tokio::spawn(async move { run(&format!("http://{http}")).await }).await {
+        Ok(Err(failure)) if !failure.is_broken_pipe() => {
+            tracing::warn!("the example data is incomplete: {failure}");
         }
-    });
+        _ => {}
+    }
 }
 
 /// Loads the data into logs that are empty or missing, and prints example queries.

@@ -81,12 +81,12 @@ impl LocalCluster {
         loop {
             tokio::select! {
                 _ = exit_checks.tick() => self.report_exits()?,
-                (command, mut reply) = self.control.next() => {
-                    let done = match self.execute(&command).await {
-                        Ok(done) => done,
-                        Err(failure) => failure.to_string(),
+                mut connection = self.control.accept() => {
+                    let done = match connection.command().await {
+                        Some(command) => self.execute(&command).await,
+                        None => Err(Failure::failed("unknown command")),
                     };
-                    reply.send(&done).await;
+                    connection.send(&done.unwrap_or_else(|failure| failure.to_string())).await;
                 }
             }
         }
@@ -106,11 +106,12 @@ impl LocalCluster {
         let rows = self.nodes.iter().map(|node| node.node().row(node.id()));
         output::print_line(output::table(LocalNode::HEAD, &[], rows))?;
         let last = self.nodes.last().expect("there are at least two nodes").node();
-        let pyramid = &last.name;
+        let (pyramid, log) = (&last.name, last.log().display().to_string());
         let list = format!("kcat -b {} -L", last.kafka.as_deref().unwrap_or_default());
         let kill = format!("pyralog dev kill {pyramid}");
         output::print_line(format!(
-            "\nTry in another terminal:\n\
+            "\nEach node logs to a file such as\n  {log}\n\n\
+             Try in another terminal:\n\
              \x20 {:30} # all nodes, and which are up\n\
              \x20 pyralog log create rides --partitions 6\n\
              \x20 {list:30} # each Kafka address leads to all nodes\n\

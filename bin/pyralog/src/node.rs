@@ -358,6 +358,9 @@ fn pyramid_arguments(
     options: &NodeStartOptions<'_>,
     pyramid: &PyramidSettings,
 ) -> PyramidArguments {
+    if pyramid.idle_priority {
+        pyralog_disk::keep_background_threads_idle();
+    }
     let log_settings = LogSettings {
         segment_bytes: pyramid.segment_bytes,
         max_message_bytes: u32::try_from(pyramid.message_bytes_max).unwrap_or(u32::MAX),

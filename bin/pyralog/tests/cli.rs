@@ -37,6 +37,8 @@ mod logs;
 mod node;
 #[path = "cli/operations.rs"]
 mod operations;
+#[path = "cli/package.rs"]
+mod package;
 #[path = "cli/process.rs"]
 mod process;
 #[path = "cli/produce.rs"]

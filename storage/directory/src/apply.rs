@@ -88,7 +88,7 @@ impl Directory {
             }
             DirectoryCommand::AlterSchema { number, schema } => {
                 check_bytes(command)?;
-                self.schema_with_appended_columns(*number, schema).map(|_| ())
+                self.changed_schema(*number, schema).map(|_| ())
             }
             DirectoryCommand::AddPartitions { number, partitions } => {
                 self.check_add_partitions(*number, *partitions)
@@ -243,9 +243,8 @@ impl Directory {
                 DirectoryOutcome::CounterCreated(self.create_counter(name, *mode))
             }
             DirectoryCommand::AlterSchema { number, schema } => {
-                let schema = self
-                    .schema_with_appended_columns(*number, schema)
-                    .expect("the command was validated");
+                let schema =
+                    self.changed_schema(*number, schema).expect("the command was validated");
                 self.change_log(*number, |log| log.entry.schema = Some(schema));
                 DirectoryOutcome::LogAltered(*number)
             }

@@ -133,7 +133,7 @@ pub enum DirectoryCommand {
         /// The columns. The version is ignored: the schema of a new log has version 1.
         schema: Schema,
     },
-    /// Adds a schema to a log, or appends columns to its schema.
+    /// Adds a schema to a log, appends columns to its schema, or from feature level 2 on widens them.
     AlterSchema {
         /// The log.
         number: LogNumber,
@@ -321,7 +321,7 @@ impl DirectoryCommand {
         }
     }
 
-    fn schema(&self) -> Option<&Schema> {
+    pub(crate) fn schema(&self) -> Option<&Schema> {
         match self {
             DirectoryCommand::CreateTypedLog { schema, .. }
             | DirectoryCommand::AlterSchema { schema, .. } => Some(schema),

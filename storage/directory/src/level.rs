@@ -13,7 +13,7 @@ use crate::command::DirectoryCommand;
 use crate::directory::Directory;
 use crate::entry::NodeEntry;
 use crate::error::DirectoryError;
-use pyralog_model::{LogSettings, NodeName, StoreId};
+use pyralog_model::{LogSettings, NodeName, Schema, StoreId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -64,6 +64,7 @@ impl DirectoryCommand {
     /// The level that the cluster must have before this command is proposed.
     pub fn required_level(&self) -> FeatureLevel {
         match self {
+            _ if self.schema().is_some_and(Schema::has_later_type) => FeatureLevel(2),
             DirectoryCommand::CreateLog { settings, .. }
             | DirectoryCommand::CreateTypedLog { settings, .. }
             | DirectoryCommand::CreateLocalLog { settings, .. }

@@ -92,7 +92,7 @@ error_codes! {
     ActorNotFound, "actor-not-found", GiveUp, "No actor has this name or path.";
     Internal, "internal", Repair, "A bug: please report it with the log.";
     DirectoryDiverged, "directory-diverged", Repair, "The Obelisk's directory is older than this node's copy, or has a different history.";
-    SchemaInvalid, "schema-invalid", GiveUp, "The schema is invalid, or changes more than appending columns.";
+    SchemaInvalid, "schema-invalid", GiveUp, "The schema is invalid, or does more than append columns and widen types.";
     GroupNotFound, "group-not-found", GiveUp, "No consumer group has this name.";
     GroupNotEmpty, "group-not-empty", GiveUp, "The consumer group has members; stop them first.";
     GroupNameInvalid, "group-name-invalid", GiveUp, "The name breaks the rules for names of consumer groups.";

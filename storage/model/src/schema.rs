@@ -1,7 +1,7 @@
 //! Schemas of logs whose values are JSON documents. A schema gives the columns that SQL queries
 //! see.
 //! A schema is written as a SQL column list: `carrier TEXT, dep_delay BIGINT`. All columns are
-//! nullable. Changes can only append columns.
+//! nullable. Changes can only append columns and widen types.
 
 mod parse;
 
@@ -61,6 +61,8 @@ pub enum ColumnKind {
         /// Digits after the point, 0 to `precision`.
         scale: u8,
     },
+    /// `TIMESTAMPTZ`, an instant in microseconds since 1970. Needs feature level 2.
+    TimestampTz,
 }
 
 /// Why a schema was rejected.
@@ -92,9 +94,9 @@ pub enum SchemaError {
         /// What was expected.
         expect: &'static str,
     },
-    /// A change does not only append columns.
+    /// A change does more than append columns and widen types.
     #[error(
-        "column {number} is '{existing}' and cannot be changed or removed; a schema only grows at its end"
+        "column {number} is '{existing}' and cannot be changed or removed; a schema only grows at its end, and a type can only be widened"
     )]
     NotAppended {
         /// The number of the column, from 1.
@@ -105,8 +107,8 @@ pub enum SchemaError {
 }
 
 /// The types, for error messages.
-const KINDS: &str = "BOOLEAN, SMALLINT, INTEGER, BIGINT, REAL, DOUBLE, TEXT, DATE, TIMESTAMP \
-                     and DECIMAL(precision, scale)";
+const KINDS: &str = "BOOLEAN, SMALLINT, INTEGER, BIGINT, REAL, DOUBLE, TEXT, DATE, TIMESTAMP, \
+                     TIMESTAMPTZ and DECIMAL(precision, scale)";
 
 impl Schema {
     /// Creates version 1 of a schema.
@@ -143,15 +145,17 @@ impl Schema {
         Ok(())
     }
 
-    /// Returns this schema with the additional columns of `wanted`, which must begin with the
-    /// columns of this schema. The version increases only if there are new columns.
+    /// Returns this schema with the columns of `wanted`, which must begin with the columns of this
+    /// schema. Their types may be wider. The version increases only if something changes.
     ///
     /// # Errors
     /// `NotAppended` for the first column that differs or is missing.
-    pub fn append_columns(&self, wanted: &Schema) -> Result<Schema, SchemaError> {
+    pub fn changed_to(&self, wanted: &Schema) -> Result<Schema, SchemaError> {
         for (index, existing) in self.columns.iter().enumerate() {
-            let requested = wanted.columns.get(index);
-            if requested != Some(existing) {
+            let is_kept = |column: &SchemaColumn| {
+                column.name == existing.name && existing.kind.can_widen_to(column.kind)
+            };
+            if !wanted.columns.get(index).is_some_and(is_kept) {
                 return Err(SchemaError::NotAppended {
                     number: index + 1,
                     existing: existing.to_string(),
@@ -159,13 +163,61 @@ impl Schema {
             }
         }
         wanted.validate()?;
-        let grown = wanted.columns.len() > self.columns.len();
-        let version = self.version.saturating_add(u32::from(grown));
+        let version = self.version.saturating_add(u32::from(wanted.columns != self.columns));
         Ok(Schema { version, columns: wanted.columns.clone() })
+    }
+
+    /// True if `wanted` gives a column of this schema another type.
+    pub fn has_other_type_in(&self, wanted: &Schema) -> bool {
+        self.columns.iter().zip(&wanted.columns).any(|(present, new)| present.kind != new.kind)
+    }
+
+    /// True if a column has a type that feature level 1 lacks.
+    pub fn has_later_type(&self) -> bool {
+        self.columns.iter().any(|column| column.kind == ColumnKind::TimestampTz)
+    }
+
+    /// This schema as releases without feature levels read its text.
+    pub fn with_first_level_types(mut self) -> Schema {
+        let zoned = self.columns.iter_mut().filter(|it| it.kind == ColumnKind::TimestampTz);
+        zoned.for_each(|column| column.kind = ColumnKind::Timestamp);
+        self
     }
 }
 
 impl ColumnKind {
+    /// True if `wider` is this type, or takes all values that this type takes.
+    fn can_widen_to(self, wider: ColumnKind) -> bool {
+        use ColumnKind::{Double, Real, Text, Timestamp, TimestampTz};
+        match (self.digits(), wider.digits()) {
+            _ if self == wider || wider == Text => true,
+            // An integer type does not take all numbers with as many digits as its greatest one.
+            (Some(_), Some(_)) if self.is_decimal() && !wider.is_decimal() => false,
+            (Some((whole, scale)), Some((wider_whole, wider_scale))) => {
+                whole <= wider_whole && scale <= wider_scale
+            }
+            (Some(_), None) => wider == Double,
+            (None, _) => matches!((self, wider), (Real, Double) | (Timestamp, TimestampTz)),
+        }
+    }
+
+    /// The most digits of an exact number before and after the point.
+    fn digits(self) -> Option<(u8, u8)> {
+        match self {
+            ColumnKind::SmallInt => Some((5, 0)),
+            ColumnKind::Integer => Some((10, 0)),
+            ColumnKind::BigInt => Some((19, 0)),
+            ColumnKind::Decimal { precision, scale } => {
+                Some((precision.saturating_sub(scale), scale))
+            }
+            _ => None,
+        }
+    }
+
+    fn is_decimal(self) -> bool {
+        matches!(self, ColumnKind::Decimal { .. })
+    }
+
     fn validate(self) -> Result<(), SchemaError> {
         match self {
             ColumnKind::Decimal { precision, scale }
@@ -190,6 +242,7 @@ impl fmt::Display for ColumnKind {
             ColumnKind::Text => "TEXT",
             ColumnKind::Date => "DATE",
             ColumnKind::Timestamp => "TIMESTAMP",
+            ColumnKind::TimestampTz => "TIMESTAMPTZ",
             ColumnKind::Decimal { precision, scale } => {
                 return write!(f, "DECIMAL({precision}, {scale})");
             }

@@ -5,7 +5,9 @@ use crate::replica_changes::{run, unpack_fixture};
 use pyralog_tests::checker::read_values;
 use pyralog_tests::kafka::KafkaClient;
 use pyralog_tests::node::{NodePlan, Role, ServerProcess};
+use pyralog_tests::programs::ProgramClient;
 use pyralog_tests::{http, wait};
+use serde_json::json;
 use std::fs;
 use std::path::Path;
 
@@ -88,4 +90,30 @@ fn the_data_directory_of_each_format_opens_and_keeps_its_level() {
         run(node.plan.http(), &["node", "raise-level"]);
         wait_for_format(&node, 6);
     }
+}
+
+#[test]
+fn a_wider_column_raises_the_level_and_reads_the_values_that_did_not_fit() {
+    let folder = tempfile::tempdir().unwrap();
+    let plan = NodePlan::new(&folder.path().join("data"), folder.path());
+    let node = plan.clone().variable("PYRALOG_PYRAMID_FEATURE_LEVEL_MAX", "1").start().unwrap();
+    let client = ProgramClient(node.plan.http());
+    run(client.0, &["log", "create", "rides", "--schema=n INTEGER, at TIMESTAMPTZ"]);
+    client
+        .produce("rides", [json!({ "value": r#"{"n": 3000000000, "at": "2026-01-15"}"# })])
+        .unwrap();
+    assert_eq!(client.sql("SELECT n, at FROM rides"), json!([[null, "2026-01-15T00:00:00"]]));
+    let widen = ["log", "alter", "rides", "--schema=n BIGINT, at TIMESTAMPTZ"];
+    assert!(refused(client.0, &widen).contains("widening a column needs a higher feature level"));
+
+    node.stop().unwrap();
+    let node = plan.clone().start().unwrap();
+    run(client.0, &widen);
+    assert_eq!(level(&node), 2);
+    node.stop().unwrap();
+    let _node = plan.start().unwrap();
+    let widened = json!([[3_000_000_000_u64, "2026-01-15T00:00:00Z"]]);
+    assert_eq!(client.sql("SELECT n, at FROM rides"), widened);
+    let narrow = ["log", "alter", "rides", "--schema=n INTEGER, at TIMESTAMPTZ"];
+    assert!(refused(client.0, &narrow).contains("a type can only be widened"));
 }

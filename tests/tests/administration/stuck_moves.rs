@@ -15,7 +15,7 @@ use serde_json::json;
 use std::time::Duration;
 
 /// Gives the first partition of a log these Pyramids. `None` cancels its move. Returns Kafka's code.
-fn reassign(cluster: &PyramidProcesses, log: &'static str, pyramids: Option<&[usize]>) -> i16 {
+pub fn reassign(cluster: &PyramidProcesses, log: &'static str, pyramids: Option<&[usize]>) -> i16 {
     // Kafka's metadata lacks the nodes that are down.
     let nodes = http::get(cluster.http(0), "/v1/nodes").unwrap().json().unwrap();
     let broker = |at: &usize| {

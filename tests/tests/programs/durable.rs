@@ -165,3 +165,34 @@ fn durable_state_outlasts_other_versions_and_oversized_records() {
     assert_eq!(client.ask("s.ticket/a", json!("id")), client.ask("s.ticket/a", json!("id")));
     node.stop();
 }
+
+#[test]
+fn after_a_rollback_an_upgraded_actor_keeps_its_version_until_it_is_converted() {
+    let node = DevNode::start();
+    let client = node.client;
+    let narrow = |upgrade: &str| {
+        format!(
+            "(defactor tally [n] :durable true (init [] 0) {upgrade}\n\
+               (receive :next -> (do (reply (+ n 1)) (recur (+ n 1)))))"
+        )
+    };
+    let next = |key: &str| client.ask(&format!("t.tally/{key}"), json!("next"));
+    client.deploy("t", &narrow(""));
+    assert_eq!([next("a"), next("b")], [1, 1]);
+    client.deploy(
+        "t",
+        "(def step (min 1 (now)))\n\
+         (defactor tally [n calls] :durable true (init [] [0 0]) (upgrade [n] [n 0])\n\
+           (receive :next -> (do (reply [(+ n 1) calls]) (recur (+ n 1) (+ calls step)))))",
+    );
+    assert_eq!(next("a"), json!([2, 0]));
+    let warnings = client.change("t", "rollback")["warnings"].to_string();
+    assert!(warnings.contains("[n calls] keep running version 2"), "{warnings}");
+    assert_eq!([next("a"), next("b")], [json!([3, 1]), json!(2)]);
+    assert!(client.logs("t").contains("some instances run version 2"), "{}", client.logs("t"));
+    let node = node.kill_and_restart();
+    assert_eq!(next("a"), json!([4, 2]));
+    client.deploy("t", &narrow("(upgrade [n calls] n)"));
+    assert_eq!([next("a"), next("b")], [5, 3]);
+    node.stop();
+}

@@ -1,10 +1,11 @@
-//! Programs that exceed their limits, beside a producer.
+//! Programs that exceed their limits beside a producer, and programs beside a busy process.
 
 use super::DevNode;
 use pyralog_tests::journal::{WriteJournal, between, percentile};
 use pyralog_tests::programs::eventually;
 use pyralog_tests::{is_full_run, process};
 use serde_json::json;
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 /// The name, what the actor does for one message, and words of its fault.
@@ -77,5 +78,48 @@ fn runaway_programs_are_stopped_and_producers_go_on() {
         client.change(name, "stop");
     }
     client.wait_for_rows("SELECT count(*) FROM sys.actors WHERE kind = 'process'", &json!([[0]]));
+    node.stop();
+}
+
+#[test]
+fn calls_and_queries_go_on_beside_a_busy_process() {
+    let node = DevNode::start();
+    let client = node.client;
+    let status = std::fs::read_to_string("/proc/self/status").unwrap();
+    let allowed = status.split("Cpus_allowed_list:").nth(1).unwrap().trim_start();
+    let core = allowed.split(|character: char| !character.is_ascii_digit()).next().unwrap();
+    let mut pin = Command::new("taskset");
+    pin.args(["--all-tasks", "--cpu-list", "--pid", core, &node.process.id().to_string()]);
+    assert!(pin.stdout(Stdio::null()).status().unwrap().success());
+    client.deploy("p", "(defn total [n] (reduce + (map inc (range n))))");
+    let call = || assert_eq!(client.call("p", "total", json!([200_000])), 20_000_100_000_u64);
+    let query = || {
+        assert_eq!(client.sql("SELECT count(DISTINCT value % 7) FROM range(2000000)"), json!([[7]]))
+    };
+    let medians = || {
+        [&call as &dyn Fn(), &query].map(|work| {
+            let mut times = [(); 3].map(|()| {
+                let began = Instant::now();
+                work();
+                began.elapsed()
+            });
+            times.sort_unstable();
+            times[1]
+        })
+    };
+    let alone = medians();
+    let mut busy = Command::new("taskset");
+    busy.args(["--cpu-list", core, "timeout", "120", "sha256sum", "/dev/zero"]);
+    let mut busy = busy.spawn().unwrap();
+    let beside = std::panic::catch_unwind(std::panic::AssertUnwindSafe(medians));
+    // `timeout` passes this signal on.
+    assert!(Command::new("kill").arg(busy.id().to_string()).status().unwrap().success());
+    busy.wait().unwrap();
+    println!("a call and a query: {alone:?} alone, {beside:?} beside a busy process");
+    // Other tests share the machine, except in a full run. Starved work takes 300 times as long.
+    let factor = if is_full_run() { 4 } else { 40 };
+    for (alone, beside) in alone.into_iter().zip(beside.unwrap()) {
+        assert!(beside < factor * alone, "{alone:?} alone, {beside:?} beside a busy process");
+    }
     node.stop();
 }

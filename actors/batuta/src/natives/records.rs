@@ -67,7 +67,10 @@ pub(super) fn append(arguments: &[Value], meter: &mut Meter) -> Outcome<ProgramE
     let is_document = has("timestamp") && !(has("key") || has("headers") || was_read);
     match is_document || record_mistake(&arguments[1]).is_some() {
         true => append_value(arguments, meter),
-        false => append_map(arguments, was_read, meter),
+        false => {
+            let is_time = matches!(arguments[1].field("timestamp"), Some(Value::Int(0..)));
+            append_map(arguments, was_read && is_time, meter)
+        }
     }
 }
 

@@ -70,11 +70,13 @@ fn name_of<'v>(value: &'v Value, meter: &mut Meter) -> Outcome<&'v str> {
     meter.charge_text(name.len()).map(|()| name)
 }
 
-/// The namespace and the name. A string has no namespace.
+/// The namespace and the name. A string has no namespace, nor has a name with several `/`.
 fn split_name<'v>(value: &'v Value, meter: &mut Meter) -> Outcome<(Option<&'v str>, &'v str)> {
     let full = name_of(value, meter)?;
     Ok(match full.split_once('/').filter(|_| value.as_str().is_none()) {
-        Some((namespace, name)) if !namespace.is_empty() && !name.is_empty() => {
+        Some((namespace, name))
+            if !namespace.is_empty() && !name.is_empty() && !name.contains('/') =>
+        {
             (Some(namespace), name)
         }
         _ => (None, full),

@@ -56,7 +56,9 @@ pub(super) fn read(text: &str) -> Option<Value> {
         return Some(Value::Float(float));
     }
     let decimal = Decimal::parse(text)?;
-    if decimal == Decimal::of_float(float) {
+    // C writes every float with 17 digits, such as 0.10000000000000001.
+    let is_from_c = || Decimal::parse(&format!("{float:.16e}")).is_some_and(|long| long == decimal);
+    if decimal == Decimal::of_float(float) || decimal.digits.len() == 17 && is_from_c() {
         return Some(Value::Float(float));
     }
     number::from_ratio(decimal.to_ratio(text.starts_with('-'))?).ok()
@@ -74,6 +76,12 @@ pub(super) fn exact_digits(ratio: &BigRational, nearest: f64) -> Option<String> 
     let places = twos.max(fives) as usize;
     let text = (rest.is_one() && places <= DIGITS_MAX).then(|| rounded_digits(ratio, places))?;
     (Decimal::parse(&text)? != Decimal::of_float(nearest)).then_some(text)
+}
+
+/// The digits of a ratio that `json/read` has probably made of a long decimal.
+pub(super) fn long_decimal(ratio: &BigRational) -> Option<String> {
+    let nearest = num_traits::ToPrimitive::to_f64(ratio).filter(|float| float.is_finite())?;
+    (ratio.denom() % 5_u8).is_zero().then(|| exact_digits(ratio, nearest))?
 }
 
 /// A finite number with so many digits after the point. Halves go away from zero. A float counts as

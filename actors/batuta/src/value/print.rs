@@ -68,6 +68,10 @@ impl BoundedText {
         match value {
             Value::Nil => Ok(()),
             Value::Int(number) => self.push(itoa::Buffer::new().format(*number), meter),
+            Value::Ratio(ratio) if let Some(digits) = super::decimal::long_decimal(ratio) => {
+                meter.charge(1 + value.size_bytes())?;
+                self.push(&digits, meter)
+            }
             _ if let Some(text) = value.as_str() => self.push(text, meter),
             _ => self.push_readable(value, meter),
         }

@@ -64,12 +64,15 @@ impl SqlColumn {
 }
 
 /// The end of a successful response.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SqlSummary {
     /// The number of rows.
     pub rows: u64,
     /// The time since the request arrived, in milliseconds.
     pub elapsed_ms: u64,
+    /// What the query could not read as it was written.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 #[cfg(test)]

@@ -3,10 +3,17 @@
 use super::commands::assert_error;
 use super::node::Machine;
 use super::{Account, TIMEOUT, Transfer, eventually};
-use crate::{ActorOutput, CommandEffects, DurableActor, OUTPUTS_BYTES_MAX};
+use crate::{
+    ActorIdentity, ActorOutput, CommandEffects, CommandOptions, DurableActor, DurableDecision,
+    DurableKind, DurableTurn, OUTPUTS_BYTES_MAX, TimedOutput,
+};
+use futures::FutureExt;
+use futures::future::{BoxFuture, ready};
 use pyralog_directory::DirectoryCommand;
-use pyralog_model::{CleanupPolicy, ErrorCode, PartitionId, partition_of};
+use pyralog_messaging::{BodyFormat, Envelope};
+use pyralog_model::{ApiError, CleanupPolicy, ErrorCode, PartitionId, partition_of};
 use pyralog_pharaoh::simulated::SimBehaviour;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Counts its commands, and appends what they say: log, partition, key, bytes of the value.
@@ -134,5 +141,54 @@ async fn outputs_are_not_appended_again_to_a_log_that_forgot_their_session() {
     eventually("the shard ends", async || node.actors.metrics().active == 0).await;
     ada.call(Transfer { id: 4, cents: 1 }, TIMEOUT).await.unwrap();
     assert_eq!(node.delivered("ledger").await, ["1 1 1", "2 2 1", "3 3 1", "4 4 1"]);
+    node.kill().await;
+}
+
+/// Appends one record to `copies`, with the command as its timestamp.
+struct Copier;
+
+impl DurableKind for Copier {
+    fn decide(&self, turn: DurableTurn) -> BoxFuture<'static, Result<DurableDecision, ApiError>> {
+        let decision = turn.command.decode().map(|timestamp| {
+            let output = ActorOutput::new("copies", None, format!("{timestamp:?}"));
+            let outputs = vec![TimedOutput { output, timestamp }];
+            DurableDecision { outputs, ..DurableDecision::reply(turn.command) }
+        });
+        ready(decision).boxed()
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn outputs_with_old_timestamps_keep_them_and_are_not_repeated_after_a_restart() {
+    let mut machine = Machine::new(1);
+    machine.settings.producer_id_expiration = Duration::from_millis(10);
+    let node = machine.start().await;
+    node.create_log("copies", 1, &[]).await;
+    node.actors.host_kind("copier", Arc::new(Copier)).await.unwrap();
+    let actor = ActorIdentity::new("copier", "a").unwrap();
+    let copy = async |timestamp: i64| {
+        let command = Envelope::encode(BodyFormat::Json, &timestamp).unwrap();
+        node.actors.call(&actor, command, CommandOptions::within(TIMEOUT)).await.unwrap();
+    };
+    let id = PartitionId::new(node.shen.log("copies").unwrap().number.0, 0);
+    for timestamps in [[1_000_000_000, 1_000_000_001], [-1, 5]] {
+        for timestamp in timestamps {
+            copy(timestamp).await;
+        }
+        node.delivered("copies").await;
+        let copies = node.store.partition(id).unwrap();
+        eventually("the session expires", async || {
+            let now = node.store.clock().monotonic();
+            copies.expire_idle_sessions(now, machine.settings.producer_id_expiration);
+            copies.session_count() == 0
+        })
+        .await;
+        node.kill_shards().await;
+        eventually("the shard ends", async || node.actors.metrics().active == 0).await;
+    }
+    copy(7).await;
+    assert_eq!(node.delivered("copies").await.len(), 5);
+    let timestamps: Vec<i64> = node.records("copies").await.iter().map(|it| it.timestamp).collect();
+    assert_eq!(timestamps, [1_000_000_000, 1_000_000_001, -1, 5, 7]);
     node.kill().await;
 }

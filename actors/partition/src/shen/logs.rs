@@ -4,6 +4,7 @@
 mod feature_level;
 mod other_pyramids;
 
+use feature_level::needs_level;
 pub(super) use feature_level::{MinimumOrigin, apply_on_trial};
 
 use super::placement::{Copies, copies_of_new_log};
@@ -72,6 +73,7 @@ impl Shen {
             false => MinimumOrigin::NodeDefault,
         };
         let settings = self.storable_settings(settings, self.count_of(copies), origin);
+        let schema = schema.map(|schema| self.storable_schema(schema));
         let command = create_command(name.clone(), partitions, settings, schema);
         let command = self.placed(command, partitions, copies, nodes).await?;
         let given = create.settings.iter().map(|(key, value)| (key.as_str(), value.as_str()));
@@ -121,8 +123,8 @@ impl Shen {
         self.propose(DirectoryCommand::DeleteLog { number }).await.map(|_| ())
     }
 
-    /// Gives a log a schema, or appends columns to its schema. The version in `wanted` is ignored.
-    /// Returns the new schema.
+    /// Gives a log a schema, appends columns to its schema or widens them. The version in `wanted` is
+    /// ignored. Returns the new schema.
     ///
     /// # Errors
     /// `schema-invalid` if `wanted` does not begin with the present columns.
@@ -131,9 +133,16 @@ impl Shen {
         number: LogNumber,
         wanted: Schema,
     ) -> Result<Schema, ApiError> {
-        self.changeable(number)?;
+        let (present, wanted) =
+            (self.changeable(number)?.schema.clone(), self.storable_schema(wanted));
+        let is_widened =
+            |it: Schema| it.has_other_type_in(&wanted) && it.changed_to(&wanted).is_ok();
+        if present.is_some_and(is_widened) {
+            let raised = self.raise_level_to_latest().await;
+            raised.map_err(|error| needs_level("widening a column", error))?;
+        }
         let command = DirectoryCommand::AlterSchema { number, schema: wanted };
-        self.hub.directory().check(&command)?;
+        apply_on_trial(&mut Directory::clone(&self.hub.directory()), &command)?;
         self.propose(command).await?;
         let schema = self.changeable(number)?.schema.clone();
         schema.ok_or_else(|| ApiError::unavailable("this node's copy of the directory"))

@@ -307,14 +307,14 @@ async fn imported_old_records_expire_at_once() {
     let mut imported = running.open(id, Durability::Fsync).await;
     let old = fixture.clock.wall().0 - YEAR_MS;
     running.append_all(&mut imported, keyed("k", Some("old"), old)).await.unwrap();
-    // A record from the future keeps its segment.
+    // The age of a record from the future counts from its arrival.
     let future = fixture.clock.wall().0 + YEAR_MS;
     running.append_all(&mut writer, keyed("k", Some("future"), future)).await.unwrap();
     keep_an_hour(&imported);
     running.store.run_cleanup().await.unwrap();
     assert_eq!(imported.log.bounds(), (Offset(1), Offset(1)));
     run_cleanup_for(&fixture, &running, HOUR * 2).await;
-    assert_eq!(writer.log.bounds(), (Offset(0), Offset(61)));
+    assert_eq!(writer.log.bounds(), (Offset(61), Offset(61)));
 }
 
 #[tokio::test(flavor = "multi_thread")]

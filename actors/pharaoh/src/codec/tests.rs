@@ -201,7 +201,8 @@ fn the_numbers_of_error_codes_do_not_change() {
     assert_eq!(number(ErrorCode::KeyIndexOff), 50);
     assert_eq!(number(ErrorCode::LeaseNameInvalid), 53);
     assert_eq!(number(ErrorCode::NotEnoughReplicas), 54);
-    assert_eq!(usize::from(number(ErrorCode::ProgramFault)), ErrorCode::ALL.len() - 1);
+    assert_eq!(number(ErrorCode::ProgramFault), 60);
+    assert_eq!(usize::from(number(ErrorCode::TimestampInvalid)), ErrorCode::ALL.len() - 1);
 }
 
 #[test]

@@ -5,6 +5,7 @@ use crate::execution::Halt;
 use crate::output::shortened;
 use crate::services::{NodeServices, run_on};
 use bytes::Bytes;
+use pyralog_directory::FeatureLevel;
 use pyralog_durable::{ActorOutput, TimedOutput};
 use pyralog_model::{ApiError, ErrorCode, LOG_BATCH_BYTES_MAX, LogName, Record};
 use pyralog_partition::{CreateLog, Shen};
@@ -38,7 +39,9 @@ pub async fn prepare(
     if services.shen.log(&log).is_none() {
         run_on(&services.main, create(services.shen.clone(), log.clone())).await?;
     }
-    for bytes in RAISED_BATCH_BYTES {
+    // A record must not raise the feature level.
+    let steps = if services.shen.directory().level() > FeatureLevel::FIRST { 2 } else { 1 };
+    for bytes in RAISED_BATCH_BYTES.into_iter().take(steps) {
         if check_output(services, &letter)
             .is_err_and(|error| error.code == ErrorCode::RecordTooLarge)
         {

@@ -7,8 +7,10 @@
 
 mod plain;
 
-use super::field::FieldBuilder;
+use super::field::{FieldBuilder, FieldFit};
+use super::framing::unframed;
 use super::layout::{DocumentLayout, FieldName};
+use crate::warnings::{QueryWarnings, Tally, WarningSubject};
 use datafusion::arrow::array::ArrayRef;
 use pyralog_model::SchemaColumn;
 use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, Visitor};
@@ -19,13 +21,30 @@ use std::fmt;
 pub(super) struct DocumentDecoder {
     layout: DocumentLayout,
     builders: Vec<FieldBuilder>,
+    /// One for each builder.
+    problems: Vec<ColumnProblems>,
+    /// Values that are not JSON objects.
+    unreadable: Tally,
     /// Empty between documents. Kept to reuse its memory.
     raw_fields: Vec<Option<&'static str>>,
 }
 
+struct ColumnProblems {
+    column: SchemaColumn,
+    unfit: Tally,
+    doubtful: Tally,
+}
+
 impl DocumentDecoder {
     pub(super) fn new(columns: &[&SchemaColumn]) -> DocumentDecoder {
+        let problems = |column: &&SchemaColumn| ColumnProblems {
+            column: SchemaColumn::clone(column),
+            unfit: Tally::default(),
+            doubtful: Tally::default(),
+        };
         DocumentDecoder {
+            problems: columns.iter().map(problems).collect(),
+            unreadable: Tally::default(),
             layout: DocumentLayout::new(columns.iter().map(|column| column.name.as_str())),
             builders: columns.iter().map(|column| FieldBuilder::new(column.kind)).collect(),
             raw_fields: Vec::new(),
@@ -42,13 +61,30 @@ impl DocumentDecoder {
         let mut coerced = 0;
         if read == Some(false) {
             raw_fields.fill(None);
+            self.unreadable.add_document(value.unwrap_or_default());
             coerced = 1;
         }
-        for (builder, raw_field) in self.builders.iter_mut().zip(&raw_fields) {
-            coerced += u64::from(!builder.push(*raw_field));
+        for (index, (builder, raw_field)) in self.builders.iter_mut().zip(&raw_fields).enumerate() {
+            let json = raw_field.unwrap_or_default();
+            match builder.push(*raw_field) {
+                FieldFit::Fits => {}
+                FieldFit::Doubtful => self.problems[index].doubtful.add_field(json),
+                FieldFit::Unfit => {
+                    self.problems[index].unfit.add_field(json);
+                    coerced += 1;
+                }
+            }
         }
         self.raw_fields = reuse_allocation(raw_fields);
         coerced
+    }
+
+    pub(super) fn report(&mut self, log: &str, warnings: &QueryWarnings) {
+        warnings.take(&mut self.unreadable, || WarningSubject::Records(log.to_owned()));
+        for ColumnProblems { column, unfit, doubtful } in &mut self.problems {
+            warnings.take(unfit, || WarningSubject::unfit(log, column));
+            warnings.take(doubtful, || WarningSubject::Doubtful(format!("{log}.{}", column.name)));
+        }
     }
 
     pub(super) fn finish(&mut self) -> Vec<ArrayRef> {
@@ -70,7 +106,7 @@ fn read_object<'de>(
     raw_fields: &mut [Option<&'de str>],
 ) -> bool {
     // JSON is UTF-8. One check covers all slices.
-    let Ok(text) = std::str::from_utf8(value) else { return false };
+    let Ok(text) = std::str::from_utf8(unframed(value)) else { return false };
     plain::read_plain_object(text, layout, raw_fields).is_some()
         || read_object_in_full(text, layout, raw_fields)
 }
@@ -126,11 +162,11 @@ impl<'de> Visitor<'de> for ObjectVisitor<'_, 'de> {
     }
 }
 
-/// The JSON text of one field of an object; `None` if it is missing.
-pub(crate) fn json_field<'de>(value: &'de [u8], name: &str) -> Option<&'de str> {
+/// The JSON text of one field of an object, unless it is missing. `None` if the value is no object.
+pub(crate) fn json_field<'de>(value: &'de [u8], name: &str) -> Option<Option<&'de str>> {
     let mut layout = DocumentLayout::new(std::iter::once(name));
     let mut raw_field = [None];
-    read_object(value, &mut layout, &mut raw_field).then_some(raw_field[0]).flatten()
+    read_object(value, &mut layout, &mut raw_field).then_some(raw_field[0])
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! | JSON | becomes |
 //! |---|---|
 //! | a string | the value that the column's type parses from it |
-//! | a number | a number, if the type holds it exactly (`3.0` is 3); in a TIMESTAMP, milliseconds since 1970; in a DATE, a date written as `20130131`; in a TEXT, its digits |
+//! | a number | a number, if the type holds it exactly (`3.0` is 3); in a TIMESTAMP or a DATE, what `time_numbers` reads; in a TEXT, its digits |
 //! | `true`, `false` | a BOOLEAN, or the word in a TEXT |
 //! | an object, an array | its JSON, in a TEXT |
 //! | `null`, a missing field | NULL |
@@ -12,7 +12,8 @@
 //! unexpected field must not stop a query over a million other records.
 
 use super::decimal::ExactDecimal;
-use super::time;
+use super::{time, time_numbers};
+use crate::functions::UTC;
 use datafusion::arrow::array::{
     ArrayRef, ArrowPrimitiveType, BooleanBuilder, Date32Builder, Decimal128Builder, Float32Builder,
     Float64Builder, Int16Builder, Int32Builder, Int64Builder, PrimitiveBuilder, StringBuilder,
@@ -35,6 +36,16 @@ pub(super) enum FieldBuilder {
     Date(Date32Builder),
     Timestamp(TimestampMicrosecondBuilder),
     Decimal { builder: Decimal128Builder, precision: u8, scale: u8 },
+}
+
+/// How well a field fits its column.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum FieldFit {
+    Fits,
+    /// It is a number that may have another unit than the one in which it was read.
+    Doubtful,
+    /// It has become NULL.
+    Unfit,
 }
 
 /// A JSON value that is not `null`.
@@ -104,9 +115,14 @@ pub fn column_accepts(kind: ColumnKind, json: &str) -> bool {
         ColumnKind::Double => float(&json, f64::is_infinite).is_some(),
         ColumnKind::Text => true,
         ColumnKind::Date => date(&json).is_some(),
-        ColumnKind::Timestamp => timestamp(&json).is_some(),
+        ColumnKind::Timestamp | ColumnKind::TimestampTz => timestamp(&json).is_some(),
         ColumnKind::Decimal { precision, scale } => decimal(&json, precision, scale).is_some(),
     }
+}
+
+/// True if a column of times takes this JSON value, but it is a number that may have another unit.
+pub fn is_doubtful_time(json: &str) -> bool {
+    time_numbers::timestamp(json).is_some_and(time_numbers::is_doubtful)
 }
 
 impl FieldBuilder {
@@ -121,6 +137,9 @@ impl FieldBuilder {
             ColumnKind::Text => FieldBuilder::Text(StringBuilder::new()),
             ColumnKind::Date => FieldBuilder::Date(Date32Builder::new()),
             ColumnKind::Timestamp => FieldBuilder::Timestamp(TimestampMicrosecondBuilder::new()),
+            ColumnKind::TimestampTz => {
+                FieldBuilder::Timestamp(TimestampMicrosecondBuilder::new().with_timezone(UTC))
+            }
             ColumnKind::Decimal { precision, scale } => {
                 let builder = Decimal128Builder::new()
                     .with_precision_and_scale(precision, scale as i8)
@@ -130,9 +149,8 @@ impl FieldBuilder {
         }
     }
 
-    /// Adds a row with the JSON text of the field, if it has one. Returns false if the value does
-    /// not fit the column and became NULL.
-    pub(super) fn push(&mut self, text: Option<&str>) -> bool {
+    /// Adds a row with the JSON text of the field, if it has one.
+    pub(super) fn push(&mut self, text: Option<&str>) -> FieldFit {
         let json = text.and_then(JsonValue::of);
         let json = json.as_ref();
         let is_valid = match self {
@@ -155,12 +173,24 @@ impl FieldBuilder {
                 json.is_some()
             }
             FieldBuilder::Date(column) => append(column, json.and_then(date)),
-            FieldBuilder::Timestamp(column) => append(column, json.and_then(timestamp)),
+            FieldBuilder::Timestamp(column) => {
+                let micros = json.and_then(timestamp);
+                column.append_option(micros);
+                let is_number = matches!(json, Some(JsonValue::Number(_)));
+                if is_number && micros.is_some_and(time_numbers::is_doubtful) {
+                    return FieldFit::Doubtful;
+                }
+                micros.is_some()
+            }
             FieldBuilder::Decimal { builder, precision, scale } => {
                 append(builder, json.and_then(|json| decimal(json, *precision, *scale)))
             }
         };
-        is_valid || text.is_none_or(|text| text == "null")
+        if is_valid || text.is_none_or(|text| text == "null") {
+            FieldFit::Fits
+        } else {
+            FieldFit::Unfit
+        }
     }
 
     pub(super) fn finish(&mut self) -> ArrayRef {
@@ -222,11 +252,11 @@ fn decimal(json: &JsonValue<'_>, precision: u8, scale: u8) -> Option<i128> {
     (digits.unsigned_abs() < 10_u128.pow(u32::from(precision))).then_some(digits)
 }
 
-/// Days since 1970. A number must be written as `20130131`.
+/// Days since 1970.
 fn date(json: &JsonValue<'_>) -> Option<i32> {
     match json {
         JsonValue::Text(text) => time::date(text.trim()),
-        JsonValue::Number(digits) => time::date(digits),
+        JsonValue::Number(digits) => time_numbers::date(digits),
         JsonValue::Boolean(_) | JsonValue::Nested(_) => None,
     }
 }
@@ -235,9 +265,7 @@ fn date(json: &JsonValue<'_>) -> Option<i32> {
 fn timestamp(json: &JsonValue<'_>) -> Option<i64> {
     match json {
         JsonValue::Text(text) => time::timestamp(text.trim()),
-        JsonValue::Number(millis) => {
-            ExactDecimal::parse(millis)?.floor_at_scale(3)?.try_into().ok()
-        }
+        JsonValue::Number(digits) => time_numbers::timestamp(digits),
         JsonValue::Boolean(_) | JsonValue::Nested(_) => None,
     }
 }

@@ -1,9 +1,10 @@
 //! Parses ISO 8601 dates and timestamps.
 //!
-//! A date can be followed by `T` or a blank and a time, and the time by a zone. The default zone
-//! is UTC. Dates are in the proleptic Gregorian calendar.
+//! A date can be followed by `T` or a blank and a time, and the time by an offset, `UTC` or
+//! the name of a zone. The default zone is UTC. Dates are in the proleptic Gregorian calendar.
 
-use chrono::{NaiveDate, NaiveTime};
+use chrono::{DateTime, NaiveDate, NaiveTime, Offset, TimeDelta, TimeZone};
+use datafusion::arrow::array::timezone::Tz;
 
 const MICROS_PER_SECOND: i64 = 1_000_000;
 const SECONDS_PER_DAY: i64 = 24 * 60 * 60;
@@ -29,10 +30,21 @@ pub(crate) fn timestamp(text: &str) -> Option<i64> {
         let has_fraction = rest.take(b'.') || rest.take(b',');
         let micros = if has_fraction { rest.fraction()? } else { 0 };
         time = NaiveTime::from_hms_micro_opt(hour, minute, second, micros)?;
-        zone_seconds = rest.zone()?;
+        zone_seconds = rest.zone(date.and_time(time).and_utc().timestamp())?;
     }
     let micros = date.and_time(time).and_utc().timestamp_micros();
     rest.text.is_empty().then(|| micros - zone_seconds * MICROS_PER_SECOND)
+}
+
+/// The seconds by which a zone is ahead of UTC when its clocks show a time, in seconds since 1970. As
+/// in PostgreSQL, a time that occurs twice is the later one, and a skipped one has the offset before
+/// the change.
+pub(crate) fn local_offset_seconds(zone: &Tz, local_seconds: i64) -> Option<i64> {
+    let local = DateTime::from_timestamp(local_seconds, 0)?.naive_utc();
+    let before =
+        || Some(zone.offset_from_utc_datetime(&local.checked_sub_signed(TimeDelta::days(1))?));
+    let offset = zone.offset_from_local_datetime(&local).latest().or_else(before)?;
+    Some(offset.fix().local_minus_utc().into())
 }
 
 /// Parses a timestamp from left to right.
@@ -86,10 +98,26 @@ impl TimestampParser<'_> {
         (digits > 0).then(|| padded.fold(0, |sum, byte| sum * 10 + u32::from(byte - b'0')))
     }
 
-    /// Parses the zone as seconds ahead of UTC.
-    fn zone(&mut self) -> Option<i64> {
+    /// Parses the zone of this local time as seconds ahead of UTC.
+    fn zone(&mut self, local_seconds: i64) -> Option<i64> {
         self.take(b' ');
-        if self.text.is_empty() || self.take(b'Z') || self.take(b'z') {
+        if matches!(self.text, b"" | b"Z" | b"z" | b"UTC" | b"utc" | b"GMT") {
+            self.text = b"";
+            return Some(0);
+        }
+        // Java writes the name of the zone in brackets after the offset.
+        let text = str::from_utf8(self.text).ok()?;
+        let (offset, name) = match text.strip_suffix(']').and_then(|text| text.split_once('[')) {
+            Some(parts) => parts,
+            // Abbreviations such as IST or CST stand for several zones.
+            None if text.contains('/') => ("", text),
+            None => (text, ""),
+        };
+        self.text = offset.as_bytes();
+        if offset.is_empty() {
+            return local_offset_seconds(&name.parse().ok()?, local_seconds);
+        }
+        if self.take(b'Z') {
             return Some(0);
         }
         let sign = if self.take(b'-') { -1 } else { self.take(b'+').then_some(1)? };
@@ -124,6 +152,11 @@ mod tests {
         check("2013-01-01 06:00:00 +01", Some(flight));
         check("2013-01-01T05:00:00.25z", Some(flight + 250_000));
         check("2013-01-01T05:00:00,123456789Z", Some(flight + 123_456));
+        check("2013-01-01 05:00:00 UTC", Some(flight));
+        check("2013-01-01 05:00:00.000GMT", Some(flight));
+        check("2013-01-01 06:00:00 Europe/Brussels", Some(flight));
+        check("2013-01-01T06:00+01:00[Europe/Paris]", Some(flight));
+        check("2013-01-01T05:00Z[UTC]", Some(flight));
         check("1969-12-31T23:59:59.999999Z", Some(-1));
         check("0000-01-01", Some(-719_528 * DAY));
         check("9999-12-31", Some(2_932_896 * DAY));
@@ -160,6 +193,8 @@ mod tests {
             "+2013-01-01",
             "2013-01-01T05:00:00Zx",
             "2013-01-01T05:00:00+25:00",
+            "2013-01-01 05:00 IST",
+            "2013-01-01 05:00 Europe/Atlantis",
             "2013-01-01x",
             "NA",
             "2013-01-0é",

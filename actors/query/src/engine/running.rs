@@ -9,7 +9,8 @@ use crate::functions::StrictTimestamp;
 use crate::parsing::parse;
 use crate::result_stream::{Deadline, ResultStream};
 use crate::{
-    RunOptions, column_names, functions, parameters, read_only, unknown_table, unsupported_clauses,
+    QueryWarnings, RunOptions, column_names, functions, parameters, read_only, unknown_table,
+    unsupported_clauses,
 };
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::SchemaRef;
@@ -25,10 +26,11 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 /// Batches that are computed before the caller requests them.
 const BATCHES_AHEAD: usize = 2;
 
-/// Where the columns and rows of a result are sent.
+/// Where the columns, rows and warnings of a result are sent.
 struct ResultSenders {
     schema: oneshot::Sender<SchemaRef>,
     batches: mpsc::Sender<RecordBatch>,
+    warnings: QueryWarnings,
 }
 
 /// Waits for a permit, starts the query, and returns when its columns are known.
@@ -49,7 +51,8 @@ pub(super) async fn run(
         };
     let (schema_to, schema) = oneshot::channel();
     let (batches_to, batches) = mpsc::channel(BATCHES_AHEAD);
-    let out = ResultSenders { schema: schema_to, batches: batches_to };
+    let warnings = QueryWarnings::default();
+    let out = ResultSenders { schema: schema_to, batches: batches_to, warnings: warnings.clone() };
     let counters = Arc::clone(&inner.counters);
     let query = threads.run(execute(inner, permit, text, deadline, out));
     let query = deadline.with_grace().timeout(query).await.flatten();
@@ -57,7 +60,7 @@ pub(super) async fn run(
     let query = query.inspect_err(|_| {
         counters.failed.fetch_add(1, Ordering::Relaxed);
     })?;
-    ResultStream::begin(query, schema, batches, deadline).await
+    ResultStream::begin(query, schema, batches, warnings, deadline).await
 }
 
 /// How a query ended without an error.
@@ -76,11 +79,10 @@ async fn execute(
     deadline: Deadline,
     out: ResultSenders,
 ) -> Result<(), ApiError> {
-    let ResultSenders { schema, batches } = out;
     let counters = Arc::clone(&inner.counters);
     let _running = GaugeGuard::new(&counters.running);
     let mut outcome = OutcomeCounter { counters: &counters, counter: &counters.cancelled };
-    let result = deadline.timeout(send_results(&inner, &text, schema, batches)).await.flatten();
+    let result = deadline.timeout(send_results(&inner, &text, out)).await.flatten();
     outcome.counter = match result {
         Ok(QueryEnd::Complete) => &counters.served,
         Ok(QueryEnd::Abandoned) => &counters.cancelled,
@@ -92,10 +94,9 @@ async fn execute(
 async fn send_results(
     inner: &EngineContext,
     text: &QueryText,
-    schema: oneshot::Sender<SchemaRef>,
-    batches: mpsc::Sender<RecordBatch>,
+    ResultSenders { schema, batches, warnings }: ResultSenders,
 ) -> Result<QueryEnd, ApiError> {
-    let PlannedQuery { plan, context, columns } = plan(inner, text).await?;
+    let PlannedQuery { plan, context, columns } = plan(inner, text, &warnings).await?;
     if schema.send(columns).is_err() {
         return Ok(QueryEnd::Abandoned);
     }
@@ -135,18 +136,23 @@ pub(super) struct PlannedQuery {
 }
 
 /// Plans one read-only statement.
-async fn plan(inner: &EngineContext, text: &QueryText) -> Result<PlannedQuery, ApiError> {
+async fn plan(
+    inner: &EngineContext,
+    text: &QueryText,
+    warnings: &QueryWarnings,
+) -> Result<PlannedQuery, ApiError> {
     let failures = ErrorTranslator::planning(&inner.settings);
     let mut statement = parse(&text.sql, &failures)?;
     read_only::check_statement(&statement)?;
     unsupported_clauses::check(&statement)?;
     column_names::deduplicate_names(&mut statement);
     let names = column_names::expression_texts(&statement);
+    column_names::add_needed_aliases(&mut statement);
     if let Some(values) = &text.parameters {
         parameters::bind(&mut statement, values)?;
     }
     let (mut session, function_memory) =
-        inner.new_session().map_err(|error| failures.to_api_error(&error))?;
+        inner.new_session(warnings).map_err(|error| failures.to_api_error(&error))?;
     let strict = StrictTimestamp::of(&mut session);
     session.mark_start_execution();
     let logical = match session.statement_to_plan(statement).await {

@@ -1,13 +1,13 @@
 //! The threads that run queries.
 //!
-//! They have the idle scheduling policy: see [`IdleRuntime`].
+//! They have a low priority: see [`BackgroundRuntime`].
 //!
 //! A query yields many times a second (see `time_slices`). But a single step, such as a window
 //! function over all rows, can take minutes without yielding, and cannot be aborted. If such steps
 //! block all threads, the next queries get a new set of threads.
 
 use crate::result_stream::QueryTask;
-use pyralog_disk::{IdleRuntime, IdleThreads};
+use pyralog_disk::{BackgroundRuntime, BackgroundThreads};
 use pyralog_model::{ApiError, ErrorCode};
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -41,7 +41,7 @@ pub(super) struct QueryThreads {
 
 #[derive(Debug)]
 struct ThreadSet {
-    runtime: IdleRuntime,
+    runtime: BackgroundRuntime,
     /// Every query on these threads holds a clone.
     users: Arc<()>,
 }
@@ -134,8 +134,12 @@ impl QueryThreads {
 impl ThreadSet {
     fn start(count: usize, alive: &Arc<AtomicUsize>) -> io::Result<ThreadSet> {
         let (name, alive) = ("pyralog-query", Arc::clone(alive));
-        let runtime =
-            IdleRuntime::start(IdleThreads { name, count, stack_bytes: STACK_BYTES, alive })?;
+        let runtime = BackgroundRuntime::start(BackgroundThreads {
+            name,
+            count,
+            stack_bytes: STACK_BYTES,
+            alive,
+        })?;
         Ok(ThreadSet { runtime, users: Arc::default() })
     }
 }
@@ -148,19 +152,18 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 mod tests {
     use super::*;
     use std::sync::mpsc;
-    use thread_priority::{NormalThreadSchedulePolicy, ThreadSchedulePolicy};
 
     #[tokio::test]
-    async fn query_threads_have_idle_priority() {
+    async fn query_threads_have_a_lower_priority() {
         let threads = QueryThreads::start(1).unwrap();
-        let (policy_to, policy) = oneshot::channel();
+        let (nice_to, nice) = oneshot::channel();
         let query = async {
-            let _ = policy_to.send(thread_priority::thread_schedule_policy());
+            let _ = nice_to.send(rustix::process::getpriority_process(None));
             Ok(())
         };
         threads.run(query).await.unwrap().await.unwrap().unwrap();
-        let idle = ThreadSchedulePolicy::Normal(NormalThreadSchedulePolicy::Idle);
-        assert_eq!(policy.await.unwrap().unwrap(), idle);
+        let usual = rustix::process::getpriority_process(None).unwrap();
+        assert_eq!(nice.await.unwrap().unwrap(), (usual + 2).min(19));
     }
 
     /// Blocks a thread until the sender is dropped.

@@ -1,14 +1,14 @@
 //! The analyzer rule that adapts plans to Pyralog's semantics. It limits the output of functions
-//! and of `||`, checks integer arithmetic, and converts bytes to text safely.
+//! and of `||`, checks integer arithmetic, converts times to zones, and bytes to text safely.
 //!
 //! DataFusion converts bytes to text wherever a text is required, and fails if a single value in
 //! the log is not UTF-8. Here the function `text` does the conversion, and returns NULL for such a
 //! value.
 
-use super::arithmetic;
 use super::function_memory::{CONSTANT_BYTES_MAX, FunctionMemory};
 use super::guarded::GuardedFunction;
 use super::text::{Concatenation, TEXT};
+use super::{arithmetic, time_zones};
 use crate::sql_types;
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::config::ConfigOptions;
@@ -54,10 +54,11 @@ impl RewriteExpressions {
             schema = plan.schema().as_ref().clone();
         }
         let names = NamePreserver::new(&plan);
+        let inputs: Vec<LogicalPlan> = plan.inputs().into_iter().cloned().collect();
         let rewritten = plan.map_expressions(|expression| {
             let name = names.save(&expression);
             let rewritten =
-                expression.transform_up(|part| self.rewrite_expression(part, &schema))?;
+                expression.transform_up(|part| self.rewrite_expression(part, &schema, &inputs))?;
             Ok(rewritten.update_data(|expression| name.restore(expression)))
         })?;
         match rewritten.transformed {
@@ -66,7 +67,12 @@ impl RewriteExpressions {
         }
     }
 
-    fn rewrite_expression(&self, expression: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
+    fn rewrite_expression(
+        &self,
+        expression: Expr,
+        schema: &DFSchema,
+        inputs: &[LogicalPlan],
+    ) -> Result<Transformed<Expr>> {
         match &expression {
             Expr::ScalarFunction(_) => guard_function(expression, &self.0),
             Expr::BinaryExpr(BinaryExpr { left, op: Operator::StringConcat, right }) => {
@@ -81,11 +87,24 @@ impl RewriteExpressions {
                 let function = GuardedFunction::wrap(&CONCATENATION, &self.0);
                 Ok(Transformed::yes(call_of(function, arguments)))
             }
+            Expr::Between(_) => time_zones::in_comparison(expression),
+            Expr::BinaryExpr(BinaryExpr {
+                op:
+                    Operator::Eq
+                    | Operator::NotEq
+                    | Operator::Lt
+                    | Operator::LtEq
+                    | Operator::Gt
+                    | Operator::GtEq,
+                ..
+            }) => time_zones::in_comparison(expression),
             Expr::BinaryExpr(_) | Expr::Negative(_) => Ok(arithmetic::checked(expression, schema)),
             Expr::Cast(cast) => {
                 check_width(cast.field.data_type())?;
-                match bytes_as_text(cast, schema, &self.0) {
-                    Some(text) => Ok(Transformed::yes(text)),
+                let in_zone =
+                    || time_zones::convert(&cast.expr, cast.field.data_type(), schema, inputs);
+                match bytes_as_text(cast, schema, &self.0).or_else(in_zone) {
+                    Some(replacement) => Ok(Transformed::yes(replacement)),
                     None => Ok(Transformed::no(expression)),
                 }
             }

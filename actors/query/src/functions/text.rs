@@ -9,6 +9,7 @@
 
 use super::simple_function;
 use crate::decode::{JsonValue, json_field};
+use crate::warnings::{QueryWarnings, Tally, WarningSubject};
 use datafusion::arrow::array::{ArrayRef, AsArray, StringArray, StringBuilder};
 use datafusion::arrow::compute::cast;
 use datafusion::arrow::compute::kernels::concat_elements::concat_elements_dyn;
@@ -44,21 +45,27 @@ pub(super) static TEXT: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
 });
 
 /// `json_text(value, field)`: a field of a JSON object as text, or NULL if it is missing.
-pub(super) fn json_text() -> Arc<ScalarUDF> {
+pub(super) fn json_text(warnings: QueryWarnings) -> Arc<ScalarUDF> {
     let pair = |value: DataType| {
         let name = [DataType::Utf8, DataType::Utf8View];
         name.map(|name| TypeSignature::Exact(vec![value.clone(), name]))
     };
     let signatures = BYTES.into_iter().flat_map(pair).collect();
-    simple_function("json_text", signatures, DataType::Utf8, |arguments| {
+    simple_function("json_text", signatures, DataType::Utf8, move |arguments| {
         let values = cast(&arguments[0], &DataType::Binary)?;
         let names = cast(&arguments[1], &DataType::Utf8)?;
-        let mut texts = StringBuilder::new();
+        let (mut texts, mut unreadable) = (StringBuilder::new(), Tally::default());
         for (value, name) in values.as_binary::<i32>().iter().zip(names.as_string::<i32>()) {
-            let field = value.zip(name).and_then(|(value, name)| json_field(value, name));
+            let field = value.zip(name).and_then(|(value, name)| {
+                json_field(value, name).unwrap_or_else(|| {
+                    unreadable.add_document(value);
+                    None
+                })
+            });
             let json = field.and_then(JsonValue::of);
             texts.append_option(json.as_ref().map(JsonValue::as_text));
         }
+        warnings.take(&mut unreadable, || WarningSubject::JsonText);
         Ok(Arc::new(texts.finish()))
     })
 }

@@ -96,6 +96,7 @@ impl ForwardReader {
                 break;
             }
         }
+        self.decoder.report(self.scan.work.log.name.as_str(), &self.scan.warnings);
         if self.decoder.rows() == 0 {
             return Ok(None);
         }

@@ -4,6 +4,7 @@ use crate::counters::AtomicQueryCounters;
 use crate::decode::RowDecoder;
 use crate::predicate::TimeBounds;
 use crate::ranges::OffsetRange;
+use crate::warnings::QueryWarnings;
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::error::Result;
 use datafusion::execution::TaskContext;
@@ -48,6 +49,7 @@ pub(super) struct GroupScan {
     /// Rows in one batch of columns.
     pub(super) batch_rows: usize,
     pub(super) metrics: ScanMetrics,
+    pub(super) warnings: QueryWarnings,
     memory: MemoryReservation,
 }
 
@@ -67,6 +69,12 @@ impl GroupScan {
             rows_left: fetch.unwrap_or(usize::MAX),
             batch_rows: context.session_config().batch_size(),
             metrics,
+            warnings: context
+                .session_config()
+                .get_extension::<QueryWarnings>()
+                .as_deref()
+                .cloned()
+                .unwrap_or_default(),
             memory: consumer.register(context.memory_pool()),
         }
     }

@@ -58,3 +58,39 @@ async fn length_counts_bytes_or_characters() {
         assert!(error.message.contains("text(…) makes text of bytes"), "{error}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn substr_takes_bytes_and_other_functions_say_that_they_do_not() {
+    let node = node().await;
+    for (expression, expect) in [
+        ("substr(_value, 2)", ["6263", "fffe", "NULL"]),
+        ("substring(_value FROM 0 FOR 2)", ["61", "61", "NULL"]),
+        ("text(substr(_value, 3, 9))", ["c", "NULL", "NULL"]),
+        ("substr(text(_key) || 'x', 2)", ["x", "NULL", "NULL"]),
+    ] {
+        assert_eq!(
+            node.rows(&format!("SELECT {expression} FROM events")).await,
+            expect,
+            "{expression}"
+        );
+    }
+    let refused = node.error("SELECT trim(_value) FROM events").await;
+    assert_eq!(refused.message, "btrim takes no bytes; text(…) makes text of bytes");
+    let refused = node.error("SELECT date_trunc('day', true)").await;
+    assert!(!refused.message.contains("Internal"), "{refused}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn groups_can_be_ordered_by_the_position_of_an_expression() {
+    let node = node().await;
+    let grouped = "SELECT text(_key), count(*) FROM events GROUP BY _key ORDER BY 1";
+    assert_eq!(node.rows(grouped).await, ["é 1", "NULL 1", "NULL 1"]);
+    assert_eq!(node.run(grouped).await.schema().field(0).name(), "text(_key)");
+    assert_eq!(node.rows(&format!("SELECT * FROM ({grouped} LIMIT 1)")).await, ["é 1"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_comment_ends_at_a_carriage_return() {
+    let node = node().await;
+    assert_eq!(node.rows("SELECT _offset FROM events -- old\rWHERE _offset = 1\r").await, ["1"]);
+}

@@ -11,6 +11,9 @@ use named::NamedActorCommand;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+/// Longer names are cut, so that a line of the table has at most so many characters.
+const LINE_WIDTH: usize = 80;
+
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub struct ActorsArguments {
@@ -50,12 +53,38 @@ pub fn run(command: ActorsArguments) -> Result<(), Failure> {
         None => &root,
         Some(path) => find_node(&root, path).ok_or_else(|| actor_not_found(&root, path))?,
     };
-    command.api.print(top, || {
-        let mut rows = Vec::new();
-        add_rows(top, "", "", &mut rows);
-        let header = ["actor", "kind", "state", "restarts", "handled", "waiting", "last error"];
-        output::table(&header, &[3, 4, 5], rows)
-    })
+    command.api.print(top, || tree_text(top))
+}
+
+/// A table that fits a terminal, and below it the actors with waiting messages or an error.
+fn tree_text(top: &ActorNode) -> String {
+    let header = ["actor", "kind", "state", "restarts", "handled"];
+    let (mut rows, mut notes) = (Vec::new(), Vec::new());
+    add_rows(top, "", "", &mut rows);
+    let width = |column: usize| {
+        let cells = rows.iter().map(|row| row[column].chars().count());
+        cells.fold(header[column].len(), usize::max) + 2
+    };
+    let name_width = LINE_WIDTH.saturating_sub((1..header.len()).map(width).sum()).max(20);
+    for name in rows.iter_mut().map(|row| &mut row[0]).filter(|it| it.chars().count() > name_width)
+    {
+        *name = name.chars().take(name_width - 1).chain(['…']).collect();
+    }
+    add_notes(top, &mut notes);
+    let separator = if notes.is_empty() { "" } else { "\n\n" };
+    output::table(&header, &[3, 4], rows) + separator + &output::escape_control(&notes.join("\n"))
+}
+
+fn add_notes(node: &ActorNode, notes: &mut Vec<String>) {
+    if node.mailbox_depth > 0 {
+        notes.push(format!(
+            "{}: {} waiting",
+            node.path,
+            output::format_count(node.mailbox_depth, "message")
+        ));
+    }
+    notes.extend(node.last_error.iter().map(|error| format!("{}: last error: {error}", node.path)));
+    node.children.iter().for_each(|child| add_notes(child, notes));
 }
 
 fn find_node<'n>(node: &'n ActorNode, path: &str) -> Option<&'n ActorNode> {
@@ -82,18 +111,13 @@ fn actor_not_found(root: &ActorNode, path: &str) -> Failure {
 /// Adds a row for each actor of a subtree, with branch lines before its name. `branch` precedes
 /// this actor and `trunk` its children.
 fn add_rows(node: &ActorNode, branch: &str, trunk: &str, rows: &mut Vec<Vec<String>>) {
-    let kind = match &node.strategy {
-        Some(strategy) => format!("{} ({strategy})", node.kind),
-        None => node.kind.clone(),
-    };
     rows.push(vec![
         format!("{branch}{}", node.id),
-        kind,
+        // Only supervisors have a strategy.
+        node.strategy.clone().unwrap_or_else(|| node.kind.clone()),
         node.state.clone(),
         node.restarts.to_string(),
         node.handled.to_string(),
-        node.mailbox_depth.to_string(),
-        node.last_error.clone().unwrap_or_default(),
     ]);
     for (index, child) in node.children.iter().enumerate() {
         let last = index + 1 == node.children.len();

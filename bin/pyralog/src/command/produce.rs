@@ -58,7 +58,7 @@ pub fn run(arguments: ProduceArguments) -> Result<(), Failure> {
     // The reader thread may still block on standard input. Do not wait for it.
     runtime.shutdown_background();
     let result = outcome?;
-    report::print(&arguments.log, &result, arguments.output.format)
+    report::print(&arguments.log, &result, arguments.output.format, arguments.quiet)
 }
 
 async fn produce(arguments: &ProduceArguments) -> Result<UploadResult, Failure> {

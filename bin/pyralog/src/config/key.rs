@@ -176,6 +176,7 @@ pub static KEYS: &[ConfigKey] = &[
     pyramid("query_memory", ValueKind::Bytes, "512MiB", KeyEffect::Now, "Maximum memory of all SQL queries together. A single query may use half of it."),
     pyramid("query_time_max", ValueKind::Duration, "5m", KeyEffect::Now, "Maximum duration of a SQL query."),
     pyramid("queries_max", ValueKind::Count(1, 1_000), "8", KeyEffect::Now, "Maximum number of SQL queries that run at the same time. Up to eight times as many wait in a queue; further queries are rejected."),
+    pyramid("idle_priority", ValueKind::Switch, "false", KeyEffect::Now, "Gives queries and programs only the processor time that nothing else on the machine wants. They then starve beside a busy process."),
     pyramid("scrub_interval", ValueKind::Duration, "168h", KeyEffect::Now, "Interval between checksum scans of all sealed segments, which find damage while a backup still exists. `0s` disables them."),
     pyramid("scrub_rate", ValueKind::Bytes, "10MB", KeyEffect::Now, "Maximum read rate of checksum scans, per second."),
     pyramid("compaction_rate", ValueKind::Bytes, "64MiB", KeyEffect::Now, "Maximum read and write rate of compaction, per second."),

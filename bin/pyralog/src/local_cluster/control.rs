@@ -6,12 +6,17 @@ use crate::failure::{Failure, FailureStatus};
 use pyralog_cluster::Cookie;
 use pyralog_env::{Disk, RealDisk};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
+use tokio::time::{sleep, timeout};
 
 const SOCKET: &str = "control";
 /// Maximum length of a command in bytes.
 const COMMAND_BYTES_MAX: u64 = 1_024;
+/// How long a client may take to send its command. Other commands wait meanwhile.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
+const ACCEPT_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ControlCommand {
@@ -40,8 +45,8 @@ impl ControlCommand {
 
 pub(super) struct ControlSocket(UnixListener);
 
-/// The connection for the reply to a command.
-pub(super) struct ControlReply(UnixStream);
+/// The connection for one command and its reply.
+pub(super) struct ControlConnection(UnixStream);
 
 impl ControlSocket {
     pub(super) fn open(folder: &Path) -> Result<ControlSocket, Failure> {
@@ -57,22 +62,27 @@ impl ControlSocket {
         Ok(ControlSocket(listener))
     }
 
-    /// Waits for the next valid command.
-    pub(super) async fn next(&mut self) -> (ControlCommand, ControlReply) {
+    /// Waits for the next connection. No connection is lost if the future is dropped.
+    pub(super) async fn accept(&self) -> ControlConnection {
         loop {
-            let Ok((stream, _)) = self.0.accept().await else { continue };
-            let (mut stream, mut line) = (BufReader::new(stream), String::new());
-            let read = (&mut stream).take(COMMAND_BYTES_MAX).read_line(&mut line).await;
-            let mut reply = ControlReply(stream.into_inner());
-            match read.ok().and_then(|_| ControlCommand::parse(&line)) {
-                Some(command) => return (command, reply),
-                None => reply.send("error: unknown command").await,
+            match self.0.accept().await {
+                Ok((stream, _)) => return ControlConnection(stream),
+                // The process may have no free file descriptor.
+                Err(_) => sleep(ACCEPT_RETRY_INTERVAL).await,
             }
         }
     }
 }
 
-impl ControlReply {
+impl ControlConnection {
+    /// Reads the command. `None` if it is unknown, or does not arrive in time.
+    pub(super) async fn command(&mut self) -> Option<ControlCommand> {
+        let (mut reader, mut line) =
+            (BufReader::new(&mut self.0).take(COMMAND_BYTES_MAX), String::new());
+        timeout(COMMAND_TIMEOUT, reader.read_line(&mut line)).await.ok()?.ok()?;
+        ControlCommand::parse(&line)
+    }
+
     /// Sends a reply. Ignores a closed connection.
     pub(super) async fn send(&mut self, text: &str) {
         let _ = self.0.write_all(text.as_bytes()).await;
@@ -106,6 +116,9 @@ pub async fn send_command(
     stream.read_to_string(&mut reply).await?;
     match reply.strip_prefix("error: ") {
         Some(reason) => Err(Failure::failed(reason)),
+        None if reply.is_empty() => {
+            Err(Failure::failed("`pyralog dev --nodes` has ended without a reply"))
+        }
         None => Ok(reply),
     }
 }

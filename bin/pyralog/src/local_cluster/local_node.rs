@@ -31,7 +31,7 @@ pub struct LocalNode {
 
 impl LocalNode {
     /// Column names of `row`.
-    pub const HEAD: &[&str] = &["node", "http", "kafka", "nodes", "process", "log"];
+    pub const HEAD: &[&str] = &["node", "http", "kafka", "nodes", "process"];
 
     pub fn row(&self, process: u32) -> Vec<String> {
         vec![
@@ -40,7 +40,6 @@ impl LocalNode {
             self.kafka.clone().unwrap_or_default(),
             self.link.clone(),
             process.to_string(),
-            self.log().display().to_string(),
         ]
     }
 

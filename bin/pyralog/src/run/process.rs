@@ -26,7 +26,7 @@ pub struct RunParameters {
     pub config: Arc<[ConfigRow]>,
     pub random_ports: bool,
     pub dev: bool,
-    /// Load the demo data when the node is ready.
+    /// Load the demo data before `ready` is printed.
     pub demo: bool,
     /// The data directory is removed on exit.
     pub temporary: bool,
@@ -70,10 +70,11 @@ pub async fn run_node(parameters: RunParameters) -> Result<(), Failure> {
 /// Never returns.
 async fn greet_when_ready(parameters: &RunParameters, node: &Pyralog) {
     if let Ok(cluster) = node.wait_for(|progress| progress.ready_in).await {
-        print_greeting(parameters, node, cluster);
+        print(&greeting(parameters, node, cluster));
         if parameters.demo {
-            demo::start(node.http_address());
+            demo::load(node.http_address()).await;
         }
+        print("ready\n");
     }
     std::future::pending().await
 }
@@ -113,14 +114,14 @@ fn exit_at_once(signal: &str) -> ! {
     std::process::exit(FailureStatus::Failed as i32)
 }
 
-/// Prints the addresses of the node, example commands for `dev`, and `ready`. Ignores a closed
-/// standard output.
-fn print_greeting(parameters: &RunParameters, node: &Pyralog, cluster: ClusterId) {
+/// Ignores a closed standard output.
+fn print(text: &str) {
     let mut out = std::io::stdout().lock();
-    let _ = out.write_all(greeting(parameters, node, cluster).as_bytes());
+    let _ = out.write_all(text.as_bytes());
     let _ = out.flush();
 }
 
+/// The addresses of the node, and example commands for `dev`.
 fn greeting(parameters: &RunParameters, node: &Pyralog, cluster: ClusterId) -> String {
     let http = node.http_address();
     let removal_note = if parameters.temporary { " (removed on exit)" } else { "" };
@@ -154,6 +155,5 @@ fn greeting(parameters: &RunParameters, node: &Pyralog, cluster: ClusterId) -> S
              \x20 curl http://{http}/v1/status\n\n",
         );
     }
-    text.push_str("ready\n");
     text
 }

@@ -183,3 +183,39 @@ fn the_prompt_keeps_definitions_and_actors_after_errors() {
         assert!(errors.contains(part), "{errors}");
     }
 }
+
+#[test]
+fn check_draws_warnings_and_succeeds() {
+    let folder = tempfile::tempdir().unwrap();
+    let file =
+        write(&folder, "copy.ba", "; copies\r(deftrigger copy :on :in [r]\r  (append :out r))\r");
+    let (code, out, errors) = with_input(&["batuta", "check", &file], b"");
+    assert!(code == Some(0) && out.ends_with("has no errors, and 1 warning\n"), "{out}");
+    assert!(
+        errors.starts_with("warning: the data decides")
+            && errors.contains("3 |   (append :out r))"),
+        "{errors}"
+    );
+    let checked = json(&run_ok(&["batuta", "check", &file, "-o", "json"]));
+    assert_eq!(
+        (&checked["warnings"][0]["place"]["line"], checked["diagnostics"].to_string()),
+        (&3.into(), "[]".to_owned())
+    );
+}
+
+#[test]
+fn a_trigger_that_appends_is_tested_without_a_node() {
+    let folder = tempfile::tempdir().unwrap();
+    let text = "(deftrigger copy :on :in [r] (append-record :out r))\n\
+                (deftest first (copy {:value 1}) (assert= [\"1\"] (map :value (read :out))))\n\
+                (deftest second (assert= [] (read :out)))";
+    assert!(run_ok(&["batuta", "test", &write(&folder, "copy.ba", text)]).contains("2 passed"));
+}
+
+#[test]
+fn source_and_input_may_end_their_lines_with_a_carriage_return() {
+    let folder = tempfile::tempdir().unwrap();
+    let file =
+        write(&folder, "lines.ba", "; reads lines\r(prn (read-line) (read-line) (read-line))\r");
+    assert_eq!(with_input(&["batuta", "run", &file], b"a\rb\r").1, "\"a\" \"b\" nil\n");
+}

@@ -1,16 +1,15 @@
 //! `pyralog dev --demo`: the data is complete, and all example queries return rows.
 
-use crate::process::{TestNode, poll, pyralog};
+use crate::process::{TestNode, pyralog};
 use pyralog::{DEMO_TABLES, EXAMPLE_QUERIES};
 use serde_json::Value;
 
-/// Waits until the queries are printed.
+/// What the node has printed up to `ready`, which must come after the data and the queries.
 fn loaded(node: &TestNode) -> String {
-    poll("the demo data to be loaded", || {
-        let printed = node.printed();
-        let last = EXAMPLE_QUERIES.last().unwrap().sql;
-        printed.contains(last).then_some(printed)
-    })
+    let printed = node.printed();
+    assert!(printed.contains(EXAMPLE_QUERIES.last().unwrap().sql), "{printed}");
+    assert!(printed.ends_with("\nready\n"), "{printed}");
+    printed
 }
 
 #[test]

@@ -29,6 +29,10 @@ fn every_error_code_is_documented() {
     );
     for code in ErrorCode::ALL {
         let remedy = match code.remedy() {
+            _ if *code == ErrorCode::Timeout => {
+                "`retry`: repeat a read. A change may have happened: check that first, or use an \
+                 idempotency key"
+            }
             Remedy::Retry => "`retry`: wait, then send the request again",
             Remedy::GoElsewhere => "`go-elsewhere`: send the request to another node",
             Remedy::Refresh => "`refresh`: reload metadata, then retry",
@@ -44,7 +48,7 @@ fn every_error_code_is_documented() {
          | 1 | The command failed. Retrying does not help. |\n\
          | 2 | The command line or the configuration is invalid. |\n\
          | 3 | The requested log, group, key or other object does not exist. |\n\
-         | 4 | The command failed. It may succeed later or on another node. |\n\
+         | 4 | The command failed. It may succeed later or on another node. After `timeout` or a lost connection it may have had its effect. |\n\
          | 74 | The node stopped because its storage failed. |\n",
     );
     check_page("errors.md", &page);

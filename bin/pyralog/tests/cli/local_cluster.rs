@@ -3,8 +3,11 @@
 use crate::process::{TestNode, poll, pyralog};
 use serde_json::Value;
 use std::fs;
+use std::io::{Read, Write};
 use std::os::unix::fs::PermissionsExt;
+use std::os::unix::net::UnixStream;
 use std::process::Output;
+use std::time::Duration;
 use tempfile::TempDir;
 
 /// Three Obelisks and three Pyramids, with their own home directory.
@@ -127,4 +130,21 @@ fn a_cluster_continues_without_its_leader() {
     cluster.parent.stop();
     let stopped = pyralog(&["status", "--server", &address]).output().unwrap();
     assert_eq!(stopped.status.code(), Some(4), "the nodes end with their parent");
+}
+
+#[test]
+fn a_command_that_arrives_late_is_carried_out_and_the_greeting_fits_a_terminal() {
+    let cluster = LocalCluster::start();
+    let printed = cluster.parent.printed();
+    assert!(printed.lines().all(|line| line.chars().count() <= 80), "{printed}");
+    let socket = fs::read_to_string(cluster.home.path().join("pyralog/dev")).unwrap();
+    let mut control = UnixStream::connect(socket).unwrap();
+    control.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+    // The parent looks after its nodes several times meanwhile.
+    std::thread::sleep(Duration::from_millis(1_200));
+    control.write_all(b"kill pyramid-3\n").unwrap();
+    let mut reply = String::new();
+    control.read_to_string(&mut reply).unwrap();
+    assert!(reply.contains("pyramid-3") && !reply.starts_with("error"), "{reply}");
+    cluster.parent.stop();
 }

@@ -66,6 +66,10 @@ fn a_data_directory_is_used_by_one_process_at_a_time() {
 fn a_killed_actor_is_restarted() {
     let node = TestNode::dev(&["--debug-faults"]);
     let table = node.run_ok(&["actors"]);
+    assert!(
+        table.lines().take_while(|line| !line.is_empty()).all(|line| line.chars().count() <= 80),
+        "{table}"
+    );
     assert!(table.starts_with("ACTOR") && table.contains("└─ "), "{table}");
     node.run_ok(&["debug", "kill", "pyralog/console"]);
     poll("the console to be restarted", || {

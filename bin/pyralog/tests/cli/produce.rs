@@ -210,3 +210,21 @@ fn an_interrupted_import_can_be_resumed() {
     // Only records after the first gap are duplicated.
     assert_eq!(sent_twice, stored - rows);
 }
+
+#[test]
+fn quiet_prints_only_warnings_and_strict_refuses_the_dates_of_a_spreadsheet() {
+    let (node, folder) = (TestNode::dev(&[]), tempfile::tempdir().unwrap());
+    node.run_ok(&["log", "create", "rides", "--schema", "city TEXT, started TIMESTAMP"]);
+    let file = folder.path().join("rides.csv");
+    std::fs::write(&file, "city,started\nOslo,45356.34375\n").unwrap();
+    let produce = ["produce", "rides", "--csv", file.to_str().unwrap(), "--quiet"];
+    node.assert_fails(&[&produce[..], &["--strict"]].concat(), 1, &["45356.34375", "milliseconds"]);
+    let query = ["sql", "SELECT started FROM rides", "-o", "csv"];
+    for (command, out) in [(&produce[..], ""), (&query, "started\n1970-01-01T00:00:45.356343\n")] {
+        let output = crate::process::run(&node.with_server(command));
+        let errors = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success() && errors.contains("45356.34375"), "{errors}");
+        assert_eq!(String::from_utf8_lossy(&output.stdout), out);
+    }
+    node.stop();
+}

@@ -3,6 +3,7 @@
 use crate::directory::{Directory, PlacedLog};
 use crate::entry::{LogEntry, PARTITIONS_MAX, PartitionAssignment, Placement};
 use crate::error::DirectoryError;
+use crate::level::FeatureLevel;
 use pyralog_model::{LogName, LogNumber, LogSettings, NodeNumber, Schema};
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -60,14 +61,24 @@ impl Directory {
         Ok(())
     }
 
-    /// The schema of the log after appending these columns.
-    pub(super) fn schema_with_appended_columns(
+    /// The schema of the log after a change to these columns.
+    pub(super) fn changed_schema(
         &self,
         number: LogNumber,
         wanted: &Schema,
     ) -> Result<Schema, DirectoryError> {
         Ok(match &self.existing_log(number)?.schema {
-            Some(present) => present.append_columns(wanted)?,
+            Some(present) => {
+                let changed = present.changed_to(wanted)?;
+                // An earlier release would reject the command, and its directory would differ.
+                if present.has_other_type_in(wanted) && self.level() < FeatureLevel(2) {
+                    return Err(DirectoryError::LevelTooLow {
+                        needed: FeatureLevel(2),
+                        current: self.level(),
+                    });
+                }
+                changed
+            }
             None => Schema::new(wanted.columns.clone())?,
         })
     }

@@ -113,7 +113,7 @@ impl<'a> Parser<'a> {
             "REAL" | "FLOAT4" => ColumnKind::Real,
             "FLOAT8" | "FLOAT" => ColumnKind::Double,
             "DOUBLE" => {
-                self.optional_word("PRECISION");
+                self.optional_words(&["PRECISION"]);
                 ColumnKind::Double
             }
             "TEXT" | "STRING" => ColumnKind::Text,
@@ -122,7 +122,14 @@ impl<'a> Parser<'a> {
                 ColumnKind::Text
             }
             "DATE" => ColumnKind::Date,
-            "TIMESTAMP" | "TIMESTAMPTZ" => ColumnKind::Timestamp,
+            "TIMESTAMP" if self.optional_words(&["WITH", "TIME", "ZONE"]) => {
+                ColumnKind::TimestampTz
+            }
+            "TIMESTAMP" => {
+                self.optional_words(&["WITHOUT", "TIME", "ZONE"]);
+                ColumnKind::Timestamp
+            }
+            "TIMESTAMPTZ" => ColumnKind::TimestampTz,
             "DECIMAL" | "NUMERIC" => match self.type_arguments()?[..] {
                 [] => ColumnKind::Decimal { precision: 38, scale: 10 },
                 [precision] => ColumnKind::Decimal { precision, scale: 0 },
@@ -135,11 +142,14 @@ impl<'a> Parser<'a> {
         Ok(kind)
     }
 
-    fn optional_word(&mut self, wanted: &str) {
+    /// Takes all of these words, or none.
+    fn optional_words(&mut self, wanted: &[&str]) -> bool {
         let before = self.0;
-        if !self.word().eq_ignore_ascii_case(wanted) {
+        let is_there = wanted.iter().all(|wanted| self.word().eq_ignore_ascii_case(wanted));
+        if !is_there {
             self.0 = before;
         }
+        is_there
     }
 
     /// Parses the numbers in parentheses after a type, if present.
@@ -181,6 +191,11 @@ mod tests {
         check("a double precision,b FLOAT8 ,c varchar(300)", "a DOUBLE, b DOUBLE, c TEXT");
         check("\"Dep Delay\" INT, \"a\"\"b\" DATE", "\"Dep Delay\" INTEGER, \"a\"\"b\" DATE");
         check("-- flights\nAirTime TIMESTAMP, -- UTC\n", "airtime TIMESTAMP");
+        check("-- flights\ra INT, -- old line ends\rb INT", "a INTEGER, b INTEGER");
+        check(
+            "a timestamp with time zone, b TIMESTAMP WITHOUT TIME ZONE",
+            "a TIMESTAMPTZ, b TIMESTAMP",
+        );
         check("p NUMERIC(10, 2), q DECIMAL(5)", "p DECIMAL(10, 2), q DECIMAL(5, 0)");
     }
 
@@ -200,10 +215,38 @@ mod tests {
     #[test]
     fn columns_can_only_be_appended() {
         let first: Schema = "a TEXT".parse().unwrap();
-        let grown = first.append_columns(&"a TEXT, b INT".parse().unwrap()).unwrap();
+        let grown = first.changed_to(&"a TEXT, b INT".parse().unwrap()).unwrap();
         assert_eq!((grown.version, grown.columns.len()), (2, 2));
-        assert_eq!(grown.append_columns(&grown).unwrap(), grown);
-        assert!(grown.append_columns(&first).is_err());
-        assert!(first.append_columns(&"a INT, b INT".parse().unwrap()).is_err());
+        assert_eq!(grown.changed_to(&grown).unwrap(), grown);
+        assert!(grown.changed_to(&first).is_err());
+        assert!(first.changed_to(&"a INT, b INT".parse().unwrap()).is_err());
+    }
+
+    #[test]
+    fn a_type_can_only_be_widened() {
+        let change = |from: &str, to: &str| {
+            let schema = |kind: &str| format!("a {kind}").parse::<Schema>().unwrap();
+            schema(from).changed_to(&schema(to)).ok().map(|changed| changed.version)
+        };
+        for (narrow, wide) in [
+            ("SMALLINT", "INTEGER"),
+            ("INTEGER", "BIGINT"),
+            ("INTEGER", "DECIMAL(12, 2)"),
+            ("BIGINT", "DOUBLE"),
+            ("REAL", "DOUBLE"),
+            ("DECIMAL(5, 2)", "DECIMAL(7, 3)"),
+            ("TIMESTAMP", "TIMESTAMPTZ"),
+            ("DATE", "TEXT"),
+        ] {
+            assert_eq!((change(narrow, wide), change(wide, narrow)), (Some(2), None), "{narrow}");
+        }
+        for (from, to) in [
+            ("BIGINT", "DECIMAL(18)"),
+            ("DECIMAL(19)", "BIGINT"),
+            ("DECIMAL(5, 2)", "DECIMAL(5, 3)"),
+            ("INTEGER", "REAL"),
+        ] {
+            assert_eq!(change(from, to), None, "{from} to {to}");
+        }
     }
 }

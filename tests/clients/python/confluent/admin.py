@@ -113,6 +113,19 @@ class AdminChecks:
             resource = ConfigResource(ResourceType.TOPIC, topic, incremental_configs=[entry])
             result(self.admin.incremental_alter_configs([resource]))
             equal(self.configs(topic)["max.message.bytes"].value, expected, operation)
+        # As MirrorMaker 2 does: it sets what the source has, and deletes all else that it knows.
+        given = {"retention.ms": "-1", "preallocate": "False", "remote.log.copy.disable": "false"}
+        entries = [
+            ConfigEntry(key, value, incremental_operation=AlterConfigOpType.SET)
+            for key, value in given.items()
+        ] + [
+            ConfigEntry(key, None, incremental_operation=AlterConfigOpType.DELETE)
+            for key in ["remote.log.delete.on.disable", "of.another.vendor"]
+        ]
+        resource = ConfigResource(ResourceType.TOPIC, topic, incremental_configs=entries)
+        result(self.admin.incremental_alter_configs([resource]))
+        found = self.configs(topic).values()
+        equal({it.name: it.value for it in found if not it.is_default}, given, "given settings")
 
     def alter_configs(self):
         topic = self.topic("altered")

@@ -2,7 +2,7 @@
 
 use super::Shen;
 use pyralog_directory::{Directory, DirectoryCommand, FeatureLevel};
-use pyralog_model::{ApiError, ErrorCode, LogNumber, LogSettings};
+use pyralog_model::{ApiError, ErrorCode, LogNumber, LogSettings, Schema};
 
 /// The origin of a log's `min.insync.replicas` setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,6 +52,19 @@ impl Shen {
         self.commit(command).await?;
         tracing::info!(%level, "the feature level is raised; earlier releases cannot join any more");
         Ok(())
+    }
+
+    /// While the level cannot be raised, `TIMESTAMPTZ` means `TIMESTAMP`, as in earlier releases.
+    pub(super) fn storable_schema(&self, schema: Schema) -> Schema {
+        let (directory, level) = (self.hub.directory(), FeatureLevel(2));
+        if !schema.has_later_type() || directory.level() >= level {
+            return schema;
+        }
+        let Err(error) = directory.check(&DirectoryCommand::RaiseLevel { level }) else {
+            return schema;
+        };
+        tracing::warn!(%error, "a column gets the type TIMESTAMP instead of TIMESTAMPTZ");
+        schema.with_first_level_types()
     }
 
     /// The settings that a log with this number of replicas stores.
@@ -113,9 +126,6 @@ pub(in crate::shen) fn apply_on_trial(
 
 /// Adds the feature to the reason why the level cannot be raised.
 fn explain(command: &DirectoryCommand, error: ApiError) -> ApiError {
-    if error.code != ErrorCode::NotSupported {
-        return error;
-    }
     let feature = match command {
         DirectoryCommand::CancelMoves { .. } => "cancelling a move",
         DirectoryCommand::CreateLog { settings, .. }
@@ -128,8 +138,15 @@ fn explain(command: &DirectoryCommand, error: ApiError) -> ApiError {
             let minimum = "min.insync.replicas=1 for a log with three or more copies";
             settings.later_feature().unwrap_or(minimum)
         }
-        _ => "this schema",
+        _ => "TIMESTAMPTZ",
     };
+    needs_level(feature, error)
+}
+
+pub(super) fn needs_level(feature: &str, error: ApiError) -> ApiError {
+    if error.code != ErrorCode::NotSupported {
+        return error;
+    }
     let message = format!("{feature} needs a higher feature level: {}", error.message);
     ApiError::new(error.code, message)
 }

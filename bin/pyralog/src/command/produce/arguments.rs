@@ -77,7 +77,7 @@ pub struct ProduceArguments {
     /// Partition for all records [default: by key, or round-robin without a key]
     #[arg(long, value_name = "N")]
     pub partition: Option<u32>,
-    /// Hide the progress bar
+    /// Print no progress and no result; warnings go to standard error
     #[arg(long)]
     pub quiet: bool,
     #[command(flatten)]

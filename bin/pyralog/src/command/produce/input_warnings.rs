@@ -5,7 +5,7 @@
 
 use indicatif::HumanCount;
 use pyralog_model::{ColumnKind, SchemaColumn};
-use pyralog_query::column_accepts;
+use pyralog_query::{column_accepts, is_doubtful_time};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -75,11 +75,7 @@ fn is_changed(kind: ColumnKind, json: &str) -> bool {
         ColumnKind::Double => {
             has_leading_zero() || text.len() > 15 && is_whole() && !is_exact(text, text.parse())
         }
-        // Numbers of this length were probably meant as seconds or dates. As milliseconds they
-        // would be in early 1970.
-        ColumnKind::Timestamp => {
-            !json.starts_with('"') && (8..=10).contains(&text.len()) && is_whole()
-        }
+        ColumnKind::Timestamp | ColumnKind::TimestampTz => is_doubtful_time(json),
     }
 }
 
@@ -204,8 +200,8 @@ impl std::fmt::Display for ChangedValues {
         let values = HumanCount(*values);
         write!(f, "{column}: {values}, the first is '{first_value}' in line {first_line}; ")?;
         f.write_str(match (self.shown, self.kind) {
-            (SqlConversion::Changed, ColumnKind::Timestamp) => {
-                "a number in a TIMESTAMP means milliseconds since 1970"
+            (SqlConversion::Changed, ColumnKind::Timestamp | ColumnKind::TimestampTz) => {
+                "a number in a TIMESTAMP means milliseconds since 1970, not seconds or days"
             }
             (SqlConversion::Changed, _) => "a TEXT column keeps every digit",
             (_, ColumnKind::Boolean) => "a BOOLEAN is written true or false",
@@ -215,7 +211,9 @@ impl std::fmt::Display for ChangedValues {
             (_, ColumnKind::Real | ColumnKind::Double) => "numbers are written 1234.5",
             (_, ColumnKind::Text) => "a TEXT is Unicode",
             (_, ColumnKind::Date) => "a DATE is written 2024-01-31",
-            (_, ColumnKind::Timestamp) => "a TIMESTAMP is written 2024-01-31T12:00:00Z",
+            (_, ColumnKind::Timestamp | ColumnKind::TimestampTz) => {
+                "a TIMESTAMP is written 2024-01-31T12:00:00Z"
+            }
             (_, ColumnKind::Decimal { precision, scale }) => {
                 return write!(
                     f,
@@ -270,6 +268,11 @@ mod tests {
             (ColumnKind::Timestamp, "1709712000", SqlConversion::Changed),
             (ColumnKind::Timestamp, "20240305", SqlConversion::Changed),
             (ColumnKind::Timestamp, "\"20240305\"", SqlConversion::Same),
+            (ColumnKind::Timestamp, "45356.34375", SqlConversion::Changed),
+            (ColumnKind::Timestamp, "1709712000.25", SqlConversion::Changed),
+            (ColumnKind::TimestampTz, "1709712000000000", SqlConversion::Same),
+            (ColumnKind::Date, "19787", SqlConversion::Same),
+            (ColumnKind::Date, "45356", SqlConversion::Null),
             (ColumnKind::Timestamp, "0", SqlConversion::Same),
             (ColumnKind::Timestamp, "null", SqlConversion::Same),
         ] {

@@ -26,7 +26,13 @@ struct ProduceReport<'a> {
     elapsed_ms: u64,
 }
 
-pub fn print(log: &str, result: &UploadResult, format: OutputFormat) -> Result<(), Failure> {
+/// With `is_quiet`, only warnings are printed as text, and to standard error.
+pub fn print(
+    log: &str,
+    result: &UploadResult,
+    format: OutputFormat,
+    is_quiet: bool,
+) -> Result<(), Failure> {
     let UploadResult { totals, response, elapsed, .. } = result;
     match format {
         OutputFormat::Json => output::print_json(&ProduceReport {
@@ -38,6 +44,12 @@ pub fn print(log: &str, result: &UploadResult, format: OutputFormat) -> Result<(
             unknown_fields: totals.warnings.unknown_fields(),
             elapsed_ms: elapsed.as_millis() as u64,
         }),
+        OutputFormat::Table if is_quiet => {
+            if let Some((_, warnings)) = summary(log, result).split_once('\n') {
+                output::print_note(warnings);
+            }
+            Ok(())
+        }
         OutputFormat::Table => output::print_line(summary(log, result)),
     }
 }

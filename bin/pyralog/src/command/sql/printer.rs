@@ -70,7 +70,12 @@ mod tests {
         let mut out = Vec::new();
         printer.add_rows(first, &mut out).unwrap();
         printer.add_rows(second, &mut out).unwrap();
-        printer.finish(SqlSummary { rows: rows.len() as u64, elapsed_ms: 3 }, &mut out).unwrap();
+        printer
+            .finish(
+                SqlSummary { rows: rows.len() as u64, elapsed_ms: 3, warnings: Vec::new() },
+                &mut out,
+            )
+            .unwrap();
         String::from_utf8(out).unwrap()
     }
 

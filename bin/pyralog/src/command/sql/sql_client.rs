@@ -98,7 +98,15 @@ async fn print(
         match (parse_line(&line)?, &mut printing) {
             (SqlLine::Columns(columns), None) => printing = Some(new_printer(format, columns)),
             (SqlLine::Rows(rows), Some(printer)) => printer.add_rows(&rows, out)?,
-            (SqlLine::Done(done), Some(printer)) => return printer.finish(done, out),
+            (SqlLine::Done(mut done), Some(printer)) => {
+                let warnings = std::mem::take(&mut done.warnings);
+                printer.finish(done, out)?;
+                out.flush()?;
+                warnings
+                    .iter()
+                    .for_each(|warning| crate::output::print_note(&format!("warning: {warning}")));
+                return Ok(());
+            }
             (SqlLine::Error(error), _) => {
                 return Err(Failure::from_server(&error.code, &error.message));
             }

@@ -12,7 +12,7 @@ pub fn write_json(field: &str, kind: Option<ColumnKind>, value: &mut Vec<u8>) {
         Some(ColumnKind::Text | ColumnKind::Date) => false,
         // A date like `20240305` must be a string: as a number it would mean milliseconds since
         // 1970.
-        Some(ColumnKind::Timestamp) => is_number(field) && !is_day(field),
+        Some(ColumnKind::Timestamp | ColumnKind::TimestampTz) => is_number(field) && !is_day(field),
         Some(ColumnKind::Boolean) if is_boolean(field) => {
             return value.extend(field.bytes().map(|byte| byte.to_ascii_lowercase()));
         }

@@ -1,0 +1,253 @@
+//! Conversions of times to a time zone: `AT TIME ZONE`, and comparisons with a time in a zone.
+//!
+//! DataFusion takes every `TIMESTAMP` for a local time of that zone, and fails at local times that
+//! do not exist or occur twice. But `_timestamp` and `now()` are instants in UTC, although their type
+//! has no zone. So the plan is searched for the origin of the value.
+
+use crate::columns::SystemColumn;
+use crate::decode::time::local_offset_seconds;
+use datafusion::arrow::array::timezone::Tz;
+use datafusion::arrow::array::{AsArray, Int64Array};
+use datafusion::arrow::compute::cast;
+use datafusion::arrow::datatypes::{DataType, Field, FieldRef, Int64Type, TimeUnit};
+use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::{Column, DFSchema};
+use datafusion::error::Result;
+use datafusion::logical_expr::planner::TypePlanner;
+use datafusion::logical_expr::{
+    self, BinaryExpr, Cast, ColumnarValue, Distinct, Expr, ExprSchemable, LogicalPlan, Operator,
+    ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, TryCast, Volatility,
+};
+use datafusion::sql::sqlparser::ast::{self, TimezoneInfo};
+use std::sync::Arc;
+
+/// The zone of `TIMESTAMPTZ`.
+pub(crate) const UTC: &str = "+00:00";
+/// The origin of a value is searched in at most so many expressions and plans.
+const SEARCH_STEPS_MAX: usize = 500;
+
+/// Gives the type `TIMESTAMPTZ` a zone. In DataFusion it has none unless `now()` has one, too.
+#[derive(Debug)]
+pub(crate) struct ZonedTypePlanner;
+
+impl TypePlanner for ZonedTypePlanner {
+    fn plan_type_field(&self, sql_type: &ast::DataType) -> Result<Option<FieldRef>> {
+        let ast::DataType::Timestamp(digits, TimezoneInfo::Tz | TimezoneInfo::WithTimeZone) =
+            sql_type
+        else {
+            return Ok(None);
+        };
+        let unit = match digits {
+            Some(0) => TimeUnit::Second,
+            Some(3) => TimeUnit::Millisecond,
+            Some(6) => TimeUnit::Microsecond,
+            Some(9) | None => TimeUnit::Nanosecond,
+            Some(_) => return Ok(None),
+        };
+        Ok(Some(Arc::new(Field::new("", DataType::Timestamp(unit, Some(UTC.into())), true))))
+    }
+}
+
+/// The replacement for a cast of `value` to `target`, if that gives a time without a zone one other
+/// than UTC. `inputs` are the plans whose columns the value refers to.
+pub(super) fn convert(
+    value: &Expr,
+    target: &DataType,
+    schema: &DFSchema,
+    inputs: &[LogicalPlan],
+) -> Option<Expr> {
+    let DataType::Timestamp(unit, Some(zone)) = target else { return None };
+    let local_unit = match value.get_type(schema).ok()? {
+        _ if matches!(&**zone, UTC | "UTC") => return None,
+        DataType::Timestamp(unit, None) => unit,
+        DataType::Date32 | DataType::Date64 => TimeUnit::Second,
+        _ => return None,
+    };
+    let as_type = |zone: Option<&str>| {
+        logical_expr::cast(value.clone(), DataType::Timestamp(local_unit, zone.map(Into::into)))
+    };
+    let mut search = OriginSearch { steps_left: SEARCH_STEPS_MAX };
+    Some(match search.is_instant(value, &inputs.iter().collect::<Vec<_>>()) {
+        true => logical_expr::cast(as_type(Some(UTC)), target.clone()),
+        false => {
+            let signature = Signature::any(1, Volatility::Immutable);
+            let function = LocalTimeInZone {
+                local_unit,
+                unit: *unit,
+                zone: Arc::clone(zone),
+                is_compared: false,
+                signature,
+            };
+            ScalarUDF::from(function).call(vec![as_type(None)])
+        }
+    })
+}
+
+/// Lets the local times in a comparison lie beyond the range of nanoseconds, as 9999-12-31 does.
+pub(super) fn in_comparison(comparison: Expr) -> Result<Transformed<Expr>> {
+    comparison.map_children(|side| {
+        if let Expr::ScalarFunction(call) = &side
+            && let Some(function) = call.func.inner().downcast_ref::<LocalTimeInZone>()
+        {
+            let function = LocalTimeInZone { is_compared: true, ..function.clone() };
+            return Ok(Transformed::yes(ScalarUDF::from(function).call(call.args.clone())));
+        }
+        Ok(Transformed::no(side))
+    })
+}
+
+struct OriginSearch {
+    steps_left: usize,
+}
+
+impl OriginSearch {
+    fn may_go_on(&mut self) -> bool {
+        self.steps_left = self.steps_left.saturating_sub(1);
+        self.steps_left > 0
+    }
+
+    /// True if a time without a zone is known to be an instant in UTC.
+    fn is_instant(&mut self, value: &Expr, inputs: &[&LogicalPlan]) -> bool {
+        let (function, arguments) = match value {
+            _ if !self.may_go_on() => return false,
+            Expr::Column(column) => return self.is_instant_column(column, inputs),
+            Expr::Alias(alias) => return self.is_instant(&alias.expr, inputs),
+            Expr::ScalarSubquery(query) => return self.is_instant_output(&query.subquery, 0),
+            Expr::Cast(Cast { expr, field }) | Expr::TryCast(TryCast { expr, field })
+                if matches!(field.data_type(), DataType::Timestamp(..)) =>
+            {
+                let schema = logical_expr::utils::merge_schema(inputs);
+                let has_zone =
+                    matches!(expr.get_type(&schema), Ok(DataType::Timestamp(_, Some(_))));
+                return has_zone || self.is_instant(expr, inputs);
+            }
+            Expr::BinaryExpr(BinaryExpr { left, op: Operator::Plus | Operator::Minus, right }) => {
+                return self.is_instant(left, inputs) || self.is_instant(right, inputs);
+            }
+            Expr::Case(case) => {
+                let results = case.when_then_expr.iter().map(|(_, then)| then);
+                return results.chain(&case.else_expr).any(|it| self.is_instant(it, inputs));
+            }
+            Expr::ScalarFunction(call) => (call.name(), &call.args),
+            Expr::AggregateFunction(call) => (call.func.name(), &call.params.args),
+            Expr::WindowFunction(call) => (call.fun.name(), &call.params.args),
+            _ => return false,
+        };
+        match function {
+            "now" | "scarab_time" | "from_unixtime" => true,
+            "date_trunc" | "date_bin" => {
+                arguments.get(1).is_some_and(|it| self.is_instant(it, inputs))
+            }
+            "min" | "max" | "first_value" | "last_value" | "nth_value" | "lag" | "lead"
+            | "coalesce" | "greatest" | "least" | "nullif" | "nvl" | "array_agg" | "make_array"
+            | "array_element" | "generate_series" | "range" => {
+                arguments.iter().any(|it| self.is_instant(it, inputs))
+            }
+            _ if function.starts_with("to_timestamp") => arguments.first().is_some_and(|first| {
+                let kind = first.get_type(&logical_expr::utils::merge_schema(inputs));
+                kind.is_ok_and(|kind| kind.is_numeric()) || self.is_instant(first, inputs)
+            }),
+            _ => false,
+        }
+    }
+
+    fn is_instant_column(&mut self, column: &Column, inputs: &[&LogicalPlan]) -> bool {
+        let mut places = inputs
+            .iter()
+            .filter_map(|plan| Some((plan, plan.schema().maybe_index_of_column(column)?)));
+        places.next().is_some_and(|(plan, index)| self.is_instant_output(plan, index))
+    }
+
+    /// The same for the column of a plan with this index.
+    fn is_instant_output(&mut self, plan: &LogicalPlan, index: usize) -> bool {
+        let inputs = plan.inputs();
+        let expression = match plan {
+            _ if !self.may_go_on() => return false,
+            LogicalPlan::TableScan(_) => {
+                return plan.schema().field(index).name() == SystemColumn::Timestamp.name();
+            }
+            LogicalPlan::SubqueryAlias(_) | LogicalPlan::Union(_) => {
+                return inputs.iter().any(|input| self.is_instant_output(input, index));
+            }
+            LogicalPlan::Values(values) => {
+                let mut cells = values.values.iter().filter_map(|row| row.get(index));
+                return cells.any(|cell| self.is_instant(cell, &[]));
+            }
+            LogicalPlan::Unnest(unnest) => {
+                let source = unnest.dependency_indices.get(index);
+                return source.is_some_and(|source| self.is_instant_output(&unnest.input, *source));
+            }
+            LogicalPlan::Projection(projection) => projection.expr.get(index),
+            LogicalPlan::Distinct(Distinct::On(distinct)) => distinct.select_expr.get(index),
+            LogicalPlan::Aggregate(aggregate) => {
+                // The aggregates are the last columns.
+                let groups = plan.schema().fields().len() - aggregate.aggr_expr.len();
+                match index.checked_sub(groups) {
+                    Some(index) => aggregate.aggr_expr.get(index),
+                    None => {
+                        let groups =
+                            logical_expr::utils::grouping_set_to_exprlist(&aggregate.group_expr);
+                        groups.ok().and_then(|groups| groups.get(index).copied())
+                    }
+                }
+            }
+            LogicalPlan::Window(window) if index >= window.input.schema().fields().len() => {
+                window.window_expr.get(index - window.input.schema().fields().len())
+            }
+            // All other plans pass columns on under their names.
+            _ => {
+                return self
+                    .is_instant_column(&plan.schema().qualified_field(index).into(), &inputs);
+            }
+        };
+        expression.is_some_and(|expression| self.is_instant(expression, &inputs))
+    }
+}
+
+/// The instant at which the clocks of a zone show a time.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+struct LocalTimeInZone {
+    local_unit: TimeUnit,
+    unit: TimeUnit,
+    zone: Arc<str>,
+    /// A time beyond the range of `unit` becomes the end of that range instead of an error.
+    is_compared: bool,
+    signature: Signature,
+}
+
+impl ScalarUDFImpl for LocalTimeInZone {
+    fn name(&self) -> &str {
+        "at_time_zone"
+    }
+
+    fn signature(&self) -> &Signature {
+        &self.signature
+    }
+
+    fn return_type(&self, _: &[DataType]) -> Result<DataType> {
+        Ok(DataType::Timestamp(self.unit, Some(Arc::clone(&self.zone))))
+    }
+
+    fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        let zone: Tz = self.zone.parse()?;
+        let ticks_per_second = ticks_per_second_of(self.local_unit);
+        let factor = (ticks_per_second_of(self.unit) / ticks_per_second).max(1);
+        let limit = if self.is_compared { i64::MAX / factor } else { i64::MAX };
+        let local = cast(&call.args[0].to_array(call.number_rows)?, &DataType::Int64)?;
+        let instants: Int64Array = local.as_primitive::<Int64Type>().unary_opt(|ticks| {
+            let offset = local_offset_seconds(&zone, ticks.div_euclid(ticks_per_second))?;
+            Some(ticks.checked_sub(offset * ticks_per_second)?.clamp(-limit, limit))
+        });
+        let in_zone = DataType::Timestamp(self.local_unit, Some(Arc::clone(&self.zone)));
+        ColumnarValue::Array(cast(&instants, &in_zone)?).cast_to(call.return_type(), None)
+    }
+}
+
+fn ticks_per_second_of(unit: TimeUnit) -> i64 {
+    match unit {
+        TimeUnit::Second => 1,
+        TimeUnit::Millisecond => 1_000,
+        TimeUnit::Microsecond => 1_000_000,
+        TimeUnit::Nanosecond => 1_000_000_000,
+    }
+}
