@@ -272,8 +272,10 @@ fn pyramid_starts_alone(tiers: &mut TierProcesses, acknowledged: usize) {
     // The block was lost with the process.
     let refused = request_values(http, &IssuedValue::Counter("leased".into(), 1));
     assert_eq!(refused, Err("obelisk-away".into()));
-    let error = status(&tiers.pyramid_plan).unwrap();
-    assert!(error["coordination_error"].is_string() && error["lease"].is_null(), "{error}");
+    // The first request for a lease may time out a little later than that request.
+    let shown = || status(&tiers.pyramid_plan).unwrap();
+    let has_error = wait::holds(REFUSED_WITHIN, || shown()["coordination_error"].is_string());
+    assert!(has_error && shown()["lease"].is_null(), "{}", shown());
 }
 
 /// Brings the Obelisk back. Everything must recover without further action.
