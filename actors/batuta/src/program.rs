@@ -44,6 +44,8 @@ pub struct Program {
     pub(crate) declarations: Declarations,
     pub(crate) top_level: Vec<TopLevelStep>,
     pub(crate) warnings: Vec<SourceDiagnostic>,
+    /// The logs that triggers name in appends, each with the warning for its absence.
+    pub(crate) trigger_outputs: Vec<(String, SourceDiagnostic)>,
 }
 
 /// A form of the top level that the host must run.
@@ -138,6 +140,7 @@ impl Program {
             declarations: Declarations::default(),
             top_level: Vec::new(),
             warnings: Vec::new(),
+            trigger_outputs: Vec::new(),
         }
     }
 
@@ -149,6 +152,12 @@ impl Program {
     /// Forms that probably do not do what their author wants. An extension has only its own.
     pub fn warnings(&self) -> &[SourceDiagnostic] {
         &self.warnings
+    }
+
+    /// A warning for each missing log that the body of a trigger appends to.
+    pub fn missing_log_warnings(&self, exists: impl Fn(&str) -> bool) -> Vec<SourceDiagnostic> {
+        let missing = self.trigger_outputs.iter().filter(|(log, _)| !exists(log));
+        missing.map(|(_, warning)| warning.clone()).collect()
     }
 
     /// The value of a definition: `name` in the main file, or `namespace/name` in another one.

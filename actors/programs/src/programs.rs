@@ -126,10 +126,13 @@ impl Programs {
         }))
     }
 
-    /// The warnings of the compiler for the version that should run.
+    /// The warnings of the compiler for the version that should run, and those for its missing logs.
     pub fn source_warnings(&self, name: &str) -> Vec<SourceDiagnostic> {
         let running = self.0.known(name).ok().and_then(|known| known.running);
-        running.map(|it| it.wanted.borrow().program.warnings().to_vec()).unwrap_or_default()
+        let Some(running) = running else { return Vec::new() };
+        let program = Arc::clone(&running.wanted.borrow().program);
+        let missing = program.missing_log_warnings(|log| self.0.services.shen.log(log).is_some());
+        program.warnings().iter().cloned().chain(missing).collect()
     }
 
     /// Names the durable actors whose stored states the version that should run may not take.

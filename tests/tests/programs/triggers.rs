@@ -29,7 +29,7 @@ fn a_fault_that_the_record_did_not_cause_stops_a_trigger_that_skips() {
     let client = node.client;
     client.create_log("in", 1);
     produce(client, "in", &["1", "2", "3"]);
-    client.deploy(
+    let deployed = client.deploy(
         "t",
         r#"(defactor writer [n] :durable true (receive r -> (do (append-value :out r) (reply :ok))))
            (deftrigger actor-is-missing :on :in :on-fault :skip [r] (call :nobody r))
@@ -39,6 +39,7 @@ fn a_fault_that_the_record_did_not_cause_stops_a_trigger_that_skips() {
            (deftrigger state-is-full :on :in :state [] :on-fault :skip [all r]
              (conj all (str/repeat (:value r) 200000)))"#,
     );
+    assert!(deployed["warnings"].to_string().contains("there is no log 'out'"), "{deployed}");
     let states = |with_log: (&str, u64)| {
         json!([
             ["actor-is-missing", "stopped", 0],

@@ -338,6 +338,14 @@ impl Loader {
             let help = "each such record runs the trigger again; make sure that this ends";
             self.warn(SourceError::new(message, *span).help(help));
         }
+        for (log, span) in std::mem::take(&mut self.appended_logs) {
+            let outputs = &mut self.program.trigger_outputs;
+            if outputs.len() < super::DIAGNOSTICS_MAX && outputs.iter().all(|(it, _)| *it != log) {
+                let warning = SourceError::new(format!("there is no log '{log}'"), span)
+                    .help("create it; the trigger stops at this append until then");
+                outputs.push((log, self.program.sources.diagnostic(warning)));
+            }
+        }
         self.program.declarations.triggers.push(trigger);
         Ok(())
     }
