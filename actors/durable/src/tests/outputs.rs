@@ -1,7 +1,7 @@
 //! Outputs that cannot be appended, and targets that forget sessions.
 
 use super::commands::assert_error;
-use super::node::Machine;
+use super::node::{Machine, TestNode};
 use super::{Account, TIMEOUT, Transfer, eventually};
 use crate::{
     ActorIdentity, ActorOutput, CommandEffects, CommandOptions, DurableActor, DurableDecision,
@@ -129,16 +129,7 @@ async fn outputs_are_not_appended_again_to_a_log_that_forgot_their_session() {
     }
     assert_eq!(node.delivered("ledger").await.len(), 3);
     let id = PartitionId::new(node.shen.log("ledger").unwrap().number.0, partition_of(b"ada", 2));
-    let ledger = node.store.partition(id).unwrap();
-    eventually("the session expires", async || {
-        let now = node.store.clock().monotonic();
-        ledger.expire_idle_sessions(now, machine.settings.producer_id_expiration);
-        ledger.session_count() == 0
-    })
-    .await;
-    // The progress is saved once a second, so the next run finds the outputs undelivered.
-    node.kill_shards().await;
-    eventually("the shard ends", async || node.actors.metrics().active == 0).await;
+    restart_with_expired_session(&node, id, machine.settings.producer_id_expiration).await;
     ada.call(Transfer { id: 4, cents: 1 }, TIMEOUT).await.unwrap();
     assert_eq!(node.delivered("ledger").await, ["1 1 1", "2 2 1", "3 3 1", "4 4 1"]);
     node.kill().await;
@@ -176,19 +167,24 @@ async fn outputs_with_old_timestamps_keep_them_and_are_not_repeated_after_a_rest
             copy(timestamp).await;
         }
         node.delivered("copies").await;
-        let copies = node.store.partition(id).unwrap();
-        eventually("the session expires", async || {
-            let now = node.store.clock().monotonic();
-            copies.expire_idle_sessions(now, machine.settings.producer_id_expiration);
-            copies.session_count() == 0
-        })
-        .await;
-        node.kill_shards().await;
-        eventually("the shard ends", async || node.actors.metrics().active == 0).await;
+        restart_with_expired_session(&node, id, machine.settings.producer_id_expiration).await;
     }
     copy(7).await;
     assert_eq!(node.delivered("copies").await.len(), 5);
     let timestamps: Vec<i64> = node.records("copies").await.iter().map(|it| it.timestamp).collect();
     assert_eq!(timestamps, [1_000_000_000, 1_000_000_001, -1, 5, 7]);
     node.kill().await;
+}
+
+/// Waits until the target partition has forgotten the session of the shard, and ends the shard. The
+/// progress is saved once a second, so the next run finds the outputs undelivered.
+async fn restart_with_expired_session(node: &TestNode, id: PartitionId, expiration: Duration) {
+    let target = node.store.partition(id).unwrap();
+    eventually("the session expires", async || {
+        target.expire_idle_sessions(node.store.clock().monotonic(), expiration);
+        target.session_count() == 0
+    })
+    .await;
+    node.kill_shards().await;
+    eventually("the shard ends", async || node.actors.metrics().active == 0).await;
 }
