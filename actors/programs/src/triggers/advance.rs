@@ -44,6 +44,13 @@ pub struct TriggerFault {
     pub may_pass: bool,
 }
 
+/// Where the copy of a skipped record is.
+enum DeadLetter {
+    InCommit,
+    /// It is too large for a commit, and already in the dead-letter log.
+    Appended,
+}
+
 /// The triggers of all programs.
 pub struct TriggerKind(pub Weak<SharedPrograms>);
 
@@ -221,9 +228,9 @@ impl TriggerRun<'_> {
                         return Ok(Some(halt));
                     }
                     match self.skip(offset, record, &halt, is_first).await {
-                        Ok(false) => {}
+                        Ok(DeadLetter::InCommit) => {}
                         // The commit follows at once, so that the copy is rarely repeated.
-                        Ok(true) => {
+                        Ok(DeadLetter::Appended) => {
                             self.next = offset + 1;
                             return Ok(None);
                         }
@@ -240,14 +247,14 @@ impl TriggerRun<'_> {
         Ok(None)
     }
 
-    /// Copies a faulty record to `LOG.dead`. Returns true if it is there already before the commit.
+    /// Copies a faulty record to `LOG.dead`.
     async fn skip(
         &mut self,
         offset: u64,
         record: Record,
         halt: &Halt,
         is_first: bool,
-    ) -> Result<bool, ApiError> {
+    ) -> Result<DeadLetter, ApiError> {
         let (program, trigger) = (Arc::clone(&self.execution.host.program), self.trigger);
         let source = format!("{}/{}:{}:{offset}", program.name, trigger.name, self.partition);
         let letter =
@@ -262,7 +269,7 @@ impl TriggerRun<'_> {
         }
         let text = format!("skipped offset {offset} of partition {}: {halt}", self.partition);
         program.output.fault(&trigger.name, &text);
-        Ok(!fits_commit)
+        Ok(if fits_commit { DeadLetter::InCommit } else { DeadLetter::Appended })
     }
 
     /// Fails if the state after a record cannot be stored.
@@ -276,7 +283,7 @@ impl TriggerRun<'_> {
             true if bytes.saturating_sub(before()) > USER_STATE_BYTES_MAX => {
                 Err(unstorable(too_large(bytes)))
             }
-            true => Err(full(bytes)),
+            true => Err(state_is_full(bytes)),
             false => Ok(()),
         }
     }
@@ -284,10 +291,14 @@ impl TriggerRun<'_> {
 
 fn encode_state(state: &Value, code: &ProgramCode) -> Result<Vec<u8>, Halt> {
     let encoded = state.encode(&code.program).map_err(unstorable)?;
-    if encoded.len() <= USER_STATE_BYTES_MAX { Ok(encoded) } else { Err(full(encoded.len())) }
+    if encoded.len() <= USER_STATE_BYTES_MAX {
+        Ok(encoded)
+    } else {
+        Err(state_is_full(encoded.len()))
+    }
 }
 
-fn full(bytes: usize) -> Halt {
+fn state_is_full(bytes: usize) -> Halt {
     Halt::fault(format!("the state cannot be stored: {}", too_large(bytes)))
 }
 
