@@ -20,11 +20,13 @@ use pyralog_ouroboros::{epoch_after_gap, is_epoch_gap};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 /// A partition whose nodes are up can be recovered after this time without a leader. A failover takes
 /// a small part of it.
 const LEADERLESS_TIME: Duration = Duration::from_secs(5);
+/// How long a recovery waits until this node serves the partitions. They start in any case.
+const RESTART_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A partition that cannot go on by itself, with its copy on this node.
 #[derive(Debug, Clone)]
@@ -74,7 +76,7 @@ impl Shen {
         Ok(recoverable.filter_map(|replicas| self.recoverable(replicas)).collect())
     }
 
-    /// Makes the copies on this node the only ones.
+    /// Makes the copies on this node the only ones. Returns when they take writes.
     ///
     /// # Errors
     /// The Obelisks cannot be reached. Some partitions may be recovered then.
@@ -102,7 +104,18 @@ impl Shen {
                 );
             }
         }
+        let _ = timeout(RESTART_TIMEOUT, self.wait_until_served_alone(partitions)).await;
         Ok(())
+    }
+
+    /// The actor of a recovered partition restarts without its circle, and refuses requests meanwhile.
+    async fn wait_until_served_alone(&self, partitions: &[RecoverablePartition]) {
+        let mut changes = self.registry.watch();
+        for recovered in partitions {
+            let is_served =
+                || self.registry.get(recovered.partition).is_some_and(|it| !it.is_replicated());
+            while !is_served() && changes.changed().await.is_ok() {}
+        }
     }
 
     /// True if a partition of this node was recovered or restored after this offset was written. It
