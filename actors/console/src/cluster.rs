@@ -10,16 +10,17 @@ use crate::routes::{ConsoleContext, WithLogs};
 use axum::Json;
 use axum::extract::State;
 use pyralog_directory::{NodeEntry, Roles};
-use pyralog_partition::Shen;
+use pyralog_shen::Shen;
 
 /// `GET /v1/cluster`.
 pub async fn describe(State(context): State<ConsoleContext>) -> Json<ClusterResponse> {
     let partitions = match &context.shen {
         // This fails only while the node stops.
-        Some(shen) => shen.replicas(None).await.ok(),
+        Some(shen) => shen.view().replicas(None).await.ok(),
         None => None,
     };
-    let warnings = |shen: &Shen| warnings::of(&shen.directory(), &shen.pyramids_down());
+    let warnings =
+        |shen: &Shen| warnings::of(&shen.view().directory(), &shen.view().pyramids_down());
     Json(ClusterResponse {
         warnings: context.shen.as_ref().map(warnings).unwrap_or_default(),
         cluster: context.pharaoh.hub().directory().cluster().map(|cluster| cluster.to_string()),
@@ -30,7 +31,7 @@ pub async fn describe(State(context): State<ConsoleContext>) -> Json<ClusterResp
 
 /// `POST /v1/cluster/level`.
 pub async fn raise_level(WithLogs(context): WithLogs) -> Result<Json<LevelResponse>, HttpError> {
-    Ok(Json(LevelResponse { feature_level: context.shen.raise_level_to_latest().await?.0 }))
+    Ok(Json(LevelResponse { feature_level: context.shen.admin().raise_level_to_latest().await?.0 }))
 }
 
 /// All nodes, by number.

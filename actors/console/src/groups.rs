@@ -19,8 +19,8 @@ use pyralog_groups::{
     GroupSummary, Groups, PartitionOffset,
 };
 use pyralog_model::{ApiError, ErrorCode};
-use pyralog_partition::{Shen, Watermarks};
 use pyralog_query::ClusterGroups;
+use pyralog_shen::{Shen, Watermarks};
 use std::collections::BTreeMap;
 
 pub struct GroupContext {

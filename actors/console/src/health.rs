@@ -3,7 +3,6 @@
 use crate::routes::ConsoleContext;
 use axum::extract::State;
 use axum::http::StatusCode;
-use pyralog_partition::Shen;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -49,7 +48,7 @@ pub async fn started(State(context): State<ConsoleContext>) -> (StatusCode, Stri
 
 /// `GET /readyz`: 200 while the node serves.
 pub async fn ready(State(context): State<ConsoleContext>) -> (StatusCode, String) {
-    if let Some(hang) = context.shen.as_ref().and_then(Shen::disk_hang) {
+    if let Some(hang) = context.shen.as_ref().and_then(|shen| shen.view().disk_hang()) {
         let reason = format!("not ready: the disk has not answered for {} s\n", hang.as_secs());
         return (StatusCode::SERVICE_UNAVAILABLE, reason);
     }

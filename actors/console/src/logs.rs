@@ -12,15 +12,13 @@ use axum::Json;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use pyralog_directory::LogEntry;
-use pyralog_model::{
-    ApiError, ErrorCode, LogName, LogNumber, MIN_IN_SYNC_REPLICAS, PartitionId, Schema, SchemaError,
-};
-use pyralog_partition::{CreateLog, LogMetadata, PartitionReplicas, PartitionView, Shen};
+use pyralog_model::{ApiError, ErrorCode, LogName, PartitionId, Schema, SchemaError};
+use pyralog_shen::{CreateLog, LogChanges, LogMetadata, PartitionReplicas, PartitionView, Shen};
 use std::sync::Arc;
 
 /// `GET /v1/logs`.
 pub async fn list(WithLogs(context): WithLogs) -> Json<LogList> {
-    Json(LogList { logs: context.shen.logs().iter().map(|log| summary(log)).collect() })
+    Json(LogList { logs: context.shen.view().logs().iter().map(|log| summary(log)).collect() })
 }
 
 /// `POST /v1/logs`.
@@ -39,7 +37,7 @@ pub async fn create(
         schema: request.schema.as_deref().map(parse_schema).transpose()?,
         validate_only,
     };
-    let log = context.shen.create_log(create).await?;
+    let log = context.shen.admin().create_log(create).await?;
     if validate_only {
         return Ok(Json(validated_log(&log)).into_response());
     }
@@ -54,9 +52,7 @@ pub async fn describe(
     Ok(Json(description(&context, &*find_log(&context.shen, &name)?).await))
 }
 
-/// `PATCH /v1/logs/{name}`: alters settings, columns, and the numbers of partitions and copies. Each
-/// of these is a separate change of the directory. All are validated before the first is made, so that an
-/// invalid request changes nothing.
+/// `PATCH /v1/logs/{name}`: alters settings, columns, and the numbers of partitions and copies.
 pub async fn alter(
     WithLogs(context): WithLogs,
     PathName(name): PathName,
@@ -64,18 +60,11 @@ pub async fn alter(
 ) -> Result<Response, HttpError> {
     let log = find_log(&context.shen, &name)?;
     let validate_only = request.validate_only;
-    let changes = LogChanges::parse(request)?;
-    if log.internal && !changes.has_only_copies() {
-        let message = format!(
-            "'{name}' belongs to the system; only its copies and {MIN_IN_SYNC_REPLICAS} can be altered"
-        );
-        return Err(HttpError::new(ErrorCode::LogNameInvalid, message));
-    }
-    let altered = changes.validate(&context, &log).await?;
+    let altered =
+        context.shen.admin().alter_log(&log, parse_changes(request)?, validate_only).await?;
     if validate_only {
         return Ok(Json(validated_log(&altered)).into_response());
     }
-    changes.apply(&context, log.number).await?;
     Ok(Json(description(&context, &*find_log(&context.shen, &name)?).await).into_response())
 }
 
@@ -89,13 +78,13 @@ pub async fn delete(
         let message = format!("'{name}' belongs to the system and cannot be deleted");
         return Err(HttpError::new(ErrorCode::LogNameInvalid, message));
     }
-    context.shen.delete_log(log.number).await?;
+    context.shen.admin().delete_log(log.number).await?;
     Ok(Json(summary(&log)))
 }
 
 pub fn find_log(shen: &Shen, name: &str) -> Result<Arc<LogMetadata>, HttpError> {
     let missing = || HttpError::new(ErrorCode::LogNotFound, format!("there is no log '{name}'"));
-    shen.log(name).ok_or_else(missing)
+    shen.view().log(name).ok_or_else(missing)
 }
 
 /// Fails if a log with so many `partitions` does not have this one.
@@ -111,93 +100,29 @@ pub fn check_partition(partition: u32, partitions: u32) -> Result<(), HttpError>
 /// cause of any other error.
 pub fn or_deleted(context: &LogContext, log: &LogMetadata, error: HttpError) -> HttpError {
     let name = &log.name;
-    match context.shen.log(name.as_str()) {
+    match context.shen.view().log(name.as_str()) {
         Some(found) if found.number == log.number => error,
         _ => HttpError::new(ErrorCode::LogNotFound, format!("log '{name}' was deleted meanwhile")),
     }
 }
 
-/// The changes of a `PATCH` request.
-struct LogChanges {
-    /// `None` restores the default.
-    settings: Vec<(String, Option<String>)>,
-    schema: Option<Schema>,
-    partitions: Option<u32>,
-    copies: Option<u16>,
-    cancel_moves: bool,
-}
-
-impl LogChanges {
-    fn parse(request: AlterLogRequest) -> Result<LogChanges, HttpError> {
-        let AlterLogRequest { settings, unset, schema, partitions, cancel_moves, .. } = request;
-        let copies = request.replication_factor;
-        if let Some(key) = unset.iter().find(|key| settings.contains_key(*key)) {
-            let message = format!("'{key}' is both in settings and in unset; remove one of them");
-            return Err(HttpError::invalid(message));
-        }
-        let set = settings.into_iter().map(|(key, value)| (key, Some(value)));
-        let settings: Vec<_> = set.chain(unset.into_iter().map(|key| (key, None))).collect();
-        let has_numbers = partitions.is_some() || copies.is_some();
-        if settings.is_empty() && schema.is_none() && !has_numbers && !cancel_moves {
-            let message = "the request changes nothing; give settings, unset, schema, partitions or \
+fn parse_changes(request: AlterLogRequest) -> Result<LogChanges, HttpError> {
+    let AlterLogRequest { settings, unset, schema, partitions, cancel_moves, .. } = request;
+    let copies = request.replication_factor;
+    if let Some(key) = unset.iter().find(|key| settings.contains_key(*key)) {
+        let message = format!("'{key}' is both in settings and in unset; remove one of them");
+        return Err(HttpError::invalid(message));
+    }
+    let set = settings.into_iter().map(|(key, value)| (key, Some(value)));
+    let settings: Vec<_> = set.chain(unset.into_iter().map(|key| (key, None))).collect();
+    let has_numbers = partitions.is_some() || copies.is_some();
+    if settings.is_empty() && schema.is_none() && !has_numbers && !cancel_moves {
+        let message = "the request changes nothing; give settings, unset, schema, partitions or \
                            replication_factor";
-            return Err(HttpError::invalid(message));
-        }
-        let schema = schema.as_deref().map(parse_schema).transpose()?;
-        Ok(LogChanges { settings, schema, partitions, copies, cancel_moves })
+        return Err(HttpError::invalid(message));
     }
-
-    fn has_only_copies(&self) -> bool {
-        self.settings.iter().all(|(key, _)| key == MIN_IN_SYNC_REPLICAS)
-            && self.schema.is_none()
-            && self.partitions.is_none()
-    }
-
-    /// Returns the log as it would be after the changes.
-    async fn validate(&self, context: &LogContext, log: &LogEntry) -> Result<LogEntry, HttpError> {
-        let mut altered = log.clone();
-        if self.cancel_moves {
-            context.shen.cancel_moves(log.number, true).await?;
-        }
-        if !self.settings.is_empty() {
-            let settings = self.settings.clone();
-            altered.settings = context.shen.alter_settings(log.number, settings, true).await?;
-        }
-        if let Some(new) = &self.schema {
-            let extended = log.schema.as_ref().map(|schema| schema.changed_to(new)).transpose();
-            let extended = extended
-                .map_err(|error| HttpError::new(ErrorCode::SchemaInvalid, error.to_string()))?;
-            altered.schema = Some(extended.unwrap_or_else(|| new.clone()));
-        }
-        if let Some(total) = self.partitions {
-            context.shen.add_partitions(log.number, total, true).await?;
-            altered.partitions = total;
-        }
-        if let Some(copies) = self.copies {
-            context.shen.set_replication_factor(log.number, copies, true).await?;
-            altered.replication_factor = copies;
-        }
-        Ok(altered)
-    }
-
-    async fn apply(self, context: &LogContext, log: LogNumber) -> Result<(), HttpError> {
-        if self.cancel_moves {
-            context.shen.cancel_moves(log, false).await?;
-        }
-        if !self.settings.is_empty() {
-            context.shen.alter_settings(log, self.settings, false).await?;
-        }
-        if let Some(schema) = self.schema {
-            context.shen.alter_schema(log, schema).await?;
-        }
-        if let Some(total) = self.partitions {
-            context.shen.add_partitions(log, total, false).await?;
-        }
-        if let Some(copies) = self.copies {
-            context.shen.set_replication_factor(log, copies, false).await?;
-        }
-        Ok(())
-    }
+    let schema = schema.as_deref().map(parse_schema).transpose()?;
+    Ok(LogChanges { settings, schema, partitions, replication_factor: copies, cancel_moves })
 }
 
 fn parse_schema(text: &str) -> Result<Schema, HttpError> {
@@ -230,8 +155,8 @@ fn summary(log: &LogMetadata) -> LogSummary {
 async fn description(context: &LogContext, log: &LogMetadata) -> LogDescription {
     let ids = (0..log.partitions).map(|partition| PartitionId::new(log.number.0, partition));
     let ids: Vec<PartitionId> = ids.collect();
-    let replicas = context.shen.replicas(Some(log.number));
-    let (views, replicas) = tokio::join!(context.shen.partitions(&ids), replicas);
+    let replicas = context.shen.view().replicas(Some(log.number));
+    let (views, replicas) = tokio::join!(context.shen.records().partitions(&ids), replicas);
     // This fails only while the node stops.
     let replicas = replicas.unwrap_or_default();
     let partitions = ids.iter().zip(views).map(|(id, view)| {
@@ -239,7 +164,7 @@ async fn description(context: &LogContext, log: &LogMetadata) -> LogDescription 
         let replicas = replicas.get(id.partition.0 as usize);
         partition_description(id.partition.0, &view, replicas)
     });
-    let changes = context.shen.replica_changes();
+    let changes = context.shen.view().replica_changes();
     let changes = changes.iter().filter(|change| change.partition.log == log.number);
     LogDescription {
         summary: summary(log),

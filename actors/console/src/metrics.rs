@@ -103,9 +103,11 @@ async fn write_own_obelisk(context: &ConsoleContext, page: &mut PrometheusPage) 
 fn write_partitions(context: &ConsoleContext, page: &mut PrometheusPage) {
     let Some(shen) = &context.shen else { return };
     let mut partitions = Vec::new();
-    for log in shen.logs() {
+    for log in shen.view().logs() {
         for partition in 0..log.partitions {
-            if let Ok(watermarks) = shen.watermarks(PartitionId::new(log.number.0, partition)) {
+            if let Ok(watermarks) =
+                shen.records().watermarks(PartitionId::new(log.number.0, partition))
+            {
                 partitions.push((log.name.to_string(), partition.to_string(), watermarks));
             }
         }

@@ -15,11 +15,11 @@ use axum::Json;
 use axum::http::Uri;
 use axum::response::{IntoResponse, Response};
 use pyralog_model::{ErrorCode, NodeNumber};
-use pyralog_partition::{ForwardedRequest, RecoverablePartition, ReplicaChange, ReplicaState};
+use pyralog_shen::{ForwardedRequest, RecoverablePartition, ReplicaChange, ReplicaState};
 
 /// `GET /v1/nodes`.
 pub async fn list(WithLogs(context): WithLogs) -> Json<NodeList> {
-    let changes = context.shen.replica_changes();
+    let changes = context.shen.view().replica_changes();
     let count = |node: u32, nodes: fn(&ReplicaChange) -> &[NodeNumber]| {
         changes.iter().filter(|change| nodes(change).contains(&NodeNumber(node))).count() as u64
     };
@@ -46,8 +46,8 @@ pub async fn replace(
     if old == new {
         return Err(HttpError::invalid("a node cannot replace itself".to_owned()));
     }
-    let replacement = context.shen.replace_node(old, new).await?;
-    let directory = context.shen.directory();
+    let replacement = context.shen.admin().replace_node(old, new).await?;
+    let directory = context.shen.view().directory();
     let skipped = replacement.skipped.into_iter().filter_map(|(id, error)| {
         let log = directory.log_by_number(id.log)?.name.to_string();
         Some(SkippedPartition { log, partition: id.partition.0, reason: error.message })
@@ -66,12 +66,12 @@ pub async fn recover(
     JsonBody(request): JsonBody<RecoverNodeRequest>,
 ) -> Result<Response, HttpError> {
     let (shen, node) = (&context.shen, find_node(&context, &name)?);
-    if !shen.directory().pyramids().any(|pyramid| pyramid.number == node) {
+    if !shen.view().directory().pyramids().any(|pyramid| pyramid.number == node) {
         return Err(HttpError::invalid(format!(
             "node '{name}' is no Pyramid, so it has no copies"
         )));
     }
-    if node != shen.node() {
+    if node != shen.view().node() {
         if context.is_for_peer {
             return Err(HttpError::invalid(format!("another node has the address of '{name}'")));
         }
@@ -80,10 +80,10 @@ pub async fn recover(
         return forward(shen, node, request).await;
     }
     let log = request.log.as_deref().map(|log| find_log(shen, log)).transpose()?;
-    let partitions = shen.recoverable_partitions(log.map(|log| log.number)).await?;
+    let partitions = shen.admin().recoverable_partitions(log.map(|log| log.number)).await?;
     let recovered = request.accept_data_loss && !partitions.is_empty();
     if recovered {
-        shen.recover(&partitions).await?;
+        shen.admin().recover(&partitions).await?;
     }
     let partitions = partitions.into_iter().map(describe_recovered).collect();
     Ok(Json(RecoverNodeResponse { recovered, partitions }).into_response())
@@ -107,12 +107,12 @@ pub async fn remove(
     WithLogs(context): WithLogs,
     PathName(name): PathName,
 ) -> Result<Json<NodeList>, HttpError> {
-    context.shen.remove_node(find_node(&context, &name)?).await?;
+    context.shen.admin().remove_node(find_node(&context, &name)?).await?;
     Ok(list(WithLogs(context)).await)
 }
 
 fn find_node(context: &LogContext, name: &str) -> Result<NodeNumber, HttpError> {
-    let directory = context.shen.directory();
+    let directory = context.shen.view().directory();
     let node = directory.nodes().find(|node| node.name.0 == name).map(|node| node.number);
     node.ok_or_else(|| {
         let message = format!("there is no node '{name}'; `pyralog node list` shows all");

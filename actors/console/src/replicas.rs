@@ -1,7 +1,7 @@
 //! The copies of partitions, as `/v1/cluster` and `/v1/logs/{name}` describe them.
 
 use crate::api::{PartitionCopiesDescription, ReplicaDescription};
-use pyralog_partition::{PartitionReplicas, ReplicaState};
+use pyralog_shen::{PartitionReplicas, ReplicaState};
 
 pub fn describe_partition(partition: &PartitionReplicas) -> PartitionCopiesDescription {
     PartitionCopiesDescription {

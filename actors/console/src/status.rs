@@ -7,8 +7,8 @@ use axum::Json;
 use axum::extract::State;
 use pyralog_env::MonotonicTime;
 use pyralog_model::{BootNumber, LogicalTime, PartitionId, StoreId};
-use pyralog_partition::Shen;
 use pyralog_pharaoh::{DirectoryCopyState, EndpointStatus};
+use pyralog_shen::Shen;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
@@ -94,12 +94,12 @@ pub async fn status(State(context): State<ConsoleContext>) -> Json<StatusRespons
 
 /// The sum of the high watermarks of all partitions that serve.
 fn records_appended(shen: &Shen) -> u64 {
-    let logs = shen.logs().into_iter().filter(|log| !log.internal);
+    let logs = shen.view().logs().into_iter().filter(|log| !log.internal);
     let partitions = logs.flat_map(|log| {
         (0..log.partitions).map(move |partition| PartitionId::new(log.number.0, partition))
     });
     partitions
-        .filter_map(|partition| shen.watermarks(partition).ok())
+        .filter_map(|partition| shen.records().watermarks(partition).ok())
         .map(|watermarks| watermarks.high.0)
         .sum()
 }

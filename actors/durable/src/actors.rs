@@ -13,7 +13,8 @@ use pyralog_model::{
     ACTORS_LOG, ApiError, CleanupPolicy, CleanupSettings, ErrorCode, LogSettings, NodeNumber,
     PartitionId,
 };
-use pyralog_partition::{Leadership, LogMetadata, Shen};
+use pyralog_pharaoh::Pharaoh;
+use pyralog_shen::{Leadership, LogMetadata, Shen};
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -62,6 +63,7 @@ pub struct DurableActors(pub(crate) Arc<DurableNode>);
 pub(crate) struct DurableNode {
     /// For the logs of users, on all nodes.
     pub(crate) shen: Shen,
+    pub(crate) pharaoh: Pharaoh,
     pub(crate) messaging: Messaging,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) settings: DurableSettings,
@@ -91,6 +93,7 @@ impl DurableActors {
     /// The actors of the node with this façade.
     pub fn new(
         shen: &Shen,
+        pharaoh: Pharaoh,
         messaging: Messaging,
         clock: Arc<dyn Clock>,
         entropy: &dyn Entropy,
@@ -98,6 +101,7 @@ impl DurableActors {
     ) -> DurableActors {
         DurableActors(Arc::new(DurableNode {
             shen: shen.for_all_nodes(),
+            pharaoh,
             messaging,
             clock,
             settings,
@@ -156,10 +160,10 @@ impl DurableActors {
     /// `obelisk-away`; `not-supported` while a Pyramid runs a release without actors.
     pub async fn create_log(&self) -> Result<(), ApiError> {
         let shen = &self.0.shen;
-        if let Some(log) = shen.log(ACTORS_LOG) {
+        if let Some(log) = shen.view().log(ACTORS_LOG) {
             return check_log(&log);
         }
-        let (directory, here) = (shen.directory(), shen.node());
+        let (directory, here) = (shen.view().directory(), shen.view().node());
         let mut others = directory.pyramids().filter(|node| node.number != here);
         if let Some(old) = others.find(|node| !node.advertised.contains_key(ACTORS_CAPABILITY.0)) {
             let message = format!(
@@ -176,7 +180,7 @@ impl DurableActors {
             ..LogSettings::default()
         };
         let name = ACTORS_LOG.parse().expect("it is a valid name");
-        check_log(&*shen.create_internal_log(name, SHARDS, settings).await?)
+        check_log(&*shen.admin().create_internal_log(name, SHARDS, settings).await?)
     }
 
     /// Checks whether the log of this output would accept it now.
@@ -191,7 +195,7 @@ impl DurableActors {
     /// The node that leads a shard, as this node knows it. `None` during a failover, and while
     /// `__actors` does not exist.
     pub fn leader(&self, shard: u32) -> Option<NodeNumber> {
-        self.0.shen.partition_copies(self.0.partition(shard)?)?.leader
+        self.0.shen.view().partition_copies(self.0.partition(shard)?)?.leader
     }
 
     /// Waits until `__actors` exists and this node leads the shard.
@@ -224,12 +228,12 @@ impl DurableNode {
     /// Waits until this node leads the shard in the present `__actors`. A log that is deleted and
     /// created again has another number.
     pub(crate) async fn wait_until_led(&self, shard: u32) -> (Arc<LogMetadata>, Leadership) {
-        let mut directory = self.shen.watch_directory();
+        let mut directory = self.shen.view().watch_directory();
         loop {
             let led = async {
                 let log = self.log()?;
                 let id = PartitionId::new(log.number.0, shard);
-                Some((log, self.shen.wait_until_led(id).await))
+                Some((log, self.shen.records().wait_until_led(id).await))
             };
             tokio::select! {
                 Some(led) = led => return led,
@@ -239,13 +243,13 @@ impl DurableNode {
     }
 
     fn log(&self) -> Option<Arc<LogMetadata>> {
-        self.shen.log(ACTORS_LOG).filter(|log| check_log(log).is_ok())
+        self.shen.view().log(ACTORS_LOG).filter(|log| check_log(log).is_ok())
     }
 
     /// True if the log of this partition existed and was deleted. A log that this node does not
     /// know yet has a higher number.
     pub(crate) fn is_deleted(&self, partition: PartitionId) -> bool {
-        let directory = self.shen.directory();
+        let directory = self.shen.view().directory();
         partition.log < directory.next_log_number()
             && directory.log_by_number(partition.log).is_none()
     }

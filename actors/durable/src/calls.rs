@@ -245,7 +245,7 @@ impl DurableActors {
         };
         let messaging = &self.0.messaging;
         // Messaging may not know the number of this node yet.
-        let node = if leader == self.0.shen.node() { messaging.node() } else { leader };
+        let node = if leader == self.0.shen.view().node() { messaging.node() } else { leader };
         let address = ActorAddress { name: shard_name(shard), node: Some(node) };
         // While the node is not reachable, it is certain that the message was not delivered.
         let served = deadline.min(Instant::now() + LEADER_CHECK_INTERVAL);
@@ -276,7 +276,7 @@ impl DurableActors {
     }
 
     fn not_hosted(&self, actor: &ActorIdentity, shard: u32) -> ApiError {
-        let (kind, directory) = (actor.kind(), self.0.shen.directory());
+        let (kind, directory) = (actor.kind(), self.0.shen.view().directory());
         let message = match self.leader(shard).and_then(|leader| directory.node(leader)) {
             Some(node) => format!(
                 "there is no actor '{actor}'; check the name with `pyralog actors list`. If '{kind}' is a \

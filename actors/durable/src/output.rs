@@ -7,7 +7,7 @@ use bytes::Bytes;
 use pyralog_model::{
     ApiError, BATCH_HEADER_BYTES, ErrorCode, LogSettings, PartitionId, partition_of,
 };
-use pyralog_partition::{LogMetadata, Shen};
+use pyralog_shen::{LogMetadata, Shen};
 use std::sync::Arc;
 
 /// The most bytes of the outputs of one decision, by [`ActorOutput::bytes`].
@@ -76,7 +76,7 @@ impl ActorOutput {
         let refuse = |code, cause: String| {
             Err(ApiError::new(code, format!("an output cannot be appended: {cause}")))
         };
-        let Some(log) = shen.log(&self.log) else {
+        let Some(log) = shen.view().log(&self.log) else {
             let cause = format!("there is no log '{name}'; create it first");
             return refuse(ErrorCode::LogNotFound, cause);
         };

@@ -7,7 +7,7 @@ use crate::record::EncodedGroupRecord;
 use futures::future::BoxFuture;
 use pyralog_env::WallMillis;
 use pyralog_model::{ApiError, LogNumber};
-use pyralog_partition::RetentionTime;
+use pyralog_shen::RetentionTime;
 pub(crate) use shen::ShenLogs;
 use std::collections::BTreeMap;
 use std::fmt::Debug;

@@ -10,7 +10,7 @@ use futures::future::try_join_all;
 use pyralog_behaviour::Vitals;
 use pyralog_env::{Clock, Entropy};
 use pyralog_model::ErrorCode;
-use pyralog_partition::Shen;
+use pyralog_shen::Shen;
 use std::sync::Arc;
 use std::time::Duration;
 

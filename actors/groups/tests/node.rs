@@ -9,11 +9,11 @@ use pyralog_groups::{GroupSettings, Groups, groups_child};
 use pyralog_log::LogOptions;
 use pyralog_model::{ClusterId, LogName, LogNumber, LogSettings, NodeName, StoreId};
 use pyralog_partition::{
-    CleanupOptions, CreateLog, KeyIndexSettings, NodeIdentity, PartitionRegistry,
-    PartitionServices, Reconciler, ReconcilerArguments, Shen, ShenSettings, Store, StoreArguments,
-    StoreGauges, StoreMessage,
+    CleanupOptions, KeyIndexSettings, PartitionRegistry, PartitionServices, Reconciler,
+    ReconcilerArguments, Store, StoreArguments, StoreGauges, StoreMessage,
 };
 use pyralog_pharaoh::simulated::SimObelisk;
+use pyralog_shen::{CreateLog, NodeIdentity, Shen, ShenSettings};
 use ractor::{Actor, ActorCell, ActorRef, call_t};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -79,7 +79,7 @@ impl Node {
             Actor::spawn(None, Reconciler, reconciler).await.unwrap();
         let identity = NodeIdentity { name: NodeName("one".into()), store: storage.store };
         let shen = Shen::new(identity, shen_settings(), pharaoh, registry);
-        shen.wait_until_joined().await;
+        shen.view().wait_until_joined().await;
         let entropy = Arc::new(SimEntropy::new(5));
         let groups = Groups::new(shen.clone(), Arc::clone(&clock), entropy, settings);
         let spec = SupervisorSpec::one_for_one(vec![groups_child(&groups)]);
@@ -111,7 +111,7 @@ impl Node {
             schema: None,
             validate_only: false,
         };
-        self.shen.create_log(create).await.unwrap().number
+        self.shen.admin().create_log(create).await.unwrap().number
     }
 }
 

@@ -65,11 +65,11 @@ async fn the_first_coordinated_group_creates_the_internal_log() {
         node.groups.ensure_coordinator(&"x".repeat(250)).await,
         Err(GroupError::InvalidGroup)
     );
-    assert!(node.shen.log(GROUPS_LOG).is_none());
+    assert!(node.shen.view().log(GROUPS_LOG).is_none());
     let (a, b) =
         tokio::join!(node.groups.ensure_coordinator("g"), node.groups.ensure_coordinator("h"));
     assert_eq!((a, b), (Ok(()), Ok(())));
-    assert_eq!(node.shen.log(GROUPS_LOG).unwrap().partitions, COORDINATORS);
+    assert_eq!(node.shen.view().log(GROUPS_LOG).unwrap().partitions, COORDINATORS);
     node.kill().await;
 }
 
@@ -85,7 +85,7 @@ async fn offsets_of_a_deleted_log_are_deleted() {
     both.offsets.push(other);
     assert_eq!(node.groups.commit(both).await, Ok(vec![Ok(()), Ok(())]));
     assert_eq!(committed(&node.groups).await, [(0, 7), (9, 7)]);
-    node.shen.delete_log(number).await.unwrap();
+    node.shen.admin().delete_log(number).await.unwrap();
     eventually("the offsets are deleted", async || committed(&node.groups).await == [(9, 7)]).await;
     node.kill().await;
 }
@@ -103,10 +103,10 @@ async fn a_checkpoint_truncates_the_log() {
             Ok(vec![Ok(())])
         );
     }
-    let log = node.shen.log(GROUPS_LOG).unwrap().number;
+    let log = node.shen.view().log(GROUPS_LOG).unwrap().number;
     let id = PartitionId::new(log.0, coordinator_of("g"));
     eventually("the log is truncated", async || {
-        node.shen.watermarks(id).is_ok_and(|marks| marks.log_start.0 > 100)
+        node.shen.records().watermarks(id).is_ok_and(|marks| marks.log_start.0 > 100)
     })
     .await;
     node.kill().await;
@@ -152,7 +152,7 @@ async fn a_node_names_the_coordinating_node_and_lists_its_own_groups() {
     let listed = here.groups.list().await.unwrap();
     assert_eq!(listed.iter().map(|group| &*group.group).collect::<Vec<_>>(), ["g"]);
 
-    assert!(other.shen.log(GROUPS_LOG).is_some());
+    assert!(other.shen.view().log(GROUPS_LOG).is_some());
     assert_eq!(other.groups.list_local(&GroupState::ALIVE).await, Ok(Vec::new()));
     let list = other.groups.list().await.map(|_| ());
     for refused in

@@ -8,7 +8,7 @@ use futures::future::BoxFuture;
 use pyralog_behaviour::{ChildSpec, SupervisorSpec};
 use pyralog_groups::Groups;
 use pyralog_model::{ApiError, ProducerId};
-use pyralog_partition::Shen;
+use pyralog_shen::Shen;
 use std::net::TcpListener;
 use std::sync::Arc;
 

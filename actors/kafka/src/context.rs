@@ -6,7 +6,7 @@ use crate::client_warnings::ClientWarnings;
 use crate::kafka_errors::UNKNOWN_TOPIC_OR_PARTITION;
 use crate::settings::KafkaSettings;
 use pyralog_groups::Groups;
-use pyralog_partition::{BrokerAddress, Shen};
+use pyralog_shen::{BrokerAddress, Shen};
 use std::net::SocketAddr;
 use std::num::NonZero;
 use std::sync::Arc;
@@ -108,7 +108,7 @@ impl KafkaContext {
     /// The error for a log or partition that is not in this node's copy of the directory. While the
     /// copy may lack some, the client gets `retriable` and asks again.
     pub(crate) fn unknown_log(&self, retriable: i16) -> i16 {
-        match self.shen.may_lack_logs() {
+        match self.shen.view().may_lack_logs() {
             true => retriable,
             false => UNKNOWN_TOPIC_OR_PARTITION,
         }
@@ -117,8 +117,8 @@ impl KafkaContext {
     /// This node and the other brokers, without those that are down.
     pub(crate) fn brokers(&self, addresses: ConnectionAddresses) -> Vec<BrokerAddress> {
         let (host, port) = self.advertised_address(addresses);
-        let mut brokers = vec![BrokerAddress { node: self.shen.node(), host, port }];
-        brokers.extend(self.shen.other_brokers());
+        let mut brokers = vec![BrokerAddress { node: self.shen.view().node(), host, port }];
+        brokers.extend(self.shen.view().other_brokers());
         brokers
     }
 }

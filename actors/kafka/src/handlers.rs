@@ -37,7 +37,7 @@ mod authorized_operations;
 mod configs;
 
 use pyralog_model::PartitionId;
-use pyralog_partition::LogMetadata;
+use pyralog_shen::LogMetadata;
 
 /// The partition `index` of `log`, if it exists.
 fn partition_id(log: Option<&LogMetadata>, index: i32) -> Option<PartitionId> {

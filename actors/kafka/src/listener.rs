@@ -97,7 +97,7 @@ impl AcceptLoop {
     /// Accepts connections for ever. It starts when this node has joined its cluster, because
     /// responses contain the node's number. Until then the kernel queues connections.
     async fn run(self) {
-        self.kafka.shen.wait_until_joined().await;
+        self.kafka.shen.view().wait_until_joined().await;
         loop {
             match self.listener.accept().await {
                 Ok((stream, client)) => self.accept(stream, client).await,

@@ -7,8 +7,6 @@ use std::time::Duration;
 pub struct KafkaSettings {
     /// Create a missing log when a client requests its metadata.
     pub auto_create_logs: bool,
-    /// The partitions of a new log whose creator does not give a number.
-    pub default_partitions: u32,
     /// The largest request in bytes: `kafka_request_size_max`.
     pub request_bytes_max: usize,
     /// The most open connections: `kafka_connections_max`.
@@ -29,15 +27,12 @@ pub struct KafkaSettings {
     /// The host and port that clients are told. `None` for the address that the client has
     /// connected to.
     pub advertised: Option<(String, u16)>,
-    /// The most partitions of one log.
-    pub partitions_per_log_max: u32,
 }
 
 impl Default for KafkaSettings {
     fn default() -> KafkaSettings {
         KafkaSettings {
             auto_create_logs: true,
-            default_partitions: 1,
             // Kafka's default for `socket.request.max.bytes`.
             request_bytes_max: 100 << 20,
             connections_max: 10_000,
@@ -48,7 +43,6 @@ impl Default for KafkaSettings {
             idle_timeout: Duration::from_secs(600),
             transfer_timeout: Duration::from_secs(30),
             advertised: None,
-            partitions_per_log_max: 1024,
         }
     }
 }

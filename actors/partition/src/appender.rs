@@ -53,7 +53,7 @@ const ID_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// Appends to one partition, while this node has the only copy or leads the copies.
 #[derive(Debug)]
-pub(crate) struct PartitionAppender {
+pub struct PartitionAppender {
     log: Arc<PartitionLog>,
     store: StoreHandle,
     /// The end of the records that are as durable here as the log promises.
@@ -130,7 +130,8 @@ impl PartitionAppender {
         &self.durable
     }
 
-    pub(crate) fn epoch(&self) -> LeaderEpoch {
+    /// The epoch of new records.
+    pub fn epoch(&self) -> LeaderEpoch {
         self.state().offsets.epoch
     }
 
@@ -150,7 +151,7 @@ impl PartitionAppender {
     }
 
     /// Remembers a batch of an idempotent producer that was refused before it came here.
-    pub(crate) fn remember_refused(&self, refused: &BatchHeader) {
+    pub fn remember_refused(&self, refused: &BatchHeader) {
         self.state().in_flight.add_refused(&session_of(refused));
     }
 
@@ -192,7 +193,7 @@ impl PartitionAppender {
 
     /// Queues the batches. The returned future resolves when they are as durable as the log
     /// promises.
-    pub(crate) async fn append(
+    pub async fn append(
         &self,
         mut batches: Vec<(BatchHeader, Bytes)>,
     ) -> Result<PendingAppend, ApiError> {

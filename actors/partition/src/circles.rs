@@ -31,7 +31,7 @@ mod restore_file;
 mod table;
 mod watchdog;
 
-pub(crate) use leaders::PartitionLeader;
+pub use leaders::PartitionLeader;
 pub(crate) use links::link_endpoint;
 pub(crate) use obstacles::ReplicaObstacle;
 pub(crate) use rebuild::RebuildCause;
@@ -245,7 +245,7 @@ impl Circles {
     }
 
     /// The leader of a partition with copies on these stores. `None` if this node does not know it.
-    pub(crate) fn leadership(
+    pub fn leadership(
         &self,
         partition: PartitionId,
         stores: &[StoreId],
@@ -297,7 +297,7 @@ impl Circles {
 
     /// True if the circle of a partition has had a majority since this node started. Otherwise its table
     /// says nothing about the time in which this node was down.
-    pub(crate) fn knows_this_start(&self, partition: PartitionId) -> bool {
+    pub fn knows_this_start(&self, partition: PartitionId) -> bool {
         let has_booted = |table: &ConfigurationTable| table.has_booted(self.0.store, self.boot());
         self.acting_circle(partition).is_some_and(|circle| circle.table.read(has_booted))
     }
@@ -455,7 +455,8 @@ impl Circles {
         self.0.patience.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn now(&self) -> MonotonicTime {
+    /// The time by the clock of the leases.
+    pub fn now(&self) -> MonotonicTime {
         self.0.arguments.clock.monotonic()
     }
 
@@ -498,13 +499,13 @@ pub fn groups_file(pyramid: &Path) -> PathBuf {
 }
 
 /// The stores of all copies of a partition, in the order of the directory.
-pub(crate) fn stores_of(directory: &Directory, partition: PartitionId) -> Vec<StoreId> {
+pub fn stores_of(directory: &Directory, partition: PartitionId) -> Vec<StoreId> {
     let replicas = directory.placement(partition).map(|placement| placement.replicas.as_slice());
     stores_of_nodes(directory, replicas.unwrap_or_default())
 }
 
 /// The stores from which the present ones are taking the partition over.
-pub(crate) fn earlier_stores_of(directory: &Directory, partition: PartitionId) -> Vec<StoreId> {
+pub fn earlier_stores_of(directory: &Directory, partition: PartitionId) -> Vec<StoreId> {
     let change = directory.partition_move(partition);
     change.map(|change| stores_of_nodes(directory, change.earlier_nodes())).unwrap_or_default()
 }
@@ -517,7 +518,7 @@ pub(crate) fn partitions_on(directory: &Directory, node: NodeNumber) -> BTreeSet
 }
 
 /// True if a circle decides about the partition. A partition with one copy that does not move needs none.
-pub(crate) fn is_replicated(directory: &Directory, partition: PartitionId) -> bool {
+pub fn is_replicated(directory: &Directory, partition: PartitionId) -> bool {
     let copies = directory.placement(partition).map_or(0, |placement| placement.replicas.len());
     copies > 1 || directory.partition_move(partition).is_some()
 }

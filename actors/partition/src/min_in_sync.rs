@@ -8,7 +8,7 @@ use pyralog_model::{ClusterBug, NodeNumber, PartitionId};
 /// The number of replicas at the end of a move decides about the default. A move never requires
 /// more replicas than the partition had before it, because the partition would stop until the new ones
 /// are complete. A lost node counts: its replacement must not lower the minimum.
-pub(crate) fn min_in_sync(directory: &Directory, partition: PartitionId) -> usize {
+pub fn min_in_sync(directory: &Directory, partition: PartitionId) -> usize {
     let (Some(log), Some(placement)) =
         (directory.log_by_number(partition.log), directory.placement(partition))
     else {
@@ -29,10 +29,7 @@ pub(crate) fn min_in_sync(directory: &Directory, partition: PartitionId) -> usiz
 
 /// A moving partition whose minimum would fall if this node were removed. The directory then forgets
 /// that the partition had a replica there.
-pub(crate) fn minimum_lowered_by_removal(
-    directory: &Directory,
-    node: NodeNumber,
-) -> Option<PartitionId> {
+pub fn minimum_lowered_by_removal(directory: &Directory, node: NodeNumber) -> Option<PartitionId> {
     let mut moves = directory.moves().filter(|(_, change)| change.from.contains(&node));
     let lowered =
         moves.find(|(id, change)| min_in_sync(directory, *id) > (change.from.len() - 1).max(1));

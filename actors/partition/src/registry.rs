@@ -35,7 +35,8 @@ impl Default for PartitionRegistry {
 }
 
 impl PartitionRegistry {
-    pub(crate) fn get(&self, id: PartitionId) -> Option<Arc<ServedPartition>> {
+    /// The partition, if this node leads and serves it.
+    pub fn get(&self, id: PartitionId) -> Option<Arc<ServedPartition>> {
         self.partitions.read().expect("no one panics holding the registry").get(&id).cloned()
     }
 
@@ -49,16 +50,19 @@ impl PartitionRegistry {
             .collect()
     }
 
-    pub(crate) fn set_store(&self, store: StoreHandle) {
+    /// Sets the store, when it has started.
+    pub fn set_store(&self, store: StoreHandle) {
         *self.store.write().expect("no one panics holding the store") = Some(store);
         self.version.send_modify(|version| *version += 1);
     }
 
-    pub(crate) fn store(&self) -> Option<StoreHandle> {
+    /// The store of all partitions, once it has started.
+    pub fn store(&self) -> Option<StoreHandle> {
         self.store.read().expect("no one panics holding the store").clone()
     }
 
-    pub(crate) fn insert(&self, id: PartitionId, partition: Arc<ServedPartition>) {
+    /// Adds a partition that this node has begun to lead.
+    pub fn insert(&self, id: PartitionId, partition: Arc<ServedPartition>) {
         if self.has_copy(id) {
             self.leader_changes.fetch_add(1, Ordering::Relaxed);
         }
@@ -69,7 +73,7 @@ impl PartitionRegistry {
     }
 
     /// Closes the partition and removes it, unless a later start of its actor has replaced it.
-    pub(crate) fn remove(&self, id: PartitionId, partition: &Arc<ServedPartition>) {
+    pub fn remove(&self, id: PartitionId, partition: &Arc<ServedPartition>) {
         partition.appender.close();
         let mut partitions = self.partitions.write().expect("no one panics holding the registry");
         if partitions.get(&id).is_some_and(|present| Arc::ptr_eq(present, partition)) {
@@ -99,12 +103,13 @@ impl PartitionRegistry {
         }
     }
 
-    pub(crate) fn leader_changes(&self) -> u64 {
+    /// How often this node has begun to lead a partition with several copies.
+    pub fn leader_changes(&self) -> u64 {
         self.leader_changes.load(Ordering::Relaxed)
     }
 
     /// True if this node has a running copy of a partition with several copies.
-    pub(crate) fn has_copy(&self, id: PartitionId) -> bool {
+    pub fn has_copy(&self, id: PartitionId) -> bool {
         self.copies.read().expect("no one panics holding the copies").contains_key(&id)
     }
 
@@ -123,7 +128,7 @@ impl PartitionRegistry {
     }
 
     /// A receiver that is notified of every change.
-    pub(crate) fn watch(&self) -> watch::Receiver<u64> {
+    pub fn watch(&self) -> watch::Receiver<u64> {
         self.version.subscribe()
     }
 }

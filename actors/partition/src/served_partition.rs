@@ -1,12 +1,11 @@
 //! A partition that this node serves, as the façade uses it.
 
 use crate::appender::PartitionAppender;
-use crate::log_metadata::has_key_index;
 use crate::services::PartitionServices;
 use crate::store::{HighWatermark, StartRequest, StoreHandle};
 use pyralog_directory::{Directory, LogEntry};
 use pyralog_log::{CommitterRequest, PartitionGeneration, PartitionLog};
-use pyralog_model::{ApiError, ErrorCode, LeaderEpoch, LogName, Offset};
+use pyralog_model::{ApiError, ErrorCode, LeaderEpoch, LogName, LogSettings, Offset};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -21,11 +20,15 @@ const START_TIMEOUT: Duration = Duration::from_secs(5);
 /// The log of a partition, with the store to read it and the appender to write it. The actor of the
 /// partition creates this value and closes it.
 #[derive(Debug)]
-pub(crate) struct ServedPartition {
-    pub(crate) log_name: LogName,
-    pub(crate) log: Arc<PartitionLog>,
-    pub(crate) store: StoreHandle,
-    pub(crate) appender: PartitionAppender,
+pub struct ServedPartition {
+    /// The name of its log.
+    pub log_name: LogName,
+    /// Its records on this node.
+    pub log: Arc<PartitionLog>,
+    /// Reads the records.
+    pub store: StoreHandle,
+    /// Appends records.
+    pub appender: PartitionAppender,
     /// The end of the records that all copies have. `None` if there is only one copy.
     committed: Option<Arc<HighWatermark>>,
     /// The number of copies in the chain of the current epoch.
@@ -36,17 +39,17 @@ pub(crate) struct ServedPartition {
 
 /// The state in which a node begins to take the writes.
 #[derive(Debug, Clone)]
-pub(crate) struct LeaderState {
+pub struct LeaderState {
     /// A new generation of the log.
-    pub(crate) opened: PartitionGeneration,
+    pub opened: PartitionGeneration,
     /// The epoch of new records.
-    pub(crate) epoch: LeaderEpoch,
+    pub epoch: LeaderEpoch,
     /// The end of the records that are durable here.
-    pub(crate) durable: Arc<HighWatermark>,
+    pub durable: Arc<HighWatermark>,
     /// The end of the records that all copies have. `None` if there is only one copy.
-    pub(crate) committed: Option<Arc<HighWatermark>>,
+    pub committed: Option<Arc<HighWatermark>>,
     /// The number of copies in the chain.
-    pub(crate) in_sync: usize,
+    pub in_sync: usize,
 }
 
 /// The log of a partition with several copies.
@@ -78,7 +81,8 @@ impl Watermarks {
 }
 
 impl ServedPartition {
-    pub(crate) fn new(
+    /// A partition that takes writes from now on.
+    pub fn new(
         log_name: LogName,
         log: Arc<PartitionLog>,
         store: StoreHandle,
@@ -113,12 +117,12 @@ impl ServedPartition {
     }
 
     /// The number of copies in sync when the current epoch began.
-    pub(crate) fn in_sync(&self) -> usize {
+    pub fn in_sync(&self) -> usize {
         self.in_sync.load(Ordering::Acquire)
     }
 
     /// True if a circle decides who leads the partition.
-    pub(crate) fn is_replicated(&self) -> bool {
+    pub fn is_replicated(&self) -> bool {
         self.committed.is_some()
     }
 
@@ -131,11 +135,12 @@ impl ServedPartition {
     }
 
     /// A receiver that is notified when consumers may read further.
-    pub(crate) fn watch_high_watermark(&self) -> watch::Receiver<Offset> {
+    pub fn watch_high_watermark(&self) -> watch::Receiver<Offset> {
         self.committed.as_deref().unwrap_or(self.appender.durable()).watch()
     }
 
-    pub(crate) fn watermarks(&self) -> Watermarks {
+    /// The offsets that clients see.
+    pub fn watermarks(&self) -> Watermarks {
         let (log_start, end) = self.log.bounds();
         // The committer shows records to readers a moment before it moves the high watermark. A
         // reader that has seen them must not be told that the next offset is out of range.
@@ -144,7 +149,7 @@ impl ServedPartition {
     }
 
     /// Removes the records before an offset, on all copies. Returns the new log start.
-    pub(crate) async fn remove_before(&self, start: Offset) -> Result<Offset, ApiError> {
+    pub async fn remove_before(&self, start: Offset) -> Result<Offset, ApiError> {
         let (reply, moved) = oneshot::channel();
         let request = StartRequest { start, reply: Some(reply) };
         if self.store.start_handlers.send(self.log.id(), request).is_err() {
@@ -165,7 +170,7 @@ impl ServedPartition {
     }
 
     /// The label of the present leader epoch, once there is one.
-    pub(crate) fn epoch_label(&self) -> Option<u64> {
+    pub fn epoch_label(&self) -> Option<u64> {
         let label = *self.epoch_label.lock().unwrap_or_else(PoisonError::into_inner);
         label.filter(|(epoch, _)| *epoch == self.appender.epoch()).map(|(_, label)| label)
     }
@@ -180,6 +185,11 @@ impl PartitionCopy {
     pub(crate) fn apply_settings(&self, directory: &Directory) {
         apply_log_settings(&self.log_name, &self.log, &self.store, directory);
     }
+}
+
+/// True if the log has a key index. An internal log only has one if it is compacted.
+pub fn has_key_index(name: &LogName, settings: &LogSettings) -> bool {
+    settings.has_key_index() && (!name.is_internal() || settings.cleanup.policy.compacts())
 }
 
 fn apply_log_settings(

@@ -34,8 +34,8 @@ pub async fn follow(
     vitals.set_state("idle");
     *lock(&shared.supervisor) = Some(context.supervisor().into());
     shared.services.durable.set_loading_kinds(true);
-    shen.wait_until_joined().await;
-    let mut directory = shen.watch_directory();
+    shen.view().wait_until_joined().await;
+    let mut directory = shen.view().watch_directory();
     let log = loop {
         match CatalogLog::find(&shen) {
             Some(log) => break log,
@@ -113,8 +113,12 @@ impl CatalogFollower {
         if old.as_ref().is_some_and(|old| old.entry.start != entry.start) {
             self.stop(name).await;
         }
-        let new_output =
-            || Arc::new(ProgramOutput::new(services.shen.node_name(), Arc::clone(&services.clock)));
+        let new_output = || {
+            Arc::new(ProgramOutput::new(
+                services.shen.view().node_name(),
+                Arc::clone(&services.clock),
+            ))
+        };
         let output = old.map_or_else(new_output, |old| old.output);
         let running = match self.run(name, revision, &entry, &output).await {
             Ok(running) => running,

@@ -286,7 +286,7 @@ impl ProcessHandle {
             address: self.address().to_owned(),
             actor: self.definition.clone(),
             name,
-            node: program.services.shen.node_name().to_owned(),
+            node: program.services.shen.view().node_name().to_owned(),
             version: self.version.load(Ordering::Relaxed),
             waiting: self.waiting() as u64,
             handled: self.handled.load(Ordering::Relaxed),

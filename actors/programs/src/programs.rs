@@ -24,7 +24,8 @@ use pyralog_durable::DurableActors;
 use pyralog_env::{Clock, Entropy};
 use pyralog_messaging::Messaging;
 use pyralog_model::{ApiError, ErrorCode};
-use pyralog_partition::Shen;
+use pyralog_pharaoh::Pharaoh;
+use pyralog_shen::Shen;
 use ractor::ActorRef;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -44,6 +45,8 @@ const LOAD_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct ProgramsArguments {
     /// The logs.
     pub shen: Shen,
+    /// The client of the Obelisks.
+    pub pharaoh: Pharaoh,
     /// Messages to named actors and other nodes.
     pub messaging: Messaging,
     /// The host of triggers, procedures and durable actors.
@@ -102,9 +105,11 @@ pub fn programs_child(programs: &Programs) -> ChildSpec {
 impl Programs {
     /// A handle without programs. Call this on the node's main runtime.
     pub fn new(arguments: ProgramsArguments) -> Programs {
-        let ProgramsArguments { shen, messaging, durable, queries, clock, entropy } = arguments;
+        let ProgramsArguments { shen, pharaoh, messaging, durable, queries, clock, entropy } =
+            arguments;
         let services = NodeServices {
             shen: shen.for_all_nodes(),
+            pharaoh,
             messaging,
             durable,
             queries,
@@ -131,7 +136,8 @@ impl Programs {
         let running = self.0.known(name).ok().and_then(|known| known.running);
         let Some(running) = running else { return Vec::new() };
         let program = Arc::clone(&running.wanted.borrow().program);
-        let missing = program.missing_log_warnings(|log| self.0.services.shen.log(log).is_some());
+        let missing =
+            program.missing_log_warnings(|log| self.0.services.shen.view().log(log).is_some());
         program.warnings().iter().cloned().chain(missing).collect()
     }
 

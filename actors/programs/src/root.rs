@@ -4,12 +4,11 @@
 //! An upgrade runs only the forms that the running version has not finished: definitions of new
 //! names, and expressions with a new text. If one of them faults, the running version stays.
 
-use crate::address;
 use crate::execution::{Execution, FaultCause, Halt};
-use crate::lock;
 use crate::process::ProcessGuard;
 use crate::programs::service::{ProgramRequest, ask};
 use crate::running::{ProgramCode, ProgramPhase, RunState, RunningProgram, WantedVersion};
+use crate::{address, lock};
 use futures::FutureExt;
 use pyralog_batuta::Value;
 use pyralog_durable::ActorIdentity;
@@ -340,7 +339,8 @@ async fn follow_root(program: &Arc<RunningProgram>, shard: u32) -> std::convert:
     let mut known = None;
     loop {
         let request = ProgramRequest::FollowRoot { name: program.name.clone(), known };
-        let leader = services.durable.leader(shard).filter(|node| *node != services.shen.node());
+        let leader =
+            services.durable.leader(shard).filter(|node| *node != services.shen.view().node());
         let report =
             async { ask::<RootReport>(services, leader?, &request, 2 * LONG_POLL).await.ok() };
         tokio::select! {

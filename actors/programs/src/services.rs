@@ -5,7 +5,8 @@ use pyralog_durable::DurableActors;
 use pyralog_env::{Clock, Entropy};
 use pyralog_messaging::Messaging;
 use pyralog_model::{ApiError, ErrorCode, Remedy};
-use pyralog_partition::Shen;
+use pyralog_pharaoh::Pharaoh;
+use pyralog_shen::Shen;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::runtime::Handle;
@@ -14,6 +15,7 @@ use tokio::task::AbortHandle;
 pub struct NodeServices {
     /// For the logs of users, on all nodes.
     pub shen: Shen,
+    pub pharaoh: Pharaoh,
     pub messaging: Messaging,
     pub durable: DurableActors,
     pub queries: Arc<dyn ProgramQueries>,

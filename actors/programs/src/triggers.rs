@@ -19,7 +19,7 @@ use advance::{AdvanceRequest, TriggerProgress};
 use pyralog_durable::{ActorIdentity, CommandOptions};
 use pyralog_messaging::{BodyFormat, Envelope};
 use pyralog_model::{ApiError, LeaderEpoch, PartitionId};
-use pyralog_partition::Shen;
+use pyralog_shen::Shen;
 use ractor::ActorProcessingErr;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -52,7 +52,7 @@ struct TriggerInput {
 /// The task `_triggers`: keeps a task for each trigger and partition.
 pub async fn run_all(program: Arc<RunningProgram>) -> Result<(), ActorProcessingErr> {
     let shen = &program.services.shen;
-    let (mut states, mut directory) = (program.state.subscribe(), shen.watch_directory());
+    let (mut states, mut directory) = (program.state.subscribe(), shen.view().watch_directory());
     let mut tasks: BTreeMap<TriggerInput, TaskGuard> = BTreeMap::new();
     let permits = Arc::new(Semaphore::new(CONCURRENCY));
     loop {
@@ -60,7 +60,7 @@ pub async fn run_all(program: Arc<RunningProgram>) -> Result<(), ActorProcessing
         let triggers = state.code.program.declarations().triggers.iter();
         let mut wanted = BTreeMap::new();
         for trigger in triggers.filter(|_| state.phase == ProgramPhase::Running) {
-            let log = shen.log(&trigger.log);
+            let log = shen.view().log(&trigger.log);
             for partition in 0..log.as_ref().map_or(1, |log| log.partitions) {
                 let (name, log_number) = (trigger.name.clone(), log.as_ref().map(|it| it.number.0));
                 let input = TriggerInput { name, log: trigger.log.clone(), partition, log_number };
@@ -107,7 +107,7 @@ async fn run_where_led(program: Arc<RunningProgram>, input: TriggerInput, permit
 
 /// The epoch of a partition, as far as this node knows it without a request.
 fn known_epoch(shen: &Shen, partition: PartitionId) -> Option<LeaderEpoch> {
-    shen.partition_copies(partition)?.epoch
+    shen.view().partition_copies(partition)?.epoch
 }
 
 async fn wait_for_other_epoch(shen: &Shen, partition: PartitionId, epoch: Option<LeaderEpoch>) {
@@ -211,7 +211,7 @@ impl TriggerDriver<'_> {
             name: self.input.name.clone(),
             log: self.input.log.clone(),
             partition: self.input.partition,
-            node: self.program.services.shen.node_name().to_owned(),
+            node: self.program.services.shen.view().node_name().to_owned(),
             state: state.to_owned(),
             next_offset: self.last.map(|(next, _)| next),
             lag: self.last.map(|(next, end)| end.saturating_sub(next)),

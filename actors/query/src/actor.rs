@@ -10,7 +10,9 @@ use datafusion::catalog::SchemaProvider;
 use futures::future::BoxFuture;
 use pyralog_behaviour::{ChildContext, ChildSpec, Observe, Vitals};
 use pyralog_model::ApiError;
-use pyralog_partition::{ScarabIdSource, Shen};
+use pyralog_partition::ScarabIdSource;
+use pyralog_pharaoh::Pharaoh;
+use pyralog_shen::Shen;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -35,6 +37,8 @@ pub struct QueryEngineArguments {
     pub queries: Queries,
     /// Access to the logs.
     pub shen: Shen,
+    /// The client of the Obelisks.
+    pub pharaoh: Pharaoh,
     /// The schema `sys`.
     pub system: Arc<dyn SchemaProvider>,
     /// The source of ids for `scarab_id()`. Without it the function fails.
@@ -79,8 +83,9 @@ impl Actor for QueryEngine {
         _myself: ActorRef<QueryEngineMessage>,
         (arguments, context): Self::Arguments,
     ) -> Result<QueryEngineState, ActorProcessingErr> {
-        let QueryEngineArguments { queries, shen, system, ids, programs, settings } = arguments;
-        let sources = QuerySources { shen, system, ids, programs };
+        let QueryEngineArguments { queries, shen, pharaoh, system, ids, programs, settings } =
+            arguments;
+        let sources = QuerySources { shen, pharaoh, system, ids, programs };
         let engine = Engine::start(sources, settings, queries.atomic_counters())?;
         let engine = Arc::new(engine);
         queries.set_engine(&engine);

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use datafusion::catalog::{CatalogProvider, CatalogProviderList, SchemaProvider, TableProvider};
 use datafusion::error::Result;
 use pyralog_model::{ApiError, PartitionId};
-use pyralog_partition::{LogMetadata, PartitionView, Shen};
+use pyralog_shen::{LogMetadata, PartitionView, Shen};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -102,7 +102,7 @@ pub(crate) struct QuerySnapshot {
 impl QuerySnapshot {
     /// Takes the logs that the directory lists now.
     pub(crate) fn new(shen: Shen) -> QuerySnapshot {
-        let logs = shen.logs().into_iter().map(|log| (log.name.to_string(), log)).collect();
+        let logs = shen.view().logs().into_iter().map(|log| (log.name.to_string(), log)).collect();
         QuerySnapshot { shen, logs, partitions: Mutex::default() }
     }
 
@@ -129,7 +129,7 @@ impl QuerySnapshot {
             let known = self.lock_partitions();
             ids.iter().copied().filter(|id| !known.contains_key(id)).collect()
         };
-        let views = self.shen.partitions(&new).await;
+        let views = self.shen.records().partitions(&new).await;
         let mut known = self.lock_partitions();
         for (id, view) in new.into_iter().zip(views) {
             // Another table of the query may have been planned meanwhile.

@@ -7,7 +7,7 @@ use pyralog_groups::{
     GroupError, GroupState, GroupSummary, Groups, PartitionOffset, TopicPartition, coordinator_of,
 };
 use pyralog_model::{ApiError, ErrorCode, NodeNumber, PartitionId};
-use pyralog_partition::{ForwardedRequest, Shen, Watermarks};
+use pyralog_shen::{ForwardedRequest, Shen, Watermarks};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
@@ -80,8 +80,8 @@ impl ClusterGroups {
     }
 
     fn node_of(&self, coordinator: u32) -> Option<NodeNumber> {
-        let log = self.shen.log(GROUPS_LOG)?;
-        self.shen.served_elsewhere(PartitionId::new(log.number.0, coordinator))
+        let log = self.shen.view().log(GROUPS_LOG)?;
+        self.shen.view().served_elsewhere(PartitionId::new(log.number.0, coordinator))
     }
 
     /// All groups, sorted by name.
@@ -131,12 +131,12 @@ impl ClusterGroups {
         partitions: impl Iterator<Item = (&'a str, u32)>,
     ) -> Vec<Option<Watermarks>> {
         let id = |(log, partition): (&str, u32)| {
-            let log = self.shen.log(log).filter(|log| partition < log.partitions)?;
+            let log = self.shen.view().log(log).filter(|log| partition < log.partitions)?;
             Some(PartitionId::new(log.number.0, partition))
         };
         let ids: Vec<Option<PartitionId>> = partitions.map(id).collect();
         let existing: Vec<PartitionId> = ids.iter().copied().flatten().collect();
-        let mut offsets = self.shen.offsets(&existing).await.into_iter();
+        let mut offsets = self.shen.records().offsets(&existing).await.into_iter();
         ids.into_iter().map(|id| id.and_then(|_| offsets.next()?.ok())).collect()
     }
 

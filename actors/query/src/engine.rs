@@ -8,8 +8,7 @@ mod running;
 mod threads;
 mod time_slices;
 
-use crate::catalog::QuerySnapshot;
-use crate::catalog::{CATALOG, LOGS, QueryCatalog, SingleCatalogList};
+use crate::catalog::{CATALOG, LOGS, QueryCatalog, QuerySnapshot, SingleCatalogList};
 use crate::counters::AtomicQueryCounters;
 use crate::functions::{self, FunctionMemory, SubstringPlanner, ZonedTypePlanner};
 use crate::result_stream::ResultStream;
@@ -24,7 +23,9 @@ use datafusion::execution::session_state::{SessionState, SessionStateBuilder};
 use datafusion::prelude::SessionConfig;
 use memory::QueryMemory;
 use pyralog_model::ApiError;
-use pyralog_partition::{ScarabIdSource, Shen};
+use pyralog_partition::ScarabIdSource;
+use pyralog_pharaoh::Pharaoh;
+use pyralog_shen::Shen;
 use std::io;
 use std::sync::Arc;
 use threads::QueryThreads;
@@ -32,6 +33,7 @@ use threads::QueryThreads;
 #[derive(Clone)]
 pub(crate) struct QuerySources {
     pub(crate) shen: Shen,
+    pub(crate) pharaoh: Pharaoh,
     pub(crate) system: Arc<dyn SchemaProvider>,
     pub(crate) ids: Option<Arc<dyn ScarabIdSource>>,
     pub(crate) programs: Option<Arc<dyn ProgramFunctions>>,

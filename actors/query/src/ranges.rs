@@ -1,7 +1,7 @@
 //! The ranges of offsets that a scan reads. They are fixed when the query is planned.
 
 use crate::offset_set::OffsetSet;
-use pyralog_partition::Watermarks;
+use pyralog_shen::Watermarks;
 
 /// A range of offsets in one partition, below its high watermark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

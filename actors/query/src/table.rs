@@ -17,7 +17,7 @@ use datafusion::logical_expr::{Expr, TableProviderFilterPushDown, TableType};
 use datafusion::physical_plan::ExecutionPlan;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use pyralog_model::{ApiError, BatchHeader, Offset, PartitionId};
-use pyralog_partition::{FindKey, LogMetadata, Watermarks};
+use pyralog_shen::{FindKey, LogMetadata, Watermarks};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
@@ -113,7 +113,7 @@ impl LogTable {
                 records_max: RECORDS_PER_KEY_MAX,
                 timeout: KEY_LOOKUP_TIMEOUT,
             };
-            match self.snapshot.shen().find_key(&self.log, &wanted).await {
+            match self.snapshot.shen().records().find_key(&self.log, &wanted).await {
                 Ok(found) if !wanted.is_full(&found) => {
                     for one in found {
                         let offset = i128::from(one.offset.0);
@@ -131,7 +131,7 @@ impl LogTable {
         if time_ms == i64::MIN {
             return Ok(OffsetSet::all());
         }
-        let batch = self.snapshot.shen().batch_at_time(id, time_ms).await?;
+        let batch = self.snapshot.shen().records().batch_at_time(id, time_ms).await?;
         let header = batch.and_then(|batch| BatchHeader::parse(&batch).ok());
         Ok(header.map_or(OffsetSet::none(), |header| {
             OffsetSet::range(i128::from(header.base_offset)..i128::MAX)

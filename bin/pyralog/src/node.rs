@@ -17,11 +17,10 @@ use pyralog_groups::GroupSettings;
 use pyralog_kafka::KafkaSettings;
 use pyralog_log::{LogOptions, SegmentCache};
 use pyralog_model::{BootNumber, ErrorCode, LogSettings, NodeName, StartToken};
-use pyralog_partition::{
-    CleanupOptions, KeyIndexSettings, ShenSettings, groups_file, mark_restored,
-};
+use pyralog_partition::{CleanupOptions, KeyIndexSettings, groups_file, mark_restored};
 use pyralog_pharaoh::{NodeMembership, NodeStart};
 use pyralog_query::{ConfigRow, QuerySettings};
+use pyralog_shen::ShenSettings;
 use pyralog_trees::{LocalObeliskSettings, NodeArguments, NodeTree, PyramidArguments, start_node};
 use rustix::process::{Resource, getrlimit};
 use std::collections::BTreeMap;
@@ -184,8 +183,8 @@ impl RunningNode {
     pub async fn wait_until_serving(&self) {
         match &self.tree.shen {
             Some(shen) => {
-                shen.wait_until_joined().await;
-                shen.wait_until_all_served().await;
+                shen.view().wait_until_joined().await;
+                shen.view().wait_until_all_served().await;
             }
             None => {
                 let mut membership = self.tree.pharaoh.watch_membership();
@@ -199,7 +198,7 @@ impl RunningNode {
     /// replicas are catching up, which can take hours. Startup probes and programs must not wait for that.
     pub async fn wait_until_copying(&self) {
         let Some(shen) = &self.tree.shen else { return std::future::pending().await };
-        shen.wait_until_joined().await;
+        shen.view().wait_until_joined().await;
         tokio::time::sleep(PARTITIONS_TIMEOUT).await;
     }
 
@@ -411,9 +410,7 @@ fn pyramid_arguments(
         ),
         kafka_settings: KafkaSettings {
             auto_create_logs: pyramid.auto_create_logs,
-            default_partitions: pyramid.partitions_default,
             advertised: pyramid.advertised.clone(),
-            partitions_per_log_max: PARTITIONS_PER_LOG_MAX,
             request_bytes_max: usize::try_from(pyramid.kafka_request_bytes_max)
                 .unwrap_or(usize::MAX),
             connections_max: open_files_max(pyramid.kafka_connections_max),

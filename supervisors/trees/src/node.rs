@@ -16,12 +16,13 @@ use pyralog_durable::{DurableActors, DurableSettings};
 use pyralog_env::{Clock, Disk, Entropy};
 use pyralog_messaging::{Messaging, MessagingArguments, messaging_child};
 use pyralog_model::{ClusterId, NodeName, StoreId};
-use pyralog_partition::{Shen, StoreGauges, StoreHandle};
+use pyralog_partition::{StoreGauges, StoreHandle};
 use pyralog_pharaoh::{
     DirectoryHub, NodeStart, Pharaoh, PharaohArguments, PharaohOptions, RemoteObelisk,
     pharaoh_child,
 };
 use pyralog_query::Queries;
+use pyralog_shen::Shen;
 use ractor::SpawnErr;
 use std::net::TcpListener;
 use std::path::PathBuf;

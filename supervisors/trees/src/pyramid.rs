@@ -17,10 +17,10 @@ use pyralog_log::LogOptions;
 use pyralog_messaging::Messaging;
 use pyralog_model::{LogNumber, NodeName, StoreId};
 use pyralog_partition::{
-    Circles, CirclesArguments, CleanupOptions, KeyIndexSettings, NodeIdentity, PEER_SERVICE,
-    PartitionRegistry, PartitionServices, PeerService, Peers, Reconciler, ReconcilerArguments,
-    ReconcilerMessage, ReplicaLinks, ReplicationArguments, Shen, ShenSettings, Store,
-    StoreArguments, StoreGauges, StoreHandle, StoreMessage, groups_file, replication_child,
+    Circles, CirclesArguments, CleanupOptions, KeyIndexSettings, PartitionRegistry,
+    PartitionServices, Reconciler, ReconcilerArguments, ReconcilerMessage, ReplicaLinks,
+    ReplicationArguments, Store, StoreArguments, StoreGauges, StoreHandle, StoreMessage,
+    groups_file, replication_child,
 };
 use pyralog_pharaoh::{DirectoryCopyArguments, Pharaoh, directory_child, read_directory_copy};
 use pyralog_programs::{Programs, ProgramsArguments, programs_child};
@@ -28,6 +28,7 @@ use pyralog_query::{
     ConfigRow, ProgramFunctions, Queries, QueryEngineArguments, QuerySettings, SystemSchema,
     SystemSources, queries_child,
 };
+use pyralog_shen::{NodeIdentity, Peers, Shen, ShenSettings};
 use ractor::{Actor, ActorRef, SpawnErr, call_t};
 use std::collections::BTreeMap;
 use std::net::TcpListener;
@@ -121,7 +122,6 @@ pub(crate) fn pyramid_child(
     let shen = Shen::new(identity, arguments.shen_settings, pharaoh.clone(), registry.clone())
         .with_peers(Peers::over_links(&node.links))
         .with_circles(circles.clone());
-    node.links.serve_http(PEER_SERVICE, PeerService::new(&shen));
     shen.offer_services(&node.links);
     let services = PartitionServices {
         ids: Some(Arc::new(LaneIdSource(pharaoh.lane()))),
@@ -137,10 +137,18 @@ pub(crate) fn pyramid_child(
         ..DurableSettings::default()
     };
     let (messaging, clock) = (node.messaging.clone(), Arc::clone(&node.clock));
-    let durable = DurableActors::new(&shen, messaging, clock, &*node.entropy, durable_settings);
+    let durable = DurableActors::new(
+        &shen,
+        pharaoh.clone(),
+        messaging,
+        clock,
+        &*node.entropy,
+        durable_settings,
+    );
     let queries = Queries::default();
     let programs = Programs::new(ProgramsArguments {
         shen: shen.clone(),
+        pharaoh: pharaoh.clone(),
         messaging: node.messaging.clone(),
         durable: durable.clone(),
         queries: Arc::new(QueriesOfPrograms(queries.clone())),
@@ -166,6 +174,7 @@ pub(crate) fn pyramid_child(
     let queries_arguments = QueryEngineArguments {
         queries: queries.clone(),
         shen: shen.for_all_nodes(),
+        pharaoh: pharaoh.clone(),
         system: Arc::new(system),
         ids: Some(Arc::new(LaneIdSource(pharaoh.lane()))),
         programs: Some(programs_in_sql),
@@ -184,7 +193,7 @@ pub(crate) fn pyramid_child(
         replication_child(&replica_links),
         durable_child(&durable),
         programs_child(&programs),
-        shen.internal_logs_child(),
+        shen.admin().internal_logs_child(),
         ChildSpec::supervisor("doors", move |_| SupervisorSpec::one_for_one(doors.clone())),
     ];
     let child = ChildSpec::supervisor("pyramid", move |_| {

@@ -15,8 +15,8 @@ use bytes::Bytes;
 use hyper::service::Service;
 use hyper_util::service::TowerToHyperService;
 use pyralog_model::{ApiError, NodeNumber};
-use pyralog_partition::{ForwardedRequest, ForwardedResponse, HttpHandler, Shen};
 use pyralog_query::ClusterGroups;
+use pyralog_shen::{ForwardedRequest, ForwardedResponse, HttpHandler, Shen};
 use std::sync::Arc;
 
 /// The middleware of the paths of single groups.

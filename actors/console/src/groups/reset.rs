@@ -15,7 +15,7 @@ use pyralog_groups::{
     TopicPartition,
 };
 use pyralog_model::PartitionId;
-use pyralog_partition::{LogMetadata, Watermarks};
+use pyralog_shen::{LogMetadata, Watermarks};
 
 /// Resets the offsets, or returns what a reset would do.
 pub async fn reset_offsets(
@@ -33,7 +33,7 @@ pub async fn reset_offsets(
     let numbers = requested_partitions(&log, request.partitions)?;
     let committed = committed_offsets(&context, &group, &log, &numbers).await?;
     let ids: Vec<_> = numbers.iter().map(|n| PartitionId::new(log.number.0, *n)).collect();
-    let offsets = context.shen.offsets(&ids).await;
+    let offsets = context.shen.records().offsets(&ids).await;
     let mut partitions = Vec::with_capacity(numbers.len());
     for ((partition, before), offsets) in numbers.into_iter().zip(committed).zip(offsets) {
         let after =

@@ -6,7 +6,7 @@ use crate::routes::ConsoleContext;
 use futures::{StreamExt, stream};
 use pyralog_groups::{FetchOffsets, GroupState, Groups, PartitionOffset};
 use pyralog_model::PartitionId;
-use pyralog_partition::Shen;
+use pyralog_shen::Shen;
 use tokio::time::{Instant, timeout, timeout_at};
 
 /// The most series in a response. More of them would take megabytes in every scrape.
@@ -49,7 +49,9 @@ async fn collect_lags(groups: &Groups, shen: &Shen, lags: &mut Vec<PartitionLag>
     committed.truncate(SERIES_MAX);
     let ids: Vec<PartitionId> = committed.iter().map(|committed| committed.partition).collect();
     // Partitions of other nodes get some time of their own.
-    let Ok(watermarks) = timeout(SNAPSHOT_TIMEOUT, shen.offsets(&ids)).await else { return false };
+    let Ok(watermarks) = timeout(SNAPSHOT_TIMEOUT, shen.records().offsets(&ids)).await else {
+        return false;
+    };
     for (committed, watermarks) in committed.into_iter().zip(watermarks) {
         let CommittedOffset { group, log, partition, offset } = committed;
         match watermarks {
@@ -96,7 +98,7 @@ async fn collect_offsets(
 /// `None` if there is no committed offset, or the partition does not exist.
 fn existing(shen: &Shen, group: &str, offset: PartitionOffset) -> Option<CommittedOffset> {
     let PartitionOffset { partition: of, committed } = offset;
-    let log = shen.log(&of.topic).filter(|log| of.partition < log.partitions)?;
+    let log = shen.view().log(&of.topic).filter(|log| of.partition < log.partitions)?;
     let partition = PartitionId::new(log.number.0, of.partition);
     let offset = committed?.offset;
     Some(CommittedOffset { group: group.to_owned(), log: of.topic, partition, offset })

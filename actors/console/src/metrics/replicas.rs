@@ -3,7 +3,7 @@
 use super::PrometheusPage;
 use crate::routes::ConsoleContext;
 use pyralog_model::NodeNumber;
-use pyralog_partition::PartitionReplicas;
+use pyralog_shen::PartitionReplicas;
 
 /// Writes how many partitions lack a leader or a copy.
 pub async fn write_replicas(context: &ConsoleContext, page: &mut PrometheusPage) {
@@ -12,11 +12,11 @@ pub async fn write_replicas(context: &ConsoleContext, page: &mut PrometheusPage)
         "pyralog_leader_changes_total",
         "counter",
         "Times that this node became the leader of a partition with several copies.",
-        &shen.leader_changes(),
+        &shen.view().leader_changes(),
     )]);
     // This fails only while the node stops.
-    if let Ok(partitions) = shen.replicas(None).await {
-        write_counts(&ReplicaCounts::of(shen.node(), &partitions), page);
+    if let Ok(partitions) = shen.view().replicas(None).await {
+        write_counts(&ReplicaCounts::of(shen.view().node(), &partitions), page);
     }
 }
 

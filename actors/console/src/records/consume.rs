@@ -20,7 +20,7 @@ use futures::stream::{self, StreamExt};
 use pyralog_model::{
     BATCH_RECORDS_BYTES_MAX, BatchHeader, ErrorCode, Offset, Record, ScarabId, decode_records,
 };
-use pyralog_partition::LogMetadata;
+use pyralog_shen::LogMetadata;
 use std::convert::Infallible;
 use std::error::Error;
 use std::sync::Arc;
@@ -116,14 +116,20 @@ impl ConsumeStream {
         let (outcome, ..) = select_all(changes).await;
         let Err(stopped) = outcome else { return Ok(()) };
         // The partition knows the cause, or its node does not respond.
-        self.context.shen.offsets(&[stopped]).await.into_iter().try_for_each(|o| o.map(|_| ()))?;
+        self.context
+            .shen
+            .records()
+            .offsets(&[stopped])
+            .await
+            .into_iter()
+            .try_for_each(|o| o.map(|_| ()))?;
         let message = "the partition has stopped; try again in a moment";
         Err(HttpError::new(ErrorCode::Unavailable, message))
     }
 
     async fn read_slice(&mut self, index: usize) -> Result<Bytes, HttpError> {
         let cursor = &mut self.partitions[index];
-        let slice = self.context.shen.read(cursor.id, cursor.next, SLICE_BYTES).await?;
+        let slice = self.context.shen.records().read(cursor.id, cursor.next, SLICE_BYTES).await?;
         let mut batches = slice.batches.into_iter().zip(slice.scarab_bases);
         let mut lines = BytesMut::new();
         let start = cursor.next;

@@ -13,7 +13,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::{Bytes, BytesMut};
 use percent_encoding::percent_decode_str;
 use pyralog_model::{ErrorCode, Offset};
-use pyralog_partition::{FindKey, FoundRecord, LogMetadata};
+use pyralog_shen::{FindKey, FoundRecord, LogMetadata};
 use serde::Deserialize;
 use std::time::Duration;
 
@@ -47,7 +47,7 @@ pub async fn find(
     let (name, key) = split_path(uri.path());
     let log = logs::find_log(&context.shen, &name)?;
     let request = find_request(&log, &query, key)?;
-    let found = context.shen.find_key(&log, &request).await;
+    let found = context.shen.records().find_key(&log, &request).await;
     let found = found.map_err(|error| logs::or_deleted(&context, &log, error.into()))?;
     if query.all {
         let mut lines = BytesMut::new();

@@ -22,7 +22,7 @@ use bytes::Bytes;
 use futures::stream::{self, StreamExt};
 use pyralog_env::MonotonicTime;
 use pyralog_model::{ErrorCode, PartitionId};
-use pyralog_partition::{LogMetadata, PendingAppend};
+use pyralog_shen::{LogMetadata, PendingAppend};
 use serde::Deserialize;
 use serde_json::json;
 use std::collections::{BTreeMap, VecDeque};
@@ -86,13 +86,13 @@ pub async fn produce(
 
 /// The partition for the first records without a key: in turn, but none whose node is down.
 fn next_partition(context: &LogContext, log: &LogMetadata) -> u32 {
-    let down = context.shen.pyramids_down();
+    let down = context.shen.view().pyramids_down();
     let first = context.next_partition.fetch_add(1, Ordering::Relaxed) as u32 % log.partitions;
     if down.is_empty() {
         return first;
     }
     let is_up = |partition: &u32| {
-        let node = context.shen.served_elsewhere(PartitionId::new(log.number.0, *partition));
+        let node = context.shen.view().served_elsewhere(PartitionId::new(log.number.0, *partition));
         node.is_none_or(|node| !down.contains(&node))
     };
     let mut in_turn = (0..log.partitions).map(|step| (first + step) % log.partitions);
@@ -261,7 +261,7 @@ impl ProduceStream {
             self.acknowledge_oldest().await?;
         }
         let id = PartitionId::new(self.log.number.0, partition);
-        let append = self.context.shen.append(id, vec![(header, batch)]).await?;
+        let append = self.context.shen.records().append(id, vec![(header, batch)]).await?;
         let records = header.records();
         self.pending.push_back(PendingBatch { partition, records, first_record, append });
         Ok(())

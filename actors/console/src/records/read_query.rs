@@ -9,7 +9,7 @@ use futures::stream::{self, StreamExt, TryStreamExt};
 use pyralog_model::{
     BATCH_RECORDS_BYTES_MAX, BatchHeader, ErrorCode, Offset, PartitionId, decode_records,
 };
-use pyralog_partition::{LogMetadata, Shen, Watermarks};
+use pyralog_shen::{LogMetadata, Shen, Watermarks};
 use serde::Deserialize;
 use tokio::sync::watch;
 
@@ -82,7 +82,7 @@ pub async fn open_cursors(
         return Err(HttpError::invalid("from and from_time exclude each other; give one of them"));
     }
     let ids: Vec<_> = partitions.map(|number| PartitionId::new(log.number.0, number)).collect();
-    let offsets = context.shen.offsets(&ids).await;
+    let offsets = context.shen.records().offsets(&ids).await;
     let offsets = offsets.into_iter().collect::<Result<Vec<_>, _>>()?;
     let starts: Vec<_> = ids
         .iter()
@@ -95,7 +95,7 @@ pub async fn open_cursors(
         true => high_watermarks.map(|(_, high)| ReadEnd::Before(high)).collect(),
         false => {
             let high_watermarks: Vec<_> = high_watermarks.collect();
-            let receivers = context.shen.watch_all(&high_watermarks)?;
+            let receivers = context.shen.records().watch_all(&high_watermarks)?;
             receivers.into_iter().map(ReadEnd::Never).collect()
         }
     };
@@ -141,7 +141,7 @@ pub async fn offset_at_time(
     partition: PartitionId,
     time: i64,
 ) -> Result<Option<u64>, HttpError> {
-    match shen.batch_at_time(partition, time).await? {
+    match shen.records().batch_at_time(partition, time).await? {
         Some(batch) => first_at_time(batch, time).await.map(Some),
         None => Ok(None),
     }

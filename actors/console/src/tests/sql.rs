@@ -7,10 +7,11 @@ use bytes::Bytes;
 use pyralog_behaviour::{Supervisor, SupervisorSpec};
 use pyralog_groups::{GroupSettings, Groups};
 use pyralog_model::{LogSettings, NodeName};
-use pyralog_partition::{NodeIdentity, PartitionRegistry, Shen, ShenSettings};
+use pyralog_partition::PartitionRegistry;
 use pyralog_query::{
     QueryEngineArguments, QuerySettings, SystemSchema, SystemSources, queries_child,
 };
+use pyralog_shen::{NodeIdentity, Shen, ShenSettings};
 
 /// Starts a query engine, and an HTTP server that uses it.
 async fn console() -> TestConsole {
@@ -34,13 +35,20 @@ async fn console() -> TestConsole {
     let groups = Groups::new(shen.clone(), clock.clone(), entropy, GroupSettings::default());
     let tree = Arc::default();
     let config = Arc::new([]);
-    let system =
-        SystemSources { shen: shen.clone(), pharaoh, groups, tree, programs: None, config };
+    let system = SystemSources {
+        shen: shen.clone(),
+        pharaoh: pharaoh.clone(),
+        groups,
+        tree,
+        programs: None,
+        config,
+    };
     let queries = Queries::default();
     let engine = queries_child(QueryEngineArguments {
         programs: None,
         queries: queries.clone(),
         shen,
+        pharaoh,
         system: Arc::new(SystemSchema::new(system)),
         ids: None,
         settings: QuerySettings::default(),

@@ -258,7 +258,7 @@ impl<'a> ShardCommitter<'a> {
         let lifetime_ms = i64::try_from(node.settings.producer_id_expiration.as_millis() / 2);
         let expired_before = self.shard.now().saturating_sub(lifetime_ms.unwrap_or(i64::MAX));
         let bytes_max = |target: PartitionId| {
-            let directory = node.shen.directory();
+            let directory = node.shen.view().directory();
             let log = directory.log_by_number(target.log);
             log.map_or(0, |log| batch_bytes_max(&log.settings)).min(DELIVERY_BYTES_MAX)
         };
@@ -295,7 +295,7 @@ impl<'a> ShardCommitter<'a> {
     }
 
     fn describe(&self, target: PartitionId) -> String {
-        match self.shard.node.shen.directory().log_by_number(target.log) {
+        match self.shard.node.shen.view().directory().log_by_number(target.log) {
             Some(log) => format!("partition {} of log '{}'", target.partition.0, log.name),
             None => format!("partition {} of log {}", target.partition.0, target.log.0),
         }

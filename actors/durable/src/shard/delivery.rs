@@ -5,7 +5,7 @@ use crate::actors::DurableNode;
 use crate::outbox::{DeliveryJob, DeliveryResult};
 use crate::record::StoredOutput;
 use pyralog_model::{ApiError, BatchBuilder, BatchHeader, ErrorCode, Offset, PartitionId};
-use pyralog_partition::Shen;
+use pyralog_shen::Shen;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ pub(super) async fn deliver(
     let result = match job {
         _ if node.is_deleted(target) => Ok(DeliveryResult::LogDeleted),
         DeliveryJob::NewSession => {
-            shen.pharaoh().new_producer_id().await.map(|id| DeliveryResult::Session(id.0))
+            node.pharaoh.new_producer_id().await.map(|id| DeliveryResult::Session(id.0))
         }
         DeliveryJob::Append { session, first, outputs } => {
             append(shen, target, (session, first), &outputs).await
@@ -58,7 +58,7 @@ async fn append(
     let batch = batch.finish_for(session as i64, 0, (first % SEQUENCES) as i32);
     let batch = batch.expect("a job has outputs");
     let header = BatchHeader::parse(&batch).expect("the builder made the batch");
-    match async { shen.append(target, vec![(header, batch)]).await?.await }.await {
+    match async { shen.records().append(target, vec![(header, batch)]).await?.await }.await {
         Ok(_) => Ok(DeliveryResult::Appended(outputs.len())),
         Err(error) => match error.code {
             ErrorCode::SequenceDuplicate => Ok(DeliveryResult::Duplicate(outputs.len())),
@@ -83,16 +83,16 @@ async fn search(
     // A search by time does not find records without a timestamp.
     let start = match since.saturating_sub(SEARCH_MARGIN_MS) {
         ..0 => 0,
-        since => match shen.batch_at_time(target, since).await? {
+        since => match shen.records().batch_at_time(target, since).await? {
             Some(batch) => parse(&batch)?.base_offset as u64,
             None => return Ok(0),
         },
     };
-    let offsets = shen.offsets(&[target]).await.remove(0)?;
+    let offsets = shen.records().offsets(&[target]).await.remove(0)?;
     let mut from = Offset(start).max(offsets.log_start);
     let mut found = 0;
     while from < offsets.high {
-        let batches = shen.read(target, from, READ_BYTES).await?.batches;
+        let batches = shen.records().read(target, from, READ_BYTES).await?.batches;
         if batches.is_empty() {
             return Err(ApiError::unavailable("the partition"));
         }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use pyralog_model::{
     ApiError, BATCH_RECORDS_BYTES_MAX, BatchHeader, ErrorCode, Offset, PartitionId, decode_records,
 };
-use pyralog_partition::{FindKey, FoundRecord, Leadership, LogMetadata, Shen};
+use pyralog_shen::{FindKey, FoundRecord, Leadership, LogMetadata, Shen};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -42,8 +42,9 @@ impl ShardLog {
     pub(super) async fn append(&self, batch: Bytes) -> Result<(Offset, Offset), ShardAppendError> {
         use ShardAppendError::{Refused, Unknown};
         let header = BatchHeader::parse(&batch).expect("the builder made the batch");
-        let mut high_watermark = self.shen.watch(self.id).map_err(Refused)?;
-        let pending = self.shen.append_under(&self.leadership, vec![(header, batch)]).await;
+        let mut high_watermark = self.shen.records().watch(self.id).map_err(Refused)?;
+        let pending =
+            self.shen.records().append_under(&self.leadership, vec![(header, batch)]).await;
         let appended = pending.map_err(Refused)?.await.map_err(|error| match error.code {
             ErrorCode::Overloaded | ErrorCode::DiskFull | ErrorCode::RecordTooLarge => {
                 Refused(error)
@@ -60,7 +61,7 @@ impl ShardLog {
 
     /// Confirms that no other node has committed anything that this one lacks.
     pub(super) async fn confirm(&self) -> Result<(), ApiError> {
-        self.shen.confirm(&self.leadership).await
+        self.shen.records().confirm(&self.leadership).await
     }
 
     /// The values of the last records with this key, newest first.
@@ -72,7 +73,9 @@ impl ShardLog {
     /// True if the log may have lost committed records after the last record with this key.
     pub(super) async fn may_have_lost_records_after(&self, key: &str) -> Result<bool, ApiError> {
         match self.find_records(key, 1).await?.first() {
-            Some(last) => self.shen.may_have_lost_records_after(self.id, last.offset).await,
+            Some(last) => {
+                self.shen.records().may_have_lost_records_after(self.id, last.offset).await
+            }
             None => Ok(false),
         }
     }
@@ -89,7 +92,7 @@ impl ShardLog {
             records_max,
             timeout: LOOKUP_TIMEOUT,
         };
-        self.shen.find_key(&self.metadata, &find).await
+        self.shen.records().find_key(&self.metadata, &find).await
     }
 
     /// Calls `each` for the `Outputs` records from `from` to the high watermark, and returns that.
@@ -98,9 +101,9 @@ impl ShardLog {
         mut from: Offset,
         mut each: impl FnMut(Offset, OutputsRecord),
     ) -> Result<Offset, ApiError> {
-        let end = self.shen.watermarks(self.id)?.high;
+        let end = self.shen.records().watermarks(self.id)?.high;
         while from < end {
-            let batches = self.shen.read(self.id, from, READ_BYTES).await?.batches;
+            let batches = self.shen.records().read(self.id, from, READ_BYTES).await?.batches;
             if batches.is_empty() {
                 return Err(ApiError::unavailable("the partition of the shard"));
             }

@@ -39,7 +39,7 @@ async fn a_node_without_kinds_has_no_log_and_says_so() {
     let node = Machine::new(1).start().await;
     let call = node.actors.durable::<Account>("ada");
     assert_error(call.call(cents(1), TIMEOUT).await, ErrorCode::ActorNotFound, "no node hosts");
-    assert!(node.shen.log(ACTORS_LOG).is_none());
+    assert!(node.shen.view().log(ACTORS_LOG).is_none());
     node.actors.create_log().await.unwrap();
     assert_error(call.call(cents(1), TIMEOUT).await, ErrorCode::ActorNotFound, "does not host");
     let empty = node.actors.durable::<Account>("").call(cents(1), TIMEOUT).await;
@@ -71,7 +71,7 @@ async fn the_log_is_not_created_while_a_pyramid_runs_an_earlier_release() {
     machine.obelisk.apply(DirectoryCommand::RegisterNode { name, store, advertised }).unwrap();
     let node = machine.start().await;
     assert_error(node.actors.host::<Account>().await, ErrorCode::NotSupported, "node 'old'");
-    assert!(node.shen.log(ACTORS_LOG).is_none());
+    assert!(node.shen.view().log(ACTORS_LOG).is_none());
     node.kill().await;
 }
 
@@ -81,9 +81,9 @@ async fn the_shards_follow_a_log_that_is_created_again() {
     let node = machine.start_bank().await;
     let ada = node.actors.durable::<Account>("ada");
     assert_eq!(ada.call_latest(cents(0), TIMEOUT).await, Ok(0));
-    let number = node.shen.log(ACTORS_LOG).unwrap().number;
+    let number = node.shen.view().log(ACTORS_LOG).unwrap().number;
     machine.obelisk.apply(DirectoryCommand::DeleteLog { number }).unwrap();
-    eventually("it is deleted", async || node.shen.log(ACTORS_LOG).is_none()).await;
+    eventually("it is deleted", async || node.shen.view().log(ACTORS_LOG).is_none()).await;
     node.actors.create_log().await.unwrap();
     assert_eq!(ada.call(cents(1), TIMEOUT).await, Ok(1));
     node.kill().await;

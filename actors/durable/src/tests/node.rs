@@ -15,11 +15,11 @@ use pyralog_model::{
     decode_records,
 };
 use pyralog_partition::{
-    CleanupOptions, CreateLog, KeyIndexSettings, NodeIdentity, PartitionRegistry,
-    PartitionServices, Reconciler, ReconcilerArguments, Shen, ShenSettings, Store, StoreArguments,
-    StoreGauges, StoreHandle, StoreMessage,
+    CleanupOptions, KeyIndexSettings, PartitionRegistry, PartitionServices, Reconciler,
+    ReconcilerArguments, Store, StoreArguments, StoreGauges, StoreHandle, StoreMessage,
 };
 use pyralog_pharaoh::simulated::SimObelisk;
+use pyralog_shen::{CreateLog, NodeIdentity, Shen, ShenSettings};
 use ractor::{Actor, ActorCell, call_t};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -65,7 +65,7 @@ impl Machine {
     /// Starts a node that hosts accounts and has the log `ledger`.
     pub(super) async fn start_bank(&self) -> TestNode {
         let node = self.start().await;
-        if node.shen.log("ledger").is_none() {
+        if node.shen.view().log("ledger").is_none() {
             node.create_log("ledger", 2, &[]).await;
         }
         node.actors.host::<Account>().await.unwrap();
@@ -97,15 +97,16 @@ impl Machine {
         let (reconciler, reconciler_join) =
             Actor::spawn(None, Reconciler, reconciler).await.unwrap();
         let identity = NodeIdentity { name: NodeName("one".into()), store: STORE };
-        let shen = Shen::new(identity, shen_settings(), pharaoh, registry);
-        shen.wait_until_joined().await;
+        let shen = Shen::new(identity, shen_settings(), pharaoh.clone(), registry);
+        shen.view().wait_until_joined().await;
         let version = self.obelisk.directory().last_index();
-        shen.pharaoh().hub().wait_for_index(version, super::TIMEOUT).await.unwrap();
-        shen.wait_until_all_served().await;
+        pharaoh.hub().wait_for_index(version, super::TIMEOUT).await.unwrap();
+        shen.view().wait_until_all_served().await;
         let entropy = SimEntropy::new(self.starts.fetch_add(1, Ordering::Relaxed));
         let messaging = Messaging::new(&entropy);
         let actor_clock = self.actor_clock.clone().map_or(Arc::clone(&clock), |it| it as _);
-        let actors = DurableActors::new(&shen, messaging, actor_clock, &entropy, self.settings);
+        let actors =
+            DurableActors::new(&shen, pharaoh, messaging, actor_clock, &entropy, self.settings);
         let actors = actors.with_mutation(self.mutation);
         let (root, root_join) = start("node", with(durable_child(&actors))).await.unwrap();
         let running = vec![
@@ -167,16 +168,16 @@ impl TestNode {
             schema: None,
             validate_only: false,
         };
-        self.shen.create_log(create).await.unwrap();
+        self.shen.admin().create_log(create).await.unwrap();
     }
 
     /// The records of a log, partition after partition.
     pub(super) async fn records(&self, name: &str) -> Vec<Record> {
-        let (log, mut records) = (self.shen.log(name).unwrap(), Vec::new());
+        let (log, mut records) = (self.shen.view().log(name).unwrap(), Vec::new());
         for id in (0..log.partitions).map(|number| PartitionId::new(log.number.0, number)) {
             let mut from = Offset::ZERO;
-            while from < self.shen.watermarks(id).unwrap().high {
-                for batch in self.shen.read(id, from, 1 << 20).await.unwrap().batches {
+            while from < self.shen.records().watermarks(id).unwrap().high {
+                for batch in self.shen.records().read(id, from, 1 << 20).await.unwrap().batches {
                     let header = BatchHeader::parse(&batch).unwrap();
                     records.extend(decode_records(&header, &batch, 1 << 24).unwrap().flatten());
                     from = Offset(header.base_offset as u64 + header.offset_count());

@@ -70,8 +70,9 @@ async fn an_impossible_output_fails_its_command_before_the_commit() {
     writes.push(write("plain", Some("21"), 2));
     assert_eq!(writer.call(writes, TIMEOUT).await, Ok(1));
     assert_eq!(node.delivered("plain").await, ["xx"]);
-    let id = PartitionId::new(node.shen.log("plain").unwrap().number.0, partition_of(b"21", 4));
-    assert_eq!(node.shen.watermarks(id).unwrap().high.0, 1);
+    let id =
+        PartitionId::new(node.shen.view().log("plain").unwrap().number.0, partition_of(b"21", 4));
+    assert_eq!(node.shen.records().watermarks(id).unwrap().high.0, 1);
     let table = node.records("table").await;
     assert_eq!((table.len(), table[0].headers[0].value.as_deref()), (3, Some(&b"w"[..])));
     node.kill().await;
@@ -93,7 +94,7 @@ async fn a_blocked_log_refuses_commands_with_the_cause_until_it_is_repaired_or_d
         writer.call(vec![write("repaired", None, 900_000)], TIMEOUT).await.unwrap();
     }
     let (deleted, repaired) =
-        (node.shen.log("deleted").unwrap(), node.shen.log("repaired").unwrap());
+        (node.shen.view().log("deleted").unwrap(), node.shen.view().log("repaired").unwrap());
     node.kill().await;
     machine.obelisk.set_behaviour(SimBehaviour::Healthy);
     let mut settings = repaired.settings.clone();
@@ -128,7 +129,8 @@ async fn outputs_are_not_appended_again_to_a_log_that_forgot_their_session() {
         ada.call(Transfer { id, cents: 1 }, TIMEOUT).await.unwrap();
     }
     assert_eq!(node.delivered("ledger").await.len(), 3);
-    let id = PartitionId::new(node.shen.log("ledger").unwrap().number.0, partition_of(b"ada", 2));
+    let id =
+        PartitionId::new(node.shen.view().log("ledger").unwrap().number.0, partition_of(b"ada", 2));
     restart_with_expired_session(&node, id, machine.settings.producer_id_expiration).await;
     ada.call(Transfer { id: 4, cents: 1 }, TIMEOUT).await.unwrap();
     assert_eq!(node.delivered("ledger").await, ["1 1 1", "2 2 1", "3 3 1", "4 4 1"]);
@@ -161,7 +163,7 @@ async fn outputs_with_old_timestamps_keep_them_and_are_not_repeated_after_a_rest
         let command = Envelope::encode(BodyFormat::Json, &timestamp).unwrap();
         node.actors.call(&actor, command, CommandOptions::within(TIMEOUT)).await.unwrap();
     };
-    let id = PartitionId::new(node.shen.log("copies").unwrap().number.0, 0);
+    let id = PartitionId::new(node.shen.view().log("copies").unwrap().number.0, 0);
     for timestamps in [[1_000_000_000, 1_000_000_001], [-1, 5]] {
         for timestamp in timestamps {
             copy(timestamp).await;

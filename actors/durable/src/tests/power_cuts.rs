@@ -150,9 +150,9 @@ async fn check(node: &TestNode, clients: &mut [Client]) -> Result<bool, String> 
     if let Some(lost) = sent.into_iter().find(is_lost) {
         return Err(format!("the ledger lacks the answered transfer {lost:?}"));
     }
-    let log = node.shen.log(ACTORS_LOG).unwrap();
+    let log = node.shen.view().log(ACTORS_LOG).unwrap();
     let mut partitions = (0..log.partitions).map(|number| PartitionId::new(log.number.0, number));
-    Ok(partitions.any(|id| node.shen.partition(id).unwrap().has_gaps))
+    Ok(partitions.any(|id| node.shen.records().partition(id).unwrap().has_gaps))
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -10,7 +10,7 @@ use pyralog_model::{
     ApiError, BatchBuilder, BatchHeader, ErrorCode, LogNumber, LogSettings, Offset, PartitionId,
     decode_records, split_stored_batches,
 };
-use pyralog_partition::{Leadership, ReadResponse, RetentionTime, Shen};
+use pyralog_shen::{Leadership, ReadResponse, RetentionTime, Shen};
 use std::sync::{Arc, OnceLock};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -37,14 +37,14 @@ impl ShenLogs {
     }
 
     fn partition_id(&self, partition: u32) -> Option<PartitionId> {
-        self.shen.log(GROUPS_LOG).map(|log| PartitionId::new(log.number.0, partition))
+        self.shen.view().log(GROUPS_LOG).map(|log| PartitionId::new(log.number.0, partition))
     }
 }
 
 impl GroupLogs for ShenLogs {
     fn exists(&self) -> Result<bool, ApiError> {
-        let exists = self.shen.log(GROUPS_LOG).is_some();
-        match exists || !self.shen.may_lack_logs() {
+        let exists = self.shen.view().log(GROUPS_LOG).is_some();
+        match exists || !self.shen.view().may_lack_logs() {
             true => Ok(exists),
             false => Err(ApiError::unavailable("this node's copy of the directory")),
         }
@@ -57,16 +57,18 @@ impl GroupLogs for ShenLogs {
             scarab_ids: false,
             ..LogSettings::default()
         };
-        async move { self.shen.create_internal_log(name, COORDINATORS, settings).await.map(|_| ()) }
-            .boxed()
+        async move {
+            self.shen.admin().create_internal_log(name, COORDINATORS, settings).await.map(|_| ())
+        }
+        .boxed()
     }
 
     fn lead(&self, partition: u32) -> BoxFuture<'_, Arc<dyn GroupLog>> {
         async move {
-            let mut directory = self.shen.watch_directory();
+            let mut directory = self.shen.view().watch_directory();
             loop {
                 if let Some(id) = self.partition_id(partition) {
-                    let leadership = self.shen.wait_until_led(id).await;
+                    let leadership = self.shen.records().wait_until_led(id).await;
                     return Arc::new(ShenLog { shen: self.shen.clone(), id, leadership }) as _;
                 }
                 directory.changed().await.expect("this façade has the sender");
@@ -77,10 +79,14 @@ impl GroupLogs for ShenLogs {
 
     fn check_leader(&self, partition: u32) -> Result<(), ApiError> {
         let Some(id) = self.partition_id(partition) else { return Ok(()) };
-        match self.shen.watermarks(id) {
+        match self.shen.records().watermarks(id) {
             Err(error) if error.code == ErrorCode::Elsewhere => Err(error),
             Err(_)
-                if self.shen.partition_copies(id).is_some_and(|copies| copies.leader.is_none()) =>
+                if self
+                    .shen
+                    .view()
+                    .partition_copies(id)
+                    .is_some_and(|copies| copies.leader.is_none()) =>
             {
                 Err(ApiError::unavailable("the coordinator of the group"))
             }
@@ -91,13 +97,13 @@ impl GroupLogs for ShenLogs {
     fn confirm_leader(&self, partition: u32) -> BoxFuture<'_, Result<(), ApiError>> {
         async move {
             let Some(id) = self.partition_id(partition) else { return Ok(()) };
-            self.shen.confirm_leadership(id).await
+            self.shen.records().confirm_leadership(id).await
         }
         .boxed()
     }
 
     fn log_number(&self, log: &str) -> Option<LogNumber> {
-        self.shen.log(log).map(|log| log.number)
+        self.shen.view().log(log).map(|log| log.number)
     }
 
     fn watch_log_numbers(&self) -> watch::Receiver<LogNumbers> {
@@ -108,7 +114,7 @@ impl GroupLogs for ShenLogs {
     fn retention_time(&self, wall: WallMillis) -> RetentionTime {
         // Without a store the present time is uncertain, so no offset counts as old.
         let unknown = || RetentionTime::from(wall).including(WallMillis(0));
-        self.shen.retention_time().unwrap_or_else(unknown)
+        self.shen.view().retention_time().unwrap_or_else(unknown)
     }
 }
 
@@ -121,7 +127,7 @@ struct LogNumberTracker {
 
 impl LogNumberTracker {
     fn start(shen: Shen) -> LogNumberTracker {
-        let mut directory = shen.watch_directory();
+        let mut directory = shen.view().watch_directory();
         let (sender, log_numbers) = watch::channel(log_numbers_of(&shen));
         let task = tokio::spawn(async move {
             while directory.changed().await.is_ok() {
@@ -144,7 +150,7 @@ impl Drop for LogNumberTracker {
 }
 
 fn log_numbers_of(shen: &Shen) -> LogNumbers {
-    let logs = shen.logs();
+    let logs = shen.view().logs();
     Arc::new(logs.iter().map(|log| (log.name.as_str().to_owned(), log.number)).collect())
 }
 
@@ -162,7 +168,7 @@ impl ShenLog {
         at: WallMillis,
     ) -> Result<u64, GroupAppendError> {
         let batches = batches(records, at).map_err(GroupAppendError::Refused)?;
-        let pending = self.shen.append_under(&self.leadership, batches).await;
+        let pending = self.shen.records().append_under(&self.leadership, batches).await;
         let pending = pending.map_err(GroupAppendError::Refused)?;
         tokio::select! {
             biased;
@@ -177,7 +183,7 @@ impl ShenLog {
     }
 
     async fn read_records(&self, from: u64) -> Result<Vec<EncodedGroupRecord>, ApiError> {
-        let read = self.shen.read(self.id, Offset(from), READ_BYTES).await?;
+        let read = self.shen.records().read(self.id, Offset(from), READ_BYTES).await?;
         let ReadResponse { batches, .. } = read;
         let mut records = Vec::new();
         for (header, batch) in split_stored_batches(batches.concat().into()).map_err(malformed)? {
@@ -206,7 +212,7 @@ impl GroupLog for ShenLog {
     }
 
     fn bounds(&self) -> Result<(u64, u64), ApiError> {
-        let watermarks = self.shen.watermarks(self.id)?;
+        let watermarks = self.shen.records().watermarks(self.id)?;
         Ok((watermarks.log_start.0, watermarks.high.0))
     }
 
@@ -223,7 +229,8 @@ impl GroupLog for ShenLog {
     }
 
     fn truncate_before(&self, before: u64) -> BoxFuture<'_, Result<(), ApiError>> {
-        async move { self.shen.delete_records(self.id, Offset(before)).await.map(|_| ()) }.boxed()
+        async move { self.shen.records().delete_records(self.id, Offset(before)).await.map(|_| ()) }
+            .boxed()
     }
 }
 

@@ -4,7 +4,7 @@ use crate::protocol::*;
 use crate::record::{GroupRecord, StoredOffset};
 use pyralog_env::MonotonicTime;
 use pyralog_model::LogNumber;
-use pyralog_partition::RetentionTime;
+use pyralog_shen::RetentionTime;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

@@ -84,7 +84,7 @@ pub(super) struct AssignableNodes(BTreeSet<NodeNumber>);
 
 impl AssignableNodes {
     pub(super) fn new(context: &KafkaContext) -> AssignableNodes {
-        AssignableNodes(context.shen.pyramids_up())
+        AssignableNodes(context.shen.view().pyramids_up())
     }
 
     /// Like `check`, for a partition that exists. Its `present` nodes can stay also if they are down.

@@ -78,6 +78,6 @@ async fn alter(
     let settings =
         settings.map(|setting| (setting.key.to_owned(), setting.value.map(str::to_owned)));
     let settings = settings.collect();
-    let altered = context.shen.replace_settings(log.number, settings, validate_only).await;
+    let altered = context.shen.admin().replace_settings(log.number, settings, validate_only).await;
     altered.map(|_| ()).map_err(error_with_message)
 }

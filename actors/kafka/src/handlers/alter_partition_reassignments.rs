@@ -13,7 +13,7 @@ use crate::wire::{
     MalformedRequest, TopicPartitions, WireArray, WireElement, WireReader, WireWriter,
 };
 use pyralog_model::{LogNumber, NodeNumber, PartitionId, PartitionNumber};
-use pyralog_partition::LogMetadata;
+use pyralog_shen::LogMetadata;
 use std::collections::BTreeMap;
 use tokio::time::Instant;
 
@@ -63,7 +63,7 @@ pub(crate) async fn handle(
     out.nullable_string(None);
     out.count(body.topics.len());
     for TopicPartitions { name, partitions } in body.topics {
-        let log = context.shen.log(name);
+        let log = context.shen.view().log(name);
         let indexes = partitions.clone().map(|partition| partition.index);
         let is_repeated = repeated_topics.contains(name) || !duplicates(indexes.clone()).is_empty();
         let mut results = match &log {
@@ -113,7 +113,7 @@ async fn reassign(
     }
     let index = |partition: PartitionNumber| partition.0 as i32;
     let indexes: Vec<i32> = changes.iter().map(|(partition, _)| index(*partition)).collect();
-    if context.shen.change_replicas(log.number, changes.clone(), true).await.is_ok() {
+    if context.shen.admin().change_replicas(log.number, changes.clone(), true).await.is_ok() {
         let result = change(context, log.number, changes, deadline).await;
         results.extend(indexes.into_iter().map(|index| (index, result.clone())));
         return results;
@@ -132,7 +132,7 @@ fn new_nodes(
     replicas: Option<WireArray<'_, i32>>,
     assignable: &AssignableNodes,
 ) -> Result<Vec<NodeNumber>, KafkaError> {
-    let directory = context.shen.directory();
+    let directory = context.shen.view().directory();
     let Some(replicas) = replicas else {
         let change = directory.partition_move(id).filter(|change| !change.from.is_empty());
         let message = "the nodes of this partition are not changing";
@@ -150,5 +150,5 @@ async fn change(
     partitions: Vec<(PartitionNumber, Vec<NodeNumber>)>,
     deadline: Instant,
 ) -> Result<(), KafkaError> {
-    wait_until(deadline, context.shen.change_replicas(log, partitions, false)).await
+    wait_until(deadline, context.shen.admin().change_replicas(log, partitions, false)).await
 }

@@ -10,7 +10,7 @@ use crate::kafka_errors::{INVALID_CONFIG, INVALID_REQUEST, REQUEST_TIMED_OUT};
 use crate::wire::{MalformedRequest, WireElement, WireReader, WireWriter};
 use descriptions::{config_type, describe_setting};
 use pyralog_model::SettingRow;
-use pyralog_partition::LogMetadata;
+use pyralog_shen::LogMetadata;
 use std::sync::Arc;
 
 /// Kafka's codes of resource types.
@@ -93,7 +93,7 @@ pub(super) fn alter_broker<'a>(
 }
 
 pub(super) fn find_log(context: &KafkaContext, name: &str) -> Result<Arc<LogMetadata>, KafkaError> {
-    let log = context.shen.log(name);
+    let log = context.shen.view().log(name);
     log.ok_or_else(|| (context.unknown_log(REQUEST_TIMED_OUT), format!("there is no log '{name}'")))
 }
 
@@ -118,7 +118,7 @@ pub(super) fn write_alter_result(
 /// node's default.
 pub(super) fn topic_configs(context: &KafkaContext, log: &LogMetadata) -> Vec<ConfigEntry> {
     let replicas = usize::from(log.replication_factor);
-    let defaults = context.shen.settings().log_settings.rows_for_replicas(replicas);
+    let defaults = context.shen.view().settings().log_settings.rows_for_replicas(replicas);
     let entry = |mut row: SettingRow| {
         let given = log.settings.given.get(&row.key);
         row.value = given.cloned().unwrap_or(row.value);
@@ -160,8 +160,8 @@ fn ignored_config(row: SettingRow) -> ConfigEntry {
 
 /// The settings of this node that have a name in Kafka, sorted by key.
 pub(super) fn broker_configs(context: &KafkaContext) -> Vec<ConfigEntry> {
-    let replicas = usize::from(context.shen.default_replication_factor());
-    let log_defaults = context.shen.settings().log_settings.rows_for_replicas(replicas);
+    let replicas = usize::from(context.shen.admin().default_replication_factor());
+    let log_defaults = context.shen.view().settings().log_settings.rows_for_replicas(replicas);
     let log_defaults = log_defaults.into_iter().map(|row| {
         let description = describe_setting(&row.key).expect("every setting has a description");
         broker_config(
@@ -178,7 +178,7 @@ pub(super) fn broker_configs(context: &KafkaContext) -> Vec<ConfigEntry> {
     let flag = |key, value: bool, documentation| {
         broker_config(key, value.to_string(), config_type::BOOLEAN, documentation)
     };
-    let node = context.shen.node().0.to_string();
+    let node = context.shen.view().node().0.to_string();
     let mut entries = vec![
         flag(
             "auto.create.topics.enable",
@@ -205,7 +205,7 @@ pub(super) fn broker_configs(context: &KafkaContext) -> Vec<ConfigEntry> {
         ),
         number(
             "num.partitions",
-            settings.default_partitions as usize,
+            context.shen.view().settings().default_partitions as usize,
             "Partitions of a log whose creator does not give a number.",
         ),
         number(

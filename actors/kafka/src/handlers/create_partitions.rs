@@ -95,7 +95,7 @@ async fn add_partitions(
     validate_only: bool,
     deadline: Instant,
 ) -> Result<(), KafkaError> {
-    let log = context.shen.log(topic.name);
+    let log = context.shen.view().log(topic.name);
     let log = log.ok_or_else(|| {
         (context.unknown_log(REQUEST_TIMED_OUT), "no log has this name".to_owned())
     })?;
@@ -114,6 +114,6 @@ async fn add_partitions(
         let assigned = assignments.map(|Assignment(nodes)| assignable.check(nodes));
         nodes = Some(assigned.collect::<Result<_, _>>()?);
     }
-    let add = context.shen.add_partitions_on(log.number, total, nodes, validate_only);
+    let add = context.shen.admin().add_partitions_on(log.number, total, nodes, validate_only);
     wait_until(deadline, add).await
 }

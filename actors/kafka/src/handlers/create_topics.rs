@@ -2,12 +2,12 @@
 
 use crate::context::KafkaContext;
 use crate::handlers::admin::{
-    AssignableNodes, ErrorMessages, KafkaError, deadline, duplicates, wait_until,
+    AssignableNodes, ErrorMessages, KafkaError, deadline, duplicates, error_with_message,
+    wait_until,
 };
 use crate::handlers::configs::{AlterableConfig, ConfigEntry, topic_configs};
 use crate::kafka_errors::{
     INVALID_CONFIG, INVALID_PARTITIONS, INVALID_REPLICATION_FACTOR, INVALID_REQUEST, INVALID_TOPIC,
-    TOPIC_ALREADY_EXISTS,
 };
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
@@ -19,7 +19,7 @@ use kafka_protocol::messages::create_topics_response::{
 };
 use kafka_protocol::protocol::StrBytes;
 use pyralog_model::{LogName, NodeNumber};
-use pyralog_partition::{CreateLog, LogMetadata};
+use pyralog_shen::{CreateLog, LogMetadata};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -144,18 +144,13 @@ async fn create_topic(
     validate_only: bool,
     deadline: Instant,
 ) -> Result<Arc<LogMetadata>, KafkaError> {
-    // This error has precedence over all others. Clients that create their topics at every
-    // start ignore it, and only it.
-    if context.shen.log(topic.name).is_some() {
-        return Err((TOPIC_ALREADY_EXISTS, format!("there is a log '{}' already", topic.name)));
-    }
+    context.shen.admin().check_name_is_free(topic.name).map_err(error_with_message)?;
     let nodes = assigned_nodes(context, &topic)?;
-    let create = create_log(context, topic, nodes.as_deref(), validate_only)?;
-    wait_until(deadline, context.shen.create_log_on(create, nodes)).await
+    let create = create_log(topic, nodes.as_deref(), validate_only)?;
+    wait_until(deadline, context.shen.admin().create_log_on(create, nodes)).await
 }
 
 fn create_log(
-    context: &KafkaContext,
     topic: NewTopic<'_>,
     nodes: Option<&[Vec<NodeNumber>]>,
     validate_only: bool,
@@ -169,13 +164,11 @@ fn create_log(
             return Err((INVALID_REPLICATION_FACTOR, message));
         }
     };
-    let partitions_max = context.settings.partitions_per_log_max;
     let partitions = match nodes.map_or(topic.partitions, |nodes| nodes.len() as i32) {
-        -1 => context.settings.default_partitions,
-        count if (1..=i64::from(partitions_max)).contains(&i64::from(count)) => count as u32,
-        count => {
-            let message =
-                format!("a log cannot have {count} partitions, only 1 to {partitions_max}");
+        -1 => None,
+        count @ 0.. => Some(count as u32),
+        other => {
+            let message = format!("a log cannot have {other} partitions; use -1 for the default");
             return Err((INVALID_PARTITIONS, message));
         }
     };
@@ -185,7 +178,7 @@ fn create_log(
     };
     Ok(CreateLog {
         name,
-        partitions: Some(partitions),
+        partitions,
         replication_factor,
         settings: topic.settings.map(setting).collect::<Result<_, _>>()?,
         schema: None,

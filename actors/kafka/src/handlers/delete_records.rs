@@ -60,7 +60,7 @@ pub(crate) async fn handle(
     out.i32(0); // throttle time
     out.count(body.topics.len());
     for topic in body.topics {
-        let log = context.shen.log(topic.name);
+        let log = context.shen.view().log(topic.name);
         out.string(topic.name);
         out.count(topic.partitions.len());
         for PartitionToTrim { index, before } in topic.partitions {
@@ -88,10 +88,12 @@ async fn delete_before(
 ) -> Result<Offset, i16> {
     let before = match before {
         HIGH_WATERMARK => {
-            let watermarks = context.shen.watermarks(id);
+            let watermarks = context.shen.records().watermarks(id);
             watermarks.map_err(|error| kafka_error(error.code))?.high
         }
         _ => Offset(u64::try_from(before).map_err(|_| OFFSET_OUT_OF_RANGE)?),
     };
-    wait_until(deadline, context.shen.delete_records(id, before)).await.map_err(|(code, _)| code)
+    wait_until(deadline, context.shen.records().delete_records(id, before))
+        .await
+        .map_err(|(code, _)| code)
 }

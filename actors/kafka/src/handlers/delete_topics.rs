@@ -6,7 +6,7 @@ use crate::kafka_errors::{INVALID_REQUEST, REQUEST_TIMED_OUT, UNKNOWN_TOPIC_ID};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::{MalformedRequest, WireArray, WireElement, WireReader, WireWriter};
-use pyralog_partition::LogMetadata;
+use pyralog_shen::LogMetadata;
 use std::sync::Arc;
 
 /// The first version with topic ids.
@@ -63,7 +63,7 @@ pub(crate) async fn handle(
     for topic in body.topics {
         let log = find_deletable_log(context, &topic);
         let result = match &log {
-            Ok(log) => wait_until(deadline, context.shen.delete_log(log.number)).await,
+            Ok(log) => wait_until(deadline, context.shen.admin().delete_log(log.number)).await,
             Err(error) => Err(error.clone()),
         };
         let log = log.as_deref().ok();
@@ -92,10 +92,12 @@ fn find_deletable_log(
         }
         Some(name) => context
             .shen
+            .view()
             .log(name)
             .ok_or((context.unknown_log(REQUEST_TIMED_OUT), "no log has this name".into()))?,
         None => context
             .shen
+            .view()
             .log_by_topic_id(topic.topic_id)
             .ok_or((UNKNOWN_TOPIC_ID, "no log has this id".into()))?,
     };

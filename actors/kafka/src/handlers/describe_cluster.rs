@@ -8,7 +8,7 @@ use crate::response::KafkaResponse;
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::{BrokerId, DescribeClusterRequest, DescribeClusterResponse};
 use kafka_protocol::protocol::StrBytes;
-use pyralog_partition::BrokerAddress;
+use pyralog_shen::BrokerAddress;
 
 /// Kafka's codes of endpoint types.
 const BROKERS: i8 = 1;
@@ -52,8 +52,8 @@ fn cluster_response(
     DescribeClusterResponse::default()
         .with_error_code(NONE)
         .with_error_message(None)
-        .with_cluster_id(StrBytes::from_string(context.shen.cluster_id().to_string()))
-        .with_controller_id(BrokerId(context.shen.node().0 as i32))
+        .with_cluster_id(StrBytes::from_string(context.shen.view().cluster_id().to_string()))
+        .with_controller_id(BrokerId(context.shen.view().node().0 as i32))
         .with_brokers(context.brokers(addresses).into_iter().map(broker).collect())
 }
 

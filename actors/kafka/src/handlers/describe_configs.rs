@@ -73,7 +73,7 @@ pub(crate) async fn handle(
     let mut undescribed: BTreeSet<ConfigResource<'_>> =
         resources.clone().map(|described| described.resource).collect();
     let has_configs = |(resource_type, name): &ConfigResource<'_>| {
-        *resource_type == BROKER || context.shen.log(name).is_some()
+        *resource_type == BROKER || context.shen.view().log(name).is_some()
     };
     let found = undescribed.iter().filter(|resource| has_configs(resource)).count();
     let is_documented = options.include_synonyms || options.include_documentation;
@@ -106,7 +106,7 @@ fn resource_configs(
         TOPIC => Ok(topic_configs(context, &*find_log(context, name)?)),
         // An empty name stands for cluster-wide defaults. There are none.
         BROKER if name.is_empty() => Ok(Vec::new()),
-        BROKER if name == context.shen.node().0.to_string() => Ok(broker_configs(context)),
+        BROKER if name == context.shen.view().node().0.to_string() => Ok(broker_configs(context)),
         BROKER => Err((INVALID_REQUEST, format!("this is not node '{name}'; ask that node"))),
         _ => Err(unknown_resource_type(resource_type)),
     }

@@ -6,7 +6,7 @@ use crate::kafka_errors::{NONE, kafka_error};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::{MalformedRequest, TopicPartitions, WireArray, WireWriter};
-use pyralog_partition::{LogMetadata, StorageSpace};
+use pyralog_shen::{LogMetadata, StorageSpace};
 use std::collections::BTreeSet;
 
 /// Kafka's value for an unknown number of bytes.
@@ -29,7 +29,7 @@ pub(crate) async fn handle(
     let requested = read(request)?;
     let mut out = WireWriter::new(request.is_flexible(), 256 + 2 * request.body.len());
     out.i32(0); // throttle time
-    match context.shen.storage_space().await {
+    match context.shen.view().storage_space().await {
         Ok(directory) => {
             write_error(request.version, NONE, &mut out);
             out.count(1);
@@ -61,7 +61,7 @@ fn write_directory(
     out.string(&directory.path.display().to_string());
     match requested {
         None => {
-            let logs = context.shen.logs();
+            let logs = context.shen.view().logs();
             let sizes = |log| partition_sizes(context, log, 0..log.partitions as i32);
             let mut found: Vec<_> = logs.iter().map(|log| (log, sizes(log))).collect();
             // Clients merge the answers of all nodes.
@@ -73,7 +73,7 @@ fn write_directory(
             let mut seen = BTreeSet::new();
             let mut found = Vec::new();
             for topic in topics.filter(|topic| seen.insert(topic.name)) {
-                let Some(log) = context.shen.log(topic.name) else { continue };
+                let Some(log) = context.shen.view().log(topic.name) else { continue };
                 let mut partitions: Vec<i32> = topic.partitions.collect();
                 partitions.sort_unstable();
                 partitions.dedup();
@@ -100,7 +100,7 @@ fn partition_sizes(
     partitions: impl Iterator<Item = i32>,
 ) -> PartitionBytes {
     let size = |index: i32| {
-        let sizes = context.shen.stored_sizes(partition_id(Some(log), index)?)?;
+        let sizes = context.shen.view().stored_sizes(partition_id(Some(log), index)?)?;
         Some((index, (sizes.segment_bytes + sizes.tail_bytes as u64) as i64))
     };
     partitions.filter_map(size).collect()

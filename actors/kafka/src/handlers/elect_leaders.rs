@@ -12,7 +12,7 @@ use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::{MalformedRequest, TopicPartitions, WireArray, WireWriter};
 use pyralog_model::PartitionId;
-use pyralog_partition::PartitionCopies;
+use pyralog_shen::PartitionCopies;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -57,7 +57,7 @@ pub(crate) async fn handle(
             }
         }
         None => {
-            let logs = context.shen.logs();
+            let logs = context.shen.view().logs();
             elections.out.count(logs.len());
             for log in logs {
                 elections.hold(log.name.as_str(), 0..log.partitions as i32).await;
@@ -79,7 +79,7 @@ struct Elections<'a> {
 impl Elections<'_> {
     /// Writes the results of one topic.
     async fn hold(&mut self, topic: &str, partitions: impl ExactSizeIterator<Item = i32>) {
-        let log = self.context.shen.log(topic);
+        let log = self.context.shen.view().log(topic);
         self.out.string(topic);
         self.out.count(partitions.len());
         for index in partitions {
@@ -102,9 +102,10 @@ async fn elect(
     deadline: Instant,
 ) -> Result<(), KafkaError> {
     let copies = || {
-        let copies = context.shen.partition_copies(id?)?;
+        let copies = context.shen.view().partition_copies(id?)?;
         // A partition without a majority keeps the name of its last leader.
-        let leader = copies.leader.filter(|node| !context.shen.pyramids_down().contains(node));
+        let leader =
+            copies.leader.filter(|node| !context.shen.view().pyramids_down().contains(node));
         Some(PartitionCopies { leader, ..copies })
     };
     let mut present = copies().ok_or_else(|| {
@@ -120,7 +121,7 @@ async fn elect(
     }
     while !is_preferred(&present) {
         let preferred = present.nodes.first();
-        if !preferred.is_some_and(|node| context.shen.pyramids_up().contains(node)) {
+        if !preferred.is_some_and(|node| context.shen.view().pyramids_up().contains(node)) {
             let message = "the first node of the partition is down".to_owned();
             return Err((PREFERRED_LEADER_NOT_AVAILABLE, message));
         }

@@ -25,7 +25,7 @@ use crate::response::KafkaResponse;
 use futures::future::{FutureExt, select_all};
 use pass::FetchPass;
 use pyralog_model::{Offset, PartitionId};
-use pyralog_partition::Leadership;
+use pyralog_shen::Leadership;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::watch::Receiver;
@@ -98,7 +98,7 @@ impl AppendWatch {
     /// Marks the present high watermarks as seen. Only later ones end a wait.
     fn mark_seen(&mut self, context: &KafkaContext, fetch: &FetchRequest) {
         for topic in &fetch.topics {
-            let log = context.shen.log(topic.name());
+            let log = context.shen.view().log(topic.name());
             for partition in &topic.partitions {
                 if let Some(id) = partition_id(log.as_deref(), partition.index) {
                     self.mark_partition_seen(context, id);
@@ -115,8 +115,8 @@ impl AppendWatch {
             return;
         }
         self.0.remove(&id);
-        let Ok(leadership) = context.shen.leadership(id) else { return };
-        if let Ok(mut high_watermark) = context.shen.watch(id) {
+        let Ok(leadership) = context.shen.records().leadership(id) else { return };
+        if let Ok(mut high_watermark) = context.shen.records().watch(id) {
             high_watermark.borrow_and_update();
             self.0.insert(id, WatchedPartition { leadership, high_watermark });
         }

@@ -18,7 +18,7 @@ use crate::response::KafkaResponse;
 use crate::wire::{MalformedRequest, WireWriter};
 use pyralog_groups::{GROUPS_LOG, GroupError, coordinator_of};
 use pyralog_model::{ErrorCode, PartitionId};
-use pyralog_partition::BrokerAddress;
+use pyralog_shen::BrokerAddress;
 
 /// Kafka's codes of coordinator types.
 const GROUP: i8 = 0;
@@ -68,7 +68,7 @@ pub(crate) async fn handle(
     if version >= MANY_KEYS_SINCE {
         out.count(keys.len());
     }
-    let others = context.shen.other_brokers();
+    let others = context.shen.view().other_brokers();
     for key in keys {
         let coordinator = find_coordinator(context, &others, key_type, key).await;
         if version < MANY_KEYS_SINCE {
@@ -120,9 +120,9 @@ fn remote_coordinator(
     others: &[BrokerAddress],
     group: &str,
 ) -> Result<BrokerAddress, KafkaError> {
-    let log = context.shen.log(GROUPS_LOG);
+    let log = context.shen.view().log(GROUPS_LOG);
     let partition = log.map(|log| PartitionId::new(log.number.0, coordinator_of(group)));
-    let node = partition.and_then(|partition| context.shen.served_elsewhere(partition));
+    let node = partition.and_then(|partition| context.shen.view().served_elsewhere(partition));
     let broker = others.iter().find(|broker| Some(broker.node) == node);
     broker.cloned().ok_or_else(|| {
         let message = match node {
@@ -155,7 +155,7 @@ fn write_node(
         Ok(Some(broker)) => (broker.node.0 as i32, broker.host.clone(), i32::from(broker.port)),
         Ok(None) => {
             let (host, port) = context.advertised_address(addresses);
-            (context.shen.node().0 as i32, host, i32::from(port))
+            (context.shen.view().node().0 as i32, host, i32::from(port))
         }
     };
     out.i32(node);

@@ -107,7 +107,7 @@ async fn alter(
         changes.filter(|change| change.operation != DELETE || LogSettings::is_key(change.key));
     let values = changes.map(|change| new_value(&log.settings, change));
     let values = values.collect::<Result<_, _>>()?;
-    let altered = context.shen.alter_settings(log.number, values, validate_only).await;
+    let altered = context.shen.admin().alter_settings(log.number, values, validate_only).await;
     altered.map(|_| ()).map_err(error_with_message)
 }
 

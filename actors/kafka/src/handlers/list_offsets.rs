@@ -60,7 +60,7 @@ pub(crate) async fn handle(
     out.count(topics);
     for _ in 0..topics {
         let name = reader.string()?;
-        let log = context.shen.log(name);
+        let log = context.shen.view().log(name);
         let partitions = reader.count()?;
         out.string(name);
         out.count(partitions);
@@ -98,8 +98,9 @@ async fn find_offset(
     id: PartitionId,
     partition: &ListOffsetsPartition,
 ) -> Result<FoundOffset, i16> {
-    context.shen.confirm_leadership(id).await.map_err(|error| kafka_error(error.code))?;
-    let watermarks = context.shen.watermarks(id).map_err(|error| kafka_error(error.code))?;
+    context.shen.records().confirm_leadership(id).await.map_err(|error| kafka_error(error.code))?;
+    let watermarks =
+        context.shen.records().watermarks(id).map_err(|error| kafka_error(error.code))?;
     check_leader_epoch(partition.leader_epoch, &watermarks)?;
     let leader_epoch = watermarks.epoch.0 as i32;
     let found =
@@ -109,7 +110,7 @@ async fn find_offset(
         EARLIEST if watermarks.log_start == watermarks.high => found(watermarks.log_start),
         EARLIEST => {
             // A consumer needs the offset also if the first batch is damaged. -1 is an unknown epoch.
-            let first = context.shen.first_epoch(id).await.ok().flatten();
+            let first = context.shen.records().first_epoch(id).await.ok().flatten();
             let leader_epoch = first.map_or(-1, |epoch| epoch.0 as i32);
             Ok(FoundOffset { offset: watermarks.log_start.0 as i64, timestamp: -1, leader_epoch })
         }
@@ -132,7 +133,8 @@ async fn find_max_timestamp(
     id: PartitionId,
     log_start: Offset,
 ) -> Result<Option<FoundOffset>, i16> {
-    let batch = context.shen.newest_batch(id).await.map_err(|error| kafka_error(error.code))?;
+    let batch =
+        context.shen.records().newest_batch(id).await.map_err(|error| kafka_error(error.code))?;
     let Some(batch) = batch else { return Ok(None) };
     let header = BatchHeader::parse(&batch).map_err(|_| UNKNOWN_SERVER_ERROR)?;
     let (timestamp, delta_min) = (header.max_timestamp, log_start.0 as i64 - header.base_offset);
@@ -151,7 +153,7 @@ async fn find_by_time(
 ) -> Result<Option<FoundOffset>, i16> {
     let mut from = log_start;
     loop {
-        let batch = context.shen.batch_at_time_from(id, timestamp, from).await;
+        let batch = context.shen.records().batch_at_time_from(id, timestamp, from).await;
         let Some(batch) = batch.map_err(|error| kafka_error(error.code))? else {
             return Ok(None);
         };

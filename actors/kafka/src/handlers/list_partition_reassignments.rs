@@ -6,7 +6,7 @@ use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::{MalformedRequest, TopicPartitions, WireArray, WireWriter};
 use pyralog_model::NodeNumber;
-use pyralog_partition::ReplicaChange;
+use pyralog_shen::ReplicaChange;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The wanted partitions, by topic. `None` for all.
@@ -31,8 +31,8 @@ pub(crate) fn handle(
 ) -> Result<KafkaResponse, CloseReason> {
     let wanted = read(request)?;
     let mut topics: BTreeMap<String, Vec<ReplicaChange>> = BTreeMap::new();
-    let directory = context.shen.directory();
-    for change in context.shen.replica_changes() {
+    let directory = context.shen.view().directory();
+    for change in context.shen.view().replica_changes() {
         let Some(log) = directory.log_by_number(change.partition.log) else { continue };
         let index = change.partition.partition.0 as i32;
         let is_wanted = wanted.as_ref().is_none_or(|wanted| {

@@ -22,7 +22,7 @@ use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::{MalformedRequest, WireWriter};
 use pyralog_model::{ErrorCode, LogName, LogNameError, NodeNumber, PartitionId};
-use pyralog_partition::{CreateLog, LogMetadata, PartitionCopies};
+use pyralog_shen::{CreateLog, LogMetadata, PartitionCopies};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -141,12 +141,12 @@ pub(crate) async fn handle(
 ) -> Result<KafkaResponse, CloseReason> {
     let body = MetadataRequest::read(request)?;
     let format = body.format;
-    let down = context.shen.pyramids_down();
+    let down = context.shen.view().pyramids_down();
     let mut out = WireWriter::new(request.is_flexible(), 256 + 2 * request.body.len());
     write_brokers(context, addresses, request.version, &mut out);
     match body.topics {
         RequestedTopics::All => {
-            let logs = context.shen.logs();
+            let logs = context.shen.view().logs();
             out.count(logs.len());
             logs.iter().for_each(|log| write_topic(context, &down, format, log, &mut out));
         }
@@ -179,7 +179,7 @@ async fn find_or_create_log(
     name: &str,
     creations_left: &mut usize,
 ) -> Result<Arc<LogMetadata>, i16> {
-    if let Some(log) = context.shen.log(name) {
+    if let Some(log) = context.shen.view().log(name) {
         return Ok(log);
     }
     let name = match LogName::for_user(name) {
@@ -193,17 +193,17 @@ async fn find_or_create_log(
     *creations_left -= 1;
     let create = CreateLog {
         name: name.clone(),
-        partitions: Some(context.settings.default_partitions),
+        partitions: None,
         replication_factor: None,
         settings: Vec::new(),
         schema: None,
         validate_only: false,
     };
-    match tokio::time::timeout(CREATION_TIMEOUT, context.shen.create_log(create)).await {
+    match tokio::time::timeout(CREATION_TIMEOUT, context.shen.admin().create_log(create)).await {
         Ok(Ok(log)) => Ok(log),
         // Another client has created it at the same time.
         Ok(Err(error)) if error.code == ErrorCode::LogExists => {
-            context.shen.log(name.as_str()).ok_or(LEADER_NOT_AVAILABLE)
+            context.shen.view().log(name.as_str()).ok_or(LEADER_NOT_AVAILABLE)
         }
         Ok(Err(error)) => match kafka_error(error.code) {
             REQUEST_TIMED_OUT => Err(LEADER_NOT_AVAILABLE),
@@ -234,10 +234,10 @@ fn write_brokers(
         out.end_struct();
     }
     if version >= 2 {
-        out.string(&context.shen.cluster_id().to_string());
+        out.string(&context.shen.view().cluster_id().to_string());
     }
     if version >= 1 {
-        out.i32(context.shen.node().0 as i32); // controller
+        out.i32(context.shen.view().node().0 as i32); // controller
     }
 }
 
@@ -253,7 +253,7 @@ fn write_topics_by_id(
         return;
     }
     // There is no index by topic id, so walk over the logs once for all ids.
-    let mut logs = context.shen.logs();
+    let mut logs = context.shen.view().logs();
     logs.retain(|log| topic_ids.binary_search(&log.topic_id).is_ok());
     logs.sort_unstable_by_key(|log| log.topic_id);
     for &topic_id in topic_ids {
@@ -274,12 +274,12 @@ fn write_topic(
     let version = format.version;
     write_topic_start(version, NONE, Some(log.name.as_str()), log.topic_id, log.internal, out);
     out.count(log.partitions as usize);
-    let here = context.shen.node();
+    let here = context.shen.view().node();
     for partition in 0..log.partitions {
         let id = PartitionId::new(log.number.0, partition);
         // `None` if the log was deleted a moment ago.
-        let copies = context.shen.partition_copies(id).unwrap_or_default();
-        let is_damaged = || !context.shen.leads(id) && context.shen.is_damaged(id);
+        let copies = context.shen.view().partition_copies(id).unwrap_or_default();
+        let is_damaged = || !context.shen.view().leads(id) && context.shen.view().is_damaged(id);
         let is_offline = |node| down.contains(&node) || (node == here && is_damaged());
         let nodes = PartitionNodes::new(&copies, is_offline);
         out.i16(nodes.error);

@@ -98,7 +98,7 @@ pub(crate) async fn handle(
 async fn commit_offsets(context: &KafkaContext, body: &OffsetCommitRequest<'_>) -> Vec<i16> {
     let (mut errors, mut chunk) = (Vec::new(), CommitChunk::default());
     for topic in body.topics.clone() {
-        let log = context.shen.log(topic.name);
+        let log = context.shen.view().log(topic.name);
         for partition in topic.partitions {
             let Some(id) = partition_id(log.as_deref(), partition.index) else {
                 errors.push(context.unknown_log(COORDINATOR_LOAD_IN_PROGRESS));

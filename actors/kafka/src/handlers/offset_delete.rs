@@ -63,7 +63,7 @@ async fn delete_offsets(
 ) -> Result<Vec<i16>, GroupError> {
     let (mut errors, mut chunk) = (Vec::new(), DeletionChunk::default());
     for topic in body.topics.clone() {
-        let log = context.shen.log(topic.name);
+        let log = context.shen.view().log(topic.name);
         for index in topic.partitions {
             if partition_id(log.as_deref(), index).is_none() {
                 errors.push(context.unknown_log(COORDINATOR_LOAD_IN_PROGRESS));

@@ -122,7 +122,7 @@ pub(crate) async fn handle(
 /// True if this node knows `__groups` and all logs that the request names.
 fn has_logs<'a>(context: &KafkaContext, groups: &WireArray<'a, OffsetFetchGroup<'a>>) -> bool {
     let mut topics = groups.clone().filter_map(|group| group.topics).flatten();
-    let has_log = |name: &str| context.shen.log(name).is_some();
+    let has_log = |name: &str| context.shen.view().log(name).is_some();
     has_log(GROUPS_LOG) && topics.all(|topic| has_log(topic.name))
 }
 
@@ -130,11 +130,11 @@ fn has_logs<'a>(context: &KafkaContext, groups: &WireArray<'a, OffsetFetchGroup<
 /// would then make a consumer start again.
 async fn is_directory_current(context: &KafkaContext) -> bool {
     let shen = &context.shen;
-    if shen.directory().pyramids().nth(1).is_none() {
+    if shen.view().directory().pyramids().nth(1).is_none() {
         return true;
     }
-    !shen.may_lack_logs()
-        && shen.pharaoh().wait_for_current_directory(DIRECTORY_TIMEOUT).await.is_ok()
+    !shen.view().may_lack_logs()
+        && shen.view().wait_for_current_directory(DIRECTORY_TIMEOUT).await.is_ok()
 }
 
 /// True if a topic, or a partition of a topic, occurs more than once.
@@ -175,7 +175,7 @@ async fn write_topic(
     out: &mut WireWriter,
 ) -> Result<(), i16> {
     let TopicPartitions { name, mut partitions } = topic;
-    let log = context.shen.log(name);
+    let log = context.shen.view().log(name);
     out.string(name);
     out.count(partitions.len());
     while partitions.len() > 0 {

@@ -55,7 +55,7 @@ pub(crate) async fn handle(
     out.i32(0); // throttle time
     out.count(topics.len());
     for topic in topics {
-        let log = context.shen.log(topic.name);
+        let log = context.shen.view().log(topic.name);
         out.string(topic.name);
         out.count(topic.partitions.len());
         for partition in topic.partitions {
@@ -78,18 +78,19 @@ async fn find_epoch_end(
     id: PartitionId,
     partition: &EpochEndPartition,
 ) -> Result<Option<(LeaderEpoch, Offset)>, i16> {
-    let watermarks = context.shen.watermarks(id).map_err(|error| kafka_error(error.code))?;
+    let watermarks =
+        context.shen.records().watermarks(id).map_err(|error| kafka_error(error.code))?;
     check_leader_epoch(partition.current_leader_epoch, &watermarks)?;
     let Ok(epoch) = u32::try_from(partition.leader_epoch) else { return Ok(None) };
-    let found = context.shen.epoch_end(id, LeaderEpoch(epoch)).await;
+    let found = context.shen.records().epoch_end(id, LeaderEpoch(epoch)).await;
     let found = found.map_err(|error| kafka_error(error.code))?;
-    if found.is_some() || context.shen.directory().pyramids().nth(1).is_none() {
+    if found.is_some() || context.shen.view().directory().pyramids().nth(1).is_none() {
         return Ok(found);
     }
     // The client knows a higher epoch. Either another node has taken over the partition, and this one
     // does not know it yet. Or the log was deleted and created again, and counts its epochs anew: then
     // the client has read the old log, and must begin with the first record of the new one.
-    match context.shen.is_leader_confirmed(id).await {
+    match context.shen.records().is_leader_confirmed(id).await {
         true => Ok(Some((LeaderEpoch(epoch), watermarks.log_start))),
         false => Err(UNKNOWN_LEADER_EPOCH),
     }

@@ -25,7 +25,7 @@ use crate::request_timer::RequestTimer;
 use crate::response::KafkaResponse;
 use bytes::Bytes;
 use pyralog_model::{ApiError, BatchError, BatchHeader, ErrorCode, RecordsError};
-use pyralog_partition::{AppendResponse, LogMetadata, PendingAppend, ValidatedAppend};
+use pyralog_shen::{AppendResponse, LogMetadata, PendingAppend, ValidatedAppend};
 use refused_batches::SentBatch;
 use response::ProduceResponse;
 use std::time::Duration;
@@ -116,7 +116,7 @@ pub(crate) async fn start(
     let mut topics = Vec::with_capacity(count.min(reader.remaining()));
     for _ in 0..count {
         let name = reader.string()?;
-        let log = context.shen.log(name);
+        let log = context.shen.view().log(name);
         let count = reader.count()?;
         let mut partitions = Vec::with_capacity(count.min(reader.remaining()));
         for _ in 0..count {
@@ -177,12 +177,12 @@ async fn append(
     let ValidatedBatches { batches, first_without_key, timestamps } = validated;
     let limits = log.settings.timestamp_limits();
     if let Some((min, max)) = timestamps.filter(|_| limits.is_set()) {
-        let now = context.shen.wall_time(id)?.0;
+        let now = context.shen.records().wall_time(id)?.0;
         limits.check(min, now).and(limits.check(max, now))?;
     }
     let append =
         ValidatedAppend { batches, first_without_key, waits_for_copies: acks == ALL, refused };
-    let append = context.shen.append_validated(id, append).await;
+    let append = context.shen.records().append_validated(id, append).await;
     append.map_err(|error| {
         let is_key_missing = error.code == ErrorCode::KeyMissing;
         let mut error = ProduceError::from(error);

@@ -36,7 +36,7 @@ async fn every_version_of_create_partitions_adds_partitions() {
         request.topics[0].assignments = (version % 2 == 0).then(Vec::new);
         let checked = request.clone().with_validate_only(true);
         assert_eq!(client.call(version, &checked).await.results[0].error_code, 0);
-        let present = harness.shen.log("flights").unwrap().partitions;
+        let present = harness.shen.view().log("flights").unwrap().partitions;
         assert_eq!(present, if version == 0 { 1 } else { count as u32 - 1 }, "only checked");
         let result = client.call(version, &request).await.results.remove(0);
         assert_eq!((result.error_code, result.error_message), (0, None));
@@ -53,7 +53,7 @@ async fn each_error_of_create_partitions_has_its_code() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 3).await;
     let _ = harness.with_log("twice", 1).await;
-    let elsewhere = BrokerId(harness.shen.node().0 as i32 + 1);
+    let elsewhere = BrokerId(harness.shen.view().node().0 as i32 + 1);
     let assigned = CreatePartitionsAssignment::default().with_broker_ids(vec![elsewhere]);
     let internal = internal_log(&harness).await;
     let topics = vec![
@@ -86,9 +86,9 @@ async fn describe_cluster_agrees_with_metadata() {
     let harness = Harness::start().await;
     let mut client = harness.connect().await;
     let other = harness.second_node().await;
-    other.shen.wait_until_joined().await;
+    other.shen.view().wait_until_joined().await;
     let _ = other.with_log("flights", 1).await;
-    eventually("the log is known", || async { harness.shen.log("flights").is_some() }).await;
+    eventually("the log is known", || async { harness.shen.view().log("flights").is_some() }).await;
     let metadata = client.call(9, &MetadataRequest::default()).await;
     assert_eq!(metadata.brokers.len(), 2);
     for version in 0..=1 {
@@ -236,7 +236,7 @@ async fn every_version_of_offset_for_leader_epoch_returns_the_end_offset() {
     let mut client = harness.with_log("flights", 1).await;
     client.append("flights", batch(&["a", "b"])).await;
     let id = harness.partition_id("flights");
-    let now = harness.shen.watermarks(id).unwrap().epoch.0 as i32;
+    let now = harness.shen.records().watermarks(id).unwrap().epoch.0 as i32;
     for version in 2..=4 {
         assert_eq!(epoch_end(&mut client, version, (-1, now)).await, (0, now, 2));
         assert_eq!(epoch_end(&mut client, version, (now, now)).await, (0, now, 2));
@@ -252,6 +252,6 @@ async fn every_version_of_offset_for_leader_epoch_returns_the_end_offset() {
 pub async fn internal_log(harness: &Harness) -> String {
     let name: LogName = "__transaction_state".parse().unwrap();
     let settings = LogSettings::default();
-    let log = harness.shen.create_internal_log(name, 1, settings).await.unwrap();
+    let log = harness.shen.admin().create_internal_log(name, 1, settings).await.unwrap();
     log.name.to_string()
 }

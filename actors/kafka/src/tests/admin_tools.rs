@@ -111,8 +111,8 @@ fn assignment(partition: i32, node: i32) -> CreatableReplicaAssignment {
 async fn replicas_may_be_placed_on_the_only_node() {
     let harness = Harness::start().await;
     let mut client = harness.connect().await;
-    harness.shen.wait_until_joined().await;
-    let here = harness.shen.node().0 as i32;
+    harness.shen.view().wait_until_joined().await;
+    let here = harness.shen.view().node().0 as i32;
     let by_hand = |name, assignments| {
         topic(name, -1).with_replication_factor(-1).with_assignments(assignments)
     };
@@ -142,7 +142,7 @@ async fn replicas_may_be_placed_on_the_only_node() {
     for (nodes, error) in [(&[here][..], 39), (&[here, here + 1], 39), (&[here, here], 0)] {
         assert_eq!(client.call(3, &grow(nodes)).await.results[0].error_code, error, "{nodes:?}");
     }
-    assert_eq!(harness.shen.log("flights").unwrap().partitions, 4);
+    assert_eq!(harness.shen.view().log("flights").unwrap().partitions, 4);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

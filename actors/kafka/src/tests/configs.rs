@@ -49,7 +49,7 @@ fn row<'a>(result: &'a DescribeConfigsResult, key: &str) -> &'a DescribeConfigsR
 async fn every_version_of_describe_configs_describes_logs_and_this_node() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
-    let node = harness.shen.node().0.to_string();
+    let node = harness.shen.view().node().0.to_string();
     for version in 1..=4 {
         let mut request =
             describe_request(vec![resource(2, "flights"), resource(4, &node), resource(4, "")]);
@@ -317,7 +317,7 @@ const KAFKA_SETTINGS: [(&str, &str); 33] = [
 async fn every_setting_of_kafka_is_accepted_and_reported_as_it_was_given() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
-    harness.shen.raise_level_to_latest().await.unwrap();
+    harness.shen.admin().raise_level_to_latest().await.unwrap();
     let as_people_write_them = [
         ("preallocate", "True"),
         ("remote.storage.enable", "FALSE"),

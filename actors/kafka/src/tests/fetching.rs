@@ -63,7 +63,7 @@ async fn each_error_has_its_code() {
         assert_eq!(part.records, Some(Bytes::new()));
     }
     let id = harness.partition_id("flights");
-    let current = harness.shen.watermarks(id).unwrap().epoch.0 as i32;
+    let current = harness.shen.records().watermarks(id).unwrap().epoch.0 as i32;
     for (epoch, error) in [(current - 1, 74), (current, 0), (current + 1, 75)] {
         if epoch >= 0 {
             let mut request = fetch("flights", 0, 0);
@@ -178,8 +178,8 @@ async fn the_wait_ends_when_the_partition_stops() {
     let harness = Harness::start().await;
     let mut reader = harness.with_log("flights", 1).await;
     reader.send(11, &fetch("flights", 0, 0).with_max_wait_ms(60_000)).await;
-    let log = harness.shen.log("flights").unwrap().number;
-    harness.shen.delete_log(log).await.unwrap();
+    let log = harness.shen.view().log("flights").unwrap().number;
+    harness.shen.admin().delete_log(log).await.unwrap();
     let response =
         tokio::time::timeout(Duration::from_secs(20), reader.receive::<FetchRequest>(11));
     let error = response.await.unwrap().responses[0].partitions[0].error_code;

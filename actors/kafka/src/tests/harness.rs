@@ -7,8 +7,8 @@ use crate::{KafkaArguments, KafkaSettings, ProducerIdSource, kafka_children};
 use pyralog_behaviour::{SupervisionTree, Supervisor, SupervisorSpec, TreeNode};
 use pyralog_env::RealClock;
 use pyralog_model::{ApiError, PartitionId, ProducerId, StoreId};
-use pyralog_partition::Shen;
 use pyralog_pharaoh::simulated::SimObelisk;
+use pyralog_shen::Shen;
 use std::future::ready;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -92,15 +92,15 @@ impl Harness {
 
     /// The id of the first partition.
     pub fn partition_id(&self, log: &str) -> PartitionId {
-        PartitionId::new(self.shen.log(log).unwrap().number.0, 0)
+        PartitionId::new(self.shen.view().log(log).unwrap().number.0, 0)
     }
 
     /// Alters settings of a log.
     pub async fn set(&self, log: &str, settings: &[(&str, &str)]) {
         let change = |(key, value): &(&str, &str)| ((*key).to_owned(), Some((*value).to_owned()));
         let changes = settings.iter().map(change).collect();
-        let number = self.shen.log(log).unwrap().number;
-        self.shen.alter_settings(number, changes, false).await.unwrap();
+        let number = self.shen.view().log(log).unwrap().number;
+        self.shen.admin().alter_settings(number, changes, false).await.unwrap();
     }
 
     /// The children of `kafka-connections`.

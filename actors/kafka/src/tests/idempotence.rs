@@ -164,5 +164,5 @@ async fn pipelined_batches_and_their_retries_are_stored_once() {
         }
     }
     let id = harness.partition_id("flights");
-    assert_eq!(harness.shen.watermarks(id).unwrap().high.0, 250);
+    assert_eq!(harness.shen.records().watermarks(id).unwrap().high.0, 250);
 }

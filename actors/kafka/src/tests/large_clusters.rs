@@ -70,7 +70,7 @@ async fn create_hundreds_of_topics_in_one_request() {
             }
         }
     }
-    assert_eq!(harness.shen.logs().len(), 40);
+    assert_eq!(harness.shen.view().logs().len(), 40);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

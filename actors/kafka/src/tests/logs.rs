@@ -26,7 +26,7 @@ fn names(response: &MetadataResponse) -> Vec<String> {
 async fn every_version_of_metadata_returns_brokers_and_partitions() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 3).await;
-    let topic_id = harness.shen.log("flights").unwrap().topic_id;
+    let topic_id = harness.shen.view().log("flights").unwrap().topic_id;
     for version in 0..=13 {
         let response = client.call(version, &metadata(&["flights"])).await;
         let broker = &response.brokers[0];
@@ -62,7 +62,7 @@ async fn by_id(client: &mut Client, version: i16, ids: &[Uuid]) -> Vec<(i16, Str
 async fn a_recreated_log_has_another_topic_id() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
-    let old = Uuid::from_bytes(harness.shen.log("flights").unwrap().topic_id);
+    let old = Uuid::from_bytes(harness.shen.view().log("flights").unwrap().topic_id);
     for version in 10..=13 {
         assert_eq!(by_id(&mut client, version, &[old]).await, [(0, "flights".to_owned(), old)]);
     }
@@ -99,8 +99,7 @@ async fn null_requests_all_topics_and_an_empty_array_none_except_in_version_0() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn metadata_creates_a_log_if_node_and_client_allow_it() {
-    let settings = KafkaSettings { default_partitions: 5, ..KafkaSettings::default() };
-    let harness = Harness::with(settings).await;
+    let harness = Harness::start().await;
     let mut client = harness.connect().await;
     let no = metadata(&["shy"]).with_allow_auto_topic_creation(false);
     assert_eq!(client.call(4, &no).await.topics[0].error_code, 3);
@@ -148,7 +147,7 @@ async fn logs_are_created_and_deleted_in_every_version() {
             let row = configs.iter().find(|row| &*row.name == "segment.bytes").unwrap();
             assert_eq!(row.value.as_deref(), Some("65536"));
         }
-        let id = harness.shen.log(&name).unwrap().topic_id;
+        let id = harness.shen.view().log(&name).unwrap().topic_id;
         if version >= 7 {
             assert_eq!(result.topic_id, Uuid::from_bytes(id));
         }
@@ -165,12 +164,12 @@ async fn logs_are_created_and_deleted_in_every_version() {
         );
         assert_eq!(client.call(version, &request).await.responses[0].error_code, 3);
     }
-    let log = harness.shen.log("log-7").unwrap();
+    let log = harness.shen.view().log("log-7").unwrap();
     let by_id = DeleteTopicState::default().with_topic_id(Uuid::from_bytes(log.topic_id));
     let request = DeleteTopicsRequest::default().with_topics(vec![by_id]).with_timeout_ms(10_000);
     assert_eq!(client.call(6, &request).await.responses[0].error_code, 0);
     assert_eq!(client.call(6, &request).await.responses[0].error_code, 100);
-    assert!(harness.shen.logs().is_empty());
+    assert!(harness.shen.view().logs().is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -178,8 +177,8 @@ async fn each_error_of_create_topics_has_its_code() {
     let harness = Harness::start().await;
     let mut client = harness.connect().await;
     // Before that the node has no number.
-    harness.shen.wait_until_joined().await;
-    let elsewhere = BrokerId(harness.shen.node().0 as i32 + 1);
+    harness.shen.view().wait_until_joined().await;
+    let elsewhere = BrokerId(harness.shen.view().node().0 as i32 + 1);
     let assigned = CreatableReplicaAssignment::default().with_broker_ids(vec![elsewhere]);
     let valueless = CreatableTopicConfig::default().with_name("segment.bytes".into());
     let topics = vec![
@@ -219,7 +218,7 @@ async fn each_error_of_create_topics_has_its_code() {
     );
     let dry = create_topics(vec![topic("dry", 1)]).with_validate_only(true);
     assert_eq!(client.call(4, &dry).await.topics[0].error_code, 0);
-    let left: Vec<_> = harness.shen.logs().iter().map(|log| log.name.to_string()).collect();
+    let left: Vec<_> = harness.shen.view().logs().iter().map(|log| log.name.to_string()).collect();
     assert_eq!(left, ["good"]);
 }
 

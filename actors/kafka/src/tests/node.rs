@@ -9,12 +9,12 @@ use pyralog_groups::{GroupSettings, Groups, groups_child};
 use pyralog_log::LogOptions;
 use pyralog_model::{ClusterId, LogSettings, NodeName, StoreId};
 use pyralog_partition::{
-    CleanupOptions, KeyIndexSettings, NodeIdentity, PartitionRegistry, PartitionServices,
-    Reconciler, ReconcilerArguments, ReconcilerMessage, Shen, ShenSettings, Store, StoreArguments,
-    StoreGauges, StoreMessage,
+    CleanupOptions, KeyIndexSettings, PartitionRegistry, PartitionServices, Reconciler,
+    ReconcilerArguments, ReconcilerMessage, Store, StoreArguments, StoreGauges, StoreMessage,
 };
 use pyralog_pharaoh::DirectoryHub;
 use pyralog_pharaoh::simulated::SimObelisk;
+use pyralog_shen::{NodeIdentity, Shen, ShenSettings};
 use ractor::concurrency::JoinHandle;
 use ractor::{Actor, ActorRef, SpawnErr, call_t};
 use std::path::Path;
@@ -35,7 +35,7 @@ pub fn children(obelisk: &SimObelisk, id: StoreId) -> (Vec<ChildSpec>, Shen, Gro
     let (hub, registry) = (pharaoh.hub().clone(), PartitionRegistry::default());
     let identity = NodeIdentity { name: NodeName("test".to_owned()), store: id };
     let settings = ShenSettings {
-        default_partitions: 1,
+        default_partitions: 5,
         partitions_per_log_max: 1024,
         partitions_max: 4096,
         replication_factor: 1,

@@ -77,7 +77,7 @@ async fn max_timestamp_finds_the_record_with_the_latest_time() {
     }
     let id = harness.partition_id("flights");
     for (start, newest) in [(0, (0, 1, 90)), (3, (0, 4, 70)), (6, (0, 7, 60)), (9, (0, -1, -1))] {
-        harness.shen.delete_records(id, Offset(start)).await.unwrap();
+        harness.shen.records().delete_records(id, Offset(start)).await.unwrap();
         assert_eq!(list(&mut client, 7, 0, -3).await, newest, "from {start}");
     }
 }

@@ -118,8 +118,10 @@ async fn records_are_stored_if_the_client_disconnects_after_sending() {
     client.send(7, &produce("flights", 0, -1, Some(batch(&["a"])))).await;
     drop(client);
     let id = harness.partition_id("flights");
-    eventually("the record is there", async || harness.shen.watermarks(id).unwrap().high.0 == 1)
-        .await;
+    eventually("the record is there", async || {
+        harness.shen.records().watermarks(id).unwrap().high.0 == 1
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

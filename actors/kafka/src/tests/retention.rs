@@ -70,7 +70,10 @@ async fn old_records_are_deleted_and_readers_get_an_error() {
     harness.set("flights", &[("retention.ms", "60000")]).await;
     let shen = harness.shen.clone();
     let id = harness.partition_id("flights");
-    eventually("the records go", || async { shen.watermarks(id).unwrap().log_start.0 == 10 }).await;
+    eventually("the records go", || async {
+        shen.records().watermarks(id).unwrap().log_start.0 == 10
+    })
+    .await;
     let partition = client.read("flights", 3).await;
     assert_eq!((partition.error_code, partition.log_start_offset), (1, 10));
     assert_eq!((client.offset_at(-2).await, client.offset_at(-1).await), (10, 10));
@@ -89,7 +92,7 @@ async fn retention_bytes_limits_the_size_of_a_partition() {
     harness.set("flights", &[("segment.ms", "1"), ("retention.bytes", "100000")]).await;
     let shen = harness.shen.clone();
     let id = harness.partition_id("flights");
-    let start = || async { shen.watermarks(id).unwrap().log_start.0 };
+    let start = || async { shen.records().watermarks(id).unwrap().log_start.0 };
     clean_up_until(&harness, "segments go", || async { start().await > 40 }).await;
     let (seen, end) = consume_all(&mut client).await;
     assert!(end == 60 && (6..20).contains(&seen.len()), "{} up to {end}", seen.len());
@@ -114,7 +117,7 @@ async fn compaction_keeps_the_last_record_of_each_key() {
         .collect();
     let shen = harness.shen.clone();
     let id = harness.partition_id("flights");
-    let view = || shen.partition(id).unwrap();
+    let view = || shen.records().partition(id).unwrap();
     // Wait until the records are in segments, because only segments are compacted.
     let is_compacted = || view().has_gaps && view().sizes.segment_bytes < 2_000;
     clean_up_until(&harness, "it is compacted", || async { is_compacted() }).await;
@@ -140,11 +143,11 @@ async fn a_fetch_skips_segments_without_records() {
     let shen = harness.shen.clone();
     let id = harness.partition_id("flights");
     // Wait until the records are in segments, because only segments are compacted.
-    let view = || shen.partition(id).unwrap();
+    let view = || shen.records().partition(id).unwrap();
     let is_compacted = || view().has_gaps && view().sizes.segment_bytes < 15_000;
     clean_up_until(&harness, "it is compacted", || async { is_compacted() }).await;
     // The segments still exist, and each ends with an empty batch.
-    let emptied = shen.read(id, Offset(0), 1 << 20).await.unwrap().batches;
+    let emptied = shen.records().read(id, Offset(0), 1 << 20).await.unwrap().batches;
     let first = BatchHeader::parse(&emptied[0]).unwrap();
     assert_eq!((emptied.len(), first.records()), (1, 0));
     for offset in [0, 1, 30, 59] {
@@ -167,7 +170,7 @@ async fn a_timestamp_in_the_future_does_not_stop_retention() {
         }
         harness.set("flights", &[("retention.ms", "200")]).await;
         let (shen, id) = (&harness.shen, harness.partition_id("flights"));
-        let is_empty = || async { shen.watermarks(id).unwrap().log_start.0 == 3 };
+        let is_empty = || async { shen.records().watermarks(id).unwrap().log_start.0 == 3 };
         clean_up_until(&harness, "all records go", is_empty).await;
     }
 }
@@ -181,7 +184,7 @@ async fn timestamps_outside_the_limits_of_a_log_are_refused() {
         ("message.timestamp.before.max.ms", "3600000"),
     ];
     harness.set("flights", &limits).await;
-    let now = harness.shen.wall_time(harness.partition_id("flights")).unwrap().0;
+    let now = harness.shen.records().wall_time(harness.partition_id("flights")).unwrap().0;
     for (times, error) in
         [([now, now + 7_200_000], 32), ([now, now - 7_200_000], 32), ([-1, now + 60_000], 0)]
     {

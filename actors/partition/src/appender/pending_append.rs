@@ -1,7 +1,6 @@
 //! An append that waits for its commit group to become durable, and for the other copies of the
 //! partition.
 
-use crate::peers::PeerAppend;
 use crate::store::HighWatermark;
 use pyralog_log::{Appended, CommitterResponse, LogError};
 use pyralog_model::{ApiError, Durability, ErrorCode, Offset};
@@ -12,6 +11,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::task::JoinHandle;
 
 /// How long an append waits for a copy that is missing.
 const COPIES_TIMEOUT: Duration = Duration::from_secs(30);
@@ -55,6 +55,9 @@ enum PendingState {
     Remote(PeerAppend),
 }
 
+/// An append on another node.
+type PeerAppend = JoinHandle<Result<AppendResponse, ApiError>>;
+
 struct AllCopies(Pin<Box<dyn Future<Output = Result<(), ApiError>> + Send>>);
 
 impl fmt::Debug for AllCopies {
@@ -87,12 +90,12 @@ impl PendingAppend {
     }
 
     /// Only waits until the records are durable on the node that takes the writes.
-    pub(crate) fn without_copies(self) -> PendingAppend {
+    pub fn without_copies(self) -> PendingAppend {
         PendingAppend { committed: None, ..self }
     }
 
     /// An append on another node.
-    pub(crate) fn remote(append: PeerAppend, admitted: OwnedSemaphorePermit) -> PendingAppend {
+    pub fn remote(append: PeerAppend, admitted: OwnedSemaphorePermit) -> PendingAppend {
         // The response of the other node has the start and the durability of the log.
         let unknown = (Offset::ZERO, Durability::default());
         PendingAppend::new(PendingState::Remote(append), unknown, admitted)
@@ -115,7 +118,7 @@ impl PendingAppend {
 
     /// Sets the timestamp that the server gave the records. A retry has none, because the records
     /// keep the timestamp of the first try.
-    pub(crate) fn with_append_time(mut self, time: i64) -> PendingAppend {
+    pub fn with_append_time(mut self, time: i64) -> PendingAppend {
         self.append_time = matches!(self.state, PendingState::Queued(_)).then_some(time);
         self
     }

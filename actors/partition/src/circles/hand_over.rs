@@ -9,9 +9,8 @@ use super::{Circle, Circles};
 use futures::future::join_all;
 use pyralog_model::ClusterBug;
 use pyralog_ouroboros::PartitionRow;
-use std::sync::Arc;
-use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 /// Afterwards this node still answers for so long, so that waiting clients learn the new leaders.
@@ -24,7 +23,7 @@ impl Circles {
     }
 
     /// Lets other nodes lead the partitions of this one, and returns when they do, or after `timeout`.
-    pub(crate) async fn hand_over(&self, timeout: Duration) {
+    pub async fn hand_over(&self, timeout: Duration) {
         self.0.is_leaving.store(true, Ordering::Release);
         let circles: Vec<Arc<Circle>> = {
             let circles = self.0.circles.read().unwrap_or_else(PoisonError::into_inner);

@@ -24,13 +24,13 @@ const UNCHANGED: &[u8] = &[0];
 
 /// The leader of a partition and the other copies in sync.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct PartitionLeader {
+pub struct PartitionLeader {
     /// The store that takes the writes. `None` while another one is being chosen.
-    pub(crate) leader: Option<StoreId>,
+    pub leader: Option<StoreId>,
     /// The last epoch that began.
-    pub(crate) epoch: LeaderEpoch,
+    pub epoch: LeaderEpoch,
     /// The stores that have all committed records.
-    pub(crate) in_sync: Vec<StoreId>,
+    pub in_sync: Vec<StoreId>,
 }
 
 impl PartitionLeader {

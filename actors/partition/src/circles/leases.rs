@@ -95,12 +95,7 @@ impl Circles {
 
     /// True if this store leads the partition in this epoch, and no later leader has acknowledged
     /// anything before `time`. Otherwise a lease is requested: see `watch_leases`.
-    pub(crate) fn has_lease(
-        &self,
-        id: PartitionId,
-        epoch: LeaderEpoch,
-        time: MonotonicTime,
-    ) -> bool {
+    pub fn has_lease(&self, id: PartitionId, epoch: LeaderEpoch, time: MonotonicTime) -> bool {
         let Some(circle) = self.acting_circle(id) else { return false };
         circle.leases.want(time);
         circle.table.read(|table| {
@@ -113,7 +108,7 @@ impl Circles {
     }
 
     /// A receiver that is notified when a lease is renewed.
-    pub(crate) fn watch_leases(&self) -> watch::Receiver<()> {
+    pub fn watch_leases(&self) -> watch::Receiver<()> {
         self.0.lease_renewed.subscribe()
     }
 

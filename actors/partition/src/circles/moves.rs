@@ -363,7 +363,7 @@ impl Circles {
 
     /// The replicas of a partition that has left its circle, and has not entered the next one. Its head
     /// still counts as the leader if it stays and the next circle can decide: requests wait there.
-    pub(crate) fn leadership_between(
+    pub fn leadership_between(
         &self,
         directory: &Directory,
         partition: PartitionId,

@@ -34,12 +34,12 @@ impl Circles {
     }
 
     /// True if this store's replica has committed records that the leader lacks.
-    pub(crate) fn is_ahead_of_leader(&self, id: PartitionId) -> bool {
+    pub fn is_ahead_of_leader(&self, id: PartitionId) -> bool {
         self.obstacles().get(&id) == Some(&ReplicaObstacle::AheadOfLeader)
     }
 
     /// Why this store's replica makes no progress, or delays the others.
-    pub(crate) fn obstacle(&self, id: PartitionId) -> Option<String> {
+    pub fn obstacle(&self, id: PartitionId) -> Option<String> {
         if let Some(hang) = self.disk_hang() {
             return Some(format!("its disk has not answered for {} s", hang.as_secs()));
         }
@@ -104,7 +104,7 @@ impl Circles {
     }
 
     /// True if this run of this store's replica is in the chain.
-    pub(crate) fn is_in_sync(&self, id: PartitionId) -> bool {
+    pub fn is_in_sync(&self, id: PartitionId) -> bool {
         let incarnation = self.members().get(&id).map(|member| member.incarnation);
         let is_member = self.read_active_row(id, |_, row| {
             let own = row.chain.iter().find(|member| member.store == self.0.store);
@@ -114,7 +114,7 @@ impl Circles {
     }
 
     /// True if the partition's circle has a leader, and this store is still receiving its table.
-    pub(crate) fn is_receiving_table(&self, id: PartitionId) -> bool {
+    pub fn is_receiving_table(&self, id: PartitionId) -> bool {
         let boot = self.boot();
         self.circle_of(id).is_some_and(|circle| {
             !circle.is_isolated()

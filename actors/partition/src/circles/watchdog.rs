@@ -17,7 +17,7 @@ const HANG_FACTOR: u32 = 10;
 
 impl Circles {
     /// For how long the disk has not answered, if it hangs.
-    pub(crate) fn disk_hang(&self) -> Option<Duration> {
+    pub fn disk_hang(&self) -> Option<Duration> {
         let age = self.registry().store()?.oldest_write_age();
         let hangs = age >= self.timing().election_timeout * HANG_FACTOR;
         (hangs && !ClusterBug::HungDiskStays.is_planted()).then_some(age)

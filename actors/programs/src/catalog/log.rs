@@ -8,7 +8,7 @@ use pyralog_model::{
     ApiError, BatchBuilder, CleanupPolicy, CleanupSettings, ErrorCode, LogSettings, NodeNumber,
     Offset, PartitionId, split_produced_batches,
 };
-use pyralog_partition::{FindKey, Leadership, LogMetadata, Shen};
+use pyralog_shen::{FindKey, Leadership, LogMetadata, Shen};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,7 +32,7 @@ pub type ChangedEntries = BTreeMap<String, (u64, Option<ProgramEntry>)>;
 impl CatalogLog {
     /// The log, if it exists.
     pub fn find(shen: &Shen) -> Option<CatalogLog> {
-        CatalogLog::checked(shen, shen.log(PROGRAMS_LOG)?).ok()
+        CatalogLog::checked(shen, shen.view().log(PROGRAMS_LOG)?).ok()
     }
 
     pub async fn create(shen: &Shen) -> Result<CatalogLog, ApiError> {
@@ -44,7 +44,7 @@ impl CatalogLog {
             ..LogSettings::default()
         };
         let name = PROGRAMS_LOG.parse().expect("it is a valid name");
-        CatalogLog::checked(shen, shen.create_internal_log(name, 1, settings).await?)
+        CatalogLog::checked(shen, shen.admin().create_internal_log(name, 1, settings).await?)
     }
 
     fn checked(shen: &Shen, log: Arc<LogMetadata>) -> Result<CatalogLog, ApiError> {
@@ -61,7 +61,7 @@ impl CatalogLog {
     }
 
     pub fn leader(&self) -> Option<NodeNumber> {
-        self.shen.partition_copies(self.partition())?.leader
+        self.shen.view().partition_copies(self.partition())?.leader
     }
 
     /// Reads from `from` to the end. Returns the changes and the end.
@@ -91,7 +91,7 @@ impl CatalogLog {
             records_max: 1,
             timeout: LOOKUP_TIMEOUT,
         };
-        let found = self.shen.find_key(&self.log, &find).await?;
+        let found = self.shen.records().find_key(&self.log, &find).await?;
         let value = found.into_iter().next().and_then(|found| found.record.value);
         decode_sources(&value.ok_or_else(|| {
             let message = format!("program '{name}' has no version {version}");
@@ -113,7 +113,7 @@ impl CatalogLog {
         }
         let batches = split_produced_batches(batch.finish().expect("a change has a record"));
         let batches = batches.expect("the builder makes valid batches");
-        let pending = self.shen.append_under(leadership, batches).await?;
+        let pending = self.shen.records().append_under(leadership, batches).await?;
         let Offset(first) = pending.await.map_err(outcome_unknown)?.base_offset;
         Ok(first + records.len() as u64 - 1)
     }

@@ -14,7 +14,7 @@ use pyralog_model::{
     LeaderEpoch, Offset, PartitionId, Record, RecordIter, decode_records, partition_of,
     split_produced_batches,
 };
-use pyralog_partition::{FindKey, LogMetadata, Shen};
+use pyralog_shen::{FindKey, LogMetadata, Shen};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -37,20 +37,24 @@ pub struct RecordReader {
 impl RecordReader {
     /// Reads from `from`, or from the start of the partition if that is later.
     pub async fn open(shen: &Shen, partition: PartitionId, from: u64) -> Result<Self, ApiError> {
-        let (position, mut read) = match shen.read(partition, Offset(from), READ_BYTES).await {
-            Err(error) if error.code == ErrorCode::OffsetOutOfRange => {
-                let offsets = shen.offsets(&[partition]).await.remove(0)?;
-                if from >= offsets.log_start.0 {
-                    return Err(error);
+        let (position, mut read) =
+            match shen.records().read(partition, Offset(from), READ_BYTES).await {
+                Err(error) if error.code == ErrorCode::OffsetOutOfRange => {
+                    let offsets = shen.records().offsets(&[partition]).await.remove(0)?;
+                    if from >= offsets.log_start.0 {
+                        return Err(error);
+                    }
+                    (
+                        offsets.log_start.0,
+                        shen.records().read(partition, offsets.log_start, READ_BYTES).await?,
+                    )
                 }
-                (offsets.log_start.0, shen.read(partition, offsets.log_start, READ_BYTES).await?)
-            }
-            read => (from, read?),
-        };
+                read => (from, read?),
+            };
         let mut end = read.watermarks.high.0;
         if read.batches.is_empty() && end > position {
             // A record may have arrived just after the read.
-            read = shen.read(partition, Offset(position), READ_BYTES).await?;
+            read = shen.records().read(partition, Offset(position), READ_BYTES).await?;
             if read.batches.is_empty() {
                 // A new leader may not know yet that these records are committed.
                 return Err(ApiError::unavailable("the partition"));
@@ -79,11 +83,11 @@ impl RecordReader {
             (Err(error), _) if error.code == ErrorCode::OffsetOutOfRange => error,
             (opened, _) => return opened,
         };
-        let offsets = shen.offsets(&[partition]).await.remove(0)?;
+        let offsets = shen.records().offsets(&[partition]).await.remove(0)?;
         let previous = offsets.epoch.0.checked_sub(1).filter(|_| offsets.high.0 < from);
         let Some(previous) = previous.map(LeaderEpoch) else { return Err(error) };
         let last_seen = epoch.map_or(previous, |epoch| epoch.min(previous));
-        let Some((_, start)) = shen.epoch_end(partition, last_seen).await? else {
+        let Some((_, start)) = shen.records().epoch_end(partition, last_seen).await? else {
             return Err(error);
         };
         RecordReader::open(shen, partition, start.0).await
@@ -96,7 +100,7 @@ impl RecordReader {
         from: u64,
         epoch: LeaderEpoch,
     ) -> Result<Option<Self>, ApiError> {
-        let end = shen.epoch_end(partition, epoch).await?.filter(|(_, end)| end.0 < from);
+        let end = shen.records().epoch_end(partition, epoch).await?.filter(|(_, end)| end.0 < from);
         let Some((_, end)) = end else { return Ok(None) };
         // A new leader may report too early an end. Only a later record proves the loss.
         let reader = RecordReader::open(shen, partition, end.0).await?;
@@ -153,7 +157,7 @@ impl RecordReader {
 /// Waits until a partition has a record at `offset`. After a failure it returns a little later.
 pub async fn wait_for_record(shen: &Shen, partition: PartitionId, offset: u64) {
     let receiver =
-        shen.watch_all(&[(partition, Offset(offset))]).ok().and_then(|mut all| all.pop());
+        shen.records().watch_all(&[(partition, Offset(offset))]).ok().and_then(|mut all| all.pop());
     let has_record = match receiver {
         Some(mut high) => high.wait_for(|high| high.0 > offset).await.is_ok(),
         None => false,
@@ -201,11 +205,11 @@ pub async fn append_now(
     batch.push(timestamp, key, output.value.as_deref(), &headers.collect::<Vec<_>>());
     let batches = split_produced_batches(batch.finish().expect("it has a record"));
     let batches = batches.expect("the builder makes valid batches");
-    services.shen.append(partition, batches).await?.await.map(drop)
+    services.shen.records().append(partition, batches).await?.await.map(drop)
 }
 
 fn find_log(shen: &Shen, name: &str) -> Result<Arc<LogMetadata>, ApiError> {
-    shen.log(name).ok_or_else(|| {
+    shen.view().log(name).ok_or_else(|| {
         let message = format!("there is no log {name:?}; `pyralog log create` makes it");
         ApiError::new(ErrorCode::LogNotFound, message)
     })
@@ -261,7 +265,7 @@ impl EffectHost {
             timeout: LOOKUP_TIMEOUT,
         };
         let lookup = |services: Arc<NodeServices>| async move {
-            services.shen.find_key(&*find_log(&services.shen, &log)?, &find).await
+            services.shen.records().find_key(&*find_log(&services.shen, &log)?, &find).await
         };
         let found = self.operation("get-record", lookup).await?;
         let newest = found.first().filter(|found| found.record.value.is_some());
@@ -313,15 +317,14 @@ impl EffectHost {
     }
 
     pub(super) async fn scarab_id(&mut self) -> EffectResult {
-        let next =
-            |services: Arc<NodeServices>| async move { services.shen.pharaoh().new_ids(1).await };
+        let next = |services: Arc<NodeServices>| async move { services.pharaoh.new_ids(1).await };
         Ok(Value::integer(self.operation("scarab-id", next).await?.0.into()))
     }
 
     /// A strict timestamp of the Obelisks.
     pub(super) async fn timestamp(&mut self) -> EffectResult {
         let next = |services: Arc<NodeServices>| async move {
-            services.shen.pharaoh().strict_timestamps(1).await
+            services.pharaoh.strict_timestamps(1).await
         };
         Ok(Value::integer(self.operation("timestamp", next).await?.0.into()))
     }
@@ -329,7 +332,7 @@ impl EffectHost {
     /// Creates an exact counter if there is none with this name.
     pub(super) async fn next_counter(&mut self, name: String) -> EffectResult {
         let next = |services: Arc<NodeServices>| async move {
-            let (name, pharaoh) = (Directory::user_counter_name(&name)?, services.shen.pharaoh());
+            let (name, pharaoh) = (Directory::user_counter_name(&name)?, &services.pharaoh);
             match pharaoh.next_values(&name, 1).await {
                 Err(error) if error.code == ErrorCode::CounterNotFound => {
                     pharaoh.create_counter(name.clone(), CounterMode::Exact).await?;
@@ -344,8 +347,7 @@ impl EffectHost {
     /// 0 for a counter that does not exist.
     pub(super) async fn counter_value(&mut self, name: String) -> EffectResult {
         let value = |services: Arc<NodeServices>| async move {
-            match services.shen.pharaoh().counter_value(&Directory::user_counter_name(&name)?).await
-            {
+            match services.pharaoh.counter_value(&Directory::user_counter_name(&name)?).await {
                 Err(error) if error.code == ErrorCode::CounterNotFound => Ok(0),
                 view => view.map(|view| view.value),
             }

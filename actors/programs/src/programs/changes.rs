@@ -102,7 +102,7 @@ impl Programs {
         let services = &self.0.services;
         let stored = send_to_leader(services, name, change).await?;
         let StoredChange::Stored { revision, .. } = stored else { return Ok(stored) };
-        let nodes = services.shen.pyramids_up().into_iter();
+        let nodes = services.shen.view().pyramids_up().into_iter();
         let confirmations = join_all(nodes.map(|node| confirm_on(services, node, name, revision)));
         let faults = confirmations.await.into_iter().collect::<Result<Vec<_>, _>>()?;
         match faults.into_iter().flatten().next() {
@@ -160,7 +160,7 @@ async fn confirm_on(
     while Instant::now() < deadline {
         match ask(services, node, &request, deadline - Instant::now()).await {
             Ok(fault) => return Ok(fault),
-            Err(_) if services.shen.pyramids_down().contains(&node) => return Ok(None),
+            Err(_) if services.shen.view().pyramids_down().contains(&node) => return Ok(None),
             Err(_) => sleep(RETRY_INTERVAL).await,
         }
     }
@@ -188,8 +188,8 @@ impl SharedPrograms {
             _ => None,
         };
         let _changing = self.changing.lock().await;
-        let leadership = shen.leadership(log.partition())?;
-        let end = shen.watermarks(log.partition())?.high.0;
+        let leadership = shen.records().leadership(log.partition())?;
+        let end = shen.records().watermarks(log.partition())?.high.0;
         self.wait_for_position(end, CHANGE_TIMEOUT).await?;
         if let Some(program) = compiled {
             self.check_deployment(name, program.declarations())?;

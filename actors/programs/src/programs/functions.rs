@@ -58,7 +58,7 @@ impl Programs {
         loop {
             let call = FunctionCall { timeout: deadline - Instant::now(), ..call.clone() };
             let result = match services.durable.leader(program.shard()) {
-                Some(node) if node != services.shen.node() => {
+                Some(node) if node != services.shen.view().node() => {
                     let time_max = call.timeout + FORWARDING_TIME;
                     let request = ProgramRequest::Call { name: name.to_owned(), call };
                     ask(services, node, &request, time_max).await

@@ -69,7 +69,8 @@ impl Programs {
     pub async fn open_prompt(&self) -> Result<PromptGuard, ApiError> {
         let (shared, services) = (Arc::clone(&self.0), Arc::clone(&self.0.services));
         let name = format!("_repl-{}", address::unique_suffix(&services, services.next_number()));
-        let output = ProgramOutput::new(services.shen.node_name(), Arc::clone(&services.clock));
+        let output =
+            ProgramOutput::new(services.shen.view().node_name(), Arc::clone(&services.clock));
         let empty = run_on(&shared.runtime()?, async { Ok(Arc::new(Program::empty())) }).await?;
         let wanted =
             WantedVersion { revision: 0, number: 1, program: empty, may_be_rejected: false };

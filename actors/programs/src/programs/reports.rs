@@ -28,8 +28,8 @@ impl Programs {
     pub async fn describe(&self, name: &str) -> Result<ProgramStatus, ApiError> {
         self.0.wait_until_loaded().await?;
         let mut status = self.0.local_status(name)?;
-        let mut others = self.0.services.shen.pyramids_up();
-        others.remove(&self.0.services.shen.node());
+        let mut others = self.0.services.shen.view().pyramids_up();
+        others.remove(&self.0.services.shen.view().node());
         let request = |_| ProgramRequest::Status { name: name.to_owned() };
         for (_, part) in self.ask_all::<ProgramStatus>(others, request).await {
             if part.node.is_some() && status.state != "stopped" {
@@ -53,7 +53,7 @@ impl Programs {
     pub async fn processes(&self) -> Result<Vec<ProcessStatus>, ApiError> {
         let mut all = Vec::new();
         for name in self.names().await? {
-            let nodes = self.0.services.shen.pyramids_up().into_iter();
+            let nodes = self.0.services.shen.view().pyramids_up().into_iter();
             let mut cursors: BTreeMap<_, _> = nodes.map(|node| (node, String::new())).collect();
             while !cursors.is_empty() {
                 let asked = std::mem::take(&mut cursors);
@@ -85,7 +85,7 @@ impl Programs {
             name: name.to_owned(),
             after: positions.get(&node).copied().unwrap_or(0),
         };
-        let nodes = self.0.services.shen.pyramids_up();
+        let nodes = self.0.services.shen.view().pyramids_up();
         let parts = self.ask_all::<(Vec<ProgramLogLine>, u64)>(nodes, request).await;
         let mut lines = Vec::new();
         for (node, (part, last)) in parts {
@@ -148,7 +148,7 @@ impl SharedPrograms {
         let durable_actors = declarations.actors.iter().filter(|actor| actor.durable);
         let sql_functions = declarations.sql_functions.iter();
         status.state = state.phase.name().to_owned();
-        status.node = state.report.map(|_| self.services.shen.node_name().to_owned());
+        status.node = state.report.map(|_| self.services.shen.view().node_name().to_owned());
         (status.processes, status.actors) = running.process_summary();
         status.memory_bytes = running.memory.bytes() as u64;
         status.durable_kinds =

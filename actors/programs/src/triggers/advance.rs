@@ -15,7 +15,7 @@ use pyralog_directory::FeatureLevel;
 use pyralog_durable::{DurableDecision, DurableKind, DurableTurn, OUTPUTS_BYTES_MAX, StateChange};
 use pyralog_messaging::{BodyFormat, Envelope};
 use pyralog_model::{ApiError, Durability, ErrorCode, PartitionId, Record};
-use pyralog_partition::LogMetadata;
+use pyralog_shen::LogMetadata;
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -71,7 +71,7 @@ async fn advance(
     let (name, input, partition) = parse_key(turn.actor.key()).ok_or_else(gone)?;
     let triggers = &code.program.declarations().triggers;
     let trigger = triggers.iter().find(|it| it.name == name && it.log == input).ok_or_else(gone)?;
-    let metadata = program.services.shen.log(&trigger.log).ok_or_else(gone)?;
+    let metadata = program.services.shen.view().log(&trigger.log).ok_or_else(gone)?;
     let log = metadata.number.0;
     let stored = turn.state.as_deref().map(|bytes| {
         let message = "the position of the trigger has a newer format; upgrade this node";
@@ -90,7 +90,7 @@ async fn advance(
     // The reader begins earlier if the partition has lost records.
     let from = position.min(reader.position());
     let (first, end) = (reader.position(), reader.end());
-    let has_epochs = program.services.shen.directory().level() > FeatureLevel::FIRST;
+    let has_epochs = program.services.shen.view().directory().level() > FeatureLevel::FIRST;
     let epoch = has_epochs.then_some(reader.epoch());
     let execution = Execution::durable(&program, Arc::clone(&code), name.to_owned());
     let mut run = TriggerRun {

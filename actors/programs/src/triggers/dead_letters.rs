@@ -8,7 +8,7 @@ use bytes::Bytes;
 use pyralog_directory::FeatureLevel;
 use pyralog_durable::{ActorOutput, TimedOutput};
 use pyralog_model::{ApiError, ErrorCode, LOG_BATCH_BYTES_MAX, LogName, Record};
-use pyralog_partition::{CreateLog, Shen};
+use pyralog_shen::{CreateLog, Shen};
 
 const HEADER_BYTES_MAX: usize = 1_000;
 /// The values to which `max.message.bytes` is raised. The first needs no higher feature level.
@@ -36,11 +36,11 @@ pub async fn prepare(
         headers,
     };
     let letter = TimedOutput { output, timestamp: Some(record.timestamp) };
-    if services.shen.log(&log).is_none() {
+    if services.shen.view().log(&log).is_none() {
         run_on(&services.main, create(services.shen.clone(), log.clone())).await?;
     }
     // A record must not raise the feature level.
-    let steps = if services.shen.directory().level() > FeatureLevel::FIRST { 2 } else { 1 };
+    let steps = if services.shen.view().directory().level() > FeatureLevel::FIRST { 2 } else { 1 };
     for bytes in RAISED_BATCH_BYTES.into_iter().take(steps) {
         if check_output(services, &letter)
             .is_err_and(|error| error.code == ErrorCode::RecordTooLarge)
@@ -61,7 +61,7 @@ async fn create(shen: Shen, name: String) -> Result<(), ApiError> {
         schema: None,
         validate_only: false,
     };
-    match shen.create_log(create).await {
+    match shen.admin().create_log(create).await {
         // The trigger of another partition was faster.
         Err(error) if error.code == ErrorCode::LogExists => Ok(()),
         created => created.map(drop),
@@ -70,12 +70,12 @@ async fn create(shen: Shen, name: String) -> Result<(), ApiError> {
 
 /// Leaves a limit alone that a user has chosen.
 async fn raise_limit(shen: Shen, name: String, bytes: u32) -> Result<(), ApiError> {
-    let Some(log) = shen.log(&name) else { return Ok(()) };
+    let Some(log) = shen.view().log(&name) else { return Ok(()) };
     let present = log.settings.max_message_bytes;
-    let is_default = present == shen.settings().log_settings.max_message_bytes;
+    let is_default = present == shen.view().settings().log_settings.max_message_bytes;
     if present < bytes && (is_default || RAISED_BATCH_BYTES.contains(&present)) {
         let change = ("max.message.bytes".to_owned(), Some(bytes.to_string()));
-        shen.alter_settings(log.number, vec![change], false).await?;
+        shen.admin().alter_settings(log.number, vec![change], false).await?;
     }
     Ok(())
 }

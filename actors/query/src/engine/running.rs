@@ -164,7 +164,7 @@ async fn plan(
     };
     read_only::check_plan(&logical)?;
     await_ids(inner, &logical).await;
-    let pharaoh = inner.sources.shen.pharaoh();
+    let pharaoh = &inner.sources.pharaoh;
     let first = async { pharaoh.strict_timestamps(1).await };
     strict.fetch_if_used(&logical, first).await?;
     let plan = session.create_physical_plan(&logical).await;

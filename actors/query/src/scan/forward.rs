@@ -13,7 +13,7 @@ use datafusion::error::Result;
 use futures::Stream;
 use open::OpenBatch;
 use pyralog_model::{ApiError, BatchHeader, ErrorCode, Offset, PartitionId, ScarabId};
-use pyralog_partition::StartedRead;
+use pyralog_shen::StartedRead;
 use std::collections::VecDeque;
 
 mod open;
@@ -122,7 +122,7 @@ impl ForwardReader {
         let timer = self.scan.metrics.time_reading.timer();
         let read = match self.ahead.take() {
             Some(ahead) if (ahead.partition, ahead.from) == (partition, from) => ahead.read.await,
-            _ => self.scan.work.shen.read(partition, from, self.read_bytes).await,
+            _ => self.scan.work.shen.records().read(partition, from, self.read_bytes).await,
         };
         timer.done();
         let slice = read.map_err(|error| external(self.explain_error(error)))?;
@@ -151,7 +151,7 @@ impl ForwardReader {
         }
         let (partition, from) = (self.scan.partition(range), Offset(next));
         let bytes_max = self.read_bytes;
-        let read = self.scan.work.shen.read_ahead(partition, from, bytes_max);
+        let read = self.scan.work.shen.records().read_ahead(partition, from, bytes_max);
         self.ahead = read.map(|read| ReadAhead { partition, from, bytes_max, read });
     }
 

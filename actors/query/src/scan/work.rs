@@ -13,7 +13,7 @@ use datafusion::physical_plan::metrics::{
     BaselineMetrics, Count, ExecutionPlanMetricsSet, MetricBuilder, ScopedTimerGuard, Time,
 };
 use pyralog_model::PartitionId;
-use pyralog_partition::{LogMetadata, Shen};
+use pyralog_shen::{LogMetadata, Shen};
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -9,7 +9,7 @@ use super::table::{
 use futures::{StreamExt, TryStreamExt, stream};
 use pyralog_groups::{CommittedOffset, GroupError, GroupSummary, PartitionOffset};
 use pyralog_model::ApiError;
-use pyralog_partition::Watermarks;
+use pyralog_shen::Watermarks;
 
 pub static GROUP_OFFSETS: SystemTableDefinition = SystemTableDefinition {
     name: "group_offsets",

@@ -7,7 +7,7 @@ use super::table::{
 };
 use futures::{StreamExt, stream};
 use pyralog_model::PartitionId;
-use pyralog_partition::{LogMetadata, PartitionView, Shen};
+use pyralog_shen::{LogMetadata, PartitionView, Shen};
 
 pub static LOGS: SystemTableDefinition = SystemTableDefinition {
     name: "logs",
@@ -49,7 +49,7 @@ const LOGS_AT_ONCE: usize = 16;
 fn logs(sources: SystemSources, wanted: RequestedColumns) -> RowStream {
     let shen = sources.shen;
     let needs_sums = wanted.has("records") || wanted.has("bytes");
-    let rows = stream::iter(shen.logs()).map(move |log| {
+    let rows = stream::iter(shen.view().logs()).map(move |log| {
         let shen = shen.clone();
         async move {
             let sums = if needs_sums { sizes(&shen, &log).await } else { None };
@@ -79,7 +79,7 @@ fn row(log: &LogMetadata, sums: Option<(u64, u64)>) -> Row {
 /// The records and bytes of a log. `None` if a partition is not available.
 async fn sizes(shen: &Shen, log: &LogMetadata) -> Option<(u64, u64)> {
     let ids = (0..log.partitions).map(|partition| PartitionId::new(log.number.0, partition));
-    let views = shen.partitions(&ids.collect::<Vec<_>>()).await;
+    let views = shen.records().partitions(&ids.collect::<Vec<_>>()).await;
     views.into_iter().try_fold((0_u64, 0_u64), |sum, view| {
         let view = view.ok()?;
         Some((sum.0.saturating_add(records(&view)), sum.1.saturating_add(bytes(&view))))
@@ -95,7 +95,7 @@ pub fn bytes(view: &PartitionView) -> u64 {
 }
 
 fn settings(sources: SystemSources, _: RequestedColumns) -> RowStream {
-    let rows = sources.shen.logs().into_iter().flat_map(|log| {
+    let rows = sources.shen.view().logs().into_iter().flat_map(|log| {
         let name = log.name.to_string();
         let row = move |row: pyralog_model::SettingRow| {
             Ok(vec![name.as_str().into(), row.key.into(), row.value.into(), row.settable.into()])

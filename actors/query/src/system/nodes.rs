@@ -32,8 +32,8 @@ pub static NODES: SystemTableDefinition = SystemTableDefinition {
 
 fn read(sources: SystemSources, _: RequestedColumns) -> RowStream {
     let directory = sources.pharaoh.hub().directory();
-    let cluster = ClusterView {
-        here: sources.shen.node(),
+    let cluster = NodeFacts {
+        here: sources.shen.view().node(),
         states: sources.pharaoh.node_states(),
         partitions: directory.partition_counts(),
     };
@@ -42,13 +42,13 @@ fn read(sources: SystemSources, _: RequestedColumns) -> RowStream {
 }
 
 /// The values that are not in the entries of the nodes.
-struct ClusterView {
+struct NodeFacts {
     here: NodeNumber,
     states: BTreeMap<NodeNumber, NodeState>,
     partitions: BTreeMap<NodeNumber, u32>,
 }
 
-fn row(node: &NodeEntry, cluster: &ClusterView) -> Row {
+fn row(node: &NodeEntry, cluster: &NodeFacts) -> Row {
     let up = cluster.states.get(&node.number).and_then(|state| state.is_up());
     let partitions = cluster.partitions.get(&node.number).copied().unwrap_or(0);
     let door = |name: &str| node.advertised.get(name).cloned().into();

@@ -9,7 +9,7 @@ use super::table::{
 use futures::{StreamExt, stream};
 use pyralog_directory::Directory;
 use pyralog_model::{ApiError, PartitionId};
-use pyralog_partition::{LogMetadata, PartitionCopies, PartitionView};
+use pyralog_shen::{LogMetadata, PartitionCopies, PartitionView};
 use std::sync::Arc;
 
 pub static PARTITIONS: SystemTableDefinition = SystemTableDefinition {
@@ -40,7 +40,7 @@ const PARTITIONS_AT_ONCE: usize = 1_024;
 fn read(sources: SystemSources, _: RequestedColumns) -> RowStream {
     let shen = sources.shen;
     let directory = sources.pharaoh.hub().directory();
-    let all = shen.logs().into_iter().flat_map(|log| {
+    let all = shen.view().logs().into_iter().flat_map(|log| {
         let partitions = 0..log.partitions;
         partitions.map(move |partition| (log.clone(), partition))
     });
@@ -51,11 +51,11 @@ fn read(sources: SystemSources, _: RequestedColumns) -> RowStream {
                 PartitionId::new(log.number.0, *partition)
             };
             let ids: Vec<_> = partitions.iter().map(id).collect();
-            let views = shen.partitions(&ids).await;
-            let down = shen.pyramids_down();
+            let views = shen.records().partitions(&ids).await;
+            let down = shen.view().pyramids_down();
             let rows = partitions.into_iter().zip(views).zip(ids);
             let rows = rows.map(|(((log, number), view), id)| {
-                let mut copies = shen.partition_copies(id);
+                let mut copies = shen.view().partition_copies(id);
                 if let Some(copies) = &mut copies {
                     copies.leader = copies.leader.filter(|leader| !down.contains(leader));
                 }

@@ -6,7 +6,7 @@ use super::table::{
     RequestedColumns, Row, RowStream, SystemTableDefinition, number, optional_number,
 };
 use futures::{StreamExt, TryStreamExt, stream};
-use pyralog_partition::{PartitionReplicas, ReplicaState};
+use pyralog_shen::{PartitionReplicas, ReplicaState};
 
 pub static REPLICAS: SystemTableDefinition = SystemTableDefinition {
     name: "replicas",
@@ -25,7 +25,7 @@ pub static REPLICAS: SystemTableDefinition = SystemTableDefinition {
 };
 
 fn read(sources: SystemSources, _: RequestedColumns) -> RowStream {
-    let partitions = async move { sources.shen.replicas(None).await };
+    let partitions = async move { sources.shen.view().replicas(None).await };
     let rows = |partitions: Vec<PartitionReplicas>| {
         stream::iter(partitions).flat_map(|partition| {
             let rows = partition.replicas.iter().map(|replica| Ok(row(&partition, replica)));

@@ -9,9 +9,10 @@ use pyralog_directory::{DirectoryCommand, Roles};
 use pyralog_env::{Clock, RealClock, RealEntropy};
 use pyralog_groups::GroupSettings;
 use pyralog_model::{ClusterId, CounterMode, LogName, LogSettings, NodeName, StartToken, StoreId};
-use pyralog_partition::{NodeIdentity, PartitionRegistry, ShenSettings};
+use pyralog_partition::PartitionRegistry;
 use pyralog_pharaoh::simulated::{SimBehaviour, SimObelisk};
 use pyralog_pharaoh::{CALL_TIMEOUT, DirectoryHub, NodeStart, ObeliskRequest, PharaohOptions};
+use pyralog_shen::{NodeIdentity, ShenSettings};
 use std::collections::{BTreeMap, BTreeSet};
 
 const STORE: StoreId = StoreId(1);

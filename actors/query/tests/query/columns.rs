@@ -93,7 +93,7 @@ async fn a_new_column_applies_to_old_records() {
     node.append_values(log, 0, &[r#"{"a": 1, "b": "x"}"#, r#"{"a": 2}"#]).await;
     assert!(node.error("SELECT b FROM events").await.message.contains("No field named b"));
     let grown = "a BIGINT, b TEXT".parse().unwrap();
-    node.shen.alter_schema(pyralog_model::LogNumber(log), grown).await.unwrap();
+    node.shen.admin().alter_schema(pyralog_model::LogNumber(log), grown).await.unwrap();
     assert_eq!(node.rows("SELECT a, b FROM events").await, ["1 x", "2 NULL"]);
 }
 

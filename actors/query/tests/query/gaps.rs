@@ -18,12 +18,12 @@ async fn compacted(node: &Node) -> u64 {
     let set =
         [("cleanup.policy", "compact"), ("segment.ms", "1"), ("min.cleanable.dirty.ratio", "0")];
     let set = set.map(|(key, value)| (key.to_owned(), Some(value.to_owned())));
-    node.shen.alter_settings(LogNumber(log), set.to_vec(), false).await.unwrap();
+    node.shen.admin().alter_settings(LogNumber(log), set.to_vec(), false).await.unwrap();
     // Each change of a setting triggers a compaction.
     for look in 0.. {
         let set = ("delete.retention.ms".to_owned(), Some((1_000_000 + look).to_string()));
-        node.shen.alter_settings(LogNumber(log), vec![set], false).await.unwrap();
-        let view = node.shen.partition(PartitionId::new(log, 0)).unwrap();
+        node.shen.admin().alter_settings(LogNumber(log), vec![set], false).await.unwrap();
+        let view = node.shen.records().partition(PartitionId::new(log, 0)).unwrap();
         if view.has_gaps && view.sizes.segment_bytes < 1_200 {
             break;
         }

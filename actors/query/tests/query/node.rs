@@ -15,15 +15,16 @@ use pyralog_model::{
     split_produced_batches,
 };
 use pyralog_partition::{
-    CleanupOptions, CreateLog, KeyIndexSettings, NodeIdentity, PartitionRegistry,
-    PartitionServices, Reconciler, ReconcilerArguments, ReconcilerMessage, ScarabIdSource, Shen,
-    ShenSettings, Store, StoreArguments, StoreGauges, StoreMessage,
+    CleanupOptions, KeyIndexSettings, PartitionRegistry, PartitionServices, Reconciler,
+    ReconcilerArguments, ReconcilerMessage, ScarabIdSource, Store, StoreArguments, StoreGauges,
+    StoreMessage,
 };
 use pyralog_pharaoh::simulated::SimObelisk;
 use pyralog_query::{
     Queries, QueryCounters, QueryEngineArguments, QuerySettings, ResultStream, RunOptions,
     queries_child,
 };
+use pyralog_shen::{CreateLog, NodeIdentity, Shen, ShenSettings};
 use ractor::concurrency::JoinHandle;
 use ractor::{Actor, ActorRef, SpawnErr, call_t};
 use std::pin::Pin;
@@ -94,11 +95,12 @@ impl Node {
             replication_factor: 1,
             log_settings: LogSettings::default(),
         };
-        let shen = Shen::new(identity, shen_settings, pharaoh, registry.clone());
+        let shen = Shen::new(identity, shen_settings, pharaoh.clone(), registry.clone());
         let queries = Queries::default();
         let arguments = QueryEngineArguments {
             queries: queries.clone(),
             shen: shen.clone(),
+            pharaoh,
             system: Arc::new(FaultySchema),
             ids: Some(ids),
             programs: None,
@@ -115,7 +117,7 @@ impl Node {
         let (clock, spec) =
             (Arc::new(RealClock::default()), SupervisorSpec::rest_for_one(children));
         let (root, _) = Supervisor::start("root", spec, clock, None).await.unwrap();
-        shen.wait_until_joined().await;
+        shen.view().wait_until_joined().await;
         Node { shen, queries, tree: SupervisionTree::new(root), _directory: directory }
     }
 
@@ -129,14 +131,14 @@ impl Node {
             schema: (!schema.is_empty()).then(|| schema.parse().unwrap()),
             validate_only: false,
         };
-        self.shen.create_log(create).await.unwrap().number.0
+        self.shen.admin().create_log(create).await.unwrap().number.0
     }
 
     /// Appends a batch and waits until it is durable.
     pub async fn append(&self, log: u64, partition: u32, batch: Bytes) {
         let id = PartitionId::new(log, partition);
         let batches = split_produced_batches(batch).unwrap();
-        self.shen.append(id, batches).await.unwrap().await.unwrap();
+        self.shen.records().append(id, batches).await.unwrap().await.unwrap();
     }
 
     /// Appends a record with a key.
@@ -165,7 +167,7 @@ impl Node {
             batch.push(n as i64, None, Some(value.as_bytes()), &[]);
             if batch.records() as u64 == per_batch || n + 1 == records {
                 let batches = split_produced_batches(batch.finish().unwrap()).unwrap();
-                pending.push(self.shen.append(id, batches).await.unwrap());
+                pending.push(self.shen.records().append(id, batches).await.unwrap());
             }
             if pending.len() == APPENDS_AHEAD || n + 1 == records {
                 for appended in pending.drain(..) {

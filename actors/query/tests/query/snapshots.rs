@@ -38,7 +38,7 @@ async fn a_log_used_twice_has_one_snapshot() {
         while !flag.load(Ordering::Relaxed) {
             batch.push(0, None, Some(b"{}"), &[]);
             let batches = split_produced_batches(batch.finish().unwrap()).unwrap();
-            let appended = shen.append(PartitionId::new(log, 0), batches).await.unwrap();
+            let appended = shen.records().append(PartitionId::new(log, 0), batches).await.unwrap();
             appended.await.unwrap();
         }
     });
@@ -60,7 +60,7 @@ async fn deleting_a_log_fails_the_queries_that_read_it() {
     node.append_numbers(log, 0, 100_000, 100).await;
     let mut rows = node.run("SELECT n, pad FROM numbers").await;
     rows.next().await.unwrap().unwrap();
-    node.shen.delete_log(LogNumber(log)).await.unwrap();
+    node.shen.admin().delete_log(LogNumber(log)).await.unwrap();
     let error = collect(rows).await.expect_err("most of it is unread");
     let gone = matches!(error.code, ErrorCode::LogNotFound | ErrorCode::Unavailable);
     assert!(gone, "{error:?}");
@@ -76,7 +76,8 @@ async fn deleting_records_fails_the_queries_that_read_them() {
     node.append_numbers(log, 0, 100_000, 100).await;
     let mut rows = node.run("SELECT n, pad FROM numbers").await;
     rows.next().await.unwrap().unwrap();
-    let deleted = node.shen.delete_records(PartitionId::new(log, 0), Offset(99_950)).await;
+    let deleted =
+        node.shen.records().delete_records(PartitionId::new(log, 0), Offset(99_950)).await;
     deleted.unwrap();
     let error = collect(rows).await.expect_err("what is left of it is gone");
     assert_eq!(error.code, ErrorCode::OffsetOutOfRange);

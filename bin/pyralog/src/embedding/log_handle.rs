@@ -6,7 +6,7 @@ use pyralog_model::{
     ApiError, BatchBuilder, ErrorCode, LogName, PartitionId, SchemaError, partition_of,
     split_produced_batches,
 };
-use pyralog_partition::{CreateLog, FindKey, LogMetadata, Shen};
+use pyralog_shen::{CreateLog, FindKey, LogMetadata, Shen};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -80,7 +80,7 @@ impl LogHandle {
     /// Creates the log unless it exists. An existing log keeps its partitions and settings.
     pub async fn create_if_missing(self) -> Result<LogHandle, ApiError> {
         let shen = self.shen()?;
-        if shen.log(&self.name).is_some() {
+        if shen.view().log(&self.name).is_some() {
             return Ok(self);
         }
         let LogCreation { partitions, replication_factor, settings, schema } =
@@ -99,13 +99,14 @@ impl LogHandle {
             schema,
             validate_only: false,
         };
-        match shen.create_log(create).await {
+        match shen.admin().create_log(create).await {
             Ok(_) => Ok(self),
             // Another node was faster. This node's copy of the directory follows in a moment.
             Err(error) if error.code == ErrorCode::LogExists => {
-                let mut directory = shen.watch_directory();
-                let listed =
-                    async { directory.wait_for(|_| shen.log(&self.name).is_some()).await.is_ok() };
+                let mut directory = shen.view().watch_directory();
+                let listed = async {
+                    directory.wait_for(|_| shen.view().log(&self.name).is_some()).await.is_ok()
+                };
                 tokio::time::timeout(LOOKUP_TIMEOUT, listed).await.map_err(|_| error)?;
                 Ok(self)
             }
@@ -138,7 +139,8 @@ impl LogHandle {
         let key = Bytes::copy_from_slice(key.as_ref());
         let find =
             FindKey { key, partition: None, before: None, records_max: 1, timeout: LOOKUP_TIMEOUT };
-        let found = self.shen()?.find_key(&*self.metadata()?, &find).await?.into_iter().next();
+        let found =
+            self.shen()?.records().find_key(&*self.metadata()?, &find).await?.into_iter().next();
         let found = found.filter(|found| found.record.value.is_some());
         Ok(found.map(|found| LogRecord::new(found.partition, found.offset, found.record)))
     }
@@ -186,7 +188,7 @@ impl LogHandle {
         let batches = split_produced_batches(builder.finish().unwrap_or_default())
             .map_err(|error| ApiError::new(ErrorCode::Internal, error.to_string()))?;
         let id = PartitionId::new(log.number.0, partition);
-        let appended = self.shen()?.append(id, batches).await?.await?;
+        let appended = self.shen()?.records().append(id, batches).await?.await?;
         Ok(RecordPosition { partition, offset: appended.base_offset.0 })
     }
 
@@ -195,7 +197,7 @@ impl LogHandle {
     }
 
     fn metadata(&self) -> Result<Arc<LogMetadata>, ApiError> {
-        of_pyramid(&self.node.parts().shen)?.log(&self.name).ok_or_else(|| {
+        of_pyramid(&self.node.parts().shen)?.view().log(&self.name).ok_or_else(|| {
             let message = format!("there is no log {:?}; call `create_if_missing`", self.name);
             ApiError::new(ErrorCode::LogNotFound, message)
         })

@@ -8,7 +8,7 @@ use pyralog_model::{
     ApiError, BATCH_RECORDS_BYTES_MAX, BatchHeader, ErrorCode, Offset, PartitionId, Record,
     RecordHeader, Remedy, decode_records,
 };
-use pyralog_partition::{LogMetadata, Shen};
+use pyralog_shen::{LogMetadata, Shen};
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -99,7 +99,7 @@ impl LogReader {
         let ids: Vec<_> =
             (0..log.partitions).map(|at| PartitionId::new(log.number.0, at)).collect();
         let mut cursors = Vec::new();
-        for (partition, watermarks) in (0..).zip(shen.offsets(&ids).await) {
+        for (partition, watermarks) in (0..).zip(shen.records().offsets(&ids).await) {
             let watermarks = watermarks?;
             let (start, end) = (watermarks.log_start.0, watermarks.high.0);
             let next = match &from {
@@ -180,7 +180,7 @@ impl LogReader {
 
     async fn fetch(&mut self, partition: usize) -> Result<(), ApiError> {
         let from = Offset(self.cursors[partition].decoded);
-        let read = self.shen.read(self.id(partition), from, READ_BYTES).await?;
+        let read = self.shen.records().read(self.id(partition), from, READ_BYTES).await?;
         if read.batches.is_empty() {
             // A new leader may not know yet that these records are committed.
             return Err(ApiError::unavailable("the partition"));
@@ -219,12 +219,12 @@ impl LogReader {
 
     /// Waits until a partition has new records, or the log may have new partitions.
     async fn wait_for_records(&mut self) -> Result<(), ApiError> {
-        let mut directory = self.shen.watch_directory();
+        let mut directory = self.shen.view().watch_directory();
         self.cursors.resize(self.present_log()?.partitions as usize, ReadCursor::default());
         let known = self.cursors.iter().enumerate();
         let known: Vec<_> =
             known.map(|(at, cursor)| (self.id(at), Offset(cursor.decoded))).collect();
-        let mut high_watermarks = self.shen.watch_all(&known)?;
+        let mut high_watermarks = self.shen.records().watch_all(&known)?;
         let grown = high_watermarks.iter_mut().zip(&known).map(|(high, (_, end))| {
             async move { high.wait_for(|high| high > end).await.is_ok() }.boxed()
         });
@@ -240,7 +240,11 @@ impl LogReader {
 
     /// Fails if the log was deleted, also if another one has its name now.
     fn present_log(&self) -> Result<Arc<LogMetadata>, ApiError> {
-        let log = self.shen.log(self.log.name.as_str()).filter(|log| log.number == self.log.number);
+        let log = self
+            .shen
+            .view()
+            .log(self.log.name.as_str())
+            .filter(|log| log.number == self.log.number);
         let message = || format!("the log '{}' was deleted", self.log.name);
         log.ok_or_else(|| ApiError::new(ErrorCode::LogNotFound, message()))
     }

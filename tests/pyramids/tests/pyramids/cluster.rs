@@ -7,8 +7,8 @@ use crate::workload::{self, ActorModel, GroupModel};
 use crate::world::{Network, Node, NodeProcess, ProcessPhase};
 use pyralog_directory::Directory;
 use pyralog_model::{NodeNumber, PartitionId};
-use pyralog_partition::{CreateLog, PartitionCopies};
 use pyralog_scheduler::elapsed;
+use pyralog_shen::{CreateLog, PartitionCopies};
 use std::cell::{Cell, RefCell};
 use std::fmt::Display;
 use std::rc::Rc;
@@ -141,12 +141,14 @@ impl Cluster {
 
     /// The directory, as a random node knows it.
     pub async fn directory(&self) -> Option<Arc<Directory>> {
-        self.free_process()?.ask(|shen| async move { shen.directory() }).await
+        self.free_process()?.ask(|shen| async move { shen.view().directory() }).await
     }
 
     /// The replicas of a partition, as a random node knows them.
     pub async fn replicas(&self, id: PartitionId) -> Option<PartitionCopies> {
-        self.free_process()?.ask(move |shen| async move { shen.partition_copies(id) }).await?
+        self.free_process()?
+            .ask(move |shen| async move { shen.view().partition_copies(id) })
+            .await?
     }
 
     pub async fn leader(&self, id: PartitionId) -> Option<Rc<Node>> {
@@ -179,14 +181,15 @@ impl Cluster {
             self.pyramids().iter().filter_map(|node| Some((node, node.process()?)))
         {
             let lines = process.ask(|shen| async move {
-                let directory = shen.directory();
+                let directory = shen.view().directory();
                 let describe = |id| {
                     let (replicas, change) =
-                        (shen.partition_copies(id)?, directory.partition_move(id));
+                        (shen.view().partition_copies(id)?, directory.partition_move(id));
                     let is_whole =
                         change.is_none() && replicas.in_sync.len() == replicas.nodes.len();
-                    (!is_whole)
-                        .then(|| format!("{id} {replicas:?} {change:?} {:?}", shen.obstacle(id)))
+                    (!is_whole).then(|| {
+                        format!("{id} {replicas:?} {change:?} {:?}", shen.view().obstacle(id))
+                    })
                 };
                 let ids = directory.logs().flat_map(|log| {
                     (0..log.partitions).map(|number| PartitionId::new(log.number.0, number))
@@ -232,9 +235,9 @@ impl Cluster {
             let (process, create) = (self.free_process().ok_or("no node runs")?, create.clone());
             let created = process.ask(|shen| async move {
                 // The call also waits until the partitions are served.
-                let (name, mut changes) = (create.name.clone(), shen.watch_directory());
+                let (name, mut changes) = (create.name.clone(), shen.view().watch_directory());
                 tokio::select! {
-                    Err(error) = shen.create_log(create) => Err(error.to_string()),
+                    Err(error) = shen.admin().create_log(create) => Err(error.to_string()),
                     directory = changes.wait_for(|directory| directory.log(&name).is_some()) => {
                         let directory = directory.expect("the node runs");
                         let id = PartitionId::new(directory.log(&name).expect("it exists").number.0, 0);

@@ -21,14 +21,15 @@ async fn check_whole(cluster: &Cluster) -> Result<(), String> {
     for node in cluster.pyramids() {
         let process = node.process().ok_or_else(|| format!("{node} does not run"))?;
         let missing = process.ask(|shen| async move {
-            if let Some(change) = shen.replica_changes().first() {
-                return Some(format!("{change:?}, {:?}", shen.obstacle(change.partition)));
+            if let Some(change) = shen.view().replica_changes().first() {
+                return Some(format!("{change:?}, {:?}", shen.view().obstacle(change.partition)));
             }
-            shen.directory().partitions_of(shen.node()).find_map(|(id, _)| {
-                let replicas = shen.partition_copies(id)?;
+            shen.view().directory().partitions_of(shen.view().node()).find_map(|(id, _)| {
+                let replicas = shen.view().partition_copies(id)?;
                 let is_whole =
                     replicas.leader.is_some() && replicas.in_sync.len() == replicas.nodes.len();
-                (!is_whole).then(|| format!("{id} has {replicas:?}, {:?}", shen.obstacle(id)))
+                (!is_whole)
+                    .then(|| format!("{id} has {replicas:?}, {:?}", shen.view().obstacle(id)))
             })
         });
         if let Some(missing) = missing.await.ok_or_else(|| format!("{node} does not answer"))? {
@@ -221,7 +222,7 @@ pub async fn check_end_of_run(cluster: &Cluster) {
         }
         // This is what `pyralog status` shows. It includes the internal logs.
         let partitions =
-            answered(process.ask(|shen| async move { shen.replicas(None).await }).await)?;
+            answered(process.ask(|shen| async move { shen.view().replicas(None).await }).await)?;
         match partitions
             .iter()
             .find(|partition| partition.is_under_replicated() || partition.leader().is_none())

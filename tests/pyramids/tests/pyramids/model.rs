@@ -6,8 +6,8 @@
 use crate::report::require;
 use bytes::Bytes;
 use pyralog_model::{PartitionId, decode_records, split_stored_batches};
-use pyralog_partition::FoundRecord;
 use pyralog_scheduler::elapsed;
+use pyralog_shen::FoundRecord;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::fmt;

@@ -2,11 +2,10 @@
 
 use crate::cluster::{Cluster, RunShape};
 use crate::expectations::{check_end_of_run, wait_until_whole};
-use crate::faults;
 use crate::model::LogKind;
 use crate::random::Random;
 use crate::report::{self, note};
-use crate::workload;
+use crate::{faults, workload};
 use futures::future::join_all;
 use std::rc::Rc;
 use tokio::runtime::Builder;
@@ -65,8 +64,11 @@ async fn start_nodes(cluster: &Cluster) {
     wait_until_whole(cluster).await;
     for node in cluster.pyramids() {
         let knows_all = async || {
-            let directory =
-                node.process().expect("it runs").ask(|shen| async move { shen.directory() }).await;
+            let directory = node
+                .process()
+                .expect("it runs")
+                .ask(|shen| async move { shen.view().directory() })
+                .await;
             let knows_all = directory
                 .is_some_and(|directory| directory.pyramids().count() == cluster.shape.pyramids);
             Ok(knows_all.then_some(()).ok_or("it does not")?)

@@ -12,9 +12,9 @@ use pyralog_groups::{COORDINATORS, GROUPS_LOG, GroupSettings};
 use pyralog_kafka::KafkaSettings;
 use pyralog_log::LogOptions;
 use pyralog_model::{ApiError, BootNumber, ClusterId, LogSettings, NodeName, StartToken, StoreId};
-use pyralog_partition::{Shen, ShenSettings};
 use pyralog_pharaoh::NodeStart;
 use pyralog_query::QuerySettings;
+use pyralog_shen::{Shen, ShenSettings};
 use pyralog_trees::{LocalObeliskSettings, NodeArguments, NodeTree, PyramidArguments, start_node};
 use std::collections::BTreeMap;
 use std::net::TcpListener;
@@ -122,7 +122,7 @@ pub async fn start(folder: &Path, sockets: &Sockets) -> Result<NodeTree> {
         .map_err(|error| anyhow::anyhow!("the node cannot start: {error}"))?;
     node.pharaoh.join(start).await?;
     let shen = node.shen.as_ref().context("a Pyramid")?;
-    shen.wait_until_joined().await;
+    shen.view().wait_until_joined().await;
     // The first request for a coordinator creates this log, which would count as memory of that
     // connection. The partitions can take longer than the call waits on a busy machine.
     let mut made = create_groups(shen).await;
@@ -139,7 +139,7 @@ pub async fn start(folder: &Path, sockets: &Sockets) -> Result<NodeTree> {
 async fn create_groups(shen: &Shen) -> Result<(), ApiError> {
     let groups = GROUPS_LOG.parse().expect("a valid name");
     let shen = shen.for_cluster();
-    shen.create_internal_log(groups, COORDINATORS, LogSettings::default()).await.map(|_| ())
+    shen.admin().create_internal_log(groups, COORDINATORS, LogSettings::default()).await.map(|_| ())
 }
 
 /// The listeners of the node.

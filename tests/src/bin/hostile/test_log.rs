@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use pyralog_model::{LogName, PartitionId};
-use pyralog_partition::CreateLog;
+use pyralog_shen::CreateLog;
 use pyralog_tests::batch::{PlainRecord, encode};
 use pyralog_tests::kafka::{KafkaClient, code};
 use pyralog_trees::NodeTree;
@@ -34,16 +34,16 @@ pub fn plant(address: SocketAddr) -> Result<()> {
 /// Creates the log, again if it has grown. Returns true if it was created.
 pub async fn fresh_log(node: &NodeTree) -> Result<bool> {
     let shen = node.shen.as_ref().context("a Pyramid")?;
-    if let Some(log) = shen.log(LOG) {
+    if let Some(log) = shen.view().log(LOG) {
         let mut bytes = 0;
         for partition in 0..PARTITIONS {
-            let sizes = shen.partition(PartitionId::new(log.number.0, partition))?.sizes;
+            let sizes = shen.records().partition(PartitionId::new(log.number.0, partition))?.sizes;
             bytes += sizes.segment_bytes + sizes.tail_bytes as u64;
         }
         if bytes <= LOG_BYTES_MAX {
             return Ok(false);
         }
-        shen.delete_log(log.number).await?;
+        shen.admin().delete_log(log.number).await?;
     }
     let create = CreateLog {
         name: LogName::for_user(LOG).expect("a valid name"),
@@ -53,6 +53,6 @@ pub async fn fresh_log(node: &NodeTree) -> Result<bool> {
         schema: None,
         validate_only: false,
     };
-    shen.create_log(create).await?;
+    shen.admin().create_log(create).await?;
     Ok(true)
 }

@@ -13,7 +13,7 @@ use crate::request::KafkaRequest;
 use crate::response::KafkaResponse;
 use bytes::Bytes;
 use pyralog_model::{Offset, PartitionId};
-use pyralog_partition::Watermarks;
+use pyralog_shen::Watermarks;
 use tokio::sync::OwnedSemaphorePermit;
 
 pub(super) struct FetchPass {
@@ -54,7 +54,7 @@ impl FetchPass {
             permit: None,
         };
         for topic in &fetch.topics {
-            let log = context.shen.log(topic.name());
+            let log = context.shen.view().log(topic.name());
             pass.response.start_topic(topic);
             for partition in &topic.partitions {
                 let id = partition_id(log.as_deref(), partition.index);
@@ -149,7 +149,7 @@ impl FetchedPartition {
         partition: &FetchPartition,
         id: PartitionId,
     ) -> FetchedPartition {
-        let watermarks = match context.shen.watermarks(id) {
+        let watermarks = match context.shen.records().watermarks(id) {
             Ok(watermarks) => watermarks,
             Err(error) => return FetchedPartition::failed(kafka_error(error.code)),
         };
@@ -158,7 +158,7 @@ impl FetchedPartition {
         }
         let offset = partition.offset;
         let is_valid = match offset > watermarks.high.0 as i64 {
-            true => context.shen.may_have_offset(id, Offset(offset as u64)).await,
+            true => context.shen.records().may_have_offset(id, Offset(offset as u64)).await,
             false => offset >= watermarks.log_start.0 as i64,
         };
         let error = if is_valid { NONE } else { OFFSET_OUT_OF_RANGE };

@@ -15,7 +15,7 @@ use pyralog_model::{
     ApiError, BATCH_HEADER_BYTES, BATCH_RECORDS_BYTES_MAX, BatchHeader, Offset, PartitionId,
     batch_crc, decode_raw_records,
 };
-use pyralog_partition::ReadResponse;
+use pyralog_shen::ReadResponse;
 
 /// The attributes of the control batch: transactional and control.
 const CONTROL_ATTRIBUTES: i16 = 0x30;
@@ -34,7 +34,7 @@ pub(super) async fn read_records(
 ) -> Result<ReadResponse, ApiError> {
     let mut from = offset;
     loop {
-        let mut read = context.shen.read(id, from, bytes_max).await?;
+        let mut read = context.shen.records().read(id, from, bytes_max).await?;
         let Some(last) = read.batches.last().and_then(|batch| BatchHeader::parse(batch).ok())
         else {
             return Ok(read);

@@ -5,7 +5,7 @@ use crate::kafka_errors::NONE;
 use crate::request::KafkaRequest;
 use crate::response::KafkaResponse;
 use crate::wire::WireWriter;
-use pyralog_partition::AppendResponse;
+use pyralog_shen::AppendResponse;
 
 /// The most partitions of a response that get an error message, beside their error code.
 const ERROR_MESSAGES_MAX: usize = 16;

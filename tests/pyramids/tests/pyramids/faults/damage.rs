@@ -120,14 +120,14 @@ pub async fn replace(cluster: &Rc<Cluster>, lost: &Node) {
         }
         let replaced = answered(
             process
-                .ask(move |shen| async move { shen.replace_node(old, new).await.map(drop) })
+                .ask(move |shen| async move { shen.admin().replace_node(old, new).await.map(drop) })
                 .await,
         );
         let removed = answered(
             process
                 .ask(move |shen| async move {
-                    match shen.directory().node(old).is_some() {
-                        true => shen.remove_node(old).await,
+                    match shen.view().directory().node(old).is_some() {
+                        true => shen.admin().remove_node(old).await,
                         false => Ok(()),
                     }
                 })

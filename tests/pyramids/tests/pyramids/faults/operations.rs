@@ -29,11 +29,14 @@ async fn begin_move(cluster: &Cluster) -> Option<Rc<PartitionModel>> {
     let (id, process) = (model.id, cluster.free_process()?);
     note(format_args!("{model} is to move to {nodes:?}"));
     let change = vec![(id.partition, nodes)];
-    let moved = answered(
-        process
-            .ask(move |shen| async move { shen.change_replicas(id.log, change, false).await })
-            .await,
-    );
+    let moved =
+        answered(
+            process
+                .ask(move |shen| async move {
+                    shen.admin().change_replicas(id.log, change, false).await
+                })
+                .await,
+        );
     note(format_args!("the move of {model} gets {moved:?}"));
     moved.ok().inspect(|()| count("operations: moves")).map(|()| model)
 }
@@ -79,8 +82,9 @@ async fn set_replication_factor(
 ) -> Result<(), String> {
     let (log, process) = (model.id.log, cluster.free_process().ok_or("no node runs")?);
     note(format_args!("log {} is to get {replicas} replicas", model.log));
-    let changed = process
-        .ask(move |shen| async move { shen.set_replication_factor(log, replicas, false).await });
+    let changed = process.ask(move |shen| async move {
+        shen.admin().set_replication_factor(log, replicas, false).await
+    });
     let changed = answered(changed.await);
     note(format_args!("the change of log {} gets {changed:?}", model.log));
     changed
@@ -134,7 +138,7 @@ pub async fn stop_compaction(cluster: &Cluster) {
     let (Some(model), Some(process)) = (model, cluster.free_process()) else { return };
     let (log, change) = (model.id.log, ("cleanup.policy".to_owned(), Some("delete".to_owned())));
     let changed = process.ask(move |shen| async move {
-        shen.alter_settings(log, vec![change], false).await.map(drop)
+        shen.admin().alter_settings(log, vec![change], false).await.map(drop)
     });
     let changed = answered(changed.await);
     note(format_args!("the end of the compaction of {model} gets {changed:?}"));

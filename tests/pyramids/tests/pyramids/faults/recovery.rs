@@ -5,7 +5,7 @@ use crate::cluster::Cluster;
 use crate::report::{count, note};
 use crate::workload::reads::answered;
 use pyralog_model::{NodeNumber, PartitionId};
-use pyralog_partition::{RecoverablePartition, Shen};
+use pyralog_shen::{RecoverablePartition, Shen};
 use std::collections::BTreeMap;
 
 /// Recovers the partitions that were in sync only on the lost node, and gives them three replicas.
@@ -26,14 +26,16 @@ pub async fn recover_from_longest_replicas(cluster: &Cluster, lost: NodeNumber) 
         count("operations: recoveries");
         let models = cluster.partitions().into_iter().filter(|model| model.id == id);
         models.for_each(|model| model.disks_min.set(1));
-        let recovered = process.ask(move |shen| async move { shen.recover(&[stuck]).await });
+        let recovered =
+            process.ask(move |shen| async move { shen.admin().recover(&[stuck]).await });
         answered(recovered.await).expect("no fault is in effect");
     }
     for log in logs {
         let attempt = async || {
             let process = cluster.free_process().ok_or("no node runs")?;
-            let grow =
-                move |shen: Shen| async move { shen.set_replication_factor(log, 3, false).await };
+            let grow = move |shen: Shen| async move {
+                shen.admin().set_replication_factor(log, 3, false).await
+            };
             answered(process.ask(grow).await)
         };
         cluster.eventually(format_args!("log {} gets three replicas", log.0), attempt).await;
@@ -42,8 +44,9 @@ pub async fn recover_from_longest_replicas(cluster: &Cluster, lost: NodeNumber) 
 
 /// The partitions of this node whose only replica in sync is on the lost node.
 async fn waiting_for(shen: Shen, lost: NodeNumber) -> Vec<RecoverablePartition> {
-    let waits = |id: PartitionId| shen.partition_copies(id).is_some_and(|it| it.in_sync == [lost]);
-    let mut all = shen.recoverable_partitions(None).await.unwrap_or_default();
+    let waits =
+        |id: PartitionId| shen.view().partition_copies(id).is_some_and(|it| it.in_sync == [lost]);
+    let mut all = shen.admin().recoverable_partitions(None).await.unwrap_or_default();
     all.retain(|partition| waits(partition.partition));
     all
 }

@@ -7,8 +7,8 @@ use crate::report::{count, fail, require};
 use crate::world::NodeProcess;
 use bytes::Bytes;
 use pyralog_model::ApiError;
-use pyralog_partition::FindKey;
 use pyralog_query::{CollectedRows, RunOptions, SqlScalar};
+use pyralog_shen::FindKey;
 use std::time::Duration;
 
 pub fn kafka_error(code: i16) -> String {
@@ -78,8 +78,8 @@ pub async fn get(process: &NodeProcess, model: &PartitionModel, key: usize) -> R
         timeout: Duration::from_secs(2),
     };
     let found = process.ask(|shen| async move {
-        let log = shen.log(&log).ok_or_else(|| ApiError::unavailable("the log"))?;
-        shen.find_key(&log, &find).await
+        let log = shen.view().log(&log).ok_or_else(|| ApiError::unavailable("the log"))?;
+        shen.records().find_key(&log, &find).await
     });
     let found = answered(found.await)?.into_iter().next().map(StoredRecord::from);
     model.check_lookup("get", &key, acknowledged, found.as_ref());

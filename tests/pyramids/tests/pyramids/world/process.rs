@@ -10,9 +10,10 @@ use pyralog_cluster::SimulatedNetwork;
 use pyralog_counter::slots::BufferedSource;
 use pyralog_disk::DiskHealth;
 use pyralog_model::{ErrorCode, StartToken};
-use pyralog_partition::{Shen, StoreHandle, groups_file, mark_restored};
+use pyralog_partition::{StoreHandle, groups_file, mark_restored};
 use pyralog_pharaoh::NodeStart;
 use pyralog_scheduler::SimProcess;
+use pyralog_shen::Shen;
 use pyralog_trees::{NodeInternals, NodeTree, start_node_with};
 use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
@@ -193,9 +194,9 @@ impl NodeProcess {
 
     async fn serve(&self, tree: &NodeTree) {
         if let Some(shen) = &tree.shen {
-            shen.wait_until_joined().await;
+            shen.view().wait_until_joined().await;
             self.advance(ProcessPhase::Joined);
-            shen.wait_until_all_served().await;
+            shen.view().wait_until_all_served().await;
         }
         self.advance(ProcessPhase::Ready);
     }
@@ -243,9 +244,10 @@ async fn host_actors(tree: &NodeTree, start: &ProcessStart) {
     let (Some(shen), Some(durable), true) = (&tree.shen, &tree.durable, start.hosts_actors) else {
         return;
     };
-    shen.wait_until_joined().await;
+    shen.view().wait_until_joined().await;
     // Hosting creates `__actors`. With fewer Pyramids it would begin with one replica.
-    let _ = shen.watch_directory().wait_for(|directory| directory.pyramids().count() >= 3).await;
+    let _ =
+        shen.view().watch_directory().wait_for(|directory| directory.pyramids().count() >= 3).await;
     while durable.host::<Account>().await.is_err() {
         sleep(Duration::from_millis(200)).await;
     }

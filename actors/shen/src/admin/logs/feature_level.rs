@@ -1,0 +1,152 @@
+//! Raises the feature level of the cluster at the first use of a feature that needs it.
+
+use super::Administration;
+use pyralog_directory::{Directory, DirectoryCommand, FeatureLevel};
+use pyralog_model::{ApiError, ErrorCode, LogNumber, LogSettings, Schema};
+
+/// The origin of a log's `min.insync.replicas` setting.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::admin) enum MinimumOrigin {
+    Request,
+    NodeDefault,
+}
+
+impl Administration {
+    /// Raises the level if the command needs that.
+    ///
+    /// # Errors
+    /// `not-supported` names a node that prevents it.
+    pub(super) async fn raise_level_for(&self, command: &DirectoryCommand) -> Result<(), ApiError> {
+        let level = command.required_level();
+        if level <= self.view.hub.directory().level() {
+            return Ok(());
+        }
+        self.raise_level(level).await.map_err(|error| explain(command, error))
+    }
+
+    /// A cluster that never had a log has no data to take back to an earlier release. So it begins with
+    /// the latest level, if all of its nodes support that.
+    pub(super) async fn raise_level_of_new_cluster(&self) {
+        if begins_with_latest_level(&self.view.hub.directory())
+            && let Err(error) = self.raise_level(FeatureLevel::LATEST).await
+        {
+            tracing::debug!(%error, "the new cluster keeps its feature level");
+        }
+    }
+
+    /// Raises the level to the highest one of this release. Returns that level.
+    ///
+    /// # Errors
+    /// `not-supported` names a node that prevents it.
+    pub async fn raise_level_to_latest(&self) -> Result<FeatureLevel, ApiError> {
+        if self.view.hub.directory().level() < FeatureLevel::LATEST {
+            self.raise_level(FeatureLevel::LATEST).await?;
+        }
+        Ok(self.view.hub.directory().level())
+    }
+
+    async fn raise_level(&self, level: FeatureLevel) -> Result<(), ApiError> {
+        let command = DirectoryCommand::RaiseLevel { level };
+        // An Obelisk of an earlier release could not even decode the request.
+        self.view.hub.directory().check(&command)?;
+        self.commit(command).await?;
+        tracing::info!(%level, "the feature level is raised; earlier releases cannot join any more");
+        Ok(())
+    }
+
+    /// While the level cannot be raised, `TIMESTAMPTZ` means `TIMESTAMP`, as in earlier releases.
+    pub(super) fn storable_schema(&self, schema: Schema) -> Schema {
+        let (directory, level) = (self.view.hub.directory(), FeatureLevel(2));
+        if !schema.has_later_type() || directory.level() >= level {
+            return schema;
+        }
+        let Err(error) = directory.check(&DirectoryCommand::RaiseLevel { level }) else {
+            return schema;
+        };
+        tracing::warn!(%error, "a column gets the type TIMESTAMP instead of TIMESTAMPTZ");
+        schema.with_first_level_types()
+    }
+
+    /// The settings that a log with this number of replicas stores.
+    ///
+    /// The first level cannot store how values were written, nor `min.insync.replicas=1`. They are
+    /// dropped instead of raising the level if the log then behaves in the same way. The minimum is also
+    /// dropped if it is only the node's default and the level cannot be raised, so that logs can be
+    /// created during an upgrade.
+    pub(in crate::admin) fn storable_settings(
+        &self,
+        settings: LogSettings,
+        replicas: u16,
+        origin: MinimumOrigin,
+    ) -> LogSettings {
+        let (directory, level) = (self.view.hub.directory(), FeatureLevel::of_settings(&settings));
+        let is_supported = level <= directory.level() || begins_with_latest_level(&directory);
+        if is_supported || settings.later_feature().is_some() {
+            return settings;
+        }
+        let plain = settings.clone().with_first_level_entries();
+        if plain.fit_first_level() {
+            return plain;
+        }
+        let without = LogSettings { min_in_sync_replicas: 0, ..plain };
+        if without.min_in_sync(replicas.into()) == settings.min_in_sync(replicas.into()) {
+            return without;
+        }
+        match directory.check(&DirectoryCommand::RaiseLevel { level }) {
+            Err(error) if origin == MinimumOrigin::NodeDefault => {
+                tracing::warn!(%error, "a log gets min.insync.replicas=2 instead of the configured 1");
+                without
+            }
+            _ => settings,
+        }
+    }
+}
+
+/// True if the cluster never had a log, and all of its nodes support a higher level.
+fn begins_with_latest_level(directory: &Directory) -> bool {
+    let level = FeatureLevel::LATEST;
+    directory.next_log_number() == LogNumber(1)
+        && directory.level() < level
+        && directory.check(&DirectoryCommand::RaiseLevel { level }).is_ok()
+}
+
+/// Applies a command to a copy of the directory, as `Administration::propose` would apply it to the cluster.
+pub(in crate::admin) fn apply_on_trial(
+    trial: &mut Directory,
+    command: &DirectoryCommand,
+) -> Result<(), ApiError> {
+    let level = command.required_level();
+    if level > trial.level() {
+        let raised = trial.apply(trial.last_index() + 1, &DirectoryCommand::RaiseLevel { level });
+        raised.map_err(|error| explain(command, error.into()))?;
+    }
+    trial.apply(trial.last_index() + 1, command)?;
+    Ok(())
+}
+
+/// Adds the feature to the reason why the level cannot be raised.
+fn explain(command: &DirectoryCommand, error: ApiError) -> ApiError {
+    let feature = match command {
+        DirectoryCommand::CancelMoves { .. } => "cancelling a move",
+        DirectoryCommand::CreateLog { settings, .. }
+        | DirectoryCommand::CreateTypedLog { settings, .. }
+        | DirectoryCommand::CreateLocalLog { settings, .. }
+        | DirectoryCommand::CreatePlacedLog { settings, .. }
+        | DirectoryCommand::AlterLog { settings, .. }
+            if !settings.fit_first_level() =>
+        {
+            let minimum = "min.insync.replicas=1 for a log with three or more copies";
+            settings.later_feature().unwrap_or(minimum)
+        }
+        _ => "TIMESTAMPTZ",
+    };
+    needs_level(feature, error)
+}
+
+pub(super) fn needs_level(feature: &str, error: ApiError) -> ApiError {
+    if error.code != ErrorCode::NotSupported {
+        return error;
+    }
+    let message = format!("{feature} needs a higher feature level: {}", error.message);
+    ApiError::new(error.code, message)
+}

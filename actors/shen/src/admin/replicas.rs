@@ -1,0 +1,369 @@
+//! Gives existing partitions more or fewer copies, and other nodes.
+//!
+//! A change returns when it is decided. The new nodes then copy the records. The present ones stay until
+//! the new ones have all of them.
+
+mod cancellation;
+mod internal_logs;
+
+use super::Administration;
+use super::placement::{Copies, NodeLoad};
+use crate::view::LogMetadata;
+use pyralog_directory::{Directory, DirectoryCommand};
+use pyralog_model::{
+    ApiError, ClusterBug, ErrorCode, LogNumber, NodeNumber, PartitionId, PartitionNumber,
+};
+use pyralog_partition::minimum_lowered_by_removal;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Partitions in one command of the directory.
+pub(super) const PARTITIONS_PER_COMMAND: usize = 2_000;
+
+/// A partition with its new nodes, the preferred leader first.
+type NewReplicas = (PartitionNumber, Vec<NodeNumber>);
+
+/// New nodes for partitions, by log.
+type ReplicaPlan = Vec<(LogNumber, Vec<NewReplicas>)>;
+
+/// The result of [`Administration::replace_node`].
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct NodeReplacement {
+    /// The number of replicas that are being made.
+    pub replicas: usize,
+    /// The partitions that keep the old node, each with the reason.
+    pub skipped: Vec<(PartitionId, ApiError)>,
+}
+
+impl Administration {
+    /// Gives partitions of a log other nodes, the preferred leader first. This cancels their moves if
+    /// these are stuck, or began on the given nodes. With `validate_only`, nothing changes.
+    ///
+    /// # Errors
+    /// `replication-invalid` if new nodes are down, or too few nodes with copies are up.
+    pub async fn change_replicas(
+        &self,
+        number: LogNumber,
+        partitions: Vec<NewReplicas>,
+        validate_only: bool,
+    ) -> Result<(), ApiError> {
+        self.view.log_by_number(number)?;
+        let (up, directory) = (self.answering_pyramids().await, self.view.hub.directory());
+        let outdated = |(partition, nodes): &NewReplicas| {
+            let id = PartitionId { log: number, partition: *partition };
+            let change = directory.partition_move(id).filter(|change| change.can_be_cancelled())?;
+            let is_replaced = change.to != *nodes && self.is_stuck(&directory, id, &up);
+            (is_replaced || change.began_on(nodes)).then_some(id)
+        };
+        let cancelled: Vec<PartitionId> = partitions.iter().filter_map(outdated).collect();
+        let plan = |_: &Directory| Ok(vec![(number, partitions.clone())]);
+        self.change_copies(&cancelled, plan, &up, validate_only).await
+    }
+
+    /// Gives all partitions of a log this many copies. This cancels their moves that are stuck. With
+    /// `validate_only`, nothing changes.
+    ///
+    /// # Errors
+    /// `replication-invalid` if too few Pyramids are up.
+    pub async fn set_replication_factor(
+        &self,
+        number: LogNumber,
+        copies: u16,
+        validate_only: bool,
+    ) -> Result<(), ApiError> {
+        let log = self.view.log_by_number(number)?;
+        let (up, directory) = (self.answering_pyramids().await, self.view.hub.directory());
+        let known = directory.pyramids().count();
+        let copies = usize::from(Copies::Exactly(copies).with_nodes(up.len(), known)?);
+        let moving = directory.moves().map(|(id, _)| id).filter(|id| id.log == number);
+        let stuck: Vec<_> = moving.filter(|id| self.is_stuck(&directory, *id, &up)).collect();
+        let plan = |directory: &Directory| {
+            let mut partitions = Vec::new();
+            for (partition, present) in final_replicas(directory, &log) {
+                let known = self.view.partition_copies(PartitionId { log: number, partition });
+                let new = with_copies(&present, copies, &up, &known.unwrap_or_default().in_sync);
+                check_count(&log, &new, copies)?;
+                partitions.extend((new != present).then_some((partition, new)));
+            }
+            Ok(vec![(number, partitions)])
+        };
+        self.change_copies(&stuck, plan, &up, validate_only).await
+    }
+
+    /// Gives the copies of one node to another one, for example because its machine is lost. Where the
+    /// new node has a copy already, a third one gets it. Stuck moves to the old node are cancelled first.
+    /// Partitions that cannot change their nodes now are skipped.
+    ///
+    /// # Errors
+    /// The reason of the first partition, if all of them would be skipped.
+    pub async fn replace_node(
+        &self,
+        old: NodeNumber,
+        new: NodeNumber,
+    ) -> Result<NodeReplacement, ApiError> {
+        let (up, directory) = (self.answering_pyramids().await, self.view.hub.directory());
+        let of_old = directory.partitions_of(old).map(|(id, _)| id);
+        let stuck: Vec<_> =
+            of_old.filter(|id| up.contains(&new) && self.is_stuck(&directory, *id, &up)).collect();
+        let cancel_error = self.cancel(&stuck).await.err();
+        let (directory, mut others) = (self.view.hub.directory(), up.clone());
+        others.remove(&old);
+        let (mut plan, mut replacement) = (ReplicaPlan::new(), NodeReplacement::default());
+        for log in self.view.logs() {
+            let mut partitions = Vec::new();
+            let affected = final_replicas(&directory, &log);
+            for (partition, before) in affected.filter(|(_, nodes)| nodes.contains(&old)) {
+                let mut seen = BTreeSet::new();
+                let replaced = before.iter().map(|node| if *node == old { new } else { *node });
+                let replaced: Vec<_> = replaced.filter(|node| seen.insert(*node)).collect();
+                let nodes = with_copies(&replaced, before.len(), &others, &[]);
+                let alone = vec![(log.number, vec![(partition, nodes.clone())])];
+                let checked = check_count(&log, &nodes, before.len())
+                    .and_then(|()| commands_of(&directory, alone, &up));
+                let id = PartitionId { log: log.number, partition };
+                match checked {
+                    Ok(_) => partitions.push((partition, nodes)),
+                    Err(error) => {
+                        let cause = cancel_error.clone().filter(|_| stuck.contains(&id));
+                        replacement.skipped.push((id, cause.unwrap_or(error)));
+                    }
+                }
+            }
+            replacement.replicas += partitions.len();
+            plan.push((log.number, partitions));
+        }
+        if let (0, Some((_, error))) = (replacement.replicas, replacement.skipped.first()) {
+            return Err(error.clone());
+        }
+        self.change_copies(&[], |_| Ok(plan.clone()), &up, false).await?;
+        Ok(replacement)
+    }
+
+    /// Removes a Pyramid from the cluster. It must have stopped, and must not have partitions.
+    ///
+    /// # Errors
+    /// `request-invalid` if it is still in use.
+    pub async fn remove_node(&self, number: NodeNumber) -> Result<(), ApiError> {
+        let command = DirectoryCommand::ForgetNode { number };
+        self.view.hub.directory().check(&command)?;
+        if let Some(id) = minimum_lowered_by_removal(&self.view.hub.directory(), number) {
+            let message = format!(
+                "partition {id} needs the replacement of this node for min.insync.replicas, and that \
+                 is still copying; try again when `pyralog status` shows all copies"
+            );
+            return Err(ApiError::new(ErrorCode::RequestInvalid, message));
+        }
+        if self.answering_pyramids().await.contains(&number) {
+            let message = "the node still runs; stop it first";
+            return Err(ApiError::new(ErrorCode::RequestInvalid, message));
+        }
+        self.propose(command).await.map(|_| ())
+    }
+
+    /// Cancels some moves, and then carries out the plan for the directory without them. Checks all
+    /// changes before the first one is made.
+    async fn change_copies(
+        &self,
+        cancelled: &[PartitionId],
+        plan: impl Fn(&Directory) -> Result<ReplicaPlan, ApiError>,
+        up: &BTreeSet<NodeNumber>,
+        validate_only: bool,
+    ) -> Result<(), ApiError> {
+        let checked_commands = |directory: &Directory| {
+            let plan = plan(directory)?;
+            NodeLoad::of(directory, self.view.settings.partitions_max)
+                .check_room(&added_replicas(directory, &plan))?;
+            commands_of(directory, plan, up)
+        };
+        let mut commands = checked_commands(&cancellation::after_cancelling(
+            &self.view.hub.directory(),
+            cancelled,
+        )?)?;
+        if validate_only {
+            return Ok(());
+        }
+        if !cancelled.is_empty() {
+            self.cancel(cancelled).await?;
+            commands = checked_commands(&self.view.hub.directory())?;
+        }
+        for command in commands {
+            self.propose(command).await?;
+        }
+        Ok(())
+    }
+}
+
+/// The commands that carry out a plan, if the directory accepts all of them.
+fn commands_of(
+    directory: &Directory,
+    plan: ReplicaPlan,
+    up: &BTreeSet<NodeNumber>,
+) -> Result<Vec<DirectoryCommand>, ApiError> {
+    let pyramids = directory.pyramids().map(|node| node.number);
+    let lost: Vec<NodeNumber> = pyramids.filter(|node| !up.contains(node)).collect();
+    let mut commands = Vec::new();
+    for (number, mut partitions) in plan {
+        let id = |partition: &PartitionNumber| PartitionId { log: number, partition: *partition };
+        // The directory would refuse a repeated request until the move has arrived.
+        partitions.retain(|(partition, nodes)| {
+            let change = directory.partition_move(id(partition));
+            change.is_none_or(|change| change.has_arrived || change.to != *nodes)
+        });
+        for (partition, nodes) in &partitions {
+            let present = replicas_of(directory, id(partition));
+            check_nodes_are_up(directory, id(partition), present, nodes, up)?;
+        }
+        for partitions in partitions.chunks(PARTITIONS_PER_COMMAND) {
+            let (partitions, lost) = (partitions.to_vec(), lost.clone());
+            let command = DirectoryCommand::ChangeReplicas { number, partitions, lost };
+            directory.check(&command)?;
+            commands.push(command);
+        }
+    }
+    Ok(commands)
+}
+
+/// The number of replicas that a plan adds to each node.
+fn added_replicas(directory: &Directory, plan: &ReplicaPlan) -> BTreeMap<NodeNumber, u32> {
+    let mut added = BTreeMap::new();
+    for (log, partitions) in plan {
+        for (partition, nodes) in partitions {
+            let present = replicas_of(directory, PartitionId { log: *log, partition: *partition });
+            for new in nodes.iter().filter(|node| !present.contains(node)) {
+                *added.entry(*new).or_default() += 1;
+            }
+        }
+    }
+    added
+}
+
+fn replicas_of(directory: &Directory, partition: PartitionId) -> &[NodeNumber] {
+    directory.placement(partition).map_or(&[], |placement| &placement.replicas)
+}
+
+/// Fails if fewer nodes were found than a partition needs.
+fn check_count(log: &LogMetadata, nodes: &[NodeNumber], copies: usize) -> Result<(), ApiError> {
+    if nodes.len() >= copies {
+        return Ok(());
+    }
+    let message =
+        format!("log '{}' needs {copies} copies, and too few other Pyramids are up", log.name);
+    Err(ApiError::new(ErrorCode::ReplicationInvalid, message))
+}
+
+/// The nodes that the partitions of a log have in the end, if they are changing.
+fn final_replicas<'a>(
+    directory: &'a Directory,
+    log: &'a LogMetadata,
+) -> impl Iterator<Item = NewReplicas> + 'a {
+    (0..log.partitions).filter_map(|partition| {
+        let id = PartitionId::new(log.number.0, partition);
+        let change = directory.partition_move(id).map(|change| &change.to);
+        let nodes = change.or_else(|| Some(&directory.placement(id)?.replicas))?;
+        Some((PartitionNumber(partition), nodes.clone()))
+    })
+}
+
+/// A node that is down cannot copy anything. Both the present and the next nodes need a majority to agree
+/// on the change.
+fn check_nodes_are_up(
+    directory: &Directory,
+    partition: PartitionId,
+    present: &[NodeNumber],
+    nodes: &[NodeNumber],
+    up: &BTreeSet<NodeNumber>,
+) -> Result<(), ApiError> {
+    let refuse = |message| Err(ApiError::new(ErrorCode::ReplicationInvalid, message));
+    let mut new = nodes.iter().filter(|node| !present.contains(node));
+    if let Some(down) = new.find(|node| !up.contains(node)) {
+        let name = directory.node(*down).map(|node| format!(" ({})", node.name.0));
+        let name = name.unwrap_or_default();
+        return refuse(format!("node {}{name} is down, or is no Pyramid", down.0));
+    }
+    for nodes in [present, nodes] {
+        let answering = nodes.iter().filter(|node| up.contains(node)).count();
+        if answering * 2 <= nodes.len() {
+            return refuse(format!(
+                "{answering} of {} nodes of partition {partition} are up, which is no majority; bring one \
+                 of them back first, or see `pyralog node recover`",
+                nodes.len()
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// The nodes of a partition with another number of copies. Present nodes stay as far as possible.
+/// Those that are down leave first, and then those that are not in sync. New ones follow the first node in
+/// the order of their numbers, so that few different sets of nodes arise.
+fn with_copies(
+    present: &[NodeNumber],
+    copies: usize,
+    up: &BTreeSet<NodeNumber>,
+    in_sync: &[NodeNumber],
+) -> Vec<NodeNumber> {
+    let mut stay = present.to_vec();
+    if !ClusterBug::ShrinksEarly.is_planted() {
+        stay.sort_by_key(|node| !in_sync.contains(node));
+    }
+    stay.sort_by_key(|node| !up.contains(node));
+    stay.truncate(copies);
+    let mut nodes: Vec<NodeNumber> =
+        present.iter().copied().filter(|node| stay.contains(node)).collect();
+    let first = present.first().copied().unwrap_or_default();
+    let after = up.range(first..).chain(up.range(..first));
+    for node in after {
+        if nodes.len() < copies && !nodes.contains(node) {
+            nodes.push(*node);
+        }
+    }
+    nodes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn nodes(numbers: &[u32]) -> Vec<NodeNumber> {
+        numbers.iter().copied().map(NodeNumber).collect()
+    }
+
+    #[test]
+    fn present_nodes_stay_and_the_next_ones_follow() {
+        let up = nodes(&[1, 2, 3, 4]).into_iter().collect();
+        for (present, copies, expect) in [
+            (&[3][..], 3, &[3, 4, 1][..]),
+            (&[4], 2, &[4, 1]),
+            (&[4, 2], 3, &[4, 2, 1]),
+            (&[2, 3, 1], 1, &[2]),
+            (&[9, 2, 3], 2, &[2, 3]),
+            (&[9, 2], 2, &[9, 2]),
+            (&[2, 9], 3, &[2, 9, 3]),
+        ] {
+            assert_eq!(
+                with_copies(&nodes(present), copies, &up, &[]),
+                nodes(expect),
+                "{present:?}"
+            );
+        }
+        assert_eq!(with_copies(&nodes(&[1, 2, 3]), 2, &up, &nodes(&[3, 1])), nodes(&[1, 3]));
+    }
+
+    #[test]
+    fn a_change_needs_a_majority_of_both_sets() {
+        let up = nodes(&[1, 2, 3]).into_iter().collect();
+        for (present, new, is_possible) in [
+            (&[1][..], &[2, 3][..], true),
+            (&[9], &[1], false),
+            (&[1, 9], &[1, 2], false),
+            (&[1, 2, 9], &[1, 2, 3], true),
+            (&[1, 2, 9], &[1, 9], false),
+            (&[1, 2, 9], &[9], false),
+            (&[1], &[1, 9], false),
+        ] {
+            let (present, new) = (nodes(present), nodes(new));
+            let (directory, id) = (Directory::default(), PartitionId::new(1, 0));
+            let checked = check_nodes_are_up(&directory, id, &present, &new, &up);
+            assert_eq!(checked.is_ok(), is_possible, "{present:?} to {new:?}");
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! Gives the internal logs three replicas when the cluster has grown to three Pyramids.
+//!
+//! Each Pyramid does this for the partitions whose first replica it has, so no two nodes order the same
+//! move. An operator can still give an internal log fewer replicas afterwards, for example to remove
+//! Pyramids.
+
+use super::{Administration, NewReplicas, with_copies};
+use crate::admin::placement::Copies;
+use pyralog_behaviour::{ChildSpec, Vitals};
+use pyralog_directory::Directory;
+use pyralog_model::{ApiError, Durability, LogNumber, NodeNumber, PartitionId};
+use ractor::ActorProcessingErr;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// The pause before the next attempt, for example while a new Pyramid is not connected yet.
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Partitions with their current nodes, by log.
+type ShortPartitions = BTreeMap<LogNumber, Vec<NewReplicas>>;
+
+impl Administration {
+    /// The task that gives the internal logs their replicas.
+    pub fn internal_logs_child(&self) -> ChildSpec {
+        let admin = self.clone();
+        ChildSpec::task("internal-logs", "internal-logs", move |context| {
+            Ok(admin.clone().replicate_internal_logs(context.vitals()))
+        })
+    }
+
+    /// Returns only errors.
+    async fn replicate_internal_logs(self, vitals: Vitals) -> Result<(), ActorProcessingErr> {
+        self.view.wait_until_joined().await;
+        let mut directories = self.view.hub.watch();
+        let mut was_small = false;
+        loop {
+            let directory = directories.borrow_and_update().clone();
+            vitals.handled();
+            let wanted =
+                usize::from(Copies::INTERNAL_LOG.in_cluster_of(directory.pyramids().count()));
+            let short = short_partitions(&directory, self.view.node(), wanted, was_small);
+            if short.is_empty() {
+                was_small = wanted == 1;
+                directories.changed().await?;
+                continue;
+            }
+            // An old copy of the directory may lack the change of an operator.
+            if !self.view.may_lack_logs()
+                && let Err(error) = self.add_replicas(short, wanted).await
+            {
+                vitals.set_last_error(&error.to_string());
+            }
+            tokio::time::sleep(RETRY_INTERVAL).await;
+        }
+    }
+
+    async fn add_replicas(&self, short: ShortPartitions, wanted: usize) -> Result<(), ApiError> {
+        let up = self.answering_pyramids().await;
+        if up.len() < wanted {
+            return Ok(());
+        }
+        for (number, partitions) in short {
+            let count = partitions.len();
+            let grown = |(partition, nodes): NewReplicas| {
+                (partition, with_copies(&nodes, wanted, &up, &[]))
+            };
+            self.change_replicas(number, partitions.into_iter().map(grown).collect(), false)
+                .await?;
+            let log = self.view.log_by_number(number)?;
+            tracing::info!(log = %log.name, partitions = count, "an internal log gets {wanted} copies");
+        }
+        Ok(())
+    }
+}
+
+/// The partitions of internal logs that begin on this node and have fewer than `wanted` replicas. Those
+/// that an operator has placed count only if the cluster was too small for more until now.
+fn short_partitions(
+    directory: &Directory,
+    node: NodeNumber,
+    wanted: usize,
+    was_small: bool,
+) -> ShortPartitions {
+    let mut short = ShortPartitions::new();
+    for log in directory.logs().filter(|log| log.name.is_internal()) {
+        for partition in 0..log.partitions {
+            let id = PartitionId::new(log.number.0, partition);
+            if let Some(placement) = directory.placement(id)
+                && placement.replicas.first() == Some(&node)
+                && placement.replicas.len() < wanted
+                && (was_small || placement.generation == 1)
+                && log.settings.durability == Durability::Fsync
+                && directory.partition_move(id).is_none()
+            {
+                short
+                    .entry(log.number)
+                    .or_default()
+                    .push((id.partition, placement.replicas.clone()));
+            }
+        }
+    }
+    short
+}

@@ -1,0 +1,105 @@
+//! Changes the settings of logs. The reconciler applies them to the running partitions.
+
+use super::Administration;
+use super::logs::{MinimumOrigin, apply_on_trial};
+use pyralog_directory::{Directory, DirectoryCommand};
+use pyralog_model::{ApiError, ErrorCode, LogNumber, LogSettings, MIN_IN_SYNC_REPLICAS};
+
+/// A key and its new value. `None` restores the node's default.
+type Change = (String, Option<String>);
+
+impl Administration {
+    /// Changes the given settings, or only checks whether it could. Returns all settings as they
+    /// are then. Of an internal log, only `min.insync.replicas` can be changed.
+    ///
+    /// # Errors
+    /// `setting-invalid`; then no setting is changed.
+    pub async fn alter_settings(
+        &self,
+        number: LogNumber,
+        changes: Vec<Change>,
+        validate_only: bool,
+    ) -> Result<LogSettings, ApiError> {
+        let _one_at_a_time = self.altering.lock().await;
+        // The other settings of internal logs are part of their formats.
+        let log = match !changes.is_empty() && changes.iter().all(is_min_in_sync) {
+            true => self.view.log_by_number(number)?,
+            false => self.changeable(number)?,
+        };
+        self.change_settings(number, log.settings.clone(), &changes, validate_only).await
+    }
+
+    /// Like `alter_settings`, but all other settings get the node's defaults. Only the durability
+    /// stays, because it cannot change.
+    pub async fn replace_settings(
+        &self,
+        number: LogNumber,
+        changes: Vec<Change>,
+        validate_only: bool,
+    ) -> Result<LogSettings, ApiError> {
+        let _one_at_a_time = self.altering.lock().await;
+        let durability = self.changeable(number)?.settings.durability;
+        let defaults = LogSettings { durability, ..self.view.settings.log_settings.clone() };
+        self.change_settings(number, defaults, &changes, validate_only).await
+    }
+
+    async fn change_settings(
+        &self,
+        number: LogNumber,
+        mut settings: LogSettings,
+        changes: &[Change],
+        validate_only: bool,
+    ) -> Result<LogSettings, ApiError> {
+        let defaults = &self.view.settings.log_settings;
+        for (key, value) in changes {
+            let changed = match value {
+                Some(value) => settings.set(key, value),
+                None => settings.reset(key, defaults),
+            };
+            changed.map_err(|error| ApiError::new(ErrorCode::SettingInvalid, error.to_string()))?;
+        }
+        let given =
+            changes.iter().filter_map(|(key, value)| Some((key.as_str(), value.as_deref()?)));
+        let replicas = self.view.log_by_number(number)?.replication_factor;
+        check_min_in_sync(given, replicas)?;
+        let origin = match changes.iter().any(|change| is_min_in_sync(change) && change.1.is_some())
+        {
+            true => MinimumOrigin::Request,
+            false => MinimumOrigin::NodeDefault,
+        };
+        let settings = self.storable_settings(settings, replicas, origin);
+        let command = DirectoryCommand::AlterLog { number, settings: settings.clone() };
+        apply_on_trial(&mut Directory::clone(&self.view.hub.directory()), &command)?;
+        if !validate_only {
+            self.propose(command).await?;
+        }
+        Ok(settings)
+    }
+}
+
+fn is_min_in_sync((key, _): &Change) -> bool {
+    key == MIN_IN_SYNC_REPLICAS
+}
+
+/// Refuses a `min.insync.replicas` that a log with this number of copies could never reach. The
+/// node's default may be greater: such a log then needs all of its copies.
+///
+/// # Errors
+/// `setting-invalid`.
+pub(super) fn check_min_in_sync<'a>(
+    mut given: impl Iterator<Item = (&'a str, &'a str)>,
+    copies: u16,
+) -> Result<(), ApiError> {
+    let is_too_great = |(key, value): (&str, &str)| {
+        key == MIN_IN_SYNC_REPLICAS && value.trim().parse().is_ok_and(|wanted: u16| wanted > copies)
+    };
+    match given.any(is_too_great) {
+        false => Ok(()),
+        true => {
+            let message = format!(
+                "'{MIN_IN_SYNC_REPLICAS}' is greater than the number of copies of the log, {copies}"
+            );
+            Err(ApiError::new(ErrorCode::SettingInvalid, message))
+        }
+    }
+}

@@ -1,0 +1,38 @@
+//! The layer between the listeners and the logs.
+//!
+//! ```text
+//!  Kafka, HTTP, SQL, consumer groups, actors, programs
+//!        │
+//!      Shen ─┬─ Records ────────▶ partitions of this node, or `peers` of other nodes
+//!            ├─ Administration ─▶ Obelisks
+//!            └─ ClusterView ◀──── copy of the directory, circles
+//! ```
+//!
+//! This crate has no state on disk and decides nothing about leaders. `pyralog_partition` does both.
+
+mod shen;
+
+mod admin;
+mod records;
+mod view;
+
+mod peers;
+
+#[cfg(test)]
+mod tests;
+
+pub use admin::{Administration, CreateLog, LogChanges, NodeReplacement, RecoverablePartition};
+pub use peers::{
+    ForwardedRequest, ForwardedResponse, HttpHandler, MessageBody, PeerResponseBody, PeerSendError,
+    PeerService, PeerTransport, Peers,
+};
+pub use pyralog_log::RetentionTime;
+pub use pyralog_partition::{AppendResponse, FoundRecord, PendingAppend, Watermarks};
+pub use records::{
+    FindKey, Leadership, PartitionView, ReadResponse, Records, StartedRead, ValidatedAppend,
+};
+pub use shen::{NodeIdentity, Shen, ShenSettings};
+pub use view::{
+    BrokerAddress, ClusterView, LogMetadata, PartitionCopies, PartitionReplicas, ReplicaChange,
+    ReplicaState, StorageSpace,
+};

@@ -1,0 +1,149 @@
+//! Appends and reads of records, and the offsets of partitions.
+//!
+//! - `appends`, `record_keys`: the way of a batch into a partition.
+//! - `reads`, `find_key`: reads of batches and of keys. `following` waits for new records.
+//! - `leadership`: whether this node leads a partition, and may answer a read.
+//! - `all_nodes`, `failover`: partitions of other nodes, and requests while their leaders change.
+
+mod all_nodes;
+mod appends;
+mod failover;
+mod find_key;
+mod following;
+mod leadership;
+mod reads;
+mod record_keys;
+
+pub use all_nodes::StartedRead;
+pub use appends::ValidatedAppend;
+pub(crate) use failover::after_queueing;
+pub use find_key::FindKey;
+pub use leadership::Leadership;
+pub use reads::ReadResponse;
+
+use crate::shen::check_changeable;
+use crate::view::ClusterView;
+use all_nodes::PartitionHost;
+use pyralog_env::WallMillis;
+use pyralog_log::PartitionSizes;
+use pyralog_model::{ApiError, BatchHeader, ErrorCode, LeaderEpoch, Offset, PartitionId};
+use pyralog_ouroboros::is_epoch_gap;
+use pyralog_partition::{ServedPartition, Watermarks};
+use std::sync::Arc;
+use tokio::sync::watch;
+
+/// The handle that appends and reads records. Clones share everything.
+#[derive(Debug, Clone)]
+pub struct Records {
+    pub(crate) view: Arc<ClusterView>,
+    /// True for the cluster's own use, which may change internal logs.
+    pub(crate) for_cluster: bool,
+    /// True if requests for partitions of other nodes are sent there.
+    pub(crate) is_for_all_nodes: bool,
+}
+
+/// The state of a partition, for operators.
+#[derive(Debug, Clone, Copy)]
+pub struct PartitionView {
+    /// Its offsets.
+    pub watermarks: Watermarks,
+    /// Its sizes in bytes.
+    pub sizes: PartitionSizes,
+    /// The label of the present leader epoch, once there is one.
+    pub epoch_label: Option<u64>,
+    /// How many producer sessions it knows.
+    pub sessions: usize,
+    /// Compaction has removed records, so offsets may be missing.
+    pub has_gaps: bool,
+}
+
+impl PartitionView {
+    fn of(served: &ServedPartition) -> PartitionView {
+        PartitionView {
+            watermarks: served.watermarks(),
+            sizes: served.log.sizes(),
+            epoch_label: served.epoch_label(),
+            sessions: served.log.session_count(),
+            has_gaps: served.log.has_gaps(),
+        }
+    }
+}
+
+/// The state of partitions.
+impl Records {
+    /// The time by the clock of the store that has this partition of this node.
+    pub fn wall_time(&self, partition: PartitionId) -> Result<WallMillis, ApiError> {
+        Ok(self.view.served(partition)?.store.clock().wall())
+    }
+
+    /// The epoch in which the first record of a partition of this node was appended. `None` if the
+    /// partition has no record.
+    pub async fn first_epoch(
+        &self,
+        partition: PartitionId,
+    ) -> Result<Option<LeaderEpoch>, ApiError> {
+        let served = self.view.served(partition)?;
+        Ok(served.store.first_epoch(&served.log).await?)
+    }
+
+    /// The offsets of a partition of this node. They may be outdated if another node has just taken
+    /// over: see [`confirm_leadership`](Records::confirm_leadership).
+    pub fn watermarks(&self, partition: PartitionId) -> Result<Watermarks, ApiError> {
+        Ok(self.view.served(partition)?.watermarks())
+    }
+
+    /// A receiver that is notified when the high watermark of a partition of this node moves.
+    pub fn watch(&self, partition: PartitionId) -> Result<watch::Receiver<Offset>, ApiError> {
+        Ok(self.view.served(partition)?.watch_high_watermark())
+    }
+
+    /// Offsets and sizes of a partition of this node.
+    pub fn partition(&self, partition: PartitionId) -> Result<PartitionView, ApiError> {
+        Ok(PartitionView::of(&*self.view.served(partition)?))
+    }
+
+    /// Deletes the records before an offset, durably. Their files are removed segment by segment.
+    /// Returns the new log start.
+    ///
+    /// # Errors
+    /// `offset-out-of-range` past the high watermark.
+    pub async fn delete_records(
+        &self,
+        partition: PartitionId,
+        before: Offset,
+    ) -> Result<Offset, ApiError> {
+        check_changeable(&self.view.log_by_number(partition.log)?.name, self.for_cluster)?;
+        self.repeat_during_failover(&[partition], || async move {
+            let served = match self.host(partition)? {
+                PartitionHost::Here(served) => served,
+                PartitionHost::Peer(node) => {
+                    return self.view.peer(node)?.delete_records(partition, before).await;
+                }
+            };
+            let Watermarks { log_start, high, .. } = served.watermarks();
+            if before > high {
+                let message = format!("offset {before} is outside {log_start}..{high}");
+                return Err(ApiError::new(ErrorCode::OffsetOutOfRange, message));
+            }
+            served.remove_before(before).await
+        })
+        .await
+    }
+
+    /// True if a partition of this node was recovered or restored after this offset was written. It
+    /// may then have lost committed records.
+    ///
+    /// # Errors
+    /// As `read`.
+    pub async fn may_have_lost_records_after(
+        &self,
+        id: PartitionId,
+        offset: Offset,
+    ) -> Result<bool, ApiError> {
+        let batches = self.read(id, offset, 1).await?.batches;
+        let header = batches.first().and_then(|batch| BatchHeader::parse(batch).ok());
+        let header = header.ok_or_else(|| ApiError::unavailable("the partition"))?;
+        let written_in = LeaderEpoch(u32::try_from(header.leader_epoch).unwrap_or(0));
+        Ok(is_epoch_gap(written_in, self.watermarks(id)?.epoch))
+    }
+}

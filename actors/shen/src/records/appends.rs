@@ -1,0 +1,170 @@
+//! Appends. All of them reach the partition through `append_to`.
+
+use super::all_nodes::PartitionHost;
+use super::record_keys::{check_keys, check_keys_known};
+use super::{Leadership, Records, after_queueing};
+use crate::shen::check_changeable;
+use bytes::Bytes;
+use pyralog_model::{ApiError, BatchHeader, ErrorCode, PartitionId, with_append_time};
+use pyralog_partition::{PendingAppend, ServedPartition};
+use std::sync::Arc;
+
+/// Batches whose records were checked by `validate_records`.
+#[derive(Debug)]
+pub struct ValidatedAppend {
+    /// The batches.
+    pub batches: Vec<(BatchHeader, Bytes)>,
+    /// The index, in its batch, of the first record without a key.
+    pub first_without_key: Option<i32>,
+    /// The response waits for all copies in sync, and `min.insync.replicas` applies.
+    pub waits_for_copies: bool,
+    /// A batch of the same producer that was refused before it reached the partition. The producer
+    /// will send it again, so no later batch may begin its session.
+    pub refused: Option<BatchHeader>,
+}
+
+impl Records {
+    /// Queues the batches of a partition, in the order of the calls. They come from
+    /// `split_produced_batches`, which has verified them. The returned future resolves when they
+    /// are as durable as the log promises. An append to another node may be overtaken by the next
+    /// one: see [`PendingAppend::is_remote`].
+    ///
+    /// # Errors
+    /// `log-name-invalid` for an internal log, unless this façade is for the cluster;
+    /// `key-missing` if the log is compacted and a record has no key.
+    pub async fn append(
+        &self,
+        partition: PartitionId,
+        batches: Vec<(BatchHeader, Bytes)>,
+    ) -> Result<PendingAppend, ApiError> {
+        let batches = &batches;
+        self.repeat_during_failover(&[partition], || async move {
+            match self.host(partition)? {
+                PartitionHost::Here(served) => self.append_here(served, batches.clone()).await,
+                PartitionHost::Peer(_) => self.append_on_leader(partition, batches.clone()).await,
+            }
+        })
+        .await
+    }
+
+    /// Like `append`, but only under this leadership. A later one may have other records.
+    ///
+    /// # Errors
+    /// `elsewhere` if it is over; then nothing is stored.
+    pub async fn append_under(
+        &self,
+        leadership: &Leadership,
+        batches: Vec<(BatchHeader, Bytes)>,
+    ) -> Result<PendingAppend, ApiError> {
+        self.append_here(leadership.served()?, batches).await
+    }
+
+    async fn append_here(
+        &self,
+        served: Arc<ServedPartition>,
+        batches: Vec<(BatchHeader, Bytes)>,
+    ) -> Result<PendingAppend, ApiError> {
+        let served = self.writable(served)?;
+        let partition = served.log.id();
+        self.check_in_sync(&served)?;
+        if self.is_compacted(partition) {
+            check_keys(&batches)?;
+        }
+        self.append_to(&served, batches).await
+    }
+
+    /// Starts a task that sends the batches to the leader.
+    async fn append_on_leader(
+        &self,
+        partition: PartitionId,
+        batches: Vec<(BatchHeader, Bytes)>,
+    ) -> Result<PendingAppend, ApiError> {
+        let log = self.view.log_by_number(partition.log)?;
+        check_changeable(&log.name, self.for_cluster)?;
+        let is_internal = log.name.is_internal();
+        let peers = self.view.peers().ok_or_else(|| ApiError::unavailable("the other node"))?;
+        let admitted = peers.admit(batches.iter().map(|(_, batch)| batch.len()).sum()).await?;
+        let records = self.clone();
+        let append = async move {
+            let (records, batches) = (&records, &batches);
+            let attempt = || async move {
+                match records.host(partition)? {
+                    PartitionHost::Here(served) => {
+                        let append = records.append_here(served, batches.clone()).await?;
+                        append.await.map_err(after_queueing)
+                    }
+                    PartitionHost::Peer(node) => {
+                        let batches = batches.iter().map(|(_, batch)| batch.clone()).collect();
+                        records.view.peer(node)?.append(partition, batches, is_internal).await
+                    }
+                }
+            };
+            records.repeat_during_failover(&[partition], attempt).await
+        };
+        Ok(PendingAppend::remote(peers.runtime().spawn(append), admitted))
+    }
+
+    /// Like `append`, for batches whose records were checked, and only on this node.
+    ///
+    /// # Errors
+    /// As `append`.
+    pub async fn append_validated(
+        &self,
+        partition: PartitionId,
+        append: ValidatedAppend,
+    ) -> Result<PendingAppend, ApiError> {
+        let ValidatedAppend { batches, first_without_key, waits_for_copies, refused } = append;
+        self.wait_until_leader_serves(partition).await;
+        let served = self.writable(self.view.served(partition)?)?;
+        if waits_for_copies {
+            self.check_in_sync(&served)?;
+        }
+        if self.is_compacted(partition) {
+            check_keys_known(&batches, first_without_key)?;
+        }
+        if let Some(refused) = refused {
+            served.appender.remember_refused(&refused);
+        }
+        let pending = match self.append_to(&served, batches).await {
+            Err(error) if error.code == ErrorCode::SequenceGap => {
+                // A deposed leader lacks the batches that its successor has stored. This refusal
+                // can end a producer, so only a confirmed leader gives it.
+                self.confirm_leadership(partition).await?;
+                return Err(error);
+            }
+            appended => appended?,
+        };
+        Ok(if waits_for_copies { pending } else { pending.without_copies() })
+    }
+
+    /// Appends the batches. If the log's settings want it, the records get the present time.
+    async fn append_to(
+        &self,
+        served: &ServedPartition,
+        batches: Vec<(BatchHeader, Bytes)>,
+    ) -> Result<PendingAppend, ApiError> {
+        if !self.has_append_time(served.log.id()) {
+            return served.appender.append(batches).await;
+        }
+        let now = served.store.clock().wall().0;
+        let stamped = batches.iter().map(|(header, batch)| with_append_time(header, batch, now));
+        let pending = served.appender.append(stamped.collect()).await?;
+        Ok(pending.with_append_time(now))
+    }
+
+    fn writable(&self, served: Arc<ServedPartition>) -> Result<Arc<ServedPartition>, ApiError> {
+        check_changeable(&served.log_name, self.for_cluster).map(|()| served)
+    }
+
+    /// By the directory, which the partition follows a moment later.
+    fn is_compacted(&self, partition: PartitionId) -> bool {
+        let directory = self.view.hub.directory();
+        let log = directory.log_by_number(partition.log);
+        log.is_some_and(|log| log.settings.cleanup.policy.compacts())
+    }
+
+    fn has_append_time(&self, partition: PartitionId) -> bool {
+        let directory = self.view.hub.directory();
+        directory.log_by_number(partition.log).is_some_and(|log| log.settings.log_append_time)
+    }
+}

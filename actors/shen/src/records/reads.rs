@@ -1,0 +1,140 @@
+//! Reads of batches: by offset, by time and by epoch.
+
+use super::Records;
+use super::all_nodes::PartitionHost;
+use bytes::Bytes;
+use pyralog_model::{ApiError, LeaderEpoch, Offset, PartitionId, ScarabId};
+use pyralog_partition::{ServedPartition, Watermarks};
+use std::cmp::Ordering;
+
+/// The response to a read.
+#[derive(Debug, Clone)]
+pub struct ReadResponse {
+    /// Whole batches in the order of their offsets. The first one may begin before the requested
+    /// offset.
+    pub batches: Vec<Bytes>,
+    /// The Scarab id of the first record of each batch; 0 if the batch has no ids.
+    pub scarab_bases: Vec<u64>,
+    /// The length of all batches.
+    pub bytes: usize,
+    /// The partition's offsets at the time of the read.
+    pub watermarks: Watermarks,
+}
+
+impl ReadResponse {
+    /// The Scarab id of the first record of `batches[batch]`. Record `k` has `nth(k)` of it.
+    pub fn scarab_base(&self, batch: usize) -> Option<ScarabId> {
+        self.scarab_bases.get(batch).filter(|base| **base != 0).map(|base| ScarabId(*base))
+    }
+}
+
+impl Records {
+    /// Whole batches, beginning with the one that holds `from`, or with the next one if compaction
+    /// has removed that. Returns at least one batch if there is any below the high watermark, and
+    /// more until `bytes_max`.
+    pub async fn read(
+        &self,
+        partition: PartitionId,
+        from: Offset,
+        bytes_max: usize,
+    ) -> Result<ReadResponse, ApiError> {
+        let read = |host| async move {
+            match host {
+                PartitionHost::Here(served) => read_here(&served, from, bytes_max).await,
+                PartitionHost::Peer(node) => {
+                    self.view.peer(node)?.read(partition, from, bytes_max).await
+                }
+            }
+        };
+        self.read_on_leader(partition, read).await
+    }
+
+    /// The first batch with a record whose timestamp is `timestamp_ms` or later. The caller finds
+    /// the record in it.
+    pub async fn batch_at_time(
+        &self,
+        partition: PartitionId,
+        timestamp_ms: i64,
+    ) -> Result<Option<Bytes>, ApiError> {
+        self.batch_at_time_from(partition, timestamp_ms, Offset::ZERO).await
+    }
+
+    /// Like `batch_at_time`, among the batches that end after `from`.
+    pub async fn batch_at_time_from(
+        &self,
+        partition: PartitionId,
+        timestamp_ms: i64,
+        from: Offset,
+    ) -> Result<Option<Bytes>, ApiError> {
+        let read = |host| async move {
+            match host {
+                PartitionHost::Here(served) => {
+                    Ok(served.store.batch_at_time(&served.log, timestamp_ms, from).await?)
+                }
+                PartitionHost::Peer(node) => {
+                    self.view.peer(node)?.batch_at_time(partition, timestamp_ms, from).await
+                }
+            }
+        };
+        self.read_on_leader(partition, read).await
+    }
+
+    /// The first batch with the greatest timestamp of the partition. The caller finds the record
+    /// in it. `None` if no batch has a timestamp.
+    pub async fn newest_batch(&self, partition: PartitionId) -> Result<Option<Bytes>, ApiError> {
+        let read = |host| async move {
+            match host {
+                PartitionHost::Here(served) => Ok(served.store.newest_batch(&served.log).await?),
+                PartitionHost::Peer(node) => self.view.peer(node)?.newest_batch(partition).await,
+            }
+        };
+        self.read_on_leader(partition, read).await
+    }
+
+    /// The end of the records of an epoch: the greatest epoch up to `epoch` that has records, and
+    /// the offset after them. Before the first stored epoch this is `epoch` and the log start.
+    /// `None` if the epoch has not begun.
+    pub async fn epoch_end(
+        &self,
+        partition: PartitionId,
+        epoch: LeaderEpoch,
+    ) -> Result<Option<(LeaderEpoch, Offset)>, ApiError> {
+        let read = |host| async move {
+            match host {
+                PartitionHost::Here(served) => epoch_end_here(&served, epoch).await,
+                PartitionHost::Peer(node) => {
+                    self.view.peer(node)?.epoch_end(partition, epoch).await
+                }
+            }
+        };
+        self.read_on_leader(partition, read).await
+    }
+}
+
+async fn read_here(
+    served: &ServedPartition,
+    from: Offset,
+    bytes_max: usize,
+) -> Result<ReadResponse, ApiError> {
+    let read = served.store.read(&served.log, from, bytes_max).await?;
+    let mut watermarks = served.watermarks();
+    // The committer shows records to readers a moment before it moves the high watermark.
+    watermarks.high = watermarks.high.max(read.end);
+    let pyralog_log::LogReadResult { batches, scarab_bases, bytes, .. } = read;
+    Ok(ReadResponse { batches, scarab_bases, bytes, watermarks })
+}
+
+async fn epoch_end_here(
+    served: &ServedPartition,
+    epoch: LeaderEpoch,
+) -> Result<Option<(LeaderEpoch, Offset)>, ApiError> {
+    let Watermarks { log_start, high, epoch: present } = served.watermarks();
+    match epoch.cmp(&present) {
+        Ordering::Greater => Ok(None),
+        Ordering::Equal => Ok(Some((present, high))),
+        Ordering::Less => {
+            let found = served.store.epoch_end(&served.log, epoch).await?;
+            Ok(Some(found.unwrap_or((epoch, log_start))))
+        }
+    }
+}

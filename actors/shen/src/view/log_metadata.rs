@@ -1,0 +1,67 @@
+//! Logs as clients see them. They are built once for each version of the directory, because every
+//! request looks one up.
+
+use pyralog_directory::{Directory, LogEntry};
+use pyralog_model::LogName;
+use std::collections::BTreeMap;
+use std::ops::Deref;
+use std::sync::{Arc, RwLock};
+
+/// The directory's entry of a log, with Kafka's topic id.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LogMetadata {
+    entry: LogEntry,
+    /// Kafka's id of the topic.
+    pub topic_id: [u8; 16],
+}
+
+impl Deref for LogMetadata {
+    type Target = LogEntry;
+
+    fn deref(&self) -> &LogEntry {
+        &self.entry
+    }
+}
+
+impl LogMetadata {
+    pub(crate) fn new(directory: &Directory, log: &LogEntry) -> LogMetadata {
+        let cluster = directory.cluster().expect("a cluster is founded before its first log");
+        let entry = LogEntry { internal: log.name.is_internal(), ..log.clone() };
+        LogMetadata { entry, topic_id: log.number.topic_id(cluster) }
+    }
+}
+
+/// All logs of one version of the directory.
+#[derive(Debug, Default)]
+pub(crate) struct DirectoryView {
+    directory: Arc<Directory>,
+    pub(crate) logs: BTreeMap<LogName, Arc<LogMetadata>>,
+}
+
+impl DirectoryView {
+    fn new(directory: Arc<Directory>) -> DirectoryView {
+        let metadata = |log| Arc::new(LogMetadata::new(&directory, log));
+        let logs = directory.logs().map(|log| (log.name.clone(), metadata(log))).collect();
+        DirectoryView { directory, logs }
+    }
+}
+
+/// Keeps the view of the latest directory.
+#[derive(Debug, Default)]
+pub(crate) struct DirectoryViewCache(RwLock<Arc<DirectoryView>>);
+
+impl DirectoryViewCache {
+    /// The view of `directory`. Builds it if the cached one is of another version.
+    pub(crate) fn get(&self, directory: Arc<Directory>) -> Arc<DirectoryView> {
+        let cached = Arc::clone(&self.0.read().expect("no one panics holding a view"));
+        if Arc::ptr_eq(&cached.directory, &directory) {
+            return cached;
+        }
+        let new = Arc::new(DirectoryView::new(directory));
+        let mut cached = self.0.write().expect("no one panics holding a view");
+        if cached.directory.last_index() <= new.directory.last_index() {
+            *cached = Arc::clone(&new);
+        }
+        new
+    }
+}

@@ -1,0 +1,74 @@
+//! The other Pyramids: which ones are up, and how they are reached.
+
+use super::ClusterView;
+use crate::peers::{PeerNode, Peers};
+use pyralog_directory::NodeEntry;
+use pyralog_model::{ApiError, NodeNumber};
+use pyralog_pharaoh::NodeState;
+use std::collections::BTreeSet;
+
+/// The address at which Kafka clients reach another Pyramid.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BrokerAddress {
+    /// The node's number.
+    pub node: NodeNumber,
+    /// The host that it advertises.
+    pub host: String,
+    /// The port that it advertises.
+    pub port: u16,
+}
+
+impl ClusterView {
+    /// The other Pyramids that advertise a Kafka address, without those that are down.
+    pub fn other_brokers(&self) -> Vec<BrokerAddress> {
+        let (directory, here, down) = (self.hub.directory(), self.node(), self.pyramids_down());
+        let others = directory.pyramids().filter(|node| node.number != here);
+        others.filter(|node| !down.contains(&node.number)).filter_map(broker_address).collect()
+    }
+
+    /// The Pyramids that are down, as this node sees them.
+    pub fn pyramids_down(&self) -> BTreeSet<NodeNumber> {
+        self.pyramids_in(NodeState::Down)
+    }
+
+    /// The Pyramids that partitions can be placed on, this one included.
+    pub fn pyramids_up(&self) -> BTreeSet<NodeNumber> {
+        let mut up = self.pyramids_in(NodeState::Up);
+        up.insert(self.node());
+        up
+    }
+
+    fn pyramids_in(&self, wanted: NodeState) -> BTreeSet<NodeNumber> {
+        let directory = self.hub.directory();
+        if directory.pyramids().nth(1).is_none() {
+            return BTreeSet::new();
+        }
+        let states = self.pharaoh.node_states();
+        let pyramids = directory.pyramids().map(|node| node.number);
+        pyramids.filter(|node| states.get(node) == Some(&wanted)).collect()
+    }
+
+    pub(crate) fn peers(&self) -> Option<&Peers> {
+        self.peers.as_ref()
+    }
+
+    /// Another node that the directory lists.
+    pub(crate) fn peer(&self, number: NodeNumber) -> Result<PeerNode, ApiError> {
+        let directory = self.hub.directory();
+        let (Some(node), Some(peers)) = (directory.node(number), &self.peers) else {
+            return Err(ApiError::unavailable("the other node"));
+        };
+        Ok(PeerNode {
+            peers: peers.clone(),
+            name: node.name.clone(),
+            endpoint: node.link().map(str::to_owned),
+            directory_index: directory.last_index(),
+        })
+    }
+}
+
+fn broker_address(node: &NodeEntry) -> Option<BrokerAddress> {
+    let (host, port) = node.advertised.get("kafka")?.rsplit_once(':')?;
+    let host = host.trim_matches(['[', ']']).to_owned();
+    Some(BrokerAddress { node: node.number, host, port: port.parse().ok()? })
+}

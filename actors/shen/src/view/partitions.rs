@@ -1,0 +1,160 @@
+//! Where partitions are: their nodes, their leaders and their moves.
+//!
+//! The directory has the nodes of a partition. Its circle knows the leader and the replicas in sync.
+
+use super::{ClusterView, no_log};
+use pyralog_directory::Directory;
+use pyralog_model::{ApiError, ErrorCode, LeaderEpoch, NodeNumber, PartitionId, StoreId};
+use pyralog_partition::{
+    PartitionLeader, ServedPartition, earlier_stores_of, is_replicated, stores_of,
+};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How often a node that waits for a leader looks again. No notice is sent when the leader of a
+/// partition of other nodes changes.
+pub(crate) const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The copies of a partition, as this node knows them.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct PartitionCopies {
+    /// The nodes with a copy, in the order of the directory.
+    pub nodes: Vec<NodeNumber>,
+    /// The node that takes the writes and serves reads. `None` while another one is being chosen.
+    pub leader: Option<NodeNumber>,
+    /// The present leader epoch. `None` if this node does not know it.
+    pub epoch: Option<LeaderEpoch>,
+    /// The nodes that have all acknowledged records. One of them would be the next leader.
+    pub in_sync: Vec<NodeNumber>,
+}
+
+/// A partition whose copies are changing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ReplicaChange {
+    /// The partition.
+    pub partition: PartitionId,
+    /// The nodes that have a copy now, maybe an incomplete one.
+    pub nodes: Vec<NodeNumber>,
+    /// The new nodes.
+    pub adding: Vec<NodeNumber>,
+    /// The nodes that will lose their copies.
+    pub removing: Vec<NodeNumber>,
+    /// The nodes that will have a copy, and do not have all records yet.
+    pub incomplete: Vec<NodeNumber>,
+}
+
+impl ClusterView {
+    /// The copies of a partition. `None` if the directory does not list it.
+    pub fn partition_copies(&self, partition: PartitionId) -> Option<PartitionCopies> {
+        let directory = self.hub.directory();
+        let nodes = directory.placement(partition)?.replicas.clone();
+        if is_replicated(&directory, partition)
+            && let Some(circles) = &self.circles
+        {
+            let number_of =
+                |store: &StoreId| directory.node_of_store(*store).map(|node| node.number);
+            // While a partition moves, its earlier nodes may still have it.
+            let stores =
+                [stores_of(&directory, partition), earlier_stores_of(&directory, partition)];
+            let in_circles = stores.iter().filter(|stores| stores.len() > 1);
+            let mut known = in_circles.filter_map(|stores| circles.leadership(partition, stores));
+            let known = known.next().or_else(|| circles.leadership_between(&directory, partition));
+            return Some(match (known, &stores[1][..]) {
+                (Some(PartitionLeader { leader, epoch, in_sync }), _) => PartitionCopies {
+                    leader: leader.as_ref().and_then(number_of),
+                    epoch: Some(epoch),
+                    in_sync: in_sync.iter().filter_map(number_of).collect(),
+                    nodes,
+                },
+                // The only copy goes on alone until it enters its first circle.
+                (None, [only]) => PartitionCopies {
+                    leader: number_of(only),
+                    epoch: self.registry.get(partition).map(|served| served.watermarks().epoch),
+                    in_sync: number_of(only).into_iter().collect(),
+                    nodes,
+                },
+                (None, _) => {
+                    PartitionCopies { leader: None, epoch: None, in_sync: Vec::new(), nodes }
+                }
+            });
+        }
+        let epoch = self.registry.get(partition).map(|served| served.watermarks().epoch);
+        let leader = nodes.first().copied();
+        Some(PartitionCopies { leader, epoch, in_sync: nodes.clone(), nodes })
+    }
+
+    /// The node that serves a partition, if it is not this one.
+    pub fn served_elsewhere(&self, partition: PartitionId) -> Option<NodeNumber> {
+        self.partition_copies(partition)?.leader.filter(|leader| *leader != self.node())
+    }
+
+    /// True if this node leads the partition and serves it.
+    pub fn leads(&self, id: PartitionId) -> bool {
+        self.registry.get(id).is_some()
+    }
+
+    /// The partitions whose copies are changing.
+    pub fn replica_changes(&self) -> Vec<ReplicaChange> {
+        let directory = self.hub.directory();
+        let change = |id: PartitionId| {
+            let change = directory.partition_move(id)?;
+            let copies = self.partition_copies(id)?;
+            let without = |all: &[NodeNumber], others: &[NodeNumber]| {
+                all.iter().copied().filter(|node| !others.contains(node)).collect::<Vec<_>>()
+            };
+            let mut nodes = copies.nodes;
+            nodes.extend(without(change.earlier_nodes(), &nodes));
+            let adding = without(&change.to, &change.from);
+            let incomplete = match copies.in_sync.is_empty() {
+                true => adding.clone(),
+                false => without(&change.to, &copies.in_sync),
+            };
+            let removing = without(&nodes, &change.to);
+            Some(ReplicaChange { partition: id, nodes, adding, removing, incomplete })
+        };
+        directory.moves().filter_map(|(id, _)| change(id)).collect()
+    }
+
+    /// The partition, or the reason why this node does not serve it.
+    pub(crate) fn served(&self, id: PartitionId) -> Result<Arc<ServedPartition>, ApiError> {
+        if let Some(partition) = self.registry.get(id) {
+            return Ok(partition);
+        }
+        match self.hub.directory().log_by_number(id.log) {
+            None => Err(no_log(id.log)),
+            Some(log) if id.partition.0 >= log.partitions => Err(ApiError::new(
+                ErrorCode::PartitionNotFound,
+                format!("log '{}' has {} partitions", log.name, log.partitions),
+            )),
+            Some(log) => Err(match self.served_elsewhere(id) {
+                Some(leader) => elsewhere(&self.hub.directory(), id, leader),
+                None => match self.registry.store().and_then(|store| store.damage(id)) {
+                    Some(damage) => ApiError::new(
+                        ErrorCode::StorageCorrupt,
+                        format!(
+                            "partition {} of log '{}' is damaged and not served: {damage}. Stop \
+                             the node and see `pyralog verify`",
+                            id.partition.0, log.name
+                        ),
+                    ),
+                    None => ApiError::unavailable("the partition"),
+                },
+            }),
+        }
+    }
+}
+
+/// The error for a partition that another node leads.
+fn elsewhere(directory: &Directory, partition: PartitionId, leader: NodeNumber) -> ApiError {
+    let log = directory.log_by_number(partition.log).map_or("", |log| log.name.as_str());
+    let node = directory.node(leader);
+    let name = node.map_or("", |node| node.name.0.as_str());
+    let http = node.and_then(|node| node.advertised.get("http")).map_or("", String::as_str);
+    ApiError::new(
+        ErrorCode::Elsewhere,
+        format!(
+            "partition {} of log '{log}' is on node '{name}', not on this one; ask http://{http}",
+            partition.partition.0
+        ),
+    )
+}
