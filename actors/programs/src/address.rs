@@ -59,12 +59,12 @@ pub fn parse(address: &str) -> ParsedAddress {
     parsed().unwrap_or(ParsedAddress::Other)
 }
 
-/// A text that no other process, caller or view of the cluster has.
+/// An address suffix that is unique among the processes, callers and views of the cluster.
 pub fn unique_suffix(services: &NodeServices, number: u64) -> String {
     format!("{}.{:x}.{number}", services.messaging.node().0, services.run)
 }
 
-/// The number in a `prefix:suffix` that this process has made.
+/// The number in the address `prefix:suffix`. `None` unless this run of the node created it.
 pub fn own_number(services: &NodeServices, address: &str, prefix: &str) -> Option<u64> {
     let suffix = address.strip_prefix(prefix)?.strip_prefix(':')?;
     let number = suffix.rsplit_once('.')?.1.parse().ok()?;
@@ -113,8 +113,8 @@ pub fn decode(envelope: &Envelope, program: &Program) -> Result<Value, ApiError>
     .map_err(|error| invalid(format!("the message cannot be read: {error}")))
 }
 
-/// JSON has no keywords. If a message from JSON matches no clause, the actor tries this one:
-/// `"value"` as `:value`, and `["add", 5]` as `[:add 5]`.
+/// Converts the tag of a JSON message to a keyword: `"value"` to `:value`, and `["add", 5]` to
+/// `[:add 5]`. JSON has no keywords, so an actor tries this form if the original matches no clause.
 pub fn with_keyword_tag(message: &Value) -> Option<Value> {
     if let Some(tag) = message.as_str() {
         return Some(Value::keyword(tag));
@@ -149,7 +149,7 @@ pub struct ProgramInbox {
 
 pub enum InboxReceiver {
     Process(Arc<ProcessHandle>),
-    /// The one instance of this actor without state. The first message starts it.
+    /// The receiver is the only instance of this stateless actor. The first message starts it.
     Single(String),
     /// Each message is `[address message]`.
     ByAddress,
@@ -188,7 +188,7 @@ impl Inbox for ProgramInbox {
         }
     }
 
-    /// The slot limits these messages, so the limit of the mailbox does not apply.
+    /// Queues a message without the limit of the mailbox, because the slot already has a limit.
     fn deliver(&self, Delivery { envelope, reply }: Delivery) {
         match self.open(&envelope) {
             Ok((process, mail)) => {

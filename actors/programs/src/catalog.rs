@@ -20,8 +20,8 @@ const REASON_BYTES_MAX: usize = 2_000;
 pub struct ProgramEntry {
     pub version: u64,
     pub latest_version: u64,
-    /// `None` if the program is stopped. Each start has another number, so a node that sees a stop
-    /// and a start together still restarts the program.
+    /// Identifies the start. `None` if the program is stopped. Each start has a new number, so a
+    /// node that reads a stop and a start together still restarts the program.
     pub start: Option<u64>,
     /// The version that ran when this one was deployed. A rollback clears it, so that two faulty
     /// versions cannot alternate.
@@ -34,7 +34,7 @@ pub struct ProgramEntry {
 pub enum ProgramChange {
     Deploy(Vec<ProgramSource>),
     Stop,
-    /// `None` for the version before the present one.
+    /// Returns to this version, or with `None` to the version before the current one.
     Rollback(Option<u64>),
     /// A node has found this version faulty.
     Reject {
@@ -88,7 +88,7 @@ impl ProgramEntry {
         })
     }
 
-    /// The entry after an automatic rollback. `None` if the report is out of date.
+    /// The entry after an automatic rollback. `None` if the rejection is out of date.
     pub fn rejected(&self, version: u64, reason: &str) -> Option<ProgramEntry> {
         let earlier = self.replaced.filter(|_| self.version == version)?;
         let reason = shortened(&format!("version {version} failed: {reason}"), REASON_BYTES_MAX);
@@ -97,7 +97,7 @@ impl ProgramEntry {
     }
 }
 
-/// A name is a part of paths, of the names of actors, and of the names of SQL functions.
+/// Checks a program name, which becomes part of paths, actor names and SQL function names.
 pub fn check_name(name: &str) -> Result<(), ApiError> {
     let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "-_".contains(c);
     let rule = if name == "partitions" {

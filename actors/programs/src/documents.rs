@@ -93,7 +93,7 @@ pub enum DeployOutcome {
     Deployed {
         /// The program afterwards.
         status: Box<ProgramStatus>,
-        /// False if the sources are those of the present version.
+        /// False if the sources equal those of the current version.
         is_new_version: bool,
     },
     /// The sources do not compile. Nothing has changed.

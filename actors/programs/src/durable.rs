@@ -25,8 +25,8 @@ use std::sync::{Arc, Weak};
 use tokio::time::timeout;
 
 pub const PROCEDURE_KIND: &str = "procedure";
-/// The calls of a program's procedures are spread over so many actors. Each remembers the replies to
-/// its last hundred callers.
+/// The number of actors over which the procedure calls of a program are spread. Each actor caches
+/// the replies to its last 100 callers.
 const PROCEDURE_ACTORS: u32 = 65_536;
 
 /// The kind of a durable `defactor`, such as `shop.account`.
@@ -41,7 +41,7 @@ pub struct DelayedSend {
     pub message: Value,
 }
 
-/// What durable code has done so far.
+/// The effects that durable code has collected for its commit.
 pub struct PendingCommit {
     pub origin: String,
     /// The address of a durable actor.
@@ -96,7 +96,7 @@ impl PendingCommit {
         CommitMark { outputs, output_bytes: self.output_bytes, sends }
     }
 
-    /// Takes back everything after the mark.
+    /// Discards all effects that were collected after `mark`.
     pub fn truncate(&mut self, mark: CommitMark) {
         self.outputs.truncate(mark.outputs);
         self.sends.truncate(mark.sends);
@@ -139,7 +139,8 @@ impl Execution {
         if halt.is_transient() { ApiError { code: ErrorCode::Unavailable, ..error } } else { error }
     }
 
-    /// Waits for room in the program's outbox, so that the messages can be queued after the commit.
+    /// Builds the decision. First reserves room in the program's outbox, so that the messages can
+    /// be queued after the commit without waiting.
     pub async fn decide(
         mut self,
         change: StateChange,
@@ -271,7 +272,7 @@ async fn receive(
             match execution.receive(declaration, || state.clone(), &message, is_json).await? {
                 ActorOutcome::Unmatched => return Ok(None),
                 ActorOutcome::State(state) => state,
-                // A question to an actor that does not exist stores nothing, unless `init` had effects.
+                // A read-only message does not create the actor, unless `init` had effects.
                 ActorOutcome::Unchanged if turn.state.is_none() && !init_had_effects => {
                     return Ok(Some(StateChange::Unchanged));
                 }
@@ -323,11 +324,11 @@ pub async fn call_procedure(
     call: FunctionCall,
 ) -> Result<String, ApiError> {
     let FunctionCall { function, arguments, idempotency_key, timeout } = call;
-    // A repeated call may have other white space, and must have the same bytes.
+    // Normalize the JSON, so that a repeat with different white space has the same bytes.
     let canonical = Value::vector(parse_arguments(&arguments)?).to_json().unwrap_or(arguments);
     let number = match &idempotency_key {
         Some(key) => partition_of(key.as_bytes(), PROCEDURE_ACTORS),
-        // Calls without a key have actors of their own, and do not displace remembered replies.
+        // Calls without a key use separate actors, so that they evict no cached replies.
         None => PROCEDURE_ACTORS + (program.services.entropy.next_u64() % 256) as u32,
     };
     let actor = ActorIdentity::new(PROCEDURE_KIND, &format!("{}/{number}", program.name))?;

@@ -17,7 +17,7 @@ use std::sync::Arc;
 pub enum EffectFailure {
     /// The arguments are wrong, or exceed a limit for one message.
     Fault(String),
-    /// A part of the node has refused it. This is a fault, too.
+    /// A component of the node refused the effect. The process gets a fault here too.
     Error(ApiError),
     /// The process ends for this reason.
     Exit(Value),
@@ -52,7 +52,7 @@ fn not_supported(what: &str) -> EffectFailure {
 }
 
 impl EffectHost {
-    /// Effects that are rare or slow are boxed, which keeps the future of the others small.
+    /// Performs an effect. Rare or slow effects are boxed, which keeps this future small.
     pub async fn perform(&mut self, effect: ProgramEffect) -> EffectResult {
         let name = effect.name();
         (self.last_failure, self.has_had_effects) = (None, true);

@@ -18,34 +18,34 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// The steps that a return to the host counts as, so that short functions yield, too.
+/// The steps that are charged for each return to the host, so that short functions yield too.
 const RETURN_STEPS: u64 = 50;
 const FAULT_BYTES_MAX: usize = 4_000;
 /// The start of the error for a message that matches no clause.
 pub const UNMATCHED_PREFIX: &str = "no clause of ";
-/// The end of the error for a fault that has another cause than the message.
+/// The suffix of the error text for a fault that the message did not cause.
 const OTHER_CAUSE_NOTE: &str = "\n  the message has not caused this fault";
 
 pub struct Execution {
     machine: Machine,
     pub host: EffectHost,
-    /// The memory of the machine while others run.
+    /// Charges the memory of the machine to the program while this execution is suspended.
     charge: MemoryCharge,
     steps_since_yield: u64,
     /// True in `terminate`, which runs although the process was told to end.
     pub is_terminating: bool,
 }
 
-/// Performs effects. The modules of `effects` have its methods.
+/// Performs effects. Its methods are in the modules of `effects`.
 pub struct EffectHost {
     pub program: Arc<RunningProgram>,
     pub code: Arc<ProgramCode>,
     pub place: CodePlace,
     /// The sender of the message that is handled.
     pub caller: Option<Caller>,
-    /// The caller before a `receive` in a function accepted another call.
+    /// The previous caller, saved when a `receive` in a function accepts another call.
     pub outer_caller: Option<Caller>,
-    /// The result of `(caller)` for the present message.
+    /// The result of `(caller)` for the current message.
     pub caller_token: Option<Value>,
     /// In the `:start` of a child: the actors that it has spawned.
     pub unlaunched: Option<Vec<ActorProcess>>,
@@ -118,8 +118,8 @@ impl FaultCause {
     }
 }
 
-/// True if a call has failed because of its message. Only the text of an error says so, because
-/// clients depend on the codes.
+/// True if a call failed because of its message. This checks the text of the error, because clients
+/// depend on the existing error codes.
 pub fn is_caused_by_message(error: &ApiError) -> bool {
     match error.code {
         ErrorCode::ProgramFault => !error.message.ends_with(OTHER_CAUSE_NOTE),
@@ -128,7 +128,7 @@ pub fn is_caused_by_message(error: &ApiError) -> bool {
     }
 }
 
-/// The error for a call that has failed although its message may be right.
+/// The error for a call that failed although its message may be valid.
 pub fn fault_with_other_cause(text: &str) -> ApiError {
     ApiError::new(ErrorCode::ProgramFault, format!("{text}{OTHER_CAUSE_NOTE}"))
 }
@@ -146,7 +146,7 @@ impl Halt {
         matches!(self, Halt::Fault { cause: FaultCause::Cluster, .. })
     }
 
-    /// True if the same code with the same input may succeed another time.
+    /// True if the fault may be transient, so that the same code and input can succeed later.
     pub fn may_pass(&self) -> bool {
         matches!(self, Halt::Fault { cause, .. } if *cause != FaultCause::Code)
     }
@@ -157,12 +157,12 @@ impl Halt {
         matches!(self, Halt::Fault { cause: Code | Arguments | Callee, .. })
     }
 
-    /// The cause without its calls, for the supervision tree.
+    /// The first line of the fault, without the stack trace. The supervision tree shows it.
     pub fn first_line(&self) -> String {
         self.to_string().lines().next().unwrap_or_default().to_owned()
     }
 
-    /// What monitors and `terminate` get.
+    /// The exit reason that monitors and `terminate` receive.
     pub fn reason(&self) -> Value {
         match self {
             Halt::Fault { fault, .. } => {
@@ -200,7 +200,7 @@ impl From<MemoryExceeded> for Halt {
     }
 }
 
-/// A panic of the machine is a bug. It ends one process and nothing else.
+/// Runs one slice of fuel. A panic of the machine is a bug, and ends only this process.
 pub fn run_slice(machine: &mut Machine, program: &Program) -> RunResult {
     catch_unwind(AssertUnwindSafe(|| machine.run(program, FUEL_SLICE))).unwrap_or_else(|_| {
         RunResult::Fault(ProgramFault::from_host("the machine has panicked; please report it"))
@@ -337,14 +337,15 @@ impl Execution {
         Ok(Value::vector(results))
     }
 
-    /// Counts a definition of the top level against the program's memory, as long as its code is used.
+    /// Charges the value of a top-level definition to the program's memory while its code is in
+    /// use.
     pub fn keep(&self, value: &Value) -> Result<(), Halt> {
         let mut charge = crate::lock(&self.host.code.bindings_charge);
         let bytes = charge.bytes().saturating_add(value.size_bytes());
         Ok(charge.resize(bytes)?)
     }
 
-    /// Lets other tasks run if this one has had a whole slice.
+    /// Yields to other tasks if this execution has used a whole slice of fuel.
     pub async fn yield_if_long(&mut self) {
         if self.steps_since_yield >= FUEL_SLICE {
             self.steps_since_yield = 0;

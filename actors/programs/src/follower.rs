@@ -16,7 +16,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
-/// About one report in ten seconds.
+/// With `RETRY_INTERVAL`, a lasting failure is reported about every ten seconds.
 const ATTEMPTS_PER_REPORT: u64 = 100;
 
 struct CatalogFollower {
@@ -103,7 +103,7 @@ impl CatalogFollower {
         Ok(end)
     }
 
-    /// After an error it can be called again with the same entry.
+    /// Applies a catalog entry. After an error, the caller may retry with the same entry.
     async fn apply(&self, name: &str, revision: u64, entry: ProgramEntry) -> Result<(), ApiError> {
         let services = &self.shared.services;
         let old = self.shared.known(name).ok();
@@ -172,7 +172,8 @@ impl CatalogFollower {
         })
     }
 
-    /// Kinds stay hosted when their program stops, so that callers learn why it does not answer.
+    /// Hosts the durable kinds of a program. They stay hosted when the program stops, so that
+    /// callers learn why it does not answer.
     async fn host_kinds(&self, name: &str, program: &Program) -> Result<(), ApiError> {
         let (actors, shared) = (&self.shared.services.durable, Arc::downgrade(&self.shared));
         let declarations = program.declarations();

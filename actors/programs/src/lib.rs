@@ -52,7 +52,7 @@ pub use programs::{FunctionCall, Programs, ProgramsArguments, PromptGuard, progr
 pub use pyralog_batuta::{ProgramSource, SourceDiagnostic, SqlFunctionType, Value};
 pub use sql::{ProgramQueries, ProgramQuery, ProgramSqlFunction};
 
-/// Locks a mutex. No code of this crate panics between two changes that belong together.
+/// Locks a mutex and ignores poisoning. No code of this crate panics between two related changes.
 fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
 }

@@ -5,33 +5,35 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 pub const PROGRAMS_MAX: usize = 100;
-/// All files of one version, with their names.
+/// The maximum total size of the files of one version, including their names.
 pub const SOURCES_BYTES_MAX: usize = 256 << 10;
 pub const PROCESSES_MAX: usize = 10_000;
 pub const NAMES_MAX: usize = 1_000;
-/// Timers, calls that wait for a later reply, and views.
+/// The maximum total number of timers, deferred replies and views.
 pub const TASKS_MAX: usize = 10_000;
 pub const VIEWS_MAX: usize = 100;
-/// States, messages, monitors, links, views and running machines together.
+/// The maximum total memory of states, messages, monitors, links, views and running machines.
 pub const MEMORY_BYTES_MAX: usize = 256 << 20;
 pub const MAILBOX_MESSAGES_MAX: usize = 1_000;
-/// The last message may exceed this, so that small messages cannot keep a large one out.
+/// The capacity of a mailbox. The last message may exceed it, so that small messages cannot starve
+/// a large one.
 pub const MAILBOX_BYTES_MAX: usize = 1 << 20;
-/// A sender waits so long for room in a mailbox. Two actors may be waiting for each other.
+/// How long a sender waits for room in a mailbox. The timeout ends a deadlock of two actors.
 pub const SEND_TIMEOUT: Duration = Duration::from_secs(5);
-/// The longest `call`, and the time after which an unanswered caller is forgotten.
+/// The maximum timeout of a `call`. An unanswered caller is dropped after this time.
 pub const CALL_TIME_MAX: Duration = Duration::from_secs(300);
 
-/// Prints, appends, reads, queries and calls to Obelisks for one message. They take far more time
-/// than the fuel that they cost.
+/// The maximum number of prints, appends, reads, queries and calls to Obelisks for one message.
+/// Fuel does not limit them enough, because they take far more time than they cost.
 pub const OPERATIONS_MAX: usize = 10_000;
-/// What one message may append.
+/// The maximum number of bytes that the handler of one message may append.
 pub const APPENDED_BYTES_MAX: usize = 16 << 20;
-/// The reads and appends of a program that are in flight.
+/// The maximum number of concurrent reads and appends of a program.
 pub const CONCURRENT_OPERATIONS_MAX: usize = 16;
-/// The node runs few queries at a time, and its clients need some of them.
+/// The maximum number of concurrent queries of a program. The node has few query slots, and its
+/// clients need some of them.
 pub const CONCURRENT_QUERIES_MAX: usize = 2;
-/// The rows of a query, and the records of a read.
+/// The maximum number of rows of a query, and of records of a read.
 pub const RESULT_ROWS_MAX: usize = 10_000;
 pub const RESULT_BYTES_MAX: usize = 8 << 20;
 
@@ -80,7 +82,7 @@ impl MemoryCharge {
         self.bytes
     }
 
-    /// After an error the share is as before.
+    /// Changes the size of the share. After an error the size is unchanged.
     pub fn resize(&mut self, bytes: usize) -> Result<(), MemoryExceeded> {
         let used = &self.account.0;
         if bytes > self.bytes {

@@ -1,4 +1,4 @@
-//! Finds a version for a durable actor whose stored state the present version cannot take.
+//! Finds a version for a durable actor whose stored state the current version cannot take.
 //!
 //! After a rollback, instances may have the variables of the later version. They keep running that
 //! version, as actors in memory do.
@@ -13,17 +13,17 @@ use pyralog_model::{ApiError, ErrorCode};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Only the latest so many versions are searched.
+/// The number of most recent versions that are searched.
 const VERSIONS_MAX: usize = 20;
 
-/// The stored versions that were compiled while one version runs.
+/// Caches the stored versions that were compiled since the running version started.
 #[derive(Default)]
 pub struct OtherVersions {
-    /// The sequence of the running code, whose top level has made their definitions.
+    /// The sequence of the running code. The cached versions use the definitions of its top level.
     sequence: u64,
     /// `None` for a version that is gone or does not compile.
     codes: BTreeMap<u64, Option<Arc<ProgramCode>>>,
-    /// The versions and actors that the program's log has named.
+    /// The pairs of version and actor that were already reported in the program's log.
     reported: BTreeSet<(u64, String)>,
 }
 
@@ -120,8 +120,8 @@ impl SharedPrograms {
         Ok((1..=self.known(&program.name)?.entry.latest_version).rev().take(VERSIONS_MAX))
     }
 
-    /// It gets the definitions that the present top level has made. Of its own top level, only the
-    /// other definitions run, and what they append or send is dropped.
+    /// Compiles a stored version, and gives it the definitions of the current top level. Only the
+    /// missing definitions of its own top level run, and their appends and sends are dropped.
     async fn other_code(
         &self,
         program: &Arc<RunningProgram>,

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 
 const LINES_MAX: usize = 1_000;
-/// All lines fit into one message between nodes.
+/// Limits the total size, so that all lines fit into one message between nodes.
 const BYTES_MAX: usize = 512 << 10;
 const LINE_BYTES_MAX: usize = 4_096;
 const ORIGIN_BYTES_MAX: usize = 200;
@@ -19,7 +19,7 @@ pub struct ProgramOutput {
 
 #[derive(Default)]
 struct RecentLines {
-    /// With their sequence numbers.
+    /// The lines with their sequence numbers.
     lines: VecDeque<(u64, ProgramLogLine)>,
     bytes: usize,
     faults: u64,
@@ -70,7 +70,7 @@ impl ProgramOutput {
             text: shortened(text, LINE_BYTES_MAX),
         };
         let mut recent = lock(&self.recent);
-        // Numbers begin at the time, so that a cursor stays valid when the node restarts.
+        // Sequence numbers start from the clock, so a cursor stays valid after a restart.
         let first = line.time_ms.unsigned_abs() << 16;
         let sequence = recent.lines.back().map_or(first, |(last, _)| last + 1);
         recent.bytes += line.text.len();

@@ -28,8 +28,8 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
-/// Senders are woken when a full mailbox is half empty. It may never get there, so they also check
-/// this often.
+/// How often a blocked sender checks for room. Senders are woken when a full mailbox has drained to
+/// half, but that may never happen.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(20);
 const REASON_BYTES_SHOWN: usize = 1_000;
 
@@ -121,8 +121,8 @@ impl ProcessHandle {
         self.actor.as_actor().unwrap_or_default()
     }
 
-    /// The address without the program and the run, such as `till-17`: its id in the supervision
-    /// tree, and the origin of its lines.
+    /// The address without the program and the run, such as `till-17`. It is the id of the process
+    /// in the supervision tree, and the origin of its log lines.
     pub fn label(&self) -> String {
         let number = self.address().rsplit('.').next().unwrap_or_default();
         format!("{}-{number}", self.definition)
@@ -146,12 +146,12 @@ impl ProcessHandle {
         }
     }
 
-    /// Queues a message whose number something else limits.
+    /// Queues a message regardless of the mailbox limit. The caller must bound such messages.
     pub fn push_unbounded(&self, mail: Mail) {
         drop(self.push(mail, false));
     }
 
-    /// Returns a message that was not queued.
+    /// Queues a message. Returns it if it could not be queued.
     fn push(&self, mail: Mail, is_bounded: bool) -> Option<(Mail, SendFailure)> {
         let mut mailbox = lock(&self.mailbox);
         if mailbox.is_closed {
@@ -210,7 +210,7 @@ impl ProcessHandle {
         lock(&self.mailbox).wake();
     }
 
-    /// Ends a turn of the actor. It gets another one if there is work.
+    /// Ends a turn of the actor, and wakes it again if work is left.
     fn end_turn(&self, has_work: impl FnOnce() -> bool) {
         let mut mailbox = lock(&self.mailbox);
         mailbox.is_awake = false;
@@ -250,7 +250,7 @@ impl ProcessHandle {
         }
     }
 
-    /// Returns the watcher if the process has ended already.
+    /// Adds a watcher. Returns it instead if the process has already ended.
     pub fn add_watcher(&self, watcher: Watcher) -> Option<Watcher> {
         let mut mailbox = lock(&self.mailbox);
         if mailbox.is_closed {

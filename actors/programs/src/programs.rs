@@ -35,7 +35,8 @@ use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::timeout;
 
-/// Comparing, printing and dropping a value recurse up to 512 levels.
+/// The stack size of the threads of programs. Comparing, printing and dropping a value recurse up
+/// to 512 levels deep.
 const STACK_BYTES: usize = 16 << 20;
 /// How long a request waits until a node that has just started has read the catalog.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(10);
@@ -64,7 +65,7 @@ pub struct Programs(Arc<SharedPrograms>);
 pub(crate) struct SharedPrograms {
     pub services: Arc<NodeServices>,
     pub known: Mutex<BTreeMap<String, KnownProgram>>,
-    /// The end of the records of `__programs` that `known` reflects. `None` before the first read.
+    /// The offset in `__programs` up to which `known` is current. `None` before the first read.
     pub position: watch::Sender<Option<u64>>,
     /// The supervisor `programs`.
     pub supervisor: Mutex<Option<ActorRef<SupervisorMessage>>>,
@@ -219,7 +220,7 @@ impl SharedPrograms {
         Ok(runtime.insert(started).handle().clone())
     }
 
-    /// Macros and definitions run while a program compiles, so this has low priority, too. A
+    /// Compiles sources at low priority, because macros and definitions run during compilation. A
     /// prompt extends `base`.
     pub async fn compile(
         &self,

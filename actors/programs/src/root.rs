@@ -25,18 +25,19 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 const ORIGIN: &str = "top level";
-/// A program whose supervisor gives up so many times in a row has failed.
+/// A program fails when its supervisor has given up this many times in a row.
 const ESCALATIONS_MAX: u32 = 3;
 /// After a run of this length, earlier failures no longer count.
 const HEALTHY_AFTER: Duration = Duration::from_secs(30);
 /// The delay before a restart doubles from the first value to the second.
 const RESTART_DELAYS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(10));
-/// A top level that misses an actor is repeated so many times. The delay doubles.
+/// How often a top level is retried when an actor that it calls is missing. The delay doubles.
 const REPEATS_MAX: u32 = 5;
 const FIRST_REPEAT: Duration = Duration::from_secs(1);
 const LONG_POLL: Duration = Duration::from_secs(20);
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
-/// Further definitions have no value on the other nodes.
+/// The maximum size of the definitions that are copied to other nodes. Definitions beyond it have
+/// no value there.
 const COPIED_BYTES_MAX: usize = 512 << 10;
 
 /// The state of the top level, for the other nodes.
@@ -64,7 +65,7 @@ enum RootFailure {
     /// The top level needs an actor that does not answer. Another program may start later than this one.
     MissingActor(String),
     Escalation(String),
-    /// A change has come before the top level has returned.
+    /// The program was changed before the top level returned.
     Replaced,
 }
 
@@ -88,7 +89,8 @@ pub async fn run(program: Arc<RunningProgram>) -> Result<(), ActorProcessingErr>
     }
 }
 
-/// Timers and views refer to the program, and would keep it alive after the node has stopped.
+/// Clears the program on drop. Its timers and views refer to it, and would otherwise keep it alive
+/// after the node has stopped.
 struct ClearOnDrop<'a>(&'a RunningProgram);
 
 impl Drop for ClearOnDrop<'_> {
@@ -238,8 +240,9 @@ async fn run_versions(
     }
 }
 
-/// `skipped` has the finished forms of the running version, if this is an upgrade. The last form
-/// may be an endless `receive`, so the program runs as soon as that form waits.
+/// Runs the top level. In an upgrade, `skipped` has the forms that the running version has
+/// finished. The last form may be an endless `receive`, so the program counts as running once that
+/// form waits.
 async fn run_top_level(
     script: &ProcessGuard,
     code: &Arc<ProgramCode>,
@@ -355,7 +358,7 @@ async fn follow_root(program: &Arc<RunningProgram>, shard: u32) -> std::convert:
                 }
                 None => sleep(RETRY_INTERVAL).await,
             },
-            // The report of a version may have come before the version.
+            // The report of a version may have arrived before this node knew the version.
             _ = wanted.changed() => known = None,
         }
     }

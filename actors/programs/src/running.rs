@@ -30,7 +30,7 @@ use tokio::time::{sleep, timeout};
 /// How long a call waits while the program starts or moves.
 const READY_TIMEOUT: Duration = Duration::from_secs(10);
 const REJECTION_INTERVAL: Duration = Duration::from_secs(1);
-/// The commits whose messages may wait to be sent.
+/// The maximum number of commits whose messages wait to be sent.
 const OUTBOX_COMMITS_MAX: usize = 1_024;
 
 pub struct RunningProgram {
@@ -40,9 +40,9 @@ pub struct RunningProgram {
     pub runtime: Handle,
     pub output: Arc<ProgramOutput>,
     pub memory: MemoryAccount,
-    /// What the catalog says.
+    /// The version that the catalog wants to run.
     pub wanted: watch::Sender<WantedVersion>,
-    /// What runs. Only `root` changes it.
+    /// The version that runs, and its phase. Only `root` changes it.
     pub state: watch::Sender<RunState>,
     /// The sequence of the code in `state`. Each message checks it.
     sequence: AtomicU64,
@@ -52,12 +52,13 @@ pub struct RunningProgram {
     pub root_supervisors: Mutex<BTreeMap<String, RootSupervisor>>,
     /// The name of a root supervisor that has given up.
     pub escalation: watch::Sender<Option<String>>,
-    /// True if the last start of a supervised child failed because a part of the cluster was away.
+    /// True if the last start of a supervised child failed because part of the cluster was
+    /// unavailable.
     pub is_start_delayed: AtomicBool,
     pub callers: Mutex<HashMap<u64, DeferredCaller>>,
     pub views: Mutex<HashMap<u64, Arc<FlockView>>>,
     pub triggers: Mutex<BTreeMap<u64, TriggerStatus>>,
-    /// The triggers whose appends to their own input the program's log has reported.
+    /// The triggers that were already reported for appending to their own input.
     pub feeding_triggers: Mutex<BTreeSet<String>>,
     pub other_versions: tokio::sync::Mutex<OtherVersions>,
     pub outbox: mpsc::Sender<CommittedSends>,
@@ -72,9 +73,9 @@ pub struct WantedVersion {
     /// The offset of its entry in the catalog.
     pub revision: u64,
     pub number: u64,
-    /// Its top level has not run.
+    /// The compiled program, before its top level has run.
     pub program: Arc<Program>,
-    /// True if a fault right after the upgrade returns to the version before.
+    /// True if a fault right after the upgrade causes a rollback.
     pub may_be_rejected: bool,
 }
 
@@ -85,7 +86,7 @@ pub struct ProgramCode {
     pub sequence: u64,
     pub program: Program,
     pub may_be_rejected: bool,
-    /// The definitions that this run of the top level has made.
+    /// The memory charge for the definitions of this run of the top level.
     pub bindings_charge: Mutex<MemoryCharge>,
     is_rejected: AtomicBool,
 }
@@ -154,7 +155,8 @@ impl ProgramCode {
         self.is_rejected.load(Ordering::Relaxed)
     }
 
-    /// A value of `old` with the named functions of this code. A value with a closure stays as it is.
+    /// Rebinds the named functions in a value of `old` to this code. A value that contains a
+    /// closure is unchanged.
     pub fn adopt(&self, value: Value, old: &ProgramCode) -> Value {
         let encoded =
             (self.number != old.number).then(|| value.encode(&old.program).ok()).flatten();

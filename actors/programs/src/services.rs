@@ -12,7 +12,7 @@ use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 
 pub struct NodeServices {
-    /// For the logs of users, on all nodes.
+    /// Reads and appends to the logs of users, whichever node leads them.
     pub shen: Shen,
     pub messaging: Messaging,
     pub durable: DurableActors,
@@ -22,7 +22,7 @@ pub struct NodeServices {
     /// The node's main runtime. Reads and appends run there: a thread of low priority must not
     /// hold a lock that producers wait for.
     pub main: Handle,
-    /// Makes the addresses of this process differ from those of earlier ones.
+    /// Identifies this run of the node, so that its addresses differ from those of earlier runs.
     pub run: u32,
     pub last_number: AtomicU64,
 }

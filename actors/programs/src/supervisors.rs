@@ -21,9 +21,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 
-/// The most supervisors in one tree. This also ends a cycle.
+/// The maximum number of supervisors in one tree. The limit also catches cyclic declarations.
 const SUPERVISORS_MAX: usize = 100;
-/// The window of restarts holds one entry for each.
+/// Caps `max_restarts`, because the supervisor stores the time of each restart.
 const RESTARTS_MAX: u32 = 10_000;
 
 #[derive(Clone)]
@@ -169,7 +169,7 @@ impl TreeBuilder<'_> {
         Ok(ChildSpec::supervisor(id, move |_| spec.clone()))
     }
 
-    /// The supervisor that a child is, if the first effect of its `:start` starts one.
+    /// The supervisor that a child starts, if that is the first effect of its `:start`.
     fn started_supervisor(&self, child: &ChildDeclaration) -> Option<String> {
         let mut machine = Machine::new(MachineLimits { fuel: FUEL_SLICE, ..Default::default() });
         machine.start(child.start.clone(), Vec::new());

@@ -28,15 +28,16 @@ use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
 pub const KIND: &str = "trigger";
-/// The partitions that the triggers of a program work on at a time. Each holds a read in memory.
+/// The maximum number of partitions that the triggers of a program process concurrently. Each holds
+/// one read in memory.
 const CONCURRENCY: usize = 8;
 const ADVANCE_TIMEOUT: Duration = Duration::from_secs(70);
-/// A fault of an effect may pass. The record is tried so many times before it counts as faulty.
+/// A record counts as faulty after this many attempts, because a failed effect may be transient.
 const ATTEMPTS: u32 = 3;
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
-/// How often a trigger that has stopped at such a fault tries again.
+/// How often a trigger retries after a failed effect has stopped it.
 const STOPPED_RETRY_INTERVAL: Duration = Duration::from_secs(5);
-/// How often a trigger without new records looks whether its partition has a new epoch.
+/// How often an idle trigger checks whether its partition has a new epoch.
 const EPOCH_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// One trigger in one partition.
@@ -167,7 +168,7 @@ impl TriggerDriver<'_> {
                     let shen = &self.program.services.shen;
                     tokio::select! {
                         () = wait_for_record(shen, partition, next) => {}
-                        // After a loss of records, the new ones come before `next`.
+                        // After a loss of records, new records get offsets below `next`.
                         () = wait_for_other_epoch(shen, partition, epoch) => {}
                     }
                 }

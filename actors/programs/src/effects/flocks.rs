@@ -1,7 +1,8 @@
 //! Flocks, and the views that `deploy-map` and `deploy-reduce` compute from their members.
 //!
-//! A view has one task. In each round it takes the present members, calls the function for those that
-//! are new or due, and folds all results again. So a view cannot drift from a fresh computation.
+//! A view has one task. In each round it takes the current members, calls the function for those
+//! that are new or due, and folds all results again. So a view cannot drift from a fresh
+//! computation.
 
 use super::{EffectFailure, EffectResult, not_supported, ok};
 use crate::execution::{EffectHost, Execution, Halt};
@@ -20,19 +21,19 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
 const ORIGIN: &str = "view";
-/// The members that a view works on at a time.
+/// The maximum number of members for which a view runs its function concurrently.
 const CONCURRENCY: usize = 16;
 /// The delay before the function is repeated after a fault.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const INTERVAL_MS_RANGE: (u64, u64) = (10, 365 * 24 * 60 * 60 * 1_000);
-/// A watcher with more unread messages is ended, because it would miss events.
+/// A watcher with more unread messages than this is ended, because it would miss events.
 const WATCHER_BACKLOG_MAX: usize = 20_000;
 
 pub struct ViewWork {
     pub function: Value,
-    /// Divided among the members.
+    /// The items to distribute over the members.
     pub items: Option<Value>,
-    /// The operator and the start of `deploy-reduce`.
+    /// The function and the initial value of `deploy-reduce`.
     pub fold: Option<(Value, Value)>,
     pub every_ms: Option<u64>,
 }
@@ -76,7 +77,7 @@ impl FlockSelection {
         Ok(FlockSelection { flocks, kind })
     }
 
-    /// The present members, and the changes after them.
+    /// Returns the current members, and subscribes to later changes.
     fn subscribe(&self) -> (BTreeSet<FlockMember>, Vec<FlockEvents>) {
         let (members, events): (Vec<_>, Vec<_>) = self.flocks.iter().map(Flock::subscribe).unzip();
         let has_kind =
@@ -92,8 +93,8 @@ impl EffectHost {
         Ok(Value::vector(members.iter().map(address::of_member)))
     }
 
-    /// Returns after the first round. A view ends with its process; one of the top level stays. The
-    /// future is boxed, because the task of a view performs effects, too.
+    /// Starts a view and returns after its first round. A view ends with its process, unless the
+    /// top level created it. The future is boxed, because the task of a view performs effects too.
     pub(super) fn deploy(&mut self, pattern: Value, work: ViewWork) -> BoxFuture<'_, EffectResult> {
         Box::pin(async move {
             let (program, selection) =
@@ -194,7 +195,7 @@ impl ViewTask {
     async fn run(&self, selection: FlockSelection, computed: oneshot::Sender<()>) {
         let (low, high) = INTERVAL_MS_RANGE;
         let interval = self.work.every_ms.map(|ms| Duration::from_millis(ms.clamp(low, high)));
-        // The share for which the function has succeeded, for each member.
+        // For each member, the share of the items with which the function last succeeded.
         let mut done: BTreeMap<FlockMember, Option<Value>> = BTreeMap::new();
         let (mut computed, mut next_repeat) = (Some(computed), None);
         loop {
@@ -237,7 +238,7 @@ impl ViewTask {
         }
     }
 
-    /// The items in turn for each member, as cards are dealt.
+    /// Distributes the items round-robin over the members.
     fn shares(&self, members: usize) -> Vec<Option<Value>> {
         let Some(items) = &self.work.items else { return vec![None; members] };
         let mut shares = vec![Vec::new(); members];
@@ -247,7 +248,7 @@ impl ViewTask {
         shares.into_iter().map(|share| Some(Value::vector(share))).collect()
     }
 
-    /// After a fault the member keeps its last result.
+    /// Calls the function for one member. After a fault the member keeps its last result.
     async fn compute(
         &self,
         member: FlockMember,

@@ -137,7 +137,7 @@ impl RunningProgram {
     ) -> Result<(), EffectFailure> {
         let is_process = matches!(receiver, Receiver::Remote { .. });
         match self.exchange(receiver, message, code, None).await {
-            // The fault of a durable actor is in its own log.
+            // A durable actor has already logged its own fault.
             Err(error) if error.code == ErrorCode::ProgramFault => Ok(()),
             Err(error) if error.code == ErrorCode::ActorNotFound && is_process => Ok(()),
             sent => sent.map(drop).map_err(EffectFailure::Error),
@@ -280,7 +280,7 @@ impl EffectHost {
         Ok(Value::Nil)
     }
 
-    /// Keeps the caller of this message beyond its clause.
+    /// Keeps the caller of this message, so that the actor can reply after the clause has ended.
     pub(super) fn defer_caller(&mut self) -> EffectResult {
         if self.process().is_none() {
             return Ok(Value::actor(DURABLE_CALLER));

@@ -12,7 +12,7 @@ use pyralog_model::{ApiError, ErrorCode};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// What a monitor or a link costs, with the message that it may send.
+/// The memory that is charged for a monitor or a link, including the message that it may send.
 const WATCHER_BYTES: usize = 256 + size_of::<Mail>();
 const KEY_BYTES_SHOWN: usize = 60;
 
@@ -64,8 +64,8 @@ impl EffectHost {
         Ok(address::of_durable(&ActorIdentity::new(&kind, &text)?))
     }
 
-    /// The process of an effect that works only within one program on one node. `None` if it has
-    /// ended.
+    /// Resolves the target of an effect that works only within one program on one node. `None` if
+    /// the process has ended.
     fn local(
         &self,
         effect: &str,
@@ -81,7 +81,7 @@ impl EffectHost {
         }
     }
 
-    /// True if nothing has the name, or its child is restarting on this node.
+    /// True if the name is not registered, or if its supervised child is restarting on this node.
     fn is_vacant(&self, address: &ActorAddress) -> bool {
         let own = address.name.strip_prefix(&self.program.public_name(""));
         own.is_some_and(|name| self.program.named(name).is_some())
@@ -96,7 +96,8 @@ impl EffectHost {
         if !self.is_upgrade || holder.definition != process.definition {
             return Err(format!("{} has the name {name} already", holder.label()).into());
         }
-        // The form has only a new text. The running actor keeps the name and its state.
+        // An upgrade ran the form again because its text changed. The running actor keeps the name
+        // and its state, so the duplicate ends.
         if process.started_by == self.code.sequence {
             process.request_exit(Value::keyword("shutdown"));
         }

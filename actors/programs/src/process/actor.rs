@@ -1,4 +1,4 @@
-//! The ractor actor of a `defactor`. Between two messages it is its state and nothing else, so the
+//! The ractor actor of a `defactor`. Between two messages the actor holds only its state, so the
 //! next message can run with another version of the program.
 //!
 //! After an upgrade the actor keeps its old code and state until it has handled one message. If that
@@ -21,7 +21,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-/// After so many messages the actor lets ractor stop it, and lets other actors run.
+/// The actor yields after this many messages, so that ractor can stop it and other actors can run.
 const MESSAGES_PER_TURN: usize = 64;
 const TERMINATE_TIMEOUT: Duration = Duration::from_secs(1);
 const MESSAGE_BYTES_SHOWN: usize = 200;
@@ -30,7 +30,8 @@ pub struct ProcessActor;
 
 pub enum ProcessSignal {
     Wake,
-    /// The time of `:after` has passed since the actor had handled this many messages.
+    /// The `:after` timeout has expired. The number is the count of handled messages when it was
+    /// set.
     Idle(u64),
 }
 
@@ -60,8 +61,8 @@ struct Fallback {
     conversion: Option<Conversion>,
 }
 
-/// The last `upgrade` for an equal number of variables that a state has passed. The number cannot
-/// show whether a state is converted, so the text of the `upgrade` must.
+/// The last `upgrade` with an unchanged number of variables that was applied to a state. The number
+/// of variables cannot show whether the state is converted, so the text of the `upgrade` is kept.
 #[derive(Clone)]
 struct Conversion {
     form: String,
@@ -213,7 +214,7 @@ impl ActorProcess {
         Ok(())
     }
 
-    /// Handles a message, or without one the clause `:after`.
+    /// Handles a message. Without a message, runs the `:after` clause.
     async fn handle(&mut self, execution: &mut Execution, mail: Option<Mail>) -> Result<(), Halt> {
         let is_json = mail.as_ref().is_some_and(Mail::is_json);
         let (message, caller) = mail.map_or((None, None), |mail| (Some(mail.message), mail.caller));
@@ -269,7 +270,7 @@ impl ActorProcess {
         }
     }
 
-    /// Changes to the program's present code. If that fails, the actor keeps its own.
+    /// Switches to the program's current code. If that fails, the actor keeps its old code.
     async fn upgrade(&mut self, execution: &mut Execution) -> Result<(), Halt> {
         let (program, old) = (Arc::clone(&self.guard.program), Arc::clone(&self.code));
         let new = program.code();

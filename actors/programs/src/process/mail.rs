@@ -17,7 +17,8 @@ pub struct Mail {
 pub enum Caller {
     /// A process of the same program on this node.
     Local(oneshot::Sender<Result<Value, ApiError>>),
-    /// Any other sender. The reply holds its place in the limit of the slot, also after `send`.
+    /// Any other sender. The reply counts against the limit of the slot until it is dropped, also
+    /// for a `send`.
     Encoded { reply: EncodedReply, format: BodyFormat },
 }
 
@@ -71,7 +72,7 @@ impl Caller {
         }
     }
 
-    /// The clause has ended without a reply. A caller with JSON has no `send`, so it gets `null`.
+    /// Ends a call whose clause did not reply. A JSON caller gets `null`, because it has no `send`.
     pub fn unanswered(self, program: &Program) {
         match self {
             Caller::Encoded { format: BodyFormat::Json, .. } => self.reply(Value::Nil, program),

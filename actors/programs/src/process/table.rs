@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep};
 /// How long processes may take to end. Each ends within a slice and its `terminate`.
 const END_TIMEOUT: Duration = Duration::from_secs(5);
 const END_CHECK_INTERVAL: Duration = Duration::from_millis(5);
-/// Scripts may exceed the limit of processes by so many, so that a full program can be upgraded.
+/// Scripts may exceed the process limit by this number, so that a full program can be upgraded.
 const SCRIPTS_RESERVE: usize = 100;
 
 #[derive(Default)]
@@ -39,13 +39,13 @@ struct RegisteredName {
 /// What happens to a name when its process ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NameTenure {
-    /// It is removed.
+    /// The name is removed.
     Process,
-    /// It stays, and senders wait until the supervisor has restarted the child.
+    /// The name stays, and senders wait until the supervisor has restarted the child.
     Permanent,
-    /// It stays after a fault.
+    /// The name stays only after a fault.
     Transient,
-    /// It stays, and the next message starts the actor of this name again.
+    /// The name stays, and the next message starts the actor again.
     Single,
 }
 
@@ -132,7 +132,7 @@ impl RunningProgram {
         self.add_process(what, code, PROCESSES_MAX + SCRIPTS_RESERVE, "normal")
     }
 
-    /// A process that takes messages, but does not run before it is launched.
+    /// Creates a process that accepts messages, but does not run until it is launched.
     pub fn new_actor(
         self: &Arc<Self>,
         definition: &str,
@@ -215,7 +215,7 @@ impl RunningProgram {
         Ok(table.names.get_mut(name).expect("it was just inserted"))
     }
 
-    /// The one instance of an actor without state. Starts it if it does not run.
+    /// Returns the only instance of a stateless actor, and starts it if necessary.
     pub fn single(
         self: &Arc<Self>,
         definition: &str,

@@ -20,10 +20,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// For each of the two steps: storing, and confirming.
+/// The timeout for storing a change, and again for confirming it.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(25);
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
-/// A deletion removes the sources of the latest so many versions. They fit into one batch.
+/// A deletion removes the sources of this many recent versions. Their tombstones fit into one
+/// batch.
 const DELETED_VERSIONS_MAX: u64 = 50_000;
 
 /// The response of the leader.
@@ -85,7 +86,7 @@ impl Programs {
         self.change(name, ProgramChange::Delete).await.map(drop)
     }
 
-    /// The files of a version, or of the present one.
+    /// The files of a version. The default is the current version.
     pub async fn sources(
         &self,
         name: &str,
@@ -124,7 +125,7 @@ pub async fn reject_version(
     send_to_leader(&services, &name, change).await.map(drop)
 }
 
-/// Repeats the request as long as it certainly was not stored.
+/// Sends a change to the leader. Retries only while it is certain that nothing was stored.
 async fn send_to_leader(
     services: &NodeServices,
     name: &str,
@@ -316,7 +317,7 @@ fn check_declarations(program: &str, declarations: &Declarations) -> Result<(), 
     Ok(())
 }
 
-/// An actor whose state has another number of variables needs a function that converts it.
+/// Refuses an upgrade that changes the number of state variables of an actor without a conversion.
 fn check_upgrade(old: &Declarations, new: &Declarations) -> Result<(), ApiError> {
     for before in &old.actors {
         let Some(after) = new.actor(&before.name) else { continue };

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 /// The delay before a call looks for the node of the top level again.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
-/// Lets the other node report its own timeout.
+/// Extra time for a forwarded call, so that the other node can report its own timeout.
 const FORWARDING_TIME: Duration = Duration::from_millis(500);
 
 /// A call of a function or a procedure.

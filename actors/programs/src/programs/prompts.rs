@@ -17,7 +17,7 @@ use tokio::time::timeout;
 
 const PROMPTS_MAX: usize = 8;
 const INPUT_TIMEOUT: Duration = Duration::from_secs(50);
-/// A longer value is cut.
+/// The text of a result is truncated to this length.
 const VALUE_BYTES_MAX: usize = 16 << 10;
 const ORIGIN: &str = "prompt";
 

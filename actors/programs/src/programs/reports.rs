@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
-/// So many processes fit into one message.
+/// The number of processes in a page. A page must fit into one message between nodes.
 const PAGE_PROCESSES: usize = 1_000;
 
 impl Programs {

@@ -20,7 +20,7 @@ const SERVICE_NAME: &str = "$programs";
 /// Each other node has one long poll for each program whose top level runs here.
 const LIMITS: MailboxLimits = MailboxLimits { messages_max: 10_000, bytes_max: 4 << 20 };
 
-/// After each variant: the type of its response.
+/// A request between Pyramids. The comment of each variant names the type of its response.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum ProgramRequest {
     /// To the leader of `__programs`. [`StoredChange`].

@@ -26,7 +26,7 @@ const DECISION_TIME: Duration = Duration::from_millis(250);
 
 #[derive(Debug, Serialize, Deserialize)]
 pub struct AdvanceRequest {
-    /// The record at this offset has failed before. One more fault makes it faulty.
+    /// The offset of a record that has failed before. If it fails again, it counts as faulty.
     pub last_attempt_at: Option<u64>,
 }
 
@@ -47,7 +47,7 @@ pub struct TriggerFault {
 /// Where the copy of a skipped record is.
 enum DeadLetter {
     InCommit,
-    /// It is too large for a commit, and already in the dead-letter log.
+    /// The copy is too large for a commit, so it was already appended to the dead-letter log.
     Appended,
 }
 
@@ -128,7 +128,7 @@ async fn advance(
         Ok::<_, Halt>((state?.filter(|_| run.has_processed).unwrap_or_else(kept), fault))
     };
     let (change, next, fault) = match processed.await {
-        // The first decision stores a position in any case, so that later ones notice removed records.
+        // The first decision always stores a position, so that later ones notice removed records.
         Ok((_, fault)) if stored.is_some() && run.next == position && first == position => {
             (StateChange::Unchanged, position, fault)
         }
@@ -219,7 +219,7 @@ impl TriggerRun<'_> {
                 }
                 Err(halt) => {
                     self.execution.commit().truncate(mark);
-                    // The outputs of the earlier records may have left no room for those of this one.
+                    // Retry in a new commit, because earlier outputs may have filled this one.
                     if halt.may_pass() && !is_first {
                         return Ok(None);
                     }
@@ -229,7 +229,7 @@ impl TriggerRun<'_> {
                     }
                     match self.skip(offset, record, &halt, is_first).await {
                         Ok(DeadLetter::InCommit) => {}
-                        // The commit follows at once, so that the copy is rarely repeated.
+                        // Commit at once, so that a crash rarely duplicates the dead letter.
                         Ok(DeadLetter::Appended) => {
                             self.next = offset + 1;
                             return Ok(None);
@@ -279,7 +279,7 @@ impl TriggerRun<'_> {
         let before =
             || self.state.as_ref().and_then(|it| it.encode(program).ok()).map_or(0, |it| it.len());
         match bytes > USER_STATE_BYTES_MAX {
-            // No state would have room for this record.
+            // This record alone adds more than the limit, so the record is the cause.
             true if bytes.saturating_sub(before()) > USER_STATE_BYTES_MAX => {
                 Err(unstorable(too_large(bytes)))
             }
@@ -326,7 +326,7 @@ fn report_gap(
     } else if start > position {
         let offsets = format!("offsets {position} to {} of partition {partition}", start - 1);
         match log.settings.durability {
-            // Its offsets also jump at each start.
+            // The offsets of a log in memory also jump at each restart.
             Durability::Memory => {
                 program.output.event(
                     trigger,

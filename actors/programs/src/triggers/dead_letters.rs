@@ -39,7 +39,7 @@ pub async fn prepare(
     if services.shen.log(&log).is_none() {
         run_on(&services.main, create(services.shen.clone(), log.clone())).await?;
     }
-    // A record must not raise the feature level.
+    // Skipping a record must not raise the feature level, which the second value would do.
     let steps = if services.shen.directory().level() > FeatureLevel::FIRST { 2 } else { 1 };
     for bytes in RAISED_BATCH_BYTES.into_iter().take(steps) {
         if check_output(services, &letter)
@@ -62,13 +62,13 @@ async fn create(shen: Shen, name: String) -> Result<(), ApiError> {
         validate_only: false,
     };
     match shen.create_log(create).await {
-        // The trigger of another partition was faster.
+        // The trigger of another partition has just created the log.
         Err(error) if error.code == ErrorCode::LogExists => Ok(()),
         created => created.map(drop),
     }
 }
 
-/// Leaves a limit alone that a user has chosen.
+/// Raises `max.message.bytes` of the dead-letter log, unless a user has set it.
 async fn raise_limit(shen: Shen, name: String, bytes: u32) -> Result<(), ApiError> {
     let Some(log) = shen.log(&name) else { return Ok(()) };
     let present = log.settings.max_message_bytes;

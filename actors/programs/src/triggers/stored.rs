@@ -11,7 +11,7 @@
 use pyralog_durable::STATE_BYTES_MAX;
 use pyralog_model::LeaderEpoch;
 
-/// The most bytes of `:state`.
+/// The maximum size of the encoded `:state`. The header takes 21 bytes.
 pub const USER_STATE_BYTES_MAX: usize = STATE_BYTES_MAX - 21;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
