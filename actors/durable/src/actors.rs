@@ -20,8 +20,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, RwLock};
 use std::time::Duration;
 
-/// The entry in its advertised addresses by which a node says that it can keep a copy of
-/// `__actors`. An earlier release would compact the snapshots away.
+/// A node advertises this entry among its addresses if it can store a replica of `__actors`.
+/// Compaction in a release without actors would remove the snapshots.
 pub const ACTORS_CAPABILITY: (&str, &str) = ("actors", "1");
 
 /// The largest batch of `__actors`.
@@ -30,11 +30,11 @@ pub(crate) const BATCH_BYTES_MAX: usize = 8 << 20;
 /// Limits of the actors of a node.
 #[derive(Debug, Clone, Copy)]
 pub struct DurableSettings {
-    /// An actor leaves the memory after so long without a message.
+    /// An actor is evicted from memory after this time without a message.
     pub idle_timeout: Duration,
-    /// The most idle actors of a shard.
+    /// The maximum number of idle actors in a shard.
     pub idle_actors_max: usize,
-    /// The most bytes of the idle durable actors of a shard.
+    /// The maximum total size of the idle durable actors in a shard.
     pub idle_bytes_max: usize,
     /// The time after which a partition forgets an idle producer session.
     pub producer_id_expiration: Duration,
@@ -60,7 +60,7 @@ impl Default for DurableSettings {
 pub struct DurableActors(pub(crate) Arc<DurableNode>);
 
 pub(crate) struct DurableNode {
-    /// For the logs of users, on all nodes.
+    /// Reads and appends to the logs of users, whichever node leads them.
     pub(crate) shen: Shen,
     pub(crate) messaging: Messaging,
     pub(crate) clock: Arc<dyn Clock>,
@@ -221,7 +221,7 @@ impl DurableNode {
         self.log().map(|log| PartitionId::new(log.number.0, shard))
     }
 
-    /// Waits until this node leads the shard in the present `__actors`. A log that is deleted and
+    /// Waits until this node leads the shard in the current `__actors`. A log that is deleted and
     /// created again has another number.
     pub(crate) async fn wait_until_led(&self, shard: u32) -> (Arc<LogMetadata>, Leadership) {
         let mut directory = self.shen.watch_directory();

@@ -25,8 +25,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 const IDEMPOTENCY_KEY_BYTES_MAX: usize = 255;
 /// The pause between attempts doubles from the first value to the second.
 const RETRY_PAUSES: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(50));
-/// How often a waiting caller checks that the node still leads the shard. A frozen node closes no
-/// connection.
+/// How often a waiting caller checks that the node still leads the shard. The caller must poll,
+/// because a frozen node does not close its connections.
 const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a node that has just started may take to host a kind that the caller does not host.
 const HOSTING_GRACE: Duration = Duration::from_secs(1);
@@ -40,7 +40,7 @@ pub struct CommandOptions {
     pub timeout: Duration,
     /// A later call with the same key gets the first reply, and the command does not run again.
     pub idempotency_key: Option<String>,
-    /// Commit also if nothing changes.
+    /// Commits also if the command has no effects, so that the reply reflects all earlier commits.
     pub latest: bool,
 }
 
@@ -127,7 +127,8 @@ impl DurableActors {
         options: &CommandOptions,
         mode: CallMode,
     ) -> Result<ShardResponse, ApiError> {
-        // With an idempotency key, a repeat may come over HTTP. It must have the same digest.
+        // A command with an idempotency key is sent as JSON, because a repeat over HTTP must have
+        // the same digest.
         if format == BodyFormat::Postcard && options.idempotency_key.is_none() {
             let body = Envelope::encode(BodyFormat::Postcard, &command)?;
             let signature = Some(signature_hash(&signature::<Q, A>()));
@@ -186,7 +187,7 @@ impl DurableActors {
             }
             let message = Envelope::encode(BodyFormat::Postcard, &request)?;
             let error = match self.attempt(actor, shard, message, deadline).await {
-                // This attempt has failed, which says nothing about the earlier one.
+                // This attempt failed, but the outcome of the earlier attempt is still unknown.
                 Ok(ShardResponse::Failed(error))
                     if is_unknown && error.code != ErrorCode::Timeout =>
                 {
@@ -289,7 +290,8 @@ impl DurableActors {
     }
 }
 
-/// The actor has handled the message, so the error must be one that leaves the outcome open.
+/// Decodes a reply. The actor has already handled the message, so a decoding error must not claim
+/// that nothing happened.
 pub(crate) fn decode_reply<A: DeserializeOwned>(
     actor: &ActorIdentity,
     response: ShardResponse,

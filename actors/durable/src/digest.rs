@@ -1,4 +1,4 @@
-//! The digest of a command with an idempotency key. It tells a repeat from another command.
+//! The digest of a command with an idempotency key. It distinguishes a repeat from another command.
 
 use ciborium::Value;
 use pyralog_messaging::{BodyFormat, Envelope};

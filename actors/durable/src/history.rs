@@ -7,9 +7,9 @@ use crate::reply_cache::{CachedReply, ReplyCache};
 use bytes::Bytes;
 use pyralog_model::ApiError;
 
-/// After so many deltas the next commit is a snapshot.
+/// After this many deltas, the next commit writes a snapshot.
 pub(crate) const DELTAS_MAX: usize = 32;
-/// The most bytes of the deltas after a snapshot.
+/// The maximum total size of the deltas after a snapshot.
 const DELTA_BYTES_MAX: usize = 64 << 10;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -57,7 +57,7 @@ impl RecentRecords {
 }
 
 impl ActorHistory {
-    /// The history that ends with these records.
+    /// Rebuilds the history of an actor from its last snapshot and the deltas after it.
     pub(crate) fn fold(
         records: RecentRecords,
         kind: &dyn DurableKind,
@@ -132,7 +132,7 @@ impl ActorHistory {
         Ok((ActorRecord { value: value.encode(), is_delta: false }, next))
     }
 
-    /// The memory of state and replies.
+    /// The memory of the state and the cached replies, in bytes.
     pub(crate) fn bytes(&self) -> usize {
         self.state.as_ref().map_or(0, Bytes::len) + self.replies.bytes()
     }

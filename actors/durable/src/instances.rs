@@ -8,10 +8,11 @@ use pyralog_env::MonotonicTime;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::time::Duration;
 
-/// The messages that may wait for one actor, so that it cannot fill the mailbox of its shard.
+/// The maximum number of messages that wait for one actor, so that one actor cannot fill the
+/// mailbox of its shard.
 pub(crate) const WAITING_MAX: usize = 64;
 
-/// When idle actors are stopped.
+/// The limits beyond which idle actors are evicted.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct IdleLimits {
     pub(crate) timeout: Duration,
@@ -39,7 +40,8 @@ enum Instance<M, S> {
 /// What happens to a message.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Admission<M, S> {
-    /// Handle it now. The actor is busy until `finish`. It has no state if it was not active.
+    /// Handle the message now. The actor is busy until `finish`. The state is `None` if the actor
+    /// was not active.
     Run(M, Option<S>),
     Queued,
     Full(M),
@@ -68,8 +70,8 @@ impl<M, S> InstanceTable<M, S> {
         }
     }
 
-    /// Returns the state of a busy actor, with its size. `None` if the actor has stopped. If a
-    /// message waits, the actor stays busy with it.
+    /// Ends a turn and takes back the actor's state with its size, or `None` if the actor has
+    /// stopped. If another message waits, the actor stays busy and handles it next.
     pub(crate) fn finish(
         &mut self,
         actor: &ActorIdentity,
@@ -94,7 +96,8 @@ impl<M, S> InstanceTable<M, S> {
         None
     }
 
-    /// An actor that must stop now. It is busy until `finish`, so its successor cannot start before.
+    /// Returns an actor that is due for eviction. It counts as busy until `finish`, so a new
+    /// instance cannot start before the old one has stopped.
     pub(crate) fn evict(&mut self, now: MonotonicTime) -> Option<(ActorIdentity, S)> {
         let (actor, since) = self.idle.first_key_value()?.1.clone();
         let is_due = now.since(since) >= self.limits.timeout

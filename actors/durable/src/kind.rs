@@ -30,7 +30,8 @@ pub trait DurableKind: Send + Sync + 'static {
         Err(ApiError::new(ErrorCode::ActorFailed, message))
     }
 
-    /// True if decisions usually have events. An activation then asks for deltas at once.
+    /// True if decisions usually have events. An activation then reads the deltas in its first
+    /// lookup.
     fn has_events(&self) -> bool {
         false
     }
@@ -47,7 +48,7 @@ pub trait DurableKind: Send + Sync + 'static {
 pub struct DurableTurn {
     /// The actor.
     pub actor: ActorIdentity,
-    /// `None` if it was never written, or was cleared.
+    /// The committed state. `None` if it was never written, or was cleared.
     pub state: Option<Bytes>,
     /// The command.
     pub command: Envelope,

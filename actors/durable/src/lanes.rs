@@ -8,7 +8,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// The unanswered commands of a process for one durable actor. Each has an entry in the reply cache.
+/// The maximum number of commands in flight from one process to one durable actor. Each lane takes
+/// one entry in the actor's reply cache.
 const LANES: usize = 5;
 
 /// The lanes of this process, for each actor that has unanswered commands.
@@ -24,11 +25,11 @@ pub(crate) struct CommandLanes {
 struct ActorLanes {
     permits: Arc<Semaphore>,
     is_used: [bool; LANES],
-    /// The commands that have a lane or wait for one.
+    /// The number of commands that hold a lane or wait for one.
     commands: usize,
 }
 
-/// The right to send one command. `lane` is `None` while it waits.
+/// A permit to send one command. `lane` is `None` while the command waits for a free lane.
 pub(crate) struct CommandLane<'a> {
     lanes: &'a CommandLanes,
     actor: &'a ActorIdentity,

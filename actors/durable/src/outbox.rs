@@ -4,13 +4,14 @@
 //! sequence number in a producer session, so the target stores a repeated append once. The session
 //! is in a durable `Progress` record before it is used. Each target has one append in flight.
 //!
-//! After a restart the batches may be cut differently. The target answers `sequence-gap` to a batch
-//! that it has only in part, and the next batch is then half as long. If a single output does not
-//! follow either, the target has lost records, which a log without fsync may do. It is then
-//! searched, and the remaining outputs go under a new session.
+//! After a restart, the shard may split the outputs into different batches. The target answers
+//! `sequence-gap` to a batch that it has stored in part, and the shard then halves the batch. If
+//! the target refuses even a single output, it has lost records, which can happen without fsync.
+//! The shard then searches the target for its outputs, and sends the rest under a new session.
 //!
 //! The shard's own log can lose records too, by a restore or an unclean recovery. A target may then
-//! know the next numbers already, and would drop new outputs as repeats. So these get a new session.
+//! know the next numbers already, and would drop new outputs as repeats. So new outputs get a new
+//! session.
 
 use crate::output::RoutedOutput;
 use crate::record::{OutboxProgress, OutputRun, OutputsRecord, StoredOutput, TargetProgress};
@@ -20,17 +21,17 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 #[cfg(test)]
 mod tests;
 
-/// A target takes no further outputs while so many bytes wait for it.
+/// A target accepts no further outputs while this many bytes wait for it.
 const TARGET_BYTES_MAX: usize = 4 << 20;
 /// The same limit for all targets of a shard.
 const OUTBOX_BYTES_MAX: usize = 16 << 20;
-/// The most targets of a shard. A `Progress` record names all of them.
+/// The maximum number of targets of a shard, because one `Progress` record lists all of them.
 const TARGETS_MAX: usize = 20_000;
 
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
     targets: BTreeMap<PartitionId, TargetQueue>,
-    /// The targets that wait for their next job, in turn.
+    /// The targets that wait for their next job, in round-robin order.
     ready: VecDeque<PartitionId>,
     /// The slot of each `Outputs` record that is not fully delivered, and its undelivered count.
     records: BTreeMap<Offset, (u32, usize)>,
@@ -39,9 +40,9 @@ pub(crate) struct Outbox {
     released: Vec<u32>,
     outputs: usize,
     bytes: usize,
-    /// The progress differs from the saved one.
+    /// True if the progress has changed since it was saved.
     is_changed: bool,
-    /// A target waits until its session is saved.
+    /// True if a target waits until its new session is saved.
     has_new_session: bool,
 }
 
@@ -55,11 +56,11 @@ struct TargetQueue {
     is_session_saved: bool,
     /// The number of the first output that needs a new session.
     session_end: Option<u64>,
-    /// The target is in `ready`, or has a job in flight.
+    /// True if the target is in `ready`, or has a job in flight.
     is_scheduled: bool,
-    /// The most outputs of the next batch, while the end of the stored ones is searched.
+    /// Limits the outputs in the next batch, while the shard probes how many the target has stored.
     batch_max: Option<usize>,
-    /// The target refused a single output as out of order.
+    /// True if the target refused a single output as out of order.
     has_gap: bool,
     /// When the target last confirmed the session, in milliseconds since 1970.
     confirmed_at: i64,
@@ -72,7 +73,8 @@ struct WaitingOutput {
     output: StoredOutput,
 }
 
-/// The numbers in the keys of `Outputs` records. Low numbers are used first, so few keys exist.
+/// Allocates the slots, the numbers in the keys of `Outputs` records. Low slots are used first, so
+/// that the compacted log has few keys.
 #[derive(Debug, Default)]
 struct SlotPool {
     /// How many records use each slot.
@@ -87,7 +89,7 @@ pub(crate) enum DeliveryJob {
     NewSession,
     /// Append these outputs, each with its timestamp.
     Append { session: u64, first: u64, outputs: Vec<(i64, StoredOutput)> },
-    /// Count the outputs from `first` on that the target has. The first is not older than `since`.
+    /// Count the outputs from `first` on that the target has stored. None is older than `since`.
     Search { session: u64, first: u64, since: i64 },
 }
 
@@ -95,20 +97,20 @@ pub(crate) enum DeliveryJob {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum DeliveryResult {
     Session(u64),
-    /// So many outputs were appended.
+    /// The target appended this many outputs.
     Appended(usize),
-    /// So many outputs were stored before.
+    /// The target had already stored this many outputs.
     Duplicate(usize),
-    /// A batch of so many outputs does not continue the session.
+    /// The target refused a batch of this many outputs as out of order.
     Gap(usize),
-    /// The search found so many outputs.
+    /// The search found this many outputs.
     Found(usize),
     /// Try again.
     Failed,
     LogDeleted,
 }
 
-/// A progress that is being saved.
+/// A snapshot of the progress whose append is in flight.
 #[derive(Debug)]
 pub(crate) struct PendingProgress {
     pub(crate) progress: OutboxProgress,
@@ -116,7 +118,8 @@ pub(crate) struct PendingProgress {
 }
 
 impl Outbox {
-    /// The outbox as of a saved progress. `add` the records from `progress.from` on.
+    /// Restores the outbox from a saved progress. The caller must then `add` the records from
+    /// `progress.from` on.
     pub(crate) fn new(progress: &OutboxProgress) -> Outbox {
         let targets =
             progress.targets.iter().map(|&TargetProgress { target, delivered, session }| {
@@ -127,7 +130,7 @@ impl Outbox {
         Outbox { targets: targets.collect(), ..Outbox::default() }
     }
 
-    /// The outputs that are not delivered.
+    /// The number of undelivered outputs.
     pub(crate) fn len(&self) -> usize {
         self.outputs
     }
@@ -149,8 +152,8 @@ impl Outbox {
             && outputs.iter().any(|(target, _)| !self.targets.contains_key(target))
     }
 
-    /// The record for the outputs of the next group commit. Nothing changes before `add`, so a
-    /// refused append uses no numbers.
+    /// Numbers the outputs of the next group commit and returns their record. The outbox changes
+    /// only in `add`, so a refused append consumes no numbers.
     pub(crate) fn number(&self, outputs: Vec<RoutedOutput>, timestamp: i64) -> OutputsRecord {
         let mut by_target = BTreeMap::<PartitionId, Vec<StoredOutput>>::new();
         for (target, output) in outputs {
@@ -187,7 +190,8 @@ impl Outbox {
         }
     }
 
-    /// The current sessions are used only for the outputs that were added so far.
+    /// Ends the current sessions after the outputs that were added so far. Later outputs get new
+    /// sessions.
     pub(crate) fn end_sessions(&mut self) {
         for queue in self.targets.values_mut().filter(|queue| queue.session.is_some()) {
             queue.session_end = Some(queue.next_number());
@@ -195,8 +199,9 @@ impl Outbox {
         }
     }
 
-    /// The next job of a target that has none in flight. A target may have forgotten a session that
-    /// was last used before `expired_before`. `bytes_max` is the size of a batch for a target.
+    /// Returns the next job of a target that has none in flight. A target may have forgotten a
+    /// session that was last used before `expired_before`. `bytes_max` gives the batch limit of a
+    /// target.
     pub(crate) fn next_job(
         &mut self,
         expired_before: i64,
@@ -225,7 +230,7 @@ impl Outbox {
         Some((target, DeliveryJob::Append { session, first, outputs }))
     }
 
-    /// Takes the result of the job of a target. Returns the number of outputs that wait no longer.
+    /// Applies the result of a target's job. Returns the number of outputs that left the outbox.
     pub(crate) fn finish(
         &mut self,
         target: PartitionId,
@@ -277,7 +282,7 @@ impl Outbox {
         self.has_new_session
     }
 
-    /// The present progress. `end` is the end of the records that were added.
+    /// The current progress. `end` is the offset after the last record that was added.
     pub(crate) fn progress(&mut self, end: Offset) -> PendingProgress {
         (self.is_changed, self.has_new_session) = (false, false);
         let from = self.records.first_key_value().map_or(end, |(offset, _)| *offset);
@@ -290,7 +295,7 @@ impl Outbox {
         PendingProgress { progress, released: self.released.len() }
     }
 
-    /// The progress is committed.
+    /// Notes that the progress is committed.
     pub(crate) fn progress_saved(&mut self, saved: PendingProgress) {
         self.released.drain(..saved.released).for_each(|slot| self.slots.release(slot));
         for TargetProgress { target, session, .. } in saved.progress.targets {
@@ -301,7 +306,7 @@ impl Outbox {
         }
     }
 
-    /// The append of the progress was refused.
+    /// Notes that the append of the progress was refused.
     pub(crate) fn progress_refused(&mut self) {
         self.is_changed = true;
     }

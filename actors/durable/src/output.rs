@@ -10,7 +10,7 @@ use pyralog_model::{
 use pyralog_partition::{LogMetadata, Shen};
 use std::sync::Arc;
 
-/// The most bytes of the outputs of one decision, by [`ActorOutput::bytes`].
+/// The maximum total size of the outputs of one decision, as counted by [`ActorOutput::bytes`].
 pub const OUTPUTS_BYTES_MAX: usize = 1 << 20;
 
 /// An upper limit for the lengths and numbers of an encoded record.
@@ -70,7 +70,7 @@ impl ActorOutput {
         record_bytes(self.key.as_deref(), self.value.as_deref(), headers)
     }
 
-    /// The log, if it would accept this record now.
+    /// Checks that the target log would accept this record now, and returns the log.
     pub(crate) fn check(&self, shen: &Shen) -> Result<Arc<LogMetadata>, ApiError> {
         let name = self.log.escape_debug();
         let refuse = |code, cause: String| {
@@ -122,7 +122,7 @@ pub(crate) fn route(
     routed.collect()
 }
 
-/// The most bytes of records in one batch of a log.
+/// The maximum total size of the records in one batch of a log.
 pub(crate) fn batch_bytes_max(settings: &LogSettings) -> usize {
     (settings.batch_bytes_max() as usize).saturating_sub(BATCH_HEADER_BYTES)
 }

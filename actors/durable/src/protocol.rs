@@ -32,8 +32,9 @@ pub(crate) struct ShardCommand {
     pub(crate) signature: Option<u64>,
     /// `None` for a command that must not be repeated.
     pub(crate) id: Option<CommandId>,
-    /// The caller's time of the first attempt in milliseconds since 1970, if the outcome of an
-    /// earlier attempt is unknown. Unlike an age, it stays true while the repeat waits.
+    /// The caller's time of the first attempt, in milliseconds since 1970. It is set only if the
+    /// outcome of an earlier attempt is unknown. An age would become wrong while the request is
+    /// queued.
     pub(crate) first_sent: Option<i64>,
     /// Commit also if nothing changes.
     pub(crate) latest: bool,
@@ -52,7 +53,7 @@ pub(crate) enum ShardResponse {
     /// Nothing was committed, and a later attempt may succeed.
     Refused(ApiError),
     NotHosted,
-    /// The kind has other types than the caller. Nothing was executed.
+    /// The Rust types of the kind differ from those of the caller. Nothing was executed.
     OtherSignature,
 }
 

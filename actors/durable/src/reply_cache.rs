@@ -7,15 +7,15 @@ use pyralog_messaging::{BodyFormat, Envelope};
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 
-/// The callers that an actor remembers.
+/// The maximum number of callers whose last reply an actor keeps.
 const CALLERS_MAX: usize = 100;
-/// The most bytes of all cached replies.
+/// The maximum total size of the cached replies.
 const CACHE_BYTES_MAX: usize = 384 << 10;
-// The newest reply always stays.
+// The cache must always have room for the newest reply.
 const _: () = assert!(REPLY_BYTES_MAX + 1_024 <= CACHE_BYTES_MAX);
-/// Replies to processes are kept for so long. Most of these processes have ended by then.
+/// How long the reply to a lane is kept. Most calling processes have ended by then.
 const LANE_LIFETIME_MS: i64 = 10 * 60 * 1_000;
-/// The difference between the clocks of two nodes that is allowed for.
+/// The tolerated clock skew between two nodes.
 const CLOCK_SKEW_MS: i64 = 2_000;
 
 /// Identifies a command among its repeats.

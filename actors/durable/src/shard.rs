@@ -33,11 +33,12 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-/// The messages that a shard has accepted and not answered.
+/// Limits the messages that a shard has accepted and not yet answered.
 const MAILBOX: MailboxLimits = MailboxLimits { messages_max: 2_048, bytes_max: 16 << 20 };
-/// A shard that cannot start tells its callers the cause for so long. Then it is restarted.
+/// A shard that cannot start answers its callers with the error for this time, and then restarts.
 const START_FAILURE_TIME: Duration = Duration::from_secs(1);
-/// An append may fail a moment before this node learns that it was deposed.
+/// How long a shard waits for a change of leader after a failed append. An append may fail a moment
+/// before this node learns that it was deposed.
 const DEPOSITION_TIMEOUT: Duration = Duration::from_millis(100);
 const BACKOFF: Backoff = Backoff { first: Duration::from_millis(10), max: Duration::from_secs(1) };
 
@@ -92,7 +93,7 @@ impl Shard {
         let name = shard_name(self.number);
         let listing = ActorListing { name, kind: "shard".to_owned(), signature: None };
         let slot = self.node.messaging.register(listing, MAILBOX)?;
-        // The limits of the slot bound this channel.
+        // This channel can be unbounded, because the slot already limits the messages.
         let (inbox, mut mailbox) = mpsc::unbounded_channel();
         slot.occupy(Arc::new(ShardInbox(inbox)));
         let (committer, commits) = match ShardCommitter::start(self, log).await {

@@ -59,7 +59,7 @@ pub struct CommandEffects<E> {
 }
 
 impl<E> CommandEffects<E> {
-    /// No effects yet, for the actor with this key. A unit test can pass them to `decide`.
+    /// Creates empty effects for the actor with this key. A unit test can pass them to `decide`.
     pub fn new(key: impl Into<String>) -> CommandEffects<E> {
         CommandEffects { key: key.into(), events: Vec::new(), outputs: Vec::new() }
     }

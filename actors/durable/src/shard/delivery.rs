@@ -13,12 +13,12 @@ use std::time::Duration;
 const SEQUENCES: u64 = 1 << 31;
 /// The pause before an attempt doubles with each failure, from the first value to the second.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(500));
-/// A search begins so long before the commit, because the target may set its own timestamps.
+/// A search starts this far before the commit time, because the target may set its own timestamps.
 const SEARCH_MARGIN_MS: i64 = 5 * 60 * 1_000;
 
 pub(super) type FinishedDelivery = (PartitionId, Result<DeliveryResult, ApiError>);
 
-/// Runs a job whose target has failed so often in a row.
+/// Runs a delivery. The backoff grows with `failures`.
 pub(super) async fn deliver(
     node: Arc<DurableNode>,
     target: PartitionId,

@@ -26,9 +26,9 @@ use tokio::time::timeout;
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long an idle actor may take to stop before it is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
-/// The bytes of the messages in the mailboxes of all keyed actors of a shard.
+/// The maximum total size of the messages in the mailboxes of a shard's keyed actors.
 const MAILBOX_BYTES_MAX: usize = 16 << 20;
-/// A message counts at least with this size.
+/// A message is charged at least this many bytes.
 const MESSAGE_BYTES_MIN: usize = 1 << 10;
 
 /// The supervisor of the keyed actors of one run of a shard. Dropping it kills them.
@@ -40,7 +40,7 @@ pub(super) struct KeyedSupervision {
 /// A running keyed actor. Dropping it kills the actor.
 pub(super) struct KeyedInstance {
     actor: StartedKeyedActor,
-    /// A permit for each further message that it may have unanswered.
+    /// Limits the unanswered messages of the actor. Each one holds a permit.
     messages: Arc<Semaphore>,
 }
 
