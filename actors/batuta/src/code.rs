@@ -9,7 +9,8 @@ use std::sync::Arc;
 /// The index of a register in the window of a function.
 pub(crate) type Register = u16;
 
-/// Straight code is charged one step for this many operations, so that a step has a bounded cost.
+/// Code without jumps is charged one step for this many operations, so that a step takes bounded
+/// time.
 pub(crate) const OPERATIONS_PER_STEP: usize = 32;
 
 const _: () = assert!(size_of::<Operation>() == 8);
@@ -99,7 +100,8 @@ impl Operation {
 
 /// A function for one number of arguments. The other arities follow it in the program.
 ///
-/// Copies of a program share the parts and not the whole, which saves a load at every call.
+/// Each field is shared separately, instead of the whole struct. That saves one pointer load in
+/// every call.
 #[derive(Clone)]
 pub(crate) struct FunctionCode {
     pub(crate) name: Arc<str>,
@@ -115,7 +117,7 @@ pub(crate) struct FunctionCode {
     /// The fuel for a call.
     pub(crate) steps: i64,
     pub(crate) operations: Arc<[Operation]>,
-    /// The form of each operation.
+    /// The source span of each operation.
     pub(crate) spans: Arc<[Span]>,
     pub(crate) constants: Arc<[Value]>,
     pub(crate) natives: Arc<[&'static Native]>,

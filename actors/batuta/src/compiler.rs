@@ -62,14 +62,14 @@ pub(crate) const SPECIAL_FORMS: [(&str, &str); 29] = [
 
 pub(crate) type Compiled<T = ()> = Result<T, SourceError>;
 
-/// The place for the value of a form.
+/// Where the value of a form is stored.
 #[derive(Clone, Copy)]
 pub(crate) struct ResultTarget {
     /// Without a register, the function returns the value.
     register: Option<Register>,
-    /// The register is no variable, so the form may use it for its own work.
+    /// True if the register holds no variable, so the form may use it for intermediate values.
     is_scratch: bool,
-    /// The form is the last of the innermost loop or function.
+    /// True if the form is in tail position of the innermost loop or function.
     can_recur: bool,
 }
 
@@ -96,7 +96,7 @@ pub(crate) struct Compiler<'a> {
     function: FunctionScope,
     /// The functions around it, the outermost first.
     outer: Vec<FunctionScope>,
-    /// The innermost form that has a place.
+    /// The span of the innermost form that has one.
     span: Span,
     nesting: usize,
 }
@@ -114,7 +114,7 @@ impl<'a> Compiler<'a> {
         SourceError::new(message, self.loader.span_of(form, self.span))
     }
 
-    /// Compiles a part of a form, with its place and with enough native stack.
+    /// Compiles a subform with its span, and makes sure that there is enough native stack.
     fn nested<T>(
         &mut self,
         form: &Value,
@@ -184,7 +184,7 @@ impl<'a> Compiler<'a> {
         self.function.operations.len() as u16
     }
 
-    /// Lets jumps land at the next operation.
+    /// Patches these jumps to point to the next operation.
     fn land(&mut self, jumps: impl IntoIterator<Item = u16>) {
         let here = self.here();
         for jump in jumps {
@@ -214,7 +214,7 @@ impl<'a> Compiler<'a> {
         self.deliver(register, to)
     }
 
-    /// Brings a value from a register to its destination.
+    /// Moves a value from a register to its destination.
     fn deliver(&mut self, s: Register, to: ResultTarget) -> Compiled {
         match to.register {
             Some(d) if d == s => return Ok(()),
@@ -256,7 +256,7 @@ impl<'a> Compiler<'a> {
         Ok(register)
     }
 
-    /// A register with the value of a form, which must only be read.
+    /// Returns a register with the value of a form. The caller must not write to it.
     fn operand(&mut self, form: &Value) -> Compiled<Register> {
         match self.register_of(form)? {
             Some(register) => Ok(register),
@@ -499,7 +499,8 @@ impl<'a> Compiler<'a> {
             registers.push(register);
         }
         let start = self.here();
-        // The values above needed the earlier patterns. Each turn takes them apart again.
+        // The initial values above may use the earlier patterns, so those are bound already. Each
+        // iteration destructures the values again.
         for ([pattern, _], register) in pairs.iter().zip(&registers) {
             self.destructure(pattern, *register, &mut Vec::new())?;
         }
@@ -590,7 +591,7 @@ impl<'a> Compiler<'a> {
     }
 }
 
-/// Whether a form is its own value.
+/// Whether a form evaluates to itself.
 fn is_literal(form: &Value) -> bool {
     match form {
         Value::Symbol(_) => false,

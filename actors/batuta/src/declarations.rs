@@ -154,18 +154,18 @@ pub struct ChildDeclaration {
     pub id: String,
     /// A function without parameters that starts the child and returns it.
     pub start: Value,
-    /// The ends after which the child is started again.
+    /// When the child is restarted.
     pub restart: ChildRestart,
 }
 
-/// The ends after which a child is started again.
+/// When a child is restarted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ChildRestart {
-    /// Every end.
+    /// After every exit.
     Permanent,
-    /// A fault.
+    /// Only after a fault.
     Transient,
-    /// None.
+    /// Never.
     Temporary,
 }
 

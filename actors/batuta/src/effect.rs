@@ -14,7 +14,8 @@ pub enum ActorTarget {
     Name(String),
 }
 
-/// A request to the host. The text of each variant ends with the value that the machine expects.
+/// A request to the host. The comment of each variant ends with the result that the machine
+/// expects.
 #[derive(Clone, Debug, PartialEq)]
 #[allow(missing_docs, reason = "the text of a variant describes its fields")]
 pub enum ProgramEffect {

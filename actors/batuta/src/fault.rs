@@ -13,7 +13,7 @@ pub struct ProgramFault {
     pub message: String,
     /// The innermost form of the program that was running. The prelude is left out.
     pub place: Option<SourcePlace>,
-    /// The next step.
+    /// A hint on how to fix the fault.
     pub help: Option<String>,
     /// The calls that had not returned, the innermost first. There are at most 16.
     pub calls: Vec<FaultCall>,

@@ -61,7 +61,7 @@ pub(crate) struct Loader {
     pub(crate) program: Program,
     /// The scope of the file that is being loaded.
     pub(crate) scope: FileScope,
-    /// The limits. Their fuel is what is left.
+    /// The limits of this load. Their `fuel` is the remaining fuel.
     limits: MachineLimits,
     /// The size of the constants, the code and the definitions so far.
     retained_bytes: usize,
@@ -69,7 +69,7 @@ pub(crate) struct Loader {
     is_exhausted: bool,
     is_prelude: bool,
     regexes: RegexBudget,
-    /// The definitions of this load. An extension may repeat the others.
+    /// The definitions of this load. An extension may redefine only the other ones.
     defined: BTreeSet<u16>,
     /// The namespaces whose files are not loaded completely.
     loading: Vec<String>,
@@ -79,7 +79,8 @@ pub(crate) struct Loader {
     supervised: BTreeSet<String>,
     /// The logs that the forms since the start of the last trigger name in appends.
     pub(crate) appended_logs: Vec<(String, Span)>,
-    /// The starts of the forms with a warning. A macro may have a form compiled several times.
+    /// The start offsets of the forms that already have a warning. A macro may cause a form to be
+    /// compiled several times.
     warned: BTreeSet<u32>,
     diagnostics: Vec<SourceDiagnostic>,
 }
@@ -158,7 +159,7 @@ fn requirement(form: &Value) -> Option<(&str, Option<&str>)> {
     }
 }
 
-/// The file of a namespace. No name leads out of the program's folder.
+/// The file of a namespace. The path never leaves the program's folder.
 fn file_of(namespace: &str) -> Option<String> {
     let is_plain = |part: &str| {
         !part.is_empty()
@@ -212,7 +213,8 @@ impl Loader {
         let read = reader::read(&source.text, base, &self.scope.namespace, Some(&mut self.regexes));
         if !read.errors.is_empty() {
             read.errors.into_iter().for_each(|error| self.report(error));
-            // The other files would miss all definitions of this one.
+            // Stop here, because the other files would report each definition of this one as
+            // missing.
             self.is_exhausted = true;
             return;
         }
@@ -241,7 +243,8 @@ impl Loader {
         let arguments: Vec<Value> = form.items().into_iter().flatten().skip(1).cloned().collect();
         self.charge(8 + arguments.len(), span)?;
         with_stack(|| match form.operator().and_then(|name| self.resolve(name)) {
-            // They are no steps, because the last step of the top level has a special role.
+            // `comment` and `declare` add no step, because the last step of the top level gives its
+            // result and may wait for ever.
             Some(Resolved::Macro(index))
                 if matches!(
                     &*self.program.definitions[usize::from(index)].name,
@@ -386,7 +389,7 @@ impl Loader {
         Err(SourceError::new(message, span))
     }
 
-    /// Drops an expansion that is compiled.
+    /// Frees the memory charge of a macro expansion after it is compiled.
     pub(crate) fn release(&mut self, expansion: MacroExpansion) {
         self.retained_bytes -= expansion.bytes;
     }
@@ -428,8 +431,8 @@ impl Loader {
         Some(if is_macro { Resolved::Macro(index) } else { Resolved::Global(index) })
     }
 
-    /// The name that a template has for a symbol, so that it means the same in every file. The
-    /// templates of the main file are used nowhere else, and keep their names.
+    /// Qualifies a symbol in a template with its namespace, so that it means the same in every
+    /// file. Templates of the main file are used nowhere else, and keep their names.
     pub(crate) fn qualified(&self, name: &str) -> String {
         match self.resolve(name).filter(|_| !self.scope.prefix.is_empty() && name != "->") {
             Some(Resolved::Global(index) | Resolved::Macro(index)) => {
@@ -523,7 +526,8 @@ impl Loader {
         let fuel = self.limits.fuel;
         match self.evaluate(function, arguments, MACRO_FUEL) {
             Evaluation::Value(form) => {
-                // The parts that the macro has passed through belong to the outer form.
+                // Charge only what the macro can have allocated. The arguments that it passes
+                // through are already charged to the outer form.
                 let steps = (fuel - self.limits.fuel) as usize;
                 let bytes = form.size_bytes().min(steps * BYTES_PER_STEP);
                 self.retain(bytes, span).map(|()| MacroExpansion { form, bytes })

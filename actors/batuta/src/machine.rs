@@ -22,7 +22,7 @@ pub const FUEL_SLICE: u64 = 20_000;
 const FAULT_CALLS_MAX: usize = 16;
 /// The code of a frame that belongs to an [`Iteration`].
 const ITERATION: u32 = u32::MAX;
-/// A machine frees a larger stack when its function has ended.
+/// A stack with more slots than this is freed when the function ends.
 const KEPT_SLOTS: usize = 1_024;
 
 /// The reason why [`Machine::run`] returned.
@@ -32,7 +32,7 @@ pub enum RunResult {
     Done(Value),
     /// The host must perform the effect, and then call `resume` or `fail`.
     Effect(ProgramEffect),
-    /// The slice is used. The machine can run again.
+    /// The slice of fuel is used up. The machine can run again.
     OutOfFuel,
     /// The function failed, or exceeded a limit.
     Fault(ProgramFault),
@@ -282,8 +282,8 @@ fn store_bool(slot: &mut Value, truth: bool) {
 
 /// Copies a value into a slot.
 ///
-/// An integer is written as a tag and a number. Reading both back at once stalls the processor, so
-/// this function and the next two treat integers by themselves.
+/// An integer is written with two stores, for its tag and its number. One wide load of both would
+/// stall the processor, so this function and the next two handle integers separately.
 #[inline(always)]
 pub(crate) fn store_copy(slot: &mut Value, value: &Value) {
     match value {

@@ -31,7 +31,8 @@ use std::sync::LazyLock;
 const MANY: usize = usize::MAX;
 
 pub(crate) type Outcome<T = Value> = Result<T, Raised>;
-/// It may take its arguments, and change them in place if they have no other owner.
+/// A function without effects. It may move its arguments, and change them in place if they have no
+/// other owner.
 pub(crate) type PureFunction = fn(&mut [Value], &mut Meter) -> Outcome;
 type EffectFunction = fn(&mut [Value], &mut Meter, &Program) -> Outcome<ProgramEffect>;
 type IterationFunction = fn(&mut [Value], &mut Meter) -> Outcome<Iteration>;
@@ -42,7 +43,7 @@ pub struct Native {
     arguments_min: usize,
     arguments_max: usize,
     pub(crate) body: NativeBody,
-    /// A line with a call, and a line with its meaning.
+    /// The text for `doc`: one line with the signature, and one with the description.
     pub(crate) documentation: &'static str,
 }
 
@@ -126,7 +127,7 @@ pub(crate) fn find(name: &str) -> Option<&'static Native> {
     BY_NAME.get(name).copied()
 }
 
-/// Checks the patterns and time zones that a call has as strings in the source.
+/// Checks the patterns and time zones that a call passes as string literals.
 pub(crate) fn check_literals(function: &str, arguments: &[Value]) -> Result<(), String> {
     match (function, arguments) {
         ("format", [pattern, values @ ..]) if let Some(pattern) = pattern.as_str() => {
@@ -164,7 +165,7 @@ impl Meter {
         value.as_float().ok_or_else(|| self.needs("a number", value))
     }
 
-    /// A string, whose reading is paid.
+    /// Converts an argument to a string, and charges fuel for reading it.
     fn text<'v>(&mut self, value: &'v Value) -> Outcome<&'v str> {
         let text = value.as_str().ok_or_else(|| self.needs("a string", value))?;
         self.charge_text(text.len()).map(|()| text)

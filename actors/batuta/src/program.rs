@@ -1,4 +1,4 @@
-//! A compiled program. Machines only read it, so many of them share one.
+//! A compiled program. Machines only read it, so they can share it.
 
 use crate::code::FunctionCode;
 use crate::compiler::SPECIAL_FORMS;

@@ -55,7 +55,7 @@ pub(crate) fn read(
     while reader.next < reader.tokens.len() && reader.errors.len() < DIAGNOSTICS_MAX {
         let (start, errors) = (reader.next, reader.errors.len());
         let mut form = reader.form();
-        // An open string has swallowed the closing brackets, and is reported already.
+        // An unclosed string contains the closing brackets, and has already been reported.
         if !reader.open.is_empty() && !lexed.is_cut {
             is_cut |= reader.errors.len() == errors;
             reader.errors.truncate(errors);
@@ -243,7 +243,8 @@ impl FormReader<'_> {
                 bracket.opener()
             );
             self.errors.push(SourceError::new(message, span));
-            // The bracket was mistyped if the rest is balanced with it. Else one is missing here.
+            // If the rest is balanced with this bracket, it was mistyped. Otherwise a closing
+            // bracket is missing before it.
             if self.open.iter().any(closes) && self.closers_ahead() + 1 < self.open.len() {
                 self.next -= 1;
             }

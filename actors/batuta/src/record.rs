@@ -2,7 +2,8 @@
 
 use crate::value::Value;
 
-/// The key of all headers in their order. A record has it if `:headers` cannot show them like that.
+/// The key of the ordered list of all headers. A record has it only if the map in `:headers` would
+/// lose their order or repetitions.
 pub(crate) const HEADER_LIST: &str = "header-list";
 /// All keys that the map of a record may have.
 pub(crate) const RECORD_KEYS: [&str; 7] =
@@ -17,7 +18,7 @@ pub struct LogRecord {
     pub value: Option<Vec<u8>>,
     /// Names and values. A name may occur several times.
     pub headers: Vec<(String, Option<Vec<u8>>)>,
-    /// Milliseconds since 1970. `None` stands for the present.
+    /// Milliseconds since 1970. `None` for the current time.
     pub timestamp: Option<i64>,
 }
 

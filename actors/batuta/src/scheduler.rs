@@ -48,7 +48,7 @@ pub struct LocalScheduler<W> {
     processes: BTreeMap<ProcessId, LocalProcess>,
     /// The processes that may have work. An entry without work is harmless.
     ready: VecDeque<ProcessId>,
-    /// By time and number.
+    /// The timers, ordered by deadline and then by number.
     timers: BTreeMap<(i64, u64), LocalTimer>,
     /// The number of timers from `send-after`.
     delayed_messages: usize,
@@ -186,7 +186,7 @@ impl<W: LocalWorld> LocalScheduler<W> {
 
     /// Fires the timers that are due, and runs one process. Returns `false` if none is ready.
     fn take_turn(&mut self) -> bool {
-        // One timer per turn, so that its process runs before a later timeout is judged.
+        // Fire one timer per turn, so that its process runs before a later timeout can expire.
         if let Some(entry) = self.timers.first_entry()
             && entry.key().0 <= self.world.now_ms()
         {

@@ -47,7 +47,7 @@ pub struct SourceDiagnostic {
     pub message: String,
     /// The form that is wrong.
     pub place: Option<SourcePlace>,
-    /// The next step.
+    /// A hint on how to fix the error.
     pub help: Option<String>,
 }
 

@@ -29,7 +29,7 @@ use triomphe::Arc;
 pub const DEPTH_MAX: u32 = 512;
 /// Size of a value in a register or a sequence.
 pub(crate) const SLOT_BYTES: usize = 16;
-/// Size that is counted for the allocations of a string or a number, without its content.
+/// The memory that is charged for the allocation of a string or a number, apart from its content.
 const HEADER_BYTES: usize = 64;
 
 const _: () = assert!(size_of::<Value>() == SLOT_BYTES);
@@ -109,7 +109,7 @@ pub struct Closure {
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Extent {
     bytes: usize,
-    /// Removing an element does not lower the depth, so it may be too high.
+    /// An upper bound of the depth. Removing an element does not lower it.
     depth: u32,
 }
 

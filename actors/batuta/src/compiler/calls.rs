@@ -11,7 +11,7 @@ fn small_int(form: &Value) -> Option<i16> {
     i16::try_from(form.as_int()?).ok()
 }
 
-/// Whether a form is a constant without parts.
+/// Whether a form is a scalar constant.
 fn is_atom(form: &Value) -> bool {
     form.depth() == 0 && form.as_symbol().is_none()
 }
@@ -62,7 +62,7 @@ impl Compiler<'_> {
     ) -> Compiled {
         let at = self.call_register(to)?;
         let n = self.arguments(arguments)?;
-        // A fault in the prelude is shown at the call, so the caller's frame must stay.
+        // A fault in the prelude is reported at the call site, so the caller's frame must stay.
         if self.is_tail_call(to) && !self.loader.is_from_prelude(g) {
             self.emit(Operation::Global { d: at, g })?;
             self.emit(Operation::TailCall { at, n })?;

@@ -10,7 +10,7 @@ use crate::source::Span;
 use crate::value::Value;
 use std::mem;
 
-/// Size that is counted for a function without its operations.
+/// The memory that is charged for a function, apart from its operations.
 const CODE_BYTES: usize = 256;
 const ARITIES_MAX: usize = 32;
 
@@ -22,7 +22,8 @@ pub(crate) struct Arity<'a> {
 
 pub(crate) enum FunctionBody<'a> {
     Forms(Vec<Value>),
-    /// Forms in which `recur` has no meaning. Their frame stays, so that every fault has a place.
+    /// Forms in which `recur` is not allowed. They make no tail calls, so that every fault has a
+    /// source location.
     Script(&'a [Value]),
     /// The parameters are the state of an actor and a message for these clauses.
     Message(&'a [Clause<'a>]),
@@ -63,7 +64,7 @@ pub(super) enum Recursion {
         registers: Vec<Register>,
         start: u16,
     },
-    /// It returns this many values as the new state.
+    /// `recur` returns this many values as the new state of an actor.
     ActorState(usize),
 }
 
@@ -83,7 +84,7 @@ pub(super) struct FunctionScope {
     pub(super) free: Register,
     pub(super) registers: Register,
     pub(super) recursion: Recursion,
-    /// Calls in tail position are ordinary calls.
+    /// True if calls in tail position are compiled as ordinary calls.
     pub(super) keeps_frame: bool,
     pub(super) operations: Vec<Operation>,
     pub(super) spans: Vec<Span>,

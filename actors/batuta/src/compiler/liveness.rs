@@ -62,7 +62,7 @@ pub(super) fn take_last_uses(
     }
 }
 
-/// Whether the next operation can follow this one.
+/// Whether execution can fall through from this operation to the next.
 fn continues(operation: Operation) -> bool {
     use Operation::*;
     !matches!(operation, Jump { .. } | Repeat { .. } | Return { .. } | NoMatch { .. })

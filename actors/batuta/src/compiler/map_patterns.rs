@@ -55,7 +55,8 @@ impl Compiler<'_> {
                 (Some("or"), _) if defaults.is_some() => {}
                 (Some("as"), _) if entries.len() > 1 && inner.as_symbol().is_some() => {
                     if state.must_match || !names.is_empty() {
-                        // Beside `:keys`, no earlier program can have meant the key `:as`.
+                        // Without `:keys`, a stored program may use `:as` as an ordinary key.
+                        // `%map-as` keeps that meaning.
                         let whole = match names.is_empty() {
                             true => self.native_with_registers("%map-as", &[a])?,
                             false => a,
@@ -107,7 +108,8 @@ impl Compiler<'_> {
         self.pattern(inner, d, state)
     }
 
-    /// A missing key gives its default. Without one it gives nil, or fails a clause.
+    /// Binds the named keys. A missing key gets its default. Without a default it is nil, or the
+    /// clause does not match.
     fn bind_keys(
         &mut self,
         option: &Value,

@@ -38,8 +38,8 @@ impl Compiler<'_> {
                 }
                 _ => return Ok(form.clone()),
             };
-            // Each part is an argument with a flag before it, so that the form is no deeper than
-            // the template.
+            // Pass each part as an argument after a splice flag, so that the form is nested no
+            // deeper than the template.
             let mut call = vec![Value::symbol("core/%template"), Value::keyword(kind)];
             for item in items {
                 let is_spliced = item.operator() == Some("unquote-splicing");

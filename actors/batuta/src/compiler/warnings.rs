@@ -1,5 +1,5 @@
-//! Finds forms that compile, but probably do not do what their author wants. They are no errors,
-//! because stored programs must go on compiling.
+//! Finds forms that compile, but probably do not do what their author wants. These are warnings and
+//! not errors, because stored programs must still compile.
 
 use super::{Compiled, Compiler, built_in};
 use crate::loader::Resolved;
@@ -44,7 +44,7 @@ impl Compiler<'_> {
             "str" | "format" | "json/write" | "bytes" | "+" | "-" | "*" | "inc" | "count" => {
                 Some(KnownValue::NoMap)
             }
-            // Looking no deeper keeps the work linear.
+            // Look only one level down, which keeps the analysis linear.
             "!" | "?" if first.and_then(Value::operator) == Some("json/read") => {
                 Some(KnownValue::Document)
             }
@@ -155,7 +155,8 @@ impl Compiler<'_> {
                     APPEND_HELP,
                 );
                 if !has("key") {
-                    // With a key, `append` does not take the map for a document.
+                    // Add a nil key, so that `append` treats the map as a record and not as a
+                    // document.
                     let entries = form.entries().into_iter().flatten();
                     let entries = entries.map(|(key, value)| (key.clone(), value.clone()));
                     let key = (Value::keyword("key"), Value::Nil);

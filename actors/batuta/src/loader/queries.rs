@@ -42,7 +42,7 @@ fn with_columns(form: &Value, depth: usize) -> Option<Value> {
         return None;
     }
     if depth > sql::NESTING_MAX {
-        // The translation refuses this depth.
+        // Any column will do here, because the translation to SQL refuses this depth.
         return Some(Value::keyword("*"));
     }
     let arguments: Vec<_> = form
@@ -204,7 +204,7 @@ impl Loader {
                 .add(clause)
                 .map_err(|message| SourceError::new(message, self.span_of(clause, span)))?;
         }
-        // A translation with samples for the unknown values finds mistakes before the query runs.
+        // Translate the query with sample values, to find mistakes at compile time.
         let sample = parts.to_vector(log, |form, sample| {
             if matches!(form, Value::Symbol(_) | Value::List(_)) { sample } else { form.clone() }
         });

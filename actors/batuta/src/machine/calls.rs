@@ -36,7 +36,7 @@ pub(super) fn call_pure(
     let Ok(value) = &mut result else { return result.map(drop) };
     meter.admit(value)?;
     store_taken(slot, value);
-    // The result owns nothing any more, and dropping it would be a call.
+    // The value was moved out of the result, so skip the call of its destructor.
     mem::forget(result);
     arguments.iter_mut().for_each(release);
     Ok(())

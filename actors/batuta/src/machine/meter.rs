@@ -5,7 +5,7 @@ use crate::value::{DEPTH_MAX, SLOT_BYTES, Value};
 
 /// A native function allocates at most this much for each step that it charges.
 pub(crate) const BYTES_PER_STEP: usize = 192;
-/// One change of a shared collection copies at most this much.
+/// The maximum number of bytes that one change of a shared collection copies.
 const PATH_BYTES: usize = 4_096;
 /// Text is copied and searched at this many bytes per step.
 const TEXT_BYTES_PER_STEP: usize = 16;
@@ -27,7 +27,7 @@ impl Default for MachineLimits {
     }
 }
 
-/// A fault without its place. It is boxed, so that results stay as small as a value.
+/// A fault without its source location. It is boxed, so that a `Result` is no larger than a value.
 #[derive(Debug)]
 pub(crate) struct Raised(Box<(FaultKind, String, Option<String>)>);
 

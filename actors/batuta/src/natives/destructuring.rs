@@ -1,7 +1,7 @@
 //! Helpers for Clojure's `:keys` and `:as` in patterns.
 //!
-//! In earlier releases these keywords had no special meaning. A value that matched then is taken
-//! apart in the same way now.
+//! Stored programs may use these keywords as ordinary keys or elements of a pattern. So a value
+//! that contains the keyword itself is destructured in that way.
 
 use super::collections::hash_map;
 use super::{Native, Outcome, pure};
@@ -37,7 +37,8 @@ fn map_for_keys(arguments: &mut [Value], meter: &mut Meter) -> Outcome {
     }
 }
 
-/// `[elements whole]` for a pattern with so many elements before `:as`.
+/// Returns `[elements whole]` for a vector pattern with `:as`. The second argument is the number of
+/// elements before `:as`.
 fn split_at_as(arguments: &mut [Value], meter: &mut Meter) -> Outcome {
     let count = meter.amount(&arguments[1])?;
     meter.charge(1 + count)?;

@@ -25,13 +25,13 @@ pub(super) fn key_bytes(key: &Value, meter: &mut Meter) -> Outcome<Vec<u8>> {
     key.as_keyword().map_or_else(|| payload(key, meter), |name| Ok(name.as_bytes().to_vec()))
 }
 
-/// The first key of a map that no record has.
+/// The first key of a map that is not a field of a record.
 pub(crate) fn foreign_key(map: &Value) -> Option<&Value> {
     let is_known = |key: &&Value| key.as_keyword().is_some_and(|name| RECORD_KEYS.contains(&name));
     map.entries()?.map(|(key, _)| key).find(|key| !is_known(key))
 }
 
-/// The cause and the next step if a map is no record.
+/// The error message and a hint, if a map is not a valid record.
 pub(crate) fn record_mistake(map: &Value) -> Option<(String, &'static str)> {
     let message = match foreign_key(map) {
         Some(key) => format!("a record has no key {}", key.shown()),
@@ -81,7 +81,7 @@ fn append_map(
 ) -> Outcome<ProgramEffect> {
     let (log, map) = (meter.name(&arguments[0])?, &arguments[1]);
     let field = |name: &str| map.field(name).filter(|value| !matches!(value, Value::Nil));
-    // A record that was read has the partition of its own log.
+    // Ignore the partition of a record that was read, because it refers to the source log.
     let partition = field("partition").filter(|_| field("offset").is_none());
     let partition = partition.map(|number| meter.natural(number, "the number of a partition"));
     let timestamp = field("timestamp").filter(|_| keeps_timestamp);

@@ -141,7 +141,7 @@ fn range(arguments: &mut [Value], meter: &mut Meter) -> Outcome {
     }
     let mut items = Sequence::default();
     loop {
-        // Adding a float again and again would add up its rounding errors.
+        // Multiply, because repeated addition of a float would accumulate rounding errors.
         let distance = Arithmetic::Multiply.apply(step, &Value::count(items.len()), meter)?;
         let next = Arithmetic::Add.apply(start, &distance, meter)?;
         if !before_end.test(&next, end, meter)? {
@@ -207,7 +207,7 @@ fn sort(arguments: &mut [Value], meter: &mut Meter) -> Outcome {
     meter.function = "sort";
     let keys = elements(mem::take(&mut arguments[0]), meter)?;
     let (items, is_list) = take_elements(&mut arguments[1], meter)?;
-    // The pairs, the buffer of the merge sort, and the result.
+    // Charge for the pairs, the buffer of the merge sort, and the result.
     meter.charge_elements(items.len(), 3 * SLOT_BYTES)?;
     meter.charge(keys.size_bytes() / SLOT_BYTES * (1 + keys.len().max(1).ilog2() as usize / 4))?;
     let mut pairs = Vec::with_capacity(items.len());

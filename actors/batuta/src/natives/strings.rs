@@ -44,7 +44,7 @@ pub(super) static NATIVES: &[Native] = &[
     pure("re-seq", (2, 2), "(re-seq regex text)\nAll matches.", |a, m| Ok(find(a, true, m)?.into_value(false))),
 ];
 
-/// A string of which only a part will be read.
+/// Converts an argument to a string without charging fuel. The caller pays for the part it reads.
 fn unread<'v>(value: &'v Value, meter: &Meter) -> Outcome<&'v str> {
     value.as_str().ok_or_else(|| meter.needs("a string", value))
 }
@@ -95,7 +95,7 @@ pub(super) fn spaced(
     Ok(out.text)
 }
 
-/// The text of a number. A missing field is not a number either.
+/// The trimmed text to parse as a number. Nil becomes empty text, which fails to parse.
 fn number_text<'v>(value: &'v Value, meter: &mut Meter) -> Outcome<&'v str> {
     meter.charge(2)?;
     Ok(if matches!(value, Value::Nil) { "" } else { meter.text(value)?.trim() })
@@ -127,7 +127,7 @@ fn parse_float(arguments: &mut [Value], meter: &mut Meter) -> Outcome {
 fn change_case(value: &Value, change: fn(&str) -> String, meter: &mut Meter) -> Outcome {
     let text = meter.text(value)?;
     if !text.is_ascii() {
-        // A character may become three.
+        // A change of case can turn one character into three.
         meter.charge_elements(text.len(), 4)?;
     }
     Ok(change(text).into())

@@ -29,7 +29,7 @@ pub(super) static NATIVES: &[Native] = &[
     pure("time/truncate", (2, 3), "(time/truncate ms unit zone?)\nThe start of the :second, :minute, :hour, :day, :week, :month or :year. A week starts on Monday.", truncate),
 ];
 
-/// Checks the patterns and zones among the arguments that are strings in the source.
+/// Checks the patterns and time zones that are passed as string literals.
 pub(super) fn check_literals(function: &str, arguments: &[Value]) -> Result<(), String> {
     let (pattern, zone) = match function {
         "time/format" | "time/parse" => (arguments.get(1), arguments.get(2)),
@@ -105,7 +105,8 @@ fn parse_iso(text: &str, zone: &TimeZone) -> Option<Timestamp> {
     text.parse().ok().or_else(|| zone.to_timestamp(local()?).ok())
 }
 
-/// A local time that occurs twice is the earlier one. One that is skipped counts as after the change.
+/// Parses a time with a pattern. An ambiguous local time resolves to the earlier instant, and a
+/// skipped one to the time after the change.
 fn parse_by(pattern: &str, text: &str, zone: &TimeZone) -> Option<Timestamp> {
     let parsed = BrokenDownTime::parse(pattern, text).ok()?;
     if parsed.iana_time_zone().is_some() {

@@ -296,7 +296,7 @@ fn word(text: &str, span: Span) -> Result<TokenKind, SourceError> {
         "##Inf" => Value::Float(f64::INFINITY),
         "##-Inf" => Value::Float(f64::NEG_INFINITY),
         "##NaN" => Value::Float(f64::NAN),
-        // It separates a name from its types.
+        // `::` separates a name from its type annotation.
         "::" => Value::symbol_at(text, span),
         ":" => {
             return Err(error("has no name")

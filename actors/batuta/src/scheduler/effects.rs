@@ -140,7 +140,7 @@ impl<W: LocalWorld> LocalScheduler<W> {
         Ok(Some(value))
     }
 
-    /// Each message and each line of input has the whole fuel.
+    /// Resets the fuel. Each message and each line of input gets the full amount.
     fn refuel(&mut self, id: ProcessId) {
         if let Some((_, machine)) =
             self.processes.get_mut(&id).and_then(|process| process.work.as_mut())

@@ -124,7 +124,7 @@ impl LocalProcess {
         }
     }
 
-    /// The address has the name for people, and the number for the scheduler.
+    /// The address contains the name for readability, and the id for the scheduler.
     pub(super) fn address(&self, id: ProcessId) -> String {
         format!("{}.{id}", self.name)
     }
@@ -134,8 +134,8 @@ impl LocalProcess {
             && self.mailbox_bytes + message.size_bytes() <= MAILBOX_BYTES_MAX
     }
 
-    /// Calls, delayed messages and exit messages do not wait for room. They have a reserve of one
-    /// for each process that can exist.
+    /// True if the mailbox has room for a call, a delayed message or an exit message. These do not
+    /// wait, so they have a reserve of one message for each process that can exist.
     pub(super) fn has_reserve(&self) -> bool {
         self.mailbox.len() < MAILBOX_MESSAGES_MAX + PROCESSES_MAX
             && self.mailbox_bytes <= 4 * MAILBOX_BYTES_MAX

@@ -6,7 +6,8 @@ use num_integer::Integer;
 use num_rational::BigRational;
 use num_traits::{One, Signed, Zero};
 
-/// The most digits of a decimal, and its greatest power of ten. Such a number fits into a ratio.
+/// The maximum number of digits of a decimal, and its maximum exponent. Such a number fits into a
+/// ratio.
 const DIGITS_MAX: usize = 600;
 
 /// A decimal without its sign: `digits` · 10^`exponent`. The digits have no zeros at their ends.
@@ -64,7 +65,7 @@ pub(super) fn read(text: &str) -> Option<Value> {
     number::from_ratio(decimal.to_ratio(text.starts_with('-'))?).ok()
 }
 
-/// All digits of a ratio, if they end and a float would lose some.
+/// The exact decimal digits of a ratio, if they terminate and a float would lose some of them.
 pub(super) fn exact_digits(ratio: &BigRational, nearest: f64) -> Option<String> {
     let twos = ratio.denom().trailing_zeros()?;
     let (mut rest, mut fives) = (ratio.denom() >> twos, 0);
@@ -84,8 +85,8 @@ pub(super) fn long_decimal(ratio: &BigRational) -> Option<String> {
     (ratio.denom() % 5_u8).is_zero().then(|| exact_digits(ratio, nearest))?
 }
 
-/// A finite number with so many digits after the point. Halves go away from zero. A float counts as
-/// the digits that it is written with, so 1.005 becomes 1.01.
+/// Formats a finite number with `places` digits after the point, and rounds halves away from zero.
+/// A float is rounded as it is printed, so 1.005 becomes 1.01.
 pub(crate) fn fixed_digits(value: &Value, places: usize) -> String {
     let exact = match value {
         Value::Float(float) => Decimal::of_float(*float).to_ratio(*float < 0.0),

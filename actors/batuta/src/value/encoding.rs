@@ -79,7 +79,7 @@ fn damaged(cause: &str) -> ValueError {
 }
 
 fn check_depth(depth: u32) -> Result<u32, ValueError> {
-    // A host may put the variables of an actor into one more vector.
+    // Allow one extra level, because a host may wrap the variables of an actor in a vector.
     match depth <= DEPTH_MAX {
         true => Ok(depth + 1),
         false => Err(ValueError(format!("the value is nested deeper than {DEPTH_MAX} levels"))),
@@ -132,7 +132,7 @@ impl ValueEncoder<'_> {
             Value::Bytes(bytes) => self.tagged(BYTES, bytes),
             Value::Symbol(symbol) => self.tagged(SYMBOL, symbol.name.as_bytes()),
             Value::Regex(pattern) => {
-                // Decoding must be able to compile them.
+                // Charge the regular expression now, so that decoding cannot exceed its budget.
                 self.regexes.spend(pattern.cost()).map_err(ValueError)?;
                 self.tagged(REGEX, pattern.as_str().as_bytes());
             }
@@ -183,7 +183,7 @@ impl<'a> ValueDecoder<'a> {
         }
         let depth = check_depth(depth)?;
         let count = self.varint()?.saturating_mul(if tag == MAP { 2 } else { 1 });
-        // The vector grows with the elements that are really there, whatever the count says.
+        // Do not preallocate, because the count is untrusted.
         let mut items = Vec::new();
         for _ in 0..count {
             items.push(self.value(depth)?);

@@ -200,7 +200,7 @@ pub(crate) fn from_big(number: BigInt) -> Result<Value, Raised> {
     match number.to_i64() {
         Some(small) => Ok(Value::Int(small)),
         None if number.bits() > INTEGER_BITS_MAX => Err(too_large()),
-        // A clone has no unused capacity, which the size would not count.
+        // Clone to drop unused capacity, which the size of the value would not count.
         None => Ok(Value::Big(Arc::new(number.clone()))),
     }
 }

@@ -46,7 +46,8 @@ impl BoundedText {
         BoundedText { text: String::new(), bytes_max }
     }
 
-    /// Text for the result of a native function. While it grows, it exists twice.
+    /// A buffer for the result of a native function. It may use half of the memory limit, because
+    /// growing copies it.
     pub(crate) fn for_result(meter: &Meter) -> BoundedText {
         let bytes_max = meter.memory_bytes() / 2;
         BoundedText { text: String::with_capacity(bytes_max.min(24)), bytes_max }

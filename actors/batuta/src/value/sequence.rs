@@ -10,7 +10,7 @@ use std::{mem, slice};
 use triomphe::Arc;
 
 const CHUNK: usize = 32;
-/// Size that is counted for a sequence without elements.
+/// The memory that is charged for an empty sequence.
 const EMPTY_BYTES: usize = 112;
 
 type Chunk = Arc<[Value; CHUNK]>;
@@ -117,7 +117,7 @@ impl Sequence {
             self.head.drain(..here).for_each(|value| self.extent.remove(&value));
             count -= here;
         }
-        // The size does not count buffers that are nearly empty.
+        // Shrink the buffers, because the size of the sequence does not count unused capacity.
         shrink(&mut self.head);
         shrink(&mut self.tail);
         self.body.take_if(|body| body.is_empty());

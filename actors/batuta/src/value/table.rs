@@ -8,9 +8,9 @@ use std::{mem, slice};
 
 /// A table with more entries is a persistent tree, whose smallest node takes 0.5 KiB.
 const FLAT_MAX: usize = 24;
-/// Size that is counted for a table without entries.
+/// The memory that is charged for an empty table.
 const EMPTY_BYTES: usize = 96;
-/// Size that is counted for an entry. The nodes of the tree may be half empty.
+/// The memory that is charged for an entry. It allows for tree nodes that are half empty.
 pub(crate) const ENTRY_BYTES: usize = 64;
 
 /// A persistent sorted map.
