@@ -1,4 +1,4 @@
-//! The configuration of a partition in one epoch, and the part of one store in it.
+//! The configuration of a partition in one epoch, and the role of one store in it.
 
 use pyralog_model::{BootNumber, LeaderEpoch, Offset, StoreId};
 use serde::{Deserialize, Serialize};
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
     Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct MemberIncarnation {
-    /// The start of the store.
+    /// The boot number of the store.
     pub boot: BootNumber,
     /// The append generation of the partition, from the committer.
     pub generation: u64,
@@ -56,13 +56,13 @@ impl Configuration {
         self.chain.len() >= usize::from(self.min_in_sync)
     }
 
-    /// The place of `store` in the chain. `None` for learners.
+    /// The position of `store` in the chain. `None` for learners.
     pub fn place(&self, store: StoreId) -> Option<usize> {
         self.chain.iter().position(|member| *member == store)
     }
 }
 
-/// The part of one store in the replication of a partition.
+/// The role of one store in the replication of a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Assignment {
     /// The store does nothing and keeps its log. It has not applied its own `Boot` yet, or the

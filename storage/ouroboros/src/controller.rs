@@ -1,26 +1,27 @@
 //! The controller decides when partitions begin a new epoch, and with which stores.
 //!
 //! The Raft leader of a circle runs it, once it has applied an entry of its own term. All decisions
-//! are commands of the [`ConfigurationTable`], so several controllers at once do no harm.
+//! are commands of the [`ConfigurationTable`], so concurrent controllers are safe.
 //!
 //! A new epoch has three steps:
 //! 1. A command seals the rows. Each eligible store stops the partition and reports the end of its log.
 //! 2. The store with the greatest end becomes the head. Since a commit needs all members, the log of
-//!    any single eligible store that has stopped has all committed records. Learners that lack little
-//!    copy the rest from the new head.
+//!    any single eligible store that has stopped has all committed records. Learners that have
+//!    nearly caught up copy the rest from the new head.
 //! 3. `Activate` begins the epoch.
 //!
-//! A head that does not report may still serve reads under a lease. The next epoch waits until that
-//! has expired. A head that leaves the chain by its own wish first passes its last records on.
+//! A head that does not report may still serve reads under a lease. The next epoch waits until the
+//! lease has expired. A head that asks to leave the chain first hands over its last records.
 //!
-//! The caller [records](Controller::record) events and then calls [`Controller::decide`], also from
-//! time to time. So thousands of partitions change their epoch with a few commands.
+//! The caller [records](Controller::record) events and then calls [`Controller::decide`], which it
+//! also calls periodically. One call batches the epoch changes of thousands of partitions into a
+//! few commands.
 //!
 //! A partition stops for a moment when its epoch ends. These rules keep that rare:
 //! - A store that is lost repeatedly, a member that accepts no records, and a learner that does not
 //!   catch up are left out for some time. The time doubles with each repetition (`pauses.rs`).
 //! - A store is left out only if the others can commit records without it.
-//! - Only a limited number of partitions change their epoch at once if they could also continue.
+//! - Epoch changes that no failure forces are rate-limited (`endings.rs`).
 //! - A partition returns to its preferred store only if all stores that can be reached are in the
 //!   chain, and its epoch has lasted for some time (`placement.rs`).
 
@@ -42,7 +43,7 @@ use pyralog_model::{LeaderEpoch, PartitionId, StoreId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// A store that was lost repeatedly is left out only if this many members remain.
+/// A store that was lost repeatedly is excluded only if at least this many members remain.
 const RELIABLE_MIN: usize = 2;
 
 /// An event that the controller takes into account. Members repeat their reports until the
@@ -57,12 +58,12 @@ pub enum ControllerEvent {
     Sealed(StoreId, PartitionId, Sealed),
     /// A learner has copied the log of the new head.
     CaughtUp(StoreId, PartitionId, CaughtUp),
-    /// A learner lacks no more than it can receive within the time limit.
+    /// A learner is close enough to catch up within the timeout.
     LearnerIsNear(StoreId, PartitionId),
-    /// A member reports that its neighbour has accepted no records for the time limit.
+    /// A member reports that its neighbour has accepted no records for a whole timeout.
     NeighbourStuck(StoreId, PartitionId, LeaderEpoch),
-    /// A store has granted no read lease to another one after this time. It must be recorded anew
-    /// with each version of the table, and is known only for the store of the controller.
+    /// The last read lease that `grantor` gave to `holder`. The caller must record it again for
+    /// each version of the table. It is known only if the grantor is the controller's own store.
     LastLease {
         /// The store that has granted it.
         grantor: StoreId,
@@ -71,7 +72,7 @@ pub enum ControllerEvent {
         /// When it was granted.
         at: MonotonicTime,
     },
-    /// A member asks for an epoch without itself. It may join again as soon as it offers to.
+    /// A member asks to leave the chain. It may join again without a backoff.
     MemberLeaves(StoreId, PartitionId, LeaderEpoch),
 }
 
@@ -91,7 +92,7 @@ pub enum ControllerEffect {
     },
 }
 
-/// What the directory says about a partition.
+/// The placement of a partition, according to the directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartitionPlacement {
     /// The stores in the preferred order of the chain.
@@ -103,30 +104,30 @@ pub struct PartitionPlacement {
 /// Decides about the epochs of all partitions of a circle.
 #[derive(Debug)]
 pub struct Controller {
-    /// How long an epoch waits for stores that can be reached.
+    /// How long the next epoch waits for a reachable store.
     timeout: Duration,
     /// How long a head may serve reads after a member has last confirmed its epoch.
     read_lease: Duration,
     /// The grantor and the time of the last known lease of each store.
     last_leases: BTreeMap<StoreId, (StoreId, MonotonicTime)>,
-    /// When each store last reported a partition for the first time in its epoch.
+    /// When each store last sent a new report, which is its first one for a partition and epoch.
     reported_at: BTreeMap<StoreId, MonotonicTime>,
-    /// Stores with such a report since the last decision.
+    /// The stores that have sent a new report since the last decision.
     reporting: BTreeSet<StoreId>,
     lost: BTreeSet<StoreId>,
     /// When the rows of a lost store were last sealed.
     sealed_at: BTreeMap<StoreId, MonotonicTime>,
-    /// Stores that were lost repeatedly are left out for some time.
+    /// The backoffs of lost stores. A store that was lost repeatedly is excluded for some time.
     losses: Pauses<StoreId>,
     /// Members that accept no records in an epoch. They are left out of the next one.
     stuck: BTreeMap<PartitionId, (StoreId, LeaderEpoch)>,
-    /// Partitions whose stuck member has asked for that itself.
+    /// Partitions whose member in `stuck` has asked to leave.
     leaving: BTreeSet<PartitionId>,
-    /// Learners that have reported that they lack little.
+    /// Learners that have reported that they have nearly caught up.
     near: BTreeSet<(PartitionId, StoreId)>,
     /// Learners that can join when this epoch ends.
     joining: BTreeMap<(PartitionId, StoreId), LeaderEpoch>,
-    /// Copies that were stuck, or did not catch up. They cannot join again at once.
+    /// The backoffs of replicas that were stuck or did not catch up. They cannot rejoin at once.
     pauses: Pauses<(PartitionId, StoreId)>,
     placement_check: PlacementCheck,
     /// The last proposal to end an epoch of a partition.
@@ -136,7 +137,7 @@ pub struct Controller {
     mutation: ActiveMutation,
 }
 
-/// What all rows of a version of the table say together.
+/// A summary of all rows, cached for one version of the table.
 #[derive(Debug, Default)]
 struct Scan {
     version: Option<u64>,
@@ -161,7 +162,8 @@ impl Scan {
 }
 
 impl Controller {
-    /// A controller that can reach all stores. `timeout` limits how long an epoch waits for a store.
+    /// Creates a controller that assumes that all stores are reachable. `timeout` limits how long
+    /// the next epoch waits for a store.
     pub fn new(timeout: Duration) -> Controller {
         Controller {
             timeout,
@@ -185,7 +187,7 @@ impl Controller {
         }
     }
 
-    /// Heads serve reads for this time after all members have confirmed their epoch.
+    /// Sets how long a head may serve reads after all members have confirmed its epoch.
     pub fn with_read_lease(self, read_lease: Duration) -> Controller {
         Controller { read_lease, ..self }
     }
@@ -195,7 +197,7 @@ impl Controller {
         Controller { mutation: ActiveMutation::new(mutation), ..self }
     }
 
-    /// Partitions return to their preferred stores after this time.
+    /// Sets how long an epoch must last before its partition returns to the preferred store.
     #[cfg(test)]
     pub(crate) fn with_calm(self, calm: Duration) -> Controller {
         Controller { placement_check: self.placement_check.with_calm(calm), ..self }
@@ -206,7 +208,7 @@ impl Controller {
         self.timeout = timeout;
     }
 
-    /// Takes note of an event.
+    /// Records an event for the next [`Controller::decide`].
     pub fn record(&mut self, event: ControllerEvent) {
         match event {
             ControllerEvent::StoreFound(store) => {
@@ -258,8 +260,9 @@ impl Controller {
         (epoch == preparation.epoch()).then_some(preparation)
     }
 
-    /// Decides on the basis of the own copy of the table. `placement` is what the directory says. It
-    /// is asked about partitions whose next epoch is complete, and about a few other ones.
+    /// Decides from this store's copy of the table. `placement` looks up a partition in the
+    /// directory. It is called for partitions whose next epoch is ready, and for a few others in
+    /// each call.
     pub fn decide(
         &mut self,
         now: MonotonicTime,

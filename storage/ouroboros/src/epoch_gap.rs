@@ -1,9 +1,9 @@
 //! The gap between the epochs of a partition whose history was lost.
 //!
-//! After an unclean recovery, a restore of the only copy, or the loss of the table in all stores, the
-//! partition may have used epochs that no running store knows. Clients ignore a leader with an
-//! earlier epoch, and replicas take records with equal epochs and offsets for equal. So the partition
-//! goes on far above its last known epoch.
+//! After an unclean recovery, a restore of the only copy, or the loss of the table in all stores,
+//! the partition may have used epochs that no running store knows. Clients ignore a leader with an
+//! earlier epoch, and replicas assume that records with the same epoch and offset are equal. So the
+//! partition continues far above its last known epoch.
 
 use pyralog_model::LeaderEpoch;
 
@@ -14,7 +14,8 @@ pub fn epoch_after_gap(known: LeaderEpoch) -> LeaderEpoch {
     LeaderEpoch(known.0.saturating_add(SKIPPED_EPOCHS))
 }
 
-/// True if there is such a gap between two epochs. Ordinary epochs without records are far fewer.
+/// True if [`epoch_after_gap`] explains the distance between two epochs. Ordinary epochs without
+/// records leave much smaller gaps.
 pub fn is_epoch_gap(earlier: LeaderEpoch, later: LeaderEpoch) -> bool {
     later.0.saturating_sub(earlier.0) >= SKIPPED_EPOCHS / 2
 }

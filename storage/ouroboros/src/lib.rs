@@ -1,12 +1,12 @@
 //! Replication of partitions as pure state machines.
 //!
-//! A partition can have copies in several stores. Its records travel along a *chain* of stores, from
-//! the *head*, which takes the writes, to the *tail*. A record is committed when the tail has it.
-//! [`Member`] is the part of one store in this.
+//! A partition can have replicas in several stores. Its records travel along a *chain* of stores,
+//! from the *head*, which takes the writes, to the *tail*. A record is committed when the tail has
+//! it. [`Member`] is the state machine of one replica.
 //!
-//! Stores that hold the same partitions form a *circle*. They replicate a [`ConfigurationTable`] with
-//! Raft. It says for each partition which stores form the chain in the present *epoch*. When a store
-//! fails, the [`Controller`] begins a new epoch with the other ones.
+//! Stores that hold the same partitions form a *circle*. They replicate a [`ConfigurationTable`]
+//! with Raft. It says for each partition which stores form the chain in the current *epoch*. When a
+//! store fails, the [`Controller`] begins a new epoch with the other ones.
 //!
 //! This crate has no I/O, clock, thread or randomness.
 

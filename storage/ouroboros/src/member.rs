@@ -63,15 +63,15 @@ pub struct Member {
     store: StoreId,
     incarnation: MemberIncarnation,
     assignment: Assignment,
-    /// What to copy while the next epoch is being prepared.
+    /// The order to copy records while the next epoch is being prepared.
     order: Option<CatchUp>,
     stage: Stage,
-    /// The end of the own log, with appends that are not durable yet. At the head, only `Stopped`
-    /// updates it.
+    /// The end of this store's log, including appends that are not durable yet. At the head, only
+    /// `Stopped` updates it.
     log: LogEnd,
     durable: Offset,
     committed: Offset,
-    /// The end of what the source could send when it last sent something.
+    /// The end of the source's available records, as of its last message.
     source_end: Offset,
     /// The number of the last session.
     session: u64,
@@ -83,12 +83,12 @@ pub struct Member {
     mutation: ActiveMutation,
 }
 
-/// The progress of a store in its present assignment.
+/// The progress of a store in its current assignment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
     /// Appends or truncations may be in flight.
     Stopping,
-    /// The log is at rest.
+    /// No append or truncation is in flight.
     Stopped,
     /// Waits for the source to say where this epoch ends.
     Asking { last_epoch: LeaderEpoch },
@@ -98,7 +98,7 @@ enum Stage {
     Truncating,
     /// The log is a prefix of the source's log, or this is the head.
     Matched,
-    /// A guarantee is broken.
+    /// An invariant was violated. The member does nothing more.
     Failed,
 }
 
@@ -164,8 +164,8 @@ impl Member {
         self.stage == Stage::Matched && self.configuration().is_some_and(knows_committed)
     }
 
-    /// True if the chain is too short, and this store has led it and the one before. Then it has sent
-    /// the last acknowledgement itself, and its commit offset stays where it is.
+    /// True if the chain is too short for commits, and this store was also the head of the previous
+    /// epoch. It then sent the last acknowledgement itself, so its commit offset is exact.
     fn keeps_commit_offset(&self, active: &Configuration) -> bool {
         let has_led = self.served_epoch.is_some_and(|served| served.0 + 1 == active.epoch.0);
         has_led && active.head() == self.store && !active.can_commit()
@@ -177,7 +177,7 @@ impl Member {
         self.configuration().is_some_and(Configuration::can_commit)
     }
 
-    /// The current part of this store.
+    /// The current role of this store.
     pub fn assignment(&self) -> &Assignment {
         &self.assignment
     }
@@ -197,9 +197,9 @@ impl Member {
         self.source().is_some_and(|source| source.mode == FollowMode::Learn)
     }
 
-    /// A member for which this one waits, and how far that member has come: the successor while it
-    /// lacks records, else the tail while its commit offset does not arrive. If the result does not
-    /// change for some time, report the store to the controller.
+    /// The member that this one waits for, with its offset. That is the successor while it lacks
+    /// records, or else the tail while its commit offset is missing. If the result does not change
+    /// for some time, report that store to the controller.
     pub fn lagging_member(&self) -> Option<(StoreId, Offset)> {
         let active = self.configuration().filter(|_| self.stage == Stage::Matched)?;
         let successor = active.successor(self.store)?;
@@ -340,8 +340,8 @@ impl Member {
         self.stop(effects);
     }
 
-    /// Copies the last records of another member, to become the head of the next epoch. Until that
-    /// epoch begins, the store removes no records. If it has other ones, it stays as it is.
+    /// Copies the last records of another member, to become the head of the next epoch. The store
+    /// removes no records until that epoch begins, so a log that has diverged stays unchanged.
     fn extend_log<P>(&mut self, order: CatchUp, effects: &mut Vec<MemberEffect<P>>) {
         let is_sealing =
             self.assignment == Assignment::Sealing { epoch: order.epoch, eligible: true };
@@ -351,7 +351,7 @@ impl Member {
         }
     }
 
-    /// Brings the log to rest and begins the present assignment anew.
+    /// Waits for appends and truncations in flight, and then restarts the current assignment.
     fn stop<P>(&mut self, effects: &mut Vec<MemberEffect<P>>) {
         match self.stage {
             Stage::Stopping | Stage::Failed => {}
@@ -363,7 +363,7 @@ impl Member {
         }
     }
 
-    /// Begins the present assignment. The log is at rest.
+    /// Begins the current assignment. No append or truncation may be in flight.
     fn begin<P>(&mut self, effects: &mut Vec<MemberEffect<P>>) {
         self.stage = Stage::Stopped;
         if !self.mutation.is(OuroborosMutation::SessionContinues) {
@@ -391,11 +391,13 @@ impl Member {
                     return self.fail("the head has lost records before its epoch", effects);
                 }
                 if active.start < self.log.end {
-                    // An earlier controller did not know the last records.
+                    // The controller that began this epoch did not know the last records of this
+                    // log.
                     return effects.push(MemberEffect::ProposeSeal { epoch: active.epoch });
                 }
                 if !active.can_commit() && !self.keeps_commit_offset(active) {
-                    // Records will count as committed that are in too few stores for an answer.
+                    // Refuse waiting producers. Their records will count as committed, but are in
+                    // too few stores to be acknowledged.
                     effects.push(MemberEffect::Follow { head: self.store });
                 }
                 effects.push(MemberEffect::Lead { epoch: active.epoch });

@@ -1,4 +1,4 @@
-//! The configuration table of a circle: for each partition the present epoch and its chain.
+//! The configuration table of a circle: for each partition the current epoch and its chain.
 //!
 //! The stores of a circle replicate the table with Raft. Copies that have applied the same commands
 //! are equal. A store acts by its own copy: applying a command that seals a partition *is* the
@@ -62,7 +62,7 @@ pub struct PartitionRow {
 }
 
 impl PartitionRow {
-    /// The epoch after the present one.
+    /// The epoch after the current one.
     pub fn next_epoch(&self) -> LeaderEpoch {
         LeaderEpoch(self.epoch.0.saturating_add(1))
     }
@@ -77,7 +77,7 @@ impl PartitionRow {
         self.chain.iter().all(|member| member.incarnation == MemberIncarnation::default())
     }
 
-    /// The number of members for which this holds.
+    /// The number of members for which `holds` is true.
     pub(crate) fn count(&self, holds: impl Fn(StoreId) -> bool) -> usize {
         self.chain.iter().filter(|member| holds(member.store)).count()
     }
@@ -100,7 +100,7 @@ impl PartitionRow {
         })
     }
 
-    /// The present configuration. `None` while there is none.
+    /// The current configuration. `None` while there is none.
     pub fn configuration(&self) -> Option<Configuration> {
         (!self.is_sealing).then(|| self.last_configuration())
     }
@@ -132,7 +132,7 @@ impl PartitionRow {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 enum TableEntry {
     Row(PartitionRow),
-    /// The partition was here with this placement generation.
+    /// The partition has left this circle, where it had this placement generation.
     Tombstone(u64),
 }
 
@@ -220,7 +220,8 @@ impl ConfigurationTable {
         self.boots.get(&store) == Some(&boot) || self.mutation.is(OuroborosMutation::OldTableUsed)
     }
 
-    /// The part of a store for a partition. `None` if this copy has no row, or is too old.
+    /// The role of a store in a partition. `None` if this copy of the table has no row, or is too
+    /// old.
     pub fn assignment(
         &self,
         partition: PartitionId,
@@ -249,7 +250,7 @@ impl ConfigurationTable {
         })
     }
 
-    /// The part of a store that is in several circles. The row with the latest placement counts.
+    /// The role of a store that is in several circles. The row with the latest placement decides.
     pub fn latest_assignment<'a>(
         tables: impl IntoIterator<Item = &'a ConfigurationTable>,
         partition: PartitionId,
@@ -263,7 +264,7 @@ impl ConfigurationTable {
         assignments.max_by_key(|(generation, _)| *generation).map(|(_, assignment)| assignment)
     }
 
-    /// Applies a command. Returns the partitions whose rows have changed. After the `Boot` of the own
+    /// Applies a command. Returns the partitions whose rows have changed. After the `Boot` of this
     /// store, all assignments must be read again.
     ///
     /// # Errors
@@ -441,7 +442,7 @@ impl ConfigurationTable {
     }
 }
 
-/// True if there are 1 to `CHAIN_MAX` different stores.
+/// True if there are 1 to `CHAIN_MAX` stores, without duplicates.
 fn is_set(stores: impl ExactSizeIterator<Item = StoreId>) -> bool {
     let count = stores.len();
     (1..=CHAIN_MAX).contains(&count) && stores.collect::<BTreeSet<_>>().len() == count

@@ -7,16 +7,17 @@ use pyralog_env::MonotonicTime;
 use pyralog_model::{LeaderEpoch, PartitionId, StoreId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Partitions in one `SealPartitions`. With at most 20 bytes each, it fits into a Raft entry.
+/// The maximum number of partitions in one `SealPartitions`. Each takes at most 20 bytes, so the
+/// command fits into a Raft entry.
 const SEALED_PARTITIONS_MAX: usize = 2_000;
-/// A partition stops for a moment when its epoch ends. So epochs that could continue end only while
-/// few other ones have ended a short time ago.
+/// Limits the recent epoch changes that are not forced by a failure, because each change pauses its
+/// partition for a moment.
 const ENDED_AT_ONCE_MAX: usize = 256;
 
 type EndedEpochs = BTreeMap<PartitionId, LeaderEpoch>;
 
 impl Controller {
-    /// Seals the rows of lost stores. `named` are those in active chains.
+    /// Seals the rows of lost stores. `named` has the lost stores that are in active chains.
     pub(super) fn seal_lost_stores(
         &mut self,
         now: MonotonicTime,
@@ -36,7 +37,7 @@ impl Controller {
         }
     }
 
-    /// Ends epochs for other reasons.
+    /// Ends epochs for stuck members, for joining learners, and for changes of the placement.
     pub(super) fn end_epochs(
         &mut self,
         now: MonotonicTime,
@@ -46,7 +47,8 @@ impl Controller {
     ) {
         let mut ended = EndedEpochs::new();
         self.leave_out_stuck_members(now, table, &mut ended);
-        // A partition can wait for its stores for a long time. It must not hold up the other ones.
+        // Count only recent proposals, so that a partition that waits long for its stores does not
+        // block the others.
         let is_recent = |at: MonotonicTime| now.since(at) < self.timeout * 4;
         let recent = self.proposed.values().filter(|(_, at)| is_recent(*at)).count();
         let room = ENDED_AT_ONCE_MAX.saturating_sub(recent);
@@ -56,7 +58,7 @@ impl Controller {
         }
         ended.retain(|partition, epoch| {
             let proposed = self.proposed.get(partition);
-            // The command may still be applied.
+            // Do not repeat a recent proposal, because it may still be applied.
             let waits =
                 proposed.is_some_and(|(known, at)| known == epoch && now.since(*at) < self.timeout);
             if !waits {
@@ -71,7 +73,7 @@ impl Controller {
         }
     }
 
-    /// Without the other members there are no commits either, so the epoch continues in that case.
+    /// Ends the epochs of stuck members. An epoch continues if too few members would remain.
     fn leave_out_stuck_members(
         &mut self,
         now: MonotonicTime,
@@ -94,8 +96,8 @@ impl Controller {
         }
     }
 
-    /// Lets up to `most` learners join the next epoch, and returns their number. A learner that has
-    /// disturbed the partition must wait, unless it is needed.
+    /// Lets up to `most` learners join the next epoch, and returns their number. A learner in
+    /// backoff must wait, unless the partition needs it.
     fn admit_learners(
         &mut self,
         now: MonotonicTime,

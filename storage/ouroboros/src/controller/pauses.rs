@@ -1,15 +1,15 @@
-//! Pauses that become longer when they are repeated.
+//! Exponential backoff. A *pause* keeps a store or a replica out of the chains for some time.
 
 use pyralog_env::MonotonicTime;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The first pause, as a multiple of the time limit.
+/// The length of the first pause, as a multiple of the timeout.
 const FIRST_FACTOR: u32 = 8;
-/// The longest pause.
+/// The length of the longest pause, as a multiple of the timeout.
 const LONGEST_FACTOR: u32 = 64;
 
-/// The pauses of stores or copies that disturb the others.
+/// The pauses of stores or replicas that have failed.
 #[derive(Debug)]
 pub(super) struct Pauses<K> {
     timeout: Duration,
@@ -23,7 +23,7 @@ struct Pause {
 }
 
 impl Pause {
-    /// True if another pause would be a repetition.
+    /// True if this pause is recent enough to double the length of the next one.
     fn is_recent(&self, now: MonotonicTime) -> bool {
         now.since(self.begun_at) < self.length * 2
     }
@@ -34,7 +34,7 @@ impl<K: Ord> Pauses<K> {
         Pauses { timeout, pauses: BTreeMap::new() }
     }
 
-    /// Begins a pause. It is twice as long as the last one if that was a short time ago.
+    /// Begins a pause. If the last pause was recent, this one is twice as long.
     pub(super) fn begin(&mut self, key: K, now: MonotonicTime) {
         let last = self.pauses.get(&key).filter(|pause| pause.is_recent(now));
         let length = last.map_or(self.timeout * FIRST_FACTOR, |pause| pause.length * 2);
@@ -46,7 +46,7 @@ impl<K: Ord> Pauses<K> {
         self.pauses.get(key).is_some_and(|pause| now.since(pause.begun_at) < pause.length)
     }
 
-    /// True for a short time after the pause began.
+    /// True for two timeouts after the pause began.
     pub(super) fn has_just_begun(&self, key: &K, now: MonotonicTime) -> bool {
         let pause = self.pauses.get(key);
         pause.is_some_and(|pause| now.since(pause.begun_at) < self.timeout * 2)

@@ -1,10 +1,10 @@
 //! Compares active rows with the directory.
 //!
 //! A partition gets a new epoch
-//! - if the directory says another `min_in_sync`;
-//! - if another store than the preferred one takes the writes. For that, all stores that can be reached
-//!   must be in the chain, and the epoch must have lasted for [`CALM_FACTOR`] time limits. After a
-//!   vain attempt, the next epoch must last twice as long.
+//! - if the directory has a different `min_in_sync`;
+//! - if its head is not the preferred store. For that, all reachable stores must be in the chain,
+//!   and the epoch must have lasted for [`CALM_FACTOR`] timeouts. After a failed attempt, the next
+//!   epoch must last twice as long.
 
 use super::PartitionPlacement;
 use crate::table::{ConfigurationTable, PartitionRow};
@@ -13,10 +13,10 @@ use pyralog_model::{LeaderEpoch, PartitionId, StoreId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// Rows in one comparison, so that it takes a small part of a millisecond.
+/// The rows that one call compares. The limit keeps a call well below a millisecond.
 const COMPARED_MAX: usize = 64;
 const CALM_FACTOR: u32 = 32;
-/// An epoch need not last longer than this multiple of the time limit.
+/// Caps the doubling of the required epoch duration, as a multiple of the timeout.
 const LONGEST_CALM_FACTOR: u32 = 1_024;
 
 /// The progress of the comparison. Each call continues where the last one ended.
@@ -35,9 +35,9 @@ pub(super) struct PlacementCheck {
 struct Displaced {
     epoch: LeaderEpoch,
     since: MonotonicTime,
-    /// How long the epoch must last.
+    /// How long the epoch must last before the partition returns.
     calm: Duration,
-    /// The epoch ends because of this.
+    /// True if the epoch is being ended in order to return the partition.
     is_returning: bool,
 }
 
@@ -63,8 +63,8 @@ impl PlacementCheck {
         displaced.is_some_and(|displaced| displaced.is_returning && displaced.epoch == row.epoch)
     }
 
-    /// Compares the next rows. Returns those that need a new epoch. Only a few partitions return to
-    /// their preferred stores within a time limit.
+    /// Compares the next rows with the directory, and returns those that need a new epoch. Only a
+    /// few partitions return to their preferred stores within one timeout.
     pub(super) fn compare(
         &mut self,
         now: MonotonicTime,

@@ -10,25 +10,25 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The first epoch of a new partition waits this many time limits for a store that can be reached. The
-/// stores create their files at different speeds, and no client writes yet.
+/// How many timeouts the first epoch of a new partition waits for a reachable store. The stores
+/// create their files at different speeds, and no client writes yet.
 const FIRST_EPOCH_FACTOR: u32 = 8;
-/// A row that was lost waits this many time limits for all stores, also for those that seem lost. The
-/// stores rejoin their circle at different times, and any of them may have the longest log.
+/// How many timeouts a lost row waits for all stores, including those that seem lost. The stores
+/// rejoin their circle at different times, and any of them may have the longest log.
 const LOST_ROW_FACTOR: u32 = 100;
-/// A store that is still reporting other partitions is waited for this many times as long. It needs
-/// seconds to open or stop thousands of them.
+/// Multiplies the wait for a store that is still reporting other partitions. A store needs seconds
+/// to open or stop thousands of them.
 const BUSY_STORE_FACTOR: u32 = 10;
-/// The next head copies the last records of a head that leaves for at most this many time limits.
+/// How many timeouts the next head may take to copy the last records of a leaving head.
 const HAND_OVER_FACTOR: u32 = 2;
 
 /// What is known about the next epoch of a partition.
 #[derive(Debug, Default)]
 pub(super) struct Preparation {
     epoch: LeaderEpoch,
-    /// When the controller first looked at it.
+    /// When the controller first found this preparation without a row in its table.
     seen_at: Option<MonotonicTime>,
-    /// When the answer of an eligible store was there.
+    /// When the controller first had a report from an eligible store.
     answered_at: Option<MonotonicTime>,
     proposed_at: Option<MonotonicTime>,
     sealed: BTreeMap<StoreId, Sealed>,
@@ -36,7 +36,7 @@ pub(super) struct Preparation {
     order: Option<CatchUp>,
     /// When a learner first got an order.
     ordered_at: Option<MonotonicTime>,
-    /// When each learner last got the present order.
+    /// When each learner last got the current order.
     ordered: BTreeMap<StoreId, MonotonicTime>,
     caught_up: BTreeMap<StoreId, CaughtUp>,
 }
@@ -50,8 +50,8 @@ impl Preparation {
         self.epoch
     }
 
-    /// True if the epoch may still begin. Reports can arrive before the own copy of the table has the
-    /// row, so a preparation without a row is kept for a limited time.
+    /// True if the epoch may still begin. Reports can arrive before this store's copy of the table
+    /// has the row, so a preparation without a row is kept for a limited time.
     pub(super) fn is_open(
         &mut self,
         now: MonotonicTime,
@@ -64,8 +64,8 @@ impl Preparation {
         }
     }
 
-    /// Returns true for the first report of the store. The log of a sealed store only grows, but its
-    /// reports can overtake each other.
+    /// Records a report, and returns true if it is the store's first. The log of a sealed store
+    /// only grows, but its reports can arrive out of order.
     pub(super) fn record_sealed(&mut self, store: StoreId, sealed: Sealed) -> bool {
         let is_later = self
             .sealed
@@ -74,8 +74,9 @@ impl Preparation {
         is_later && self.sealed.insert(store, sealed).is_none()
     }
 
-    /// True if all stores had lost the row. It has then entered again far above the epochs of the logs,
-    /// and names all stores as eligible, although any of them may lack committed records.
+    /// True if all stores had lost the row. Such a row was entered again with an epoch far above
+    /// those of the logs. It names all stores as eligible, although any of them may lack committed
+    /// records.
     fn was_row_lost(&self, row: &PartitionRow) -> bool {
         let is_far_below = |sealed: &Sealed| is_epoch_gap(sealed.log.epoch, row.epoch);
         row.has_just_entered() && self.sealed.values().any(is_far_below)
@@ -87,7 +88,8 @@ impl Preparation {
 }
 
 impl Controller {
-    /// Carries on with the next epoch of a partition. Returns its configuration once it is complete.
+    /// Advances the preparation of a partition's next epoch. Returns the configuration once it is
+    /// ready.
     pub(super) fn prepare(
         &mut self,
         now: MonotonicTime,
@@ -121,7 +123,8 @@ impl Controller {
         let preparation = self.preparations.entry(partition).or_default();
         preparation.proposed_at = Some(now);
         let was_lost = preparation.was_row_lost(row);
-        // A member counts as a store with all committed records. The others join as learners.
+        // Members must have all committed records. So after a lost row, stores whose log differs
+        // from the head's join as learners.
         let complete = sealed.iter().filter(|(_, sealed)| !was_lost || sealed.log == head.log);
         let members = complete.map(|(store, sealed)| (*store, sealed.incarnation));
         let mut chain: Vec<ChainMember> = members
@@ -139,8 +142,8 @@ impl Controller {
         })
     }
 
-    /// The members of the last epoch that continue. `None` while others may still answer, and while a
-    /// proposed epoch may still begin.
+    /// The members of the last epoch that stay in the chain. `None` while other members may still
+    /// report, and while a proposed epoch may still begin.
     fn sealed_members(
         &mut self,
         now: MonotonicTime,
@@ -210,8 +213,8 @@ impl Controller {
         Some(sealed.filter(|(store, _)| may_continue(*store) && !is_left_out(*store)).collect())
     }
 
-    /// True while the last head may still serve reads. It needs the confirmation of every member, and
-    /// the first one that has reported gives none any more. After a move the last head is not known.
+    /// True while the read lease of the last head may still be valid. A renewal needs every member,
+    /// and a member that has reported grants none. After a move, the last head is unknown.
     fn awaits_read_lease(
         &self,
         now: MonotonicTime,
@@ -248,9 +251,9 @@ impl Controller {
         row.head().filter(|head| head == store && !self.lost.contains(head))
     }
 
-    /// Tells the next head to copy the records that only a head that leaves has. They were acknowledged
-    /// to producers that do not wait for the other members. Returns false if there are none, or if
-    /// that takes too long.
+    /// Orders the next head to copy the records that only the leaving head has. They were
+    /// acknowledged with `acks=1`. Returns false if there are none, or if the copying takes too
+    /// long.
     fn order_hand_over(
         &mut self,
         now: MonotonicTime,
@@ -293,7 +296,7 @@ impl Controller {
             preparation.sealed.get(store).is_some_and(|sealed| sealed.log.end < order.start)
         };
         let Some(to) = preferred.filter(lacks_records) else { return false };
-        // The rest of the time limit is for its answer.
+        // Leave the rest of the timeout for the store's report.
         if waited >= self.timeout / 4 {
             return false;
         }

@@ -5,7 +5,7 @@ use super::message::{Chunk, FollowMode, LogEnd, MemberEffect, MemberMessage, Ses
 use pyralog_model::{Offset, StoreId};
 use std::collections::{BTreeMap, VecDeque};
 
-/// One successor and the learners of a circle. Further stores are refused.
+/// The maximum number of followers: one successor and the learners. Further stores are refused.
 const FOLLOWERS_MAX: usize = 16;
 /// Maximum number of unacknowledged messages with records to one follower.
 const IN_FLIGHT_MAX: usize = 64;
@@ -23,7 +23,7 @@ struct Follower {
     mode: FollowMode,
     /// `None` until the logs match.
     stream: Option<Stream>,
-    /// There is a new connection since the session began.
+    /// True if the connection was replaced since the session began.
     is_reconnected: bool,
 }
 
@@ -52,7 +52,7 @@ impl Followers {
         self.followers.remove(&store);
     }
 
-    /// The follower has begun a session that cannot be served yet.
+    /// Ends the follower's older session, because it has begun a new one that cannot be served yet.
     pub(super) fn end_before(&mut self, store: StoreId, session: Session) {
         if self.followers.get(&store).is_some_and(|known| known.session < session) {
             self.followers.remove(&store);
@@ -68,8 +68,8 @@ impl Followers {
         Some(self.followers.get(&store)?.stream.as_ref()?.acknowledged)
     }
 
-    /// There is a new connection to this store. Its next session may have any number: a store that
-    /// was restored from a backup counts from an earlier one.
+    /// Notes a new connection to this store. Its next session may have any number, because a store
+    /// that was restored from a backup counts from an earlier one.
     pub(super) fn reconnected(&mut self, store: StoreId) {
         if let Some(follower) = self.followers.get_mut(&store) {
             follower.is_reconnected = true;
@@ -91,13 +91,14 @@ impl Followers {
         true
     }
 
-    /// The mode of a follower, if the ticket belongs to its present session.
+    /// The mode of a follower, if the ticket belongs to its current session.
     pub(super) fn mode(&self, ticket: Ticket) -> Option<FollowMode> {
         let follower = self.followers.get(&ticket.follower)?;
         (follower.session == ticket.session).then_some(follower.mode)
     }
 
-    /// The follower has all records below `end`. The first report starts the stream there.
+    /// Notes that the follower has all records below `end`. The first report starts the stream
+    /// there.
     pub(super) fn acknowledge(&mut self, store: StoreId, session: Session, end: Offset) {
         let Some(follower) = self.followers.get_mut(&store) else { return };
         if follower.session != session {
@@ -146,8 +147,8 @@ impl Followers {
         }
     }
 
-    /// Sends records that were read. Without a `source_end`, this member cannot serve at present,
-    /// and the records will be read again.
+    /// Sends records that were read. Without a `source_end`, this member cannot serve now, and the
+    /// records will be read again.
     pub(super) fn send<P>(
         &mut self,
         ticket: Ticket,

@@ -110,8 +110,8 @@ impl Member {
         effects.push(MemberEffect::FindEpochEnd { ticket, epoch });
     }
 
-    /// `ours` is the last epoch up to that of the source that has records here. `our_start` is the
-    /// first offset of the own log.
+    /// Compares the two logs. `ours` is this log's last epoch with records, up to the epoch that
+    /// the source named. `our_start` is the first offset of this log.
     pub(super) fn compare<P>(
         &mut self,
         ours: Option<LogEnd>,
@@ -139,7 +139,7 @@ impl Member {
         }
     }
 
-    /// The logs have no common record. The follower begins again at this offset.
+    /// Restarts the log at this offset, because it has no record in common with the source.
     fn start_at<P>(&mut self, start: Offset, effects: &mut Vec<MemberEffect<P>>) {
         if start < self.committed {
             self.fail("a committed record would be truncated", effects);

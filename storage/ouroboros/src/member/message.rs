@@ -1,4 +1,4 @@
-//! Everything that a [`Member`](super::Member) takes in and gives out.
+//! The messages, events and effects of a [`Member`](super::Member).
 
 use crate::codec::{self, ReplicationDecodeError};
 use crate::{Assignment, MemberIncarnation};
@@ -19,7 +19,7 @@ pub struct Chunk<P> {
     pub next: Offset,
     /// Length of the batches in bytes, for flow control.
     pub bytes: u32,
-    /// The batches. Moving them should cost nothing.
+    /// The batches. The type should be cheap to move.
     pub payload: P,
 }
 
@@ -72,7 +72,7 @@ pub enum MemberMessage<P> {
         epoch: LeaderEpoch,
         /// Why the follower follows.
         mode: FollowMode,
-        /// An epoch of the follower's log, first the last one.
+        /// The epoch to look up. The first request names the last epoch of the follower's log.
         last_epoch: LeaderEpoch,
     },
     /// Source to follower: the answer.
@@ -113,7 +113,7 @@ pub enum MemberMessage<P> {
 }
 
 impl<P> MemberMessage<P> {
-    /// Replaces the payload. A link uses this to send the payload as it is, after the encoded rest.
+    /// Replaces the payload. A link uses this to send the payload unencoded, after the message.
     pub fn map<Q>(self, map: impl FnOnce(P) -> Q) -> MemberMessage<Q> {
         match self {
             MemberMessage::Ready { epoch } => MemberMessage::Ready { epoch },
@@ -149,7 +149,7 @@ impl MemberMessage<()> {
     }
 }
 
-/// Identifies a question about the own log. Return it with the answer.
+/// Identifies a request to this store's log. The caller returns it with the result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Ticket {
     pub(super) follower: StoreId,
@@ -237,8 +237,8 @@ pub enum MemberEvent<P> {
     },
     /// The answer to `Read` or `FindEpochEnd` if the log cannot be read. The follower begins again.
     ReadFailed(Ticket),
-    /// This learner receives nothing. It follows the next member towards the head, whose copy of the
-    /// records may be readable.
+    /// This learner receives nothing from its source. It switches to the next member towards the
+    /// head, whose replica may be readable.
     ChangeSource,
     /// Some time has passed. Repeats requests that may have been lost.
     Retry,
@@ -315,6 +315,6 @@ pub enum MemberEffect<P> {
         /// The epoch that cannot continue.
         epoch: LeaderEpoch,
     },
-    /// A guarantee is broken. The store must stop and acknowledge nothing more (FAILSTOP).
+    /// An invariant was violated. The store must stop and acknowledge nothing more (FAILSTOP).
     Fail(&'static str),
 }

@@ -8,12 +8,12 @@ use crate::mutation::OuroborosMutation;
 use pyralog_model::{ClusterBug, LeaderEpoch, Offset, StoreId};
 
 impl Member {
-    /// The log is a prefix of the source's log.
+    /// Enters the stage `Matched`: this log is now a prefix of the source's log.
     pub(super) fn on_matched<P>(&mut self, effects: &mut Vec<MemberEffect<P>>) {
         self.stage = Stage::Matched;
         let successor = self.configuration().and_then(|active| active.successor(self.store));
-        // The successor then matches its log again, and so on. At last the tail tells the commit offset
-        // to a store that has restarted.
+        // Log matching continues down the chain. At its end, the tail sends the commit offset,
+        // which a restarted store needs.
         if let Some(successor) = successor {
             self.send_ready(successor, effects);
         }
@@ -110,7 +110,8 @@ impl Member {
                 let is_member = active.place(self.store).is_some();
                 let is_matched = self.stage == Stage::Matched
                     || self.mutation.is(OuroborosMutation::SendsBeforeMatching);
-                // A chain that is too short commits nothing, and needs its learners most.
+                // The tail serves all durable records to learners. A chain that is too short
+                // commits nothing, so its learners could not catch up otherwise.
                 let sends_all = mode == FollowMode::Chain || active.tail() == self.store;
                 let end = if sends_all { self.durable } else { self.committed };
                 (is_member && is_matched).then_some(end)

@@ -42,8 +42,8 @@ pub enum Destination {
         /// Its stores.
         stores: Vec<StoreId>,
     },
-    /// A single store, which has the only copy from then on. It continues with the epoch that the
-    /// row seals.
+    /// A single store, which has the only replica from then on. It continues with the epoch that
+    /// the row seals.
     Store(StoreId),
 }
 
@@ -133,7 +133,7 @@ pub enum TableCommand {
     Enter {
         /// The partition.
         partition: PartitionId,
-        /// Its placement generation. Counts only once.
+        /// Its placement generation. A repeated `Enter` with the same generation has no effect.
         generation: u64,
         /// The first epoch in this circle.
         epoch: LeaderEpoch,
