@@ -3,6 +3,9 @@
 //! A connection stays on one thread. So responses wake no other thread, and small appends are
 //! committed by the thread that has read them: see [`pyralog_partition::take_commit_turns`]. The
 //! rest of the node, which must never wait for a disk, has other threads.
+//!
+//! With many producers of single records, this thread limits the throughput. More than half of its
+//! time is in the kernel, mostly for TCP, and it reads no requests while it commits.
 
 use pyralog_disk::OwnedThread;
 use std::io;

@@ -3,6 +3,9 @@
 //!
 //! Tasks are executed in the order in which WAL files were filled. So a checkpoint that releases a
 //! file covers all earlier files.
+//!
+//! With about 10,000 active partitions this writer limits the throughput, because it must write and
+//! sync the segment of each one before a WAL file can be reused.
 
 mod log_deletion;
 mod log_start;

@@ -5,6 +5,9 @@
 //! Overwriting existing blocks needs no journal commit of the file system, which halves the time of
 //! a small sync. A commit group is usually one round. A large one takes several.
 //!
+//! All partitions share the WAL, so one sync covers them all. With small records for 1,000
+//! partitions, that is about 13 times as fast as a sync for each file (`pyralog bench commits`).
+//!
 //! ```text
 //! file    ├─ header page ─┼─ round 17 ─┼─ round 18 ───────┼─ … zeros or old rounds ┤
 //!         0             4096           each padded to 4,096 bytes

@@ -61,7 +61,7 @@ impl Report {
         self.cells.push(cell);
     }
 
-    /// A table for each promise, as `docs/performance.md` has them.
+    /// A table for each promise.
     pub fn markdown(&self) -> String {
         let mut text = String::new();
         for promise in [Promise::Durable, Promise::Relaxed] {

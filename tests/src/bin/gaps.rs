@@ -1,5 +1,5 @@
 //! Measures how long clients of a Pyramid get no successful response during faults of the
-//! Obelisks. Prints a table for `docs/performance.md`.
+//! Obelisks. Prints a table.
 //!
 //! ```sh
 //! gaps [ROUNDS [FILE.svg]]     # by default 20 rounds; requires root

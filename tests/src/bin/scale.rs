@@ -1,6 +1,5 @@
 //! Measures whether two Obelisks serve twice as many requests as one, and three Obelisks three
-//! times as many. Redis and etcd are measured in turn for comparison. Prints a table for
-//! `docs/performance.md`:
+//! times as many. Redis and etcd are measured in turn for comparison. Prints a table:
 //!
 //! ```sh
 //! scale [SECONDS [ROUNDS]]     # by default 2 and 5; requires root, redis-server and etcd

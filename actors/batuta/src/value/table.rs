@@ -1,4 +1,6 @@
 //! The entries of a map or a set, sorted by key. The values of a set are `nil`.
+//!
+//! A sorted tree is slower than a hash table, but iterates in the same order on every node.
 
 use super::{Extent, Value};
 use crate::source::Span;
