@@ -3,12 +3,11 @@
 use crate::code::FunctionCode;
 use crate::compiler::SPECIAL_FORMS;
 use crate::declarations::Declarations;
-use crate::loader;
 use crate::machine::meter::MachineLimits;
-use crate::natives;
 use crate::reader::DEFAULT_NAMESPACE;
 use crate::source::{ProgramSource, SourceDiagnostic, SourceMap, Span};
 use crate::value::Value;
+use crate::{loader, natives};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Arc, LazyLock, OnceLock};

@@ -14,7 +14,7 @@ use pyralog_model::{
     PartitionId,
 };
 use pyralog_pharaoh::Pharaoh;
-use pyralog_shen::{Leadership, LogMetadata, Shen};
+use pyralog_shen::{InternalLog, Leadership, LogMetadata, Shen};
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -63,6 +63,7 @@ pub struct DurableActors(pub(crate) Arc<DurableNode>);
 pub(crate) struct DurableNode {
     /// Reads and appends to the logs of users, whichever node leads them.
     pub(crate) shen: Shen,
+    pub(crate) log: InternalLog,
     pub(crate) pharaoh: Pharaoh,
     pub(crate) messaging: Messaging,
     pub(crate) clock: Arc<dyn Clock>,
@@ -101,6 +102,7 @@ impl DurableActors {
     ) -> DurableActors {
         DurableActors(Arc::new(DurableNode {
             shen: shen.for_all_nodes(),
+            log: InternalLog::new(&shen.for_all_nodes(), ACTORS_LOG, check_log),
             pharaoh,
             messaging,
             clock,
@@ -179,8 +181,7 @@ impl DurableActors {
             cleanup: CleanupSettings { policy: CleanupPolicy::Compact, ..Default::default() },
             ..LogSettings::default()
         };
-        let name = ACTORS_LOG.parse().expect("it is a valid name");
-        check_log(&*shen.admin().create_internal_log(name, SHARDS, settings).await?)
+        self.0.log.create(SHARDS, settings).await
     }
 
     /// Checks whether the log of this output would accept it now.
@@ -195,12 +196,12 @@ impl DurableActors {
     /// The node that leads a shard, as this node knows it. `None` during a failover, and while
     /// `__actors` does not exist.
     pub fn leader(&self, shard: u32) -> Option<NodeNumber> {
-        self.0.shen.view().partition_copies(self.0.partition(shard)?)?.leader
+        self.0.log.partition(shard)?.leader()
     }
 
     /// Waits until `__actors` exists and this node leads the shard.
     pub async fn wait_until_led(&self, shard: u32) -> Leadership {
-        self.0.wait_until_led(shard).await.1
+        self.0.log.wait_until_led(shard).await.leadership().clone()
     }
 
     /// The counters of this node.
@@ -218,32 +219,6 @@ impl fmt::Debug for DurableActors {
 impl DurableNode {
     pub(crate) fn kind(&self, kind: &str) -> Option<HostedKind> {
         self.kinds.read().expect("no one panics with the kinds").get(kind).cloned()
-    }
-
-    /// The partition of a shard, if `__actors` exists.
-    pub(crate) fn partition(&self, shard: u32) -> Option<PartitionId> {
-        self.log().map(|log| PartitionId::new(log.number.0, shard))
-    }
-
-    /// Waits until this node leads the shard in the current `__actors`. A log that is deleted and
-    /// created again has another number.
-    pub(crate) async fn wait_until_led(&self, shard: u32) -> (Arc<LogMetadata>, Leadership) {
-        let mut directory = self.shen.view().watch_directory();
-        loop {
-            let led = async {
-                let log = self.log()?;
-                let id = PartitionId::new(log.number.0, shard);
-                Some((log, self.shen.records().wait_until_led(id).await))
-            };
-            tokio::select! {
-                Some(led) = led => return led,
-                changed = directory.changed() => changed.expect("the façade has the sender"),
-            }
-        }
-    }
-
-    fn log(&self) -> Option<Arc<LogMetadata>> {
-        self.shen.view().log(ACTORS_LOG).filter(|log| check_log(log).is_ok())
     }
 
     /// True if the log of this partition existed and was deleted. A log that this node does not

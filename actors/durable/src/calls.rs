@@ -95,7 +95,7 @@ impl DurableActors {
     /// durable actor: the cluster has none, or the kind is not one that applications can host.
     pub fn parse_address(&self, address: &str) -> Option<Result<ActorIdentity, ApiError>> {
         let (kind, key) = address.split_once('/')?;
-        check_kind_of_application(kind).ok().and(self.0.partition(0))?;
+        check_kind_of_application(kind).ok().and(self.0.log.partition(0))?;
         Some(ActorIdentity::new(kind, key))
     }
 
@@ -234,7 +234,7 @@ impl DurableActors {
     ) -> Result<ShardResponse, ApiError> {
         // A node that is joining has no directory yet. The flag is read first, as it is cleared later.
         let is_loading = self.0.is_loading_kinds.load(Ordering::Acquire);
-        if self.0.partition(shard).is_none() {
+        if self.0.log.partition(shard).is_none() {
             return match is_loading {
                 true => Err(ApiError::unavailable("the node")),
                 false => Ok(ShardResponse::NotHosted),

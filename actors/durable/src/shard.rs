@@ -74,12 +74,12 @@ impl Shard {
     async fn run(self) -> ApiError {
         self.vitals.set_state("idle");
         loop {
-            let log = ShardLog::wait_until_led(&self.node, self.number).await;
+            let log = ShardLog { partition: self.node.log.wait_until_led(self.number).await };
             let _gauges = GaugeReset(&self);
             tokio::select! {
-                () = log.leadership.ended() => {}
+                () = log.partition.leadership().ended() => {}
                 Err(error) = self.serve(&log) => {
-                    if timeout(DEPOSITION_TIMEOUT, log.leadership.ended()).await.is_err() {
+                    if timeout(DEPOSITION_TIMEOUT, log.partition.leadership().ended()).await.is_err() {
                         return error;
                     }
                 }

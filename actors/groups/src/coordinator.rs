@@ -19,7 +19,7 @@ mod replay;
 mod running;
 
 use crate::coordinator_slot::{CoordinatorSlot, CoordinatorStatus};
-use crate::group_log::{COORDINATORS, GroupAppendError, GroupLog, GroupLogs, LogNumbers};
+use crate::group_log::{COORDINATORS, GroupLog, GroupLogs, LogNumbers};
 use crate::groups::Groups;
 use crate::protocol::GroupError;
 use crate::settings::GroupSettings;
@@ -28,6 +28,7 @@ use crate::stored_state::{ReplayError, ReplayedLog};
 use pyralog_behaviour::{ActorSnapshot, ChildSpec, Observe, SupervisorSpec, Vitals};
 use pyralog_env::{Clock, Entropy};
 use pyralog_model::ErrorCode;
+use pyralog_shen::FencedAppendError;
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
 use ractor_cluster_derive::RactorMessage;
 use running::RunningCoordinator;
@@ -74,7 +75,7 @@ pub enum CoordinatorMessage {
     /// This node has ceased to lead the partition.
     LogLost,
     /// An append has ended; with the term of its coordinator and the offset of its first record.
-    Appended(u64, Result<u64, GroupAppendError>),
+    Appended(u64, Result<u64, FencedAppendError>),
     /// A timer is due.
     Tick,
     /// Logs were created or deleted.

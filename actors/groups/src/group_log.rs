@@ -7,12 +7,11 @@ use crate::record::EncodedGroupRecord;
 use futures::future::BoxFuture;
 use pyralog_env::WallMillis;
 use pyralog_model::{ApiError, LogNumber};
-use pyralog_shen::RetentionTime;
+use pyralog_shen::{FencedAppendError, RetentionTime};
 pub(crate) use shen::ShenLogs;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::Arc;
-use thiserror::Error;
 use tokio::sync::watch;
 
 /// The name of the internal log.
@@ -26,17 +25,6 @@ pub const COORDINATORS: u32 = 16;
 pub fn coordinator_of(group: &str) -> u32 {
     let hash = twox_hash::XxHash3_64::oneshot(group.as_bytes());
     u32::try_from(hash % u64::from(COORDINATORS)).expect("it is below 16")
-}
-
-/// Why an append failed.
-#[derive(Debug, Clone, PartialEq, Eq, Error)]
-pub enum GroupAppendError {
-    /// No record was appended.
-    #[error("{0}")]
-    Refused(ApiError),
-    /// Any number of the records may have been appended.
-    #[error("{0}")]
-    Unknown(ApiError),
 }
 
 /// The numbers of all logs by their names. A log that is deleted and created again gets another
@@ -107,7 +95,7 @@ pub trait GroupLog: Debug + Send + Sync + 'static {
         &self,
         records: Vec<EncodedGroupRecord>,
         at: WallMillis,
-    ) -> BoxFuture<'_, Result<u64, GroupAppendError>>;
+    ) -> BoxFuture<'_, Result<u64, FencedAppendError>>;
 
     /// Reads records from an offset on: at least one, if the log has one there.
     ///

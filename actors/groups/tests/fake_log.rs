@@ -9,6 +9,7 @@ use pyralog_env::sim::SimEntropy;
 use pyralog_env::{RealClock, WallMillis};
 use pyralog_groups::*;
 use pyralog_model::{ApiError, ErrorCode, LogNumber};
+use pyralog_shen::FencedAppendError;
 use ractor::{ActorRef, call_t};
 use std::sync::{Arc, Mutex};
 use tokio::sync::{Semaphore, watch};
@@ -97,22 +98,22 @@ impl GroupLog for LedLog {
         &self,
         records: Vec<EncodedGroupRecord>,
         _: WallMillis,
-    ) -> BoxFuture<'_, Result<u64, GroupAppendError>> {
+    ) -> BoxFuture<'_, Result<u64, FencedAppendError>> {
         async move {
             if !self.is_led() {
-                return Err(GroupAppendError::Refused(moved()));
+                return Err(FencedAppendError::Refused(moved()));
             }
             self.log.appends.lock().unwrap().push(records.len());
             tokio::select! {
                 permit = self.log.append_permits.acquire() => permit.unwrap().forget(),
-                () = self.wait_until_lost() => return Err(GroupAppendError::Unknown(moved())),
+                () = self.wait_until_lost() => return Err(FencedAppendError::Unknown(moved())),
             }
             let fate = std::mem::replace(&mut *self.log.fate.lock().unwrap(), AppendFate::Stored);
             let mut log = self.log.records.lock().unwrap();
             // The leader cannot change while it is borrowed.
             let leader = self.log.leader.borrow();
             if *leader != self.leadership {
-                return Err(GroupAppendError::Unknown(moved()));
+                return Err(FencedAppendError::Unknown(moved()));
             }
             let base = log.len() as u64;
             if matches!(fate, AppendFate::Stored | AppendFate::StoredUnknown) {
@@ -121,9 +122,9 @@ impl GroupLog for LedLog {
             let error = ApiError::new(ErrorCode::Timeout, "on purpose");
             match fate {
                 AppendFate::Stored => Ok(base),
-                AppendFate::Refused => Err(GroupAppendError::Refused(error)),
+                AppendFate::Refused => Err(FencedAppendError::Refused(error)),
                 AppendFate::StoredUnknown | AppendFate::LostUnknown => {
-                    Err(GroupAppendError::Unknown(error))
+                    Err(FencedAppendError::Unknown(error))
                 }
             }
         }

@@ -57,7 +57,7 @@ pub async fn follow(
                 vitals.set_state("running");
                 vitals.handled();
                 follower.shared.position.send_replace(Some(end));
-                wait_for_record(&shen, follower.log.partition(), end).await;
+                wait_for_record(&shen, follower.log.partition.id(), end).await;
             }
             // An unclean recovery has removed records that this node has applied.
             Err(error) if error.code == ErrorCode::OffsetOutOfRange && position > 0 => {

@@ -7,6 +7,7 @@
 
 mod advance;
 mod dead_letters;
+mod resume;
 mod stored;
 
 pub use advance::TriggerKind;

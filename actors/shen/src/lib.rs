@@ -8,11 +8,15 @@
 //!            └─ ClusterView ◀──── copy of the directory, circles
 //! ```
 //!
+//! [`RecordReader`] decides which records a reader sees. [`InternalLog`] keeps the state of groups,
+//! actors and programs.
+//!
 //! This crate has no state on disk and decides nothing about leaders. `pyralog_partition` does both.
 
 mod shen;
 
 mod admin;
+mod internal_log;
 mod records;
 mod view;
 
@@ -22,6 +26,9 @@ mod peers;
 mod tests;
 
 pub use admin::{Administration, CreateLog, LogChanges, NodeReplacement, RecoverablePartition};
+pub use internal_log::{
+    FencedAppendError, InternalLog, InternalPartition, LedPartition, OwnLogCheck,
+};
 pub use peers::{
     ForwardedRequest, ForwardedResponse, HttpHandler, MessageBody, PeerResponseBody, PeerSendError,
     PeerService, PeerTransport, Peers,
@@ -29,7 +36,8 @@ pub use peers::{
 pub use pyralog_log::RetentionTime;
 pub use pyralog_partition::{AppendResponse, FoundRecord, PendingAppend, Watermarks};
 pub use records::{
-    FindKey, Leadership, PartitionView, ReadResponse, Records, StartedRead, ValidatedAppend,
+    BatchRefusal, FindKey, Leadership, PartitionView, ProducedBatches, ReadResponse, RecordReader,
+    Records, StartedRead, ValidatedAppend, ValidatedBatches, VisibleBatch, VisibleRecord,
 };
 pub use shen::{NodeIdentity, Shen, ShenSettings};
 pub use view::{

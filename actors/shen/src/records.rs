@@ -1,7 +1,8 @@
 //! Appends and reads of records, and the offsets of partitions.
 //!
-//! - `appends`, `record_keys`: the way of a batch into a partition.
+//! - `validation`, `record_keys`, `appends`: the way of a batch into a partition.
 //! - `reads`, `find_key`: reads of batches and of keys. `following` waits for new records.
+//! - `reader`: turns batches into the records that a reader may see.
 //! - `leadership`: whether this node leads a partition, and may answer a read.
 //! - `all_nodes`, `failover`: partitions of other nodes, and requests while their leaders change.
 
@@ -11,15 +12,19 @@ mod failover;
 mod find_key;
 mod following;
 mod leadership;
+mod reader;
 mod reads;
 mod record_keys;
+mod validation;
 
 pub use all_nodes::StartedRead;
 pub use appends::ValidatedAppend;
 pub(crate) use failover::after_queueing;
 pub use find_key::FindKey;
 pub use leadership::Leadership;
+pub use reader::{RecordReader, VisibleBatch, VisibleRecord};
 pub use reads::ReadResponse;
+pub use validation::{BatchRefusal, ProducedBatches, ValidatedBatches};
 
 use crate::shen::check_changeable;
 use crate::view::ClusterView;
@@ -135,7 +140,7 @@ impl Records {
     ///
     /// # Errors
     /// As `read`.
-    pub async fn may_have_lost_records_after(
+    pub(crate) async fn may_have_lost_records_after(
         &self,
         id: PartitionId,
         offset: Offset,

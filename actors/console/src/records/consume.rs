@@ -17,12 +17,9 @@ use bytes::{Bytes, BytesMut};
 use futures::FutureExt;
 use futures::future::select_all;
 use futures::stream::{self, StreamExt};
-use pyralog_model::{
-    BATCH_RECORDS_BYTES_MAX, BatchHeader, ErrorCode, Offset, Record, ScarabId, decode_records,
-};
-use pyralog_shen::LogMetadata;
+use pyralog_model::{ErrorCode, Offset, Record};
+use pyralog_shen::{LogMetadata, VisibleRecord};
 use std::convert::Infallible;
-use std::error::Error;
 use std::sync::Arc;
 
 /// The most bytes that one read of a partition returns, unless its first batch is larger.
@@ -128,63 +125,23 @@ impl ConsumeStream {
     }
 
     async fn read_slice(&mut self, index: usize) -> Result<Bytes, HttpError> {
-        let cursor = &mut self.partitions[index];
-        let slice = self.context.shen.records().read(cursor.id, cursor.next, SLICE_BYTES).await?;
-        let mut batches = slice.batches.into_iter().zip(slice.scarab_bases);
+        let (cursor, records) = (&mut self.partitions[index], self.context.shen.records());
+        let mut reader = records.reader_of_committed(cursor.id, cursor.next, SLICE_BYTES).await?;
+        if let ReadEnd::Before(end) = cursor.end {
+            reader = reader.until(end);
+        }
         let mut lines = BytesMut::new();
-        let start = cursor.next;
-        while self.records_left > 0 && !cursor.is_done() {
-            let Some((batch, scarab_base)) = batches.next() else { break };
-            let header = BatchHeader::parse(&batch)
-                .map_err(|error| HttpError::new(ErrorCode::StorageCorrupt, error.to_string()))?;
-            let base = Offset(u64::try_from(header.base_offset).unwrap_or(0));
-            if header.is_control() {
-                cursor.next = base.plus(header.offset_count());
-                continue;
-            }
-            let records = decode_records(&header, &batch, BATCH_RECORDS_BYTES_MAX)
-                .map_err(|error| undecodable_batch(base, &error))?;
-            for record in records {
-                let record = record.map_err(|error| undecodable_batch(base, &error))?;
-                let offset = base.plus(u64::try_from(record.offset_delta).unwrap_or(0));
-                if offset < cursor.next || cursor.excludes(offset) || self.records_left == 0 {
-                    continue;
-                }
-                let id = scarab_id(scarab_base, record.offset_delta);
-                let partition = cursor.id.partition.0;
-                lines.extend_from_slice(&json_line(&consumed_record(
-                    partition, offset, id, &record,
-                )));
-                cursor.next = offset.plus(1);
-                self.records_left -= 1;
-            }
-            if self.records_left > 0 {
-                cursor.next = cursor.next.max(base.plus(header.offset_count()));
-            }
+        while self.records_left > 0
+            && let Some(VisibleRecord { offset, scarab_id, record }) = reader.next_record()?
+        {
+            let id = scarab_id.map(|id| Decimal(id.0));
+            let record = consumed_record(cursor.id.partition.0, offset, id, &record);
+            lines.extend_from_slice(&json_line(&record));
+            self.records_left -= 1;
         }
-        if cursor.next == start && self.records_left > 0 {
-            // A new leader may not know yet that these records are committed.
-            let message =
-                format!("the records from offset {start} on cannot be read yet; try again");
-            return Err(HttpError::new(ErrorCode::Unavailable, message));
-        }
+        cursor.next = reader.position();
         Ok(lines.freeze())
     }
-}
-
-/// The error for a batch that a producer compressed wrongly. Kafka clients can still fetch it,
-/// because they get it unchanged.
-fn undecodable_batch(base: Offset, error: &dyn Error) -> HttpError {
-    let message =
-        format!("the batch at offset {base} cannot be decoded: {error}; fetch it over Kafka");
-    HttpError::new(ErrorCode::RecordCorrupt, message)
-}
-
-/// Returns the id of a record. `base` is the id of the first record of its batch, or 0 if the batch
-/// has no ids.
-fn scarab_id(base: u64, offset_delta: i32) -> Option<Decimal> {
-    let index = u64::try_from(offset_delta).ok()?;
-    (base != 0).then(|| Decimal(ScarabId(base).nth(index).0))
 }
 
 pub(super) fn consumed_record(

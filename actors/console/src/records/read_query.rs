@@ -58,11 +58,6 @@ impl PartitionCursor {
     pub fn is_done(&self) -> bool {
         matches!(self.end, ReadEnd::Before(end) if self.next >= end)
     }
-
-    /// True if the read ends before `offset`.
-    pub fn excludes(&self, offset: Offset) -> bool {
-        matches!(self.end, ReadEnd::Before(end) if offset >= end)
-    }
 }
 
 /// Returns a cursor for each partition that `query` selects.

@@ -3,7 +3,7 @@
 
 use super::Shard;
 use super::delivery::{FinishedDelivery, deliver};
-use super::log::{ShardAppendError, ShardLog};
+use super::log::ShardLog;
 use crate::actors::BATCH_BYTES_MAX;
 use crate::history::ActorRecord;
 use crate::mutation::DurableMutation;
@@ -17,6 +17,7 @@ use crate::{ActorIdentity, OUTPUTS_BYTES_MAX, STATE_BYTES_MAX};
 use futures::FutureExt;
 use futures::future::{BoxFuture, OptionFuture};
 use pyralog_model::{ApiError, BatchBuilder, ErrorCode, Offset, PartitionId};
+use pyralog_shen::FencedAppendError;
 use std::collections::HashMap;
 use std::convert::Infallible;
 use std::time::Duration;
@@ -29,15 +30,15 @@ const GROUP_BYTES: usize = 1 << 20;
 // The last decision has a state, a reply cache and outputs. The progress takes less than 2 MiB.
 const _: () =
     assert!(GROUP_BYTES + 2 * STATE_BYTES_MAX + OUTPUTS_BYTES_MAX + (2 << 20) <= BATCH_BYTES_MAX);
-/// The progress is saved after so many bytes, which a start then reads at most …
+/// The progress is saved after this many bytes of commits. A start reads at most that much.
 const PROGRESS_BYTES: usize = 1 << 20;
-/// … and so long after a delivery.
+/// The progress is also saved this long after a delivery.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 /// The deliveries of a shard that are in flight at the same time.
 const DELIVERIES_MAX: usize = 256;
 /// The largest batch of outputs.
 const DELIVERY_BYTES_MAX: usize = 1 << 20;
-/// So many failures in a row take a few seconds, longer than a failover. Then they are reported.
+/// A delivery is reported after this many failures in a row. They take longer than a failover.
 const FAILURES_BEFORE_REPORT: u32 = 12;
 /// Further reports follow about once a minute.
 const FAILURES_BETWEEN_REPORTS: u32 = 120;
@@ -76,7 +77,7 @@ struct CommitGroup {
     progress: Option<PendingProgress>,
 }
 
-type GroupResult = (CommitGroup, Result<(Offset, Offset), ShardAppendError>);
+type GroupResult = (CommitGroup, Result<(Offset, Offset), FencedAppendError>);
 
 impl<'a> ShardCommitter<'a> {
     /// Commits the barrier, and reads the outputs that are not delivered.
@@ -88,9 +89,10 @@ impl<'a> ShardCommitter<'a> {
         if !mutation.is(DurableMutation::ReadBeforeBarrier) {
             let mut batch = BatchBuilder::new();
             push(&mut batch, shard.now(), START_KEY, &ShardRecord::Start);
-            let appended = log.append(batch.finish().expect("it has a record")).await;
+            let appended =
+                log.partition.append(vec![batch.finish().expect("it has a record")]).await;
             appended
-                .map_err(|(ShardAppendError::Refused(it) | ShardAppendError::Unknown(it))| it)?;
+                .map_err(|(FencedAppendError::Refused(it) | FencedAppendError::Unknown(it))| it)?;
         }
         let saved = log.find(PROGRESS_KEY, 1).await?;
         let mut progress =
@@ -201,7 +203,10 @@ impl<'a> ShardCommitter<'a> {
             if is_late {
                 sleep(Duration::from_millis(20)).await;
             }
-            (group, log.append(batch).await)
+            (
+                group,
+                log.partition.append(vec![batch]).await.map(|offsets| (offsets.start, offsets.end)),
+            )
         };
         Some(append.boxed())
     }
@@ -228,7 +233,7 @@ impl<'a> ShardCommitter<'a> {
     fn finish_group(
         &mut self,
         group: CommitGroup,
-        result: Result<(Offset, Offset), ShardAppendError>,
+        result: Result<(Offset, Offset), FencedAppendError>,
     ) -> Result<(), ApiError> {
         let outcome = match result {
             Ok((base, end)) => {
@@ -239,11 +244,11 @@ impl<'a> ShardCommitter<'a> {
                 self.shard.counters().outputs_waiting.set(self.outbox.len());
                 Ok(())
             }
-            Err(ShardAppendError::Refused(error)) => {
+            Err(FencedAppendError::Refused(error)) => {
                 group.progress.into_iter().for_each(|_| self.outbox.progress_refused());
                 Err(error)
             }
-            Err(ShardAppendError::Unknown(error)) => return Err(error),
+            Err(FencedAppendError::Unknown(error)) => return Err(error),
         };
         for done in group.waiting {
             // The turn may have been cancelled.

@@ -1,6 +1,5 @@
 //! Carries out the jobs of the outbox, on the partitions of any node.
 
-use super::log::READ_BYTES;
 use crate::actors::DurableNode;
 use crate::outbox::{DeliveryJob, DeliveryResult};
 use crate::record::StoredOutput;
@@ -9,6 +8,8 @@ use pyralog_shen::Shen;
 use std::sync::Arc;
 use std::time::Duration;
 
+/// The bytes of one read of a search.
+const READ_BYTES: usize = 1 << 20;
 /// Sequence numbers have 31 bits.
 const SEQUENCES: u64 = 1 << 31;
 /// The pause before an attempt doubles with each failure, from the first value to the second.

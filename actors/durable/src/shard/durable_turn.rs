@@ -83,7 +83,7 @@ impl ActorTurn<'_> {
         history: &mut Option<ActorHistory>,
     ) -> Result<ShardResponse, TurnError> {
         // A turn without a commit could otherwise answer from the state of a deposed leader.
-        self.context.log.confirm().await.map_err(TurnError::of_log)?;
+        self.context.log.partition.confirm().await.map_err(TurnError::of_log)?;
         let history = match history {
             Some(history) => history,
             None => history.insert(self.activate().await?),

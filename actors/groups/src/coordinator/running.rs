@@ -4,7 +4,7 @@
 use super::{CoordinatorArguments, CoordinatorCall, CoordinatorMessage};
 use crate::append_queue::AppendQueue;
 use crate::coordinator_slot::overloaded;
-use crate::group_log::{GROUPS_LOG, GroupAppendError, GroupLog, LogNumbers};
+use crate::group_log::{GROUPS_LOG, GroupLog, LogNumbers};
 use crate::protocol::GroupError;
 use crate::state_machine::{
     CallerId, CoordinatorEffect, CoordinatorInput, CoordinatorTime, GroupCoordinator, GroupResponse,
@@ -12,6 +12,7 @@ use crate::state_machine::{
 use crate::stored_state::ReplayedLog;
 use pyralog_env::MonotonicTime;
 use pyralog_model::{ApiError, LogNumber};
+use pyralog_shen::FencedAppendError;
 use ractor::ActorRef;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -102,18 +103,18 @@ impl RunningCoordinator {
     pub(super) fn appended(
         &mut self,
         term: u64,
-        appended: Result<u64, GroupAppendError>,
+        appended: Result<u64, FencedAppendError>,
     ) -> Result<(), ApiError> {
         if term != self.term {
             return Ok(());
         }
         let base_offset = match appended {
             Ok(base_offset) => Some(base_offset),
-            Err(GroupAppendError::Refused(error)) => {
+            Err(FencedAppendError::Refused(error)) => {
                 self.arguments.vitals.set_last_error(&error.to_string());
                 None
             }
-            Err(GroupAppendError::Unknown(error)) => return Err(error),
+            Err(FencedAppendError::Unknown(error)) => return Err(error),
         };
         let outcome = self.append_queue.appended(base_offset);
         if let Some(before) = outcome.truncate_before {

@@ -10,28 +10,30 @@
 
 mod refused_batches;
 mod response;
-mod validation;
 
 pub(crate) use refused_batches::RefusedBatches;
 
 use crate::context::KafkaContext;
 use crate::handlers::partition_id;
 use crate::kafka_errors::{
-    INVALID_REQUEST, INVALID_REQUIRED_ACKS, NOT_LEADER_OR_FOLLOWER, OUT_OF_ORDER_SEQUENCE_NUMBER,
-    REQUEST_TIMED_OUT, UNKNOWN_PRODUCER_ID, kafka_error,
+    INVALID_RECORD, INVALID_REQUEST, INVALID_REQUIRED_ACKS, INVALID_TIMESTAMP, MESSAGE_TOO_LARGE,
+    NOT_LEADER_OR_FOLLOWER, OUT_OF_ORDER_SEQUENCE_NUMBER, REQUEST_TIMED_OUT, UNKNOWN_PRODUCER_ID,
+    UNKNOWN_SERVER_ERROR, batch_error, kafka_error, records_error,
 };
 use crate::request::{CloseReason, KafkaRequest};
 use crate::request_timer::RequestTimer;
 use crate::response::KafkaResponse;
 use bytes::Bytes;
-use pyralog_model::{ApiError, BatchError, BatchHeader, ErrorCode, RecordsError};
-use pyralog_shen::{AppendResponse, LogMetadata, PendingAppend, ValidatedAppend};
+use pyralog_model::{ApiError, BatchHeader, ErrorCode};
+use pyralog_shen::{
+    AppendResponse, BatchRefusal, LogMetadata, PendingAppend, ProducedBatches, ValidatedAppend,
+    ValidatedBatches,
+};
 use refused_batches::SentBatch;
 use response::ProduceResponse;
 use std::time::Duration;
 use thiserror::Error;
 use tokio::time::Instant;
-use validation::{ValidatedBatches, validate_records_field};
 
 /// The bounds of a client's timeout. Some clients send 0 and mean "no limit".
 const TIMEOUT_MIN: Duration = Duration::from_secs(1);
@@ -72,11 +74,7 @@ enum ProduceErrorCause {
     #[error("{0}")]
     Message(&'static str),
     #[error(transparent)]
-    Batch(BatchError),
-    #[error("the batch is not stored, because consumers could not read it: {0}")]
-    Records(RecordsError),
-    #[error("the batch has {bytes} bytes, max.message.bytes of this log allows {bytes_max}")]
-    TooLarge { bytes: usize, bytes_max: u32 },
+    Refused(BatchRefusal),
     #[error("{0}")]
     Api(Box<ApiError>),
 }
@@ -94,6 +92,21 @@ impl ProduceError {
 impl From<ApiError> for ProduceError {
     fn from(error: ApiError) -> ProduceError {
         ProduceError::new(kafka_error(error.code), ProduceErrorCause::Api(Box::new(error)))
+    }
+}
+
+impl From<BatchRefusal> for ProduceError {
+    fn from(refusal: BatchRefusal) -> ProduceError {
+        let (code, record) = match &refusal {
+            BatchRefusal::Batch(error) => (batch_error(error), None),
+            BatchRefusal::Records(error) => (records_error(error), error.record()),
+            BatchRefusal::TooLarge { .. } => (MESSAGE_TOO_LARGE, None),
+            BatchRefusal::AppendTime => (INVALID_TIMESTAMP, None),
+            BatchRefusal::Transactional
+            | BatchRefusal::NoSequence
+            | BatchRefusal::SeveralIdempotent => (INVALID_RECORD, None),
+        };
+        ProduceError { code, cause: ProduceErrorCause::Refused(refusal), record }
     }
 }
 
@@ -173,15 +186,14 @@ async fn append(
     let log = log.ok_or_else(|| unknown("no log has this name"))?;
     let id = partition_id(Some(log), index);
     let id = id.ok_or_else(|| unknown("the log has no partition with this number"))?;
-    let validated = validate_records_field(context, &log.settings, records).await?;
-    let ValidatedBatches { batches, first_without_key, timestamps } = validated;
+    let batches = validate(context, ProducedBatches::split(records, &log.settings)?).await?;
+    let (first_without_key, timestamps) = (batches.first_without_key, batches.timestamps);
     let limits = log.settings.timestamp_limits();
     if let Some((min, max)) = timestamps.filter(|_| limits.is_set()) {
         let now = context.shen.records().wall_time(id)?.0;
         limits.check(min, now).and(limits.check(max, now))?;
     }
-    let append =
-        ValidatedAppend { batches, first_without_key, waits_for_copies: acks == ALL, refused };
+    let append = ValidatedAppend { batches, waits_for_copies: acks == ALL, refused };
     let append = context.shen.records().append_validated(id, append).await;
     append.map_err(|error| {
         let is_key_missing = error.code == ErrorCode::KeyMissing;
@@ -189,6 +201,24 @@ async fn append(
         error.record = first_without_key.filter(|_| is_key_missing);
         error
     })
+}
+
+async fn validate(
+    context: &KafkaContext,
+    batches: ProducedBatches,
+) -> Result<ValidatedBatches, ProduceError> {
+    if batches.is_quick() {
+        return Ok(batches.validate()?);
+    }
+    // This would block other connections on this thread.
+    let _permit = context.acquire_decompression().await;
+    match tokio::task::spawn_blocking(move || batches.validate()).await {
+        Ok(validated) => Ok(validated?),
+        Err(_) => Err(ProduceError::with_message(
+            UNKNOWN_SERVER_ERROR,
+            "the validation of the batch failed",
+        )),
+    }
 }
 
 impl PendingProduce {

@@ -10,8 +10,7 @@ use pyralog_batuta::{LogRecord, StoredRecord, Value};
 use pyralog_directory::Directory;
 use pyralog_durable::{ActorOutput, TimedOutput};
 use pyralog_model::{
-    ApiError, BATCH_RECORDS_BYTES_MAX, BatchBuilder, BatchHeader, CounterMode, ErrorCode,
-    LeaderEpoch, Offset, PartitionId, Record, RecordIter, decode_records, partition_of,
+    ApiError, BatchBuilder, CounterMode, ErrorCode, Offset, PartitionId, Record, partition_of,
     split_produced_batches,
 };
 use pyralog_shen::{FindKey, LogMetadata, Shen};
@@ -19,140 +18,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// One read returns about so many bytes of batches.
-const READ_BYTES: usize = 1 << 20;
+/// The bytes of one read, unless its first batch is larger.
+pub const READ_BYTES: usize = 1 << 20;
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
-
-/// The records of one read.
-pub struct RecordReader {
-    batches: std::vec::IntoIter<Bytes>,
-    /// The base offset and the end of the present batch, and its remaining records.
-    batch: Option<(u64, u64, RecordIter)>,
-    position: u64,
-    end: u64,
-    epoch: LeaderEpoch,
-}
-
-impl RecordReader {
-    /// Reads from `from`, or from the start of the partition if that is later.
-    pub async fn open(shen: &Shen, partition: PartitionId, from: u64) -> Result<Self, ApiError> {
-        let (position, mut read) =
-            match shen.records().read(partition, Offset(from), READ_BYTES).await {
-                Err(error) if error.code == ErrorCode::OffsetOutOfRange => {
-                    let offsets = shen.records().offsets(&[partition]).await.remove(0)?;
-                    if from >= offsets.log_start.0 {
-                        return Err(error);
-                    }
-                    (
-                        offsets.log_start.0,
-                        shen.records().read(partition, offsets.log_start, READ_BYTES).await?,
-                    )
-                }
-                read => (from, read?),
-            };
-        let mut end = read.watermarks.high.0;
-        if read.batches.is_empty() && end > position {
-            // A record may have arrived just after the read.
-            read = shen.records().read(partition, Offset(position), READ_BYTES).await?;
-            if read.batches.is_empty() {
-                // A new leader may not know yet that these records are committed.
-                return Err(ApiError::unavailable("the partition"));
-            }
-            end = read.watermarks.high.0;
-        }
-        let (batches, epoch) = (read.batches.into_iter(), read.watermarks.epoch);
-        Ok(RecordReader { batches, batch: None, position, end, epoch })
-    }
-
-    /// Like `open`, for a reader that has processed all records before `from`. `epoch` is the epoch of
-    /// the partition at its last read, if it is known. If the partition has lost records since, the
-    /// reader begins earlier: a loss begins a new epoch, and it has seen no record of that.
-    pub async fn resume(
-        shen: &Shen,
-        partition: PartitionId,
-        from: u64,
-        epoch: Option<LeaderEpoch>,
-    ) -> Result<Self, ApiError> {
-        let error = match (RecordReader::open(shen, partition, from).await, epoch) {
-            (Ok(reader), Some(epoch)) if epoch < reader.epoch => {
-                return Ok(RecordReader::after_loss(shen, partition, from, epoch)
-                    .await?
-                    .unwrap_or(reader));
-            }
-            (Err(error), _) if error.code == ErrorCode::OffsetOutOfRange => error,
-            (opened, _) => return opened,
-        };
-        let offsets = shen.records().offsets(&[partition]).await.remove(0)?;
-        let previous = offsets.epoch.0.checked_sub(1).filter(|_| offsets.high.0 < from);
-        let Some(previous) = previous.map(LeaderEpoch) else { return Err(error) };
-        let last_seen = epoch.map_or(previous, |epoch| epoch.min(previous));
-        let Some((_, start)) = shen.records().epoch_end(partition, last_seen).await? else {
-            return Err(error);
-        };
-        RecordReader::open(shen, partition, start.0).await
-    }
-
-    /// A reader at the first record after `epoch`, if that lies before `from`.
-    async fn after_loss(
-        shen: &Shen,
-        partition: PartitionId,
-        from: u64,
-        epoch: LeaderEpoch,
-    ) -> Result<Option<Self>, ApiError> {
-        let end = shen.records().epoch_end(partition, epoch).await?.filter(|(_, end)| end.0 < from);
-        let Some((_, end)) = end else { return Ok(None) };
-        // A new leader may report too early an end. Only a later record proves the loss.
-        let reader = RecordReader::open(shen, partition, end.0).await?;
-        let first = reader.batches.as_slice().first().and_then(|it| BatchHeader::parse(it).ok());
-        match first {
-            Some(first) if first.base_offset.unsigned_abs() >= from => Ok(None),
-            Some(first) if i64::from(first.leader_epoch) > i64::from(epoch.0) => Ok(Some(reader)),
-            _ => Err(ApiError::unavailable("the partition")),
-        }
-    }
-
-    /// The epoch of the partition at the time of the read.
-    pub fn epoch(&self) -> LeaderEpoch {
-        self.epoch
-    }
-
-    /// The offset at which the next read continues.
-    pub fn position(&self) -> u64 {
-        self.position
-    }
-
-    /// The high watermark at the time of the read.
-    pub fn end(&self) -> u64 {
-        self.end
-    }
-
-    pub fn next(&mut self) -> Result<Option<(u64, Record)>, ApiError> {
-        let corrupt = |error: &dyn std::fmt::Display| {
-            ApiError::new(ErrorCode::RecordCorrupt, format!("a batch cannot be read: {error}"))
-        };
-        loop {
-            if let Some((base, end, records)) = &mut self.batch {
-                for record in records {
-                    let record = record.map_err(|error| corrupt(&error))?;
-                    let offset = base.saturating_add_signed(record.offset_delta.into());
-                    if offset >= self.position {
-                        self.position = offset + 1;
-                        return Ok(Some((offset, record)));
-                    }
-                }
-                self.position = self.position.max(*end);
-            }
-            self.batch = None;
-            let Some(batch) = self.batches.next() else { return Ok(None) };
-            let header = BatchHeader::parse(&batch).map_err(|error| corrupt(&error))?;
-            let records = decode_records(&header, &batch, BATCH_RECORDS_BYTES_MAX);
-            let base = header.base_offset.unsigned_abs();
-            let end = base + header.offset_count();
-            self.batch = Some((base, end, records.map_err(|error| corrupt(&error))?));
-        }
-    }
-}
 
 /// Waits until a partition has a record at `offset`. After a failure it returns a little later.
 pub async fn wait_for_record(shen: &Shen, partition: PartitionId, offset: u64) {
@@ -216,7 +85,7 @@ fn find_log(shen: &Shen, name: &str) -> Result<Arc<LogMetadata>, ApiError> {
 }
 
 impl EffectHost {
-    /// Runs an operation on the node's main runtime, as one of the few that the program may have.
+    /// Runs an operation on the node's main runtime, when the program's limit of operations allows it.
     async fn operation<T, F>(
         &mut self,
         effect: &str,
@@ -292,17 +161,18 @@ impl EffectHost {
         let (mut records, mut bytes) = (Vec::new(), 0);
         loop {
             let open = move |services: Arc<NodeServices>| async move {
-                RecordReader::open(&services.shen, id, offset).await
+                services.shen.records().reader_of_remaining(id, Offset(offset), READ_BYTES).await
             };
             let mut reader = self.operation("read", open).await?;
             while records.len() < limit && bytes < RESULT_BYTES_MAX {
-                let Some((offset, record)) = reader.next()? else { break };
-                let map = record_map(partition, offset, &record);
+                let Some(next) = reader.next_record()? else { break };
+                let map = record_map(partition, next.offset.0, &next.record);
                 bytes += map.size_bytes();
                 records.push(map);
             }
-            offset = reader.position();
-            if records.len() >= limit || bytes >= RESULT_BYTES_MAX || offset >= reader.end() {
+            offset = reader.position().0;
+            let is_at_end = offset >= reader.watermarks().high.0;
+            if records.len() >= limit || bytes >= RESULT_BYTES_MAX || is_at_end {
                 return Ok(Value::vector(records));
             }
         }

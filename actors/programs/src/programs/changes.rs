@@ -135,7 +135,7 @@ async fn send_to_leader(
     let request = ProgramRequest::Change { name: name.to_owned(), change };
     let deadline = Instant::now() + CHANGE_TIMEOUT;
     while Instant::now() < deadline {
-        if let Some(leader) = log.leader() {
+        if let Some(leader) = log.partition.leader() {
             match ask(services, leader, &request, deadline - Instant::now()).await {
                 Err(ApiError {
                     code: ErrorCode::ActorNotFound | ErrorCode::Elsewhere | ErrorCode::Unavailable,
@@ -189,8 +189,8 @@ impl SharedPrograms {
             _ => None,
         };
         let _changing = self.changing.lock().await;
-        let leadership = shen.records().leadership(log.partition())?;
-        let end = shen.records().watermarks(log.partition())?.high.0;
+        let led = log.partition.led()?;
+        let end = shen.records().watermarks(log.partition.id())?.high.0;
         self.wait_for_position(end, CHANGE_TIMEOUT).await?;
         if let Some(program) = compiled {
             self.check_deployment(name, program.declarations())?;
@@ -228,7 +228,7 @@ impl SharedPrograms {
         };
         let is_new_version = entry.is_some() && !records.is_empty();
         records.push(CatalogRecord::entry(name, entry.as_ref()));
-        let revision = log.append(&leadership, &records, self.services.clock.wall().0).await?;
+        let revision = CatalogLog::append(&led, &records, self.services.clock.wall().0).await?;
         Ok(StoredChange::Stored { revision, is_new_version })
     }
 

@@ -1,9 +1,10 @@
 //! One decision of a trigger: it reads up to 1 MiB, and processes record after record.
 
 use super::dead_letters;
+use super::resume::resume;
 use super::stored::{StoredTrigger, USER_STATE_BYTES_MAX};
 use crate::durable::{decide_in, unreadable, unstorable};
-use crate::effects::records::{RecordReader, append_now, record_map};
+use crate::effects::records::{append_now, record_map};
 use crate::execution::{Execution, Halt};
 use crate::lock;
 use crate::programs::SharedPrograms;
@@ -14,8 +15,8 @@ use pyralog_batuta::{TriggerDeclaration, Value};
 use pyralog_directory::FeatureLevel;
 use pyralog_durable::{DurableDecision, DurableKind, DurableTurn, OUTPUTS_BYTES_MAX, StateChange};
 use pyralog_messaging::{BodyFormat, Envelope};
-use pyralog_model::{ApiError, Durability, ErrorCode, PartitionId, Record};
-use pyralog_shen::LogMetadata;
+use pyralog_model::{ApiError, Durability, ErrorCode, Offset, PartitionId, Record};
+use pyralog_shen::{LogMetadata, RecordReader};
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -81,17 +82,16 @@ async fn advance(
     let position = stored.as_ref().map_or(0, |it| it.next);
     let open = |from, epoch| {
         let (shen, id) = (program.services.shen.clone(), PartitionId::new(log, partition));
-        run_on(
-            &program.services.main,
-            async move { RecordReader::resume(&shen, id, from, epoch).await },
-        )
+        run_on(&program.services.main, async move {
+            resume(shen.records(), id, Offset(from), epoch).await
+        })
     };
     let reader = open(position, stored.as_ref().and_then(|it| it.epoch)).await?;
     // The reader begins earlier if the partition has lost records.
-    let from = position.min(reader.position());
-    let (first, end) = (reader.position(), reader.end());
+    let from = position.min(reader.position().0);
+    let (first, end) = (reader.position().0, reader.watermarks().high.0);
     let has_epochs = program.services.shen.view().directory().level() > FeatureLevel::FIRST;
-    let epoch = has_epochs.then_some(reader.epoch());
+    let epoch = has_epochs.then_some(reader.watermarks().epoch);
     let execution = Execution::durable(&program, Arc::clone(&code), name.to_owned());
     let mut run = TriggerRun {
         trigger,
@@ -195,8 +195,8 @@ impl TriggerRun<'_> {
     ) -> Result<Option<Halt>, Halt> {
         let (deadline, mut is_first) = (Instant::now() + DECISION_TIME, true);
         loop {
-            let (offset, record) = match reader.next() {
-                Ok(Some(next)) => next,
+            let (offset, record) = match reader.next_record() {
+                Ok(Some(next)) => (next.offset.0, next.record),
                 Ok(None) => break,
                 Err(error) => return Ok(Some(Halt::fault(error.message))),
             };
@@ -243,7 +243,7 @@ impl TriggerRun<'_> {
             }
             is_first = false;
         }
-        self.next = reader.position();
+        self.next = reader.position().0;
         Ok(None)
     }
 

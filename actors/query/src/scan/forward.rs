@@ -12,9 +12,8 @@ use datafusion::arrow::array::RecordBatch;
 use datafusion::error::Result;
 use futures::Stream;
 use open::OpenBatch;
-use pyralog_model::{ApiError, BatchHeader, ErrorCode, Offset, PartitionId, ScarabId};
-use pyralog_shen::StartedRead;
-use std::collections::VecDeque;
+use pyralog_model::{ApiError, BatchHeader, ErrorCode, Offset, PartitionId};
+use pyralog_shen::{RecordReader, StartedRead, VisibleBatch};
 
 mod open;
 
@@ -42,10 +41,8 @@ pub(super) struct ForwardReader {
     /// The rest of the current range.
     range: Option<OffsetRange>,
     read_bytes: usize,
-    /// Batches that were read but not opened, each with the Scarab id of its first record. The id
-    /// 0 means none.
-    pieces: VecDeque<(Bytes, u64)>,
-    pieces_bytes: usize,
+    /// The batches that were read but not opened.
+    reader: Option<RecordReader>,
     open: Option<OpenBatch>,
     ahead: Option<ReadAhead>,
 }
@@ -68,8 +65,7 @@ impl ForwardReader {
             ranges,
             range: None,
             read_bytes: READ_BYTES_FIRST,
-            pieces: VecDeque::new(),
-            pieces_bytes: 0,
+            reader: None,
             open: None,
             ahead: None,
         }
@@ -89,9 +85,14 @@ impl ForwardReader {
         while !self.decoder.is_full() && self.decoder.rows() < self.scan.rows_left {
             if self.open.is_some() {
                 self.decode()?;
-            } else if let Some((piece, scarab_base)) = self.pieces.pop_front() {
-                self.pieces_bytes -= piece.len();
-                self.open_batch(piece, scarab_base)?;
+            } else if let Some(reader) = &mut self.reader {
+                match (reader.next_batch().map_err(external)?, reader.position()) {
+                    (Some(batch), _) => self.open_batch(batch)?,
+                    (None, position) => {
+                        self.reader = None;
+                        self.advance(position.0);
+                    }
+                }
             } else if !self.read().await? {
                 break;
             }
@@ -131,9 +132,8 @@ impl ForwardReader {
             return Err(external(self.missing_record(&range)));
         }
         self.read_bytes = (self.read_bytes * 4).min(READ_BYTES_MAX);
-        self.pieces_bytes = slice.bytes;
         self.read_ahead(&range, &slice.batches);
-        self.pieces = slice.batches.into_iter().zip(slice.scarab_bases).collect();
+        self.reader = Some(RecordReader::new(slice, from));
         self.update_reservation()?;
         Ok(true)
     }
@@ -156,27 +156,16 @@ impl ForwardReader {
     }
 
     /// Opens a batch, unless it is outside the range or too old.
-    fn open_batch(&mut self, piece: Bytes, scarab_base: u64) -> Result<()> {
+    fn open_batch(&mut self, batch: VisibleBatch) -> Result<()> {
         let Some(range) = self.range else { return Ok(()) };
-        let corrupt = |error: &dyn std::fmt::Display| {
-            let message = format!("a stored batch cannot be read: {error}");
-            external(ApiError::new(ErrorCode::StorageCorrupt, message))
-        };
-        let header = BatchHeader::parse(&piece).map_err(|error| corrupt(&error))?;
-        let base = u64::try_from(header.base_offset).map_err(|error| corrupt(&error))?;
-        let end = base + header.offset_count();
+        let (header, base, end) = (batch.header, batch.base.0, batch.end.0);
         if end <= range.from {
             return Err(external(self.missing_record(&range)));
         }
         // After compaction the next batch can begin later, even after the range.
         let to = end.min(range.to);
         let wanted = range.from.max(base).min(to)..to;
-        self.range = (to < range.to).then_some(OffsetRange { from: to, ..range });
-        if self.range.is_none() {
-            // The batches after the range do not belong to the next range.
-            self.pieces.clear();
-            self.pieces_bytes = 0;
-        }
+        self.advance(to);
         let is_old =
             header.max_timestamp < self.scan.work.time.from_ms && !header.lacks_max_timestamp();
         if wanted.is_empty() || is_old {
@@ -187,19 +176,33 @@ impl ForwardReader {
             partition: i32::try_from(range.partition).unwrap_or(i32::MAX),
             offset: header.base_offset,
             epoch: header.leader_epoch,
-            scarab_id: (scarab_base != 0).then_some(ScarabId(scarab_base)),
+            scarab_id: batch.scarab_base,
         };
         // The header of a compacted batch does not say which offsets are left.
         let has_gaps = header.records() < header.offset_count();
         let needs_records =
             self.decoder.needs_records() || !self.scan.work.time.is_none() || has_gaps;
         let timer = self.scan.metrics.decoding_timer();
-        let others = self.pieces_bytes + piece.len() + self.decoder.bytes();
+        let others = self.unread_bytes() + batch.bytes.len() + self.decoder.bytes();
         let reserve = |bytes| self.scan.reserve(others + bytes);
-        let open = OpenBatch::new(position, header, piece, wanted, needs_records, reserve);
+        let open = OpenBatch::new(position, header, batch.bytes, wanted, needs_records, reserve);
         drop(timer);
         self.open = Some(open?);
         self.update_reservation()
+    }
+
+    /// Removes the offsets before `offset` from the current range.
+    fn advance(&mut self, offset: u64) {
+        let rest = self.range.filter(|range| offset < range.to);
+        self.range = rest.map(|range| OffsetRange { from: offset.max(range.from), ..range });
+        if self.range.is_none() {
+            // The batches after the range do not belong to the next range.
+            self.reader = None;
+        }
+    }
+
+    fn unread_bytes(&self) -> usize {
+        self.reader.as_ref().map_or(0, RecordReader::unread_bytes)
     }
 
     /// Decodes records of the open batch until the columns are full.
@@ -222,7 +225,7 @@ impl ForwardReader {
     fn update_reservation(&self) -> Result<()> {
         let open = self.open.as_ref().map_or(0, OpenBatch::bytes);
         let ahead = self.ahead.as_ref().map_or(0, |ahead| ahead.bytes_max);
-        self.scan.reserve(self.pieces_bytes + open + self.decoder.bytes() + ahead)
+        self.scan.reserve(self.unread_bytes() + open + self.decoder.bytes() + ahead)
     }
 
     /// Explains a storage error in terms of the query.

@@ -6,16 +6,13 @@ use super::message::{
     HEARTBEAT_INTERVAL, MESSAGE_BYTES_MAX, Message, MessageBody, MessageReader, PAYLOAD_BYTES_MAX,
 };
 use super::protocol::{PeerRequest, PeerResponse, RequestHead, decode, encode, encode_found};
-use crate::records::{FindKey, ValidatedAppend, after_queueing};
+use crate::records::{FindKey, ProducedBatches, ValidatedAppend, after_queueing};
 use crate::shen::Shen;
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use hyper::body::Body;
 use hyper::{Request, Response};
-use pyralog_model::{
-    ApiError, BATCH_RECORDS_BYTES_MAX, BatchHeader, ErrorCode, PartitionId, split_produced_batches,
-    validate_records,
-};
+use pyralog_model::{ApiError, ErrorCode, PartitionId};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -213,39 +210,14 @@ pub(super) async fn handle(shen: &Shen, request: PeerRequest, payload: Bytes) ->
 }
 
 async fn append(shen: &Shen, partition: PartitionId, payload: Bytes) -> Answer {
-    let bytes_max = shen.view().log_by_number(partition.log)?.settings.batch_bytes_max() as usize;
-    // Decompression would block other requests.
-    let validated = tokio::task::spawn_blocking(move || validate(payload, bytes_max)).await;
-    let (batches, first_without_key) =
-        validated.unwrap_or_else(|_| Err(ApiError::unavailable("the validation of batches")))?;
-    let append =
-        ValidatedAppend { batches, first_without_key, waits_for_copies: true, refused: None };
+    let log = shen.view().log_by_number(partition.log)?;
+    // Checksums and decompression would block other requests.
+    let validate = move || ProducedBatches::split(payload, &log.settings)?.validate();
+    let batches = tokio::task::spawn_blocking(validate).await;
+    let batches = batches.map_err(|_| ApiError::unavailable("the validation of batches"))??;
+    let append = ValidatedAppend { batches, waits_for_copies: true, refused: None };
     let append = shen.records().append_validated(partition, append).await?;
     Ok((append.await.map_err(after_queueing)?.into(), Vec::new()))
-}
-
-type ValidatedBatches = (Vec<(BatchHeader, Bytes)>, Option<i32>);
-
-/// Checks the batches like those of a Kafka client, so that no other node can store records that
-/// cannot be read.
-fn validate(payload: Bytes, bytes_max: usize) -> Result<ValidatedBatches, ApiError> {
-    let corrupt = |error: String| ApiError::new(ErrorCode::RecordCorrupt, error);
-    let batches = split_produced_batches(payload).map_err(|error| corrupt(error.to_string()))?;
-    let mut first_without_key = None;
-    for (header, batch) in &batches {
-        if header.batch_bytes > bytes_max {
-            let message =
-                format!("a batch is larger than the log's max.message.bytes, {bytes_max}");
-            return Err(ApiError::new(ErrorCode::RecordTooLarge, message));
-        }
-        if header.is_control() || header.is_transactional() || header.has_log_append_time() {
-            return Err(corrupt("the batch has attributes that clients cannot set".to_owned()));
-        }
-        let summary = validate_records(header, batch, BATCH_RECORDS_BYTES_MAX);
-        let summary = summary.map_err(|error| corrupt(error.to_string()))?;
-        first_without_key = first_without_key.or(summary.first_without_key);
-    }
-    Ok((batches, first_without_key))
 }
 
 fn check_count(partitions: usize) -> Result<(), ApiError> {

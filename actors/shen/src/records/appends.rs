@@ -2,20 +2,18 @@
 
 use super::all_nodes::PartitionHost;
 use super::record_keys::{check_keys, check_keys_known};
-use super::{Leadership, Records, after_queueing};
+use super::{Leadership, Records, ValidatedBatches, after_queueing};
 use crate::shen::check_changeable;
 use bytes::Bytes;
 use pyralog_model::{ApiError, BatchHeader, ErrorCode, PartitionId, with_append_time};
 use pyralog_partition::{PendingAppend, ServedPartition};
 use std::sync::Arc;
 
-/// Batches whose records were checked by `validate_records`.
+/// An append of a Kafka client or of another node.
 #[derive(Debug)]
 pub struct ValidatedAppend {
     /// The batches.
-    pub batches: Vec<(BatchHeader, Bytes)>,
-    /// The index, in its batch, of the first record without a key.
-    pub first_without_key: Option<i32>,
+    pub batches: ValidatedBatches,
     /// The response waits for all copies in sync, and `min.insync.replicas` applies.
     pub waits_for_copies: bool,
     /// A batch of the same producer that was refused before it reached the partition. The producer
@@ -51,7 +49,7 @@ impl Records {
     ///
     /// # Errors
     /// `elsewhere` if it is over; then nothing is stored.
-    pub async fn append_under(
+    pub(crate) async fn append_under(
         &self,
         leadership: &Leadership,
         batches: Vec<(BatchHeader, Bytes)>,
@@ -113,7 +111,8 @@ impl Records {
         partition: PartitionId,
         append: ValidatedAppend,
     ) -> Result<PendingAppend, ApiError> {
-        let ValidatedAppend { batches, first_without_key, waits_for_copies, refused } = append;
+        let ValidatedAppend { batches, waits_for_copies, refused } = append;
+        let ValidatedBatches { batches, first_without_key, .. } = batches;
         self.wait_until_leader_serves(partition).await;
         let served = self.writable(self.view.served(partition)?)?;
         if waits_for_copies {

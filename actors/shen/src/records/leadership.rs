@@ -144,7 +144,7 @@ impl Records {
     ///
     /// # Errors
     /// `elsewhere` if it is over.
-    pub async fn confirm(&self, leadership: &Leadership) -> Result<(), ApiError> {
+    pub(crate) async fn confirm(&self, leadership: &Leadership) -> Result<(), ApiError> {
         self.confirm_leadership(leadership.id).await?;
         leadership.served().map(drop)
     }

@@ -4,13 +4,10 @@
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::select_all;
-use pyralog_model::{
-    ApiError, BATCH_RECORDS_BYTES_MAX, BatchHeader, ErrorCode, Offset, PartitionId, Record,
-    RecordHeader, Remedy, decode_records,
-};
-use pyralog_shen::{LogMetadata, Shen};
+use pyralog_model::{ApiError, ErrorCode, Offset, PartitionId, Record, RecordHeader, Remedy};
+use pyralog_shen::{LogMetadata, RecordReader, Shen, VisibleRecord};
 use serde::de::DeserializeOwned;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -73,18 +70,17 @@ pub struct LogReader {
     log: Arc<LogMetadata>,
     is_following: bool,
     cursors: Vec<ReadCursor>,
-    /// The partition of `batches` and `records`.
+    /// The partition of `reader`.
     current: usize,
-    batches: VecDeque<Bytes>,
-    records: VecDeque<LogRecord>,
+    reader: Option<RecordReader>,
 }
 
 #[derive(Clone, Copy, Default)]
 struct ReadCursor {
     /// After the last record that was returned.
     returned: u64,
-    /// After the last batch that was decoded.
-    decoded: u64,
+    /// Where the next read of the partition begins.
+    read: u64,
     /// The high watermark, as far as it is known.
     end: u64,
 }
@@ -114,7 +110,7 @@ impl LogReader {
                 );
                 return Err(ApiError::new(ErrorCode::OffsetOutOfRange, message));
             }
-            cursors.push(ReadCursor { returned: next, decoded: next, end });
+            cursors.push(ReadCursor { returned: next, read: next, end });
         }
         if let ReadFrom::Offsets(offsets) = &from
             && let Some((partition, _)) = offsets.range(log.partitions..).next()
@@ -122,8 +118,7 @@ impl LogReader {
             let message = format!("'{}' has no partition {partition}", log.name);
             return Err(ApiError::new(ErrorCode::PartitionNotFound, message));
         }
-        let (batches, records) = Default::default();
-        Ok(LogReader { shen, log, is_following, cursors, current: 0, batches, records })
+        Ok(LogReader { shen, log, is_following, cursors, current: 0, reader: None })
     }
 
     /// The next record. `None` at the end, which a follower never reaches. Dropping the future
@@ -134,14 +129,8 @@ impl LogReader {
     /// `log-not-found` if the log was deleted.
     pub async fn next(&mut self) -> Result<Option<LogRecord>, ApiError> {
         loop {
-            if let Some(record) = self.records.pop_front() {
-                self.cursors[self.current].returned = record.offset + 1;
+            if let Some(record) = self.next_of_read()? {
                 return Ok(Some(record));
-            }
-            if let Some(batch) = self.batches.front().cloned() {
-                self.decode(&batch)?;
-                self.batches.pop_front();
-                continue;
             }
             let fetched = match self.next_partition() {
                 Some(partition) => self.fetch(partition).await,
@@ -175,46 +164,28 @@ impl LogReader {
     fn next_partition(&self) -> Option<usize> {
         let count = self.cursors.len();
         let in_turn = (1..=count).map(|step| (self.current + step) % count);
-        in_turn.into_iter().find(|at| self.cursors[*at].decoded < self.cursors[*at].end)
+        in_turn.into_iter().find(|at| self.cursors[*at].read < self.cursors[*at].end)
     }
 
     async fn fetch(&mut self, partition: usize) -> Result<(), ApiError> {
-        let from = Offset(self.cursors[partition].decoded);
-        let read = self.shen.records().read(self.id(partition), from, READ_BYTES).await?;
-        if read.batches.is_empty() {
-            // A new leader may not know yet that these records are committed.
-            return Err(ApiError::unavailable("the partition"));
-        }
-        (self.current, self.batches) = (partition, read.batches.into());
+        let (id, cursor) = (self.id(partition), self.cursors[partition]);
+        let reader = self.shen.records().reader_of_committed(id, Offset(cursor.read), READ_BYTES);
+        let end = if self.is_following { u64::MAX } else { cursor.end };
+        (self.reader, self.current) = (Some(reader.await?.until(Offset(end))), partition);
         Ok(())
     }
 
-    fn decode(&mut self, batch: &Bytes) -> Result<(), ApiError> {
-        let (id, cursor) = (self.id(self.current), self.cursors[self.current]);
-        let corrupt = |cause: &dyn fmt::Display| {
-            let message = format!(
-                "the batch at offset {} of partition {} cannot be decoded: {cause}",
-                cursor.decoded, id.partition.0
-            );
-            ApiError::new(ErrorCode::RecordCorrupt, message)
+    /// The next record of the last read, if it has another one.
+    fn next_of_read(&mut self) -> Result<Option<LogRecord>, ApiError> {
+        let Some(reader) = &mut self.reader else { return Ok(None) };
+        let (next, cursor) = (reader.next_record()?, &mut self.cursors[self.current]);
+        cursor.read = reader.position().0;
+        let Some(VisibleRecord { offset, record, .. }) = next else {
+            self.reader = None;
+            return Ok(None);
         };
-        let header = BatchHeader::parse(batch).map_err(|error| corrupt(&error))?;
-        let base = Offset(u64::try_from(header.base_offset).unwrap_or(0));
-        let end = if self.is_following { u64::MAX } else { cursor.end };
-        let mut records = VecDeque::new();
-        if !header.is_control() {
-            let decoded = decode_records(&header, batch, BATCH_RECORDS_BYTES_MAX);
-            for record in decoded.map_err(|error| corrupt(&error))? {
-                let record = record.map_err(|error| corrupt(&error))?;
-                let offset = base.plus(u64::try_from(record.offset_delta).unwrap_or(0));
-                if (cursor.decoded..end).contains(&offset.0) {
-                    records.push_back(LogRecord::new(id, offset, record));
-                }
-            }
-        }
-        self.records = records;
-        self.cursors[self.current].decoded = cursor.decoded.max(base.plus(header.offset_count()).0);
-        Ok(())
+        cursor.returned = offset.0 + 1;
+        Ok(Some(LogRecord::new(self.id(self.current), offset, record)))
     }
 
     /// Waits until a partition has new records, or the log may have new partitions.
@@ -222,8 +193,7 @@ impl LogReader {
         let mut directory = self.shen.view().watch_directory();
         self.cursors.resize(self.present_log()?.partitions as usize, ReadCursor::default());
         let known = self.cursors.iter().enumerate();
-        let known: Vec<_> =
-            known.map(|(at, cursor)| (self.id(at), Offset(cursor.decoded))).collect();
+        let known: Vec<_> = known.map(|(at, cursor)| (self.id(at), Offset(cursor.read))).collect();
         let mut high_watermarks = self.shen.records().watch_all(&known)?;
         let grown = high_watermarks.iter_mut().zip(&known).map(|(high, (_, end))| {
             async move { high.wait_for(|high| high > end).await.is_ok() }.boxed()

@@ -30,8 +30,6 @@ pub(super) struct OpenBatch {
     next: u64,
     /// After compaction some offsets have no record. The remaining records contain their offsets.
     has_gaps: bool,
-    /// Control records are internal to Kafka. Their rows have no key and value.
-    is_control: bool,
     bytes: usize,
 }
 
@@ -65,9 +63,9 @@ impl OpenBatch {
             bytes = batch.len();
             records = Some(decode_records(&header, &batch, 0).map_err(refused)?);
         }
-        let (next, is_control) = (base.offset as u64, header.is_control());
+        let next = base.offset as u64;
         let has_gaps = header.records() < header.offset_count();
-        Ok(OpenBatch { base, wanted, records, next, has_gaps, is_control, bytes })
+        Ok(OpenBatch { base, wanted, records, next, has_gaps, bytes })
     }
 
     pub(super) fn bytes(&self) -> usize {
@@ -123,16 +121,8 @@ impl OpenBatch {
                 return Ok(None);
             }
             if offset >= self.wanted.start {
-                return Ok(Some((offset, self.without_control_data(record))));
+                return Ok(Some((offset, record)));
             }
-        }
-    }
-
-    /// Removes the content of a control record. Its offset still counts as a row.
-    fn without_control_data(&self, record: Record) -> Record {
-        match self.is_control {
-            false => record,
-            true => Record { key: None, value: None, headers: Vec::new(), ..record },
         }
     }
 

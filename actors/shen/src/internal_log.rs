@@ -1,0 +1,251 @@
+//! The logs in which the cluster keeps its own state: `__groups`, `__actors` and `__programs`.
+//!
+//! The owner of such a log waits until this node leads a partition, replays it, and then appends to it.
+//! These appends are fenced: none is stored after the leadership has ended, so the state in the owner's
+//! memory never differs from the log.
+
+use crate::records::{FindKey, Leadership, RecordReader, VisibleRecord};
+use crate::shen::Shen;
+use crate::view::LogMetadata;
+use bytes::Bytes;
+use pyralog_model::{
+    ApiError, BatchHeader, ErrorCode, LogSettings, NodeNumber, Offset, PartitionId,
+};
+use pyralog_partition::{FoundRecord, Watermarks};
+use std::ops::{Deref, Range};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The bytes of one read.
+const READ_BYTES: usize = 1 << 20;
+/// The time limit of a lookup while the key index is being built.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Refuses a log that a user created under the same name, which earlier releases allowed.
+pub type OwnLogCheck = fn(&LogMetadata) -> Result<(), ApiError>;
+
+/// An internal log, which need not exist yet. Clones are cheap.
+#[derive(Debug, Clone)]
+pub struct InternalLog {
+    shen: Shen,
+    name: &'static str,
+    check: OwnLogCheck,
+}
+
+/// A partition of an internal log that exists.
+#[derive(Debug, Clone)]
+pub struct InternalPartition {
+    shen: Shen,
+    log: Arc<LogMetadata>,
+    id: PartitionId,
+}
+
+/// A partition of an internal log, under one leadership of this node.
+#[derive(Debug, Clone)]
+pub struct LedPartition {
+    partition: InternalPartition,
+    leadership: Leadership,
+}
+
+/// Why an append to an internal log has failed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum FencedAppendError {
+    /// Nothing was stored.
+    Refused(ApiError),
+    /// The records may be stored. Only a replay can tell.
+    Unknown(ApiError),
+}
+
+impl InternalLog {
+    /// The log with this name. Its reads reach other nodes if those of `shen` do.
+    pub fn new(shen: &Shen, name: &'static str, check: OwnLogCheck) -> InternalLog {
+        InternalLog { shen: shen.for_cluster(), name, check }
+    }
+
+    /// Creates the log, unless it exists. Returns when it is served.
+    ///
+    /// # Errors
+    /// The log cannot be created now, or belongs to a user.
+    pub async fn create(&self, partitions: u32, settings: LogSettings) -> Result<(), ApiError> {
+        let name = self.name.parse().expect("the name of an internal log is valid");
+        (self.check)(&*self.shen.admin().create_internal_log(name, partitions, settings).await?)
+    }
+
+    /// A partition, if the log exists.
+    pub fn partition(&self, number: u32) -> Option<InternalPartition> {
+        let log = self.shen.view().log(self.name).filter(|log| (self.check)(log).is_ok())?;
+        let id = PartitionId::new(log.number.0, number);
+        Some(InternalPartition { shen: self.shen.clone(), log, id })
+    }
+
+    /// Waits until the log exists, and this node leads the partition and has all of its records.
+    pub async fn wait_until_led(&self, number: u32) -> LedPartition {
+        let mut directory = self.shen.view().watch_directory();
+        loop {
+            // A log that is deleted and created again has other partitions.
+            let led = async {
+                let partition = self.partition(number)?;
+                let leadership = self.shen.records().wait_until_led(partition.id).await;
+                Some(LedPartition { partition, leadership })
+            };
+            tokio::select! {
+                Some(led) = led => return led,
+                changed = directory.changed() => changed.expect("the façade has the sender"),
+            }
+        }
+    }
+}
+
+impl InternalPartition {
+    /// Its id.
+    pub fn id(&self) -> PartitionId {
+        self.id
+    }
+
+    /// The node that leads it, as this node knows it. `None` during a failover.
+    pub fn leader(&self) -> Option<NodeNumber> {
+        self.shen.view().partition_copies(self.id)?.leader
+    }
+
+    /// The partition under the current leadership of this node.
+    ///
+    /// # Errors
+    /// This node does not lead it.
+    pub fn led(&self) -> Result<LedPartition, ApiError> {
+        let leadership = self.shen.records().leadership(self.id)?;
+        Ok(LedPartition { partition: self.clone(), leadership })
+    }
+
+    /// Reads some records from an offset on, or from the log start if that is later.
+    ///
+    /// # Errors
+    /// The partition is not served, or ends before this offset.
+    pub async fn reader(&self, from: Offset) -> Result<RecordReader, ApiError> {
+        self.shen.records().reader_of_remaining(self.id, from, READ_BYTES).await
+    }
+
+    /// Calls `each` for the records from an offset to the end. Returns the end.
+    ///
+    /// # Errors
+    /// As `reader`; the first error of `each`.
+    pub async fn replay(
+        &self,
+        mut from: Offset,
+        mut each: impl FnMut(VisibleRecord) -> Result<(), ApiError>,
+    ) -> Result<Offset, ApiError> {
+        loop {
+            let mut reader = self.reader(from).await?;
+            while let Some(record) = reader.next_record()? {
+                each(record)?;
+            }
+            from = reader.position();
+            if from >= reader.watermarks().high {
+                return Ok(from);
+            }
+        }
+    }
+
+    /// The last records with this key, newest first.
+    ///
+    /// # Errors
+    /// The partition is not served, or the log is not compacted.
+    pub async fn find(&self, key: &str, records_max: usize) -> Result<Vec<FoundRecord>, ApiError> {
+        let find = FindKey {
+            key: Bytes::copy_from_slice(key.as_bytes()),
+            partition: Some(self.id.partition.0),
+            before: None,
+            records_max,
+            timeout: LOOKUP_TIMEOUT,
+        };
+        self.shen.records().find_key(&self.log, &find).await
+    }
+}
+
+impl LedPartition {
+    /// The leadership under which the appends are stored.
+    pub fn leadership(&self) -> &Leadership {
+        &self.leadership
+    }
+
+    /// The offsets of the partition.
+    ///
+    /// # Errors
+    /// This node does not lead it any more.
+    pub fn watermarks(&self) -> Result<Watermarks, ApiError> {
+        self.shen.records().watermarks(self.id)
+    }
+
+    /// Confirms that no other node has committed anything that this one lacks.
+    ///
+    /// # Errors
+    /// The leadership is over, or the other copies do not confirm it.
+    pub async fn confirm(&self) -> Result<(), ApiError> {
+        self.shen.records().confirm(&self.leadership).await
+    }
+
+    /// Appends batches from a `BatchBuilder`. Returns their offsets when they are committed, and reads
+    /// and lookups find them.
+    ///
+    /// # Errors
+    /// The error says whether the records may be stored.
+    pub async fn append(&self, batches: Vec<Bytes>) -> Result<Range<Offset>, FencedAppendError> {
+        use FencedAppendError::{Refused, Unknown};
+        let parse = |batch: Bytes| (BatchHeader::parse(&batch).expect("a builder made it"), batch);
+        let batches: Vec<_> = batches.into_iter().map(parse).collect();
+        let count = batches.iter().map(|(header, _)| header.records()).sum();
+        let records = self.shen.records();
+        let mut high_watermark = records.watch(self.id).map_err(Refused)?;
+        let pending = records.append_under(&self.leadership, batches).await.map_err(Refused)?;
+        let committed = async {
+            let base = pending.await.map_err(classify)?.base_offset;
+            let end = base.plus(count);
+            match high_watermark.wait_for(|high| *high >= end).await {
+                Ok(_) => Ok(base..end),
+                Err(_) => Err(Unknown(ApiError::unavailable("the partition"))),
+            }
+        };
+        tokio::select! {
+            biased;
+            committed = committed => committed,
+            () = self.leadership.ended() => {
+                let message = format!("another node took over the log '{}'", self.log.name);
+                Err(Unknown(ApiError::new(ErrorCode::Elsewhere, message)))
+            }
+        }
+    }
+
+    /// Deletes the records before an offset.
+    ///
+    /// # Errors
+    /// This node does not lead the partition, or the other copies do not answer.
+    pub async fn delete_before(&self, offset: Offset) -> Result<(), ApiError> {
+        self.shen.records().delete_records(self.id, offset).await.map(drop)
+    }
+
+    /// True if the partition was recovered or restored after this offset was written. It may then have
+    /// lost committed records.
+    ///
+    /// # Errors
+    /// The partition is not served.
+    pub async fn may_have_lost_records_after(&self, offset: Offset) -> Result<bool, ApiError> {
+        self.shen.records().may_have_lost_records_after(self.id, offset).await
+    }
+}
+
+impl Deref for LedPartition {
+    type Target = InternalPartition;
+
+    fn deref(&self) -> &InternalPartition {
+        &self.partition
+    }
+}
+
+/// The error of an append that was queued. After all but three codes the records may be stored.
+fn classify(error: ApiError) -> FencedAppendError {
+    match error.code {
+        ErrorCode::Overloaded | ErrorCode::DiskFull | ErrorCode::RecordTooLarge => {
+            FencedAppendError::Refused(error)
+        }
+        _ => FencedAppendError::Unknown(error),
+    }
+}
