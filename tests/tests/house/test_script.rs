@@ -1,5 +1,5 @@
-//! `.ci/test` repeats nothing but a missed time limit, and reports the tests that it skips. It runs
-//! here with scripts in place of cargo and all other tools.
+//! `.ci/test` repeats nothing but a missed time limit, reports the tests that it skips, and ends with
+//! the panic messages. It runs here with scripts in place of cargo and all other tools.
 
 use pyralog_tests::flights::repository;
 use pyralog_tests::timing::TimeLimits;
@@ -10,16 +10,15 @@ use std::process::Command;
 const TOOLS: &str = "apt-get cc curl faketime ip kcat losetup make mkfs.ext4 mkfs.xfs nft pgrep \
                      python3 sudo unshare zstd";
 
-/// One timing test prints `$FAILURE` and fails in its first `$FAILURES` runs.
+/// One timing test fails in its first `$FAILURES` runs. It prints `$FAILURE`, then 200 more lines.
 const CARGO: &str = r#"
 case "$*" in
 *--list*) echo 'long::one: test' ;;
 *'--tests -- --exact'*) echo 'test long::one ... ignored, takes minutes' ;;
-*'--test main'*killed_obelisk)
+nextest*'--test main'*killed_obelisk)
     echo "$PYRALOG_SEED" >> "$SEEDS"
-    [ "$(wc -l < "$SEEDS")" -gt "$FAILURES" ] || { echo "$FAILURE"; exit 101; }
-    echo 'test result: ok. 1 passed' ;;
-*'--test main'*) echo 'test result: ok. 1 passed' ;;
+    echo '     Summary [   1.000s] 1 test run'
+    [ "$(wc -l < "$SEEDS")" -gt "$FAILURES" ] || { echo "$FAILURE"; seq 200; exit 100; } ;;
 esac"#;
 
 /// Checks whether the script passes, and how often it runs the failing test.
@@ -46,6 +45,9 @@ fn check(failure: &str, failures: usize, (passes, runs): (bool, usize)) {
     assert_eq!(output.status.success(), passes, "{output:?}");
     assert!(text.contains("skipped: long::one (takes minutes)"), "{text}");
     assert_eq!(text.contains("REPEATED"), passes && runs > 1, "{text}");
+    // CI shows the last 100 lines, and `.ci/run` adds its ledger.
+    let end: Vec<&str> = text.lines().rev().take(80).collect();
+    assert!(passes || failure.lines().all(|line| end.contains(&line)), "{text}");
     let seeds = fs::read_to_string(seeds).unwrap();
     let seeds: Vec<u64> = seeds.lines().map(|seed| seed.parse().unwrap()).collect();
     assert_eq!(seeds, vec![seeds[0]; runs]);

@@ -9,7 +9,7 @@ use std::path::Path;
 pub const CODE_FOLDERS: [&str; 6] =
     ["actors", "bin", "examples", "storage", "supervisors", "tests"];
 /// Text files at the top level.
-pub const ROOT_TEXTS: [&str; 9] = [
+pub const ROOT_TEXTS: [&str; 10] = [
     "ARCHITECTURE.md",
     "CHANGELOG.md",
     "Cargo.toml",
@@ -19,8 +19,9 @@ pub const ROOT_TEXTS: [&str; 9] = [
     "rustfmt.toml",
     ".ci/run",
     ".ci/test",
+    ".config/nextest.toml",
 ];
-const OTHERS: [&str; 5] = [".ci", ".gitignore", "Cargo.lock", "LICENSE", "docs"];
+const OTHERS: [&str; 6] = [".ci", ".config", ".gitignore", "Cargo.lock", "LICENSE", "docs"];
 
 /// Top-level names that are not committed: git's own folder and ignored files.
 fn untracked() -> Vec<String> {
