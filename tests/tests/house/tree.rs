@@ -9,12 +9,13 @@ use std::path::Path;
 pub const CODE_FOLDERS: [&str; 6] =
     ["actors", "bin", "examples", "storage", "supervisors", "tests"];
 /// Text files at the top level.
-pub const ROOT_TEXTS: [&str; 10] = [
+pub const ROOT_TEXTS: [&str; 11] = [
     "ARCHITECTURE.md",
     "CHANGELOG.md",
     "Cargo.toml",
     "README.md",
     "clippy.toml",
+    "deny.toml",
     "rust-toolchain.toml",
     "rustfmt.toml",
     ".ci/run",
