@@ -9,10 +9,11 @@ use std::path::Path;
 pub const CODE_FOLDERS: [&str; 6] =
     ["actors", "bin", "examples", "storage", "supervisors", "tests"];
 /// Text files at the top level.
-pub const ROOT_TEXTS: [&str; 11] = [
+pub const ROOT_TEXTS: [&str; 12] = [
     "ARCHITECTURE.md",
     "CHANGELOG.md",
     "Cargo.toml",
+    "Dockerfile",
     "README.md",
     "clippy.toml",
     "deny.toml",
@@ -22,7 +23,8 @@ pub const ROOT_TEXTS: [&str; 11] = [
     ".ci/test",
     ".config/nextest.toml",
 ];
-const OTHERS: [&str; 6] = [".ci", ".config", ".gitignore", "Cargo.lock", "LICENSE", "docs"];
+const OTHERS: [&str; 7] =
+    [".ci", ".config", ".dockerignore", ".gitignore", "Cargo.lock", "LICENSE", "docs"];
 
 /// Top-level names that are not committed: git's own folder and ignored files.
 fn untracked() -> Vec<String> {

@@ -1,0 +1,38 @@
+# One node with both roles:
+#
+#   docker build --tag pyralog .
+#   docker run --volume pyralog:/var/lib/pyralog \
+#       --publish 127.0.0.1:9092:9092 --publish 127.0.0.1:8080:8080 \
+#       --env PYRALOG_PYRAMID_ADVERTISED_ADDR=127.0.0.1:9092 pyralog
+#
+# The advertised address is the address at which Kafka clients reach the published port.
+# This version has no TLS: anybody who reaches a port can read and change all data.
+# Arguments after the name of the image replace CMD. See docs/operations.md for clusters.
+
+# Keep this version equal to the one in rust-toolchain.toml.
+FROM rust:1.95.0-bookworm AS build
+WORKDIR /source
+COPY . .
+RUN --mount=type=cache,target=/usr/local/cargo/registry \
+    --mount=type=cache,target=/source/target \
+    cargo build --release --locked && cp target/release/pyralog /usr/local/bin/
+
+FROM debian:bookworm-slim
+RUN groupadd --gid 10001 pyralog \
+    && useradd --uid 10001 --gid pyralog --no-log-init --home-dir /var/lib/pyralog pyralog \
+    && install --directory --owner pyralog --group pyralog /var/lib/pyralog
+COPY --from=build /usr/local/bin/pyralog /usr/local/bin/
+COPY LICENSE /usr/share/doc/pyralog/
+
+# A node keeps its cookie below the home directory, so the cookie is in the volume too.
+ENV HOME=/var/lib/pyralog
+USER 10001:10001
+WORKDIR /var/lib/pyralog
+VOLUME /var/lib/pyralog
+# Kafka and HTTP.
+EXPOSE 9092 8080
+
+ENTRYPOINT ["pyralog"]
+# A published port cannot reach the container's loopback address, and other addresses need --insecure.
+CMD ["--data-dir", "/var/lib/pyralog/node", \
+     "--listen-addr", "0.0.0.0:9092", "--http-addr", "0.0.0.0:8080", "--insecure"]
