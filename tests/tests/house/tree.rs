@@ -9,7 +9,7 @@ use std::path::Path;
 pub const CODE_FOLDERS: [&str; 6] =
     ["actors", "bin", "examples", "storage", "supervisors", "tests"];
 /// Text files at the top level.
-pub const ROOT_TEXTS: [&str; 12] = [
+pub const ROOT_TEXTS: [&str; 13] = [
     "ARCHITECTURE.md",
     "CHANGELOG.md",
     "Cargo.toml",
@@ -17,6 +17,7 @@ pub const ROOT_TEXTS: [&str; 12] = [
     "README.md",
     "clippy.toml",
     "deny.toml",
+    "justfile",
     "rust-toolchain.toml",
     "rustfmt.toml",
     ".ci/run",
