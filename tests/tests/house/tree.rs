@@ -9,7 +9,7 @@ use std::path::Path;
 pub const CODE_FOLDERS: [&str; 6] =
     ["actors", "bin", "examples", "storage", "supervisors", "tests"];
 /// Text files at the top level.
-pub const ROOT_TEXTS: [&str; 13] = [
+pub const ROOT_TEXTS: [&str; 14] = [
     "ARCHITECTURE.md",
     "CHANGELOG.md",
     "Cargo.toml",
@@ -23,9 +23,10 @@ pub const ROOT_TEXTS: [&str; 13] = [
     ".ci/run",
     ".ci/test",
     ".config/nextest.toml",
+    ".github/workflows/ci.yml",
 ];
-const OTHERS: [&str; 7] =
-    [".ci", ".config", ".dockerignore", ".gitignore", "Cargo.lock", "LICENSE", "docs"];
+const OTHERS: [&str; 8] =
+    [".ci", ".config", ".dockerignore", ".github", ".gitignore", "Cargo.lock", "LICENSE", "docs"];
 
 /// Top-level names that are not committed: git's own folder and ignored files.
 fn untracked() -> Vec<String> {
