@@ -9,9 +9,10 @@ use std::path::Path;
 pub const CODE_FOLDERS: [&str; 6] =
     ["actors", "bin", "examples", "storage", "supervisors", "tests"];
 /// Text files at the top level.
-pub const ROOT_TEXTS: [&str; 14] = [
+pub const ROOT_TEXTS: [&str; 15] = [
     "ARCHITECTURE.md",
     "CHANGELOG.md",
+    "CONTRIBUTING.md",
     "Cargo.toml",
     "Dockerfile",
     "README.md",
@@ -68,8 +69,8 @@ fn the_top_level_has_only_known_files() {
 
 #[test]
 fn links_in_documents_are_valid() {
-    let mut documents =
-        vec!["README.md".to_owned(), "ARCHITECTURE.md".to_owned(), "CHANGELOG.md".to_owned()];
+    let top_documents = ROOT_TEXTS.into_iter().filter(|name| name.ends_with(".md"));
+    let mut documents: Vec<String> = top_documents.map(str::to_owned).collect();
     for entry in fs::read_dir(repository().join("docs")).unwrap() {
         let name = entry.unwrap().file_name().to_string_lossy().into_owned();
         if name.ends_with(".md") {
