@@ -17,6 +17,10 @@
 //!
 //! The handshake ([`preamble`]) and the detector are state machines without I/O.
 //!
+//! # Calls
+//!
+//! `service_ids` lists all services. [`NodeRequest`] ties a request to its service and its response.
+//!
 //! # Streams
 //!
 //! Records, forwarded requests and replication must not delay control messages. So they use
@@ -31,6 +35,8 @@
 mod cookie;
 mod identity;
 mod refusal;
+mod requests;
+mod service_ids;
 
 pub mod preamble;
 
@@ -65,5 +71,7 @@ pub use links::{LinkInfo, LinkSettings, Links};
 pub use network::{SimulatedNetwork, SimulatedSocket};
 pub use peer::{CALL_BYTES_MAX, LinkCallError, PeerHandle, PeerState};
 pub use refusal::LinkRefusal;
+pub use requests::{NodeMessage, NodeRequest, request_service};
 pub use router::{LinkService, ServiceFuture};
+pub use service_ids::{CallServiceId, StreamServiceId};
 pub use streams::{PeerStream, PeerStreamReader, PeerStreamWriter, StreamError, StreamService};

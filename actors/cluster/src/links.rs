@@ -83,10 +83,10 @@ impl Links {
         &self.context.identity
     }
 
-    /// Offers a service to all peers. Replaces the service with the same number. Number 0 is
-    /// reserved for heartbeats.
-    pub fn serve(&self, number: u16, service: Arc<dyn LinkService>) {
-        self.context.services.register(number, service);
+    /// Offers a service to all peers. Replaces the service with the same
+    /// [`CallServiceId`](crate::CallServiceId). [`answer`](Links::answer) also decodes the requests.
+    pub fn serve(&self, number: impl Into<u16>, service: Arc<dyn LinkService>) {
+        self.context.services.register(number.into(), service);
     }
 
     /// Keeps a link to the node at `host:port` from now on. The same endpoint has one handle.
@@ -94,10 +94,10 @@ impl Links {
         self.context.dial(endpoint)
     }
 
-    /// Offers a service for streams to all peers. Replaces the service with the same number.
-    /// Number 0 is reserved. The numbers are separate from those of [`serve`](Links::serve).
-    pub fn serve_streams(&self, number: u16, service: Arc<dyn StreamService>) {
-        self.context.streams.register(number, service);
+    /// Offers a service for streams to all peers. Replaces the service with the same
+    /// [`StreamServiceId`](crate::StreamServiceId).
+    pub fn serve_streams(&self, number: impl Into<u16>, service: Arc<dyn StreamService>) {
+        self.context.streams.register(number.into(), service);
     }
 
     /// Connects to a service of the node at `host:port`, the `link` address that it advertises.
@@ -105,16 +105,16 @@ impl Links {
     pub async fn open_stream(
         &self,
         endpoint: &str,
-        service: u16,
+        service: impl Into<u16>,
     ) -> Result<PeerStream, StreamError> {
-        streams::open_stream(&self.context, endpoint, service).await
+        streams::open_stream(&self.context, endpoint, service.into()).await
     }
 
     /// Offers an HTTP service to all peers, for example an axum `Router`. It has a number of
     /// [`serve_streams`](Links::serve_streams). The extensions of each request contain the
     /// [`PeerIdentity`] of the peer. When the peer disconnects, the future of the request is
     /// dropped.
-    pub fn serve_http<S, B>(&self, number: u16, router: S)
+    pub fn serve_http<S, B>(&self, number: impl Into<u16>, router: S)
     where
         S: Service<Request<Incoming>, Response = Response<B>> + Clone + Send + Sync + 'static,
         S::Error: Into<Box<dyn Error + Send + Sync>>,
@@ -127,8 +127,8 @@ impl Links {
     }
 
     /// A client for the HTTP service with this number.
-    pub fn http_client(&self, number: u16) -> PeerHttpClient {
-        PeerHttpClient::new(self.clone(), number)
+    pub fn http_client(&self, number: impl Into<u16>) -> PeerHttpClient {
+        PeerHttpClient::new(self.clone(), number.into())
     }
 
     /// The control links that are up, in both directions.

@@ -102,12 +102,12 @@ impl PeerHandle {
     /// the call.
     pub async fn call(
         &self,
-        service: u16,
+        service: impl Into<u16>,
         body: Vec<u8>,
         timeout: Duration,
     ) -> Result<Vec<u8>, LinkCallError> {
         let link = self.link().ok_or(LinkCallError::Down)?;
-        link.call(service, body, timeout).await
+        link.call(service.into(), body, timeout).await
     }
 
     pub(crate) fn link(&self) -> Option<Arc<Link>> {

@@ -15,11 +15,10 @@ use axum::Json;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use pyralog_groups::{
-    CommittedOffset, DescribedMember, FetchOffsets, GroupDescription, GroupError, GroupState,
-    GroupSummary, Groups, PartitionOffset,
+    ClusterGroups, CommittedOffset, DescribedMember, FetchOffsets, GroupDescription, GroupError,
+    GroupState, GroupSummary, Groups, PartitionOffset,
 };
 use pyralog_model::{ApiError, ErrorCode};
-use pyralog_query::ClusterGroups;
 use pyralog_shen::{Shen, Watermarks};
 use std::collections::BTreeMap;
 

@@ -12,8 +12,10 @@
 //!
 //! [`GroupCoordinator`] implements Kafka's classic group protocol as a state machine without I/O.
 //! An actor for each partition of `__groups` runs it. [`Groups`] is the handle for other crates.
+//! [`ClusterGroups`] also reads the groups that other Pyramids coordinate.
 
 mod append_queue;
+mod cluster_groups;
 mod coordinator;
 mod coordinator_slot;
 mod group_log;
@@ -26,6 +28,7 @@ mod state_machine;
 mod stored_state;
 
 pub use append_queue::{AppendOutcome, AppendQueue};
+pub use cluster_groups::ClusterGroups;
 pub use coordinator::groups_child;
 pub use group_log::{COORDINATORS, GROUPS_LOG, GroupLog, GroupLogs, LogNumbers, coordinator_of};
 pub use groups::Groups;

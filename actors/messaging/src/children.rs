@@ -7,10 +7,9 @@
 //! ```
 
 use crate::messaging::Messaging;
-use crate::protocol::ACTORS_SERVICE;
 use crate::service::MessagingService;
 use pyralog_behaviour::{ChildSpec, RestartIntensity, SupervisorMessage, SupervisorSpec, Vitals};
-use pyralog_cluster::{Links, PeerHandle};
+use pyralog_cluster::{CallServiceId, Links, PeerHandle};
 use pyralog_model::NodeNumber;
 use pyralog_pharaoh::DirectoryHub;
 use ractor::{ActorProcessingErr, ActorRef, call_t};
@@ -36,7 +35,7 @@ pub struct MessagingArguments {
 /// The supervisor of messaging. Other nodes can send messages from this call on.
 pub fn messaging_child(arguments: MessagingArguments) -> ChildSpec {
     let service = MessagingService(arguments.messaging.clone());
-    arguments.links.serve(ACTORS_SERVICE, Arc::new(service));
+    arguments.links.serve(CallServiceId::Actors, Arc::new(service));
     let registry = ChildSpec::task("registry", "actor-registry", move |context| {
         let peers = context.sibling("peers").ok_or("the supervisor of the peers is not up")?;
         let messaging = arguments.messaging.clone();

@@ -5,13 +5,12 @@ use crate::envelope::Envelope;
 use crate::lock;
 use crate::messaging::Messaging;
 use crate::protocol::{
-    self, ACTORS_SERVICE, BatchOrigin, GroupOutcome, MessageBatch, MessagingRequest, QueuedMessage,
-    QueuedReply,
+    self, BatchOrigin, GroupOutcome, MessageBatch, MessagingRequest, QueuedMessage, QueuedReply,
 };
 use crate::registry::ListPage;
 use crate::send_queue::SendQueue;
 use futures::future::BoxFuture;
-use pyralog_cluster::{LinkCallError, PeerHandle};
+use pyralog_cluster::{CallServiceId, LinkCallError, PeerHandle};
 use pyralog_model::{ApiError, NodeNumber};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -32,7 +31,7 @@ pub(crate) trait MessagingLink: Send + Sync {
 
 impl MessagingLink for PeerHandle {
     fn call(&self, request: Vec<u8>) -> BoxFuture<'_, Result<Vec<u8>, LinkCallError>> {
-        Box::pin(PeerHandle::call(self, ACTORS_SERVICE, request, SILENCE_TIMEOUT))
+        Box::pin(PeerHandle::call(self, CallServiceId::Actors, request, SILENCE_TIMEOUT))
     }
 }
 

@@ -15,9 +15,6 @@ use pyralog_model::{ApiError, NodeNumber};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-/// The number of the service on the links.
-pub(crate) const ACTORS_SERVICE: u16 = 3;
-
 const VERSION: u8 = 1;
 
 /// `B` is a batch or a reference to one.

@@ -148,7 +148,7 @@ impl fmt::Debug for ObeliskHandle {
     }
 }
 
-/// Serves clients over the control link, under `pyralog_pharaoh::OBELISK_SERVICE`.
+/// Serves clients over the control link, under `CallServiceId::Obelisk`.
 #[derive(Debug, Clone)]
 pub struct ClientService(ObeliskHandle);
 

@@ -55,4 +55,4 @@ mod timestamp_oracle;
 pub use handle::{ClientService, ObeliskHandle, ObeliskLimits};
 pub use membership::ObeliskPeerService;
 pub use obelisk::{ObeliskArguments, obelisk_child};
-pub use peer_transport::{LinkTransport, ObeliskPeerTransport, PEER_SERVICE};
+pub use peer_transport::{LinkTransport, ObeliskPeerTransport};

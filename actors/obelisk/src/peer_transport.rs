@@ -2,16 +2,13 @@
 //! their own, with faults.
 
 use futures::future::BoxFuture;
-use pyralog_cluster::{LinkRefusal, Links, PeerState};
+use pyralog_cluster::{CallServiceId, LinkRefusal, Links, PeerState};
 use pyralog_consensus::{PeerUnreachable, RaftMember, RaftTransport};
 use pyralog_model::StoreId;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
-
-/// The service number of `ObeliskPeerService` on the control links.
-pub const PEER_SERVICE: u16 = 2;
 
 /// The first byte of a call that contains a Raft message.
 pub(crate) const RAFT_MESSAGE: u8 = 0;
@@ -20,7 +17,7 @@ pub(crate) const HELLO: u8 = 1;
 
 /// Calls other Obelisks by their addresses.
 pub trait ObeliskPeerTransport: Send + Sync + 'static {
-    /// Calls `PEER_SERVICE` at `endpoint`, without retries.
+    /// Calls `CallServiceId::ObeliskPeers` at `endpoint`, without retries.
     fn call(
         &self,
         endpoint: &str,
@@ -55,7 +52,7 @@ impl ObeliskPeerTransport for LinkTransport {
     ) -> BoxFuture<'static, Result<Vec<u8>, PeerUnreachable>> {
         let peer = self.links.dial(endpoint);
         Box::pin(async move {
-            peer.call(PEER_SERVICE, body, timeout).await.map_err(|_| PeerUnreachable)
+            peer.call(CallServiceId::ObeliskPeers, body, timeout).await.map_err(|_| PeerUnreachable)
         })
     }
 

@@ -15,6 +15,7 @@
 
 mod admission;
 mod assignments;
+mod calls;
 mod circle;
 mod controller;
 mod hand_over;
@@ -42,14 +43,18 @@ use crate::min_in_sync::min_in_sync;
 use crate::partition::PartitionMessage;
 use crate::registry::PartitionRegistry;
 use crate::replication::ReplicaEvent;
+use calls::{
+    CallKind, KnowledgeRequest, LeaseGrant, OrdersRequest, RaftMessage, ReportsRequest, respond,
+    split_call,
+};
 use circle::Circle;
 use controller::ControllerTask;
 use leaders::OtherCircles;
-use links::{CIRCLE_SERVICE, CallKind, CircleTransport, StoreLinks, decode_call};
+use links::{CircleTransport, StoreLinks};
 use moves::MovesTask;
 use patience::Patience;
 use pyralog_behaviour::{ChildSpec, RestartIntensity, SupervisorSpec};
-use pyralog_cluster::{LinkService, Links, ServiceFuture};
+use pyralog_cluster::{CallServiceId, LinkService, Links, NodeMessage, ServiceFuture};
 use pyralog_consensus::{ElectionTiming, RaftReplicaArguments, replica_child};
 use pyralog_directory::Directory;
 use pyralog_disk::{HealthLatch, RaftLogError, RaftLogs};
@@ -63,6 +68,7 @@ use pyralog_pharaoh::{DirectoryHub, Pharaoh};
 use ractor::ActorRef;
 use reports::MemberReport;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::future::ready;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
@@ -160,7 +166,11 @@ impl Circles {
             did_disk_hang: AtomicBool::new(false),
             arguments,
         }));
-        circles.0.arguments.links.serve(CIRCLE_SERVICE, Arc::new(CircleService(circles.clone())));
+        circles
+            .0
+            .arguments
+            .links
+            .serve(CallServiceId::Circles, Arc::new(CircleService(circles.clone())));
         circles
     }
 
@@ -405,20 +415,16 @@ impl Circles {
         leader: StoreId,
         reports: &[MemberReport],
     ) -> bool {
-        let body = postcard::to_stdvec(reports).expect("reports can be encoded");
-        let call = (CallKind::Reports, &body[..]);
-        let answer =
-            self.0.links.call(leader, circle.number, call, CALL_TIMEOUT + self.patience()).await;
-        answer.is_ok_and(|answer| answer == [1])
+        let (request, timeout) = (ReportsRequest(reports.to_vec()), CALL_TIMEOUT + self.patience());
+        self.0.links.call(leader, circle.number, request, timeout).await.unwrap_or(false)
     }
 
     async fn send_orders(&self, circle: &Circle, to: StoreId, orders: Vec<(PartitionId, CatchUp)>) {
         if to == self.0.store {
             return self.receive_orders(orders);
         }
-        let body = postcard::to_stdvec(&orders).expect("orders can be encoded");
         // The controller goes on without a learner that does not answer.
-        let _ = self.0.links.call(to, circle.number, (CallKind::Orders, &body), CALL_TIMEOUT).await;
+        let _ = self.0.links.call(to, circle.number, OrdersRequest(orders), CALL_TIMEOUT).await;
     }
 
     fn receive_orders(&self, orders: Vec<(PartitionId, CatchUp)>) {
@@ -556,26 +562,38 @@ impl LinkService for CircleService {
 impl Circles {
     /// `None` if this node is not part of the circle, or the call is invalid.
     async fn answer(&self, call: &[u8]) -> Option<Vec<u8>> {
-        let (number, kind, body) = decode_call(call)?;
-        let Some(circle) = self.circle(number) else {
-            return (kind == CallKind::Lease).then(|| leases::REFUSED.to_vec());
+        let (number, kind, request) = split_call(call)?;
+        let Some(circle) = &self.circle(number) else {
+            return (kind == CallKind::Lease).then(|| LeaseGrant::Refused.encode());
         };
         match kind {
-            CallKind::Lease => {
-                self.grant_lease(&circle, body).or_else(|| Some(leases::REFUSED.to_vec()))
-            }
             CallKind::Raft if self.disk_hang().is_some() => None,
-            CallKind::Raft => Some(circle.group.receive(body.to_vec()).await),
-            CallKind::Propose => Some(circle.receive_proposal(body).await),
-            CallKind::Leaders => self.answer_leaders(&circle, body).await,
-            CallKind::Knowledge => self.answer_knowledge(&circle),
+            CallKind::Raft => {
+                let receive = |RaftMessage(message)| async move {
+                    Some(RaftMessage(circle.group.receive(message).await))
+                };
+                respond(request, receive).await
+            }
+            CallKind::Propose => {
+                respond(request, |it| async move { Some(circle.receive_proposal(it).await) }).await
+            }
             CallKind::Reports => {
-                let reports = postcard::from_bytes::<Vec<MemberReport>>(body).ok()?;
-                Some(vec![u8::from(circle.receive_reports(reports))])
+                respond(request, |ReportsRequest(all)| ready(Some(circle.receive_reports(all))))
+                    .await
             }
             CallKind::Orders => {
-                self.receive_orders(postcard::from_bytes(body).ok()?);
-                Some(Vec::new())
+                let receive = |OrdersRequest(orders)| {
+                    self.receive_orders(orders);
+                    ready(Some(()))
+                };
+                respond(request, receive).await
+            }
+            CallKind::Leaders => respond(request, |it| self.answer_leaders(circle, it)).await,
+            CallKind::Knowledge => {
+                respond(request, |KnowledgeRequest| ready(self.answer_knowledge(circle))).await
+            }
+            CallKind::Lease => {
+                respond(request, |it| ready(Some(self.grant_lease(circle, it)))).await
             }
         }
     }

@@ -86,7 +86,7 @@ pub use operations::IssuedValues;
 pub use pharaoh::{CALL_TIMEOUT, EndpointFactory, Pharaoh, PharaohOptions, PharaohState};
 pub use protocol::{
     CHANGES_BYTES_MAX, CLAIM_MAX, CounterView, CreatedObject, LaneGrant, LeaseView, NodeStart,
-    OBELISK_SERVICE, ObeliskFuture, ObeliskRequest, ObeliskResponse, ObeliskResult, ObeliskRole,
-    ObeliskService, ObeliskStatus, ObeliskView, REQUEST_BYTES_MAX, RESPONSE_BYTES_MAX,
+    ObeliskFuture, ObeliskRequest, ObeliskResponse, ObeliskResult, ObeliskRole, ObeliskService,
+    ObeliskStatus, ObeliskView, REQUEST_BYTES_MAX, RESPONSE_BYTES_MAX,
 };
 pub use remote_obelisk::RemoteObelisk;

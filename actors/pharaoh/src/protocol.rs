@@ -14,8 +14,6 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::pin::Pin;
 
-/// The service number of the Obelisk's protocol on the control link.
-pub const OBELISK_SERVICE: u16 = 1;
 /// The maximum size of an encoded request.
 pub const REQUEST_BYTES_MAX: usize = 128 * 1024;
 /// The maximum size of an encoded response.

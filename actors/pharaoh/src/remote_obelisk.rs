@@ -3,8 +3,8 @@
 use crate::codec::{decode_result, encode_request};
 use crate::endpoint_pool::ObeliskEndpoint;
 use crate::operations::MEMBERSHIP_TIMEOUT;
-use crate::protocol::{OBELISK_SERVICE, ObeliskFuture, ObeliskRequest, ObeliskService};
-use pyralog_cluster::{LinkCallError, PeerHandle, PeerState};
+use crate::protocol::{ObeliskFuture, ObeliskRequest, ObeliskService};
+use pyralog_cluster::{CallServiceId, LinkCallError, PeerHandle, PeerState};
 use pyralog_model::{ApiError, ErrorCode};
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,7 +32,8 @@ impl ObeliskService for RemoteObelisk {
         let peer = self.peer.clone();
         Box::pin(async move {
             let wait = wait_of(&request);
-            let call = peer.call(OBELISK_SERVICE, encode_request(&request), ANSWER_TIMEOUT + wait);
+            let call =
+                peer.call(CallServiceId::Obelisk, encode_request(&request), ANSWER_TIMEOUT + wait);
             let answer = match wait.is_zero() {
                 true => call.await,
                 // The wait may be long, and no other Obelisk is asked meanwhile. So a broken link

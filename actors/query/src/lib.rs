@@ -13,7 +13,6 @@
 //! - [`ResultStream`]: the rows of a result. [`ResultEncoder`] encodes them as JSON or CSV.
 //! - `parsing`, `read_only`, `unsupported_clauses`: which statements are refused.
 //! - `catalog`, `table`, `columns`: logs as tables. [`SystemSchema`]: the `sys` tables.
-//! - [`ClusterGroups`]: the consumer groups of all nodes.
 //! - `predicate`, `offset_set`, `ranges`: which records a query can skip.
 //! - `scan`, `decode`: reads records and decodes them into columns.
 //! - `engine`: plans and runs queries. `functions`: SQL functions.
@@ -22,7 +21,6 @@
 
 mod actor;
 mod catalog;
-mod cluster_groups;
 mod column_names;
 mod columns;
 mod counters;
@@ -49,7 +47,6 @@ mod unsupported_clauses;
 mod warnings;
 
 pub use actor::{Queries, QueryEngine, QueryEngineArguments, QueryEngineMessage, queries_child};
-pub use cluster_groups::ClusterGroups;
 pub use counters::QueryCounters;
 pub use decode::{column_accepts, is_doubtful_time};
 pub use programs::{

@@ -43,12 +43,11 @@ mod tests;
 pub use config::ConfigRow;
 
 use crate::ProgramFunctions;
-use crate::cluster_groups::ClusterGroups;
 use async_trait::async_trait;
 use datafusion::catalog::{SchemaProvider, TableProvider};
 use datafusion::error::Result;
 use pyralog_behaviour::SupervisionTree;
-use pyralog_groups::Groups;
+use pyralog_groups::{ClusterGroups, Groups};
 use pyralog_pharaoh::Pharaoh;
 use pyralog_shen::Shen;
 use std::fmt;

@@ -9,6 +9,7 @@
 //! - `message`: a request or a response as bytes, and as the body of an HTTP message.
 //! - `protocol`: the requests and the responses.
 //! - `node`: the calls to one node, and the errors that name it.
+//! - `requests`: typed calls of other crates. `forwarding`: requests of HTTP clients.
 //! - [`PeerService`]: answers the requests of other nodes. It serves only the partitions of its own
 //!   node, so that no request is forwarded twice.
 //!
@@ -21,6 +22,7 @@ mod link_transport;
 mod message;
 mod node;
 mod protocol;
+mod requests;
 mod service;
 
 pub use forwarding::{ForwardedRequest, ForwardedResponse, HttpHandler};
@@ -33,7 +35,9 @@ use futures::future::BoxFuture;
 use http_body_util::combinators::UnsyncBoxBody;
 use hyper::body::Bytes;
 use hyper::{Request, Response};
+use pyralog_cluster::LinkService;
 use pyralog_model::{ApiError, ErrorCode};
+use std::collections::HashMap;
 use std::error::Error;
 use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -41,9 +45,6 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
-
-/// The number of the service among those for HTTP between nodes.
-const PEER_SERVICE: u16 = 1;
 
 /// Bytes of records that this node may send to others at the same time.
 const SENT_BYTES_MAX: usize = 64 << 20;
@@ -85,6 +86,8 @@ pub struct Peers {
     sent_bytes: Arc<Semaphore>,
     /// Answers forwarded requests of the HTTP API on this node.
     http_handler: Arc<RwLock<Option<HttpHandler>>>,
+    /// Answer the typed calls of other nodes, by their `CallServiceId`.
+    services: Arc<RwLock<HashMap<u16, Arc<dyn LinkService>>>>,
 }
 
 impl Peers {
@@ -95,6 +98,7 @@ impl Peers {
             runtime: Handle::current(),
             sent_bytes: Arc::new(Semaphore::new(SENT_BYTES_MAX)),
             http_handler: Arc::default(),
+            services: Arc::default(),
         }
     }
 
@@ -126,6 +130,14 @@ impl Peers {
                 Err(ApiError::new(ErrorCode::Overloaded, message))
             }
         }
+    }
+
+    fn service(&self, id: u16) -> Option<Arc<dyn LinkService>> {
+        self.services.read().unwrap_or_else(PoisonError::into_inner).get(&id).cloned()
+    }
+
+    fn set_service(&self, id: u16, service: Arc<dyn LinkService>) {
+        self.services.write().unwrap_or_else(PoisonError::into_inner).insert(id, service);
     }
 
     fn http_handler(&self) -> Option<HttpHandler> {

@@ -2,15 +2,16 @@
 
 use crate::node::{LocalObeliskSettings, NodeArguments};
 use pyralog_behaviour::ChildSpec;
+use pyralog_cluster::CallServiceId;
 use pyralog_consensus::RaftMember;
 use pyralog_counter::slots::SlotSource;
 use pyralog_disk::{HealthLatch, RaftLogs};
 use pyralog_model::{ClusterId, StartToken};
 use pyralog_obelisk::{
     ClientService, LinkTransport, ObeliskArguments, ObeliskHandle, ObeliskLimits,
-    ObeliskPeerService, PEER_SERVICE, obelisk_child,
+    ObeliskPeerService, obelisk_child,
 };
-use pyralog_pharaoh::{OBELISK_SERVICE, ObeliskEndpoint, Pharaoh};
+use pyralog_pharaoh::{ObeliskEndpoint, Pharaoh};
 use ractor::SpawnErr;
 use std::path::Path;
 use std::sync::Arc;
@@ -37,8 +38,8 @@ impl LocalObelisk {
         let mut tokens = arguments.registration.presented.clone();
         tokens.push(arguments.registration.next);
         let peer_service = ObeliskPeerService::new(&handle, me.clone(), tokens.clone());
-        arguments.links.serve(OBELISK_SERVICE, Arc::new(ClientService::new(handle.clone())));
-        arguments.links.serve(PEER_SERVICE, Arc::new(peer_service));
+        arguments.links.serve(CallServiceId::Obelisk, Arc::new(ClientService::new(handle.clone())));
+        arguments.links.serve(CallServiceId::ObeliskPeers, Arc::new(peer_service));
         LocalObelisk { handle, settings: settings.clone(), me, tokens }
     }
 

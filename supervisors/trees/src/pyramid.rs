@@ -11,7 +11,7 @@ use pyralog_consensus::ElectionTiming;
 use pyralog_disk::HealthLatch;
 use pyralog_durable::{DurableActors, DurableSettings, durable_child};
 use pyralog_env::{Clock, Disk, Entropy};
-use pyralog_groups::{GroupSettings, Groups, groups_child};
+use pyralog_groups::{ClusterGroups, GroupSettings, Groups, groups_child};
 use pyralog_kafka::{KafkaArguments, KafkaSettings, kafka_children};
 use pyralog_log::LogOptions;
 use pyralog_messaging::Messaging;
@@ -130,6 +130,7 @@ pub(crate) fn pyramid_child(
     };
     let (clock, entropy) = (Arc::clone(&node.clock), Arc::clone(&node.entropy));
     let groups = Groups::new(shen.clone(), clock, entropy, arguments.group_settings);
+    ClusterGroups::new(&groups, &shen).offer_services();
     let durable_settings = DurableSettings {
         idle_timeout: arguments.actor_idle_timeout,
         producer_id_expiration: arguments.producer_id_expiration,

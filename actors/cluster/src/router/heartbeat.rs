@@ -9,7 +9,7 @@
 use crate::LinkIdentity;
 use pyralog_model::{BootNumber, ClusterId, NodeNumber, StoreId};
 
-pub(crate) const HEARTBEAT_SERVICE: u16 = 0;
+pub(crate) const HEARTBEAT_SERVICE: u16 = crate::CallServiceId::Heartbeat as u16;
 
 const IDS_BYTES: usize = 20;
 const HEARTBEAT_BYTES: usize = 24 + IDS_BYTES;

@@ -21,7 +21,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 /// The service number of watch connections.
-pub(super) const WATCH_SERVICE: u16 = 0;
+pub(super) const WATCH_SERVICE: u16 = crate::StreamServiceId::Watch as u16;
 
 /// The first probe follows after this time, the next ones after the interval.
 const PROBE_IDLE: Duration = Duration::from_secs(4);

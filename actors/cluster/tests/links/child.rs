@@ -9,8 +9,7 @@ use std::io::{BufRead, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tokio::io::AsyncReadExt;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::task::JoinHandle;
 
 /// The environment variable with the settings of a node.
@@ -198,7 +197,7 @@ impl Node {
     async fn call(&self, endpoint: &str, service: &str, body: Vec<u8>, ms: &str) -> String {
         let timeout = Duration::from_millis(ms.parse().unwrap());
         let peer = self.links.dial(endpoint);
-        match peer.call(service.parse().unwrap(), body, timeout).await {
+        match peer.call(service.parse::<u16>().unwrap(), body, timeout).await {
             Ok(answer) => format!("ok {}", answer.len()),
             Err(error) => format!("{error:?}"),
         }

@@ -14,8 +14,8 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use hyper::service::Service;
 use hyper_util::service::TowerToHyperService;
+use pyralog_groups::ClusterGroups;
 use pyralog_model::{ApiError, NodeNumber};
-use pyralog_query::ClusterGroups;
 use pyralog_shen::{ForwardedRequest, ForwardedResponse, HttpHandler, Shen};
 use std::sync::Arc;
 

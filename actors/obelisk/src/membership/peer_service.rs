@@ -9,7 +9,7 @@ use pyralog_cluster::{LinkService, ServiceFuture};
 use pyralog_consensus::RaftMember;
 use pyralog_model::{StartToken, StoreId};
 
-/// Serves the other Obelisks over the control link, under `PEER_SERVICE`.
+/// Serves the other Obelisks over the control link, under `CallServiceId::ObeliskPeers`.
 #[derive(Clone)]
 pub struct ObeliskPeerService {
     group: ObeliskGroup,

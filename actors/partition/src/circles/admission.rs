@@ -3,12 +3,12 @@
 //! The store first asks the others which votes and entries they know. Usually it asks once. If it may
 //! have lost some, it waits until every majority that it was part of has told them.
 
-use super::links::CallKind;
+use super::calls::{KnowledgeRequest, KnowledgeResponse};
 use super::restore_file::Affected;
 use super::{CALL_TIMEOUT, Circle, Circles, stores_of};
 use futures::future::join_all;
 use pyralog_behaviour::Vitals;
-use pyralog_consensus::{GroupKnowledge, RaftRole, ReplicaAdmission};
+use pyralog_consensus::{RaftRole, ReplicaAdmission};
 use pyralog_model::{ClusterBug, StoreId};
 use pyralog_ouroboros::CircleNumber;
 use ractor::ActorProcessingErr;
@@ -19,7 +19,7 @@ use std::time::Duration;
 /// may ask later.
 const RESTORED_TOGETHER_TIME: Duration = Duration::from_secs(60);
 
-/// What a store may have lost. It follows the knowledge in an answer; earlier releases omit it.
+/// What a store may have lost.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum StoreLoss {
     #[default]
@@ -119,22 +119,21 @@ impl Circles {
 
     /// Learns which votes and entries another store knows. `None` if it does not answer.
     async fn learn_from(&self, circle: &Circle, store: StoreId) -> Option<StoreLoss> {
-        let call = (CallKind::Knowledge, &[][..]);
-        let answer = self.0.links.call(store, circle.number, call, CALL_TIMEOUT).await.ok()?;
-        let (known, loss) = postcard::take_from_bytes::<GroupKnowledge>(&answer).ok()?;
+        let response = self.0.links.call(store, circle.number, KnowledgeRequest, CALL_TIMEOUT);
+        let KnowledgeResponse { known, loss } = response.await.ok()?;
         circle.group.learn(known, CALL_TIMEOUT).await;
-        Some(postcard::from_bytes(loss).unwrap_or_default())
+        Some(loss)
     }
 
     /// The answer to the question of another store. `None` until the replica has read its file.
-    pub(super) fn answer_knowledge(&self, circle: &Circle) -> Option<Vec<u8>> {
+    pub(super) fn answer_knowledge(&self, circle: &Circle) -> Option<KnowledgeResponse> {
         let is_recent = |at: &_| self.now().since(*at) < RESTORED_TOGETHER_TIME;
         let loss = match circle.restored_together_at.get().is_some_and(is_recent) {
             true => StoreLoss::VotesAndRecords,
             false => self.loss_in(circle),
         };
         let state = circle.group.state();
-        postcard::to_stdvec(&(state.knowledge, loss)).ok().filter(|_| state.opened)
+        state.opened.then_some(KnowledgeResponse { known: state.knowledge, loss })
     }
 }
 

@@ -1,7 +1,8 @@
 //! What the tasks of one circle share.
 
+use super::calls::{ProposeRequest, ProposeResponse};
 use super::leases::CircleLeases;
-use super::links::{CallKind, StoreLinks};
+use super::links::StoreLinks;
 use super::reports::{MemberReport, ReportQueue};
 use super::table::LatestTable;
 use pyralog_consensus::{RaftGroup, RaftGroupError, RaftGroupId, RaftGroupState, RaftMember};
@@ -122,14 +123,16 @@ impl Circle {
             Err(RaftGroupError::NotLeader { leader: Some(leader) })
                 if leader.store != self.store =>
             {
-                let call = (CallKind::Propose, &bytes[..]);
+                let call = ProposeRequest(bytes);
                 let reply = self.links.call(leader.store, self.number, call, PROPOSAL_TIMEOUT);
                 let reply = self.while_leader(leader.store, reply).await;
                 let reply = reply.ok_or("the leader was replaced")?;
                 let reply = reply.map_err(|error| error.to_string())?;
-                match reply.split_first() {
-                    Some((1, answer)) => answer.to_vec(),
-                    _ => return Err("the other node does not lead the circle".to_owned()),
+                match reply {
+                    ProposeResponse::Committed(answer) => answer,
+                    ProposeResponse::NotCommitted => {
+                        return Err("the other node does not lead the circle".to_owned());
+                    }
                 }
             }
             proposed => proposed.map_err(|error| error.to_string())?,
@@ -140,16 +143,14 @@ impl Circle {
         }
     }
 
-    /// Answers a proposal of another node: 1 and the answer to the command, or 0.
-    pub(super) async fn receive_proposal(&self, command: &[u8]) -> Vec<u8> {
+    /// Answers a proposal of another node.
+    pub(super) async fn receive_proposal(&self, request: ProposeRequest) -> ProposeResponse {
         // A committed command that cannot be decoded stops the circle.
-        if TableCommand::decode(command).is_err() {
-            return vec![0];
+        if TableCommand::decode(&request.0).is_err() {
+            return ProposeResponse::NotCommitted;
         }
-        match self.group.propose(command.to_vec(), PROPOSAL_TIMEOUT).await {
-            Ok(answer) => [&[1], &answer[..]].concat(),
-            Err(_) => vec![0],
-        }
+        let answer = self.group.propose(request.0, PROPOSAL_TIMEOUT).await;
+        answer.map_or(ProposeResponse::NotCommitted, ProposeResponse::Committed)
     }
 }
 

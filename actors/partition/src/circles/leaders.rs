@@ -3,7 +3,7 @@
 //! A node asks a store of the other circle. The store answers as soon as something has changed, or after a
 //! moment. This needs no Obelisk.
 
-use super::links::CallKind;
+use super::calls::{LeadersRequest, LeadersResponse};
 use super::{Circle, Circles};
 use pyralog_model::{LeaderEpoch, PartitionId, StoreId};
 use pyralog_ouroboros::{CircleNumber, ConfigurationTable, PartitionRow};
@@ -19,8 +19,6 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// No table has this version, so a store answers at once.
 const NO_VERSION: u64 = u64::MAX;
-/// The answer if the table has not changed. An encoded answer is longer.
-const UNCHANGED: &[u8] = &[0];
 
 /// The leader of a partition and the other copies in sync.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,7 +43,7 @@ type LeaderMap = HashMap<PartitionId, PartitionLeader>;
 
 /// An answer with the leaders of all partitions of a circle. A partition takes about 10 bytes.
 #[derive(Serialize, Deserialize)]
-struct CircleLeaders {
+pub(super) struct CircleLeaders {
     /// The version of the table.
     version: u64,
     stores: Vec<StoreId>,
@@ -120,7 +118,7 @@ impl Circles {
             while is_needed()
                 && let Some(answer) = self.ask_leaders(store, circle, version).await
             {
-                let Some(answer) = answer else { continue };
+                let LeadersResponse::Changed(answer) = answer else { continue };
                 version = answer.version;
                 let leaders = Arc::new(answer.into_map());
                 let mut circles = self.others().0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -133,28 +131,25 @@ impl Circles {
         self.others().0.lock().unwrap_or_else(PoisonError::into_inner).remove(&circle);
     }
 
-    /// `None` if the store does not answer; `Some(None)` if nothing has changed.
+    /// `None` if the store does not answer.
     async fn ask_leaders(
         &self,
         store: StoreId,
         circle: CircleNumber,
-        version: u64,
-    ) -> Option<Option<CircleLeaders>> {
-        let call = (CallKind::Leaders, &version.to_le_bytes()[..]);
+        known_version: u64,
+    ) -> Option<LeadersResponse> {
         let timeout = self.timing().election_timeout + ANSWER_TIMEOUT;
-        let answer = self.links().call(store, circle, call, timeout).await.ok()?;
-        match &answer[..] {
-            [] => None,
-            UNCHANGED => Some(None),
-            answer => postcard::from_bytes(answer).ok().map(Some),
-        }
+        self.links().call(store, circle, LeadersRequest { known_version }, timeout).await.ok()
     }
 
-    /// Answers another node when the table is not in `version` any more, or after some time.
-    pub(super) async fn answer_leaders(&self, circle: &Circle, version: &[u8]) -> Option<Vec<u8>> {
-        let known = u64::from_le_bytes(version.try_into().ok()?);
+    /// Answers another node when the table differs from the version that it knows, or after some time.
+    pub(super) async fn answer_leaders(
+        &self,
+        circle: &Circle,
+        request: LeadersRequest,
+    ) -> Option<LeadersResponse> {
         let mut versions = circle.table.watch();
-        let changed = versions.wait_for(|version| *version != known);
+        let changed = versions.wait_for(|version| *version != request.known_version);
         let changed = tokio::time::timeout(self.timing().election_timeout, changed).await;
         // Another store may know more. A store that has just started has an old table.
         let boot = self.boot();
@@ -163,9 +158,9 @@ impl Circles {
             return None;
         }
         if changed.is_err() {
-            return Some(UNCHANGED.to_vec());
+            return Some(LeadersResponse::Unchanged);
         }
         let answer = circle.table.read(|table| CircleLeaders::of(table, &circle.stores));
-        postcard::to_stdvec(&answer).ok()
+        Some(LeadersResponse::Changed(answer))
     }
 }

@@ -12,7 +12,7 @@
 //! One lease covers all partitions of a circle. It is renewed in the background while there are
 //! reads, and costs nothing otherwise.
 
-use super::links::CallKind;
+use super::calls::{LeaseGrant, LeaseRequest};
 use super::{Circle, Circles};
 use futures::future::try_join_all;
 use pyralog_env::MonotonicTime;
@@ -32,8 +32,6 @@ const RENEWAL_TIME: Duration = Duration::from_secs(4);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The leader uses this share of a lease, because clocks run at slightly different speeds.
 const USED_SHARE: f64 = 0.9;
-/// The answer of a store that grants no lease. An earlier release answers with no bytes.
-pub(super) const REFUSED: &[u8] = &[0];
 
 /// The leases of this store in one circle.
 pub(super) struct CircleLeases {
@@ -134,23 +132,24 @@ impl Circles {
 
     /// Succeeds when this store's table is as new as that of the other store.
     async fn request_lease(&self, circle: &Circle, store: StoreId) -> Option<()> {
-        let call = (CallKind::Lease, &circle.store.0.to_le_bytes()[..]);
-        let answer = self.0.links.call(store, circle.number, call, ANSWER_TIMEOUT).await.ok()?;
-        if answer.is_empty() {
-            // An earlier release knows no leases. Reads go on as they did there.
-            return Some(());
-        }
-        let version = u64::from_le_bytes(answer.try_into().ok()?);
+        let request = LeaseRequest { holder: circle.store };
+        let version = match self.0.links.call(store, circle.number, request, ANSWER_TIMEOUT).await {
+            Ok(LeaseGrant::Granted { version }) => version,
+            // Reads go on without a lease, as they do in that release.
+            Ok(LeaseGrant::NotSupported) => return Some(()),
+            Ok(LeaseGrant::Refused) | Err(_) => return None,
+        };
         let mut versions = circle.table.watch();
         let applied = versions.wait_for(|own| *own >= version);
         timeout(ANSWER_TIMEOUT, applied).await.ok()?.ok().map(drop)
     }
 
-    /// The version of this store's table. `None` if the store may have stopped an epoch that the table
-    /// does not show as stopped: before it restarted, or in another circle.
-    pub(super) fn grant_lease(&self, circle: &Circle, holder: &[u8]) -> Option<Vec<u8>> {
-        let holder = StoreId(u128::from_le_bytes(holder.try_into().ok()?));
-        let granted_at = circle.leases.granted_at.get(&holder)?;
+    /// Refuses if this store may have stopped an epoch that its table does not show as stopped: before
+    /// it restarted, or in another circle.
+    pub(super) fn grant_lease(&self, circle: &Circle, request: LeaseRequest) -> LeaseGrant {
+        let Some(granted_at) = circle.leases.granted_at.get(&request.holder) else {
+            return LeaseGrant::Refused;
+        };
         let boot = self.boot();
         let mut moved_on = circle.leases.moved_on.lock().unwrap_or_else(PoisonError::into_inner);
         circle.table.read(|table| {
@@ -161,7 +160,10 @@ impl Circles {
             });
             let is_current = table.has_booted(self.0.store, boot) && moved_on.is_empty();
             granted_at.fetch_max(self.now().0, Ordering::AcqRel);
-            is_current.then(|| table.version().to_le_bytes().to_vec())
+            match is_current {
+                true => LeaseGrant::Granted { version: table.version() },
+                false => LeaseGrant::Refused,
+            }
         })
     }
 }

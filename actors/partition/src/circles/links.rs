@@ -1,10 +1,7 @@
 //! Calls between the Pyramids of a circle, on the control links. A store is reached at the address
 //! that the directory has for its node, so an address may change.
-//!
-//! ```text
-//!   call   number of the circle u64 · kind u8 · body        little-endian; bodies in postcard
-//! ```
 
+use super::calls::{CircleCall, CircleRequest, RaftMessage};
 use futures::future::BoxFuture;
 use pyralog_cluster::{Links, PeerHandle, PeerState};
 use pyralog_consensus::{PeerUnreachable, RaftMember, RaftTransport};
@@ -17,52 +14,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
-
-/// The number of the service on the control links.
-pub(super) const CIRCLE_SERVICE: u16 = 11;
-
-/// The kind of a call.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[repr(u8)]
-pub(super) enum CallKind {
-    /// A message of the Raft group.
-    Raft = 0,
-    /// A command for the configuration table. Only the leader accepts it.
-    Propose = 1,
-    /// Reports of members to the controller.
-    Reports = 2,
-    /// Orders of the controller to learners.
-    Orders = 3,
-    /// Asks for the leaders of all partitions.
-    Leaders = 4,
-    /// Asks for the votes and entries of the Raft group that the other replica knows.
-    Knowledge = 5,
-    /// Asks for a read lease.
-    Lease = 6,
-}
-
-impl CallKind {
-    fn from_byte(byte: u8) -> Option<CallKind> {
-        use CallKind::{Knowledge, Leaders, Lease, Orders, Propose, Raft, Reports};
-        [Raft, Propose, Reports, Orders, Leaders, Knowledge, Lease]
-            .into_iter()
-            .find(|kind| *kind as u8 == byte)
-    }
-}
-
-pub(super) fn encode_call(circle: CircleNumber, kind: CallKind, body: &[u8]) -> Vec<u8> {
-    let mut call = Vec::with_capacity(9 + body.len());
-    call.extend(circle.0.to_le_bytes());
-    call.push(kind as u8);
-    call.extend(body);
-    call
-}
-
-pub(super) fn decode_call(call: &[u8]) -> Option<(CircleNumber, CallKind, &[u8])> {
-    let (circle, call) = call.split_first_chunk::<8>()?;
-    let (kind, body) = call.split_first()?;
-    Some((CircleNumber(u64::from_le_bytes(*circle)), CallKind::from_byte(*kind)?, body))
-}
 
 /// Reaches the nodes by their stores. Clones share the connections.
 #[derive(Clone)]
@@ -96,18 +47,17 @@ impl StoreLinks {
         connections.entry(store).or_insert_with(connect).clone()
     }
 
-    pub(super) fn call(
+    pub(super) fn call<R: CircleRequest>(
         &self,
         to: StoreId,
         circle: CircleNumber,
-        (kind, body): (CallKind, &[u8]),
+        request: R,
         timeout: Duration,
-    ) -> BoxFuture<'static, Result<Vec<u8>, PeerUnreachable>> {
+    ) -> BoxFuture<'static, Result<R::Response, PeerUnreachable>> {
         let peer = self.peer(to).filter(|peer| is_up(peer, to));
-        let call = encode_call(circle, kind, body);
         Box::pin(async move {
-            let reply = peer.ok_or(PeerUnreachable)?.call(CIRCLE_SERVICE, call, timeout).await;
-            reply.map_err(|_| PeerUnreachable)
+            let (peer, call) = (peer.ok_or(PeerUnreachable)?, CircleCall(circle, request));
+            peer.request(call, timeout).await.map_err(|_| PeerUnreachable)
         })
     }
 
@@ -177,23 +127,11 @@ impl RaftTransport for CircleTransport {
         body: Vec<u8>,
         timeout: Duration,
     ) -> BoxFuture<'static, Result<Vec<u8>, PeerUnreachable>> {
-        self.links.call(to.store, self.circle, (CallKind::Raft, &body), timeout)
+        let response = self.links.call(to.store, self.circle, RaftMessage(body), timeout);
+        Box::pin(async move { Ok(response.await?.0) })
     }
 
     fn watch_connection(&self, to: &RaftMember) -> watch::Receiver<bool> {
         self.links.connection(to.store)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn calls_are_decoded_as_they_were_encoded() {
-        let call = encode_call(CircleNumber(7), CallKind::Orders, b"body");
-        assert_eq!(decode_call(&call), Some((CircleNumber(7), CallKind::Orders, &b"body"[..])));
-        assert_eq!(decode_call(&call[..8]), None);
-        assert_eq!(decode_call(&[0, 0, 0, 0, 0, 0, 0, 0, 200]), None);
     }
 }

@@ -14,7 +14,7 @@ use super::replica::ReplicaEvent;
 use crate::circles::link_endpoint;
 use crate::partition::PartitionMessage;
 use pyralog_behaviour::ChildSpec;
-use pyralog_cluster::{Links, PeerStream, ServiceFuture, StreamService};
+use pyralog_cluster::{Links, PeerStream, ServiceFuture, StreamService, StreamServiceId};
 use pyralog_model::{PartitionId, StoreId};
 use pyralog_ouroboros::{MemberEvent, MemberMessage};
 use pyralog_pharaoh::DirectoryHub;
@@ -26,8 +26,6 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader, BufWriter};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 
-/// The number of the service on streams between nodes.
-const REPLICATION_SERVICE: u16 = 4;
 /// Records that wait to be sent to one peer, in bytes.
 const SEND_BYTES_MAX: usize = 64 << 20;
 /// Received records that are not stored yet, in bytes.
@@ -95,7 +93,7 @@ impl ReplicaLinks {
             receive_memory: Arc::new(Semaphore::new(RECEIVE_BYTES_MAX)),
             inbound: Mutex::default(),
         }));
-        links.serve_streams(REPLICATION_SERVICE, Arc::new(shared.clone()));
+        links.serve_streams(StreamServiceId::Replication, Arc::new(shared.clone()));
         shared
     }
 
@@ -178,7 +176,7 @@ impl ReplicaLinks {
 
     async fn connect(&self, peer: &Peer) -> Option<PeerStream> {
         let endpoint = link_endpoint(&self.0.hub.directory(), peer.store)?;
-        match self.0.links.open_stream(&endpoint, REPLICATION_SERVICE).await {
+        match self.0.links.open_stream(&endpoint, StreamServiceId::Replication).await {
             // Another node may have taken over the address.
             Ok(stream) => (stream.peer().store == peer.store).then_some(stream),
             Err(error) => {

@@ -3,10 +3,9 @@
 use super::SystemSources;
 use super::table::SystemColumnType::{Number, Text};
 use super::table::{RequestedColumns, Row, RowStream, SystemTableDefinition, number};
-use crate::cluster_groups::ClusterGroups;
 use datafusion::common::ScalarValue;
 use futures::{StreamExt, TryStreamExt, stream};
-use pyralog_groups::{GroupDescription, GroupError, GroupSummary};
+use pyralog_groups::{ClusterGroups, GroupDescription, GroupError, GroupSummary};
 use pyralog_model::{ApiError, ErrorCode};
 
 /// Groups that are described at the same time.

@@ -1,13 +1,11 @@
 //! The transport over the links between nodes.
 
-use super::{
-    MessageBody, PEER_SERVICE, PeerResponseBody, PeerSendError, PeerService, PeerTransport, Peers,
-};
+use super::{MessageBody, PeerResponseBody, PeerSendError, PeerService, PeerTransport, Peers};
 use futures::future::BoxFuture;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::{Request, Response};
-use pyralog_cluster::{Links, PeerHttpClient, PeerHttpError};
+use pyralog_cluster::{Links, PeerHttpClient, PeerHttpError, StreamServiceId};
 use std::convert::Infallible;
 use std::fmt;
 use std::future::{Ready, ready};
@@ -18,14 +16,14 @@ use tower_service::Service;
 impl Peers {
     /// Reaches other nodes over `links`. Must be called in the runtime of the links.
     pub fn over_links(links: &Links) -> Peers {
-        Peers::new(Arc::new(LinkTransport(links.http_client(PEER_SERVICE))))
+        Peers::new(Arc::new(LinkTransport(links.http_client(StreamServiceId::Peers))))
     }
 }
 
 impl PeerService {
     /// Answers the requests that arrive over `links`.
     pub(crate) fn offer(self, links: &Links) {
-        links.serve_http(PEER_SERVICE, self);
+        links.serve_http(StreamServiceId::Peers, self);
     }
 }
 

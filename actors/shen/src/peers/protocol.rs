@@ -66,6 +66,8 @@ pub(super) enum PeerRequest {
     DescribeCopies(Option<LogNumber>),
     /// Like `Append`, for the cluster's own records in an internal log.
     AppendInternal(PartitionId),
+    /// A request for the service with this `CallServiceId`. The payload is the request.
+    Call(u16),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -99,6 +101,8 @@ pub(super) enum PeerResponse {
     },
     /// The payload has the obstacles of the copies.
     Copies(Vec<(PartitionId, CopyOffsets)>),
+    /// The payload is the response.
+    Called,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -205,6 +205,16 @@ pub(super) async fn handle(shen: &Shen, request: PeerRequest, payload: Bytes) ->
             let ForwardedResponse { status, body } = handler(request).await;
             Ok((PeerResponse::Http { status }, vec![body]))
         }
+        PeerRequest::Call(service) => {
+            let unknown = || {
+                let message =
+                    "the request is of a later version of Pyralog; upgrade the older node";
+                ApiError::new(ErrorCode::NotSupported, message)
+            };
+            let service = shen.view().peers().and_then(|peers| peers.service(service));
+            let response = service.ok_or_else(unknown)?.call(payload.into()).await;
+            Ok((PeerResponse::Called, vec![response.into()]))
+        }
         PeerRequest::DescribeCopies(log) => Ok(encode_copies(shen.view().own_copies(log))),
     }
 }

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use http_body_util::BodyExt;
 use hyper::{Request, Response};
+use pyralog_cluster::{CallServiceId, NodeRequest};
 use pyralog_directory::DirectoryCommand;
 use pyralog_model::{
     ApiError, BatchBuilder, BatchHeader, ErrorCode, LeaderEpoch, LogName, LogSettings, NodeName,
@@ -292,6 +293,25 @@ async fn records_of_other_nodes_are_checked_like_those_of_clients() {
         assert_eq!(code(append(shen, internal, b"x").await), Some(ErrorCode::LogNameInvalid));
         assert_eq!(code(append(&shen.for_cluster(), internal, b"x").await), None);
     }
+    cluster.stop().await;
+}
+
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Repeat(String, usize);
+
+impl NodeRequest for Repeat {
+    const SERVICE: CallServiceId = CallServiceId::ListGroups;
+    type Response = String;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_typed_request_may_have_a_large_response_and_an_unknown_one_is_not_supported() {
+    let cluster = Cluster::start().await;
+    let node = cluster.nodes[1].shen.view().node();
+    let ask = || cluster.shens[0].ask(node, Repeat("ab".to_owned(), 1 << 20));
+    assert_eq!(code(ask().await), Some(ErrorCode::NotSupported));
+    cluster.nodes[1].shen.answer(|Repeat(text, times)| async move { text.repeat(times) });
+    assert_eq!(ask().await.unwrap(), "ab".repeat(1 << 20));
     cluster.stop().await;
 }
 

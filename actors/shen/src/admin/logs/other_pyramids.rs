@@ -10,16 +10,13 @@
 //! service.
 
 use super::Administration;
-use pyralog_cluster::{LinkCallError, LinkService, Links, ServiceFuture};
+use pyralog_cluster::{CallServiceId, LinkCallError, Links, NodeMessage, NodeRequest};
 use pyralog_model::{LogNumber, NodeNumber};
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-/// The number of the service on the links.
-const CHANGE_SERVICE: u16 = 10;
 /// The longest wait that a peer can request.
 const TIMEOUT_MAX: Duration = Duration::from_secs(60);
 /// How long the reply may take in addition to the wait.
@@ -40,29 +37,57 @@ pub(super) struct AwaitedChange {
     pub(super) log: LogNumber,
 }
 
-impl AwaitedChange {
-    fn encode(self, timeout: Duration) -> Vec<u8> {
-        let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
+/// Asks a Pyramid to answer when it has applied a change. The response is false after the timeout.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct AwaitChangeRequest {
+    change: AwaitedChange,
+    timeout: Duration,
+}
+
+impl NodeRequest for AwaitChangeRequest {
+    const SERVICE: CallServiceId = CallServiceId::AwaitChange;
+    type Response = bool;
+}
+
+impl NodeMessage for AwaitChangeRequest {
+    fn encode(&self) -> Vec<u8> {
+        let timeout_ms = u32::try_from(self.timeout.as_millis()).unwrap_or(u32::MAX);
         let mut bytes = Vec::with_capacity(REQUEST_BYTES);
-        bytes.extend(self.index.to_le_bytes());
-        bytes.extend(self.log.0.to_le_bytes());
+        bytes.extend(self.change.index.to_le_bytes());
+        bytes.extend(self.change.log.0.to_le_bytes());
         bytes.extend(timeout_ms.to_le_bytes());
         bytes
     }
 
-    fn decode(bytes: &[u8]) -> Option<(AwaitedChange, Duration)> {
+    fn decode(bytes: &[u8]) -> Option<AwaitChangeRequest> {
         let bytes: &[u8; REQUEST_BYTES] = bytes.try_into().ok()?;
         let number = |at: usize| u64::from_le_bytes(bytes[at..at + 8].try_into().expect("8 bytes"));
         let timeout_ms = u32::from_le_bytes(bytes[16..].try_into().expect("4 bytes"));
         let timeout = Duration::from_millis(timeout_ms.into()).min(TIMEOUT_MAX);
-        Some((AwaitedChange { index: number(0), log: LogNumber(number(8)) }, timeout))
+        let change = AwaitedChange { index: number(0), log: LogNumber(number(8)) };
+        Some(AwaitChangeRequest { change, timeout })
     }
 }
 
 impl Administration {
     /// Lets other Pyramids wait until this one has applied a change.
     pub(crate) fn offer_change_service(&self, links: &Links) {
-        links.serve(CHANGE_SERVICE, Arc::new(ChangeService(self.clone())));
+        let admin = self.clone();
+        links.answer(move |request| admin.clone().await_change(request));
+    }
+
+    async fn await_change(
+        self,
+        AwaitChangeRequest { change, timeout }: AwaitChangeRequest,
+    ) -> bool {
+        let applied = async {
+            let is_known = self.view.hub.wait_for_index(change.index, timeout).await.is_ok();
+            if is_known {
+                self.wait_until_log_served(change.log).await;
+            }
+            is_known
+        };
+        tokio::time::timeout(timeout, applied).await.unwrap_or(false)
     }
 
     /// The Pyramids that answer now, this one included. A node that has just died may still seem to be
@@ -108,10 +133,10 @@ impl Administration {
     ) -> PyramidResponse {
         while let Some(link) = self.view.pharaoh.pyramid_link(node) {
             let remaining = deadline - Instant::now();
-            let request = change.encode(remaining);
-            match link.call(CHANGE_SERVICE, request, remaining + REPLY_TIMEOUT).await {
-                Ok(reply) if reply == [1] => return PyramidResponse::Applied,
-                Ok(_) => return PyramidResponse::NotInTime,
+            let request = AwaitChangeRequest { change, timeout: remaining };
+            match link.request(request, remaining + REPLY_TIMEOUT).await {
+                Ok(true) => return PyramidResponse::Applied,
+                Ok(false) => return PyramidResponse::NotInTime,
                 // Its version is earlier, so it cannot tell.
                 Err(LinkCallError::NoSuchService) => return PyramidResponse::Applied,
                 Err(LinkCallError::Overloaded) if remaining.is_zero() => {
@@ -137,25 +162,6 @@ enum PyramidResponse {
     Down,
 }
 
-/// Answers when this node has applied a change.
-struct ChangeService(Administration);
-
-impl LinkService for ChangeService {
-    fn call(&self, body: Vec<u8>) -> ServiceFuture {
-        let admin = self.0.clone();
-        Box::pin(async move {
-            let Some((change, timeout)) = AwaitedChange::decode(&body) else { return vec![0] };
-            let applied = async {
-                let _ = admin.view.hub.wait_for_index(change.index, timeout).await.ok()?;
-                admin.wait_until_log_served(change.log).await;
-                Some(())
-            };
-            let applied = tokio::time::timeout(timeout, applied).await;
-            vec![u8::from(matches!(applied, Ok(Some(()))))]
-        })
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -163,12 +169,14 @@ mod tests {
     #[test]
     fn requests_are_decoded_and_their_timeout_is_bounded() {
         let change = AwaitedChange { index: 300, log: LogNumber(7) };
-        let bytes = change.encode(Duration::from_millis(1_500));
-        assert_eq!(AwaitedChange::decode(&bytes), Some((change, Duration::from_millis(1_500))));
-        let long = change.encode(Duration::from_secs(1 << 40));
-        assert_eq!(AwaitedChange::decode(&long), Some((change, TIMEOUT_MAX)));
+        let request = |timeout| AwaitChangeRequest { change, timeout };
+        let bytes = request(Duration::from_millis(1_500)).encode();
+        assert_eq!(bytes, [44, 1, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0, 220, 5, 0, 0]);
+        assert_eq!(AwaitChangeRequest::decode(&bytes), Some(request(Duration::from_millis(1_500))));
+        let long = request(Duration::from_secs(1 << 40)).encode();
+        assert_eq!(AwaitChangeRequest::decode(&long), Some(request(TIMEOUT_MAX)));
         for invalid in [&bytes[1..], &[], &[&bytes[..], &[0]].concat()] {
-            assert_eq!(AwaitedChange::decode(invalid), None);
+            assert_eq!(AwaitChangeRequest::decode(invalid), None);
         }
     }
 }

@@ -1,0 +1,49 @@
+//! The numbers of all services between nodes. Nodes of different releases work together, so a number
+//! never changes and is never used again. A node answers a number that it does not know with "no such
+//! service".
+
+/// A service that answers single requests. See [`NodeRequest`](crate::NodeRequest).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[repr(u16)]
+pub enum CallServiceId {
+    /// The failure detector of a link.
+    Heartbeat = 0,
+    /// Requests to an Obelisk: `pyralog_pharaoh`.
+    Obelisk = 1,
+    /// Raft and greetings between Obelisks: `pyralog_obelisk`.
+    ObeliskPeers = 2,
+    /// Messages to named actors, and the lists of names: `pyralog_messaging`.
+    Actors = 3,
+    /// Waits until a Pyramid has applied a change of the directory: `pyralog_shen`.
+    AwaitChange = 10,
+    /// Raft, reports and leases between the Pyramids of a circle: `pyralog_partition`.
+    Circles = 11,
+    /// The consumer groups that a Pyramid coordinates: `pyralog_groups`.
+    ListGroups = 12,
+    /// Members and offsets of one consumer group: `pyralog_groups`.
+    DescribeGroup = 13,
+}
+
+/// A service that has connections of its own, so that its data does not delay other calls.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[repr(u16)]
+pub enum StreamServiceId {
+    /// An idle connection that shows when the host of a peer has disappeared.
+    Watch = 0,
+    /// Appends and reads for other nodes, and calls with large responses: `pyralog_shen`.
+    Peers = 1,
+    /// The records that the replicas of partitions send to each other: `pyralog_partition`.
+    Replication = 4,
+}
+
+impl From<CallServiceId> for u16 {
+    fn from(service: CallServiceId) -> u16 {
+        service as u16
+    }
+}
+
+impl From<StreamServiceId> for u16 {
+    fn from(service: StreamServiceId) -> u16 {
+        service as u16
+    }
+}

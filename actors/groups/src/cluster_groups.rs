@@ -1,0 +1,153 @@
+//! The consumer groups of the whole cluster. Each Pyramid coordinates some of them, and answers the
+//! requests of the other Pyramids about these.
+
+mod earlier_release;
+mod requests;
+
+use crate::protocol::{
+    FetchOffsets, GroupDescription, GroupError, GroupState, GroupSummary, PartitionOffset,
+};
+use crate::{COORDINATORS, GROUPS_LOG, Groups, coordinator_of};
+use futures::future::try_join_all;
+use pyralog_model::{ApiError, ErrorCode, NodeNumber, PartitionId};
+use pyralog_shen::{Shen, Watermarks};
+use requests::{DescribeGroup, DescribedGroup, ListGroups, ListedGroups};
+use std::collections::BTreeSet;
+
+/// Reads consumer groups, wherever they are coordinated. Clones are cheap.
+#[derive(Debug, Clone)]
+pub struct ClusterGroups {
+    groups: Groups,
+    shen: Shen,
+}
+
+impl ClusterGroups {
+    /// `groups` are those of this node.
+    pub fn new(groups: &Groups, shen: &Shen) -> ClusterGroups {
+        ClusterGroups { groups: groups.clone(), shen: shen.clone() }
+    }
+
+    /// Answers the requests of other Pyramids from now on.
+    pub fn offer_services(&self) {
+        let (to_list, to_describe) = (self.groups.clone(), self.groups.clone());
+        self.shen.answer(move |ListGroups| list_own(to_list.clone()));
+        self.shen.answer(move |DescribeGroup(group)| describe_own(to_describe.clone(), group));
+    }
+
+    /// The node that coordinates a group, if it is not this one.
+    pub fn coordinator(&self, group: &str) -> Option<NodeNumber> {
+        self.node_of(coordinator_of(group))
+    }
+
+    fn node_of(&self, coordinator: u32) -> Option<NodeNumber> {
+        let log = self.shen.view().log(GROUPS_LOG)?;
+        self.shen.view().served_elsewhere(PartitionId::new(log.number.0, coordinator))
+    }
+
+    /// All groups, sorted by name.
+    ///
+    /// # Errors
+    /// A node does not respond. Without its groups the list would be incomplete.
+    pub async fn list(&self) -> Result<Vec<GroupSummary>, GroupError> {
+        let nodes: BTreeSet<_> = (0..COORDINATORS).filter_map(|n| self.node_of(n)).collect();
+        let remote = nodes.into_iter().map(|node| self.list_of(node));
+        let (local, remote) = futures::future::try_join(
+            self.groups.list_local(&GroupState::ALIVE),
+            try_join_all(remote),
+        )
+        .await?;
+        let mut groups = [vec![local], remote].concat().concat();
+        groups.sort_by(|a, b| a.group.cmp(&b.group));
+        Ok(groups)
+    }
+
+    async fn list_of(&self, node: NodeNumber) -> Result<Vec<GroupSummary>, GroupError> {
+        let list = match self.shen.ask(node, ListGroups).await {
+            Err(error) if is_earlier_release(&error) => {
+                earlier_release::list(&self.shen, node).await
+            }
+            list => list.flatten(),
+        };
+        Ok(list.map_err(group_error)?.groups.into_iter().map(GroupSummary::from).collect())
+    }
+
+    /// Describes a group. A missing group has the state `Dead`, or the error `NotFound`.
+    pub async fn describe(&self, group: &str) -> Result<GroupDescription, GroupError> {
+        match self.coordinator(group) {
+            None => self.groups.describe(group).await,
+            Some(node) => Ok(self.details(node, group).await?.into()),
+        }
+    }
+
+    /// The committed offsets of a group.
+    pub async fn offsets(&self, group: &str) -> Result<Vec<PartitionOffset>, GroupError> {
+        let Some(node) = self.coordinator(group) else {
+            let fetch = FetchOffsets { group: group.to_owned(), partitions: None };
+            return self.groups.fetch(fetch).await;
+        };
+        let offsets = self.details(node, group).await?.offsets.into_iter();
+        Ok(offsets.map(PartitionOffset::from).collect())
+    }
+
+    /// The offsets of partitions, each with the name of its log. `None` if a partition does not
+    /// exist or is not available.
+    pub async fn watermarks<'a>(
+        &self,
+        partitions: impl Iterator<Item = (&'a str, u32)>,
+    ) -> Vec<Option<Watermarks>> {
+        let id = |(log, partition): (&str, u32)| {
+            let log = self.shen.view().log(log).filter(|log| partition < log.partitions)?;
+            Some(PartitionId::new(log.number.0, partition))
+        };
+        let ids: Vec<Option<PartitionId>> = partitions.map(id).collect();
+        let existing: Vec<PartitionId> = ids.iter().copied().flatten().collect();
+        let mut offsets = self.shen.records().offsets(&existing).await.into_iter();
+        ids.into_iter().map(|id| id.and_then(|_| offsets.next()?.ok())).collect()
+    }
+
+    async fn details(&self, node: NodeNumber, group: &str) -> Result<DescribedGroup, GroupError> {
+        let details = match self.shen.ask(node, DescribeGroup(group.to_owned())).await {
+            Err(error) if is_earlier_release(&error) => {
+                earlier_release::describe(&self.shen, node, group).await
+            }
+            details => details.flatten(),
+        };
+        details.map_err(group_error)
+    }
+}
+
+async fn list_own(groups: Groups) -> Result<ListedGroups, ApiError> {
+    let list = groups.list_local(&GroupState::ALIVE).await.map_err(api_error)?;
+    Ok(ListedGroups { groups: list.into_iter().map(Into::into).collect() })
+}
+
+async fn describe_own(groups: Groups, group: String) -> Result<DescribedGroup, ApiError> {
+    let description = groups.describe(&group).await.map_err(api_error)?;
+    if description.summary.state == GroupState::Dead {
+        return Err(api_error(GroupError::NotFound));
+    }
+    let offsets =
+        groups.fetch(FetchOffsets { group, partitions: None }).await.map_err(api_error)?;
+    Ok(DescribedGroup::new(description, offsets))
+}
+
+fn is_earlier_release(error: &ApiError) -> bool {
+    error.code == ErrorCode::NotSupported
+}
+
+/// The error that the other Pyramid gets.
+fn api_error(error: GroupError) -> ApiError {
+    match error {
+        GroupError::Loading => ApiError::unavailable("the group's coordinator"),
+        GroupError::Unavailable(cause) => cause,
+        GroupError::NotFound => ApiError::new(ErrorCode::GroupNotFound, error.to_string()),
+        _ => ApiError::new(ErrorCode::RequestInvalid, error.to_string()),
+    }
+}
+
+fn group_error(error: ApiError) -> GroupError {
+    match error.code {
+        ErrorCode::GroupNotFound => GroupError::NotFound,
+        _ => GroupError::Unavailable(error),
+    }
+}

@@ -1,0 +1,151 @@
+//! The requests about groups that Pyramids send to each other.
+//!
+//! The fields of the responses have the names of the HTTP API, because `earlier_release` decodes its JSON
+//! into the same types.
+
+use crate::protocol::{
+    CommittedOffset, DescribedMember, GroupDescription, GroupState, GroupSummary, PartitionOffset,
+    TopicPartition,
+};
+use pyralog_cluster::{CallServiceId, NodeRequest};
+use pyralog_model::ApiError;
+use serde::{Deserialize, Serialize};
+
+/// Asks for the groups that a node coordinates.
+#[derive(Serialize, Deserialize)]
+pub(super) struct ListGroups;
+
+impl NodeRequest for ListGroups {
+    const SERVICE: CallServiceId = CallServiceId::ListGroups;
+    type Response = Result<ListedGroups, ApiError>;
+}
+
+/// Asks the coordinator of the group with this name for its members and offsets.
+#[derive(Serialize, Deserialize)]
+pub(super) struct DescribeGroup(pub(super) String);
+
+impl NodeRequest for DescribeGroup {
+    const SERVICE: CallServiceId = CallServiceId::DescribeGroup;
+    type Response = Result<DescribedGroup, ApiError>;
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct ListedGroups {
+    pub(super) groups: Vec<ListedGroup>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct ListedGroup {
+    name: String,
+    state: String,
+    protocol_type: String,
+    member_count: usize,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct DescribedGroup {
+    name: String,
+    state: String,
+    protocol_type: String,
+    generation: i32,
+    assignor: String,
+    leader: Option<String>,
+    members: Vec<GroupMember>,
+    pub(super) offsets: Vec<GroupOffset>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct GroupMember {
+    member: String,
+    instance: Option<String>,
+    client_id: String,
+    client_host: String,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct GroupOffset {
+    log: String,
+    partition: u32,
+    committed: Option<i64>,
+    #[serde(default)]
+    metadata: String,
+}
+
+impl From<GroupSummary> for ListedGroup {
+    fn from(group: GroupSummary) -> ListedGroup {
+        ListedGroup {
+            name: group.group,
+            state: group.state.as_str().to_owned(),
+            protocol_type: group.protocol_type,
+            member_count: group.members,
+        }
+    }
+}
+
+impl DescribedGroup {
+    pub(super) fn new(group: GroupDescription, offsets: Vec<PartitionOffset>) -> DescribedGroup {
+        let ListedGroup { name, state, protocol_type, .. } = group.summary.into();
+        let member = |DescribedMember { member, instance, client_id, client_host, .. }| {
+            GroupMember { member, instance, client_id, client_host }
+        };
+        let offset = |PartitionOffset { partition, committed }| GroupOffset {
+            log: partition.topic,
+            partition: partition.partition,
+            committed: committed.as_ref().map(|committed| committed.offset),
+            metadata: committed.map(|committed| committed.metadata).unwrap_or_default(),
+        };
+        DescribedGroup {
+            name,
+            state,
+            protocol_type,
+            generation: group.generation,
+            assignor: group.protocol,
+            leader: group.leader,
+            members: group.members.into_iter().map(member).collect(),
+            offsets: offsets.into_iter().map(offset).collect(),
+        }
+    }
+}
+
+impl From<ListedGroup> for GroupSummary {
+    fn from(group: ListedGroup) -> GroupSummary {
+        let state = GroupState::ALIVE.into_iter().find(|state| state.as_str() == group.state);
+        GroupSummary {
+            group: group.name,
+            state: state.unwrap_or(GroupState::Dead),
+            protocol_type: group.protocol_type,
+            members: group.member_count,
+        }
+    }
+}
+
+impl From<DescribedGroup> for GroupDescription {
+    fn from(group: DescribedGroup) -> GroupDescription {
+        let member = |member: GroupMember| DescribedMember {
+            member: member.member,
+            instance: member.instance,
+            client_id: member.client_id,
+            client_host: member.client_host,
+            metadata: Default::default(),
+            assignment: Default::default(),
+        };
+        let (name, state, protocol_type) = (group.name, group.state, group.protocol_type);
+        let listed = ListedGroup { name, state, protocol_type, member_count: group.members.len() };
+        GroupDescription {
+            summary: listed.into(),
+            generation: group.generation,
+            protocol: group.assignor,
+            leader: group.leader,
+            members: group.members.into_iter().map(member).collect(),
+        }
+    }
+}
+
+impl From<GroupOffset> for PartitionOffset {
+    fn from(offset: GroupOffset) -> PartitionOffset {
+        let GroupOffset { log, partition, committed, metadata } = offset;
+        let committed =
+            committed.map(|offset| CommittedOffset { offset, leader_epoch: -1, metadata });
+        PartitionOffset { partition: TopicPartition { topic: log, partition }, committed }
+    }
+}

@@ -1,0 +1,40 @@
+//! Typed calls of the crates above this one to other Pyramids.
+//!
+//! They use the connections of the records instead of the control link. So a response may be large and
+//! slow, and the receiver knows every log that the caller knows.
+
+use super::protocol::{PeerRequest, PeerResponse};
+use crate::shen::Shen;
+use pyralog_cluster::{NodeMessage, NodeRequest, request_service};
+use pyralog_model::{ApiError, NodeNumber};
+
+impl Shen {
+    /// Lets `handler` answer the requests of this type that other nodes send with [`Shen::ask`].
+    pub fn answer<R, F>(&self, handler: impl Fn(R) -> F + Send + Sync + 'static)
+    where
+        R: NodeRequest,
+        F: Future<Output = R::Response> + Send + 'static,
+    {
+        if let Some(peers) = self.view().peers() {
+            peers.set_service(R::SERVICE.into(), request_service(handler));
+        }
+    }
+
+    /// Sends a request that changes nothing to another Pyramid.
+    ///
+    /// # Errors
+    /// `unavailable` if the node does not respond; `not-supported` if its release does not know the
+    /// request. The error names the node.
+    pub async fn ask<R: NodeRequest>(
+        &self,
+        node: NodeNumber,
+        request: R,
+    ) -> Result<R::Response, ApiError> {
+        let (peer, call) = (self.view().peer(node)?, PeerRequest::Call(R::SERVICE.into()));
+        match peer.call(call, vec![request.encode().into()]).await? {
+            (PeerResponse::Called, response) => R::Response::decode(&response),
+            _ => None,
+        }
+        .ok_or_else(|| peer.unexpected())
+    }
+}
