@@ -20,7 +20,7 @@ use hyper::body::Incoming;
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
-use pyralog_console::api::ErrorResponse;
+use pyralog_http::api::ErrorResponse;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::convert::Infallible;

@@ -17,7 +17,7 @@ use crate::command::produce::{
 };
 use crate::failure::Failure;
 use indicatif::HumanCount;
-use pyralog_console::api::LogDescription;
+use pyralog_http::api::LogDescription;
 use pyralog_model::{Schema, SchemaError};
 use std::io::Write;
 use std::net::SocketAddr;

@@ -1,7 +1,7 @@
-//! The metrics of a Pyramid, and those of the cluster. The console adds them to its own.
+//! The metrics of a Pyramid, and those of the cluster. The HTTP server adds them to its own.
 
-use pyralog_console::{AdditionalMetrics, PrometheusPage};
 use pyralog_durable::{DurableActors, DurableMetrics};
+use pyralog_http::{AdditionalMetrics, PrometheusPage};
 use pyralog_messaging::{Messaging, MessagingMetrics};
 use pyralog_partition::{StoreGauges, StoreMetrics};
 use pyralog_pharaoh::Pharaoh;

@@ -8,12 +8,12 @@ use crate::users::UserActors;
 use pyralog_behaviour::{SupervisionTree, Supervisor, SupervisorReports, SupervisorSpec};
 use pyralog_cluster::{LinkArguments, Links, link_child};
 use pyralog_consensus::ElectionTiming;
-use pyralog_console::{ConsoleArguments, ConsoleLimits, NodeInfo, Readiness, console_child};
 use pyralog_counter::ArenaOptions;
 use pyralog_counter::slots::{MappedSource, SlotSource};
 use pyralog_disk::HealthLatch;
 use pyralog_durable::{DurableActors, DurableSettings};
 use pyralog_env::{Clock, Disk, Entropy};
+use pyralog_http::{HttpArguments, HttpLimits, NodeInfo, Readiness, http_child};
 use pyralog_messaging::{Messaging, MessagingArguments, messaging_child};
 use pyralog_model::{ClusterId, NodeName, StoreId};
 use pyralog_partition::{StoreGauges, StoreHandle};
@@ -64,7 +64,7 @@ pub struct NodeArguments {
     pub node_info: NodeInfo,
     /// Whether the node is ready.
     pub readiness: watch::Receiver<Readiness>,
-    /// Whether the console can inject faults.
+    /// Whether the HTTP server can inject faults.
     pub debug_faults: bool,
 }
 
@@ -192,7 +192,7 @@ pub async fn start_node_with(
         messaging.clone(),
         durable.clone(),
     );
-    children.push(console_child(ConsoleArguments {
+    children.push(http_child(HttpArguments {
         listener: arguments.http_listener,
         shen: shen.as_ref().map(Shen::for_all_nodes),
         groups,
@@ -207,7 +207,7 @@ pub async fn start_node_with(
         clock: Arc::clone(&arguments.clock),
         additional_metrics,
         debug_faults: arguments.debug_faults,
-        limits: ConsoleLimits::default(),
+        limits: HttpLimits::default(),
     }));
     let (spec, reports) = (SupervisorSpec::one_for_one(children), SupervisorReports::default());
     let (root, _join) =

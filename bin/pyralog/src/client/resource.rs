@@ -4,7 +4,7 @@
 use super::{ApiClient, block_on, encode_path_segment};
 use crate::failure::{Failure, FailureStatus};
 use crate::suggest;
-use pyralog_console::api::{CounterList, GroupList, LogList};
+use pyralog_http::api::{CounterList, GroupList, LogList};
 use pyralog_model::ErrorCode;
 use serde::de::DeserializeOwned;
 

@@ -7,7 +7,7 @@ use crate::output;
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
 use hyper::Method;
-use pyralog_console::api::{ConsumedRecord, ErrorResponse, JsonBytes};
+use pyralog_http::api::{ConsumedRecord, ErrorResponse, JsonBytes};
 use std::fmt::Write as _;
 use std::io::{BufWriter, Write};
 use std::str::FromStr;

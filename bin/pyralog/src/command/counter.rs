@@ -5,7 +5,7 @@ use crate::failure::Failure;
 use crate::flags::{ApiFlags, OutputFormat};
 use crate::output;
 use clap::Subcommand;
-use pyralog_console::api::{
+use pyralog_http::api::{
     CounterDescription, CounterList, CounterSummary, CreateCounterRequest, NextValuesRequest,
     NextValuesResponse,
 };

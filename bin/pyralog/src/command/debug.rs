@@ -5,7 +5,7 @@ use crate::failure::Failure;
 use crate::flags::ServerFlags;
 use crate::output;
 use clap::Subcommand;
-use pyralog_console::api::KillRequest;
+use pyralog_http::api::KillRequest;
 use serde_json::Value;
 
 #[derive(Debug, Subcommand)]

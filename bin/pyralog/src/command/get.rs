@@ -7,7 +7,7 @@ use crate::output;
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
 use hyper::Method;
-use pyralog_console::api::{ConsumedRecord, JsonBytes};
+use pyralog_http::api::{ConsumedRecord, JsonBytes};
 use pyralog_model::ErrorCode;
 use std::io::Write;
 

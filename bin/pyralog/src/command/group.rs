@@ -7,7 +7,7 @@ use crate::failure::Failure;
 use crate::flags::ApiFlags;
 use crate::output::{or_dash, table};
 use clap::Subcommand;
-use pyralog_console::api::{
+use pyralog_http::api::{
     AssignedLog, GroupDetails, GroupList, GroupListEntry, GroupMember, GroupOffset,
 };
 use reset::ResetArguments;

@@ -5,11 +5,11 @@ use crate::failure::{Failure, FailureStatus};
 use crate::flags::{ApiFlags, OutputFlag, OutputFormat};
 use crate::output;
 use clap::{Args, Subcommand};
-use pyralog_console::api::{
+use pyralog_env::{Clock, RealClock};
+use pyralog_http::api::{
     CausalTimestampRequest, Decimal, IDS_MAX, IdsRequest, IdsResponse, StrictTimestampsRequest,
     StrictTimestampsResponse, TimestampResponse,
 };
-use pyralog_env::{Clock, RealClock};
 use pyralog_model::ScarabId;
 use serde::Serialize;
 

@@ -4,10 +4,10 @@ use crate::client::{block_on, encode_path_segment};
 use crate::failure::Failure;
 use crate::flags::ApiFlags;
 use clap::{Args, Subcommand};
-use pyralog_console::api::{
+use pyralog_env::{Entropy, RealEntropy};
+use pyralog_http::api::{
     AcquireLeaseRequest, Decimal, LeaseResponse, ReleaseLeaseRequest, RenewLeaseRequest,
 };
-use pyralog_env::{Entropy, RealEntropy};
 use pyralog_model::ErrorCode;
 use serde::Serialize;
 use std::time::Duration;

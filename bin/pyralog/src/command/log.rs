@@ -10,7 +10,7 @@ use crate::output::{format_count, format_size, or_dash, table};
 use crate::{config, suggest};
 use clap::{Args, Subcommand};
 use progress::with_progress;
-use pyralog_console::api::{
+use pyralog_http::api::{
     AlterLogRequest, CreateLogRequest, LogDescription, LogList, LogSummary, PartitionDescription,
     ReplicaDescription, ValidatedLog,
 };

@@ -8,7 +8,7 @@ use crate::failure::Failure;
 use crate::flags::ApiFlags;
 use crate::output::{format_count, or_dash, table};
 use clap::Subcommand;
-use pyralog_console::api::{
+use pyralog_http::api::{
     LevelResponse, NodeList, NodeSummary, RecoverNodeRequest, RecoverNodeResponse,
     ReplaceNodeRequest, ReplaceNodeResponse,
 };

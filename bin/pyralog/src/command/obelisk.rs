@@ -5,7 +5,7 @@ use crate::failure::Failure;
 use crate::flags::ApiFlags;
 use crate::output;
 use clap::Subcommand;
-use pyralog_console::api::{ObeliskDescription, ObeliskList};
+use pyralog_http::api::{ObeliskDescription, ObeliskList};
 
 #[derive(Debug, Subcommand)]
 pub enum ObeliskCommand {

@@ -37,14 +37,14 @@ use crate::failure::{Failure, FailureStatus};
 use crate::output;
 use json::JsonRecords;
 use lines::LineRecords;
-use pyralog_console::ConsoleLimits;
-use pyralog_console::api::LogDescription;
+use pyralog_http::HttpLimits;
+use pyralog_http::api::LogDescription;
 use pyralog_model::Schema;
 use record::PeekedSource;
 
 /// Maximum length of a line that the server accepts.
 pub fn line_bytes_max() -> usize {
-    ConsoleLimits::default().line_bytes_max
+    HttpLimits::default().line_bytes_max
 }
 
 /// Appends all records of the input.

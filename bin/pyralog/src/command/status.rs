@@ -8,7 +8,7 @@ use crate::failure::Failure;
 use crate::flags::ApiFlags;
 use crate::output;
 use copies::CopiesStatus;
-use pyralog_console::api::{LaneLease, NodeDescription, ObeliskEndpointStatus, StatusResponse};
+use pyralog_http::api::{LaneLease, NodeDescription, ObeliskEndpointStatus, StatusResponse};
 use serde::Serialize;
 use std::time::Duration;
 use tiers::{ClusterStatus, TierStatus};

@@ -7,8 +7,8 @@ use crate::data_directory::{DataDirectory, DataDirectoryError, ExpectedIdentity}
 use crate::failure::{Failure, FailureStatus};
 use crate::listeners::Listeners;
 use crate::node::{NodeExit, NodeStartOptions, RunningNode};
-use pyralog_console::Readiness;
 use pyralog_env::{Clock, Disk, Entropy, RealClock, RealDisk, RealEntropy, ReserveDisk};
+use pyralog_http::Readiness;
 use pyralog_log::record_dirs;
 use pyralog_model::{ClusterId, StartToken};
 use pyralog_pharaoh::NodeMembership;

@@ -3,7 +3,7 @@
 use super::local_node::LocalNode;
 use crate::client::ApiClient;
 use crate::failure::Failure;
-use pyralog_console::api::ClusterResponse;
+use pyralog_http::api::ClusterResponse;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
 use std::io;

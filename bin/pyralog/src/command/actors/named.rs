@@ -5,7 +5,7 @@ use crate::failure::{Failure, FailureStatus};
 use crate::flags::{ApiFlags, ServerFlags};
 use crate::output;
 use clap::{Args, Subcommand};
-use pyralog_console::api::NamedActorList;
+use pyralog_http::api::NamedActorList;
 use serde_json::value::RawValue;
 use std::io::Write;
 

@@ -7,7 +7,7 @@ use crate::failure::Failure;
 use crate::output;
 use hyper::Method;
 use pyralog_batuta::ProgramSource;
-use pyralog_console::api::{DeployProgramRequest, OpenedPrompt, PromptOutcome};
+use pyralog_http::api::{DeployProgramRequest, OpenedPrompt, PromptOutcome};
 use std::path::Path;
 use tokio::runtime::{Builder, Runtime};
 

@@ -8,7 +8,7 @@ use crate::output;
 use clap::{Args, Subcommand};
 use jiff::Timestamp;
 use pyralog_batuta::{MachineLimits, Program};
-use pyralog_console::api::{
+use pyralog_http::api::{
     CallFunctionRequest, DeletedProgram, DeployProgramRequest, DeployProgramResponse, ProgramList,
     ProgramLogLine, ProgramLogPage, ProgramStatus, RollbackProgramRequest, RollbackProgramResponse,
 };

@@ -8,7 +8,7 @@ use crate::failure::Failure;
 use crate::flags::{ApiFlags, parse_unix_ms};
 use crate::output::{or_dash, table};
 use clap::Args;
-use pyralog_console::api::{
+use pyralog_http::api::{
     GroupDetails, ResetLogEnd, ResetLookup, ResetOffsetsRequest, ResetOffsetsResponse,
     ResetPartition, ResetTarget,
 };

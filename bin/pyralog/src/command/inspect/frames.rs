@@ -4,7 +4,7 @@ use super::arguments::InspectArguments;
 use super::field_value::{FieldList, FieldValue};
 use crate::offline::store_of;
 use bytes::Bytes;
-use pyralog_console::api::JsonBytes;
+use pyralog_http::api::JsonBytes;
 use pyralog_log::{FrameHeader, FrameKind};
 use pyralog_model::{BatchHeader, Record, ScarabId, StoreId, decode_records};
 use serde_json::{Value, json};

@@ -3,7 +3,7 @@
 use crate::client::ApiClient;
 use crate::failure::{Failure, FailureStatus};
 use crate::output::print_note;
-use pyralog_console::api::ClusterResponse;
+use pyralog_http::api::ClusterResponse;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 

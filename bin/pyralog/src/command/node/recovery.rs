@@ -1,7 +1,7 @@
 //! The text of `pyralog node recover`: which records are kept, which may be lost, and the next step.
 
 use crate::output::{escape_control, format_count, table};
-use pyralog_console::api::{OtherCopy, RecoverNodeResponse, RecoveredPartition};
+use pyralog_http::api::{OtherCopy, RecoverNodeResponse, RecoveredPartition};
 use std::collections::BTreeSet;
 
 pub fn describe(node: &str, response: &RecoverNodeResponse) -> String {

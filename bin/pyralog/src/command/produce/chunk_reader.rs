@@ -11,7 +11,7 @@ use crate::failure::Failure;
 use bytes::Bytes;
 use futures::SinkExt;
 use futures::channel::mpsc;
-use pyralog_console::ConsoleLimits;
+use pyralog_http::HttpLimits;
 use std::mem;
 
 /// Approximate size of a chunk.
@@ -89,7 +89,7 @@ impl ChunkReader {
 
     /// Fills a chunk. Returns false at the end of the input.
     fn fill(&mut self, bytes: &mut Vec<u8>, start: &mut ChunkStart) -> Result<bool, Failure> {
-        let line_bytes_max = ConsoleLimits::default().line_bytes_max;
+        let line_bytes_max = HttpLimits::default().line_bytes_max;
         let mut record = InputRecord::default();
         // Send the chunk when it is full, or before reading would block.
         while bytes.len() < CHUNK_BYTES && (bytes.is_empty() || !self.records.would_block()) {

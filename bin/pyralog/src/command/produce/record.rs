@@ -2,7 +2,7 @@
 
 use super::input_warnings::InputWarnings;
 use crate::failure::Failure;
-use pyralog_console::api::JsonBytes;
+use pyralog_http::api::JsonBytes;
 use pyralog_model::{ErrorCode, Schema};
 
 /// An inferred schema, with messages about columns that became `TEXT`.
@@ -190,7 +190,7 @@ fn write_text(bytes: &[u8], body: &mut Vec<u8>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use pyralog_console::api::ProduceRecord;
+    use pyralog_http::api::ProduceRecord;
 
     #[test]
     fn records_are_encoded_as_json_lines() {

@@ -6,7 +6,7 @@ use crate::failure::Failure;
 use crate::flags::OutputFormat;
 use crate::output;
 use indicatif::HumanCount;
-use pyralog_console::api::ProduceSummary;
+use pyralog_http::api::ProduceSummary;
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -3,7 +3,7 @@
 use crate::client::{ApiClient, Resource};
 use crate::failure::{Failure, FailureStatus};
 use crate::text_file;
-use pyralog_console::api::{CreateLogRequest, LogDescription};
+use pyralog_http::api::{CreateLogRequest, LogDescription};
 use pyralog_model::{ErrorCode, Schema, SchemaError};
 use std::path::Path;
 

@@ -7,7 +7,7 @@ mod table;
 
 use crate::failure::Failure;
 use clap::ValueEnum;
-use pyralog_console::api::{SqlColumn, SqlSummary};
+use pyralog_http::api::{SqlColumn, SqlSummary};
 use serde_json::value::RawValue;
 use std::io::Write;
 

@@ -12,7 +12,7 @@ use crate::failure::{Failure, FailureStatus};
 use crate::output;
 use bytes::Bytes;
 use hyper::Method;
-use pyralog_console::api::{SqlFormat, SqlLine, SqlRequest};
+use pyralog_http::api::{SqlFormat, SqlLine, SqlRequest};
 use std::io::{BufWriter, Write};
 use std::time::Duration;
 

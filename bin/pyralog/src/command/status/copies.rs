@@ -1,7 +1,7 @@
 //! Says in plain words whether all partitions have all copies, and what happens if not.
 
 use crate::output::format_count;
-use pyralog_console::api::{PartitionCopiesDescription, ReplicaDescription};
+use pyralog_http::api::{PartitionCopiesDescription, ReplicaDescription};
 use serde::Serialize;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

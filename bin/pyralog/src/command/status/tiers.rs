@@ -3,7 +3,7 @@
 use crate::client::ApiClient;
 use crate::failure::Failure;
 use crate::output::{self, or_dash};
-use pyralog_console::api::{
+use pyralog_http::api::{
     ClusterResponse, NodeDescription, ObeliskDescription, ObeliskList, ObeliskRoleName,
     PartitionCopiesDescription, StatusResponse,
 };

@@ -2,7 +2,7 @@
 
 use super::{JsonCell, ResultPrinter, cell_text, is_null};
 use crate::failure::Failure;
-use pyralog_console::api::{SqlColumn, SqlSummary};
+use pyralog_http::api::{SqlColumn, SqlSummary};
 use std::borrow::Cow;
 use std::io::Write;
 

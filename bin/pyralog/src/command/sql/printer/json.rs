@@ -3,7 +3,7 @@
 
 use super::{JsonCell, ResultPrinter};
 use crate::failure::Failure;
-use pyralog_console::api::{SqlColumn, SqlSummary};
+use pyralog_http::api::{SqlColumn, SqlSummary};
 use std::collections::BTreeSet;
 use std::io::Write;
 

@@ -11,7 +11,7 @@ use crate::failure::Failure;
 use crate::output;
 use comfy_table::presets::NOTHING;
 use comfy_table::{Attribute, CellAlignment, ColumnConstraint, Table, TableComponent, Width};
-use pyralog_console::api::{SqlColumn, SqlSummary};
+use pyralog_http::api::{SqlColumn, SqlSummary};
 use std::io::Write;
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
 //! Accepts connections and serves HTTP/1.1 on each.
 
-use crate::limits::ConsoleLimits;
+use crate::limits::HttpLimits;
 use axum::Router;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -27,7 +27,7 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 pub async fn accept(
     listener: TcpListener,
     router: Router,
-    limits: ConsoleLimits,
+    limits: HttpLimits,
     mut stop: watch::Receiver<bool>,
 ) -> io::Result<()> {
     let permits = Arc::new(Semaphore::new(limits.connections_max));
@@ -68,7 +68,7 @@ pub async fn accept(
 async fn serve(
     stream: TcpStream,
     router: Router,
-    limits: &ConsoleLimits,
+    limits: &HttpLimits,
     mut stop: watch::Receiver<bool>,
 ) {
     let _ = stream.set_nodelay(true);

@@ -2,7 +2,7 @@
 
 use crate::api::{Decimal, LaneLease, ObeliskEndpointStatus, StatusResponse};
 use crate::health;
-use crate::routes::ConsoleContext;
+use crate::routes::HttpContext;
 use axum::Json;
 use axum::extract::State;
 use pyralog_env::MonotonicTime;
@@ -40,7 +40,7 @@ pub struct NodeInfo {
 }
 
 /// `GET /v1/status`.
-pub async fn status(State(context): State<ConsoleContext>) -> Json<StatusResponse> {
+pub async fn status(State(context): State<HttpContext>) -> Json<StatusResponse> {
     let info = &context.node_info;
     let directory = context.pharaoh.hub().directory();
     let pharaoh = context.pharaoh.state();

@@ -2,7 +2,7 @@
 
 use crate::error::HttpError;
 use crate::limits::{RequestSlots, hold_slot};
-use crate::server::ConsoleArguments;
+use crate::server::HttpArguments;
 use crate::{
     actors, cluster, counters, groups, health, ids, leases, logs, metrics, nodes, obelisks,
     programs, records, sql, status, web_origin,
@@ -23,9 +23,9 @@ use tokio::sync::watch;
 
 /// The context of all handlers. Clones are cheap.
 #[derive(Clone)]
-pub struct ConsoleContext {
-    arguments: Arc<ConsoleArguments>,
-    /// The path of the console in the supervision tree.
+pub struct HttpContext {
+    arguments: Arc<HttpArguments>,
+    /// The path of the HTTP server in the supervision tree.
     pub own_path: Arc<str>,
     /// The requests since the actor was started.
     pub requests: Arc<AtomicU64>,
@@ -38,13 +38,13 @@ pub struct ConsoleContext {
     stopping: watch::Receiver<bool>,
 }
 
-impl ConsoleContext {
+impl HttpContext {
     pub fn new(
-        arguments: ConsoleArguments,
+        arguments: HttpArguments,
         own_path: &str,
         stopping: watch::Receiver<bool>,
-    ) -> ConsoleContext {
-        ConsoleContext {
+    ) -> HttpContext {
+        HttpContext {
             slots: RequestSlots::new(&arguments.limits),
             arguments: Arc::new(arguments),
             own_path: own_path.into(),
@@ -65,22 +65,22 @@ impl ConsoleContext {
     }
 }
 
-impl Deref for ConsoleContext {
-    type Target = ConsoleArguments;
-    fn deref(&self) -> &ConsoleArguments {
+impl Deref for HttpContext {
+    type Target = HttpArguments;
+    fn deref(&self) -> &HttpArguments {
         &self.arguments
     }
 }
 
 #[derive(Clone)]
 pub struct LogContext {
-    context: ConsoleContext,
+    context: HttpContext,
     pub shen: Shen,
 }
 
 impl Deref for LogContext {
-    type Target = ConsoleContext;
-    fn deref(&self) -> &ConsoleContext {
+    type Target = HttpContext;
+    fn deref(&self) -> &HttpContext {
         &self.context
     }
 }
@@ -88,12 +88,12 @@ impl Deref for LogContext {
 /// Extracts the context of a handler of logs. Fails on a node without logs.
 pub struct WithLogs(pub LogContext);
 
-impl FromRequestParts<ConsoleContext> for WithLogs {
+impl FromRequestParts<HttpContext> for WithLogs {
     type Rejection = HttpError;
 
     async fn from_request_parts(
         _: &mut Parts,
-        context: &ConsoleContext,
+        context: &HttpContext,
     ) -> Result<WithLogs, HttpError> {
         let Some(shen) = context.shen.clone() else {
             let message = "this node is an Obelisk and has no logs; send the request to a Pyramid";
@@ -103,7 +103,7 @@ impl FromRequestParts<ConsoleContext> for WithLogs {
     }
 }
 
-pub fn router(context: ConsoleContext) -> Router {
+pub fn router(context: HttpContext) -> Router {
     let body_limit = DefaultBodyLimit::max(context.limits.body_bytes_max);
     Router::new()
         .route("/livez", get(health::live))
@@ -153,7 +153,7 @@ pub fn router(context: ConsoleContext) -> Router {
 }
 
 /// The paths of single consumer groups.
-fn group_routes() -> Router<ConsoleContext> {
+fn group_routes() -> Router<HttpContext> {
     Router::new()
         .route("/v1/groups/{name}", get(groups::describe).delete(groups::delete))
         .route("/v1/groups/{name}/offsets", post(groups::reset_offsets))
@@ -161,8 +161,8 @@ fn group_routes() -> Router<ConsoleContext> {
 
 /// The paths that other nodes forward to this one. They have no limits of their own, because the
 /// requests are limited where they come from.
-pub fn peer_router(context: ConsoleContext) -> Router {
-    let context = ConsoleContext { is_for_peer: true, ..context };
+pub fn peer_router(context: HttpContext) -> Router {
+    let context = HttpContext { is_for_peer: true, ..context };
     group_routes()
         .route("/v1/groups", get(groups::list))
         .route("/v1/nodes/{name}/recover", post(nodes::recover))
@@ -171,7 +171,7 @@ pub fn peer_router(context: ConsoleContext) -> Router {
 
 /// Counts every request. Requests of the API must also come from an allowed origin, and wait for a
 /// free slot.
-async fn admit(State(context): State<ConsoleContext>, request: Request, next: Next) -> Response {
+async fn admit(State(context): State<HttpContext>, request: Request, next: Next) -> Response {
     context.requests.fetch_add(1, Ordering::Relaxed);
     // Probes and scrapers use any host name and change nothing, and must always be answered.
     if matches!(request.uri().path(), "/livez" | "/readyz" | "/startupz" | "/metrics") {

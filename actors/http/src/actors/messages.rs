@@ -3,7 +3,7 @@
 use crate::api::{NamedActorList, NamedActorSummary};
 use crate::error::HttpError;
 use crate::request::{PathName, QueryParameters, read_body};
-use crate::routes::ConsoleContext;
+use crate::routes::HttpContext;
 use axum::Json;
 use axum::extract::{Request, State};
 use axum::http::header::CONTENT_TYPE;
@@ -36,7 +36,7 @@ pub struct MessageQuery {
 
 /// `GET /v1/actors/{pattern}`.
 pub async fn list(
-    State(context): State<ConsoleContext>,
+    State(context): State<HttpContext>,
     PathName(pattern): PathName,
 ) -> Result<Json<NamedActorList>, HttpError> {
     let directory = context.pharaoh.hub().directory();
@@ -51,7 +51,7 @@ pub async fn list(
 /// `POST /v1/actors/{name}` and `POST /v1/actors/{kind}/{key}`. The body is the message, and the
 /// response is the reply. A named actor has precedence.
 pub async fn send(
-    State(context): State<ConsoleContext>,
+    State(context): State<HttpContext>,
     PathName(name): PathName,
     QueryParameters(query): QueryParameters<MessageQuery>,
     request: Request,
@@ -101,7 +101,7 @@ pub async fn send(
     }
 }
 
-fn messaging(context: &ConsoleContext) -> Result<&Messaging, HttpError> {
+fn messaging(context: &HttpContext) -> Result<&Messaging, HttpError> {
     let message = "this node is an Obelisk and has no named actors; send the request to a Pyramid";
     context.messaging.as_ref().ok_or_else(|| HttpError::new(ErrorCode::NotSupported, message))
 }
@@ -126,7 +126,7 @@ pub fn time_max(timeout_ms: Option<u64>) -> Result<Duration, HttpError> {
     }
 }
 
-fn node_number(context: &ConsoleContext, name: &str) -> Result<NodeNumber, HttpError> {
+fn node_number(context: &HttpContext, name: &str) -> Result<NodeNumber, HttpError> {
     let directory = context.pharaoh.hub().directory();
     let node = directory.pyramids().find(|node| node.name.0 == name).map(|node| node.number);
     node.ok_or_else(|| {

@@ -6,7 +6,7 @@ mod replicas;
 
 use crate::actors::SNAPSHOT_TIMEOUT;
 use crate::health::Readiness;
-use crate::routes::ConsoleContext;
+use crate::routes::HttpContext;
 use crate::status;
 use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 /// `GET /metrics`.
-pub async fn metrics(State(context): State<ConsoleContext>) -> Response {
+pub async fn metrics(State(context): State<HttpContext>) -> Response {
     let mut page = PrometheusPage::default();
     write_node(&context, &mut page);
     write_coordination(&context, &mut page);
@@ -37,7 +37,7 @@ pub async fn metrics(State(context): State<ConsoleContext>) -> Response {
 }
 
 #[rustfmt::skip]
-fn write_node(context: &ConsoleContext, page: &mut PrometheusPage) {
+fn write_node(context: &HttpContext, page: &mut PrometheusPage) {
     let info = &context.node_info;
     page.family("pyralog_build_info", "gauge", "Always 1. The labels have version and role.");
     page.value("pyralog_build_info", &[("version", &info.version), ("role", &info.role)], 1);
@@ -57,7 +57,7 @@ fn write_node(context: &ConsoleContext, page: &mut PrometheusPage) {
 /// Writes the state of the Obelisks as this node sees them, its calls to them, and the lane leased
 /// from them.
 #[rustfmt::skip]
-fn write_coordination(context: &ConsoleContext, page: &mut PrometheusPage) {
+fn write_coordination(context: &HttpContext, page: &mut PrometheusPage) {
     let (state, hub) = (context.pharaoh.state(), context.pharaoh.hub());
     let (calls, lane) = (state.calls, &state.lane);
     page.family("pyralog_obelisk_up", "gauge", "1 while the Obelisk responds to this node.");
@@ -89,7 +89,7 @@ fn write_coordination(context: &ConsoleContext, page: &mut PrometheusPage) {
 
 /// Writes the counts of the Obelisk in this process, unless it is restarting.
 #[rustfmt::skip]
-async fn write_own_obelisk(context: &ConsoleContext, page: &mut PrometheusPage) {
+async fn write_own_obelisk(context: &HttpContext, page: &mut PrometheusPage) {
     let response = context.pharaoh.call(ObeliskRequest::Status, SNAPSHOT_TIMEOUT).await;
     let Ok(ObeliskResponse::Status(status)) = response else { return };
     page.metrics(&[
@@ -100,7 +100,7 @@ async fn write_own_obelisk(context: &ConsoleContext, page: &mut PrometheusPage) 
     ]);
 }
 
-fn write_partitions(context: &ConsoleContext, page: &mut PrometheusPage) {
+fn write_partitions(context: &HttpContext, page: &mut PrometheusPage) {
     let Some(shen) = &context.shen else { return };
     let mut partitions = Vec::new();
     for log in shen.view().logs() {

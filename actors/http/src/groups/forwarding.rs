@@ -3,7 +3,7 @@
 
 use crate::error::HttpError;
 use crate::request::{PathName, read_body};
-use crate::routes::ConsoleContext;
+use crate::routes::HttpContext;
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::extract::{Request, State};
@@ -21,7 +21,7 @@ use std::sync::Arc;
 
 /// The middleware of the paths of single groups.
 pub async fn forward_to_coordinator(
-    State(context): State<ConsoleContext>,
+    State(context): State<HttpContext>,
     PathName(group): PathName,
     request: Request,
     next: Next,

@@ -1,12 +1,12 @@
 //! The state of the copies of partitions for `GET /metrics`.
 
 use super::PrometheusPage;
-use crate::routes::ConsoleContext;
+use crate::routes::HttpContext;
 use pyralog_model::NodeNumber;
 use pyralog_shen::PartitionReplicas;
 
 /// Writes how many partitions lack a leader or a copy.
-pub async fn write_replicas(context: &ConsoleContext, page: &mut PrometheusPage) {
+pub async fn write_replicas(context: &HttpContext, page: &mut PrometheusPage) {
     let Some(shen) = &context.shen else { return };
     page.metrics(&[(
         "pyralog_leader_changes_total",

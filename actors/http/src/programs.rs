@@ -8,7 +8,7 @@ use crate::api::{
 };
 use crate::error::HttpError;
 use crate::request::{OptionalJsonBody, PathName, QueryParameters, parse_json, read_body};
-use crate::routes::ConsoleContext;
+use crate::routes::HttpContext;
 use axum::body::Body;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, Request, State};
@@ -49,7 +49,7 @@ struct CallQuery {
     timeout_ms: Option<u64>,
 }
 
-pub fn routes() -> Router<ConsoleContext> {
+pub fn routes() -> Router<HttpContext> {
     Router::new()
         .route("/v1/programs", get(list))
         .route("/v1/programs/{name}", get(describe).put(deploy).delete(delete))
@@ -62,17 +62,17 @@ pub fn routes() -> Router<ConsoleContext> {
         .route("/v1/prompts/{name}", post(evaluate))
 }
 
-fn programs(context: &ConsoleContext) -> Result<&Programs, HttpError> {
+fn programs(context: &HttpContext) -> Result<&Programs, HttpError> {
     let message = "this node is an Obelisk and has no programs; send the request to a Pyramid";
     context.programs.as_ref().ok_or_else(|| HttpError::new(ErrorCode::NotSupported, message))
 }
 
-async fn list(State(context): State<ConsoleContext>) -> Result<Json<ProgramList>, HttpError> {
+async fn list(State(context): State<HttpContext>) -> Result<Json<ProgramList>, HttpError> {
     Ok(Json(ProgramList { programs: programs(&context)?.list().await? }))
 }
 
 async fn describe(
-    State(context): State<ConsoleContext>,
+    State(context): State<HttpContext>,
     PathName(name): PathName,
 ) -> Result<Json<ProgramStatus>, HttpError> {
     Ok(Json(programs(&context)?.describe(&name).await?))
@@ -80,7 +80,7 @@ async fn describe(
 
 /// 201 for a new version, 200 for the sources of the present one.
 async fn deploy(
-    State(context): State<ConsoleContext>,
+    State(context): State<HttpContext>,
     PathName(name): PathName,
     request: Request,
 ) -> Result<Response, HttpError> {
@@ -114,7 +114,7 @@ fn parse_sources(name: &str, body: &[u8]) -> Result<Vec<ProgramSource>, HttpErro
 }
 
 async fn delete(
-    State(context): State<ConsoleContext>,
+    State(context): State<HttpContext>,
     PathName(name): PathName,
 ) -> Result<Json<DeletedProgram>, HttpError> {
     programs(&context)?.delete(&name).await?;
@@ -122,14 +122,14 @@ async fn delete(
 }
 
 async fn stop(
-    State(context): State<ConsoleContext>,
+    State(context): State<HttpContext>,
     PathName(name): PathName,
 ) -> Result<Json<ProgramStatus>, HttpError> {
     Ok(Json(programs(&context)?.stop(&name).await?))
 }
 
 async fn rollback(
-    State(context): State<ConsoleContext>,
+    State(context): State<HttpContext>,
     PathName(name): PathName,
     OptionalJsonBody(request): OptionalJsonBody<RollbackProgramRequest>,
 ) -> Result<Json<RollbackProgramResponse>, HttpError> {
@@ -139,7 +139,7 @@ async fn rollback(
 }
 
 async fn sources(
-    State(context): State<ConsoleContext>,
+    State(context): State<HttpContext>,
     PathName(name): PathName,
     QueryParameters(query): QueryParameters<SourcesQuery>,
 ) -> Result<Json<ProgramSources>, HttpError> {
@@ -147,7 +147,7 @@ async fn sources(
 }
 
 async fn logs(
-    State(context): State<ConsoleContext>,
+    State(context): State<HttpContext>,
     PathName(name): PathName,
     QueryParameters(query): QueryParameters<LogsQuery>,
 ) -> Result<Json<ProgramLogPage>, HttpError> {
@@ -156,7 +156,7 @@ async fn logs(
 
 /// The response is the result of the function.
 async fn call(
-    State(context): State<ConsoleContext>,
+    State(context): State<HttpContext>,
     path: Result<Path<(String, String)>, PathRejection>,
     QueryParameters(query): QueryParameters<CallQuery>,
     headers: HeaderMap,
@@ -182,7 +182,7 @@ async fn call(
 }
 
 /// The prompt lasts as long as the response.
-async fn open_prompt(State(context): State<ConsoleContext>) -> Result<Response, HttpError> {
+async fn open_prompt(State(context): State<HttpContext>) -> Result<Response, HttpError> {
     let guard = programs(&context)?.open_prompt().await?;
     let first = format!("{}\n", serde_json::json!(OpenedPrompt { prompt: guard.name().into() }));
     let heartbeats = stream::unfold((guard, context), |(guard, context)| async move {
@@ -194,7 +194,7 @@ async fn open_prompt(State(context): State<ConsoleContext>) -> Result<Response, 
 }
 
 async fn evaluate(
-    State(context): State<ConsoleContext>,
+    State(context): State<HttpContext>,
     PathName(name): PathName,
     request: Request,
 ) -> Result<Json<PromptOutcome>, HttpError> {

@@ -9,14 +9,14 @@ use crate::api::{
 };
 use crate::error::HttpError;
 use crate::request::OptionalJsonBody;
-use crate::routes::ConsoleContext;
+use crate::routes::HttpContext;
 use axum::Json;
 use axum::extract::State;
 use pyralog_model::ScarabId;
 
 /// `POST /v1/ids`.
 pub async fn ids(
-    State(context): State<ConsoleContext>,
+    State(context): State<HttpContext>,
     OptionalJsonBody(IdsRequest { count }): OptionalJsonBody<IdsRequest>,
 ) -> Result<Json<IdsResponse>, HttpError> {
     check_count(count)?;
@@ -26,7 +26,7 @@ pub async fn ids(
 
 /// `POST /v1/timestamps/unique`.
 pub async fn unique_timestamp(
-    State(context): State<ConsoleContext>,
+    State(context): State<HttpContext>,
     OptionalJsonBody(EmptyRequest {}): OptionalJsonBody<EmptyRequest>,
 ) -> Result<Json<TimestampResponse>, HttpError> {
     Ok(Json(timestamp(context.pharaoh.new_ids(1).await?)))
@@ -34,7 +34,7 @@ pub async fn unique_timestamp(
 
 /// `POST /v1/timestamps/causal`.
 pub async fn causal_timestamp(
-    State(context): State<ConsoleContext>,
+    State(context): State<HttpContext>,
     OptionalJsonBody(request): OptionalJsonBody<CausalTimestampRequest>,
 ) -> Result<Json<TimestampResponse>, HttpError> {
     let after = request.after.map(|Decimal(id)| ScarabId(id));
@@ -43,7 +43,7 @@ pub async fn causal_timestamp(
 
 /// `POST /v1/timestamps/strict`.
 pub async fn strict_timestamps(
-    State(context): State<ConsoleContext>,
+    State(context): State<HttpContext>,
     OptionalJsonBody(request): OptionalJsonBody<StrictTimestampsRequest>,
 ) -> Result<Json<StrictTimestampsResponse>, HttpError> {
     let StrictTimestampsRequest { count } = request;
@@ -60,7 +60,7 @@ pub async fn strict_timestamps(
 
 /// `POST /v1/transactions`.
 pub async fn transaction_id(
-    State(context): State<ConsoleContext>,
+    State(context): State<HttpContext>,
     OptionalJsonBody(EmptyRequest {}): OptionalJsonBody<EmptyRequest>,
 ) -> Result<Json<TransactionIdResponse>, HttpError> {
     Ok(Json(TransactionIdResponse { id: Decimal(context.pharaoh.new_transaction_id().await?) }))

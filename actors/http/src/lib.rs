@@ -1,7 +1,7 @@
 //! The HTTP server: health checks, metrics and the `/v1` JSON API.
 //!
 //! - [`api`]: the JSON documents, shared with the client in `bin/`.
-//! - [`Console`]: the actor that owns the socket. [`console_child`] starts it in a supervision tree.
+//! - [`HttpServer`]: the actor that owns the socket. [`http_child`] starts it in a supervision tree.
 //! - `routes`: all paths. Below it is a module for each subject, such as `logs` or `counters`. They
 //!   use the handles of logs and groups, never the actors behind them.
 //! - `request`, `error`: how requests are decoded, and how errors are encoded.
@@ -38,7 +38,7 @@ mod status;
 mod tests;
 
 pub use health::Readiness;
-pub use limits::ConsoleLimits;
+pub use limits::HttpLimits;
 pub use metrics::{AdditionalMetrics, PrometheusPage};
-pub use server::{Console, ConsoleArguments, ConsoleMessage, console_child};
+pub use server::{HttpArguments, HttpServer, HttpServerMessage, http_child};
 pub use status::NodeInfo;

@@ -10,7 +10,7 @@ pub use reset::reset_offsets;
 use crate::api::{GroupDetails, GroupList, GroupListEntry, GroupMember, GroupOffset};
 use crate::error::HttpError;
 use crate::request::PathName;
-use crate::routes::ConsoleContext;
+use crate::routes::HttpContext;
 use axum::Json;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
@@ -32,12 +32,12 @@ pub struct GroupContext {
 /// Extracts the context of a handler of groups. Fails on a node without groups.
 pub struct WithGroups(pub GroupContext);
 
-impl FromRequestParts<ConsoleContext> for WithGroups {
+impl FromRequestParts<HttpContext> for WithGroups {
     type Rejection = HttpError;
 
     async fn from_request_parts(
         _: &mut Parts,
-        context: &ConsoleContext,
+        context: &HttpContext,
     ) -> Result<WithGroups, HttpError> {
         match (context.groups.clone(), context.shen.clone()) {
             (Some(groups), Some(shen)) => {

@@ -6,7 +6,7 @@ use crate::api::{
 };
 use crate::error::HttpError;
 use crate::request::{JsonBody, OptionalJsonBody, PathName, QueryParameters};
-use crate::routes::ConsoleContext;
+use crate::routes::HttpContext;
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -23,7 +23,7 @@ pub struct ListQuery {
 
 /// `GET /v1/counters`: a page of the list, in the order of creation.
 pub async fn list(
-    State(context): State<ConsoleContext>,
+    State(context): State<HttpContext>,
     QueryParameters(ListQuery { after }): QueryParameters<ListQuery>,
 ) -> Json<CounterList> {
     let directory = context.pharaoh.hub().directory();
@@ -39,7 +39,7 @@ pub async fn list(
 
 /// `POST /v1/counters`: 201, or 200 if the counter existed.
 pub async fn create(
-    State(context): State<ConsoleContext>,
+    State(context): State<HttpContext>,
     JsonBody(CreateCounterRequest { name, mode }): JsonBody<CreateCounterRequest>,
 ) -> Result<(StatusCode, Json<CounterSummary>), HttpError> {
     let name = Directory::user_counter_name(&name)?;
@@ -51,7 +51,7 @@ pub async fn create(
 
 /// `POST /v1/counters/{name}`: takes the next values.
 pub async fn next_values(
-    State(context): State<ConsoleContext>,
+    State(context): State<HttpContext>,
     PathName(name): PathName,
     OptionalJsonBody(request): OptionalJsonBody<NextValuesRequest>,
 ) -> Result<Json<NextValuesResponse>, HttpError> {
@@ -76,7 +76,7 @@ pub async fn next_values(
 
 /// `GET /v1/counters/{name}`.
 pub async fn describe(
-    State(context): State<ConsoleContext>,
+    State(context): State<HttpContext>,
     PathName(name): PathName,
 ) -> Result<Json<CounterDescription>, HttpError> {
     let name = parse_name(&name)?;

@@ -2,7 +2,7 @@
 
 use super::PrometheusPage;
 use crate::actors::SNAPSHOT_TIMEOUT;
-use crate::routes::ConsoleContext;
+use crate::routes::HttpContext;
 use futures::{StreamExt, stream};
 use pyralog_groups::{FetchOffsets, GroupState, Groups, PartitionOffset};
 use pyralog_model::PartitionId;
@@ -24,7 +24,7 @@ struct PartitionLag {
 
 /// Writes the lag of all groups that this node coordinates, for each partition with a committed
 /// offset.
-pub async fn write_group_lags(context: &ConsoleContext, page: &mut PrometheusPage) {
+pub async fn write_group_lags(context: &HttpContext, page: &mut PrometheusPage) {
     let (Some(groups), Some(shen)) = (&context.groups, &context.shen) else { return };
     let mut lags = Vec::new();
     let is_complete = collect_lags(groups, shen, &mut lags).await;

@@ -6,9 +6,9 @@
 use crate::connections;
 use crate::groups::peer_handler;
 use crate::health::Readiness;
-use crate::limits::ConsoleLimits;
+use crate::limits::HttpLimits;
 use crate::metrics::AdditionalMetrics;
-use crate::routes::{ConsoleContext, peer_router, router};
+use crate::routes::{HttpContext, peer_router, router};
 use crate::status::NodeInfo;
 use pyralog_behaviour::{ChildContext, ChildSpec, Observe, SupervisionTree, Vitals};
 use pyralog_durable::DurableActors;
@@ -27,24 +27,24 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-/// The messages of the console.
+/// The messages of the HTTP server.
 #[derive(Debug, ractor_cluster_derive::RactorMessage)]
-pub enum ConsoleMessage {
+pub enum HttpServerMessage {
     /// Asks for the state of the actor.
     Observe(Observe),
     /// The accept loop has ended with this error.
     AcceptLoopEnded(String),
 }
 
-impl From<Observe> for ConsoleMessage {
-    fn from(observe: Observe) -> ConsoleMessage {
-        ConsoleMessage::Observe(observe)
+impl From<Observe> for HttpServerMessage {
+    fn from(observe: Observe) -> HttpServerMessage {
+        HttpServerMessage::Observe(observe)
     }
 }
 
-/// The parts of the node that the console uses.
+/// The parts of the node that the HTTP server uses.
 #[derive(Clone)]
-pub struct ConsoleArguments {
+pub struct HttpArguments {
     /// The bound, nonblocking socket.
     pub listener: Arc<TcpListener>,
     /// The client of the Obelisks, with the copy of the directory.
@@ -74,52 +74,56 @@ pub struct ConsoleArguments {
     /// Allows requests that kill actors.
     pub debug_faults: bool,
     /// The limits.
-    pub limits: ConsoleLimits,
+    pub limits: HttpLimits,
 }
 
 /// The HTTP server.
 #[derive(Debug, Default)]
-pub struct Console;
+pub struct HttpServer;
 
-impl Console {
-    /// The id in the supervision tree.
+impl HttpServer {
+    /// The id in the supervision tree. Metrics have it as a label, so it keeps this name.
     pub const ID: &'static str = "console";
 }
 
-/// The state of the console.
-pub struct ConsoleState {
+/// The state of the HTTP server.
+pub struct HttpServerState {
     vitals: Vitals,
-    context: ConsoleContext,
+    context: HttpContext,
     stop: watch::Sender<bool>,
     /// A set of one task. Its drop ends the task, also when the actor is killed.
     accept_loop: JoinSet<()>,
     drain_timeout: Duration,
 }
 
-/// The spec that starts the console in a supervision tree.
-pub fn console_child(arguments: ConsoleArguments) -> ChildSpec {
-    ChildSpec::new::<ConsoleMessage, _, _>(Console::ID, "console", move |context: ChildContext| {
-        let supervisor = context.supervisor();
-        Actor::spawn_linked(None, Console, (arguments.clone(), context), supervisor)
-    })
+/// The spec that starts the HTTP server in a supervision tree.
+pub fn http_child(arguments: HttpArguments) -> ChildSpec {
+    ChildSpec::new::<HttpServerMessage, _, _>(
+        HttpServer::ID,
+        "console",
+        move |context: ChildContext| {
+            let supervisor = context.supervisor();
+            Actor::spawn_linked(None, HttpServer, (arguments.clone(), context), supervisor)
+        },
+    )
 }
 
-impl Actor for Console {
-    type Msg = ConsoleMessage;
-    type State = ConsoleState;
-    type Arguments = (ConsoleArguments, ChildContext);
+impl Actor for HttpServer {
+    type Msg = HttpServerMessage;
+    type State = HttpServerState;
+    type Arguments = (HttpArguments, ChildContext);
 
     async fn pre_start(
         &self,
-        myself: ActorRef<ConsoleMessage>,
+        myself: ActorRef<HttpServerMessage>,
         (arguments, child): Self::Arguments,
-    ) -> Result<ConsoleState, ActorProcessingErr> {
+    ) -> Result<HttpServerState, ActorProcessingErr> {
         let listener = arguments.listener.try_clone()?;
         let listener = tokio::net::TcpListener::from_std(listener)?;
         let limits = arguments.limits.clone();
         let drain_timeout = limits.drain_timeout;
         let (stop, stopping) = watch::channel(false);
-        let context = ConsoleContext::new(arguments, child.path(), stopping.clone());
+        let context = HttpContext::new(arguments, child.path(), stopping.clone());
         if let Some(shen) = &context.shen {
             shen.answer_forwarded_requests(peer_handler(peer_router(context.clone())));
         }
@@ -128,28 +132,28 @@ impl Actor for Console {
         accept_loop.spawn(async move {
             if let Err(error) = connections::accept(listener, router, limits, stopping).await {
                 // This fails only if the actor has ended already.
-                let _ = myself.cast(ConsoleMessage::AcceptLoopEnded(error.to_string()));
+                let _ = myself.cast(HttpServerMessage::AcceptLoopEnded(error.to_string()));
             }
         });
-        Ok(ConsoleState { vitals: child.vitals(), context, stop, accept_loop, drain_timeout })
+        Ok(HttpServerState { vitals: child.vitals(), context, stop, accept_loop, drain_timeout })
     }
 
     async fn handle(
         &self,
-        _myself: ActorRef<ConsoleMessage>,
-        message: ConsoleMessage,
-        state: &mut ConsoleState,
+        _myself: ActorRef<HttpServerMessage>,
+        message: HttpServerMessage,
+        state: &mut HttpServerState,
     ) -> Result<(), ActorProcessingErr> {
         state.vitals.handled();
         match message {
-            ConsoleMessage::Observe(Observe(reply)) => {
+            HttpServerMessage::Observe(Observe(reply)) => {
                 let requests = state.context.requests.load(Ordering::Relaxed);
                 state.vitals.set_detail("requests", requests.to_string());
                 // The caller may have stopped waiting.
                 let _ = reply.send(state.vitals.snapshot());
                 Ok(())
             }
-            ConsoleMessage::AcceptLoopEnded(error) => {
+            HttpServerMessage::AcceptLoopEnded(error) => {
                 Err(format!("cannot accept HTTP connections: {error}").into())
             }
         }
@@ -157,8 +161,8 @@ impl Actor for Console {
 
     async fn post_stop(
         &self,
-        _myself: ActorRef<ConsoleMessage>,
-        state: &mut ConsoleState,
+        _myself: ActorRef<HttpServerMessage>,
+        state: &mut HttpServerState,
     ) -> Result<(), ActorProcessingErr> {
         state.stop.send_replace(true);
         // The accept loop itself closes the remaining connections after `drain_timeout`.

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 /// The limits of the HTTP server. Its memory is at most about
 /// `connections_max × head_bytes_max + requests_max × 2 × line_bytes_max`.
 #[derive(Debug, Clone)]
-pub struct ConsoleLimits {
+pub struct HttpLimits {
     /// The most open connections. Further ones wait in the kernel's queue.
     pub connections_max: usize,
     /// The most requests that are served at the same time, besides health checks and metrics.
@@ -40,9 +40,9 @@ pub struct ConsoleLimits {
     pub drain_timeout: Duration,
 }
 
-impl Default for ConsoleLimits {
-    fn default() -> ConsoleLimits {
-        ConsoleLimits {
+impl Default for HttpLimits {
+    fn default() -> HttpLimits {
+        HttpLimits {
             connections_max: 1024,
             requests_max: 256,
             request_wait_max: Duration::from_secs(10),
@@ -68,7 +68,7 @@ pub struct RequestSlots {
 }
 
 impl RequestSlots {
-    pub fn new(limits: &ConsoleLimits) -> RequestSlots {
+    pub fn new(limits: &HttpLimits) -> RequestSlots {
         let count = limits.requests_max;
         let free = Arc::new(Semaphore::new(count));
         RequestSlots { free, count, wait_max: limits.request_wait_max }

@@ -5,7 +5,7 @@ pub mod messages;
 use crate::api::KillRequest;
 use crate::error::HttpError;
 use crate::request::JsonBody;
-use crate::routes::ConsoleContext;
+use crate::routes::HttpContext;
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -17,17 +17,17 @@ use std::time::Duration;
 /// How long the actors of the whole tree may take to report their states.
 pub const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The time for a response to leave the process before the console itself is killed.
+/// The time for a response to leave the process before the HTTP server itself is killed.
 const KILL_DELAY: Duration = Duration::from_millis(50);
 
 /// `GET /v1/actors`.
-pub async fn tree(State(context): State<ConsoleContext>) -> Result<Json<TreeNode>, HttpError> {
+pub async fn tree(State(context): State<HttpContext>) -> Result<Json<TreeNode>, HttpError> {
     Ok(Json(supervision_tree(&context)?.snapshot(SNAPSHOT_TIMEOUT).await))
 }
 
 /// `POST /v1/debug/kill`.
 pub async fn kill(
-    State(context): State<ConsoleContext>,
+    State(context): State<HttpContext>,
     request: Result<JsonBody<KillRequest>, HttpError>,
 ) -> Result<(StatusCode, Json<Value>), HttpError> {
     if !context.debug_faults {
@@ -39,7 +39,7 @@ pub async fn kill(
     let tree = supervision_tree(&context)?.clone();
     let own_path = &*context.own_path;
     if own_path == path || own_path.starts_with(&format!("{path}/")) {
-        // The response must leave before the console is killed.
+        // The response must leave before the HTTP server is killed.
         tokio::spawn(async move {
             tokio::time::sleep(KILL_DELAY).await;
             let _ = tree.kill(&path).await;
@@ -52,7 +52,7 @@ pub async fn kill(
     Ok((StatusCode::OK, Json(json!({ "killed": path }))))
 }
 
-fn supervision_tree(context: &ConsoleContext) -> Result<&SupervisionTree, HttpError> {
+fn supervision_tree(context: &HttpContext) -> Result<&SupervisionTree, HttpError> {
     let message = "the supervision tree is still being built; try again in a moment";
     context.tree.get().ok_or_else(|| HttpError::new(ErrorCode::Unavailable, message))
 }

@@ -6,7 +6,7 @@ use crate::api::{
 };
 use crate::error::HttpError;
 use crate::request::{JsonBody, OptionalJsonBody, PathName};
-use crate::routes::ConsoleContext;
+use crate::routes::HttpContext;
 use axum::Json;
 use axum::extract::State;
 use pyralog_model::{ErrorCode, FencingToken, LeaseHolderId, LeaseName, LeaseNameError};
@@ -14,7 +14,7 @@ use pyralog_pharaoh::LeaseView;
 
 /// `POST /v1/leases/{name}/acquire`.
 pub async fn acquire(
-    State(context): State<ConsoleContext>,
+    State(context): State<HttpContext>,
     PathName(name): PathName,
     OptionalJsonBody(request): OptionalJsonBody<AcquireLeaseRequest>,
 ) -> Result<Json<LeaseResponse>, HttpError> {
@@ -30,7 +30,7 @@ pub async fn acquire(
 
 /// `POST /v1/leases/{name}/renew`.
 pub async fn renew(
-    State(context): State<ConsoleContext>,
+    State(context): State<HttpContext>,
     PathName(name): PathName,
     JsonBody(RenewLeaseRequest { fence, ttl_ms }): JsonBody<RenewLeaseRequest>,
 ) -> Result<Json<LeaseResponse>, HttpError> {
@@ -41,7 +41,7 @@ pub async fn renew(
 
 /// `POST /v1/leases/{name}/release`.
 pub async fn release(
-    State(context): State<ConsoleContext>,
+    State(context): State<HttpContext>,
     PathName(name): PathName,
     JsonBody(ReleaseLeaseRequest { fence }): JsonBody<ReleaseLeaseRequest>,
 ) -> Result<Json<LeaseResponse>, HttpError> {
@@ -52,7 +52,7 @@ pub async fn release(
 
 /// `GET /v1/leases/{name}`.
 pub async fn describe(
-    State(context): State<ConsoleContext>,
+    State(context): State<HttpContext>,
     PathName(name): PathName,
 ) -> Result<Json<LeaseResponse>, HttpError> {
     let name = parse_name(&name)?;

@@ -1,7 +1,7 @@
 //! Which requests are admitted: the check of their origin, and the limit of concurrent requests.
 
 use super::TestConsole;
-use crate::ConsoleLimits;
+use crate::HttpLimits;
 use axum::body::{Body, Bytes};
 use axum::http::Request;
 use axum::response::Response;
@@ -61,11 +61,11 @@ async fn probes_can_use_any_host_name() {
 
 #[tokio::test]
 async fn stalled_requests_time_out_and_do_not_block_probes() {
-    let limits = ConsoleLimits {
+    let limits = HttpLimits {
         requests_max: 2,
         request_wait_max: Duration::from_millis(20),
         document_timeout: Duration::from_millis(500),
-        ..ConsoleLimits::default()
+        ..HttpLimits::default()
     };
     let console = TestConsole::with_limits(None, limits);
     let stalled = [(); 2].map(|()| {

@@ -6,14 +6,14 @@ mod warnings;
 use crate::api::{ClusterResponse, LevelResponse, NodeDescription};
 use crate::error::HttpError;
 use crate::replicas::describe_partition;
-use crate::routes::{ConsoleContext, WithLogs};
+use crate::routes::{HttpContext, WithLogs};
 use axum::Json;
 use axum::extract::State;
 use pyralog_directory::{NodeEntry, Roles};
 use pyralog_shen::Shen;
 
 /// `GET /v1/cluster`.
-pub async fn describe(State(context): State<ConsoleContext>) -> Json<ClusterResponse> {
+pub async fn describe(State(context): State<HttpContext>) -> Json<ClusterResponse> {
     let partitions = match &context.shen {
         // This fails only while the node stops.
         Some(shen) => shen.view().replicas(None).await.ok(),
@@ -35,7 +35,7 @@ pub async fn raise_level(WithLogs(context): WithLogs) -> Result<Json<LevelRespon
 }
 
 /// All nodes, by number.
-pub fn describe_nodes(context: &ConsoleContext) -> Vec<NodeDescription> {
+pub fn describe_nodes(context: &HttpContext) -> Vec<NodeDescription> {
     let directory = context.pharaoh.hub().directory();
     let (states, counts) = (context.pharaoh.node_states(), directory.partition_counts());
     let description = |node: &NodeEntry| {

@@ -2,7 +2,7 @@
 //! the framework.
 
 use crate::error::HttpError;
-use crate::routes::ConsoleContext;
+use crate::routes::HttpContext;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
 use axum::http::StatusCode;
@@ -18,12 +18,12 @@ const SEE_DOCS: &str = "see docs/http.md";
 #[derive(Debug)]
 pub struct JsonBody<T>(pub T);
 
-impl<T: DeserializeOwned> FromRequest<ConsoleContext> for JsonBody<T> {
+impl<T: DeserializeOwned> FromRequest<HttpContext> for JsonBody<T> {
     type Rejection = HttpError;
 
     async fn from_request(
         request: Request,
-        context: &ConsoleContext,
+        context: &HttpContext,
     ) -> Result<JsonBody<T>, HttpError> {
         parse_json(&read_body(request, context).await?).map(JsonBody)
     }
@@ -33,12 +33,12 @@ impl<T: DeserializeOwned> FromRequest<ConsoleContext> for JsonBody<T> {
 #[derive(Debug)]
 pub struct OptionalJsonBody<T>(pub T);
 
-impl<T: DeserializeOwned + Default> FromRequest<ConsoleContext> for OptionalJsonBody<T> {
+impl<T: DeserializeOwned + Default> FromRequest<HttpContext> for OptionalJsonBody<T> {
     type Rejection = HttpError;
 
     async fn from_request(
         request: Request,
-        context: &ConsoleContext,
+        context: &HttpContext,
     ) -> Result<OptionalJsonBody<T>, HttpError> {
         let body = read_body(request, context).await?;
         let document = if body.is_empty() { T::default() } else { parse_json(&body)? };
@@ -47,7 +47,7 @@ impl<T: DeserializeOwned + Default> FromRequest<ConsoleContext> for OptionalJson
 }
 
 /// Reads a whole body, within the limits of size and time.
-pub async fn read_body(request: Request, context: &ConsoleContext) -> Result<Bytes, HttpError> {
+pub async fn read_body(request: Request, context: &HttpContext) -> Result<Bytes, HttpError> {
     let document_timeout = context.limits.document_timeout;
     let read = timeout(document_timeout, Bytes::from_request(request, context));
     let Ok(body) = read.await else {

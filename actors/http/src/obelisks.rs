@@ -3,20 +3,20 @@
 use crate::api::{ObeliskDescription, ObeliskList, ObeliskRoleName};
 use crate::error::HttpError;
 use crate::request::PathName;
-use crate::routes::ConsoleContext;
+use crate::routes::HttpContext;
 use axum::Json;
 use axum::extract::State;
 use pyralog_model::NodeName;
 use pyralog_pharaoh::{ObeliskRole, ObeliskView};
 
 /// `GET /v1/obelisks`.
-pub async fn list(State(context): State<ConsoleContext>) -> Result<Json<ObeliskList>, HttpError> {
+pub async fn list(State(context): State<HttpContext>) -> Result<Json<ObeliskList>, HttpError> {
     Ok(obelisk_list(context.pharaoh.list_obelisks().await?))
 }
 
 /// `POST /v1/obelisks/{name}`: responds when the Obelisk has caught up.
 pub async fn add(
-    State(context): State<ConsoleContext>,
+    State(context): State<HttpContext>,
     PathName(name): PathName,
 ) -> Result<Json<ObeliskList>, HttpError> {
     Ok(obelisk_list(context.pharaoh.add_obelisk(NodeName(name)).await?))
@@ -24,7 +24,7 @@ pub async fn add(
 
 /// `DELETE /v1/obelisks/{name}`.
 pub async fn remove(
-    State(context): State<ConsoleContext>,
+    State(context): State<HttpContext>,
     PathName(name): PathName,
 ) -> Result<Json<ObeliskList>, HttpError> {
     Ok(obelisk_list(context.pharaoh.remove_obelisk(NodeName(name)).await?))

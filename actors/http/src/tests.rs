@@ -3,8 +3,8 @@
 mod admission;
 mod sql;
 
-use crate::routes::{ConsoleContext, router};
-use crate::{ConsoleArguments, ConsoleLimits, NodeInfo, Readiness};
+use crate::routes::{HttpContext, router};
+use crate::{HttpArguments, HttpLimits, NodeInfo, Readiness};
 use axum::Router;
 use axum::body::Body;
 use axum::http::Request;
@@ -35,10 +35,10 @@ impl TestConsole {
     }
 
     fn with_queries(queries: Option<Queries>) -> TestConsole {
-        TestConsole::with_limits(queries, ConsoleLimits::default())
+        TestConsole::with_limits(queries, HttpLimits::default())
     }
 
-    fn with_limits(queries: Option<Queries>, limits: ConsoleLimits) -> TestConsole {
+    fn with_limits(queries: Option<Queries>, limits: HttpLimits) -> TestConsole {
         let clock: Arc<dyn Clock> = Arc::new(RealClock::new());
         let obelisk = SimObelisk::new(ClusterId(9), Arc::clone(&clock));
         let hub = DirectoryHub::default();
@@ -51,7 +51,7 @@ impl TestConsole {
         });
         let (readiness, readiness_seen) = watch::channel(Readiness::Ready);
         let (stop, stopping) = watch::channel(false);
-        let arguments = ConsoleArguments {
+        let arguments = HttpArguments {
             listener: Arc::new(TcpListener::bind("127.0.0.1:0").unwrap()),
             pharaoh,
             shen: None,
@@ -68,7 +68,7 @@ impl TestConsole {
             debug_faults: false,
             limits,
         };
-        let router = router(ConsoleContext::new(arguments, "pyralog/console", stopping));
+        let router = router(HttpContext::new(arguments, "pyralog/console", stopping));
         TestConsole { obelisk, router, readiness, stop }
     }
 

@@ -1,6 +1,6 @@
 //! `/livez`, `/startupz` and `/readyz`: the health checks of an orchestrator.
 
-use crate::routes::ConsoleContext;
+use crate::routes::HttpContext;
 use axum::extract::State;
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
@@ -41,13 +41,13 @@ pub async fn live() -> &'static str {
 }
 
 /// `GET /startupz`: 200 after the recovery, also if the node has failed since.
-pub async fn started(State(context): State<ConsoleContext>) -> (StatusCode, String) {
+pub async fn started(State(context): State<HttpContext>) -> (StatusCode, String) {
     let readiness = *context.readiness.borrow();
     check_response(readiness != Readiness::Starting, &context)
 }
 
 /// `GET /readyz`: 200 while the node serves.
-pub async fn ready(State(context): State<ConsoleContext>) -> (StatusCode, String) {
+pub async fn ready(State(context): State<HttpContext>) -> (StatusCode, String) {
     if let Some(hang) = context.shen.as_ref().and_then(|shen| shen.view().disk_hang()) {
         let reason = format!("not ready: the disk has not answered for {} s\n", hang.as_secs());
         return (StatusCode::SERVICE_UNAVAILABLE, reason);
@@ -56,7 +56,7 @@ pub async fn ready(State(context): State<ConsoleContext>) -> (StatusCode, String
     check_response(readiness == Readiness::Ready, &context)
 }
 
-fn check_response(is_ok: bool, context: &ConsoleContext) -> (StatusCode, String) {
+fn check_response(is_ok: bool, context: &HttpContext) -> (StatusCode, String) {
     let status = if is_ok { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     let readiness = *context.readiness.borrow();
     match waits_for(context) {
@@ -66,7 +66,7 @@ fn check_response(is_ok: bool, context: &ConsoleContext) -> (StatusCode, String)
 }
 
 /// Returns what a starting node waits for. `None` if it is only the recovery of its own data.
-pub fn waits_for(context: &ConsoleContext) -> Option<String> {
+pub fn waits_for(context: &HttpContext) -> Option<String> {
     if *context.readiness.borrow() == Readiness::Copying {
         return Some(
             "the copies of this node are not in sync yet; see `pyralog status`".to_owned(),

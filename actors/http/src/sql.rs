@@ -9,7 +9,7 @@ use crate::api::{SqlFormat, SqlRequest};
 use crate::error::HttpError;
 use crate::records::{NDJSON, json_line};
 use crate::request::{parse_json, read_body};
-use crate::routes::ConsoleContext;
+use crate::routes::HttpContext;
 use axum::body::Body;
 use axum::extract::{FromRequest, Request, State};
 use axum::http::HeaderMap;
@@ -25,7 +25,7 @@ const CSV: &str = "text/csv; charset=utf-8; header=present";
 
 /// `POST /v1/sql`.
 pub async fn run(
-    State(context): State<ConsoleContext>,
+    State(context): State<HttpContext>,
     headers: HeaderMap,
     SqlBody(request): SqlBody,
 ) -> Result<Response, HttpError> {
@@ -49,13 +49,10 @@ pub async fn run(
 /// A body that is either a JSON document, or SQL text. SQL never begins with `{`.
 pub struct SqlBody(SqlRequest);
 
-impl FromRequest<ConsoleContext> for SqlBody {
+impl FromRequest<HttpContext> for SqlBody {
     type Rejection = HttpError;
 
-    async fn from_request(
-        request: Request,
-        context: &ConsoleContext,
-    ) -> Result<SqlBody, HttpError> {
+    async fn from_request(request: Request, context: &HttpContext) -> Result<SqlBody, HttpError> {
         let body = read_body(request, context).await?;
         if body.trim_ascii_start().starts_with(b"{") {
             return parse_json(&body).map(SqlBody);
@@ -70,7 +67,7 @@ impl FromRequest<ConsoleContext> for SqlBody {
 /// A query whose result is being sent. Its drop ends the query.
 struct RunningQuery {
     format: ResultFormat,
-    context: ConsoleContext,
+    context: HttpContext,
     /// `None` before the start and after an error.
     result: Option<ResultEncoder>,
 }
