@@ -9,12 +9,13 @@ use crate::preamble::{
 };
 use crate::streams::AcceptedStream;
 use crate::{LinkIdentity, LinkRefusal, PeerIdentity};
+use pyralog_listener::Connection;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::lookup_host;
 use tokio::time::timeout;
 
 /// For the name lookup, and for each address to accept the connection.
@@ -70,11 +71,8 @@ pub(crate) async fn connect_socket(
     let found = timeout(CONNECT_TIMEOUT, lookup_host(endpoint)).await.map_err(|_| late())??;
     let mut last_error = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
     for address in found.take(ADDRESSES_MAX) {
-        match timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
-            Ok(Ok(stream)) => {
-                stream.set_nodelay(true)?;
-                return Ok((NodeSocket::Tcp(stream), address));
-            }
+        match timeout(CONNECT_TIMEOUT, Connection::connect(address)).await {
+            Ok(Ok(stream)) => return Ok((NodeSocket::Tcp(stream), address)),
             Ok(Err(error)) => last_error = error,
             Err(_) => last_error = late(),
         }

@@ -4,116 +4,126 @@
 //! A client that connects and sends nothing occupies one task for five seconds. It does not
 //! delay other clients.
 
-mod limits;
+mod log_limiter;
 
-use self::limits::{HandshakeLimit, HandshakePermit, LogLimiter};
+use self::log_limiter::LogLimiter;
 use crate::LinkRefusal;
 use crate::children::PEERS;
 use crate::connect::{AcceptedConnection, accept, refuse};
 use crate::links::LinkContext;
 use crate::monitor::LinkGuard;
-use crate::network::{NodeSocket, SimulatedNetwork};
+use crate::network::{NodeSocket, SimulatedNetwork, SimulatedSocket};
 use crate::preamble::LinkAnswer;
 use pyralog_behaviour::{ChildContext, ChildSpec, Restart, SupervisorMessage};
+use pyralog_listener::{
+    ConnectionLimits, ConnectionPermit, IncomingConnection, LimitReached, Listener,
+};
 use ractor::{ActorProcessingErr, ActorRef, call_t};
-use std::io::{self, IoSlice};
+use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
-use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
 /// How long the child of a link may take to start, in milliseconds.
 const START_TIMEOUT_MS: u64 = 5_000;
 
-/// After a failed accept, which usually means that there are no free file descriptors.
-const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
+/// Connections whose handshake is not done. A connection that has proven the cookie does not count.
+const HANDSHAKES_MAX: usize = 256;
+const HANDSHAKES_PER_ADDRESS_MAX: usize = 64;
 
-/// A source of connections. `Socket` is bound at first, and registered with tokio by the child.
+/// A source of connections. `Socket` is the bound socket, until the child has made a listener of it.
 pub(crate) enum NodeListener<Socket = Arc<std::net::TcpListener>> {
     Tcp(Socket),
     Simulated(Arc<dyn SimulatedNetwork>),
 }
 
-impl NodeListener<TcpListener> {
-    async fn accept(&self) -> io::Result<(NodeSocket, SocketAddr)> {
+/// A connection before its handshake.
+enum IncomingSocket {
+    Tcp(IncomingConnection),
+    Simulated(Box<dyn SimulatedSocket>, SocketAddr),
+}
+
+impl NodeListener<Listener> {
+    async fn accept(
+        &self,
+        handshakes: &Arc<ConnectionLimits>,
+    ) -> (IncomingSocket, Result<ConnectionPermit, LimitReached>) {
         match self {
             NodeListener::Tcp(listener) => {
-                let (stream, address) = listener.accept().await?;
-                // Without this option the link works, but small frames are delayed.
-                let _ = stream.set_nodelay(true);
-                Ok((NodeSocket::Tcp(stream), address))
+                let (incoming, permit) = listener.accept().await;
+                (IncomingSocket::Tcp(incoming), permit)
             }
             NodeListener::Simulated(network) => {
                 let (socket, address) = network.accept().await;
-                Ok((NodeSocket::Simulated(socket), address))
+                (IncomingSocket::Simulated(socket, address), handshakes.try_acquire(address.ip()))
             }
+        }
+    }
+}
+
+impl IncomingSocket {
+    async fn open(self) -> io::Result<(SocketAddr, NodeSocket)> {
+        Ok(match self {
+            IncomingSocket::Tcp(incoming) => {
+                (incoming.peer(), NodeSocket::Tcp(incoming.open().await?))
+            }
+            IncomingSocket::Simulated(socket, address) => (address, NodeSocket::Simulated(socket)),
+        })
+    }
+
+    fn refuse(self) {
+        let answer = LinkAnswer::Refused(LinkRefusal::TooManyConnections).encode();
+        match self {
+            IncomingSocket::Tcp(incoming) => incoming.refuse(&answer),
+            IncomingSocket::Simulated(socket, _) => drop(socket.send(&answer)),
         }
     }
 }
 
 /// The child that accepts connections from other nodes.
 pub(crate) fn listener_child(links: &Arc<LinkContext>, listener: NodeListener) -> ChildSpec {
-    let (links, limit) = (links.clone(), Arc::new(HandshakeLimit::default()));
+    let handshakes = Arc::new(ConnectionLimits::new(HANDSHAKES_MAX, HANDSHAKES_PER_ADDRESS_MAX));
+    let links = links.clone();
     ChildSpec::task("door", "link-door", move |context| {
         let vitals = context.vitals();
         let listener = match &listener {
-            NodeListener::Tcp(listener) => {
-                let listener = listener.try_clone()?;
-                listener.set_nonblocking(true)?;
-                vitals.set_detail("address", listener.local_addr()?.to_string());
-                NodeListener::Tcp(TcpListener::from_std(listener)?)
+            NodeListener::Tcp(bound) => {
+                let listener = Listener::new(bound, "links", handshakes.clone(), vitals.clone())?;
+                vitals.set_detail("address", listener.address()?.to_string());
+                NodeListener::Tcp(listener)
             }
             NodeListener::Simulated(network) => NodeListener::Simulated(network.clone()),
         };
-        let observed = limit.clone();
+        let observed = handshakes.clone();
         vitals.refresh_with(move |vitals| {
-            vitals.set_detail("in handshake", observed.in_use().to_string());
-            vitals.set_detail("turned away", observed.rejected().to_string());
+            vitals.set_detail("in handshake", observed.open_connections().to_string());
+            vitals.set_detail("turned away", observed.refused_connections().to_string());
         });
         let log_limiter = LogLimiter::default();
         let handler = Arc::new(ConnectionHandler { links: links.clone(), context, log_limiter });
-        Ok(accept_connections(listener, handler, limit.clone()))
+        Ok(accept_connections(listener, handler, handshakes.clone()))
     })
 }
 
 /// Never returns. Handshakes and streams end with this future; established links do not.
 async fn accept_connections(
-    listener: NodeListener<TcpListener>,
+    listener: NodeListener<Listener>,
     handler: Arc<ConnectionHandler>,
-    limit: Arc<HandshakeLimit>,
+    handshakes: Arc<ConnectionLimits>,
 ) -> Result<(), ActorProcessingErr> {
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
-            accepted = listener.accept() => match accepted {
-                Ok((stream, address)) => {
-                    handler.context.vitals().handled();
-                    match limit.acquire(address.ip()) {
-                        Some(permit) => {
-                            let handler = handler.clone();
-                            connections.spawn(async move {
-                                handler.handle(stream, address, permit).await;
-                            });
-                        }
-                        None => reject(&stream),
-                    }
+            (incoming, permit) = listener.accept(&handshakes) => {
+                handler.context.vitals().handled();
+                match permit {
+                    Ok(permit) => drop(connections.spawn(handler.clone().handle(incoming, permit))),
+                    Err(_) => incoming.refuse(),
                 }
-                Err(error) => {
-                    tracing::warn!(%error, "a connection of a node could not be accepted");
-                    handler.context.vitals().set_last_error(&error.to_string());
-                    tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
-                }
-            },
+            }
             Some(_) = connections.join_next() => (),
         }
     }
-}
-
-/// Sends the reason if that is possible without waiting.
-fn reject(stream: &NodeSocket) {
-    let answer = LinkAnswer::Refused(LinkRefusal::TooManyConnections).encode();
-    let _ = stream.try_send(&[IoSlice::new(&answer)]);
 }
 
 struct ConnectionHandler {
@@ -123,7 +133,8 @@ struct ConnectionHandler {
 }
 
 impl ConnectionHandler {
-    async fn handle(&self, mut stream: NodeSocket, address: SocketAddr, permit: HandshakePermit) {
+    async fn handle(self: Arc<Self>, incoming: IncomingSocket, permit: ConnectionPermit) {
+        let Ok((address, mut stream)) = incoming.open().await else { return };
         let accepted = match accept(&self.links, &mut stream, address).await {
             Ok(accepted) => accepted,
             Err(error) => {
@@ -141,7 +152,7 @@ impl ConnectionHandler {
         }
     }
 
-    async fn start_link(&self, guard: LinkGuard, mut stream: NodeSocket, permit: HandshakePermit) {
+    async fn start_link(&self, guard: LinkGuard, mut stream: NodeSocket, permit: ConnectionPermit) {
         let link = guard.link.clone();
         // The child must run before the session starts: it monitors the link.
         match self.start_link_child(guard, permit).await {
@@ -156,7 +167,7 @@ impl ConnectionHandler {
     async fn start_link_child(
         &self,
         guard: LinkGuard,
-        permit: HandshakePermit,
+        permit: ConnectionPermit,
     ) -> Result<(), String> {
         let peers: Option<ActorRef<SupervisorMessage>> = self.context.sibling(PEERS);
         let peers = peers.ok_or("the supervisor of the links is not running")?;
@@ -168,7 +179,7 @@ impl ConnectionHandler {
 }
 
 /// A child that monitors this link. It is never restarted.
-fn inbound_link_child(guard: LinkGuard, permit: HandshakePermit) -> ChildSpec {
+fn inbound_link_child(guard: LinkGuard, permit: ConnectionPermit) -> ChildSpec {
     let id = format!("from-{}-{}", guard.link.identity().store, guard.link.number);
     let once = Mutex::new(Some((guard, permit)));
     let start = move |context: ChildContext| {

@@ -12,13 +12,12 @@ use crate::simulated_session::SimulatedSession;
 use crate::{LinkIdentity, PeerIdentity};
 use pyralog_behaviour::Vitals;
 use pyralog_env::MonotonicTime;
+use pyralog_listener::{Connection, ConnectionReader, ConnectionWriter};
 use ractor::rpc::CallResult;
 use ractor::{ActorCell, ActorId, ActorRef, ActorStatus};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
-use tokio::net::TcpStream;
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::Semaphore;
 
 /// Concurrent calls to one peer.
@@ -97,8 +96,8 @@ impl Link {
     /// Makes the stream for ractor_cluster.
     pub(crate) fn session_stream(
         &self,
-        stream: TcpStream,
-    ) -> LinkStream<OwnedReadHalf, OwnedWriteHalf> {
+        stream: Connection,
+    ) -> LinkStream<ConnectionReader, ConnectionWriter> {
         self.has_session.store(true, Ordering::Release);
         let (reader, writer) = stream.into_split();
         let PeerIdentity { store, boot, .. } = self.identity();

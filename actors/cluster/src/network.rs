@@ -5,12 +5,12 @@
 //! replaced, by [`SimulatedSession`](crate::simulated_session::SimulatedSession).
 
 use crate::ServiceFuture;
+use pyralog_listener::Connection;
 use std::io;
 use std::net::{Shutdown, SocketAddr};
 use std::pin::Pin;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
 
 /// A simulated network, as one node sees it. Endpoints are numeric addresses with ports.
 pub trait SimulatedNetwork: Send + Sync + 'static {
@@ -42,7 +42,7 @@ pub trait SimulatedSocket: Send + Sync + 'static {
 
 /// A connection to another node. Two tasks may read and write it at the same time.
 pub(crate) enum NodeSocket {
-    Tcp(TcpStream),
+    Tcp(Connection),
     Simulated(Box<dyn SimulatedSocket>),
 }
 
@@ -52,16 +52,9 @@ impl NodeSocket {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let stream = match self {
-            NodeSocket::Tcp(stream) => stream,
-            NodeSocket::Simulated(socket) => return socket.poll_read(context, buffer),
-        };
-        loop {
-            ready!(stream.poll_read_ready(context))?;
-            match stream.try_read_buf(buffer) {
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                read => return Poll::Ready(read.map(drop)),
-            }
+        match self {
+            NodeSocket::Tcp(connection) => connection.poll_receive(context, buffer),
+            NodeSocket::Simulated(socket) => socket.poll_read(context, buffer),
         }
     }
 
@@ -70,24 +63,10 @@ impl NodeSocket {
         context: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        loop {
-            if let NodeSocket::Tcp(stream) = self {
-                ready!(stream.poll_write_ready(context))?;
-            }
-            match self.try_send(slices) {
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                written => return Poll::Ready(written),
-            }
-        }
-    }
-
-    /// Sends as many bytes as are possible without waiting.
-    pub(crate) fn try_send(&self, slices: &[io::IoSlice<'_>]) -> io::Result<usize> {
-        match (self, slices) {
-            (NodeSocket::Tcp(stream), [bytes]) => stream.try_write(bytes),
-            (NodeSocket::Tcp(stream), _) => stream.try_write_vectored(slices),
-            (NodeSocket::Simulated(socket), _) => {
-                slices.iter().map(|bytes| socket.send(bytes).map(|()| bytes.len())).sum()
+        match self {
+            NodeSocket::Tcp(connection) => connection.poll_send(context, slices),
+            NodeSocket::Simulated(socket) => {
+                Poll::Ready(slices.iter().map(|it| socket.send(it).map(|()| it.len())).sum())
             }
         }
     }
@@ -95,17 +74,7 @@ impl NodeSocket {
     /// Ends one or both directions. It is no error if the connection has ended already.
     pub(crate) fn end(&self, how: Shutdown) -> io::Result<()> {
         match self {
-            NodeSocket::Tcp(stream) => {
-                let how = match how {
-                    Shutdown::Read => rustix::net::Shutdown::Read,
-                    Shutdown::Write => rustix::net::Shutdown::Write,
-                    Shutdown::Both => rustix::net::Shutdown::Both,
-                };
-                match rustix::net::shutdown(stream, how) {
-                    Ok(()) | Err(rustix::io::Errno::NOTCONN) => Ok(()),
-                    Err(error) => Err(error.into()),
-                }
-            }
+            NodeSocket::Tcp(connection) => connection.end(how),
             NodeSocket::Simulated(socket) => {
                 socket.shutdown(how);
                 Ok(())

@@ -1,7 +1,6 @@
 //! The actor that owns the HTTP socket.
 //!
-//! The node binds the socket once. A restarted actor accepts on a duplicate of it, so that no
-//! connection is refused in between. Accepting and serving run in tasks that end with the actor.
+//! Accepting and serving run in tasks that end with the actor.
 
 use crate::connections;
 use crate::groups::peer_handler;
@@ -14,6 +13,7 @@ use pyralog_behaviour::{ChildContext, ChildSpec, Observe, SupervisionTree, Vital
 use pyralog_durable::DurableActors;
 use pyralog_env::Clock;
 use pyralog_groups::Groups;
+use pyralog_listener::{ConnectionLimits, Listener};
 use pyralog_messaging::Messaging;
 use pyralog_pharaoh::Pharaoh;
 use pyralog_programs::Programs;
@@ -32,8 +32,6 @@ use tokio::task::JoinSet;
 pub enum HttpServerMessage {
     /// Asks for the state of the actor.
     Observe(Observe),
-    /// The accept loop has ended with this error.
-    AcceptLoopEnded(String),
 }
 
 impl From<Observe> for HttpServerMessage {
@@ -115,12 +113,12 @@ impl Actor for HttpServer {
 
     async fn pre_start(
         &self,
-        myself: ActorRef<HttpServerMessage>,
+        _myself: ActorRef<HttpServerMessage>,
         (arguments, child): Self::Arguments,
     ) -> Result<HttpServerState, ActorProcessingErr> {
-        let listener = arguments.listener.try_clone()?;
-        let listener = tokio::net::TcpListener::from_std(listener)?;
         let limits = arguments.limits.clone();
+        let connections = Arc::new(ConnectionLimits::new(limits.connections_max, usize::MAX));
+        let listener = Listener::new(&arguments.listener, "HTTP", connections, child.vitals())?;
         let drain_timeout = limits.drain_timeout;
         let (stop, stopping) = watch::channel(false);
         let context = HttpContext::new(arguments, child.path(), stopping.clone());
@@ -129,12 +127,7 @@ impl Actor for HttpServer {
         }
         let router = router(context.clone());
         let mut accept_loop = JoinSet::new();
-        accept_loop.spawn(async move {
-            if let Err(error) = connections::accept(listener, router, limits, stopping).await {
-                // This fails only if the actor has ended already.
-                let _ = myself.cast(HttpServerMessage::AcceptLoopEnded(error.to_string()));
-            }
-        });
+        accept_loop.spawn(connections::accept(listener, router, limits, stopping));
         Ok(HttpServerState { vitals: child.vitals(), context, stop, accept_loop, drain_timeout })
     }
 
@@ -152,9 +145,6 @@ impl Actor for HttpServer {
                 // The caller may have stopped waiting.
                 let _ = reply.send(state.vitals.snapshot());
                 Ok(())
-            }
-            HttpServerMessage::AcceptLoopEnded(error) => {
-                Err(format!("cannot accept HTTP connections: {error}").into())
             }
         }
     }

@@ -22,23 +22,23 @@ use std::net::TcpListener;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-struct TestConsole {
+struct TestServer {
     obelisk: SimObelisk,
     router: Router,
     readiness: watch::Sender<Readiness>,
     stop: watch::Sender<bool>,
 }
 
-impl TestConsole {
-    fn new() -> TestConsole {
-        TestConsole::with_queries(None)
+impl TestServer {
+    fn new() -> TestServer {
+        TestServer::with_queries(None)
     }
 
-    fn with_queries(queries: Option<Queries>) -> TestConsole {
-        TestConsole::with_limits(queries, HttpLimits::default())
+    fn with_queries(queries: Option<Queries>) -> TestServer {
+        TestServer::with_limits(queries, HttpLimits::default())
     }
 
-    fn with_limits(queries: Option<Queries>, limits: HttpLimits) -> TestConsole {
+    fn with_limits(queries: Option<Queries>, limits: HttpLimits) -> TestServer {
         let clock: Arc<dyn Clock> = Arc::new(RealClock::new());
         let obelisk = SimObelisk::new(ClusterId(9), Arc::clone(&clock));
         let hub = DirectoryHub::default();
@@ -69,7 +69,7 @@ impl TestConsole {
             limits,
         };
         let router = router(HttpContext::new(arguments, "pyralog/console", stopping));
-        TestConsole { obelisk, router, readiness, stop }
+        TestServer { obelisk, router, readiness, stop }
     }
 
     /// Returns the status and the body of the response.
@@ -127,61 +127,61 @@ fn node_info(clock: &dyn Clock) -> NodeInfo {
 
 #[tokio::test]
 async fn ids_are_ascending_strings() {
-    let console = TestConsole::new();
-    let (status, reply) = console.json("POST", "/v1/ids", json!({ "count": 3 })).await;
+    let server = TestServer::new();
+    let (status, reply) = server.json("POST", "/v1/ids", json!({ "count": 3 })).await;
     assert_eq!(status, 200, "{reply}");
     let id = |value: &Value| value.as_str().unwrap().parse::<u64>().unwrap();
     let ids: Vec<u64> = reply["ids"].as_array().unwrap().iter().map(id).collect();
     assert!(ids.len() == 3 && ids.is_sorted_by(|a, b| a < b), "{reply}");
     assert_eq!((id(&reply["first"]), id(&reply["last"])), (ids[0], ids[2]));
-    let (_, one) = console.json("POST", "/v1/ids", Value::Null).await;
+    let (_, one) = server.json("POST", "/v1/ids", Value::Null).await;
     assert!(id(&one["first"]) > ids[2], "{one}");
-    let (_, many) = console.json("POST", "/v1/ids", json!({ "count": 10_001 })).await;
+    let (_, many) = server.json("POST", "/v1/ids", json!({ "count": 10_001 })).await;
     assert!(many.get("ids").is_none(), "{many}");
     assert_eq!(id(&many["last"]), ScarabId(id(&many["first"])).nth(10_000).0);
     for bad in [json!({ "count": 0 }), json!({ "count": 1_000_001 }), json!({ "cuont": 1 })] {
-        let error = TestConsole::error(console.json("POST", "/v1/ids", bad).await);
+        let error = TestServer::error(server.json("POST", "/v1/ids", bad).await);
         assert_eq!(error, (400, "request-invalid".into()));
     }
-    let (_, unique) = console.json("POST", "/v1/timestamps/unique", Value::Null).await;
+    let (_, unique) = server.json("POST", "/v1/timestamps/unique", Value::Null).await;
     let after = json!({ "after": unique["id"] });
-    let (status, causal) = console.json("POST", "/v1/timestamps/causal", after).await;
+    let (status, causal) = server.json("POST", "/v1/timestamps/causal", after).await;
     assert!(status == 200 && id(&causal["id"]) > id(&unique["id"]), "{causal}");
     // Numbers in JSON can lose digits, so ids are strings.
     let number = json!({ "after": 17 });
-    let error = TestConsole::error(console.json("POST", "/v1/timestamps/causal", number).await);
+    let error = TestServer::error(server.json("POST", "/v1/timestamps/causal", number).await);
     assert_eq!(error, (400, "request-invalid".into()));
 }
 
 #[tokio::test]
 async fn counters_are_created_incremented_and_listed() {
-    let console = TestConsole::new();
+    let server = TestServer::new();
     let create = json!({ "name": "tickets" });
-    let (status, made) = console.json("POST", "/v1/counters", create.clone()).await;
+    let (status, made) = server.json("POST", "/v1/counters", create.clone()).await;
     assert_eq!((status, &made["mode"]), (201, &json!("exact")), "{made}");
-    assert_eq!(console.json("POST", "/v1/counters", create).await.0, 200);
+    assert_eq!(server.json("POST", "/v1/counters", create).await.0, 200);
     let path = "/v1/counters/tickets";
-    let (status, next) = console.json("POST", path, json!({ "count": 5 })).await;
+    let (status, next) = server.json("POST", path, json!({ "count": 5 })).await;
     assert_eq!((status, &next["first"], &next["last"]), (200, &json!("1"), &json!("5")), "{next}");
-    let (_, next) = console.json("POST", path, Value::Null).await;
+    let (_, next) = server.json("POST", path, Value::Null).await;
     assert_eq!((&next["first"], &next["count"]), (&json!("6"), &json!(1)), "{next}");
-    let (_, found) = console.json("GET", path, Value::Null).await;
+    let (_, found) = server.json("GET", path, Value::Null).await;
     assert_eq!((&found["name"], &found["value"]), (&json!("tickets"), &json!("6")), "{found}");
     // With a mode, the first use creates the counter.
     let first = json!({ "mode": "exact" });
-    assert_eq!(console.json("POST", "/v1/counters/seats", first).await.0, 200);
-    let (_, list) = console.json("GET", "/v1/counters", Value::Null).await;
+    assert_eq!(server.json("POST", "/v1/counters/seats", first).await.0, 200);
+    let (_, list) = server.json("GET", "/v1/counters", Value::Null).await;
     let names: Vec<_> = list["counters"].as_array().unwrap().iter().map(|c| &c["name"]).collect();
     assert_eq!(names, ["tickets", "seats"]);
     let after = format!("/v1/counters?after={}", made["number"].as_str().unwrap());
-    let (_, list) = console.json("GET", &after, Value::Null).await;
+    let (_, list) = server.json("GET", &after, Value::Null).await;
     assert_eq!(list["counters"].as_array().unwrap().len(), 1, "{list}");
 }
 
 #[tokio::test]
 async fn invalid_requests_have_status_and_code() {
-    let console = TestConsole::new();
-    console.json("POST", "/v1/counters", json!({ "name": "tickets" })).await;
+    let server = TestServer::new();
+    server.json("POST", "/v1/counters", json!({ "name": "tickets" })).await;
     for (method, path, body, status, code) in [
         ("GET", "/v1/counters/none", Value::Null, 404, "counter-not-found"),
         ("POST", "/v1/counters/none", Value::Null, 404, "counter-not-found"),
@@ -197,74 +197,74 @@ async fn invalid_requests_have_status_and_code() {
         ("POST", "/v1/sql", json!({ "query": "SELECT 1" }), 501, "not-supported"),
         ("GET", "/v1/groups", Value::Null, 501, "not-supported"),
     ] {
-        let error = TestConsole::error(console.json(method, path, body).await);
+        let error = TestServer::error(server.json(method, path, body).await);
         assert_eq!(error, (status, code.to_owned()), "{method} {path}");
     }
 }
 
 #[tokio::test]
 async fn unreachable_obelisk_is_reported() {
-    let console = TestConsole::new();
-    console.obelisk.set_behaviour(SimBehaviour::Unavailable);
-    let error = TestConsole::error(console.json("POST", "/v1/ids", Value::Null).await);
+    let server = TestServer::new();
+    server.obelisk.set_behaviour(SimBehaviour::Unavailable);
+    let error = TestServer::error(server.json("POST", "/v1/ids", Value::Null).await);
     assert_eq!(error, (503, "obelisk-away".into()));
-    let (_, status) = console.json("GET", "/v1/status", Value::Null).await;
+    let (_, status) = server.json("GET", "/v1/status", Value::Null).await;
     assert_eq!((&status["obelisks"][0]["up"], &status["logs"]), (&json!(false), &Value::Null));
     assert_eq!((&status["role"], &status["lease"]), (&json!("obelisk"), &Value::Null));
     // An Obelisk that is not reachable later does not end the readiness.
-    assert_eq!(console.text("GET", "/readyz", "").await, (200, "ready\n".into()));
-    console.readiness.send_replace(Readiness::Starting);
-    let (status, why) = console.text("GET", "/readyz", "").await;
+    assert_eq!(server.text("GET", "/readyz", "").await, (200, "ready\n".into()));
+    server.readiness.send_replace(Readiness::Starting);
+    let (status, why) = server.text("GET", "/readyz", "").await;
     assert!(status == 503 && why.starts_with("starting: no Obelisk reached yet at"), "{why}");
-    let (_, page) = console.text("GET", "/metrics", "").await;
+    let (_, page) = server.text("GET", "/metrics", "").await;
     assert!(page.contains("pyralog_obelisk_up{endpoint=\"simulated:1\"} 0"), "{page}");
     assert!(page.contains("pyralog_obelisk_calls_total{outcome=\"away\"} 1"), "{page}");
-    console.obelisk.set_behaviour(SimBehaviour::Healthy);
-    let (_, page) = console.text("GET", "/metrics", "").await;
+    server.obelisk.set_behaviour(SimBehaviour::Healthy);
+    let (_, page) = server.text("GET", "/metrics", "").await;
     assert!(page.contains("pyralog_sessions_total 0"), "{page}");
 }
 
 #[tokio::test]
 async fn strict_timestamps_and_transaction_ids_increase() {
-    let console = TestConsole::new();
+    let server = TestServer::new();
     let number = |value: &Value| value.as_str().unwrap().parse::<u64>().unwrap();
-    let (status, one) = console.json("POST", "/v1/timestamps/strict", Value::Null).await;
+    let (status, one) = server.json("POST", "/v1/timestamps/strict", Value::Null).await;
     assert_eq!((status, &one["count"], &one["first"]), (200, &json!(1), &one["last"]), "{one}");
-    let (_, many) = console.json("POST", "/v1/timestamps/strict", json!({ "count": 100 })).await;
+    let (_, many) = server.json("POST", "/v1/timestamps/strict", json!({ "count": 100 })).await;
     assert!(number(&many["first"]) > number(&one["last"]), "{many}");
     assert_eq!(number(&many["last"]) - number(&many["first"]), 99);
     let unix_ms = pyralog_model::LogicalTime(number(&many["first"])).unix_ms();
     assert_eq!(many["unix_ms"], json!(unix_ms));
-    let none = console.json("POST", "/v1/timestamps/strict", json!({ "count": 0 })).await;
-    assert_eq!(TestConsole::error(none), (400, "request-invalid".into()));
-    let (_, first) = console.json("POST", "/v1/transactions", Value::Null).await;
-    let (_, second) = console.json("POST", "/v1/transactions", json!({})).await;
+    let none = server.json("POST", "/v1/timestamps/strict", json!({ "count": 0 })).await;
+    assert_eq!(TestServer::error(none), (400, "request-invalid".into()));
+    let (_, first) = server.json("POST", "/v1/transactions", Value::Null).await;
+    let (_, second) = server.json("POST", "/v1/transactions", json!({})).await;
     assert!(number(&second["id"]) > number(&first["id"]), "{first} {second}");
 }
 
 #[tokio::test]
 async fn lease_has_one_holder_and_an_increasing_fencing_token() {
-    let console = TestConsole::new();
+    let server = TestServer::new();
     let lease = "/v1/leases/report";
     let [acquire, renew, release] = ["acquire", "renew", "release"].map(|w| format!("{lease}/{w}"));
-    let (_, free) = console.json("GET", lease, Value::Null).await;
+    let (_, free) = server.json("GET", lease, Value::Null).await;
     assert_eq!(free, json!({ "name": "report", "held": false, "remaining_ms": 0 }));
-    let (status, first) = console.json("POST", &acquire, Value::Null).await;
+    let (status, first) = server.json("POST", &acquire, Value::Null).await;
     assert_eq!((status, &first["held"]), (200, &json!(true)), "{first}");
-    let held = TestConsole::error(console.json("POST", &acquire, Value::Null).await);
+    let held = TestServer::error(server.json("POST", &acquire, Value::Null).await);
     assert_eq!(held, (409, "lease-held".into()));
     let again = json!({ "holder": first["holder"], "ttl_ms": 60_000 });
-    let (_, again) = console.json("POST", &acquire, again).await;
+    let (_, again) = server.json("POST", &acquire, again).await;
     assert_eq!(again["fence"], first["fence"], "the same holder");
-    let (_, shown) = console.json("GET", lease, Value::Null).await;
+    let (_, shown) = server.json("GET", lease, Value::Null).await;
     assert_eq!((&shown["fence"], shown.get("holder")), (&first["fence"], None), "{shown}");
     let token = json!({ "fence": first["fence"] });
-    let (status, renewed) = console.json("POST", &renew, token.clone()).await;
+    let (status, renewed) = server.json("POST", &renew, token.clone()).await;
     assert_eq!((status, &renewed["held"]), (200, &json!(true)), "{renewed}");
-    assert_eq!(console.json("POST", &release, token.clone()).await.0, 200);
-    let lost = TestConsole::error(console.json("POST", &renew, token).await);
+    assert_eq!(server.json("POST", &release, token.clone()).await.0, 200);
+    let lost = TestServer::error(server.json("POST", &renew, token).await);
     assert_eq!(lost, (409, "lease-lost".into()));
-    let (_, second) = console.json("POST", &acquire, json!({ "ttl_ms": 1_000 })).await;
+    let (_, second) = server.json("POST", &acquire, json!({ "ttl_ms": 1_000 })).await;
     let number = |value: &Value| value.as_str().unwrap().parse::<u64>().unwrap();
     assert!(number(&second["fence"]) > number(&first["fence"]), "{second}");
     for (path, body, code) in [
@@ -274,7 +274,7 @@ async fn lease_has_one_holder_and_an_increasing_fencing_token() {
         (&*release, Value::Null, "request-invalid"),
     ] {
         assert_eq!(
-            TestConsole::error(console.json("POST", path, body).await),
+            TestServer::error(server.json("POST", path, body).await),
             (400, code.into()),
             "{path}"
         );
@@ -283,7 +283,7 @@ async fn lease_has_one_holder_and_an_increasing_fencing_token() {
 
 #[tokio::test]
 async fn joined_obelisks_are_added_and_removed() {
-    let console = TestConsole::new();
+    let server = TestServer::new();
     for (number, name) in [(1, "a"), (2, "b")] {
         let start = DirectoryCommand::StartNode {
             name: NodeName(name.to_owned()),
@@ -293,21 +293,21 @@ async fn joined_obelisks_are_added_and_removed() {
             next: StartToken(number),
             advertised: [("link".to_owned(), format!("{name}:7070"))].into(),
         };
-        console.obelisk.apply(start).unwrap();
+        server.obelisk.apply(start).unwrap();
     }
-    let (_, list) = console.json("GET", "/v1/obelisks", Value::Null).await;
+    let (_, list) = server.json("GET", "/v1/obelisks", Value::Null).await;
     let b = json!({
         "name": "b", "number": 2, "endpoint": "b:7070", "standing": "joined", "up": true, "lag": 0,
     });
     assert_eq!(list["obelisks"][1], b, "{list}");
     for name in ["a", "b"] {
-        assert_eq!(console.text("POST", &format!("/v1/obelisks/{name}"), "").await.0, 200);
+        assert_eq!(server.text("POST", &format!("/v1/obelisks/{name}"), "").await.0, 200);
     }
-    let (_, list) = console.json("GET", "/v1/obelisks", Value::Null).await;
+    let (_, list) = server.json("GET", "/v1/obelisks", Value::Null).await;
     let standings = [0, 1].map(|place| list["obelisks"][place]["standing"].clone());
     assert_eq!(standings, ["leader", "voter"]);
-    let (_, list) = console.json("DELETE", "/v1/obelisks/b", Value::Null).await;
+    let (_, list) = server.json("DELETE", "/v1/obelisks/b", Value::Null).await;
     assert_eq!(list["obelisks"].as_array().unwrap().len(), 1, "{list}");
-    let gone = TestConsole::error(console.json("POST", "/v1/obelisks/b", Value::Null).await);
+    let gone = TestServer::error(server.json("POST", "/v1/obelisks/b", Value::Null).await);
     assert_eq!(gone, (400, "request-invalid".into()));
 }

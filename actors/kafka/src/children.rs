@@ -2,11 +2,12 @@
 
 use crate::connection_threads::ConnectionThreads;
 use crate::context::KafkaContext;
-use crate::listener::{CONNECTIONS_SUPERVISOR, ConnectionLimits, listener_child};
+use crate::listener::{CONNECTIONS_SUPERVISOR, listener_child};
 use crate::settings::KafkaSettings;
 use futures::future::BoxFuture;
 use pyralog_behaviour::{ChildSpec, SupervisorSpec};
 use pyralog_groups::Groups;
+use pyralog_listener::ConnectionLimits;
 use pyralog_model::{ApiError, ProducerId};
 use pyralog_shen::Shen;
 use std::net::TcpListener;
@@ -37,7 +38,10 @@ pub struct KafkaArguments {
 /// and `kafka`, the listener.
 pub fn kafka_children(arguments: KafkaArguments) -> Vec<ChildSpec> {
     let KafkaArguments { listeners, shen, groups, producer_ids, settings } = arguments;
-    let connection_limits = Arc::new(ConnectionLimits::new(&settings));
+    let connection_limits = Arc::new(ConnectionLimits::new(
+        settings.connections_max,
+        settings.connections_per_address_max,
+    ));
     let threads = Arc::new(ConnectionThreads::default());
     // Restarts of the listener share the context, because connections outlive them.
     let context = Arc::new(KafkaContext::new(shen, groups, producer_ids, settings));

@@ -12,15 +12,14 @@ mod response_writer;
 use crate::client_warnings::ClientLimit;
 use crate::connection_threads::ConnectionThread;
 use crate::context::{ConnectionAddresses, KafkaContext};
-use crate::listener::ConnectionPermit;
 use futures::FutureExt;
 use pyralog_behaviour::{ActorSnapshot, Observe, Vitals};
+use pyralog_listener::{ConnectionPermit, IncomingConnection};
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
 use ractor_cluster_derive::RactorMessage;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
@@ -41,8 +40,7 @@ impl From<Observe> for KafkaConnectionMessage {
 }
 
 pub(crate) struct KafkaConnectionArguments {
-    pub stream: TcpStream,
-    pub addresses: ConnectionAddresses,
+    pub incoming: IncomingConnection,
     pub context: Arc<KafkaContext>,
     pub vitals: Vitals,
     pub permit: ConnectionPermit,
@@ -73,15 +71,12 @@ impl Actor for KafkaConnection {
         myself: ActorRef<KafkaConnectionMessage>,
         arguments: KafkaConnectionArguments,
     ) -> Result<KafkaConnectionState, ActorProcessingErr> {
-        let KafkaConnectionArguments { stream, addresses, context, vitals, permit, thread } =
-            arguments;
-        let client = addresses.client;
+        let KafkaConnectionArguments { incoming, context, vitals, permit, thread } = arguments;
+        let client = incoming.peer();
+        let addresses = ConnectionAddresses { local: incoming.local(), client };
         vitals.set_detail("peer", client.to_string());
-        stream.set_nodelay(true)?;
-        // The socket is registered again by the thread that serves it.
-        let stream = stream.into_std()?;
         let (stopping, stop) = oneshot::channel();
-        let served = pipeline::serve(stream, context.clone(), addresses, vitals.clone(), stop);
+        let served = pipeline::serve(incoming, context.clone(), addresses, vitals.clone(), stop);
         let mut task = JoinSet::new();
         let connection = async move {
             let reason = match AssertUnwindSafe(served).catch_unwind().await {

@@ -7,37 +7,27 @@
 //!                     │no                  ├── connection-2
 //!                   closed                 └── …
 //! ```
-//!
-//! The sockets outlive the accept loops. While these restart, the kernel queues new connections, so
-//! no client is refused.
-
-mod connection_limits;
-
-pub(crate) use connection_limits::{ConnectionLimits, ConnectionPermit};
 
 use crate::client_warnings::ClientLimit;
 use crate::connection::{KafkaConnection, KafkaConnectionArguments, KafkaConnectionMessage};
 use crate::connection_threads::{ConnectionThread, ConnectionThreads};
-use crate::context::{ConnectionAddresses, KafkaContext};
-use connection_limits::LimitReached;
+use crate::context::KafkaContext;
 use futures::future::join_all;
 use pyralog_behaviour::{ChildContext, ChildSpec, Restart, SupervisorMessage};
+use pyralog_listener::{
+    ConnectionLimits, ConnectionPermit, IncomingConnection, LimitReached, Listener,
+};
 use ractor::{Actor, ActorRef, SpawnErr, call_t};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use tokio::net::{TcpListener, TcpStream};
 
 /// The id of the supervisor of connections, an earlier sibling of the listener.
 pub(crate) const CONNECTIONS_SUPERVISOR: &str = "kafka-connections";
 
 /// How long the start of a connection's actor may take.
 const START_TIMEOUT_MS: u64 = 5_000;
-
-/// The delay after a failed accept. The most likely cause is that the process has no file
-/// descriptor left.
-const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// How often, and at which interval, to look for the supervisor of connections. It is missing
 /// while it restarts.
@@ -58,14 +48,12 @@ pub(crate) fn listener_child(
     ChildSpec::task("kafka", "kafka-door", move |context| {
         let (mut accept_loops, mut addresses) = (Vec::new(), Vec::new());
         for listener in listeners.iter() {
-            let listener = listener.try_clone()?;
-            listener.set_nonblocking(true)?;
-            let listener = TcpListener::from_std(listener)?;
-            addresses.push(listener.local_addr()?.to_string());
+            let listener =
+                Listener::new(listener, "Kafka", connection_limits.clone(), context.vitals())?;
+            addresses.push(listener.address()?.to_string());
             let accept_loop = AcceptLoop {
                 listener,
                 kafka: kafka.clone(),
-                connection_limits: connection_limits.clone(),
                 threads: threads.clone(),
                 context: context.clone(),
             };
@@ -86,9 +74,8 @@ pub(crate) fn listener_child(
 }
 
 struct AcceptLoop {
-    listener: TcpListener,
+    listener: Listener,
     kafka: Arc<KafkaContext>,
-    connection_limits: Arc<ConnectionLimits>,
     threads: Arc<ConnectionThreads>,
     context: ChildContext,
 }
@@ -99,26 +86,20 @@ impl AcceptLoop {
     async fn run(self) {
         self.kafka.shen.view().wait_until_joined().await;
         loop {
-            match self.listener.accept().await {
-                Ok((stream, client)) => self.accept(stream, client).await,
-                Err(error) => {
-                    tracing::warn!(%error, "a Kafka connection could not be accepted");
-                    self.context.vitals().set_last_error(&error.to_string());
-                    tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
+            let (incoming, permit) = self.listener.accept().await;
+            let client = incoming.peer();
+            self.context.vitals().handled();
+            let started = match permit {
+                Ok(permit) => self.start_connection(incoming, permit).await,
+                Err(reached) => {
+                    self.warn_refused(client, reached);
+                    continue;
                 }
+            };
+            if let Err(reason) = started {
+                tracing::warn!(peer = %client, reason, "a Kafka connection could not be started");
+                self.context.vitals().set_last_error(&reason);
             }
-        }
-    }
-
-    async fn accept(&self, stream: TcpStream, client: SocketAddr) {
-        self.context.vitals().handled();
-        let permit = match self.connection_limits.try_acquire(client.ip()) {
-            Ok(permit) => permit,
-            Err(reached) => return self.warn_refused(client, reached),
-        };
-        if let Err(reason) = self.start_connection(stream, client, permit).await {
-            tracing::warn!(peer = %client, reason, "a Kafka connection could not be started");
-            self.context.vitals().set_last_error(&reason);
         }
     }
 
@@ -149,14 +130,11 @@ impl AcceptLoop {
 
     async fn start_connection(
         &self,
-        stream: TcpStream,
-        client: SocketAddr,
+        incoming: IncomingConnection,
         permit: ConnectionPermit,
     ) -> Result<(), String> {
-        let local = stream.local_addr().map_err(|error| error.to_string())?;
-        let addresses = ConnectionAddresses { local, client };
         let thread = self.threads.assign().map_err(|error| error.to_string())?;
-        let spec = connection_spec(stream, addresses, (permit, thread), self.kafka.clone());
+        let spec = connection_spec(incoming, (permit, thread), self.kafka.clone());
         let supervisor = self
             .find_connections_supervisor()
             .await
@@ -180,28 +158,21 @@ impl AcceptLoop {
 /// The spec of a connection's actor. It can be started only once, because the socket moves
 /// into it.
 fn connection_spec(
-    stream: TcpStream,
-    addresses: ConnectionAddresses,
+    incoming: IncomingConnection,
     resources: (ConnectionPermit, Arc<ConnectionThread>),
     kafka: Arc<KafkaContext>,
 ) -> ChildSpec {
-    let socket = Arc::new(Mutex::new(Some((stream, resources))));
+    let socket = Arc::new(Mutex::new(Some((incoming, resources))));
     let start = move |context: ChildContext| {
         let socket = socket.lock().unwrap_or_else(PoisonError::into_inner).take();
         let kafka = kafka.clone();
         async move {
-            let Some((stream, (permit, thread))) = socket else {
+            let Some((incoming, (permit, thread))) = socket else {
                 return Err(SpawnErr::StartupFailed("a connection cannot be restarted".into()));
             };
             let vitals = context.vitals();
-            let arguments = KafkaConnectionArguments {
-                stream,
-                addresses,
-                context: kafka,
-                vitals,
-                permit,
-                thread,
-            };
+            let arguments =
+                KafkaConnectionArguments { incoming, context: kafka, vitals, permit, thread };
             Actor::spawn_linked(None, KafkaConnection, arguments, context.supervisor()).await
         }
     };

@@ -41,7 +41,6 @@ pub(super) struct StreamConnection {
 }
 
 impl PeerStream {
-    /// The caller has set `TCP_NODELAY`.
     pub(super) fn new(stream: NodeSocket, peer: PeerIdentity, slot: StreamSlot) -> PeerStream {
         let is_closed = AtomicBool::new(false);
         let connection = Arc::new(StreamConnection { stream, peer, is_closed, slot });

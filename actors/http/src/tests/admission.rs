@@ -1,6 +1,6 @@
 //! Which requests are admitted: the check of their origin, and the limit of concurrent requests.
 
-use super::TestConsole;
+use super::TestServer;
 use crate::HttpLimits;
 use axum::body::{Body, Bytes};
 use axum::http::Request;
@@ -11,8 +11,8 @@ use hyper_util::service::TowerToHyperService;
 use std::convert::Infallible;
 use std::time::Duration;
 
-async fn send(console: &TestConsole, request: Request<Body>) -> Response {
-    TowerToHyperService::new(console.router.clone()).call(request).await.unwrap()
+async fn send(server: &TestServer, request: Request<Body>) -> Response {
+    TowerToHyperService::new(server.router.clone()).call(request).await.unwrap()
 }
 
 fn request(path: &str, headers: &[(&str, &str)], body: Body) -> Request<Body> {
@@ -32,7 +32,7 @@ fn half_sent() -> Body {
 
 #[tokio::test]
 async fn page_of_another_site_cannot_change_anything() {
-    let console = TestConsole::new();
+    let server = TestServer::new();
     let local = ("host", "127.0.0.1:7071");
     for headers in [
         [local, ("origin", "https://example.net")],
@@ -40,21 +40,21 @@ async fn page_of_another_site_cannot_change_anything() {
         [("host", "rebound.example.net"), ("content-type", "text/plain")],
     ] {
         let create = Body::from("{\"name\":\"tickets\"}");
-        assert_eq!(send(&console, request("/v1/counters", &headers, create)).await.status(), 403);
+        assert_eq!(send(&server, request("/v1/counters", &headers, create)).await.status(), 403);
     }
-    let (_, list) = console.json("GET", "/v1/counters", serde_json::Value::Null).await;
+    let (_, list) = server.json("GET", "/v1/counters", serde_json::Value::Null).await;
     assert_eq!(list["counters"], serde_json::json!([]));
     let create = Body::from("{\"name\":\"tickets\"}");
     let own = [local, ("origin", "http://127.0.0.1:7071")];
-    assert_eq!(send(&console, request("/v1/counters", &own, create)).await.status(), 201);
+    assert_eq!(send(&server, request("/v1/counters", &own, create)).await.status(), 201);
 }
 
 #[tokio::test]
 async fn probes_can_use_any_host_name() {
-    let console = TestConsole::new();
+    let server = TestServer::new();
     for path in ["/livez", "/readyz", "/startupz", "/metrics"] {
         let probe = Request::get(path).header("host", "pyralog.example.com");
-        let response = send(&console, probe.body(Body::empty()).unwrap()).await;
+        let response = send(&server, probe.body(Body::empty()).unwrap()).await;
         assert_eq!(response.status(), 200, "{path}");
     }
 }
@@ -67,24 +67,24 @@ async fn stalled_requests_time_out_and_do_not_block_probes() {
         document_timeout: Duration::from_millis(500),
         ..HttpLimits::default()
     };
-    let console = TestConsole::with_limits(None, limits);
+    let server = TestServer::with_limits(None, limits);
     let stalled = [(); 2].map(|()| {
-        let service = TowerToHyperService::new(console.router.clone());
+        let service = TowerToHyperService::new(server.router.clone());
         tokio::spawn(async move {
             service.call(request("/v1/ids", &[], half_sent())).await.unwrap().status()
         })
     });
     // Until both stalled requests have their slots.
     let error = loop {
-        let response = console.json("POST", "/v1/ids", serde_json::Value::Null).await;
+        let response = server.json("POST", "/v1/ids", serde_json::Value::Null).await;
         if response.0 != 200 {
             break response;
         }
     };
-    assert_eq!(TestConsole::error(error), (429, "overloaded".into()));
-    assert_eq!(console.text("GET", "/readyz", "").await, (200, "ready\n".into()));
+    assert_eq!(TestServer::error(error), (429, "overloaded".into()));
+    assert_eq!(server.text("GET", "/readyz", "").await, (200, "ready\n".into()));
     for request in stalled {
         assert_eq!(request.await.unwrap(), 408);
     }
-    assert_eq!(console.text("POST", "/v1/ids", "").await.0, 200);
+    assert_eq!(server.text("POST", "/v1/ids", "").await.0, 200);
 }

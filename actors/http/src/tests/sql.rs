@@ -14,7 +14,7 @@ use pyralog_query::{
 use pyralog_shen::{NodeIdentity, Shen, ShenSettings};
 
 /// Starts a query engine, and an HTTP server that uses it.
-async fn console() -> TestConsole {
+async fn server() -> TestServer {
     let clock: Arc<dyn Clock> = Arc::new(RealClock::new());
     let entropy = Arc::new(RealEntropy);
     let pharaoh = Pharaoh::new(PharaohOptions {
@@ -56,10 +56,10 @@ async fn console() -> TestConsole {
     Supervisor::start("test", SupervisorSpec::one_for_one(vec![engine]), clock, None)
         .await
         .unwrap();
-    TestConsole::with_queries(Some(queries))
+    TestServer::with_queries(Some(queries))
 }
 
-impl TestConsole {
+impl TestServer {
     async fn post(&self, accept: &str, body: &str) -> Response {
         let request = Request::builder().method("POST").uri("/v1/sql").header("accept", accept);
         let request = request.body(Body::from(body.to_owned())).unwrap();
@@ -83,7 +83,7 @@ impl TestConsole {
 
 #[tokio::test]
 async fn request_body_is_json_or_sql() {
-    let console = console().await;
+    let server = server().await;
     let csv = "x,y\n1,\n";
     for (accept, body) in [
         ("text/csv", "SELECT 1 AS x, NULL AS y"),
@@ -91,16 +91,16 @@ async fn request_body_is_json_or_sql() {
         ("", "{\"query\":\"SELECT 1 AS x, NULL AS y\",\"format\":\"csv\"}"),
         ("text/csv", "\n {\"query\":\"SELECT 1 AS x, NULL AS y\"}"),
     ] {
-        assert_eq!(console.run(accept, body).await, csv, "{accept} {body}");
+        assert_eq!(server.run(accept, body).await, csv, "{accept} {body}");
     }
     let json = "{\"query\":\"SELECT 1 AS x\",\"format\":\"json\",\"time_max_ms\":60000}";
-    assert!(console.run("text/csv", json).await.starts_with("{\"columns\":"));
+    assert!(server.run("text/csv", json).await.starts_with("{\"columns\":"));
 }
 
 #[tokio::test]
 async fn response_consists_of_sql_lines() {
-    let console = console().await;
-    let text = console.run("", "SELECT value AS n FROM generate_series(1, 2500)").await;
+    let server = server().await;
+    let text = server.run("", "SELECT value AS n FROM generate_series(1, 2500)").await;
     let (mut columns, mut rows, mut done) = (Vec::new(), Vec::new(), SqlSummary::default());
     for line in text.lines() {
         match serde_json::from_str(line).unwrap() {
@@ -116,7 +116,7 @@ async fn response_consists_of_sql_lines() {
 
 #[tokio::test]
 async fn error_before_the_first_row_has_an_http_status() {
-    let console = console().await;
+    let server = server().await;
     for (body, status, code) in [
         ("SELEKT 1", 400, "query-invalid"),
         ("SELECT nothing", 400, "query-invalid"),
@@ -127,9 +127,9 @@ async fn error_before_the_first_row_has_an_http_status() {
         ("SELECT * FROM sys.actors", 503, "unavailable"),
         ("SELECT 1 / (value - 1) FROM generate_series(1, 1)", 422, "query-failed"),
     ] {
-        let error = TestConsole::error(console.json("POST", "/v1/sql", Value::Null).await);
+        let error = TestServer::error(server.json("POST", "/v1/sql", Value::Null).await);
         assert_eq!(error.0, 400, "an empty query");
-        let (found, text) = console.text("POST", "/v1/sql", body).await;
+        let (found, text) = server.text("POST", "/v1/sql", body).await;
         let error: Value = serde_json::from_str(&text).unwrap();
         assert_eq!(
             (found, error["error"]["code"].as_str()),
@@ -144,13 +144,13 @@ const FAILS_LATE: &str = "SELECT 1 / (value - 300000) FROM generate_series(1, 30
 
 #[tokio::test]
 async fn error_after_rows_is_the_last_line_of_json_and_breaks_off_csv() {
-    let console = console().await;
-    let text = console.run("", FAILS_LATE).await;
+    let server = server().await;
+    let text = server.run("", FAILS_LATE).await;
     let SqlLine::Error(error) = serde_json::from_str(text.lines().last().unwrap()).unwrap() else {
         panic!("an error")
     };
     assert_eq!((&*error.code, &*error.remedy), ("query-failed", "give-up"));
-    let csv = console.chunks("text/csv", FAILS_LATE).await;
+    let csv = server.chunks("text/csv", FAILS_LATE).await;
     assert!(
         csv.len() > 2
             && csv.last() == Some(&None)
@@ -160,16 +160,16 @@ async fn error_after_rows_is_the_last_line_of_json_and_breaks_off_csv() {
 
 #[tokio::test]
 async fn stopping_the_server_ends_responses_with_an_error() {
-    let console = console().await;
+    let server = server().await;
     let endless = "SELECT * FROM generate_series(1, 1000000000000)";
-    let mut chunks = console.post("", endless).await.into_body().into_data_stream();
+    let mut chunks = server.post("", endless).await.into_body().into_data_stream();
     chunks.next().await.unwrap().unwrap();
-    console.stop.send_replace(true);
+    server.stop.send_replace(true);
     let mut last = Bytes::new();
     while let Some(chunk) = chunks.next().await {
         last = chunk.unwrap();
     }
     assert!(String::from_utf8_lossy(&last).contains("\"code\":\"unavailable\""), "{last:?}");
-    let (status, _) = console.text("POST", "/v1/sql", "SELECT 1").await;
+    let (status, _) = server.text("POST", "/v1/sql", "SELECT 1").await;
     assert_eq!(status, 503);
 }

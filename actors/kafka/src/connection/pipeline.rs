@@ -24,14 +24,13 @@ use bytes::Bytes;
 use futures::poll;
 use kafka_protocol::messages::ApiKey;
 use pyralog_behaviour::Vitals;
+use pyralog_listener::{ConnectionReader, ConnectionWriter, IncomingConnection};
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 use thiserror::Error;
-use tokio::net::TcpStream;
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::Instant;
 
@@ -81,7 +80,7 @@ struct QueuedRequest {
 
 /// The half that reads.
 struct RequestReader<'a> {
-    frames: FrameReader<OwnedReadHalf>,
+    frames: FrameReader<ConnectionReader>,
     context: &'a KafkaContext,
     vitals: Vitals,
     idle_timer: RequestTimer,
@@ -92,13 +91,13 @@ struct RequestReader<'a> {
 /// Serves until the client closes the connection, an error occurs, or the sender of `stop` is
 /// dropped.
 pub(super) async fn serve(
-    stream: std::net::TcpStream,
+    incoming: IncomingConnection,
     context: Arc<KafkaContext>,
     addresses: ConnectionAddresses,
     vitals: Vitals,
     stop: oneshot::Receiver<()>,
 ) -> Result<(), ConnectionError> {
-    let (from, to) = TcpStream::from_std(stream).map_err(FrameError::Io)?.into_split();
+    let (from, to) = incoming.open().await.map_err(FrameError::Io)?.into_split();
     let settings = &context.settings;
     let queue = RequestQueue::new(settings.connection_bytes_max);
     let reader = RequestReader {
@@ -178,7 +177,7 @@ impl RequestReader<'_> {
 
 async fn write_responses(
     queue: &RequestQueue<QueuedRequest>,
-    to: OwnedWriteHalf,
+    to: ConnectionWriter,
     context: &KafkaContext,
     addresses: ConnectionAddresses,
 ) -> Result<(), ConnectionError> {

@@ -6,10 +6,10 @@
 
 use crate::response::KafkaResponse;
 use bytes::{BufMut, Bytes};
+use pyralog_listener::ConnectionWriter;
 use std::io::{self, IoSlice};
 use std::time::Duration;
 use tokio::io::AsyncWriteExt as _;
-use tokio::net::tcp::OwnedWriteHalf;
 use tokio::sync::OwnedSemaphorePermit;
 
 /// The most chunks in one system call.
@@ -24,7 +24,7 @@ const SMALL_BYTES_MAX: usize = 512;
 
 /// Buffers responses. Permits of their requests are held until they are written.
 pub(super) struct ResponseWriter<P> {
-    socket: OwnedWriteHalf,
+    socket: ConnectionWriter,
     write_timeout: Duration,
     chunks: Vec<Bytes>,
     bytes: usize,
@@ -33,7 +33,7 @@ pub(super) struct ResponseWriter<P> {
 
 impl<P> ResponseWriter<P> {
     /// Writes fail if the client receives nothing for `write_timeout`.
-    pub(super) fn new(socket: OwnedWriteHalf, write_timeout: Duration) -> ResponseWriter<P> {
+    pub(super) fn new(socket: ConnectionWriter, write_timeout: Duration) -> ResponseWriter<P> {
         ResponseWriter { socket, write_timeout, chunks: Vec::new(), bytes: 0, permits: Vec::new() }
     }
 

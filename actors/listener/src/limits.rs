@@ -1,16 +1,17 @@
 //! Limits the open connections, in total and per client address.
 
-use crate::settings::KafkaSettings;
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use tokio::sync::Notify;
 
 /// Counts the open connections. It outlives the listener, as connections do.
 #[derive(Debug)]
-pub(crate) struct ConnectionLimits {
+pub struct ConnectionLimits {
     total_max: usize,
     per_address_max: usize,
     counts: Mutex<ConnectionCounts>,
+    released: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -22,29 +23,32 @@ struct ConnectionCounts {
 
 /// The right to keep one connection open, until it is dropped.
 #[derive(Debug)]
-pub(crate) struct ConnectionPermit {
+pub struct ConnectionPermit {
     limits: Arc<ConnectionLimits>,
     address: IpAddr,
 }
 
 /// The limit that refuses a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum LimitReached {
+pub enum LimitReached {
+    /// The limit of all connections.
     Total,
+    /// The limit of the connections from one address.
     PerAddress,
 }
 
 impl ConnectionLimits {
-    pub(crate) fn new(settings: &KafkaSettings) -> ConnectionLimits {
-        ConnectionLimits {
-            total_max: settings.connections_max,
-            per_address_max: settings.connections_per_address_max,
-            counts: Mutex::default(),
-        }
+    /// Allows `total_max` connections, of which `per_address_max` may come from one address.
+    pub fn new(total_max: usize, per_address_max: usize) -> ConnectionLimits {
+        let (counts, released) = (Mutex::default(), Notify::new());
+        ConnectionLimits { total_max, per_address_max, counts, released }
     }
 
     /// Counts a connection from `address`, unless a limit is reached.
-    pub(crate) fn try_acquire(
+    ///
+    /// # Errors
+    /// The limit that is reached.
+    pub fn try_acquire(
         self: &Arc<ConnectionLimits>,
         address: IpAddr,
     ) -> Result<ConnectionPermit, LimitReached> {
@@ -65,12 +69,20 @@ impl ConnectionLimits {
         Ok(ConnectionPermit { limits: self.clone(), address })
     }
 
-    pub(crate) fn open_connections(&self) -> usize {
+    /// Waits until the total limit allows another connection.
+    pub(crate) async fn wait_for_room(&self) {
+        while self.open_connections() >= self.total_max {
+            self.released.notified().await;
+        }
+    }
+
+    /// The connections that have a permit.
+    pub fn open_connections(&self) -> usize {
         self.counts().total
     }
 
     /// Connections that were closed because a limit was reached.
-    pub(crate) fn refused_connections(&self) -> u64 {
+    pub fn refused_connections(&self) -> u64 {
         self.counts().refused
     }
 
@@ -89,6 +101,7 @@ impl Drop for ConnectionPermit {
             0 | 1 => drop(counts.by_address.remove(&self.address)),
             _ => drop(counts.by_address.insert(self.address, from_address - 1)),
         }
+        self.limits.released.notify_one();
     }
 }
 
@@ -98,12 +111,7 @@ mod tests {
 
     #[test]
     fn permits_are_counted_and_released() {
-        let settings = KafkaSettings {
-            connections_max: 3,
-            connections_per_address_max: 2,
-            ..KafkaSettings::default()
-        };
-        let limits = Arc::new(ConnectionLimits::new(&settings));
+        let limits = Arc::new(ConnectionLimits::new(3, 2));
         let [a, b]: [IpAddr; 2] = ["10.0.0.1".parse().unwrap(), "10.0.0.2".parse().unwrap()];
         let a_mapped_to_ipv6: IpAddr = "::ffff:10.0.0.1".parse().unwrap();
         let first = limits.try_acquire(a).unwrap();

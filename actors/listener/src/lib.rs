@@ -1,0 +1,20 @@
+//! What all listeners share. Kafka, HTTP and the links between nodes add only their protocols.
+//!
+//! ```text
+//!   bound socket ─▶ Listener ─▶ IncomingConnection ── open ─▶ Connection
+//!                      │                         in the task that serves it
+//!               ConnectionLimits
+//! ```
+//!
+//! No other crate of a node reads or writes a TCP stream, so encryption belongs in [`Connection`].
+
+mod listener;
+
+mod connection;
+mod limits;
+mod write_timeout;
+
+pub use connection::{Connection, ConnectionReader, ConnectionWriter, IncomingConnection};
+pub use limits::{ConnectionLimits, ConnectionPermit, LimitReached};
+pub use listener::Listener;
+pub use write_timeout::WriteTimeout;
