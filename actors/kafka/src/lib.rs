@@ -3,7 +3,7 @@
 //! - `listener` accepts connections, `connection` reads requests and writes responses in
 //!   order.
 //! - `frame`, `request` and `request_validation` turn bytes into a request that is safe to decode.
-//! - `handlers` has a file for each API. Handlers call `Shen` and `Groups`.
+//! - `supported_apis` has a row for each API. `handlers` has a file for each API. Handlers call `Shen` and `Groups`.
 //! - `wire` reads and writes Kafka's primitive types.
 //!
 //! Everything is bounded: connections, requests in flight, their bytes, and the time that a

@@ -84,7 +84,7 @@ pub(crate) fn parse_request(frame: Bytes) -> Result<ParsedRequest, CloseReason> 
     // No version defines tagged fields in the header. Unknown ones are skipped.
     reader.skip_tagged_fields()?;
     let body = frame.slice(frame.len() - reader.remaining()..);
-    validate_body(api.key, version, &body, flexible)?;
+    validate_body(api.schema, version, &body, flexible)?;
     Ok(ParsedRequest::Known(KafkaRequest { api, version, correlation_id, client_id, body }))
 }
 

@@ -12,10 +12,9 @@
 //! sends. The number of elements has no other limit: admin tools ask about all topics at
 //! once.
 
-mod schemas;
+pub(crate) mod schemas;
 
 use crate::wire::{MalformedRequest, WireReader};
-use kafka_protocol::messages::ApiKey;
 
 /// Decoded elements may take this many times the bytes received, plus
 /// [`DECODED_SLACK_BYTES`].
@@ -46,7 +45,7 @@ enum FieldType {
 }
 
 /// A field and the versions that have it, both included.
-struct FieldSchema {
+pub(crate) struct FieldSchema {
     min_version: i16,
     max_version: i16,
     field_type: FieldType,
@@ -54,12 +53,11 @@ struct FieldSchema {
 
 /// Validates the body of a request. A body that fails must not be decoded.
 pub(crate) fn validate_body(
-    key: ApiKey,
+    schema: &'static [FieldSchema],
     version: i16,
     body: &[u8],
     flexible: bool,
 ) -> Result<(), MalformedRequest> {
-    let schema = schemas::request_schema(key).ok_or(MalformedRequest("an API without a schema"))?;
     let mut validator = RequestValidator {
         reader: WireReader::new(body, flexible),
         version,

@@ -1,13 +1,24 @@
-//! The supported APIs and their versions.
+//! The table of the supported APIs: one row has the versions, the schema and the handler of an API.
 //!
-//! This table does not follow the `kafka_protocol` codec, which claims versions that it does
-//! not decode completely. To add an API: a schema in `request_validation`, a handler, and a recording
-//! in `tests/hostile`.
+//! To add an API, write its handler and its schema, and add a row. A test asks for a recording in
+//! `tests/hostile`. The schema bounds the request, so a new handler may decode it with
+//! [`KafkaRequest::decode`] and answer with [`KafkaResponse::encode`].
+//!
+//! The versions do not follow the `kafka_protocol` codec, which claims versions that it does not decode
+//! completely.
 
-use kafka_protocol::messages::ApiKey;
+use crate::context::{ConnectionAddresses, KafkaContext};
+use crate::handlers::*;
+use crate::request::{CloseReason, KafkaRequest};
+use crate::request_validation::FieldSchema;
+use crate::request_validation::schemas::{self, admin, groups};
+use crate::response::KafkaResponse;
+use futures::FutureExt;
+use futures::future::{BoxFuture, ready};
+use kafka_protocol::messages::{ApiKey, ApiVersionsRequest, DescribeClusterRequest};
+use std::fmt;
 
 /// An API and its supported versions, both included.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SupportedApi {
     /// The API.
     pub key: ApiKey,
@@ -18,51 +29,411 @@ pub struct SupportedApi {
     /// The first flexible version: strings and arrays have compact lengths, and tagged fields
     /// follow every structure.
     pub first_flexible_version: i16,
+    /// The fields of the request. A request is validated against them before it is decoded.
+    pub(crate) schema: &'static [FieldSchema],
+    pub(crate) handler: ApiHandler,
+    /// Decodes a request without handling it, for fuzzing.
+    pub(crate) decode: DecodeRequest,
 }
+
+/// How the requests of an API are answered.
+pub(crate) enum ApiHandler {
+    /// The appends begin when the request is read, while earlier requests still wait for theirs.
+    Produce,
+    /// The request is handled when all earlier ones of its connection are answered.
+    Other(HandleRequest),
+}
+
+/// The future is boxed, because the largest handler is far larger than an idle connection.
+pub(crate) type HandleRequest = for<'a> fn(
+    &'a KafkaContext,
+    ConnectionAddresses,
+    &'a KafkaRequest,
+) -> BoxFuture<'a, Result<KafkaResponse, CloseReason>>;
+
+type DecodeRequest = fn(&KafkaRequest) -> Result<(), CloseReason>;
+
+/// For an API whose handler decodes a request while it handles it.
+const DECODED_BY_HANDLER: DecodeRequest = |_| Ok(());
 
 /// For an API without a supported flexible version.
 const NEVER: i16 = i16::MAX;
 
-const fn api(key: ApiKey, min: i16, max: i16, first_flexible: i16) -> SupportedApi {
-    SupportedApi { key, min_version: min, max_version: max, first_flexible_version: first_flexible }
-}
-
 /// All supported APIs, sorted by key.
-pub const SUPPORTED_APIS: &[SupportedApi] = &[
-    api(ApiKey::Produce, 3, 9, 9),
-    api(ApiKey::Fetch, 4, 12, 12),
-    api(ApiKey::ListOffsets, 1, 7, 6),
-    api(ApiKey::Metadata, 0, 13, 9),
-    api(ApiKey::OffsetCommit, 2, 9, 8),
-    api(ApiKey::OffsetFetch, 1, 8, 6),
-    api(ApiKey::FindCoordinator, 0, 4, 3),
-    api(ApiKey::JoinGroup, 0, 9, 6),
-    api(ApiKey::Heartbeat, 0, 4, 4),
-    api(ApiKey::LeaveGroup, 0, 5, 4),
-    api(ApiKey::SyncGroup, 0, 5, 4),
-    api(ApiKey::DescribeGroups, 0, 5, 5),
-    api(ApiKey::ListGroups, 0, 5, 3),
-    api(ApiKey::ApiVersions, 0, 4, 3),
-    api(ApiKey::CreateTopics, 2, 7, 5),
-    api(ApiKey::DeleteTopics, 1, 6, 4),
-    api(ApiKey::DeleteRecords, 0, 2, 2),
-    api(ApiKey::InitProducerId, 0, 4, 2),
-    api(ApiKey::OffsetForLeaderEpoch, 2, 4, 4),
-    api(ApiKey::DescribeAcls, 1, 3, 2),
-    api(ApiKey::CreateAcls, 1, 3, 2),
-    api(ApiKey::DeleteAcls, 1, 3, 2),
-    api(ApiKey::DescribeConfigs, 1, 4, 4),
-    api(ApiKey::AlterConfigs, 0, 2, 2),
-    api(ApiKey::DescribeLogDirs, 1, 4, 2),
-    api(ApiKey::CreatePartitions, 0, 3, 2),
-    api(ApiKey::DeleteGroups, 0, 2, 2),
-    api(ApiKey::ElectLeaders, 0, 2, 2),
-    api(ApiKey::IncrementalAlterConfigs, 0, 1, 1),
-    api(ApiKey::AlterPartitionReassignments, 0, 0, 0),
-    api(ApiKey::ListPartitionReassignments, 0, 0, 0),
-    api(ApiKey::OffsetDelete, 0, 0, NEVER),
-    api(ApiKey::DescribeClientQuotas, 0, 1, 1),
-    api(ApiKey::DescribeCluster, 0, 1, 0),
+pub static SUPPORTED_APIS: &[SupportedApi] = &[
+    SupportedApi {
+        key: ApiKey::Produce,
+        min_version: 3,
+        max_version: 9,
+        first_flexible_version: 9,
+        schema: schemas::PRODUCE,
+        handler: ApiHandler::Produce,
+        decode: DECODED_BY_HANDLER,
+    },
+    SupportedApi {
+        key: ApiKey::Fetch,
+        min_version: 4,
+        max_version: 12,
+        first_flexible_version: 12,
+        schema: schemas::FETCH,
+        handler: ApiHandler::Other(|context, _, request| fetch::handle(context, request).boxed()),
+        decode: |request| Ok(fetch::FetchRequest::read(request).map(drop)?),
+    },
+    SupportedApi {
+        key: ApiKey::ListOffsets,
+        min_version: 1,
+        max_version: 7,
+        first_flexible_version: 6,
+        schema: schemas::LIST_OFFSETS,
+        handler: ApiHandler::Other(|context, _, request| {
+            list_offsets::handle(context, request).boxed()
+        }),
+        decode: DECODED_BY_HANDLER,
+    },
+    SupportedApi {
+        key: ApiKey::Metadata,
+        min_version: 0,
+        max_version: 13,
+        first_flexible_version: 9,
+        schema: schemas::METADATA,
+        handler: ApiHandler::Other(|context, addresses, request| {
+            metadata::handle(context, addresses, request).boxed()
+        }),
+        decode: |request| Ok(metadata::MetadataRequest::read(request).map(drop)?),
+    },
+    SupportedApi {
+        key: ApiKey::OffsetCommit,
+        min_version: 2,
+        max_version: 9,
+        first_flexible_version: 8,
+        schema: groups::OFFSET_COMMIT,
+        handler: ApiHandler::Other(|context, _, request| {
+            offset_commit::handle(context, request).boxed()
+        }),
+        decode: |request| Ok(offset_commit::OffsetCommitRequest::read(request).map(drop)?),
+    },
+    SupportedApi {
+        key: ApiKey::OffsetFetch,
+        min_version: 1,
+        max_version: 8,
+        first_flexible_version: 6,
+        schema: groups::OFFSET_FETCH,
+        handler: ApiHandler::Other(|context, _, request| {
+            offset_fetch::handle(context, request).boxed()
+        }),
+        decode: |request| Ok(offset_fetch::read(request).map(drop)?),
+    },
+    SupportedApi {
+        key: ApiKey::FindCoordinator,
+        min_version: 0,
+        max_version: 4,
+        first_flexible_version: 3,
+        schema: groups::FIND_COORDINATOR,
+        handler: ApiHandler::Other(|context, addresses, request| {
+            find_coordinator::handle(context, addresses, request).boxed()
+        }),
+        decode: |request| Ok(find_coordinator::FindCoordinatorRequest::read(request).map(drop)?),
+    },
+    SupportedApi {
+        key: ApiKey::JoinGroup,
+        min_version: 0,
+        max_version: 9,
+        first_flexible_version: 6,
+        schema: groups::JOIN_GROUP,
+        handler: ApiHandler::Other(|context, addresses, request| {
+            join_group::handle(context, addresses, request).boxed()
+        }),
+        decode: |request| Ok(join_group::read(request, "").map(drop)?),
+    },
+    SupportedApi {
+        key: ApiKey::Heartbeat,
+        min_version: 0,
+        max_version: 4,
+        first_flexible_version: 4,
+        schema: groups::HEARTBEAT,
+        handler: ApiHandler::Other(|context, _, request| {
+            heartbeat::handle(context, request).boxed()
+        }),
+        decode: |request| Ok(heartbeat::read(request).map(drop)?),
+    },
+    SupportedApi {
+        key: ApiKey::LeaveGroup,
+        min_version: 0,
+        max_version: 5,
+        first_flexible_version: 4,
+        schema: groups::LEAVE_GROUP,
+        handler: ApiHandler::Other(|context, _, request| {
+            leave_group::handle(context, request).boxed()
+        }),
+        decode: |request| Ok(leave_group::read(request).map(drop)?),
+    },
+    SupportedApi {
+        key: ApiKey::SyncGroup,
+        min_version: 0,
+        max_version: 5,
+        first_flexible_version: 4,
+        schema: groups::SYNC_GROUP,
+        handler: ApiHandler::Other(|context, _, request| {
+            sync_group::handle(context, request).boxed()
+        }),
+        decode: |request| Ok(sync_group::read(request).map(drop)?),
+    },
+    SupportedApi {
+        key: ApiKey::DescribeGroups,
+        min_version: 0,
+        max_version: 5,
+        first_flexible_version: 5,
+        schema: groups::DESCRIBE_GROUPS,
+        handler: ApiHandler::Other(|context, _, request| {
+            describe_groups::handle(context, request).boxed()
+        }),
+        decode: |request| Ok(describe_groups::read(request).map(drop)?),
+    },
+    SupportedApi {
+        key: ApiKey::ListGroups,
+        min_version: 0,
+        max_version: 5,
+        first_flexible_version: 3,
+        schema: groups::LIST_GROUPS,
+        handler: ApiHandler::Other(|context, _, request| {
+            list_groups::handle(context, request).boxed()
+        }),
+        decode: |request| Ok(list_groups::ListGroupsRequest::read(request).map(drop)?),
+    },
+    SupportedApi {
+        key: ApiKey::ApiVersions,
+        min_version: 0,
+        max_version: 4,
+        first_flexible_version: 3,
+        schema: schemas::API_VERSIONS,
+        handler: ApiHandler::Other(|_, _, request| ready(api_versions::handle(request)).boxed()),
+        decode: |request| request.decode::<ApiVersionsRequest>().map(drop),
+    },
+    SupportedApi {
+        key: ApiKey::CreateTopics,
+        min_version: 2,
+        max_version: 7,
+        first_flexible_version: 5,
+        schema: schemas::CREATE_TOPICS,
+        handler: ApiHandler::Other(|context, _, request| {
+            create_topics::handle(context, request).boxed()
+        }),
+        decode: |request| Ok(create_topics::CreateTopicsRequest::read(request).map(drop)?),
+    },
+    SupportedApi {
+        key: ApiKey::DeleteTopics,
+        min_version: 1,
+        max_version: 6,
+        first_flexible_version: 4,
+        schema: schemas::DELETE_TOPICS,
+        handler: ApiHandler::Other(|context, _, request| {
+            delete_topics::handle(context, request).boxed()
+        }),
+        decode: |request| Ok(delete_topics::DeleteTopicsRequest::read(request).map(drop)?),
+    },
+    SupportedApi {
+        key: ApiKey::DeleteRecords,
+        min_version: 0,
+        max_version: 2,
+        first_flexible_version: 2,
+        schema: admin::DELETE_RECORDS,
+        handler: ApiHandler::Other(|context, _, request| {
+            delete_records::handle(context, request).boxed()
+        }),
+        decode: |request| Ok(delete_records::DeleteRecordsRequest::read(request).map(drop)?),
+    },
+    SupportedApi {
+        key: ApiKey::InitProducerId,
+        min_version: 0,
+        max_version: 4,
+        first_flexible_version: 2,
+        schema: schemas::INIT_PRODUCER_ID,
+        handler: ApiHandler::Other(|context, _, request| {
+            init_producer_id::handle(context, request).boxed()
+        }),
+        decode: |request| Ok(init_producer_id::is_transactional(request).map(drop)?),
+    },
+    SupportedApi {
+        key: ApiKey::OffsetForLeaderEpoch,
+        min_version: 2,
+        max_version: 4,
+        first_flexible_version: 4,
+        schema: admin::OFFSET_FOR_LEADER_EPOCH,
+        handler: ApiHandler::Other(|context, _, request| {
+            offset_for_leader_epoch::handle(context, request).boxed()
+        }),
+        decode: |request| Ok(offset_for_leader_epoch::read(request).map(drop)?),
+    },
+    SupportedApi {
+        key: ApiKey::DescribeAcls,
+        min_version: 1,
+        max_version: 3,
+        first_flexible_version: 2,
+        schema: admin::ACL_FILTER,
+        handler: ApiHandler::Other(|_, _, request| {
+            ready(Ok(unsupported::describe_acls(request))).boxed()
+        }),
+        decode: DECODED_BY_HANDLER,
+    },
+    SupportedApi {
+        key: ApiKey::CreateAcls,
+        min_version: 1,
+        max_version: 3,
+        first_flexible_version: 2,
+        schema: admin::CREATE_ACLS,
+        handler: ApiHandler::Other(|_, _, request| {
+            ready(unsupported::refuse_acls(request)).boxed()
+        }),
+        decode: DECODED_BY_HANDLER,
+    },
+    SupportedApi {
+        key: ApiKey::DeleteAcls,
+        min_version: 1,
+        max_version: 3,
+        first_flexible_version: 2,
+        schema: admin::DELETE_ACLS,
+        handler: ApiHandler::Other(|_, _, request| {
+            ready(unsupported::refuse_acls(request)).boxed()
+        }),
+        decode: DECODED_BY_HANDLER,
+    },
+    SupportedApi {
+        key: ApiKey::DescribeConfigs,
+        min_version: 1,
+        max_version: 4,
+        first_flexible_version: 4,
+        schema: admin::DESCRIBE_CONFIGS,
+        handler: ApiHandler::Other(|context, _, request| {
+            describe_configs::handle(context, request).boxed()
+        }),
+        decode: |request| Ok(describe_configs::DescribeConfigsRequest::read(request).map(drop)?),
+    },
+    SupportedApi {
+        key: ApiKey::AlterConfigs,
+        min_version: 0,
+        max_version: 2,
+        first_flexible_version: 2,
+        schema: admin::ALTER_CONFIGS,
+        handler: ApiHandler::Other(|context, _, request| {
+            alter_configs::handle(context, request).boxed()
+        }),
+        decode: |request| Ok(alter_configs::AlterConfigsRequest::read(request).map(drop)?),
+    },
+    SupportedApi {
+        key: ApiKey::DescribeLogDirs,
+        min_version: 1,
+        max_version: 4,
+        first_flexible_version: 2,
+        schema: admin::DESCRIBE_LOG_DIRS,
+        handler: ApiHandler::Other(|context, _, request| {
+            describe_log_dirs::handle(context, request).boxed()
+        }),
+        decode: |request| Ok(describe_log_dirs::read(request).map(drop)?),
+    },
+    SupportedApi {
+        key: ApiKey::CreatePartitions,
+        min_version: 0,
+        max_version: 3,
+        first_flexible_version: 2,
+        schema: admin::CREATE_PARTITIONS,
+        handler: ApiHandler::Other(|context, _, request| {
+            create_partitions::handle(context, request).boxed()
+        }),
+        decode: |request| Ok(create_partitions::CreatePartitionsRequest::read(request).map(drop)?),
+    },
+    SupportedApi {
+        key: ApiKey::DeleteGroups,
+        min_version: 0,
+        max_version: 2,
+        first_flexible_version: 2,
+        schema: groups::DELETE_GROUPS,
+        handler: ApiHandler::Other(|context, _, request| {
+            delete_groups::handle(context, request).boxed()
+        }),
+        decode: |request| Ok(delete_groups::read(request).map(drop)?),
+    },
+    SupportedApi {
+        key: ApiKey::ElectLeaders,
+        min_version: 0,
+        max_version: 2,
+        first_flexible_version: 2,
+        schema: admin::ELECT_LEADERS,
+        handler: ApiHandler::Other(|context, _, request| {
+            elect_leaders::handle(context, request).boxed()
+        }),
+        decode: |request| Ok(elect_leaders::read(request).map(drop)?),
+    },
+    SupportedApi {
+        key: ApiKey::IncrementalAlterConfigs,
+        min_version: 0,
+        max_version: 1,
+        first_flexible_version: 1,
+        schema: admin::INCREMENTAL_ALTER_CONFIGS,
+        handler: ApiHandler::Other(|context, _, request| {
+            incremental_alter_configs::handle(context, request).boxed()
+        }),
+        decode: |request| {
+            Ok(incremental_alter_configs::IncrementalAlterConfigsRequest::read(request)
+                .map(drop)?)
+        },
+    },
+    SupportedApi {
+        key: ApiKey::AlterPartitionReassignments,
+        min_version: 0,
+        max_version: 0,
+        first_flexible_version: 0,
+        schema: admin::ALTER_PARTITION_REASSIGNMENTS,
+        handler: ApiHandler::Other(|context, _, request| {
+            alter_partition_reassignments::handle(context, request).boxed()
+        }),
+        decode: |request| {
+            Ok(alter_partition_reassignments::AlterReassignmentsRequest::read(request).map(drop)?)
+        },
+    },
+    SupportedApi {
+        key: ApiKey::ListPartitionReassignments,
+        min_version: 0,
+        max_version: 0,
+        first_flexible_version: 0,
+        schema: admin::LIST_PARTITION_REASSIGNMENTS,
+        handler: ApiHandler::Other(|context, _, request| {
+            ready(list_partition_reassignments::handle(context, request)).boxed()
+        }),
+        decode: |request| Ok(list_partition_reassignments::read(request).map(drop)?),
+    },
+    SupportedApi {
+        key: ApiKey::OffsetDelete,
+        min_version: 0,
+        max_version: 0,
+        first_flexible_version: NEVER,
+        schema: groups::OFFSET_DELETE,
+        handler: ApiHandler::Other(|context, _, request| {
+            offset_delete::handle(context, request).boxed()
+        }),
+        decode: |request| Ok(offset_delete::OffsetDeleteRequest::read(request).map(drop)?),
+    },
+    SupportedApi {
+        key: ApiKey::DescribeClientQuotas,
+        min_version: 0,
+        max_version: 1,
+        first_flexible_version: 1,
+        schema: admin::DESCRIBE_CLIENT_QUOTAS,
+        handler: ApiHandler::Other(|_, _, request| {
+            ready(Ok(unsupported::empty_list(request))).boxed()
+        }),
+        decode: DECODED_BY_HANDLER,
+    },
+    SupportedApi {
+        key: ApiKey::DescribeCluster,
+        min_version: 0,
+        max_version: 1,
+        first_flexible_version: 0,
+        schema: admin::DESCRIBE_CLUSTER,
+        handler: ApiHandler::Other(|context, addresses, request| {
+            ready(describe_cluster::handle(context, addresses, request)).boxed()
+        }),
+        decode: |request| request.decode::<DescribeClusterRequest>().map(drop),
+    },
 ];
 
 /// Finds a supported API by its key.
@@ -79,6 +450,12 @@ impl SupportedApi {
     /// True if `version` is flexible.
     pub fn is_flexible(&self, version: i16) -> bool {
         version >= self.first_flexible_version
+    }
+}
+
+impl fmt::Debug for SupportedApi {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.key.fmt(f)
     }
 }
 

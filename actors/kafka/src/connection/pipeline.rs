@@ -16,13 +16,13 @@ use super::request_queue::{RequestCost, RequestQueue};
 use super::response_writer::ResponseWriter;
 use crate::context::{ConnectionAddresses, KafkaContext};
 use crate::frame::{FrameError, FrameReader};
-use crate::handlers::*;
+use crate::handlers::{api_versions, produce};
 use crate::request::{CloseReason, KafkaRequest, ParsedRequest, parse_request};
 use crate::request_timer::RequestTimer;
 use crate::response::KafkaResponse;
+use crate::supported_apis::{ApiHandler, HandleRequest};
 use bytes::Bytes;
 use futures::poll;
-use kafka_protocol::messages::ApiKey;
 use pyralog_behaviour::Vitals;
 use pyralog_listener::{ConnectionReader, ConnectionWriter, IncomingConnection};
 use std::io;
@@ -66,7 +66,7 @@ enum QueuedWork {
     /// Wait for the appends.
     Produce(produce::PendingProduce),
     /// Handle the request.
-    Other(KafkaRequest),
+    Other(HandleRequest, KafkaRequest),
     /// Tell the client which versions of ApiVersions there are.
     UnknownApiVersions { correlation_id: i32 },
 }
@@ -159,11 +159,14 @@ impl RequestReader<'_> {
     ) -> Result<(), ConnectionError> {
         let bytes = frame.len();
         let work = match parse_request(frame)? {
-            ParsedRequest::Known(request) if request.api.key == ApiKey::Produce => {
-                self.queue.wait_for_other_requests().await;
-                QueuedWork::Produce(produce::start(self.context, request, &mut self.refused).await?)
-            }
-            ParsedRequest::Known(request) => QueuedWork::Other(request),
+            ParsedRequest::Known(request) => match request.api.handler {
+                ApiHandler::Produce => {
+                    self.queue.wait_for_other_requests().await;
+                    let started = produce::start(self.context, request, &mut self.refused);
+                    QueuedWork::Produce(started.await?)
+                }
+                ApiHandler::Other(handle) => QueuedWork::Other(handle, request),
+            },
             ParsedRequest::UnknownApiVersions { correlation_id } => {
                 QueuedWork::UnknownApiVersions { correlation_id }
             }
@@ -217,61 +220,9 @@ async fn respond(
 ) -> Result<Option<KafkaResponse>, CloseReason> {
     match work {
         QueuedWork::Produce(pending) => pending.wait(timer, refused).await,
-        // Boxed, because the largest handler is far larger than an idle connection.
-        QueuedWork::Other(request) => {
-            Box::pin(handle(context, addresses, &request)).await.map(Some)
-        }
+        QueuedWork::Other(handle, request) => handle(context, addresses, &request).await.map(Some),
         QueuedWork::UnknownApiVersions { correlation_id } => {
             api_versions::unknown_version(correlation_id).map(Some)
         }
-    }
-}
-
-/// Handles a request that is not a produce request.
-async fn handle(
-    context: &KafkaContext,
-    addresses: ConnectionAddresses,
-    request: &KafkaRequest,
-) -> Result<KafkaResponse, CloseReason> {
-    match request.api.key {
-        ApiKey::Fetch => fetch::handle(context, request).await,
-        ApiKey::ListOffsets => list_offsets::handle(context, request).await,
-        ApiKey::Metadata => metadata::handle(context, addresses, request).await,
-        ApiKey::OffsetCommit => offset_commit::handle(context, request).await,
-        ApiKey::OffsetFetch => offset_fetch::handle(context, request).await,
-        ApiKey::FindCoordinator => find_coordinator::handle(context, addresses, request).await,
-        ApiKey::JoinGroup => join_group::handle(context, addresses, request).await,
-        ApiKey::Heartbeat => heartbeat::handle(context, request).await,
-        ApiKey::LeaveGroup => leave_group::handle(context, request).await,
-        ApiKey::SyncGroup => sync_group::handle(context, request).await,
-        ApiKey::DescribeGroups => describe_groups::handle(context, request).await,
-        ApiKey::ListGroups => list_groups::handle(context, request).await,
-        ApiKey::ApiVersions => api_versions::handle(request),
-        ApiKey::CreateTopics => create_topics::handle(context, request).await,
-        ApiKey::DeleteTopics => delete_topics::handle(context, request).await,
-        ApiKey::DeleteRecords => delete_records::handle(context, request).await,
-        ApiKey::InitProducerId => init_producer_id::handle(context, request).await,
-        ApiKey::OffsetForLeaderEpoch => offset_for_leader_epoch::handle(context, request).await,
-        ApiKey::DescribeAcls => Ok(unsupported::describe_acls(request)),
-        ApiKey::CreateAcls | ApiKey::DeleteAcls => unsupported::refuse_acls(request),
-        ApiKey::DescribeConfigs => describe_configs::handle(context, request).await,
-        ApiKey::AlterConfigs => alter_configs::handle(context, request).await,
-        ApiKey::DescribeLogDirs => describe_log_dirs::handle(context, request).await,
-        ApiKey::CreatePartitions => create_partitions::handle(context, request).await,
-        ApiKey::DeleteGroups => delete_groups::handle(context, request).await,
-        ApiKey::IncrementalAlterConfigs => {
-            incremental_alter_configs::handle(context, request).await
-        }
-        ApiKey::OffsetDelete => offset_delete::handle(context, request).await,
-        ApiKey::ElectLeaders => elect_leaders::handle(context, request).await,
-        ApiKey::AlterPartitionReassignments => {
-            alter_partition_reassignments::handle(context, request).await
-        }
-        ApiKey::ListPartitionReassignments => {
-            list_partition_reassignments::handle(context, request)
-        }
-        ApiKey::DescribeClientQuotas => Ok(unsupported::empty_list(request)),
-        ApiKey::DescribeCluster => describe_cluster::handle(context, addresses, request),
-        key => Err(CloseReason::UnsupportedApi { key: key as i16, version: request.version }),
     }
 }

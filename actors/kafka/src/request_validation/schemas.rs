@@ -1,27 +1,11 @@
 //! The schema of every request that is served: its fields in their order.
 
-mod admin;
-mod groups;
+pub(crate) mod admin;
+pub(crate) mod groups;
 
 use super::{FieldSchema, FieldType};
 use crate::handlers::{fetch, produce};
-use kafka_protocol::messages::ApiKey;
 use pyralog_model::PartitionId;
-
-/// The fields of the request body of `key`.
-pub(super) fn request_schema(key: ApiKey) -> Option<&'static [FieldSchema]> {
-    Some(match key {
-        ApiKey::Produce => PRODUCE,
-        ApiKey::Fetch => FETCH,
-        ApiKey::ListOffsets => LIST_OFFSETS,
-        ApiKey::Metadata => METADATA,
-        ApiKey::ApiVersions => API_VERSIONS,
-        ApiKey::CreateTopics => CREATE_TOPICS,
-        ApiKey::DeleteTopics => DELETE_TOPICS,
-        ApiKey::InitProducerId => INIT_PRODUCER_ID,
-        _ => return groups::request_schema(key).or_else(|| admin::request_schema(key)),
-    })
-}
 
 const ANY_VERSION: i16 = i16::MAX;
 const BOOL: FieldType = FieldType::FixedSize(1);
@@ -54,7 +38,7 @@ const fn array<Element>(fields: &'static [FieldSchema]) -> FieldType {
     FieldType::Array(size_of::<Element>(), fields)
 }
 
-const PRODUCE: &[FieldSchema] = &[
+pub(crate) const PRODUCE: &[FieldSchema] = &[
     all_versions(NULLABLE_STRING), // transactional id
     all_versions(I16),             // acks
     all_versions(I32),             // timeout
@@ -67,7 +51,7 @@ const PRODUCE: &[FieldSchema] = &[
     ])),
 ];
 
-const FETCH: &[FieldSchema] = &[
+pub(crate) const FETCH: &[FieldSchema] = &[
     all_versions(I32),    // replica id
     all_versions(I32),    // max wait ms
     all_versions(I32),    // min bytes
@@ -91,7 +75,7 @@ const FETCH: &[FieldSchema] = &[
     from_version(11, STRING), // rack
 ];
 
-const LIST_OFFSETS: &[FieldSchema] = &[
+pub(crate) const LIST_OFFSETS: &[FieldSchema] = &[
     all_versions(I32),   // replica id
     from_version(2, I8), // isolation level
     all_versions(array::<()>(&[
@@ -104,7 +88,7 @@ const LIST_OFFSETS: &[FieldSchema] = &[
     ])),
 ];
 
-const METADATA: &[FieldSchema] = &[
+pub(crate) const METADATA: &[FieldSchema] = &[
     // A topic is stored as a name or as an id, which take the same memory.
     all_versions(FieldType::NullableArray(
         size_of::<&str>(),
@@ -115,9 +99,9 @@ const METADATA: &[FieldSchema] = &[
     from_version(8, BOOL), // include topic authorized operations
 ];
 
-const API_VERSIONS: &[FieldSchema] = &[from_version(3, STRING), from_version(3, STRING)];
+pub(crate) const API_VERSIONS: &[FieldSchema] = &[from_version(3, STRING), from_version(3, STRING)];
 
-const CREATE_TOPICS: &[FieldSchema] = &[
+pub(crate) const CREATE_TOPICS: &[FieldSchema] = &[
     all_versions(array::<&str>(&[
         all_versions(STRING),
         all_versions(I32), // partitions
@@ -132,13 +116,13 @@ const CREATE_TOPICS: &[FieldSchema] = &[
     all_versions(BOOL), // validate only
 ];
 
-const DELETE_TOPICS: &[FieldSchema] = &[
+pub(crate) const DELETE_TOPICS: &[FieldSchema] = &[
     from_version(6, array::<()>(&[all_versions(NULLABLE_STRING), all_versions(UUID)])),
     up_to_version(5, STRING_ARRAY),
     all_versions(I32), // timeout
 ];
 
-const INIT_PRODUCER_ID: &[FieldSchema] = &[
+pub(crate) const INIT_PRODUCER_ID: &[FieldSchema] = &[
     all_versions(NULLABLE_STRING), // transactional id
     all_versions(I32),             // transaction timeout
     from_version(3, I64),          // producer id

@@ -5,7 +5,6 @@ use super::{
     BOOL, FieldSchema, FieldType, I8, I32, I32_ARRAY, I64, NULLABLE_I32_ARRAY, NULLABLE_STRING,
     NULLABLE_STRING_ARRAY, STRING, all_versions, array, from_version,
 };
-use kafka_protocol::messages::ApiKey;
 use pyralog_model::PartitionId;
 
 /// The type and the name of a resource.
@@ -14,29 +13,7 @@ type ConfigResource<'a> = (i8, &'a str);
 /// A setting. It is copied when its resource is handled.
 type Config = (String, String);
 
-/// The fields of the request body of `key`.
-pub(super) fn request_schema(key: ApiKey) -> Option<&'static [FieldSchema]> {
-    Some(match key {
-        ApiKey::CreatePartitions => CREATE_PARTITIONS,
-        ApiKey::DescribeConfigs => DESCRIBE_CONFIGS,
-        ApiKey::IncrementalAlterConfigs => INCREMENTAL_ALTER_CONFIGS,
-        ApiKey::AlterConfigs => ALTER_CONFIGS,
-        ApiKey::DescribeCluster => DESCRIBE_CLUSTER,
-        ApiKey::DescribeLogDirs => DESCRIBE_LOG_DIRS,
-        ApiKey::DeleteRecords => DELETE_RECORDS,
-        ApiKey::OffsetForLeaderEpoch => OFFSET_FOR_LEADER_EPOCH,
-        ApiKey::DescribeAcls => ACL_FILTER,
-        ApiKey::CreateAcls => CREATE_ACLS,
-        ApiKey::DeleteAcls => DELETE_ACLS,
-        ApiKey::ElectLeaders => ELECT_LEADERS,
-        ApiKey::AlterPartitionReassignments => ALTER_PARTITION_REASSIGNMENTS,
-        ApiKey::ListPartitionReassignments => LIST_PARTITION_REASSIGNMENTS,
-        ApiKey::DescribeClientQuotas => DESCRIBE_CLIENT_QUOTAS,
-        _ => return None,
-    })
-}
-
-const CREATE_PARTITIONS: &[FieldSchema] = &[
+pub(crate) const CREATE_PARTITIONS: &[FieldSchema] = &[
     all_versions(array::<&str>(&[
         all_versions(STRING),
         all_versions(I32), // total partitions
@@ -46,7 +23,7 @@ const CREATE_PARTITIONS: &[FieldSchema] = &[
     all_versions(BOOL), // validate only
 ];
 
-const DESCRIBE_CONFIGS: &[FieldSchema] = &[
+pub(crate) const DESCRIBE_CONFIGS: &[FieldSchema] = &[
     all_versions(array::<ConfigResource<'_>>(&[
         all_versions(I8), // resource type
         all_versions(STRING),
@@ -56,7 +33,7 @@ const DESCRIBE_CONFIGS: &[FieldSchema] = &[
     from_version(3, BOOL), // include documentation
 ];
 
-const INCREMENTAL_ALTER_CONFIGS: &[FieldSchema] = &[
+pub(crate) const INCREMENTAL_ALTER_CONFIGS: &[FieldSchema] = &[
     all_versions(array::<ConfigResource<'_>>(&[
         all_versions(I8), // resource type
         all_versions(STRING),
@@ -69,7 +46,7 @@ const INCREMENTAL_ALTER_CONFIGS: &[FieldSchema] = &[
     all_versions(BOOL), // validate only
 ];
 
-const ALTER_CONFIGS: &[FieldSchema] = &[
+pub(crate) const ALTER_CONFIGS: &[FieldSchema] = &[
     all_versions(array::<ConfigResource<'_>>(&[
         all_versions(I8), // resource type
         all_versions(STRING),
@@ -78,17 +55,17 @@ const ALTER_CONFIGS: &[FieldSchema] = &[
     all_versions(BOOL), // validate only
 ];
 
-const DESCRIBE_CLUSTER: &[FieldSchema] = &[
+pub(crate) const DESCRIBE_CLUSTER: &[FieldSchema] = &[
     all_versions(BOOL),  // include cluster authorized operations
     from_version(1, I8), // endpoint type
 ];
 
-const DESCRIBE_LOG_DIRS: &[FieldSchema] = &[all_versions(FieldType::NullableArray(
+pub(crate) const DESCRIBE_LOG_DIRS: &[FieldSchema] = &[all_versions(FieldType::NullableArray(
     size_of::<&str>(),
     &[all_versions(STRING), all_versions(I32_ARRAY)],
 ))];
 
-const DELETE_RECORDS: &[FieldSchema] = &[
+pub(crate) const DELETE_RECORDS: &[FieldSchema] = &[
     all_versions(array::<&str>(&[
         all_versions(STRING),
         all_versions(array::<PartitionId>(&[all_versions(I32), all_versions(I64)])),
@@ -96,7 +73,7 @@ const DELETE_RECORDS: &[FieldSchema] = &[
     all_versions(I32), // timeout
 ];
 
-const OFFSET_FOR_LEADER_EPOCH: &[FieldSchema] = &[
+pub(crate) const OFFSET_FOR_LEADER_EPOCH: &[FieldSchema] = &[
     from_version(3, I32), // replica
     all_versions(array::<&str>(&[
         all_versions(STRING),
@@ -108,7 +85,7 @@ const OFFSET_FOR_LEADER_EPOCH: &[FieldSchema] = &[
     ])),
 ];
 
-const ACL_FILTER: &[FieldSchema] = &[
+pub(crate) const ACL_FILTER: &[FieldSchema] = &[
     all_versions(I8), // resource type
     all_versions(NULLABLE_STRING),
     all_versions(I8),              // pattern type
@@ -118,9 +95,9 @@ const ACL_FILTER: &[FieldSchema] = &[
     all_versions(I8),              // permission
 ];
 
-const DELETE_ACLS: &[FieldSchema] = &[all_versions(FieldType::Array(0, ACL_FILTER))];
+pub(crate) const DELETE_ACLS: &[FieldSchema] = &[all_versions(FieldType::Array(0, ACL_FILTER))];
 
-const CREATE_ACLS: &[FieldSchema] = &[all_versions(array::<()>(&[
+pub(crate) const CREATE_ACLS: &[FieldSchema] = &[all_versions(array::<()>(&[
     all_versions(I8), // resource type
     all_versions(STRING),
     all_versions(I8),     // pattern type
@@ -130,7 +107,7 @@ const CREATE_ACLS: &[FieldSchema] = &[all_versions(array::<()>(&[
     all_versions(I8),     // permission
 ]))];
 
-const ELECT_LEADERS: &[FieldSchema] = &[
+pub(crate) const ELECT_LEADERS: &[FieldSchema] = &[
     from_version(1, I8), // election type
     all_versions(FieldType::NullableArray(
         size_of::<&str>(),
@@ -139,7 +116,7 @@ const ELECT_LEADERS: &[FieldSchema] = &[
     all_versions(I32), // timeout
 ];
 
-const ALTER_PARTITION_REASSIGNMENTS: &[FieldSchema] = &[
+pub(crate) const ALTER_PARTITION_REASSIGNMENTS: &[FieldSchema] = &[
     all_versions(I32), // timeout
     all_versions(array::<&str>(&[
         all_versions(STRING),
@@ -147,7 +124,7 @@ const ALTER_PARTITION_REASSIGNMENTS: &[FieldSchema] = &[
     ])),
 ];
 
-const LIST_PARTITION_REASSIGNMENTS: &[FieldSchema] = &[
+pub(crate) const LIST_PARTITION_REASSIGNMENTS: &[FieldSchema] = &[
     all_versions(I32), // timeout
     all_versions(FieldType::NullableArray(
         size_of::<&str>(),
@@ -155,7 +132,7 @@ const LIST_PARTITION_REASSIGNMENTS: &[FieldSchema] = &[
     )),
 ];
 
-const DESCRIBE_CLIENT_QUOTAS: &[FieldSchema] = &[
+pub(crate) const DESCRIBE_CLIENT_QUOTAS: &[FieldSchema] = &[
     all_versions(array::<()>(&[
         all_versions(STRING), // entity type
         all_versions(I8),

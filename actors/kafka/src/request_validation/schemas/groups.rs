@@ -6,38 +6,19 @@ use super::{
     STRING_ARRAY, all_versions, array, from_version, up_to_version,
 };
 use bytes::Bytes;
-use kafka_protocol::messages::ApiKey;
 use pyralog_groups::{GroupError, LeavingMember};
-
-/// The fields of the request body of `key`.
-pub(super) fn request_schema(key: ApiKey) -> Option<&'static [FieldSchema]> {
-    Some(match key {
-        ApiKey::FindCoordinator => FIND_COORDINATOR,
-        ApiKey::JoinGroup => JOIN_GROUP,
-        ApiKey::SyncGroup => SYNC_GROUP,
-        ApiKey::Heartbeat => HEARTBEAT,
-        ApiKey::LeaveGroup => LEAVE_GROUP,
-        ApiKey::OffsetCommit => OFFSET_COMMIT,
-        ApiKey::OffsetFetch => OFFSET_FETCH,
-        ApiKey::OffsetDelete => OFFSET_DELETE,
-        ApiKey::ListGroups => LIST_GROUPS,
-        ApiKey::DescribeGroups => DESCRIBE_GROUPS,
-        ApiKey::DeleteGroups => DELETE_GROUPS,
-        _ => return None,
-    })
-}
 
 const fn version_range(min_version: i16, max_version: i16, field_type: FieldType) -> FieldSchema {
     FieldSchema { min_version, max_version, field_type }
 }
 
-const FIND_COORDINATOR: &[FieldSchema] = &[
+pub(crate) const FIND_COORDINATOR: &[FieldSchema] = &[
     up_to_version(3, STRING), // key
     from_version(1, I8),      // key type
     from_version(4, STRING_ARRAY),
 ];
 
-const JOIN_GROUP: &[FieldSchema] = &[
+pub(crate) const JOIN_GROUP: &[FieldSchema] = &[
     all_versions(STRING),
     all_versions(I32),                // session timeout
     from_version(1, I32),             // rebalance timeout
@@ -48,7 +29,7 @@ const JOIN_GROUP: &[FieldSchema] = &[
     from_version(8, NULLABLE_STRING), // reason
 ];
 
-const SYNC_GROUP: &[FieldSchema] = &[
+pub(crate) const SYNC_GROUP: &[FieldSchema] = &[
     all_versions(STRING),
     all_versions(I32),                // generation
     all_versions(STRING),             // member id
@@ -58,14 +39,14 @@ const SYNC_GROUP: &[FieldSchema] = &[
     all_versions(array::<(String, Bytes)>(&[all_versions(STRING), all_versions(NULLABLE_BYTES)])),
 ];
 
-const HEARTBEAT: &[FieldSchema] = &[
+pub(crate) const HEARTBEAT: &[FieldSchema] = &[
     all_versions(STRING),
     all_versions(I32),                // generation
     all_versions(STRING),             // member id
     from_version(3, NULLABLE_STRING), // group instance id
 ];
 
-const LEAVE_GROUP: &[FieldSchema] = &[
+pub(crate) const LEAVE_GROUP: &[FieldSchema] = &[
     all_versions(STRING),
     up_to_version(2, STRING), // member id
     from_version(
@@ -78,7 +59,7 @@ const LEAVE_GROUP: &[FieldSchema] = &[
     ),
 ];
 
-const OFFSET_COMMIT: &[FieldSchema] = &[
+pub(crate) const OFFSET_COMMIT: &[FieldSchema] = &[
     all_versions(STRING),
     all_versions(I32),                // generation
     all_versions(STRING),             // member id
@@ -97,7 +78,7 @@ const OFFSET_COMMIT: &[FieldSchema] = &[
 
 const OFFSET_FETCH_TOPIC: &[FieldSchema] = &[all_versions(STRING), all_versions(I32_ARRAY)];
 
-const OFFSET_FETCH: &[FieldSchema] = &[
+pub(crate) const OFFSET_FETCH: &[FieldSchema] = &[
     up_to_version(7, STRING),
     up_to_version(1, array::<&str>(OFFSET_FETCH_TOPIC)),
     version_range(2, 7, FieldType::NullableArray(size_of::<&str>(), OFFSET_FETCH_TOPIC)),
@@ -111,7 +92,7 @@ const OFFSET_FETCH: &[FieldSchema] = &[
     from_version(7, BOOL), // require stable
 ];
 
-const OFFSET_DELETE: &[FieldSchema] = &[
+pub(crate) const OFFSET_DELETE: &[FieldSchema] = &[
     all_versions(STRING),
     all_versions(array::<()>(&[
         all_versions(STRING),
@@ -119,11 +100,12 @@ const OFFSET_DELETE: &[FieldSchema] = &[
     ])),
 ];
 
-const LIST_GROUPS: &[FieldSchema] = &[from_version(4, STRING_ARRAY), from_version(5, STRING_ARRAY)];
+pub(crate) const LIST_GROUPS: &[FieldSchema] =
+    &[from_version(4, STRING_ARRAY), from_version(5, STRING_ARRAY)];
 
-const DESCRIBE_GROUPS: &[FieldSchema] = &[
+pub(crate) const DESCRIBE_GROUPS: &[FieldSchema] = &[
     all_versions(STRING_ARRAY),
     from_version(3, BOOL), // include authorized operations
 ];
 
-const DELETE_GROUPS: &[FieldSchema] = &[all_versions(STRING_ARRAY)];
+pub(crate) const DELETE_GROUPS: &[FieldSchema] = &[all_versions(STRING_ARRAY)];
