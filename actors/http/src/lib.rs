@@ -39,6 +39,6 @@ mod tests;
 
 pub use health::Readiness;
 pub use limits::HttpLimits;
-pub use metrics::{AdditionalMetrics, PrometheusPage};
+pub use metrics::{AdditionalMetrics, PrometheusPage, RequestSeries};
 pub use server::{HttpArguments, HttpServer, HttpServerMessage, http_child};
 pub use status::NodeInfo;

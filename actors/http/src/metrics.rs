@@ -3,6 +3,9 @@
 
 mod lag;
 mod replicas;
+mod requests;
+
+pub use requests::{RequestSeries, RouteMetrics, measure};
 
 use crate::actors::SNAPSHOT_TIMEOUT;
 use crate::health::Readiness;
@@ -32,6 +35,7 @@ pub async fn metrics(State(context): State<HttpContext>) -> Response {
     if let Some(tree) = context.tree.get() {
         write_actors(&tree.snapshot(SNAPSHOT_TIMEOUT).await, &mut page);
     }
+    context.route_metrics.write(&mut page);
     (context.additional_metrics)(&mut page);
     ([(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], page.0).into_response()
 }

@@ -29,6 +29,7 @@ pub struct HttpContext {
     pub own_path: Arc<str>,
     /// The requests since the actor was started.
     pub requests: Arc<AtomicU64>,
+    pub route_metrics: Arc<metrics::RouteMetrics>,
     /// Distributes records without a key over the partitions.
     pub next_partition: Arc<AtomicU64>,
     /// True for requests that another node has forwarded.
@@ -49,6 +50,7 @@ impl HttpContext {
             arguments: Arc::new(arguments),
             own_path: own_path.into(),
             requests: Arc::default(),
+            route_metrics: Arc::default(),
             next_partition: Arc::default(),
             is_for_peer: false,
             stopping,
@@ -149,6 +151,7 @@ pub fn router(context: HttpContext) -> Router {
         .fallback(not_found)
         .layer(body_limit)
         .layer(middleware::from_fn_with_state(context.clone(), admit))
+        .layer(middleware::from_fn_with_state(context.clone(), metrics::measure))
         .with_state(context)
 }
 

@@ -3,6 +3,7 @@
 use crate::connection_threads::ConnectionThreads;
 use crate::context::KafkaContext;
 use crate::listener::{CONNECTIONS_SUPERVISOR, listener_child};
+use crate::metrics::KafkaMetrics;
 use crate::settings::KafkaSettings;
 use futures::future::BoxFuture;
 use pyralog_behaviour::{ChildSpec, SupervisorSpec};
@@ -32,19 +33,21 @@ pub struct KafkaArguments {
     pub producer_ids: Arc<dyn ProducerIdSource>,
     /// The settings of the listener.
     pub settings: KafkaSettings,
+    /// Counts the requests.
+    pub metrics: KafkaMetrics,
 }
 
 /// The children in start order: `kafka-connections`, the dynamic supervisor of connections,
 /// and `kafka`, the listener.
 pub fn kafka_children(arguments: KafkaArguments) -> Vec<ChildSpec> {
-    let KafkaArguments { listeners, shen, groups, producer_ids, settings } = arguments;
+    let KafkaArguments { listeners, shen, groups, producer_ids, settings, metrics } = arguments;
     let connection_limits = Arc::new(ConnectionLimits::new(
         settings.connections_max,
         settings.connections_per_address_max,
     ));
     let threads = Arc::new(ConnectionThreads::default());
     // Restarts of the listener share the context, because connections outlive them.
-    let context = Arc::new(KafkaContext::new(shen, groups, producer_ids, settings));
+    let context = Arc::new(KafkaContext::new(shen, groups, producer_ids, settings, metrics));
     vec![
         ChildSpec::supervisor(CONNECTIONS_SUPERVISOR, |_| SupervisorSpec::dynamic()),
         listener_child(listeners, context, connection_limits, threads),

@@ -4,6 +4,7 @@
 use crate::children::ProducerIdSource;
 use crate::client_warnings::ClientWarnings;
 use crate::kafka_errors::UNKNOWN_TOPIC_OR_PARTITION;
+use crate::metrics::KafkaMetrics;
 use crate::settings::KafkaSettings;
 use pyralog_groups::Groups;
 use pyralog_shen::{BrokerAddress, Shen};
@@ -26,6 +27,7 @@ pub(crate) struct KafkaContext {
     pub groups: Groups,
     pub producer_ids: Arc<dyn ProducerIdSource>,
     pub settings: KafkaSettings,
+    pub metrics: KafkaMetrics,
     pub warnings: ClientWarnings,
     /// A permit for each byte of requests in flight.
     request_memory: Arc<Semaphore>,
@@ -50,6 +52,7 @@ impl KafkaContext {
         groups: Groups,
         producer_ids: Arc<dyn ProducerIdSource>,
         settings: KafkaSettings,
+        metrics: KafkaMetrics,
     ) -> KafkaContext {
         let bytes = settings.global_bytes_max;
         KafkaContext {
@@ -57,6 +60,7 @@ impl KafkaContext {
             groups,
             producer_ids,
             settings,
+            metrics,
             warnings: ClientWarnings::default(),
             request_memory: Arc::new(Semaphore::new(bytes)),
             response_memory: Arc::new(Semaphore::new(bytes)),

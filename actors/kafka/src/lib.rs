@@ -19,6 +19,7 @@ mod fuzzing;
 mod handlers;
 mod kafka_errors;
 mod listener;
+mod metrics;
 mod request;
 mod request_timer;
 mod request_validation;
@@ -29,6 +30,7 @@ mod wire;
 
 pub use children::{KafkaArguments, ProducerIdSource, kafka_children};
 pub use fuzzing::decode_request;
+pub use metrics::KafkaMetrics;
 pub use settings::KafkaSettings;
 pub use supported_apis::{SUPPORTED_APIS, SupportedApi, supported_api};
 

@@ -3,7 +3,9 @@
 //! Fetched records are chunks that share the memory into which the store read them. The few
 //! bytes around them are chunks of their own.
 
+use crate::kafka_errors::NONE;
 use crate::request::{CloseReason, KafkaRequest};
+use crate::wire::WireWriter;
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::ApiKey;
 use kafka_protocol::protocol::Encodable;
@@ -15,6 +17,8 @@ pub(crate) struct KafkaResponse {
     pub chunks: Vec<Bytes>,
     /// The memory that the response takes of what all connections share.
     pub permit: Option<OwnedSemaphorePermit>,
+    /// The first error code in the body, for metrics.
+    pub first_error: i16,
 }
 
 impl KafkaResponse {
@@ -44,10 +48,26 @@ impl KafkaResponse {
         Ok(KafkaResponse::with_header(correlation_id, has_tagged_header, vec![out.freeze()]))
     }
 
-    /// A response whose body is encoded already.
-    pub(crate) fn from_chunks(request: &KafkaRequest, chunks: Vec<Bytes>) -> KafkaResponse {
+    /// A response whose body is in `out`.
+    pub(crate) fn written(request: &KafkaRequest, out: &mut WireWriter) -> KafkaResponse {
+        KafkaResponse::from_chunks(request, Vec::with_capacity(2), out)
+    }
+
+    /// A response whose body begins with `chunks` and ends with the rest of `out`.
+    pub(crate) fn from_chunks(
+        request: &KafkaRequest,
+        mut chunks: Vec<Bytes>,
+        out: &mut WireWriter,
+    ) -> KafkaResponse {
+        chunks.push(out.take_written());
         let has_tagged_header = request.has_tagged_response_header();
         KafkaResponse::with_header(request.correlation_id, has_tagged_header, chunks)
+            .with_error(out.first_error())
+    }
+
+    /// Names the error code in a body that the codec has encoded.
+    pub(crate) fn with_error(self, first_error: i16) -> KafkaResponse {
+        KafkaResponse { first_error, ..self }
     }
 
     /// Keeps as much of `permit` as the response has bytes, and releases the rest.
@@ -72,7 +92,7 @@ impl KafkaResponse {
         }
         chunks.insert(0, header.freeze());
         chunks.retain(|chunk| !chunk.is_empty());
-        KafkaResponse { chunks, permit: None }
+        KafkaResponse { chunks, permit: None, first_error: NONE }
     }
 }
 

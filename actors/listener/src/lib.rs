@@ -12,9 +12,11 @@ mod listener;
 
 mod connection;
 mod limits;
+mod request_metrics;
 mod write_timeout;
 
 pub use connection::{Connection, ConnectionReader, ConnectionWriter, IncomingConnection};
 pub use limits::{ConnectionLimits, ConnectionPermit, LimitReached};
 pub use listener::Listener;
+pub use request_metrics::{RequestCounts, RequestMetrics};
 pub use write_timeout::WriteTimeout;

@@ -1,7 +1,8 @@
 //! The metrics of a Pyramid, and those of the cluster. The HTTP server adds them to its own.
 
 use pyralog_durable::{DurableActors, DurableMetrics};
-use pyralog_http::{AdditionalMetrics, PrometheusPage};
+use pyralog_http::{AdditionalMetrics, PrometheusPage, RequestSeries};
+use pyralog_kafka::KafkaMetrics;
 use pyralog_messaging::{Messaging, MessagingMetrics};
 use pyralog_partition::{StoreGauges, StoreMetrics};
 use pyralog_pharaoh::Pharaoh;
@@ -15,6 +16,7 @@ pub(crate) fn node_metrics(
     queries: Option<Queries>,
     messaging: Messaging,
     durable: Option<DurableActors>,
+    kafka: Option<KafkaMetrics>,
 ) -> AdditionalMetrics {
     Arc::new(move |page| {
         write_nodes(&pharaoh, page);
@@ -27,10 +29,20 @@ pub(crate) fn node_metrics(
         if let Some(durable) = &durable {
             write_durable(&durable.metrics(), page);
         }
+        if let Some(kafka) = &kafka {
+            write_kafka_requests(kafka, page);
+        }
         if let Some(queries) = &queries {
             write_queries(&queries.counters(), page);
         }
     })
+}
+
+fn write_kafka_requests(kafka: &KafkaMetrics, page: &mut PrometheusPage) {
+    let apis = kafka.counts();
+    let series =
+        apis.iter().map(|(api, counts)| RequestSeries { labels: vec![("api", api)], counts });
+    page.requests("kafka", "code", &series.collect::<Vec<_>>());
 }
 
 /// Writes the nodes of the cluster, as this one sees them.

@@ -184,6 +184,7 @@ pub async fn start_node_with(
     let durable = handles.as_ref().map(|handles| handles.durable.clone());
     let groups = handles.as_ref().map(|handles| handles.groups.clone());
     let programs = handles.as_ref().map(|handles| handles.programs.clone());
+    let kafka = handles.as_ref().map(|handles| handles.kafka.clone());
     let queries = handles.map(|handles| handles.queries);
     let additional_metrics = node_metrics(
         pharaoh.clone(),
@@ -191,6 +192,7 @@ pub async fn start_node_with(
         queries.clone(),
         messaging.clone(),
         durable.clone(),
+        kafka,
     );
     children.push(http_child(HttpArguments {
         listener: arguments.http_listener,

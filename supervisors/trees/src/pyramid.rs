@@ -12,7 +12,7 @@ use pyralog_disk::HealthLatch;
 use pyralog_durable::{DurableActors, DurableSettings, durable_child};
 use pyralog_env::{Clock, Disk, Entropy};
 use pyralog_groups::{ClusterGroups, GroupSettings, Groups, groups_child};
-use pyralog_kafka::{KafkaArguments, KafkaSettings, kafka_children};
+use pyralog_kafka::{KafkaArguments, KafkaMetrics, KafkaSettings, kafka_children};
 use pyralog_log::LogOptions;
 use pyralog_messaging::Messaging;
 use pyralog_model::{LogNumber, NodeName, StoreId};
@@ -98,6 +98,7 @@ pub(crate) struct PyramidHandles {
     pub(crate) queries: Queries,
     pub(crate) programs: Programs,
     pub(crate) gauges: Arc<StoreGauges>,
+    pub(crate) kafka: KafkaMetrics,
 }
 
 /// The supervisor of the Pyramid.
@@ -157,11 +158,13 @@ pub(crate) fn pyramid_child(
         entropy: Arc::clone(&node.entropy),
     });
     let programs_in_sql: Arc<dyn ProgramFunctions> = Arc::new(ProgramsInSql(programs.clone()));
+    let kafka = KafkaMetrics::default();
     let doors = kafka_children(KafkaArguments {
         listeners: arguments.kafka_listeners,
         shen: shen.clone(),
         groups: groups.clone(),
         settings: arguments.kafka_settings,
+        metrics: kafka.clone(),
         producer_ids: Arc::new(ObeliskIdSource(pharaoh.clone())),
     });
     let system = SystemSchema::new(SystemSources {
@@ -200,7 +203,7 @@ pub(crate) fn pyramid_child(
     let child = ChildSpec::supervisor("pyramid", move |_| {
         SupervisorSpec::rest_for_one(children.clone()).intensity(INTENSITY)
     });
-    (child, PyramidHandles { shen, groups, durable, queries, programs, gauges })
+    (child, PyramidHandles { shen, groups, durable, queries, programs, gauges, kafka })
 }
 
 fn store_child(

@@ -23,6 +23,7 @@ use crate::response::KafkaResponse;
 use crate::supported_apis::{ApiHandler, HandleRequest};
 use bytes::Bytes;
 use futures::poll;
+use kafka_protocol::messages::ApiKey;
 use pyralog_behaviour::Vitals;
 use pyralog_listener::{ConnectionReader, ConnectionWriter, IncomingConnection};
 use std::io;
@@ -74,6 +75,9 @@ enum QueuedWork {
 /// A request in the queue.
 struct QueuedRequest {
     work: QueuedWork,
+    api: ApiKey,
+    /// When its last byte was read.
+    received: Instant,
     /// Its share of the memory of all connections.
     memory: OwnedSemaphorePermit,
 }
@@ -157,8 +161,13 @@ impl RequestReader<'_> {
         frame: Bytes,
         memory: OwnedSemaphorePermit,
     ) -> Result<(), ConnectionError> {
-        let bytes = frame.len();
-        let work = match parse_request(frame)? {
+        let (bytes, received) = (frame.len(), Instant::now());
+        let parsed = parse_request(frame)?;
+        let api = match &parsed {
+            ParsedRequest::Known(request) => request.api.key,
+            ParsedRequest::UnknownApiVersions { .. } => ApiKey::ApiVersions,
+        };
+        let work = match parsed {
             ParsedRequest::Known(request) => match request.api.handler {
                 ApiHandler::Produce => {
                     self.queue.wait_for_other_requests().await;
@@ -173,7 +182,7 @@ impl RequestReader<'_> {
         };
         self.vitals.handled();
         let cost = RequestCost { bytes, is_produce: matches!(work, QueuedWork::Produce(_)) };
-        self.queue.push(QueuedRequest { work, memory }, cost);
+        self.queue.push(QueuedRequest { work, api, received, memory }, cost);
         Ok(())
     }
 }
@@ -188,7 +197,7 @@ async fn write_responses(
     let mut timer = RequestTimer::new();
     let mut refused = produce::RefusedBatches::default();
     loop {
-        let (QueuedRequest { work, memory }, in_flight) = match queue.try_pop() {
+        let (QueuedRequest { work, api, received, memory }, in_flight) = match queue.try_pop() {
             Some(next) => next,
             None => {
                 writer.flush().await.map_err(ConnectionError::Write)?;
@@ -200,13 +209,14 @@ async fn write_responses(
         };
         let mut response = pin!(respond(context, addresses, work, &mut timer, &mut refused));
         let response = match poll!(&mut response) {
-            Poll::Ready(response) => response?,
+            Poll::Ready(response) => response,
             Poll::Pending => {
                 writer.flush().await.map_err(ConnectionError::Write)?;
-                response.await?
+                response.await
             }
         };
-        writer.write(response, (memory, in_flight)).await.map_err(ConnectionError::Write)?;
+        context.metrics.record(api, received.elapsed(), &response);
+        writer.write(response?, (memory, in_flight)).await.map_err(ConnectionError::Write)?;
     }
 }
 

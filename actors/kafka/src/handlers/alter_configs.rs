@@ -59,7 +59,7 @@ pub(crate) async fn handle(
         write_alter_result(resource, messages.code_and_message(altered), &mut out);
     }
     out.end_struct();
-    Ok(KafkaResponse::from_chunks(request, vec![out.take_written()]))
+    Ok(KafkaResponse::written(request, &mut out))
 }
 
 async fn alter(

@@ -59,7 +59,7 @@ pub(crate) async fn handle(
     let mut messages = ErrorMessages::default();
     let mut out = WireWriter::new(request.is_flexible(), 64 + 2 * request.body.len());
     out.i32(0); // throttle time
-    out.i16(NONE);
+    out.error_code(NONE);
     out.nullable_string(None);
     out.count(body.topics.len());
     for TopicPartitions { name, partitions } in body.topics {
@@ -82,14 +82,14 @@ pub(crate) async fn handle(
             });
             let (error, message) = messages.code_and_message(result);
             out.i32(index);
-            out.i16(error);
+            out.error_code(error);
             out.nullable_string(message.as_deref());
             out.end_struct();
         }
         out.end_struct();
     }
     out.end_struct();
-    Ok(KafkaResponse::from_chunks(request, vec![out.take_written()]))
+    Ok(KafkaResponse::written(request, &mut out))
 }
 
 /// The results of the partitions that exist, by their indexes.

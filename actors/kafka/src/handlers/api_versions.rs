@@ -21,7 +21,8 @@ pub(crate) fn unknown_version(correlation_id: i32) -> Result<KafkaResponse, Clos
     let response = ApiVersionsResponse::default()
         .with_error_code(UNSUPPORTED_VERSION)
         .with_api_keys(apis.map(api_version).collect());
-    KafkaResponse::encode_version(correlation_id, 0, false, &response)
+    Ok(KafkaResponse::encode_version(correlation_id, 0, false, &response)?
+        .with_error(response.error_code))
 }
 
 fn api_version(api: &SupportedApi) -> ApiVersion {

@@ -107,7 +107,7 @@ pub(super) fn write_alter_result(
     (error, message): (i16, Option<String>),
     out: &mut WireWriter,
 ) {
-    out.i16(error);
+    out.error_code(error);
     out.nullable_string(message.as_deref());
     out.i8(resource_type);
     out.string(name);

@@ -81,12 +81,12 @@ pub(crate) async fn handle(
         };
         let (error, message) = messages.code_and_message(result);
         out.string(name);
-        out.i16(error);
+        out.error_code(error);
         out.nullable_string(message.as_deref());
         out.end_struct();
     }
     out.end_struct();
-    Ok(KafkaResponse::from_chunks(request, vec![out.take_written()]))
+    Ok(KafkaResponse::written(request, &mut out))
 }
 
 async fn add_partitions(

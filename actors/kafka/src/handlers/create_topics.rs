@@ -132,10 +132,11 @@ pub(crate) async fn handle(
             Err(error) => error_result(error, &mut messages),
         };
         let name = TopicName(StrBytes::from_string(name.to_owned()));
+        out.note_error(result.error_code);
         out.encode(request.version, &result.with_name(name))?;
     }
     out.end_struct();
-    Ok(KafkaResponse::from_chunks(request, vec![out.take_written()]).with_permit(memory))
+    Ok(KafkaResponse::written(request, &mut out).with_permit(memory))
 }
 
 async fn create_topic(

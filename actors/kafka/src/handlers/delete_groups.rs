@@ -26,9 +26,9 @@ pub(crate) async fn handle(
     for name in names {
         let deleted = context.groups.delete(name).await;
         out.string(name);
-        out.i16(deleted.as_ref().map_or_else(group_error, |()| NONE));
+        out.error_code(deleted.as_ref().map_or_else(group_error, |()| NONE));
         out.end_struct();
     }
     out.end_struct();
-    Ok(KafkaResponse::from_chunks(request, vec![out.take_written()]))
+    Ok(KafkaResponse::written(request, &mut out))
 }

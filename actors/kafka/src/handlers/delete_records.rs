@@ -71,13 +71,13 @@ pub(crate) async fn handle(
             };
             out.i32(index);
             out.i64(log_start.map_or(-1, |offset| offset.0 as i64));
-            out.i16(log_start.err().unwrap_or(NONE));
+            out.error_code(log_start.err().unwrap_or(NONE));
             out.end_struct();
         }
         out.end_struct();
     }
     out.end_struct();
-    Ok(KafkaResponse::from_chunks(request, vec![out.take_written()]))
+    Ok(KafkaResponse::written(request, &mut out))
 }
 
 async fn delete_before(

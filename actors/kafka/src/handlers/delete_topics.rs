@@ -72,14 +72,14 @@ pub(crate) async fn handle(
             out.uuid(log.map_or(topic.topic_id, |log| log.topic_id));
         }
         let (error, message) = messages.code_and_message(result);
-        out.i16(error);
+        out.error_code(error);
         if version >= ERROR_MESSAGES_SINCE {
             out.nullable_string(message.as_deref());
         }
         out.end_struct();
     }
     out.end_struct();
-    Ok(KafkaResponse::from_chunks(request, vec![out.take_written()]))
+    Ok(KafkaResponse::written(request, &mut out))
 }
 
 fn find_deletable_log(

@@ -35,7 +35,8 @@ pub(crate) fn handle(
     let is_requested = body.include_cluster_authorized_operations;
     let operations = if_requested(is_requested, CLUSTER_OPERATIONS);
     let response = response.with_cluster_authorized_operations(operations);
-    KafkaResponse::encode(request, &response.with_endpoint_type(BROKERS))
+    let response = response.with_endpoint_type(BROKERS);
+    Ok(KafkaResponse::encode(request, &response)?.with_error(response.error_code))
 }
 
 fn cluster_response(

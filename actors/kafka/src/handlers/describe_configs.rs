@@ -89,13 +89,14 @@ pub(crate) async fn handle(
         }
         let configs = resource_configs(context, described.resource);
         let result = resource_result(described, configs, options, &mut messages);
+        out.note_error(result.error_code);
         out.encode(request.version, &result)?;
         if undescribed.len().is_multiple_of(RESOURCES_PER_YIELD) {
             tokio::task::yield_now().await;
         }
     }
     out.end_struct();
-    Ok(KafkaResponse::from_chunks(request, vec![out.take_written()]).with_permit(memory))
+    Ok(KafkaResponse::written(request, &mut out).with_permit(memory))
 }
 
 fn resource_configs(

@@ -47,11 +47,11 @@ pub(crate) async fn handle(
         out.end_struct();
     }
     out.end_struct();
-    Ok(KafkaResponse::from_chunks(request, vec![out.take_written()]).with_permit(memory))
+    Ok(KafkaResponse::written(request, &mut out).with_permit(memory))
 }
 
 fn write_group(version: i16, name: &str, group: &GroupDescription, out: &mut WireWriter) {
-    out.i16(NONE);
+    out.error_code(NONE);
     out.string(name);
     out.string(group.summary.state.as_str());
     out.string(&group.summary.protocol_type);
@@ -74,7 +74,7 @@ fn write_member(version: i16, member: &DescribedMember, out: &mut WireWriter) {
 }
 
 fn write_group_error(name: &str, error: i16, out: &mut WireWriter) {
-    out.i16(error);
+    out.error_code(error);
     out.string(name);
     out.string(""); // state
     out.string(""); // protocol type

@@ -41,12 +41,12 @@ pub(crate) async fn handle(
         }
     }
     out.end_struct();
-    Ok(KafkaResponse::from_chunks(request, vec![out.take_written()]))
+    Ok(KafkaResponse::written(request, &mut out))
 }
 
 fn write_error(version: i16, error: i16, out: &mut WireWriter) {
     if version >= 3 {
-        out.i16(error);
+        out.error_code(error);
     }
 }
 
@@ -57,7 +57,7 @@ fn write_directory(
     requested: RequestedPartitions<'_>,
     out: &mut WireWriter,
 ) {
-    out.i16(NONE);
+    out.error_code(NONE);
     out.string(&directory.path.display().to_string());
     match requested {
         None => {

@@ -44,7 +44,7 @@ pub(crate) async fn handle(
     let mut out = WireWriter::new(request.is_flexible(), 64 + 2 * request.body.len());
     out.i32(0); // throttle time
     if request.version >= 1 {
-        out.i16(error);
+        out.error_code(error);
     }
     let (deadline, messages) = (deadline(timeout_ms), ErrorMessages::default());
     let mut elections = Elections { context, election, deadline, messages, out };
@@ -65,7 +65,7 @@ pub(crate) async fn handle(
         }
     }
     elections.out.end_struct();
-    Ok(KafkaResponse::from_chunks(request, vec![elections.out.take_written()]))
+    Ok(KafkaResponse::written(request, &mut elections.out))
 }
 
 struct Elections<'a> {
@@ -87,7 +87,7 @@ impl Elections<'_> {
             let result = elect(self.context, id, self.election, self.deadline).await;
             let (error, message) = self.messages.code_and_message(result);
             self.out.i32(index);
-            self.out.i16(error);
+            self.out.error_code(error);
             self.out.nullable_string(message.as_deref());
             self.out.end_struct();
         }

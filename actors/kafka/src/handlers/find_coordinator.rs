@@ -82,7 +82,7 @@ pub(crate) async fn handle(
         }
     }
     out.end_struct();
-    Ok(KafkaResponse::from_chunks(request, vec![out.take_written()]))
+    Ok(KafkaResponse::written(request, &mut out))
 }
 
 async fn find_coordinator(
@@ -138,7 +138,7 @@ fn write_error(version: i16, coordinator: &CoordinatorResult, out: &mut WireWrit
         Ok(_) => (NONE, None),
         Err((error, message)) => (*error, Some(message.as_str())),
     };
-    out.i16(error);
+    out.error_code(error);
     if version >= 1 {
         out.nullable_string(message);
     }

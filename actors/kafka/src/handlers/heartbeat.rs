@@ -21,9 +21,9 @@ pub(crate) async fn handle(
     if request.version >= 1 {
         out.i32(0); // throttle time
     }
-    out.i16(error);
+    out.error_code(error);
     out.end_struct();
-    Ok(KafkaResponse::from_chunks(request, vec![out.take_written()]))
+    Ok(KafkaResponse::written(request, &mut out))
 }
 
 pub(crate) fn read(request: &KafkaRequest) -> Result<GroupHeartbeat, MalformedRequest> {

@@ -49,11 +49,11 @@ pub(crate) async fn handle(
     };
     let mut out = WireWriter::new(request.is_flexible(), 24);
     out.i32(0); // throttle time
-    out.i16(error);
+    out.error_code(error);
     out.i64(producer_id);
     out.i16(epoch);
     out.end_struct();
-    Ok(KafkaResponse::from_chunks(request, vec![out.take_written()]))
+    Ok(KafkaResponse::written(request, &mut out))
 }
 
 async fn allocate_producer_id(context: &KafkaContext) -> Result<ProducerId, i16> {

@@ -28,7 +28,7 @@ pub(crate) async fn handle(
         Ok(joined) => write_result(request.version, NONE, &joined, &mut out),
         Err(error) => write_error(request.version, member, &error, &mut out),
     }
-    Ok(KafkaResponse::from_chunks(request, vec![out.take_written()]))
+    Ok(KafkaResponse::written(request, &mut out))
 }
 
 /// Reads the request. All strings and bytes are copied: the group keeps them as long as the
@@ -96,7 +96,7 @@ fn write_result(version: i16, error: i16, result: &JoinGroupResult, out: &mut Wi
     if version >= 2 {
         out.i32(0); // throttle time
     }
-    out.i16(error);
+    out.error_code(error);
     out.i32(result.generation);
     if version >= 7 {
         out.nullable_string(Some(&*result.protocol_type).filter(|_| error == NONE));

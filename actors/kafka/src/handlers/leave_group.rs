@@ -30,19 +30,19 @@ pub(crate) async fn handle(
         out.i32(0); // throttle time
     }
     if request.version < MEMBER_LIST_SINCE {
-        out.i16(if error == NONE { member_error(0) } else { error });
-        return Ok(KafkaResponse::from_chunks(request, vec![out.take_written()]));
+        out.error_code(if error == NONE { member_error(0) } else { error });
+        return Ok(KafkaResponse::written(request, &mut out));
     }
-    out.i16(error);
+    out.error_code(error);
     out.count(if error == NONE { members.len() } else { 0 });
     for (index, member) in members.iter().enumerate().filter(|_| error == NONE) {
         out.string(&member.member);
         out.nullable_string(member.instance.as_deref());
-        out.i16(member_error(index));
+        out.error_code(member_error(index));
         out.end_struct();
     }
     out.end_struct();
-    Ok(KafkaResponse::from_chunks(request, vec![out.take_written()]))
+    Ok(KafkaResponse::written(request, &mut out))
 }
 
 pub(crate) fn read(request: &KafkaRequest) -> Result<LeaveGroup, MalformedRequest> {

@@ -67,7 +67,7 @@ pub(crate) async fn handle(
     if version >= 1 {
         out.i32(0); // throttle time
     }
-    out.i16(error);
+    out.error_code(error);
     out.count(groups.len());
     for group in groups {
         out.string(&group.group);
@@ -81,5 +81,5 @@ pub(crate) async fn handle(
         out.end_struct();
     }
     out.end_struct();
-    Ok(KafkaResponse::from_chunks(request, vec![out.take_written()]).with_permit(memory))
+    Ok(KafkaResponse::written(request, &mut out).with_permit(memory))
 }

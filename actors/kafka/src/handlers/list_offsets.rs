@@ -78,7 +78,7 @@ pub(crate) async fn handle(
         out.end_struct();
     }
     out.end_struct();
-    Ok(KafkaResponse::from_chunks(request, vec![out.take_written()]))
+    Ok(KafkaResponse::written(request, &mut out))
 }
 
 fn read_partition(
@@ -218,7 +218,7 @@ fn write_partition(
 ) {
     let (error, found) = found.map_or_else(|error| (error, NOT_FOUND), |found| (NONE, found));
     out.i32(index);
-    out.i16(error);
+    out.error_code(error);
     out.i64(found.timestamp);
     out.i64(found.offset);
     if version >= 4 {

@@ -44,7 +44,7 @@ pub(crate) fn handle(
     }
     let mut out = WireWriter::new(request.is_flexible(), 1 << 10);
     out.i32(0); // throttle time
-    out.i16(NONE);
+    out.error_code(NONE);
     out.nullable_string(None);
     out.count(topics.len());
     for (name, changes) in topics {
@@ -60,7 +60,7 @@ pub(crate) fn handle(
         out.end_struct();
     }
     out.end_struct();
-    Ok(KafkaResponse::from_chunks(request, vec![out.take_written()]))
+    Ok(KafkaResponse::written(request, &mut out))
 }
 
 fn numbers(nodes: &[NodeNumber]) -> Vec<i32> {

@@ -168,10 +168,10 @@ pub(crate) async fn handle(
         out.i32(if_requested(body.include_cluster_operations, CLUSTER_OPERATIONS));
     }
     if request.version >= 13 {
-        out.i16(NONE);
+        out.error_code(NONE);
     }
     out.end_struct();
-    Ok(KafkaResponse::from_chunks(request, vec![out.take_written()]))
+    Ok(KafkaResponse::written(request, &mut out))
 }
 
 async fn find_or_create_log(
@@ -282,7 +282,7 @@ fn write_topic(
         let is_damaged = || !context.shen.view().leads(id) && context.shen.view().is_damaged(id);
         let is_offline = |node| down.contains(&node) || (node == here && is_damaged());
         let nodes = PartitionNodes::new(&copies, is_offline);
-        out.i16(nodes.error);
+        out.error_code(nodes.error);
         out.i32(partition as i32);
         out.i32(nodes.leader);
         if version >= 7 {
@@ -319,7 +319,7 @@ fn write_topic_start(
     internal: bool,
     out: &mut WireWriter,
 ) {
-    out.i16(error);
+    out.error_code(error);
     match name {
         // Before version 12 the name cannot be null.
         None if version < 12 => out.string(""),

@@ -85,13 +85,13 @@ pub(crate) async fn handle(
         out.count(topic.partitions.len());
         for (partition, error) in topic.partitions.zip(errors.by_ref()) {
             out.i32(partition.index);
-            out.i16(error);
+            out.error_code(error);
             out.end_struct();
         }
         out.end_struct();
     }
     out.end_struct();
-    Ok(KafkaResponse::from_chunks(request, vec![out.take_written()]))
+    Ok(KafkaResponse::written(request, &mut out))
 }
 
 /// Returns the error code of every partition, in order.

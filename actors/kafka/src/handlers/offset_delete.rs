@@ -43,17 +43,17 @@ pub(crate) async fn handle(
     let mut out = WireWriter::new(request.is_flexible(), 64 + 2 * request.body.len());
     match delete_offsets(context, &body).await {
         Err(error) => {
-            out.i16(group_error(&error));
+            out.error_code(group_error(&error));
             out.i32(0); // throttle time
             out.count(0);
         }
         Ok(errors) => {
-            out.i16(NONE);
+            out.error_code(NONE);
             out.i32(0); // throttle time
             write_topics(body.topics, errors, &mut out);
         }
     }
-    Ok(KafkaResponse::from_chunks(request, vec![out.take_written()]))
+    Ok(KafkaResponse::written(request, &mut out))
 }
 
 /// Returns the error code of every partition, in order.
@@ -108,7 +108,7 @@ fn write_topics(
         out.count(topic.partitions.len());
         for (index, error) in topic.partitions.zip(errors.by_ref()) {
             out.i32(index);
-            out.i16(error);
+            out.error_code(error);
         }
     }
 }

@@ -108,15 +108,14 @@ pub(crate) async fn handle(
             }
         };
         if version >= GROUP_ERROR_SINCE {
-            out.i16(error);
+            out.error_code(error);
         }
         if version >= MANY_GROUPS_SINCE {
             out.end_struct();
         }
     }
     out.end_struct();
-    chunks.push(out.take_written());
-    Ok(KafkaResponse::from_chunks(request, chunks).with_permit(memory))
+    Ok(KafkaResponse::from_chunks(request, chunks, &mut out).with_permit(memory))
 }
 
 /// True if this node knows `__groups` and all logs that the request names.
@@ -255,6 +254,6 @@ fn write_partition(
         out.i32(committed.map_or(-1, |committed| committed.leader_epoch));
     }
     out.string(committed.map_or("", |committed| &committed.metadata));
-    out.i16(error);
+    out.error_code(error);
     out.end_struct();
 }

@@ -70,7 +70,7 @@ pub(crate) async fn handle(
         out.end_struct();
     }
     out.end_struct();
-    Ok(KafkaResponse::from_chunks(request, vec![out.take_written()]))
+    Ok(KafkaResponse::written(request, &mut out))
 }
 
 async fn find_epoch_end(
@@ -103,7 +103,7 @@ fn write_partition(
 ) {
     let (error, found) = found.map_or_else(|error| (error, None), |found| (NONE, found));
     let (epoch, end) = found.map_or((-1, -1), |(epoch, end)| (epoch.0 as i32, end.0 as i64));
-    out.i16(error);
+    out.error_code(error);
     out.i32(index);
     out.i32(epoch);
     out.i64(end);

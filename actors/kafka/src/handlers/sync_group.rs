@@ -24,14 +24,14 @@ pub(crate) async fn handle(
     if version >= 1 {
         out.i32(0); // throttle time
     }
-    out.i16(error);
+    out.error_code(error);
     if version >= 5 {
         out.nullable_string(synced.as_ref().map(|synced| &*synced.protocol_type));
         out.nullable_string(synced.as_ref().map(|synced| &*synced.protocol));
     }
     out.bytes(assignment);
     out.end_struct();
-    Ok(KafkaResponse::from_chunks(request, vec![out.take_written()]))
+    Ok(KafkaResponse::written(request, &mut out))
 }
 
 /// Reads the request. All strings and bytes are copied: the group keeps them as long as the

@@ -23,11 +23,11 @@ pub(crate) fn empty_list(request: &KafkaRequest) -> KafkaResponse {
 fn empty_response(request: &KafkaRequest, error: i16, message: Option<&str>) -> KafkaResponse {
     let mut out = WireWriter::new(request.is_flexible(), 128);
     out.i32(0); // throttle time
-    out.i16(error);
+    out.error_code(error);
     out.nullable_string(message);
     out.count(0);
     out.end_struct();
-    KafkaResponse::from_chunks(request, vec![out.take_written()])
+    KafkaResponse::written(request, &mut out)
 }
 
 /// Refuses every element of CreateAcls or DeleteAcls.
@@ -38,7 +38,7 @@ pub(crate) fn refuse_acls(request: &KafkaRequest) -> Result<KafkaResponse, Close
     out.i32(0); // throttle time
     out.count(count);
     for _ in 0..count {
-        out.i16(SECURITY_DISABLED);
+        out.error_code(SECURITY_DISABLED);
         out.nullable_string(messages.limit(NO_ACLS.to_owned()).as_deref());
         if request.api.key == ApiKey::DeleteAcls {
             out.count(0); // matching lists
@@ -46,5 +46,5 @@ pub(crate) fn refuse_acls(request: &KafkaRequest) -> Result<KafkaResponse, Close
         out.end_struct();
     }
     out.end_struct();
-    Ok(KafkaResponse::from_chunks(request, vec![out.take_written()]))
+    Ok(KafkaResponse::written(request, &mut out))
 }

@@ -69,8 +69,14 @@ impl Harness {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         let listeners = Arc::from([listener]);
-        let arguments =
-            KafkaArguments { listeners, shen: shen.clone(), groups, producer_ids, settings };
+        let arguments = KafkaArguments {
+            listeners,
+            shen: shen.clone(),
+            groups,
+            producer_ids,
+            settings,
+            metrics: Default::default(),
+        };
         children.extend(kafka_children(arguments));
         let spec = SupervisorSpec::rest_for_one(children);
         let clock = Arc::new(RealClock::default());

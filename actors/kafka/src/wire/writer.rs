@@ -1,5 +1,6 @@
 //! A writer of response fields.
 
+use crate::kafka_errors::NONE;
 use crate::request::CloseReason;
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::protocol::Encodable;
@@ -8,11 +9,13 @@ pub(crate) struct WireWriter {
     out: BytesMut,
     /// Lengths are variable-length integers, as in flexible versions.
     compact: bool,
+    /// The first error code that was written, for metrics.
+    first_error: i16,
 }
 
 impl WireWriter {
     pub(crate) fn new(compact: bool, capacity: usize) -> WireWriter {
-        WireWriter { out: BytesMut::with_capacity(capacity), compact }
+        WireWriter { out: BytesMut::with_capacity(capacity), compact, first_error: NONE }
     }
 
     pub(crate) fn bool(&mut self, value: bool) {
@@ -25,6 +28,22 @@ impl WireWriter {
 
     pub(crate) fn i16(&mut self, value: i16) {
         self.out.put_i16(value);
+    }
+
+    pub(crate) fn error_code(&mut self, code: i16) {
+        self.note_error(code);
+        self.i16(code);
+    }
+
+    /// For an error code in a structure that the codec encodes.
+    pub(crate) fn note_error(&mut self, code: i16) {
+        if self.first_error == NONE {
+            self.first_error = code;
+        }
+    }
+
+    pub(crate) fn first_error(&self) -> i16 {
+        self.first_error
     }
 
     pub(crate) fn i32(&mut self, value: i32) {

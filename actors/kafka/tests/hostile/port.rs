@@ -1,9 +1,8 @@
 //! Sends mutants over a socket to a real listener.
 
-use crate::ALLOCATOR;
 use crate::mutation::Mutator;
-use crate::node;
 use crate::recordings::Recording;
+use crate::{ALLOCATOR, node};
 use pyralog_behaviour::{Supervisor, SupervisorSpec};
 use pyralog_env::RealClock;
 use pyralog_kafka::{KafkaArguments, KafkaSettings, ProducerIdSource, kafka_children};
@@ -50,8 +49,14 @@ pub async fn start() -> SocketAddr {
     let address = listener.local_addr().expect("it is bound");
     let settings = KafkaSettings { auto_create_logs: false, ..KafkaSettings::default() };
     let producer_ids = Arc::new(CountedProducerIds::default());
-    let arguments =
-        KafkaArguments { listeners: Arc::from([listener]), shen, groups, producer_ids, settings };
+    let arguments = KafkaArguments {
+        listeners: Arc::from([listener]),
+        shen,
+        groups,
+        producer_ids,
+        settings,
+        metrics: Default::default(),
+    };
     children.extend(kafka_children(arguments));
     let spec = SupervisorSpec::rest_for_one(children);
     let clock = Arc::new(RealClock::default());

@@ -170,6 +170,43 @@ fn health_checks_and_metrics_are_served() {
     );
 }
 
+#[test]
+fn requests_are_counted_by_route_and_by_kafka_api() {
+    let node = TestNode::dev(&[]);
+    node.run_ok(&["log", "create", "a"]);
+    for (method, path) in
+        [("GET", "/v1/logs/a"), ("GET", "/v1/logs/b"), ("GET", "/no/such"), ("BREW", "/v1/logs/a")]
+    {
+        send(&node, method, path, "");
+    }
+    let mut kafka = TcpStream::connect(&node.kafka).unwrap();
+    // Metadata in version 1, for a log that exists and for an invalid name. Kafka's code for that is 17.
+    for name in [b'a', b'/'] {
+        let request = [0, 0, 0, 17, 0, 3, 0, 1, 0, 0, 0, 9, 0, 0, 0, 0, 0, 1, 0, 1, name];
+        kafka.write_all(&request).unwrap();
+    }
+    kafka.shutdown(std::net::Shutdown::Write).unwrap();
+    kafka.read_to_end(&mut Vec::new()).unwrap();
+    let (_, page) = send(&node, "GET", "/metrics", "");
+    let is_count = |line: &&str| {
+        let is_of_errors = line.contains("_request_errors_total{");
+        is_of_errors || line.contains("_request_seconds_count{") && !line.contains("/metrics")
+    };
+    let counts: Vec<&str> = page.lines().filter(is_count).collect();
+    for line in [
+        r#"pyralog_http_request_seconds_count{route="/v1/logs/{name}",method="GET"} 2"#,
+        r#"pyralog_http_request_errors_total{route="/v1/logs/{name}",method="GET",status="404"} 1"#,
+        r#"pyralog_http_request_errors_total{route="/v1/logs/{name}",method="other",status="405"} 1"#,
+        r#"pyralog_http_request_errors_total{route="other",method="GET",status="404"} 1"#,
+        r#"pyralog_kafka_request_seconds_count{api="Metadata"} 2"#,
+        r#"pyralog_kafka_request_errors_total{api="Metadata",code="17"} 1"#,
+    ] {
+        assert!(counts.contains(&line), "{line} is missing from {counts:#?}");
+    }
+    assert_eq!(counts.iter().filter(|line| line.contains("errors")).count(), 4, "{counts:#?}");
+    assert!(page.contains(r#"pyralog_kafka_request_seconds_bucket{api="Metadata",le="+Inf"} 2"#));
+}
+
 /// The value of a metric, or 0 if it does not exist.
 pub fn metric(node: &TestNode, name: &str) -> u64 {
     let (_, page) = send(node, "GET", "/metrics", "");

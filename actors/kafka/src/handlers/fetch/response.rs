@@ -24,7 +24,7 @@ pub(super) fn unknown_session(request: &KafkaRequest) -> KafkaResponse {
     let mut out = WireWriter::new(request.is_flexible(), 32);
     write_start(request.version, FETCH_SESSION_ID_NOT_FOUND, 0, &mut out);
     out.end_struct();
-    KafkaResponse::from_chunks(request, vec![out.take_written()])
+    KafkaResponse::written(request, &mut out)
 }
 
 impl FetchResponse {
@@ -49,7 +49,7 @@ impl FetchResponse {
             .as_ref()
             .map_or((-1, -1), |offsets| (offsets.log_start.0 as i64, offsets.high.0 as i64));
         out.i32(index);
-        out.i16(fetched.error);
+        out.error_code(fetched.error);
         out.i64(high_watermark);
         out.i64(high_watermark); // last stable offset: the same without transactions
         if self.version >= 5 {
@@ -78,8 +78,7 @@ impl FetchResponse {
         request: &KafkaRequest,
         permit: Option<OwnedSemaphorePermit>,
     ) -> KafkaResponse {
-        self.chunks.push(self.out.take_written());
-        let mut response = KafkaResponse::from_chunks(request, self.chunks);
+        let mut response = KafkaResponse::from_chunks(request, self.chunks, &mut self.out);
         response.permit = permit;
         response
     }
@@ -88,7 +87,7 @@ impl FetchResponse {
 fn write_start(version: i16, error: i16, topics: usize, out: &mut WireWriter) {
     out.i32(0); // throttle time
     if version >= 7 {
-        out.i16(error);
+        out.error_code(error);
         out.i32(0); // session id: none
     }
     out.count(topics);

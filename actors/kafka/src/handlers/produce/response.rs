@@ -48,7 +48,7 @@ impl ProduceResponse {
         // Only a log with LogAppendTime has an append time.
         let append_time = appended.as_ref().ok().and_then(|appended| appended.append_time);
         self.out.i32(index);
-        self.out.i16(error);
+        self.out.error_code(error);
         self.out.i64(base_offset);
         self.out.i64(append_time.unwrap_or(-1));
         if self.version >= 5 {
@@ -85,6 +85,6 @@ impl ProduceResponse {
     pub(super) fn finish(mut self, request: &KafkaRequest) -> KafkaResponse {
         self.out.i32(0); // throttle time
         self.out.end_struct();
-        KafkaResponse::from_chunks(request, vec![self.out.take_written()])
+        KafkaResponse::written(request, &mut self.out)
     }
 }
