@@ -23,6 +23,7 @@ use crate::failure::{Failure, FailureStatus};
 use crate::flags::ApiFlags;
 use crate::local_cluster::{self, LocalClusterOptions};
 use crate::node_flags::NodeFlags;
+use crate::telemetry::LogFormat;
 use crate::{bench, command, output, run, telemetry};
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory, Parser, Subcommand};
@@ -159,15 +160,31 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
             return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2));
         }
     };
-    match dispatch(cli) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => {
-            if !failure.is_broken_pipe() {
-                output::print_note(&failure.to_string());
-            }
-            failure.exit_code()
-        }
+    let (format, outcome) = match start_logging(&cli) {
+        Ok(format) => (format, dispatch(cli)),
+        Err(failure) => (LogFormat::Text, Err(failure)),
+    };
+    let Err(failure) = outcome else { return ExitCode::SUCCESS };
+    match format {
+        _ if failure.is_broken_pipe() => {}
+        LogFormat::Text => output::print_note(&failure.to_string()),
+        LogFormat::Json => telemetry::log_exit(&failure),
     }
+    failure.exit_code()
+}
+
+/// A node logs its events, in the format that it is given. Other commands log only warnings.
+fn start_logging(cli: &Cli) -> Result<LogFormat, Failure> {
+    let (level, format) = match &cli.command {
+        None if cli.node.selects_node() => ("info", LogFormat::of_node(cli.node.log_format)?),
+        Some(CliCommand::Dev { node, command: None, .. }) => {
+            ("info", LogFormat::of_node(node.log_format.or(cli.node.log_format))?)
+        }
+        _ => ("warn", LogFormat::Text),
+    };
+    // ractor_cluster logs each reconnection. Pyralog logs these events itself.
+    telemetry::start(&format!("{level},ractor_cluster=error"), format);
+    Ok(format)
 }
 
 /// Suggests a command if two letters were transposed. clap does not recognise `lgo` as `log`,
@@ -203,14 +220,6 @@ fn missing_command() -> Failure {
 
 fn dispatch(cli: Cli) -> Result<(), Failure> {
     let Cli { node, command } = cli;
-    let is_node = matches!(command, None | Some(CliCommand::Dev { command: None, .. }));
-    // ractor_cluster and openraft log each reconnection and election. Pyralog logs these events
-    // itself.
-    telemetry::start(if is_node {
-        "info,ractor_cluster=error,openraft=error"
-    } else {
-        "warn,ractor_cluster=error,openraft=error"
-    });
     let Some(command) = command else {
         return if node.selects_node() { run::node(node) } else { Err(missing_command()) };
     };

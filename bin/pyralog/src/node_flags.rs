@@ -2,6 +2,7 @@
 //! set keys of `[obelisk]` if the node is only an Obelisk, otherwise of `[pyramid]`.
 
 use crate::config::{ConfigLayers, process_environment};
+use crate::telemetry::LogFormat;
 use clap::{Args, ValueEnum};
 use pyralog_directory::Roles;
 use std::path::PathBuf;
@@ -62,6 +63,9 @@ pub struct NodeFlags {
     /// Accept a data directory that was restored from a backup; the newer original must be lost
     #[arg(long)]
     pub restored: bool,
+    /// Format of the log on standard error [env: PYRALOG_LOG_FORMAT] [default: text]
+    #[arg(long, value_name = "FORMAT")]
+    pub log_format: Option<LogFormat>,
     /// Allow fault injection with `pyralog debug`
     #[arg(long)]
     pub debug_faults: bool,
@@ -89,6 +93,7 @@ impl NodeFlags {
             fsync_on_increment: more.fsync_on_increment || self.fsync_on_increment,
             insecure: more.insecure || self.insecure,
             restored: more.restored || self.restored,
+            log_format: more.log_format.or(self.log_format),
             debug_faults: more.debug_faults || self.debug_faults,
             end_with: more.end_with.or(self.end_with),
         }

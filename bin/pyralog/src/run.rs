@@ -1,6 +1,7 @@
 //! Runs a node with the settings from flags, environment and file.
 
 mod process;
+mod systemd;
 
 use crate::config::NodeSettings;
 use crate::data_directory::TemporaryDirectory;

@@ -45,6 +45,8 @@ mod process;
 mod produce;
 #[path = "cli/scrub.rs"]
 mod scrub;
+#[path = "cli/service.rs"]
+mod service;
 #[path = "cli/sql.rs"]
 mod sql;
 #[path = "cli/streams.rs"]

@@ -1,6 +1,7 @@
 //! A node as the whole process: signals, the limit of open files, the greeting, and the exit after
 //! a failure.
 
+use super::systemd::{self, ServiceState};
 use crate::config::NodeSettings;
 use crate::demo;
 use crate::embedding::{NodeError, NodeLaunch, Pyralog};
@@ -40,6 +41,7 @@ pub struct RunParameters {
 pub async fn run_node(parameters: RunParameters) -> Result<(), Failure> {
     let signals = ShutdownSignals::install().map_err(Failure::failed)?;
     let mut signals = signals.end_with(parameters.end_with);
+    systemd::notify(ServiceState::Starting);
     raise_open_files_limit();
     let settings = &parameters.settings;
     let launch = NodeLaunch {
@@ -74,6 +76,7 @@ async fn greet_when_ready(parameters: &RunParameters, node: &Pyralog) {
         if parameters.demo {
             demo::load(node.http_address()).await;
         }
+        systemd::notify(ServiceState::Ready);
         print("ready\n");
     }
     std::future::pending().await
@@ -90,6 +93,7 @@ fn raise_open_files_limit() {
 
 /// Shuts down cleanly. A second signal exits immediately.
 async fn stop(node: &Pyralog, signal: &str, signals: &mut ShutdownSignals) -> Result<(), Failure> {
+    systemd::notify(ServiceState::Stopping);
     tracing::info!("{signal}: shutting down; a second signal exits immediately");
     tokio::select! {
         stopped = node.stop() => stopped.map_err(|NodeError(failure)| failure),
