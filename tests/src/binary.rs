@@ -21,10 +21,7 @@ pub fn path() -> PathBuf {
         .map(|folder| folder.join("pyralog"))
         .find(|path| path.is_file());
     found.unwrap_or_else(|| {
-        panic!(
-            "no `pyralog` beside {}: run `cargo build -p pyralog` first, or set PYRALOG_BIN",
-            this.display()
-        )
+        panic!("no `pyralog` beside {}: run `just build` first, or set PYRALOG_BIN", this.display())
     })
 }
 

@@ -19,7 +19,6 @@ mod failover;
 mod flights;
 mod full_copies;
 mod hand_over;
-mod hostile;
 mod house;
 mod identity;
 mod kill;

@@ -63,10 +63,7 @@ impl Cookie {
     /// `$XDG_STATE_HOME/pyralog/cookie`, else `~/.local/state/pyralog/cookie`;
     /// `None` without a home directory.
     pub fn default_path() -> Option<PathBuf> {
-        let absolute = |name| std::env::var_os(name).map(PathBuf::from).filter(|p| p.is_absolute());
-        let state = absolute("XDG_STATE_HOME")
-            .or_else(|| absolute("HOME").map(|home| home.join(".local/state")));
-        state.map(|state| state.join("pyralog/cookie"))
+        Some(pyralog_env::state_directory()?.join("cookie"))
     }
 
     /// Reads the cookie in the file at `path`.

@@ -2,13 +2,13 @@
 
 pub mod messages;
 
-use crate::api::KillRequest;
 use crate::error::HttpError;
 use crate::request::JsonBody;
 use crate::routes::HttpContext;
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
+use pyralog_api::KillRequest;
 use pyralog_behaviour::{SupervisionTree, TreeNode};
 use pyralog_model::ErrorCode;
 use serde_json::{Value, json};

@@ -3,12 +3,12 @@
 
 mod warnings;
 
-use crate::api::{ClusterResponse, LevelResponse, NodeDescription};
 use crate::error::HttpError;
 use crate::replicas::describe_partition;
 use crate::routes::{HttpContext, WithLogs};
 use axum::Json;
 use axum::extract::State;
+use pyralog_api::{ClusterResponse, LevelResponse, NodeDescription};
 use pyralog_directory::{NodeEntry, Roles};
 use pyralog_shen::Shen;
 

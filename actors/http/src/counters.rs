@@ -1,15 +1,15 @@
 //! `/v1/counters`: create counters, take values, describe and list them.
 
-use crate::api::{
-    COUNTERS_LISTED_MAX, CounterDescription, CounterList, CounterSummary, CreateCounterRequest,
-    Decimal, NextValuesRequest, NextValuesResponse,
-};
 use crate::error::HttpError;
 use crate::request::{JsonBody, OptionalJsonBody, PathName, QueryParameters};
 use crate::routes::HttpContext;
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
+use pyralog_api::{
+    COUNTERS_LISTED_MAX, CounterDescription, CounterList, CounterSummary, CreateCounterRequest,
+    Decimal, NextValuesRequest, NextValuesResponse,
+};
 use pyralog_directory::{CounterEntry, Directory};
 use pyralog_model::{CounterName, CounterNameError, CounterNumber, ErrorCode};
 use serde::Deserialize;

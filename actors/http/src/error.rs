@@ -1,9 +1,9 @@
 //! Errors as HTTP responses: a status, and a JSON document with code, message and remedy.
 
-use crate::api::{ErrorBody, ErrorResponse};
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use pyralog_api::{ErrorBody, ErrorResponse};
 use pyralog_model::{ApiError, ErrorCode, Remedy};
 
 #[derive(Debug)]

@@ -7,13 +7,13 @@ mod reset;
 pub use forwarding::{forward, forward_to_coordinator, peer_handler};
 pub use reset::reset_offsets;
 
-use crate::api::{GroupDetails, GroupList, GroupListEntry, GroupMember, GroupOffset};
 use crate::error::HttpError;
 use crate::request::PathName;
 use crate::routes::HttpContext;
 use axum::Json;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
+use pyralog_api::{GroupDetails, GroupList, GroupListEntry, GroupMember, GroupOffset};
 use pyralog_groups::{
     ClusterGroups, CommittedOffset, DescribedMember, FetchOffsets, GroupDescription, GroupError,
     GroupState, GroupSummary, Groups, PartitionOffset,

@@ -2,16 +2,16 @@
 //! timestamps come from the node's own lane, or from an Obelisk if the node has none. Strict
 //! timestamps and transaction ids come from the Obelisks.
 
-use crate::api::{
-    CausalTimestampRequest, Decimal, EmptyRequest, IDS_LISTED_MAX, IDS_MAX, IdsRequest,
-    IdsResponse, StrictTimestampsRequest, StrictTimestampsResponse, TimestampResponse,
-    TransactionIdResponse,
-};
 use crate::error::HttpError;
 use crate::request::OptionalJsonBody;
 use crate::routes::HttpContext;
 use axum::Json;
 use axum::extract::State;
+use pyralog_api::{
+    CausalTimestampRequest, Decimal, EmptyRequest, IDS_LISTED_MAX, IDS_MAX, IdsRequest,
+    IdsResponse, StrictTimestampsRequest, StrictTimestampsResponse, TimestampResponse,
+    TransactionIdResponse,
+};
 use pyralog_model::ScarabId;
 
 /// `POST /v1/ids`.

@@ -1,14 +1,14 @@
 //! `/v1/leases`: leases for applications. A lease has one holder at a time, a timeout and a fencing
 //! token.
 
-use crate::api::{
-    AcquireLeaseRequest, Decimal, LeaseResponse, ReleaseLeaseRequest, RenewLeaseRequest,
-};
 use crate::error::HttpError;
 use crate::request::{JsonBody, OptionalJsonBody, PathName};
 use crate::routes::HttpContext;
 use axum::Json;
 use axum::extract::State;
+use pyralog_api::{
+    AcquireLeaseRequest, Decimal, LeaseResponse, ReleaseLeaseRequest, RenewLeaseRequest,
+};
 use pyralog_model::{ErrorCode, FencingToken, LeaseHolderId, LeaseName, LeaseNameError};
 use pyralog_pharaoh::LeaseView;
 

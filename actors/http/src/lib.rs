@@ -1,6 +1,5 @@
-//! The HTTP server: health checks, metrics and the `/v1` JSON API.
+//! The HTTP server: health checks, metrics and the `/v1` JSON API. Its documents are in `pyralog_api`.
 //!
-//! - [`api`]: the JSON documents, shared with the client in `bin/`.
 //! - [`HttpServer`]: the actor that owns the socket. [`http_child`] starts it in a supervision tree.
 //! - `routes`: all paths. Below it is a module for each subject, such as `logs` or `counters`. They
 //!   use the handles of logs and groups, never the actors behind them.
@@ -8,7 +7,6 @@
 //! - `limits`, `connections`: what a single client can use.
 //! - `web_origin`: keeps web pages of other sites from using the API.
 
-pub mod api;
 mod connections;
 mod error;
 mod limits;
@@ -37,8 +35,8 @@ mod status;
 #[cfg(test)]
 mod tests;
 
-pub use health::Readiness;
 pub use limits::HttpLimits;
 pub use metrics::{AdditionalMetrics, PrometheusPage, RequestSeries};
+pub use pyralog_api::Readiness;
 pub use server::{HttpArguments, HttpServer, HttpServerMessage, http_child};
 pub use status::NodeInfo;

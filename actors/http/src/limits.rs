@@ -48,8 +48,7 @@ impl Default for HttpLimits {
             request_wait_max: Duration::from_secs(10),
             head_bytes_max: 32 * 1024,
             body_bytes_max: 256 * 1024,
-            // Enough for a record of 16 MB: base64 encodes three bytes as four characters.
-            line_bytes_max: 24 * 1024 * 1024,
+            line_bytes_max: pyralog_api::LINE_BYTES_MAX,
             head_timeout: Duration::from_secs(30),
             write_timeout: Duration::from_secs(30),
             document_timeout: Duration::from_secs(30),

@@ -1,9 +1,5 @@
 //! `/v1/logs`: list, create, describe, alter and delete logs.
 
-use crate::api::{
-    AlterLogRequest, CreateLogRequest, LogDescription, LogList, LogSummary, PartitionDescription,
-    SchemaDescription, ValidatedLog,
-};
 use crate::error::HttpError;
 use crate::replicas::{describe_replicas, leader_name};
 use crate::request::{JsonBody, PathName};
@@ -11,6 +7,10 @@ use crate::routes::{LogContext, WithLogs};
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use pyralog_api::{
+    AlterLogRequest, CreateLogRequest, LogDescription, LogList, LogSummary, PartitionDescription,
+    SchemaDescription, ValidatedLog,
+};
 use pyralog_directory::LogEntry;
 use pyralog_model::{ApiError, ErrorCode, LogName, PartitionId, Schema, SchemaError};
 use pyralog_shen::{CreateLog, LogChanges, LogMetadata, PartitionReplicas, PartitionView, Shen};

@@ -8,12 +8,12 @@ mod requests;
 pub use requests::{RequestSeries, RouteMetrics, measure};
 
 use crate::actors::SNAPSHOT_TIMEOUT;
-use crate::health::Readiness;
 use crate::routes::HttpContext;
 use crate::status;
 use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
+use pyralog_api::Readiness;
 use pyralog_behaviour::TreeNode;
 use pyralog_model::PartitionId;
 use pyralog_pharaoh::{DirectoryCopyState, ObeliskRequest, ObeliskResponse};

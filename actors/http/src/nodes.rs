@@ -1,10 +1,6 @@
 //! `/v1/nodes`: list the nodes with the copies that they still make, replace a Pyramid, recover
 //! partitions from one, remove one.
 
-use crate::api::{
-    NodeDescription, NodeList, NodeSummary, OtherCopy, RecoverNodeRequest, RecoverNodeResponse,
-    RecoveredPartition, ReplaceNodeRequest, ReplaceNodeResponse, SkippedPartition,
-};
 use crate::cluster::describe_nodes;
 use crate::error::HttpError;
 use crate::groups::forward;
@@ -14,6 +10,10 @@ use crate::routes::{LogContext, WithLogs};
 use axum::Json;
 use axum::http::Uri;
 use axum::response::{IntoResponse, Response};
+use pyralog_api::{
+    NodeDescription, NodeList, NodeSummary, OtherCopy, RecoverNodeRequest, RecoverNodeResponse,
+    RecoveredPartition, ReplaceNodeRequest, ReplaceNodeResponse, SkippedPartition,
+};
 use pyralog_model::{ErrorCode, NodeNumber};
 use pyralog_shen::{ForwardedRequest, RecoverablePartition, ReplicaChange, ReplicaState};
 

@@ -1,11 +1,11 @@
 //! `/v1/obelisks`: list the Obelisks, add one, remove one.
 
-use crate::api::{ObeliskDescription, ObeliskList, ObeliskRoleName};
 use crate::error::HttpError;
 use crate::request::PathName;
 use crate::routes::HttpContext;
 use axum::Json;
 use axum::extract::State;
+use pyralog_api::{ObeliskDescription, ObeliskList, ObeliskRoleName};
 use pyralog_model::NodeName;
 use pyralog_pharaoh::{ObeliskRole, ObeliskView};
 

@@ -1,11 +1,6 @@
 //! `/v1/programs`: deploys, describes, calls and stops Batuta programs.
 
 use crate::actors::messages::{idempotency_key, time_max};
-use crate::api::{
-    CallFunctionRequest, DeletedProgram, DeployProgramRequest, DeployProgramResponse,
-    InvalidProgramResponse, OpenedPrompt, ProgramList, RollbackProgramRequest,
-    RollbackProgramResponse,
-};
 use crate::error::HttpError;
 use crate::request::{OptionalJsonBody, PathName, QueryParameters, parse_json, read_body};
 use crate::routes::HttpContext;
@@ -18,6 +13,11 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use futures::{StreamExt, stream};
+use pyralog_api::{
+    CallFunctionRequest, DeletedProgram, DeployProgramRequest, DeployProgramResponse,
+    InvalidProgramResponse, OpenedPrompt, ProgramList, RollbackProgramRequest,
+    RollbackProgramResponse,
+};
 use pyralog_model::ErrorCode;
 use pyralog_programs::{
     DeployOutcome, FunctionCall, ProgramLogPage, ProgramSource, ProgramSources, ProgramStatus,

@@ -1,6 +1,6 @@
 //! The copies of partitions, as `/v1/cluster` and `/v1/logs/{name}` describe them.
 
-use crate::api::{PartitionCopiesDescription, ReplicaDescription};
+use pyralog_api::{PartitionCopiesDescription, ReplicaDescription};
 use pyralog_shen::{PartitionReplicas, ReplicaState};
 
 pub fn describe_partition(partition: &PartitionReplicas) -> PartitionCopiesDescription {

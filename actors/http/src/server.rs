@@ -4,11 +4,11 @@
 
 use crate::connections;
 use crate::groups::peer_handler;
-use crate::health::Readiness;
 use crate::limits::HttpLimits;
 use crate::metrics::AdditionalMetrics;
 use crate::routes::{HttpContext, peer_router, router};
 use crate::status::NodeInfo;
+use pyralog_api::Readiness;
 use pyralog_behaviour::{ChildContext, ChildSpec, Observe, SupervisionTree, Vitals};
 use pyralog_durable::DurableActors;
 use pyralog_env::Clock;

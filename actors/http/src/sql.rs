@@ -5,7 +5,6 @@
 //! before the end of the body: the client can tell that the result is incomplete. The query ends
 //! when its client disconnects, or receives nothing for the write timeout.
 
-use crate::api::{SqlFormat, SqlRequest};
 use crate::error::HttpError;
 use crate::records::{NDJSON, json_line};
 use crate::request::{parse_json, read_body};
@@ -17,6 +16,7 @@ use axum::http::header::{ACCEPT, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures::stream;
+use pyralog_api::{SqlFormat, SqlRequest};
 use pyralog_model::{ApiError, ErrorCode};
 use pyralog_query::{ResultEncoder, ResultFormat, RunOptions};
 use std::time::Duration;

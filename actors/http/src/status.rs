@@ -1,10 +1,10 @@
 //! `GET /v1/status`: the node at a glance.
 
-use crate::api::{Decimal, LaneLease, ObeliskEndpointStatus, StatusResponse};
 use crate::health;
 use crate::routes::HttpContext;
 use axum::Json;
 use axum::extract::State;
+use pyralog_api::{Decimal, LaneLease, ObeliskEndpointStatus, StatusResponse};
 use pyralog_env::MonotonicTime;
 use pyralog_model::{BootNumber, LogicalTime, PartitionId, StoreId};
 use pyralog_pharaoh::{DirectoryCopyState, EndpointStatus};

@@ -46,7 +46,6 @@ pub use served_partition::{LeaderState, ServedPartition, Watermarks, has_key_ind
 pub use services::{EpochLabelSource, PartitionServices, ScarabIdSource};
 pub use store::{
     CleanupMetrics, CleanupOptions, ClusterTime, CommitSlot, FoundRecord, HighWatermark,
-    KeyIndexMetrics, KeyIndexSettings, KeyLookup, KeyLookupError, LatencyBucket,
-    MetaCheckpointStore, Store, StoreArguments, StoreGauges, StoreHandle, StoreMessage,
-    StoreMetrics, recovery_checkpoints, take_commit_turns,
+    KeyIndexMetrics, KeyIndexSettings, KeyLookup, KeyLookupError, LatencyBucket, Store,
+    StoreArguments, StoreGauges, StoreHandle, StoreMessage, StoreMetrics, take_commit_turns,
 };

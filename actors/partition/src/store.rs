@@ -19,7 +19,6 @@
 //! only after that. So two incarnations never write the same files. A clean stop writes all
 //! records into segments; after a kill, recovery does that.
 
-mod checkpoints;
 mod cleanup_thread;
 mod commit_queue;
 mod findings;
@@ -38,12 +37,12 @@ mod synced_committer;
 mod unsynced_committer;
 mod write_watch;
 
-pub use checkpoints::{MetaCheckpointStore, recovery_checkpoints};
 pub use cleanup_thread::CleanupOptions;
 pub use handle::{CommitSlot, StoreHandle};
 pub use high_watermark::HighWatermark;
 pub use key_index::{FoundRecord, KeyIndexSettings, KeyLookup, KeyLookupError};
 pub use metrics::{CleanupMetrics, KeyIndexMetrics, LatencyBucket, StoreGauges, StoreMetrics};
+use pyralog_checkpoints::MetaCheckpointStore;
 pub use retention_time::ClusterTime;
 pub use shared_committer::take_commit_turns;
 pub use start_requests::StartRequest;

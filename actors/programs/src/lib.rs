@@ -20,7 +20,6 @@
 //!
 //! A cluster without programs has neither the log nor the threads.
 
-mod documents;
 mod programs;
 
 mod catalog;
@@ -44,11 +43,11 @@ mod other_versions;
 mod sql;
 mod triggers;
 
-pub use documents::{
+pub use programs::{FunctionCall, Programs, ProgramsArguments, PromptGuard, programs_child};
+pub use pyralog_api::{
     DeployOutcome, ProcessStatus, ProgramLogLine, ProgramLogPage, ProgramSources, ProgramStatus,
     PromptOutcome, TriggerStatus,
 };
-pub use programs::{FunctionCall, Programs, ProgramsArguments, PromptGuard, programs_child};
 pub use pyralog_batuta::{ProgramSource, SourceDiagnostic, SqlFunctionType, Value};
 pub use sql::{ProgramQueries, ProgramQuery, ProgramSqlFunction};
 

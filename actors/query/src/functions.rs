@@ -19,7 +19,6 @@ mod sum;
 mod text;
 mod time_zones;
 
-use crate::warnings::QueryWarnings;
 use arithmetic::SignedDifference;
 use datafusion::arrow::array::ArrayRef;
 use datafusion::arrow::datatypes::DataType;
@@ -37,13 +36,14 @@ use guarded::GuardedFunction;
 pub(crate) use ids::StrictTimestamp;
 use ids::{SCARAB_ID, ScarabIdFunction};
 pub(crate) use programs::register_programs;
+use pyralog_columns::QueryWarnings;
 use pyralog_partition::ScarabIdSource;
 use rewriting::RewriteExpressions;
 use std::sync::Arc;
 pub(crate) use substring::SubstringPlanner;
 use sum::CheckedSum;
 use text::{LengthFunction, TEXT};
-pub(crate) use time_zones::{UTC, ZonedTypePlanner};
+pub(crate) use time_zones::ZonedTypePlanner;
 
 /// Registers the functions. `scarab_id()` takes its ids from `ids`.
 pub(crate) fn register(state: &mut SessionState, ids: Option<Arc<dyn ScarabIdSource>>) {

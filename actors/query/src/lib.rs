@@ -22,9 +22,7 @@
 mod actor;
 mod catalog;
 mod column_names;
-mod columns;
 mod counters;
-mod decode;
 mod engine;
 mod errors;
 mod functions;
@@ -44,17 +42,15 @@ mod system;
 mod table;
 mod unknown_table;
 mod unsupported_clauses;
-mod warnings;
 
 pub use actor::{Queries, QueryEngine, QueryEngineArguments, QueryEngineMessage, queries_child};
 pub use counters::QueryCounters;
-pub use decode::{column_accepts, is_doubtful_time};
 pub use programs::{
     CollectedRows, ProgramFunction, ProgramFunctionCalls, ProgramFunctions, ProgramTable,
     SqlScalar, SqlScalarType,
 };
+pub use pyralog_columns::QueryWarnings;
 pub use result_encoder::{ResultEncoder, ResultFormat};
 pub use result_stream::ResultStream;
 pub use settings::{QuerySettings, RunOptions};
 pub use system::{ConfigRow, SystemSchema, SystemSources};
-pub use warnings::QueryWarnings;

@@ -10,10 +10,10 @@ mod time_bounds;
 pub(crate) use keys::keys;
 pub(crate) use time_bounds::TimeBounds;
 
-use crate::columns::SystemColumn;
 use crate::offset_set::OffsetSet;
 use datafusion::logical_expr::{BinaryExpr, Expr, Operator};
 use datafusion::scalar::ScalarValue;
+use pyralog_columns::SystemColumn;
 
 /// A predicate with more ranges is left to DataFusion.
 const RANGES_MAX: usize = 10_000;

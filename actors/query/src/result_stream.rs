@@ -1,10 +1,10 @@
 //! The rows of a query, received from its task while it runs.
 
 use crate::errors::internal_error;
-use crate::warnings::QueryWarnings;
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::SchemaRef;
 use futures::Stream;
+use pyralog_columns::QueryWarnings;
 use pyralog_model::{ApiError, ErrorCode};
 use std::future::poll_fn;
 use std::pin::Pin;

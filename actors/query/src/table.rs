@@ -1,7 +1,6 @@
 //! A log as a table: its columns, and the filters that it applies itself.
 
 use crate::catalog::QuerySnapshot;
-use crate::columns::{SystemColumn, table_schema};
 use crate::counters::AtomicQueryCounters;
 use crate::errors::external;
 use crate::offset_set::OffsetSet;
@@ -16,6 +15,7 @@ use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, TableProviderFilterPushDown, TableType};
 use datafusion::physical_plan::ExecutionPlan;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
+use pyralog_columns::{SystemColumn, table_schema};
 use pyralog_model::{ApiError, BatchHeader, Offset, PartitionId};
 use pyralog_shen::{FindKey, LogMetadata, Watermarks};
 use std::collections::BTreeSet;

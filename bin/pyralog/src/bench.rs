@@ -19,8 +19,6 @@ mod report;
 use latency::LatencyHistogram;
 use report::{MeasurementReport, ThroughputReport};
 
-use crate::client::block_on;
-use crate::failure::Failure;
 use clap::Subcommand;
 use commits::CommitsBench;
 use consume::ConsumeBench;
@@ -30,6 +28,8 @@ use ids::IdsBench;
 use keys::KeysBench;
 use link::LinkBench;
 use produce::ProduceBench;
+use pyralog_client::client::block_on;
+use pyralog_text::failure::Failure;
 
 #[derive(Debug, Subcommand)]
 pub enum BenchCommand {

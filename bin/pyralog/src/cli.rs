@@ -1,32 +1,33 @@
 //! Parses the command line and runs the selected command.
 
 use crate::bench::BenchCommand;
-use crate::command::actors::ActorsArguments;
-use crate::command::batuta::BatutaCommand;
 use crate::command::config::ConfigCommand;
-use crate::command::consume::ConsumeArguments;
-use crate::command::counter::CounterCommand;
-use crate::command::debug::DebugCommand;
 use crate::command::dev::DevCommand;
-use crate::command::get::GetArguments;
-use crate::command::group::GroupCommand;
-use crate::command::id::IdArguments;
-use crate::command::inspect::InspectArguments;
-use crate::command::lease::LeaseCommand;
-use crate::command::log::LogCommand;
-use crate::command::node::NodeCommand;
-use crate::command::obelisk::ObeliskCommand;
-use crate::command::produce::ProduceArguments;
-use crate::command::sql::SqlArguments;
-use crate::command::verify::VerifyArguments;
-use crate::failure::{Failure, FailureStatus};
-use crate::flags::ApiFlags;
 use crate::local_cluster::{self, LocalClusterOptions};
 use crate::node_flags::NodeFlags;
 use crate::telemetry::LogFormat;
-use crate::{bench, command, output, run, telemetry};
+use crate::{bench, command, run, telemetry};
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory, Parser, Subcommand};
+use pyralog_client::actors::ActorsArguments;
+use pyralog_client::batuta::BatutaCommand;
+use pyralog_client::consume::ConsumeArguments;
+use pyralog_client::counter::CounterCommand;
+use pyralog_client::debug::DebugCommand;
+use pyralog_client::flags::ApiFlags;
+use pyralog_client::get::GetArguments;
+use pyralog_client::group::GroupCommand;
+use pyralog_client::id::IdArguments;
+use pyralog_client::lease::LeaseCommand;
+use pyralog_client::log::LogCommand;
+use pyralog_client::node::NodeCommand;
+use pyralog_client::obelisk::ObeliskCommand;
+use pyralog_client::produce::ProduceArguments;
+use pyralog_client::sql::SqlArguments;
+use pyralog_inspect::inspect::InspectArguments;
+use pyralog_inspect::verify::VerifyArguments;
+use pyralog_text::failure::{Failure, FailureStatus};
+use pyralog_text::output;
 use std::ffi::OsString;
 use std::io::Write;
 use std::process::ExitCode;
@@ -238,23 +239,23 @@ fn dispatch(cli: Cli) -> Result<(), Failure> {
         CliCommand::Config { command: ConfigCommand::Check { node: more, output } } => {
             command::config::check(&node.merge(more), output.format)
         }
-        CliCommand::Log { command } => command::log::run(command),
-        CliCommand::Produce(arguments) => command::produce::run(arguments),
-        CliCommand::Consume(arguments) => command::consume::run(arguments),
-        CliCommand::Get(arguments) => command::get::run(arguments),
-        CliCommand::Sql(arguments) => command::sql::run(arguments),
-        CliCommand::Batuta { command } => command::batuta::run(command),
-        CliCommand::Id(arguments) => command::id::run(arguments),
-        CliCommand::Group { command } => command::group::run(command),
-        CliCommand::Counter { command } => command::counter::run(command),
-        CliCommand::Lease { command } => command::lease::run(command),
-        CliCommand::Node { command } => command::node::run(command),
-        CliCommand::Obelisk { command } => command::obelisk::run(command),
-        CliCommand::Actors(arguments) => command::actors::run(arguments),
-        CliCommand::Status { api } => command::status::run(&api),
-        CliCommand::Inspect(arguments) => command::inspect::run(&arguments),
-        CliCommand::Verify(arguments) => command::verify::run(&arguments),
-        CliCommand::Debug { command } => command::debug::run(command),
+        CliCommand::Log { command } => pyralog_client::log::run(command),
+        CliCommand::Produce(arguments) => pyralog_client::produce::run(arguments),
+        CliCommand::Consume(arguments) => pyralog_client::consume::run(arguments),
+        CliCommand::Get(arguments) => pyralog_client::get::run(arguments),
+        CliCommand::Sql(arguments) => pyralog_client::sql::run(arguments),
+        CliCommand::Batuta { command } => pyralog_client::batuta::run(command),
+        CliCommand::Id(arguments) => pyralog_client::id::run(arguments),
+        CliCommand::Group { command } => pyralog_client::group::run(command),
+        CliCommand::Counter { command } => pyralog_client::counter::run(command),
+        CliCommand::Lease { command } => pyralog_client::lease::run(command),
+        CliCommand::Node { command } => pyralog_client::node::run(command),
+        CliCommand::Obelisk { command } => pyralog_client::obelisk::run(command),
+        CliCommand::Actors(arguments) => pyralog_client::actors::run(arguments),
+        CliCommand::Status { api } => pyralog_client::status::run(&api),
+        CliCommand::Inspect(arguments) => pyralog_inspect::inspect::run(&arguments),
+        CliCommand::Verify(arguments) => pyralog_inspect::verify::run(&arguments),
+        CliCommand::Debug { command } => pyralog_client::debug::run(command),
         CliCommand::Completions { shell } => command::completions::print(shell, Cli::command()),
         CliCommand::Man { folder } => command::completions::write_manual(&folder, Cli::command()),
         CliCommand::Bench { command } => bench::run(&command),

@@ -18,4 +18,4 @@ pub use key::{ConfigKey, ConfigSection, KEYS, KeyEffect, ValueKind};
 pub use layers::{ConfigLayers, MergedConfig, Setting, SettingOrigin, process_environment};
 pub use setting_rows::ConfigSettingRow;
 pub use settings::{NodeSettings, PyramidSettings};
-pub use value::{ConfigValue, bytes};
+pub use value::ConfigValue;

@@ -1,9 +1,9 @@
 //! Selects the cookie of a node.
 
 use crate::config::NodeSettings;
-use crate::failure::Failure;
 use pyralog_cluster::Cookie;
 use pyralog_env::Entropy;
+use pyralog_text::failure::Failure;
 
 /// Reads the cookie from the configured file, or otherwise from the default file in the user's
 /// state directory. The file is created if necessary. A node with both roles needs no other node,

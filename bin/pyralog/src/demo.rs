@@ -10,15 +10,15 @@ mod example_queries;
 pub use demo_tables::{DEMO_TABLES, DemoTable};
 pub use example_queries::EXAMPLE_QUERIES;
 
-use crate::client::ApiClient;
-use crate::command::produce::{
+use indicatif::HumanCount;
+use pyralog_api::LogDescription;
+use pyralog_client::client::ApiClient;
+use pyralog_client::produce::{
     CsvOptions, CsvRecords, InputFile, RecordSource, SkipOptions, UploadProgress, UploadTarget,
     create_log, find_log, line_bytes_max, upload,
 };
-use crate::failure::Failure;
-use indicatif::HumanCount;
-use pyralog_http::api::LogDescription;
 use pyralog_model::{Schema, SchemaError};
+use pyralog_text::failure::Failure;
 use std::io::Write;
 use std::net::SocketAddr;
 

@@ -16,11 +16,11 @@ pub use log_handle::{LogHandle, RecordPosition};
 pub use log_reader::{LogReader, LogRecord, ReadFrom};
 pub use named_counter::NamedCounter;
 
-use crate::failure::Failure;
 use crate::node::RunningNode;
 use pyralog_behaviour::SupervisionTree;
 use pyralog_env::Clock;
 use pyralog_model::{ApiError, ErrorCode, ScarabId};
+use pyralog_text::failure::Failure;
 use pyralog_trees::NodeTree;
 use served_names::ServedNames;
 use std::fmt;

@@ -6,20 +6,15 @@
 
 // The modules of the node:
 // - `config`: settings and their origins.
-// - `data_directory`: lock, identity and boot number of a data directory. `cookie`: the secret of
-//   the cluster.
+// - `cookie`: the secret of the cluster.
 // - `listeners`, `node`, `embedding`: a node from startup to shutdown, and its API.
-// - `text_file`: reads text files in different encodings.
-// - `failure`, `suggest`: errors.
 //
 // The modules of the command line:
-// - `cli`: the command line. `command`: the subcommands.
+// - `cli`: the command line. Most commands are in `pyralog_client` and `pyralog_inspect`.
 // - `run`: a node as the whole process. `local_cluster`: several nodes on this machine.
-// - `offline`: reads data directories without a node.
-// - `client`: a client for the `/v1` API.
 // - `demo`: example data and queries.
 // - `bench`: measures throughput and latency.
-// - `output`, `telemetry`: output and logging.
+// - `telemetry`: logging.
 
 #![cfg_attr(
     not(feature = "cli"),
@@ -28,34 +23,22 @@
 
 mod config;
 mod cookie;
-mod data_directory;
 mod embedding;
-mod failure;
 mod listeners;
 mod node;
-mod suggest;
-mod text_file;
 
 #[cfg(feature = "cli")]
 mod bench;
 #[cfg(feature = "cli")]
 mod cli;
 #[cfg(feature = "cli")]
-mod client;
-#[cfg(feature = "cli")]
 mod command;
 #[cfg(feature = "cli")]
 mod demo;
 #[cfg(feature = "cli")]
-mod flags;
-#[cfg(feature = "cli")]
 mod local_cluster;
 #[cfg(feature = "cli")]
 mod node_flags;
-#[cfg(feature = "cli")]
-mod offline;
-#[cfg(feature = "cli")]
-mod output;
 #[cfg(feature = "cli")]
 mod run;
 #[cfg(feature = "cli")]

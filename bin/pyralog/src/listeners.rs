@@ -2,7 +2,7 @@
 //! immediately, and a restarted listener actor never rejects connections.
 
 use crate::config::NodeSettings;
-use crate::failure::{Failure, FailureStatus};
+use pyralog_text::failure::{Failure, FailureStatus};
 use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, ToSocketAddrs};
 use std::sync::Arc;

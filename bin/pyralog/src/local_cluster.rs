@@ -12,15 +12,15 @@ mod process;
 pub use control::{ControlCommand, send_command};
 pub use local_node::LocalClusterOptions;
 
-use crate::data_directory::TemporaryDirectory;
-use crate::failure::Failure;
-use crate::output;
 use crate::signals::ShutdownSignals;
 use control::ControlSocket;
 use futures::future::join_all;
 use local_node::{LocalNode, plan_nodes};
 use process::NodeProcess;
+use pyralog_datadir::TemporaryDirectory;
 use pyralog_env::{DirectoryLock, Disk, RealDisk, RealEntropy};
+use pyralog_text::failure::Failure;
+use pyralog_text::output;
 use std::path::Path;
 use std::time::Duration;
 

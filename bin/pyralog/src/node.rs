@@ -2,13 +2,12 @@
 //! depends on the arguments of `supervisors/trees`.
 
 use crate::config::{NodeSettings, PyramidSettings};
-use crate::data_directory::{DataDirectory, host_name};
-use crate::failure::{Failure, FailureStatus};
 use crate::listeners::Listeners;
 use pyralog_behaviour::TreeOutcome;
 use pyralog_cluster::{Cookie, LinkIdentity, LinkSettings, Links};
 use pyralog_consensus::ElectionTiming;
 use pyralog_counter::ArenaOptions;
+use pyralog_datadir::{DataDirectory, host_name};
 use pyralog_directory::{FeatureLevel, NodeEntry, Roles};
 use pyralog_disk::DiskHealth;
 use pyralog_env::{Clock, Disk, Entropy};
@@ -21,6 +20,7 @@ use pyralog_partition::{CleanupOptions, KeyIndexSettings, groups_file, mark_rest
 use pyralog_pharaoh::{NodeMembership, NodeStart};
 use pyralog_query::{ConfigRow, QuerySettings};
 use pyralog_shen::ShenSettings;
+use pyralog_text::failure::{Failure, FailureStatus};
 use pyralog_trees::{LocalObeliskSettings, NodeArguments, NodeTree, PyramidArguments, start_node};
 use rustix::process::{Resource, getrlimit};
 use std::collections::BTreeMap;

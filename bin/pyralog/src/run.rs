@@ -4,11 +4,11 @@ mod process;
 mod systemd;
 
 use crate::config::NodeSettings;
-use crate::data_directory::TemporaryDirectory;
-use crate::failure::{Failure, FailureStatus};
 use crate::node_flags::NodeFlags;
 use process::{RunParameters, run_node};
+use pyralog_datadir::TemporaryDirectory;
 use pyralog_env::{RealDisk, RealEntropy};
+use pyralog_text::failure::{Failure, FailureStatus};
 
 /// Runs `pyralog` without a subcommand: a node with the configured data directory.
 pub fn node(flags: NodeFlags) -> Result<(), Failure> {

@@ -1,7 +1,7 @@
 //! Configures logging to standard error.
 
-use crate::failure::{Failure, FailureStatus};
 use clap::ValueEnum;
+use pyralog_text::failure::{Failure, FailureStatus};
 use std::io::IsTerminal;
 use tracing_subscriber::EnvFilter;
 

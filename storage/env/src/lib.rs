@@ -12,6 +12,7 @@ mod real;
 mod reserve;
 mod second_chance;
 pub mod sim;
+mod state_directory;
 
 pub use clock::{Clock, MonotonicTime, WallMillis};
 pub use disk::{Disk, DiskEntry, DiskFile, FileMapping, is_disk_full};
@@ -23,3 +24,4 @@ pub use real::{
 };
 pub use reserve::ReserveDisk;
 pub use second_chance::SecondChanceQueue;
+pub use state_directory::state_directory;

@@ -1,6 +1,7 @@
 //! Runs the real storage engine on a simulated disk in one thread: both committers, the segment
 //! writer, and the queue between them. The simulation decides when the queue is processed.
 
+use pyralog_checkpoints::MetaCheckpointStore;
 use pyralog_env::sim::SimDisk;
 use pyralog_env::{Disk, WallMillis};
 use pyralog_log::{
@@ -9,7 +10,6 @@ use pyralog_log::{
     SegmentWriter, UnsyncedCommitter, WriterReport, WriterTask, compact, recover,
 };
 use pyralog_model::{Durability, LogNumber, Offset, PartitionId, StoreId};
-use pyralog_partition::MetaCheckpointStore;
 use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
 use std::sync::Arc;

@@ -1,6 +1,5 @@
 //! `/v1/actors/{name}`: lists named actors, and sends them messages as JSON.
 
-use crate::api::{NamedActorList, NamedActorSummary};
 use crate::error::HttpError;
 use crate::request::{PathName, QueryParameters, read_body};
 use crate::routes::HttpContext;
@@ -9,6 +8,7 @@ use axum::extract::{Request, State};
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
+use pyralog_api::{NamedActorList, NamedActorSummary};
 use pyralog_durable::CommandOptions;
 use pyralog_messaging::{
     ActorAddress, BodyFormat, Envelope, FlockMember, Messaging, check_public_name,

@@ -7,7 +7,7 @@
 //! The coordinator never decodes an assignment, so a client can send any bytes. Counts in them cannot
 //! make the decoder allocate more than the bytes justify.
 
-use crate::api::AssignedLog;
+use pyralog_api::AssignedLog;
 
 /// Returns the assigned logs by name. Returns `None` if the bytes have another format.
 pub fn decode(assignment: &[u8]) -> Option<Vec<AssignedLog>> {

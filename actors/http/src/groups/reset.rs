@@ -1,15 +1,15 @@
 //! `POST /v1/groups/{name}/offsets`: sets the committed offsets of a group without members.
 
 use super::{GroupContext, WithGroups, http_error};
-use crate::api::{
-    ResetLogEnd, ResetLookup, ResetOffsetsRequest, ResetOffsetsResponse, ResetPartition,
-    ResetTarget,
-};
 use crate::error::HttpError;
 use crate::logs::{check_partition, find_log};
 use crate::records::offset_at_time;
 use crate::request::{JsonBody, PathName};
 use axum::Json;
+use pyralog_api::{
+    ResetLogEnd, ResetLookup, ResetOffsetsRequest, ResetOffsetsResponse, ResetPartition,
+    ResetTarget,
+};
 use pyralog_groups::{
     CommitOffsets, CommittedOffset, FetchOffsets, GroupError, GroupState, OffsetToCommit,
     TopicPartition,

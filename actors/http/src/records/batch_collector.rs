@@ -1,11 +1,12 @@
 //! Collects records into a batch for each partition.
 
-use crate::api::{JsonBytes, ProduceRecord};
 use crate::error::HttpError;
 use crate::logs::check_partition;
 use bytes::Bytes;
-use pyralog_model::partition_of;
-use pyralog_model::{BATCH_HEADER_BYTES, BatchBuilder, BatchHeader, ErrorCode, TimestampLimits};
+use pyralog_api::{JsonBytes, ProduceRecord};
+use pyralog_model::{
+    BATCH_HEADER_BYTES, BatchBuilder, BatchHeader, ErrorCode, TimestampLimits, partition_of,
+};
 use std::collections::BTreeMap;
 
 /// A batch is full when it has this many bytes …

@@ -5,7 +5,6 @@
 
 use super::read_query::{PartitionCursor, ReadEnd, ReadQuery, open_cursors};
 use super::{NDJSON, json_line};
-use crate::api::{ConsumedRecord, Decimal, JsonBytes, JsonHeader};
 use crate::error::HttpError;
 use crate::logs;
 use crate::request::{PathName, QueryParameters};
@@ -17,6 +16,7 @@ use bytes::{Bytes, BytesMut};
 use futures::FutureExt;
 use futures::future::select_all;
 use futures::stream::{self, StreamExt};
+use pyralog_api::{ConsumedRecord, Decimal, JsonBytes, JsonHeader};
 use pyralog_model::{ErrorCode, Offset, Record};
 use pyralog_shen::{LogMetadata, VisibleRecord};
 use std::convert::Infallible;

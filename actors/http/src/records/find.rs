@@ -2,7 +2,6 @@
 
 use super::consume::consumed_record;
 use super::{NDJSON, json_line};
-use crate::api::{ConsumedRecord, Decimal};
 use crate::error::HttpError;
 use crate::logs;
 use crate::request::QueryParameters;
@@ -12,6 +11,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use bytes::{Bytes, BytesMut};
 use percent_encoding::percent_decode_str;
+use pyralog_api::{ConsumedRecord, Decimal};
 use pyralog_model::{ErrorCode, Offset};
 use pyralog_shen::{FindKey, FoundRecord, LogMetadata};
 use serde::Deserialize;

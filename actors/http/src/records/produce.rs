@@ -10,7 +10,6 @@
 use super::batch_collector::{BatchCollector, FullBatch};
 use super::line_reader::{LineEvent, LineReader};
 use super::{NDJSON, json_line};
-use crate::api::{AppendedPartition, ProduceProgress, ProduceSummary};
 use crate::error::HttpError;
 use crate::logs;
 use crate::request::{PathName, QueryParameters};
@@ -20,6 +19,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures::stream::{self, StreamExt};
+use pyralog_api::{AppendedPartition, ProduceProgress, ProduceSummary};
 use pyralog_env::MonotonicTime;
 use pyralog_model::{ErrorCode, PartitionId};
 use pyralog_shen::{LogMetadata, PendingAppend};

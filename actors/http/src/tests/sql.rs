@@ -1,9 +1,9 @@
 //! `/v1/sql` with a real query engine, on a node without logs.
 
 use super::*;
-use crate::api::{SqlLine, SqlSummary};
 use axum::response::Response;
 use bytes::Bytes;
+use pyralog_api::{SqlLine, SqlSummary};
 use pyralog_behaviour::{Supervisor, SupervisorSpec};
 use pyralog_groups::{GroupSettings, Groups};
 use pyralog_model::{LogSettings, NodeName};

@@ -8,8 +8,6 @@
 //!   of other functions.
 
 use super::simple_function;
-use crate::decode::{JsonValue, json_field};
-use crate::warnings::{QueryWarnings, Tally, WarningSubject};
 use datafusion::arrow::array::{ArrayRef, AsArray, StringArray, StringBuilder};
 use datafusion::arrow::compute::cast;
 use datafusion::arrow::compute::kernels::concat_elements::concat_elements_dyn;
@@ -22,6 +20,7 @@ use datafusion::logical_expr::{
     ColumnarValue, Expr, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
     TypeSignature, Volatility,
 };
+use pyralog_columns::{JsonValue, QueryWarnings, Tally, WarningSubject, json_field};
 use std::sync::{Arc, LazyLock};
 
 /// The types of byte strings and texts.

@@ -4,8 +4,6 @@
 //! do not exist or occur twice. But `_timestamp` and `now()` are instants in UTC, although their type
 //! has no zone. So the plan is searched for the origin of the value.
 
-use crate::columns::SystemColumn;
-use crate::decode::time::local_offset_seconds;
 use datafusion::arrow::array::timezone::Tz;
 use datafusion::arrow::array::{AsArray, Int64Array};
 use datafusion::arrow::compute::cast;
@@ -19,10 +17,9 @@ use datafusion::logical_expr::{
     ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, TryCast, Volatility,
 };
 use datafusion::sql::sqlparser::ast::{self, TimezoneInfo};
+use pyralog_columns::{SystemColumn, UTC, local_offset_seconds};
 use std::sync::Arc;
 
-/// The zone of `TIMESTAMPTZ`.
-pub(crate) const UTC: &str = "+00:00";
 /// The origin of a value is searched in at most so many expressions and plans.
 const SEARCH_STEPS_MAX: usize = 500;
 

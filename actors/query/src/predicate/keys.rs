@@ -2,11 +2,11 @@
 //! of these with `OR` and `AND`.
 
 use super::system_column;
-use crate::columns::SystemColumn;
 use bytes::Bytes;
 use datafusion::arrow::datatypes::DataType;
 use datafusion::logical_expr::{BinaryExpr, Cast, Expr, Operator};
 use datafusion::scalar::ScalarValue;
+use pyralog_columns::SystemColumn;
 use std::collections::BTreeSet;
 
 /// A predicate with more keys is left to DataFusion.

@@ -1,10 +1,10 @@
 //! Bounds on `_timestamp` in predicates.
 
 use super::system_column;
-use crate::columns::SystemColumn;
 use datafusion::arrow::datatypes::{DataType, TimeUnit};
 use datafusion::logical_expr::{BinaryExpr, Cast, Expr, Operator};
 use datafusion::scalar::ScalarValue;
+use pyralog_columns::SystemColumn;
 
 /// Inclusive bounds in milliseconds. They can be wider than those in the predicate, by less than a
 /// millisecond.

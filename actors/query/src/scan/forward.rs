@@ -4,7 +4,6 @@
 //! batch is decoded only if the query needs a column of its records.
 
 use super::work::GroupScan;
-use crate::decode::{BatchRecordFields, RowDecoder};
 use crate::errors::external;
 use crate::ranges::OffsetRange;
 use bytes::Bytes;
@@ -12,6 +11,7 @@ use datafusion::arrow::array::RecordBatch;
 use datafusion::error::Result;
 use futures::Stream;
 use open::OpenBatch;
+use pyralog_columns::{BatchRecordFields, RowDecoder};
 use pyralog_model::{ApiError, BatchHeader, ErrorCode, Offset, PartitionId};
 use pyralog_shen::{RecordReader, StartedRead, VisibleBatch};
 

@@ -2,7 +2,6 @@
 //! the log was never compacted, the statistics answer `count(*)` and the minimum and maximum of
 //! `_offset` and `_partition`.
 
-use crate::columns::SystemColumn;
 use crate::ranges::{OffsetRange, records};
 use datafusion::arrow::compute::SortOptions;
 use datafusion::arrow::datatypes::{Field, SchemaRef};
@@ -11,6 +10,7 @@ use datafusion::common::{ColumnStatistics, Statistics};
 use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_expr::{EquivalenceProperties, PhysicalSortExpr};
 use datafusion::scalar::ScalarValue;
+use pyralog_columns::SystemColumn;
 use std::sync::Arc;
 
 /// The statistics are exact if `exact` is true. Otherwise they are upper bounds.

@@ -1,10 +1,8 @@
 //! The state of a scan: what all groups share, and what each group has.
 
 use crate::counters::AtomicQueryCounters;
-use crate::decode::RowDecoder;
 use crate::predicate::TimeBounds;
 use crate::ranges::OffsetRange;
-use crate::warnings::QueryWarnings;
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::error::Result;
 use datafusion::execution::TaskContext;
@@ -12,6 +10,7 @@ use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use datafusion::physical_plan::metrics::{
     BaselineMetrics, Count, ExecutionPlanMetricsSet, MetricBuilder, ScopedTimerGuard, Time,
 };
+use pyralog_columns::{QueryWarnings, RowDecoder};
 use pyralog_model::PartitionId;
 use pyralog_shen::{LogMetadata, Shen};
 use std::fmt;

@@ -1,6 +1,5 @@
 //! The storage of a Pyramid without its network listeners, for benchmarks.
 
-use crate::failure::Failure;
 use bytes::Bytes;
 use pyralog_behaviour::Vitals;
 use pyralog_disk::HealthLatch;
@@ -13,6 +12,7 @@ use pyralog_model::{BatchHeader, LeaderEpoch, Offset, PartitionId, StoreId};
 use pyralog_partition::{
     CleanupOptions, KeyIndexSettings, Store, StoreArguments, StoreHandle, StoreMessage,
 };
+use pyralog_text::failure::Failure;
 use ractor::{Actor, ActorRef, call_t};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -3,14 +3,14 @@
 
 use super::bench_store::{BenchPartition, BenchStore, check_appended, temporary_path};
 use super::{LatencyHistogram, MeasurementReport, payload};
-use crate::failure::Failure;
-use crate::flags::OutputFlag;
 use bytes::Bytes;
 use clap::Args;
+use pyralog_client::flags::OutputFlag;
 use pyralog_env::{Clock, Disk, DiskFile, RealClock, RealDisk, RealEntropy};
 use pyralog_log::LogOptions;
 use pyralog_model::{BatchHeader, Durability, PartitionId, split_produced_batches};
 use pyralog_partition::StoreHandle;
+use pyralog_text::failure::Failure;
 use serde_json::json;
 use std::io;
 use std::os::unix::fs::MetadataExt;

@@ -3,14 +3,14 @@
 
 use super::kafka_client::{self, FETCH_VERSION};
 use super::{LatencyHistogram, ThroughputReport};
-use crate::failure::Failure;
-use crate::flags::OutputFlag;
 use bytes::Bytes;
 use clap::Args;
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use pyralog_client::flags::OutputFlag;
 use pyralog_env::{Clock, RealClock};
 use pyralog_model::BatchHeader;
+use pyralog_text::failure::Failure;
 use serde_json::json;
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -4,13 +4,13 @@
 
 use super::MeasurementReport;
 use super::bench_store::temporary_path;
-use crate::failure::Failure;
-use crate::flags::OutputFlag;
 use clap::Args;
+use pyralog_client::flags::OutputFlag;
 use pyralog_counter::slots::MappedSource;
 use pyralog_counter::{Arena, ArenaOptions, ClaimError, CounterHandle, RaiseRequest, ValueBlock};
 use pyralog_env::{Clock, Disk, RealClock, RealDisk};
 use pyralog_model::{CounterNumber, StoreId};
+use pyralog_text::failure::Failure;
 use serde_json::json;
 use std::hint::black_box;
 use std::path::{Path, PathBuf};

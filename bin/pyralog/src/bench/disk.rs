@@ -3,10 +3,10 @@
 
 use super::bench_store::temporary_path;
 use super::{LatencyHistogram, ThroughputReport};
-use crate::failure::Failure;
-use crate::flags::OutputFlag;
 use clap::Args;
+use pyralog_client::flags::OutputFlag;
 use pyralog_env::{Clock, Disk, DiskFile, Entropy, RealClock, RealDisk, RealEntropy};
+use pyralog_text::failure::Failure;
 use serde_json::json;
 use std::io;
 use std::path::{Path, PathBuf};

@@ -2,15 +2,15 @@
 //! from a server.
 
 use super::{LatencyHistogram, MeasurementReport};
-use crate::client::ApiClient;
-use crate::failure::Failure;
-use crate::flags::OutputFlag;
 use clap::Args;
 use hdrhistogram::Histogram;
+use pyralog_api::{IdsRequest, IdsResponse};
+use pyralog_client::client::ApiClient;
+use pyralog_client::flags::OutputFlag;
 use pyralog_counter::{LaneIdError, LaneIdGenerator};
 use pyralog_env::{Clock, RealClock};
-use pyralog_http::api::{IdsRequest, IdsResponse};
 use pyralog_model::{Lane, LogicalTime};
+use pyralog_text::failure::Failure;
 use serde_json::json;
 use std::hint::black_box;
 use std::time::Duration;

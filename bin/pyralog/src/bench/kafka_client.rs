@@ -1,6 +1,5 @@
 //! A minimal client of the Kafka protocol for benchmarks.
 
-use crate::failure::{Failure, FailureStatus};
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::{
     ListOffsetsRequest, MetadataRequest, RequestHeader, ResponseHeader, TopicName,
@@ -8,6 +7,7 @@ use kafka_protocol::messages::{
     metadata_request::MetadataRequestTopic,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
+use pyralog_text::failure::{Failure, FailureStatus};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 

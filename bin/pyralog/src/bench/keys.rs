@@ -3,15 +3,15 @@
 
 use super::MeasurementReport;
 use super::bench_store::{BenchPartition, BenchStore, check_appended, temporary_path};
-use crate::failure::Failure;
-use crate::flags::OutputFlag;
 use bytes::Bytes;
 use clap::Args;
 use hdrhistogram::Histogram;
+use pyralog_client::flags::OutputFlag;
 use pyralog_env::{Clock, Disk, MonotonicTime, RealDisk};
 use pyralog_log::LogOptions;
 use pyralog_model::{BatchBuilder, Durability, Offset, PartitionId, split_produced_batches};
 use pyralog_partition::{KeyLookup, StoreHandle};
+use pyralog_text::failure::Failure;
 use serde_json::json;
 use std::path::{Path, PathBuf};
 

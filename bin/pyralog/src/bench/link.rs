@@ -5,11 +5,10 @@ mod obelisk_process;
 
 use super::bench_store::temporary_path;
 use super::{LatencyHistogram, MeasurementReport};
-use crate::failure::Failure;
-use crate::flags::OutputFlag;
 use clap::Args;
 use obelisk_process::ObeliskProcess;
 use pyralog_behaviour::{SupervisionTree, Supervisor, SupervisorSpec};
+use pyralog_client::flags::OutputFlag;
 use pyralog_cluster::{LinkArguments, LinkIdentity, LinkSettings, Links, link_child};
 use pyralog_directory::Roles;
 use pyralog_env::{Clock, Entropy, RealClock, RealEntropy};
@@ -20,6 +19,7 @@ use pyralog_pharaoh::{
     CALL_TIMEOUT, DirectoryHub, NodeStart, ObeliskEndpoint, ObeliskRequest, ObeliskResponse,
     Pharaoh, PharaohOptions, RemoteObelisk,
 };
+use pyralog_text::failure::Failure;
 use serde_json::json;
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -7,13 +7,13 @@
 use super::kafka_client::{self, PRODUCE_VERSION, connection_error};
 use super::payload::{self, KeyWriter};
 use super::{LatencyHistogram, ThroughputReport};
-use crate::failure::Failure;
-use crate::flags::OutputFlag;
 use bytes::{Bytes, BytesMut};
 use clap::Args;
 use kafka_protocol::messages::ProduceRequest;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use pyralog_client::flags::OutputFlag;
 use pyralog_env::{Clock, Entropy, MonotonicTime, RealClock, RealEntropy};
+use pyralog_text::failure::Failure;
 use serde_json::json;
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -3,9 +3,9 @@
 use super::LatencyHistogram;
 use super::latency::LatencyPercentiles;
 use super::machine::MachineInfo;
-use crate::failure::Failure;
-use crate::flags::OutputFormat;
-use crate::output;
+use pyralog_client::flags::OutputFormat;
+use pyralog_text::failure::Failure;
+use pyralog_text::output;
 use serde::Serialize;
 use serde_json::{Map, Number, Value};
 use std::path::Path;

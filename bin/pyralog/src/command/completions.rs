@@ -1,7 +1,7 @@
 //! `pyralog completions` and `pyralog man`: files that packages install beside the program.
 
-use crate::failure::Failure;
 use clap_complete::Shell;
+use pyralog_text::failure::Failure;
 use std::io::{self, Write};
 use std::path::Path;
 

@@ -1,11 +1,11 @@
 //! `pyralog config check`: shows and validates the configuration.
 
 use crate::config::{ConfigSettingRow, NodeSettings};
-use crate::failure::Failure;
-use crate::flags::{OutputFlag, OutputFormat};
 use crate::node_flags::NodeFlags;
-use crate::output::{self, or_dash};
 use clap::Subcommand;
+use pyralog_client::flags::{OutputFlag, OutputFormat};
+use pyralog_text::failure::Failure;
+use pyralog_text::output::{self, or_dash};
 
 #[derive(Debug, Subcommand)]
 pub enum ConfigCommand {

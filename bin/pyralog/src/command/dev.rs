@@ -1,10 +1,10 @@
 //! `pyralog dev kill` and `pyralog dev restart`.
 
-use crate::client::block_on;
-use crate::failure::Failure;
 use crate::local_cluster::{ControlCommand, send_command};
-use crate::output;
 use clap::Subcommand;
+use pyralog_client::client::block_on;
+use pyralog_text::failure::Failure;
+use pyralog_text::output;
 use std::path::Path;
 
 /// Commands for the nodes that `dev --nodes` runs.

@@ -1,5 +1,6 @@
 //! Configuration errors with their location.
 
+use pyralog_text::failure::{Failure, FailureStatus};
 use std::fmt;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -46,7 +47,7 @@ impl ConfigError {
         given: &str,
         known: impl IntoIterator<Item = &'a str>,
     ) -> ConfigError {
-        match crate::suggest::nearest_word(given, known) {
+        match pyralog_text::suggest::nearest_word(given, known) {
             Some(near) => self.help(format!("did you mean '{near}'?")),
             None => self,
         }
@@ -96,5 +97,11 @@ impl fmt::Display for ConfigError {
             Some(help) => write!(f, "\n  {help}"),
             None => Ok(()),
         }
+    }
+}
+
+impl From<ConfigError> for Failure {
+    fn from(error: ConfigError) -> Failure {
+        Failure::new(FailureStatus::Usage, error.to_string())
     }
 }

@@ -37,7 +37,7 @@ pub fn parse(path: &Path, source: &str) -> Result<Vec<FileEntry>, ConfigError> {
                 format!("unknown section or key '{}'", name.get_ref()),
                 location(),
             );
-            let suggestion = crate::suggest::nearest_word(
+            let suggestion = pyralog_text::suggest::nearest_word(
                 name.get_ref(),
                 ConfigSection::ALL.map(ConfigSection::as_str),
             );

@@ -2,8 +2,8 @@
 
 use super::value::{ConfigValue, RawConfigValue};
 use super::{ConfigError, ConfigKey, ConfigSection, ErrorLocation, KEYS, file};
-use crate::text_file;
 use pyralog_directory::Roles;
+use pyralog_text::text_file;
 use std::fmt;
 use std::path::{Path, PathBuf};
 

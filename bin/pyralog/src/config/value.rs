@@ -1,7 +1,7 @@
 //! Parses setting values. The conversion is the same for all sources.
 
 use super::ValueKind;
-use bytesize::ByteSize;
+use pyralog_text::size::parse_bytes;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -75,7 +75,7 @@ impl ConfigValue {
             },
             ValueKind::Switch => text.parse().map(ConfigValue::Switch).or_else(|_| refused()),
             ValueKind::Bytes => {
-                bytes(text).map_or_else(refused, |bytes| Ok(ConfigValue::Bytes(bytes)))
+                parse_bytes(text).map_or_else(refused, |bytes| Ok(ConfigValue::Bytes(bytes)))
             }
             ValueKind::Duration => {
                 duration(text).map_or_else(refused, |time| Ok(ConfigValue::Duration(time)))
@@ -116,19 +116,6 @@ fn address(text: &str) -> Result<(), String> {
         return Err("expected a host before ':'".into());
     }
     port.parse::<u16>().map(|_| ()).map_err(|_| format!("'{port}' is not a port from 0 to 65535"))
-}
-
-/// Parses a size in bytes. The `bytesize` crate accepts units such as "1g" and "1 gigs", which are
-/// probably typing errors. Only complete units are accepted here.
-pub fn bytes(text: &str) -> Option<u64> {
-    const UNITS: [&str; 12] =
-        ["", "B", "kB", "KB", "MB", "GB", "TB", "KiB", "MiB", "GiB", "TiB", "PB"];
-    let unit =
-        text.trim_start_matches(|c: char| c.is_ascii_digit() || matches!(c, '.' | '_' | ' '));
-    if !UNITS.contains(&unit) {
-        return None;
-    }
-    text.replace('_', "").parse::<ByteSize>().ok().map(|size| size.as_u64())
 }
 
 fn duration(text: &str) -> Option<Duration> {

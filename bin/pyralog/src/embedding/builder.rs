@@ -2,11 +2,11 @@
 
 use super::{NodeError, NodeLaunch, Pyralog};
 use crate::config::{ConfigLayers, NodeSettings, process_environment};
-use crate::data_directory::{NodeFile, host_name};
-use crate::failure::Failure;
 use crate::listeners::{AddressHelp, Listeners};
+use pyralog_datadir::{NodeFile, host_name};
 use pyralog_directory::Roles;
 use pyralog_env::{Entropy, RealDisk, RealEntropy};
+use pyralog_text::failure::Failure;
 use std::path::PathBuf;
 use std::time::Duration;
 use tokio::runtime::{Handle, RuntimeFlavor};

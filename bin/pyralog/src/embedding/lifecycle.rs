@@ -3,16 +3,16 @@
 use super::{EmbeddedNode, NodeError, Pyralog};
 use crate::config::NodeSettings;
 use crate::cookie::node_cookie;
-use crate::data_directory::{DataDirectory, DataDirectoryError, ExpectedIdentity};
-use crate::failure::{Failure, FailureStatus};
 use crate::listeners::Listeners;
 use crate::node::{NodeExit, NodeStartOptions, RunningNode};
+use pyralog_datadir::{DataDirectory, DataDirectoryError, ExpectedIdentity};
 use pyralog_env::{Clock, Disk, Entropy, RealClock, RealDisk, RealEntropy, ReserveDisk};
 use pyralog_http::Readiness;
 use pyralog_log::record_dirs;
 use pyralog_model::{ClusterId, StartToken};
 use pyralog_pharaoh::NodeMembership;
 use pyralog_query::ConfigRow;
+use pyralog_text::failure::{Failure, FailureStatus};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Notify, Semaphore, SemaphorePermit, watch};

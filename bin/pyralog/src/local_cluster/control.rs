@@ -2,9 +2,9 @@
 //! path of the socket is stored in a file beside the user's cookie, so that it need not be
 //! specified.
 
-use crate::failure::{Failure, FailureStatus};
 use pyralog_cluster::Cookie;
 use pyralog_env::{Disk, RealDisk};
+use pyralog_text::failure::{Failure, FailureStatus};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};

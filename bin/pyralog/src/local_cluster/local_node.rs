@@ -1,6 +1,6 @@
 //! Names, addresses and arguments of the nodes in a local cluster.
 
-use crate::failure::Failure;
+use pyralog_text::failure::Failure;
 use std::ffi::OsString;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};

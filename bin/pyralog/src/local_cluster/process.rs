@@ -1,9 +1,9 @@
 //! The process of a node in a local cluster.
 
 use super::local_node::LocalNode;
-use crate::client::ApiClient;
-use crate::failure::Failure;
-use pyralog_http::api::ClusterResponse;
+use pyralog_api::ClusterResponse;
+use pyralog_client::client::ApiClient;
+use pyralog_text::failure::Failure;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
 use std::io;

@@ -1,5 +1,5 @@
 //! Checks that two pages of the documentation match the tables in the code. `PYRALOG_WRITE_DOCS=1
-//! cargo test -p pyralog docs` updates them.
+//! cargo test --workspace --test cli docs` updates them.
 
 use pyralog::{ConfigSection, KEYS, KeyEffect};
 use pyralog_model::{ErrorCode, Remedy};
@@ -15,7 +15,7 @@ fn check_page(name: &str, expect: &str) {
     let found = std::fs::read_to_string(&path).unwrap_or_default();
     assert!(
         found == expect,
-        "docs/{name} is outdated: run PYRALOG_WRITE_DOCS=1 cargo test -p pyralog docs"
+        "docs/{name} is outdated: run PYRALOG_WRITE_DOCS=1 cargo test --workspace --test cli docs"
     );
 }
 

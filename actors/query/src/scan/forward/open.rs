@@ -1,10 +1,10 @@
 //! Decodes the records of one batch.
 
-use crate::decode::{BatchRecordFields, RowDecoder};
 use crate::errors::external;
 use crate::predicate::TimeBounds;
 use bytes::Bytes;
 use datafusion::common::DataFusionError;
+use pyralog_columns::{BatchRecordFields, RowDecoder};
 use pyralog_model::{
     ApiError, BATCH_HEADER_BYTES, BATCH_RECORDS_BYTES_MAX, BatchHeader, Compression,
     CompressionError, ErrorCode, Record, RecordIter, RecordsError, decode_records, decompress,

@@ -1,8 +1,8 @@
 //! An Obelisk in a separate process, for the duration of a benchmark.
 
-use crate::failure::{Failure, FailureStatus};
 use pyralog_cluster::Cookie;
 use pyralog_env::{Disk, RealDisk, RealEntropy};
+use pyralog_text::failure::{Failure, FailureStatus};
 use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};

@@ -1,0 +1,98 @@
+//! The JSON documents of `/v1`. The server in `actors/http` and the client in `bin/client` share them.
+//! This crate names no actor, so a change of the server does not rebuild the client.
+
+mod actor;
+mod cluster;
+mod counter;
+mod decimal;
+mod group;
+mod ids;
+mod json_bytes;
+mod lease;
+mod log;
+mod node;
+mod obelisk;
+mod program;
+mod program_status;
+mod readiness;
+mod record;
+mod sql;
+mod status;
+
+pub use actor::{NamedActorList, NamedActorSummary};
+pub use cluster::{
+    ClusterResponse, NodeDescription, PartitionCopiesDescription, ReplicaDescription,
+};
+pub use counter::{
+    COUNTERS_LISTED_MAX, CounterDescription, CounterList, CounterSummary, CreateCounterRequest,
+    NextValuesRequest, NextValuesResponse,
+};
+pub use decimal::Decimal;
+pub use group::{
+    AssignedLog, GroupDetails, GroupList, GroupListEntry, GroupMember, GroupOffset, ResetLogEnd,
+    ResetLookup, ResetOffsetsRequest, ResetOffsetsResponse, ResetPartition, ResetTarget,
+};
+pub use ids::{
+    CausalTimestampRequest, EmptyRequest, IDS_LISTED_MAX, IDS_MAX, IdsRequest, IdsResponse,
+    StrictTimestampsRequest, StrictTimestampsResponse, TimestampResponse, TransactionIdResponse,
+};
+pub use json_bytes::{Base64Error, JsonBytes};
+pub use lease::{
+    AcquireLeaseRequest, LEASE_TTL_MS, LeaseResponse, ReleaseLeaseRequest, RenewLeaseRequest,
+};
+pub use log::{
+    AlterLogRequest, ColumnDescription, CreateLogRequest, LogDescription, LogList, LogSummary,
+    PartitionDescription, SchemaDescription, ValidatedLog,
+};
+pub use node::{
+    LevelResponse, NodeList, NodeSummary, OtherCopy, RecoverNodeRequest, RecoverNodeResponse,
+    RecoveredPartition, ReplaceNodeRequest, ReplaceNodeResponse, SkippedPartition,
+};
+pub use obelisk::{ObeliskDescription, ObeliskList, ObeliskRoleName};
+pub use program::{
+    CallFunctionRequest, DeletedProgram, DeployProgramRequest, DeployProgramResponse,
+    InvalidProgramResponse, OpenedPrompt, ProgramList, RollbackProgramRequest,
+    RollbackProgramResponse,
+};
+pub use program_status::{
+    DeployOutcome, ProcessStatus, ProgramLogLine, ProgramLogPage, ProgramSources, ProgramStatus,
+    PromptOutcome, TriggerStatus,
+};
+pub use readiness::Readiness;
+pub use record::{
+    AppendedPartition, ConsumedRecord, JsonHeader, ProduceProgress, ProduceRecord, ProduceSummary,
+};
+pub use sql::{SqlColumn, SqlFormat, SqlLine, SqlRequest, SqlSummary};
+pub use status::{LaneLease, ObeliskEndpointStatus, StatusResponse};
+
+use serde::{Deserialize, Serialize};
+
+/// The most bytes of a line in a stream of records. It is enough for a record of 16 MB, because base64
+/// encodes three bytes as four characters.
+pub const LINE_BYTES_MAX: usize = 24 << 20;
+
+/// The body of every error response: `{"error": {"code", "message", "remedy"}}`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ErrorResponse {
+    /// The error.
+    pub error: ErrorBody,
+}
+
+/// The error in an [`ErrorResponse`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ErrorBody {
+    /// The error code in kebab case, such as `log-not-found`. `docs/errors.md` lists them all.
+    pub code: String,
+    /// A description of the error, and of a way to resolve it.
+    pub message: String,
+    /// The recommended reaction: `retry`, `go-elsewhere`, `refresh`, `give-up` or `repair`.
+    pub remedy: String,
+}
+
+/// `POST /v1/debug/kill`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct KillRequest {
+    /// The path of the actor in the supervision tree, as in `GET /v1/actors`.
+    pub path: String,
+}

@@ -1,0 +1,255 @@
+//! A small HTTP/1.1 client for the `/v1` API.
+//!
+//! `--server` may name several servers. They are tried in order until one accepts the connection.
+//! A request that was sent is never repeated automatically, since the server may already have
+//! executed it.
+
+mod lines;
+mod resource;
+mod server;
+
+pub use lines::ResponseLines;
+pub use resource::Resource;
+pub use server::{ServerAddress, ServerAddressError};
+
+use bytes::Bytes;
+use http_body_util::combinators::UnsyncBoxBody;
+use http_body_util::{BodyExt, Empty, Full};
+use hyper::body::Incoming;
+use hyper::client::conn::http1::{SendRequest, handshake};
+use hyper::{Method, Request, Response, StatusCode};
+use hyper_util::rt::TokioIo;
+use pyralog_api::ErrorResponse;
+use pyralog_text::failure::{Failure, FailureStatus};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::convert::Infallible;
+use std::io;
+use std::pin::{Pin, pin};
+use std::time::Duration;
+use tokio::net::TcpStream;
+
+pub type RequestBody = UnsyncBoxBody<Bytes, Infallible>;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout of a request whose response is not a stream.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Maximum size of a response that is not a stream.
+const RESPONSE_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// A client for a list of equivalent servers.
+#[derive(Debug, Clone)]
+pub struct ApiClient {
+    servers: Vec<ServerAddress>,
+    idempotency_key: Option<String>,
+    response_timeout: Duration,
+}
+
+/// Runs a future to completion on the current thread.
+pub fn block_on<T>(future: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(Failure::failed)?;
+    // A trait object: otherwise the runtime is compiled again for the future of each command.
+    let future: Pin<&mut dyn Future<Output = _>> = pin!(future);
+    runtime.block_on(future)
+}
+
+impl ApiClient {
+    /// Parses a comma-separated list of servers.
+    pub fn new(list: &str) -> Result<ApiClient, Failure> {
+        let servers =
+            list.split(',').map(str::trim).filter(|text| !text.is_empty()).map(str::parse);
+        let servers: Vec<ServerAddress> =
+            servers.collect::<Result<_, ServerAddressError>>().map_err(|error| {
+                Failure::new(FailureStatus::Usage, error.to_string())
+                    .help("for example --server http://127.0.0.1:8080")
+            })?;
+        if servers.is_empty() {
+            return Err(Failure::new(FailureStatus::Usage, "--server contains no address"));
+        }
+        Ok(ApiClient { servers, idempotency_key: None, response_timeout: RESPONSE_TIMEOUT })
+    }
+
+    /// Sends the header `Idempotency-Key` with each request.
+    pub fn with_idempotency_key(self, idempotency_key: Option<String>) -> ApiClient {
+        ApiClient { idempotency_key, ..self }
+    }
+
+    /// The same client without a time limit for responses. The caller must have its own.
+    pub fn without_timeout(&self) -> ApiClient {
+        ApiClient { response_timeout: Duration::MAX, ..self.clone() }
+    }
+
+    /// Sends a `GET` request and decodes the response.
+    pub async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
+        self.document(Method::GET, path, empty_body()).await
+    }
+
+    /// Sends a `DELETE` request and decodes the response.
+    pub async fn delete<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
+        self.document(Method::DELETE, path, empty_body()).await
+    }
+
+    /// Sends a `POST` request and decodes the response.
+    pub async fn post<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        body: &impl Serialize,
+    ) -> Result<T, Failure> {
+        self.document(Method::POST, path, json_body(body)?).await
+    }
+
+    /// Sends a `PUT` request and decodes the response.
+    pub async fn put<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        body: &impl Serialize,
+    ) -> Result<T, Failure> {
+        self.document(Method::PUT, path, json_body(body)?).await
+    }
+
+    /// Sends a `PATCH` request and decodes the response.
+    pub async fn patch<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        body: &impl Serialize,
+    ) -> Result<T, Failure> {
+        self.document(Method::PATCH, path, json_body(body)?).await
+    }
+
+    /// Sends a request whose response is a stream of lines.
+    pub async fn stream(
+        &self,
+        method: Method,
+        path: &str,
+        body: RequestBody,
+    ) -> Result<ResponseLines, Failure> {
+        let response = self.send(method, path, body).await?;
+        Ok(ResponseLines::new(success_response(response).await?.into_body()))
+    }
+
+    async fn document<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        path: &str,
+        body: RequestBody,
+    ) -> Result<T, Failure> {
+        let exchange = async {
+            let response = success_response(self.send(method, path, body).await?).await?;
+            read_body(response).await
+        };
+        let bytes =
+            tokio::time::timeout(self.response_timeout, exchange).await.map_err(|_| {
+                Failure::new(
+                    FailureStatus::Retryable,
+                    "the server did not answer within a minute; the outcome is unknown",
+                )
+            })??;
+        serde_json::from_slice(&bytes).map_err(|error| {
+            Failure::failed(format!("cannot decode the server's response: {error}"))
+        })
+    }
+
+    async fn send(
+        &self,
+        method: Method,
+        path: &str,
+        body: RequestBody,
+    ) -> Result<Response<Incoming>, Failure> {
+        let (server, mut sender) = connect_to_first(&self.servers).await?;
+        let mut request = Request::builder();
+        if let Some(key) = &self.idempotency_key {
+            request = request.header("idempotency-key", key);
+        }
+        let request = request
+            .method(method)
+            .uri(path)
+            .header("host", server.authority())
+            .header("content-type", "application/json")
+            .body(body)
+            .map_err(Failure::failed)?;
+        sender.send_request(request).await.map_err(|error| {
+            Failure::new(
+                FailureStatus::Retryable,
+                format!("the connection to {server} broke: {error}; the outcome is unknown"),
+            )
+        })
+    }
+}
+
+/// Tries `servers` in order and returns the first connection that succeeds.
+async fn connect_to_first(
+    servers: &[ServerAddress],
+) -> Result<(&ServerAddress, SendRequest<RequestBody>), Failure> {
+    let mut failures = Vec::new();
+    for server in servers {
+        match connect(server).await {
+            Ok(sender) => return Ok((server, sender)),
+            Err(error) => failures.push(format!("{server}: {error}")),
+        }
+    }
+    let message = format!("cannot reach a node at {}", failures.join("; "));
+    Err(Failure::new(FailureStatus::Retryable, message)
+        .help("is it running? `pyralog dev` starts a node; --server or PYRALOG_SERVER selects one"))
+}
+
+async fn connect(server: &ServerAddress) -> io::Result<SendRequest<RequestBody>> {
+    let connecting = TcpStream::connect(server.authority());
+    let stream = tokio::time::timeout(CONNECT_TIMEOUT, connecting).await;
+    let stream = stream.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "timed out"))??;
+    stream.set_nodelay(true)?;
+    let (sender, connection) = handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
+    // The task ends when the sender is dropped. Errors are reported by the pending request.
+    tokio::spawn(connection);
+    Ok(sender)
+}
+
+pub fn empty_body() -> RequestBody {
+    Empty::new().boxed_unsync()
+}
+
+pub fn json_body(document: &impl Serialize) -> Result<RequestBody, Failure> {
+    let json = serde_json::to_vec(document).map_err(Failure::failed)?;
+    Ok(Full::new(Bytes::from(json)).boxed_unsync())
+}
+
+async fn success_response(response: Response<Incoming>) -> Result<Response<Incoming>, Failure> {
+    let status = response.status();
+    if status.is_success() {
+        return Ok(response);
+    }
+    let body = read_body(response).await?;
+    match serde_json::from_slice::<ErrorResponse>(&body) {
+        Ok(ErrorResponse { error }) => Err(Failure::from_server(&error.code, &error.message)),
+        Err(_) if status == StatusCode::NOT_FOUND => {
+            Err(Failure::failed("the server does not have this API; is it a Pyralog node?"))
+        }
+        Err(_) => Err(Failure::failed(format!("the server responded with {status}"))),
+    }
+}
+
+async fn read_body(response: Response<Incoming>) -> Result<Bytes, Failure> {
+    let body = http_body_util::Limited::new(response.into_body(), RESPONSE_BYTES_MAX);
+    let collected = body.collect().await;
+    collected.map(|body| body.to_bytes()).map_err(|error| {
+        Failure::new(FailureStatus::Retryable, format!("the response was interrupted: {error}"))
+    })
+}
+
+/// Percent-encodes a name for a URL path. Invalid names are encoded too, so that the server can
+/// report what is wrong with them.
+pub fn encode_path_segment(name: &str) -> String {
+    encode_path_bytes(name.as_bytes())
+}
+
+pub fn encode_path_bytes(bytes: &[u8]) -> String {
+    let escape = |byte: u8| match byte {
+        b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_' => char::from(byte).to_string(),
+        // The segments "." and ".." have a special meaning in paths.
+        b'.' if bytes != b"." && bytes != b".." => ".".to_owned(),
+        _ => format!("%{byte:02X}"),
+    };
+    bytes.iter().map(|byte| escape(*byte)).collect()
+}

@@ -1,0 +1,137 @@
+//! `pyralog group`: lists, describes, resets and deletes consumer groups.
+
+mod reset;
+
+use crate::client::{Resource, block_on};
+use crate::flags::ApiFlags;
+use clap::Subcommand;
+use pyralog_api::{AssignedLog, GroupDetails, GroupList, GroupListEntry, GroupMember, GroupOffset};
+use pyralog_text::failure::Failure;
+use pyralog_text::output::{or_dash, table};
+use reset::ResetArguments;
+
+#[derive(Debug, Subcommand)]
+pub enum GroupCommand {
+    /// List all consumer groups
+    List {
+        #[command(flatten)]
+        api: ApiFlags,
+    },
+    /// Show members, assigned partitions, committed offsets and lag of a group
+    Describe {
+        /// Name of the group
+        name: String,
+        #[command(flatten)]
+        api: ApiFlags,
+    },
+    /// Reset the committed offsets of a group without members, or create a group with these
+    /// offsets
+    Reset(ResetArguments),
+    /// Delete a group without members and its committed offsets
+    Delete {
+        /// Name of the group
+        name: String,
+        #[command(flatten)]
+        api: ApiFlags,
+    },
+}
+
+pub fn run(command: GroupCommand) -> Result<(), Failure> {
+    match command {
+        GroupCommand::List { api } => {
+            let GroupList { groups } = block_on(api.client()?.get("/v1/groups"))?;
+            api.print(&groups, || match groups.as_slice() {
+                [] => "no groups; a consumer with a group.id creates one".to_owned(),
+                groups => {
+                    table(&["name", "state", "members", "kind"], &[2], groups.iter().map(list_row))
+                }
+            })
+        }
+        GroupCommand::Describe { name, api } => {
+            let group = api.client()?.get_one(Resource::Group, &name)?;
+            api.print(&group, || describe(&group))
+        }
+        GroupCommand::Reset(arguments) => reset::reset(arguments),
+        GroupCommand::Delete { name, api } => {
+            let group: GroupListEntry = api.client()?.delete_one(Resource::Group, &name)?;
+            api.print(&group, || format!("deleted {} and its offsets", group.name))
+        }
+    }
+}
+
+fn list_row(group: &GroupListEntry) -> Vec<String> {
+    let GroupListEntry { name, state, protocol_type, member_count } = group;
+    vec![name.clone(), state.clone(), member_count.to_string(), protocol_type.clone()]
+}
+
+/// A summary, the members, and the offsets of all partitions.
+fn describe(group: &GroupDetails) -> String {
+    let mut text = summary_line(group);
+    if !group.members.is_empty() {
+        let header = ["member", "instance", "client", "host", "reads"];
+        text = text + "\n\n" + &table(&header, &[], group.members.iter().map(member_row));
+    }
+    if !group.offsets.is_empty() {
+        let header = ["log", "partition", "committed", "end", "lag", "member"];
+        text = text + "\n\n" + &table(&header, &[1, 2, 3, 4], group.offsets.iter().map(offset_row));
+    }
+    text
+}
+
+fn summary_line(group: &GroupDetails) -> String {
+    let summary = &group.summary;
+    let mut line = format!("{}: {}, generation {}", summary.name, summary.state, group.generation);
+    if !group.assignor.is_empty() {
+        line.push_str(&format!(", assignor {}", group.assignor));
+    }
+    let lags = group.offsets.iter().filter_map(|offset| offset.lag);
+    line + &format!(", lag {}", lags.sum::<u64>())
+}
+
+fn member_row(member: &GroupMember) -> Vec<String> {
+    vec![
+        member.member.clone(),
+        or_dash(member.instance.as_ref()),
+        member.client_id.clone(),
+        member.client_host.clone(),
+        assigned_text(&member.assigned),
+    ]
+}
+
+/// Formats assigned partitions as `flights 0,1,2; weather 0`.
+fn assigned_text(assigned: &[AssignedLog]) -> String {
+    let format_log = |AssignedLog { log, partitions }: &AssignedLog| {
+        let partitions: Vec<_> = partitions.iter().map(u32::to_string).collect();
+        format!("{log} {}", partitions.join(","))
+    };
+    assigned.iter().map(format_log).collect::<Vec<_>>().join("; ")
+}
+
+fn offset_row(offset: &GroupOffset) -> Vec<String> {
+    vec![
+        offset.log.clone(),
+        offset.partition.to_string(),
+        or_dash(offset.committed),
+        or_dash(offset.end),
+        or_dash(offset.lag),
+        or_dash(offset.member.as_ref()),
+    ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn assigned_partitions_fit_on_one_line() {
+        let log = |name: &str, partitions: &[u32]| AssignedLog {
+            log: name.to_owned(),
+            partitions: partitions.to_vec(),
+        };
+        assert_eq!(
+            assigned_text(&[log("flights", &[0, 2]), log("weather", &[1])]),
+            "flights 0,2; weather 1"
+        );
+        assert_eq!(assigned_text(&[]), "");
+    }
+}

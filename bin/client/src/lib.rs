@@ -1,0 +1,30 @@
+//! The commands of `pyralog` that use the HTTP API of a running node. There is a module for each command.
+//!
+//! - `client`: sends the requests.
+//! - `flags`: the flags that the commands share.
+//! - `line_editor`: the prompts of `sql` and `batuta`.
+
+#![allow(
+    missing_docs,
+    reason = "clap prints the doc comments of arguments as help, and only the program uses this crate"
+)]
+
+pub mod client;
+pub mod flags;
+mod line_editor;
+
+pub mod actors;
+pub mod batuta;
+pub mod consume;
+pub mod counter;
+pub mod debug;
+pub mod get;
+pub mod group;
+pub mod id;
+pub mod lease;
+pub mod log;
+pub mod node;
+pub mod obelisk;
+pub mod produce;
+pub mod sql;
+pub mod status;

@@ -1,0 +1,113 @@
+//! `pyralog status`: shows the cluster and one node.
+
+mod copies;
+mod tiers;
+
+use crate::client::block_on;
+use crate::flags::ApiFlags;
+use copies::CopiesStatus;
+use pyralog_api::{LaneLease, NodeDescription, ObeliskEndpointStatus, StatusResponse};
+use pyralog_text::failure::Failure;
+use pyralog_text::output;
+use serde::Serialize;
+use std::time::Duration;
+use tiers::{ClusterStatus, TierStatus};
+
+/// The status of a node, and the tiers and nodes of the cluster as this node sees them.
+#[derive(Serialize)]
+struct StatusReport {
+    /// `None` if the server is an Obelisk or of an earlier version.
+    copies: Option<CopiesStatus>,
+    warnings: Vec<String>,
+    tiers: [TierStatus; 2],
+    nodes: Vec<NodeDescription>,
+    #[serde(flatten)]
+    node: StatusResponse,
+}
+
+pub fn run(api: &ApiFlags) -> Result<(), Failure> {
+    let ClusterStatus { tiers, node, nodes, partitions, warnings } =
+        block_on(tiers::fetch(&api.client()?))?;
+    let copies = partitions.as_deref().map(CopiesStatus::of);
+    let report = StatusReport { copies, warnings, tiers, nodes, node };
+    api.print(&report, || {
+        let rows = rows(report.node.clone()).into_iter();
+        let lines: Vec<_> =
+            rows.filter_map(|(name, value)| Some(format!("{name:8} {}", value?))).collect();
+        let nodes = match report.nodes.len() {
+            // The lines below describe the only node.
+            0 | 1 => String::new(),
+            _ => {
+                let partitions = partitions.as_deref().unwrap_or_default();
+                format!("{}\n\n", tiers::node_table(&report.nodes, partitions))
+            }
+        };
+        let warnings: Vec<_> =
+            report.warnings.iter().map(|text| format!("\nwarning: {text}")).collect();
+        let copies = report.copies.as_ref();
+        let copies = copies.map(|copies| format!("{}{}\n\n", copies.describe(), warnings.concat()));
+        let (copies, tiers) = (copies.unwrap_or_default(), tiers::table(&report.tiers));
+        format!("{copies}{tiers}\n\n{nodes}{}", lines.join("\n"))
+    })
+}
+
+/// Label and value of each line. Lines without a value are not printed.
+fn rows(status: StatusResponse) -> Vec<(&'static str, Option<String>)> {
+    let number = status.number.map_or("not registered yet".into(), |n| format!("number {n}"));
+    let state = match &status.waits_for {
+        None => status.readiness.to_string(),
+        Some(reason) => format!("{}: {reason}", status.readiness),
+    };
+    let mut rows = vec![
+        ("node", Some(format!("{} ({number})", status.node))),
+        ("role", Some(status.role)),
+        ("state", Some(state)),
+        ("version", Some(status.version)),
+        ("cluster", status.cluster),
+        ("level", status.feature_level.map(|level| format!("feature level {level}"))),
+        ("start", status.incarnation.map(|count| format!("number {count}"))),
+        ("index", status.directory_index.map(|index| directory(index, status.directory_copy))),
+        ("error", status.coordination_error),
+    ];
+    let obelisks = status.obelisks.into_iter().map(|line| ("obelisk", Some(obelisk(line))));
+    rows.extend(obelisks);
+    rows.extend([
+        ("lease", status.lease.map(lease)),
+        ("ids", status.ids_issued.map(|count| format!("{count} issued"))),
+        ("store", Some(format!("{} (boot {})", status.store, status.boot))),
+        ("data", Some(status.data_dir)),
+        ("kafka", status.kafka_address),
+        ("link", status.link_address),
+        ("http", Some(format!("http://{}", status.http_address))),
+        ("up", whole_seconds(status.uptime_ms)),
+        (
+            "logs",
+            status.logs.zip(status.partitions).map(|(l, p)| format!("{l} with {p} partitions")),
+        ),
+        ("memory", status.resident_bytes.map(output::format_size)),
+    ]);
+    rows
+}
+
+fn directory(index: u64, copy: Option<String>) -> String {
+    let copy = copy.map_or_else(String::new, |state| format!(", {state}"));
+    format!("{index} of the directory{copy}")
+}
+
+fn obelisk(ObeliskEndpointStatus { endpoint, up, error }: ObeliskEndpointStatus) -> String {
+    match (up, error) {
+        (true, _) => format!("{endpoint} is up"),
+        (false, Some(error)) => format!("{endpoint} is unavailable: {error}"),
+        (false, None) => format!("{endpoint} was not contacted yet"),
+    }
+}
+
+fn lease(LaneLease { lane, remaining_ms }: LaneLease) -> String {
+    format!("lane {lane} for {}", whole_seconds(remaining_ms).unwrap_or_default())
+}
+
+/// Formats a duration without its fraction of a second.
+fn whole_seconds(millis: u64) -> Option<String> {
+    let time = jiff::SignedDuration::try_from(Duration::from_secs(millis / 1000)).ok()?;
+    Some(format!("{time:#}"))
+}

@@ -1,0 +1,199 @@
+//! The data directory: its lock, its identity and its boot number.
+//!
+//! ```text
+//! DIR/LOCK         locked (flock) by the process that uses the directory
+//! DIR/node.toml    identity, see `node_file`
+//! DIR/pyramid/…    data of the Pyramid
+//! DIR/obelisk/…    data of the Obelisk
+//! ```
+//!
+//! Opening takes the lock, reads or creates the identity, and durably increments the boot number
+//! before anything else starts. Everything that carries a boot number can therefore be attributed
+//! to one start.
+
+mod error;
+mod node_file;
+mod temporary;
+
+pub use error::DataDirectoryError;
+pub use node_file::NodeFile;
+pub use node_file::host_name;
+pub use temporary::TemporaryDirectory;
+
+use pyralog_directory::{FeatureLevel, Roles};
+use pyralog_env::{DirectoryLock, Disk, Entropy, LockError};
+use pyralog_model::{BootNumber, ClusterId, NodeNumber, StartToken, StoreId};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// An open data directory. It is locked until this value is dropped.
+#[derive(Debug)]
+pub struct DataDirectory {
+    path: PathBuf,
+    disk: Arc<dyn Disk>,
+    node: NodeFile,
+    was_clean: bool,
+    was_accepted_here: bool,
+    _lock: DirectoryLock,
+}
+
+/// What the configuration says about the node. A data directory must agree with it.
+#[derive(Debug, Default, Clone)]
+pub struct ExpectedIdentity {
+    /// The configured name.
+    pub name: Option<String>,
+    /// Roles of the node. They determine its default name.
+    pub roles: Roles,
+    /// The configured cluster.
+    pub cluster: Option<ClusterId>,
+    /// Create a new cluster if none is configured.
+    pub creates_cluster: bool,
+}
+
+impl DataDirectory {
+    /// Opens or creates a data directory and increments its boot number.
+    ///
+    /// # Errors
+    /// Fails if another process uses the directory, if its format is too new, if it belongs to
+    /// another node or cluster, or on I/O errors.
+    pub fn open(
+        disk: Arc<dyn Disk>,
+        path: &Path,
+        expected: &ExpectedIdentity,
+        entropy: &dyn Entropy,
+    ) -> Result<DataDirectory, DataDirectoryError> {
+        let fail = DataDirectoryError::io("open", path);
+        create_durably(&*disk, path).map_err(|error| match error.kind() {
+            // The path is a file. "Already exists" would be a confusing message.
+            io::ErrorKind::AlreadyExists => fail(io::ErrorKind::NotADirectory.into()),
+            _ => fail(error),
+        })?;
+        // Check this before taking the lock, which rewrites the lock file.
+        let lock_is_original = DirectoryLock::is_original(path);
+        let lock = DirectoryLock::acquire(path).map_err(|error| match error {
+            LockError::Io { source, .. } if source.kind() == io::ErrorKind::PermissionDenied => {
+                fail(source)
+            }
+            error => error.into(),
+        })?;
+        let found = NodeFile::read(&*disk, path)?;
+        let was_clean = found.as_ref().is_none_or(|node| node.clean);
+        let mut node = match found {
+            Some(node) => node.check_identity(path, expected)?,
+            None => NodeFile::create(expected, entropy),
+        };
+        // Earlier versions did not store the identity of the file. Use the lock file instead.
+        let was_accepted_here = *node.accepted_here.get_or_insert(lock_is_original);
+        if node.cluster.is_none() && expected.creates_cluster {
+            node.cluster = Some(ClusterId(entropy.next_u128()));
+        }
+        node.boot = BootNumber(node.boot.0 + 1);
+        node.clean = false;
+        node.write(&*disk, path)?;
+        let path = path.to_owned();
+        Ok(DataDirectory { path, disk, node, was_clean, was_accepted_here, _lock: lock })
+    }
+
+    /// The directory.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// The contents of its `node.toml`.
+    pub fn node(&self) -> &NodeFile {
+        &self.node
+    }
+
+    /// Returns true after a clean shutdown, and for a new directory.
+    pub fn was_clean(&self) -> bool {
+        self.was_clean
+    }
+
+    /// Returns true if the cluster has accepted an earlier start from this directory at its
+    /// current place. Returns false for a new directory, and for one that was copied, moved to
+    /// another disk or machine, or restored from a backup.
+    pub fn was_accepted_here(&self) -> bool {
+        self.was_accepted_here
+    }
+
+    /// Number of starts.
+    pub fn boot(&self) -> BootNumber {
+        self.node.boot
+    }
+
+    /// The id of this data directory.
+    pub fn store(&self) -> StoreId {
+        self.node.store
+    }
+
+    /// Stores the membership that the cluster returned when it accepted this start.
+    pub fn record_membership(
+        &mut self,
+        cluster: ClusterId,
+        number: NodeNumber,
+        token: StartToken,
+    ) -> Result<(), DataDirectoryError> {
+        let mut node = self.node.clone().with_cluster(&self.path, Some(cluster))?;
+        node.number = Some(number);
+        node.start_tokens = vec![token];
+        node.accepted_here = Some(true);
+        self.replace(node)
+    }
+
+    /// Records the feature level of the cluster, so that a release without it refuses this directory.
+    pub fn record_level(&mut self, level: FeatureLevel) -> Result<(), DataDirectoryError> {
+        let format_version = self.node.format_version.max(node_file::format_version(level));
+        self.replace(NodeFile { format_version, ..self.node.clone() })
+    }
+
+    /// Records that the cluster rejected this start. The next start must wait until an Obelisk
+    /// accepts it.
+    pub fn record_refusal(&mut self) -> Result<(), DataDirectoryError> {
+        self.replace(NodeFile { accepted_here: Some(false), ..self.node.clone() })
+    }
+
+    /// Stores a start token before it is sent, so that the next start knows it if the response is
+    /// lost. Returns the token to send: `drawn`, or the last one if too many tokens were never
+    /// answered.
+    pub fn add_start_token(&mut self, drawn: StartToken) -> Result<StartToken, DataDirectoryError> {
+        let mut node = self.node.clone();
+        let token = node.add_start_token(drawn);
+        self.replace(node)?;
+        Ok(token)
+    }
+
+    fn replace(&mut self, node: NodeFile) -> Result<(), DataDirectoryError> {
+        if self.node != node {
+            node.write(&*self.disk, &self.path)?;
+            self.node = node;
+        }
+        Ok(())
+    }
+
+    /// Marks a clean shutdown. This must be the last write.
+    pub fn mark_clean(&mut self) -> Result<(), DataDirectoryError> {
+        self.node.clean = true;
+        self.node.write(&*self.disk, &self.path)
+    }
+}
+
+/// Creates a directory and syncs all of its new parents. Otherwise a power failure could remove
+/// the directory with all its contents.
+fn create_durably(disk: &dyn Disk, path: &Path) -> io::Result<()> {
+    let here = |path: &'_ Path| {
+        if path.as_os_str().is_empty() { PathBuf::from(".") } else { path.to_owned() }
+    };
+    let mut changed = Vec::new();
+    for (name, parent) in path.ancestors().zip(path.ancestors().skip(1)) {
+        if disk.exists(name)? {
+            break;
+        }
+        changed.push(here(parent));
+    }
+    disk.create_dir_all(path)?;
+    changed.iter().try_for_each(|parent| disk.sync_dir(parent))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,296 @@
+//! `node.toml`: the identity of a data directory.
+//!
+//! ```toml
+//! format_version = 6
+//! cluster_id = "0123…"   # 128 random bits, created with the cluster;
+//!                        # absent until the node has joined a cluster
+//! name = "pyramid-1"     # name of the node
+//! number = 1             # number of the node; absent until it is registered
+//! store_id = "4567…"     # 128 random bits, created with this directory
+//! boot = 12              # incremented durably at each start
+//! clean = false          # true between a clean shutdown and the next start
+//! start_tokens = ["89…"] # secrets that distinguish this directory from a copy:
+//!                        # the last accepted one, and all tokens sent after it
+//! file_identity = "ab…/12/34…"
+//!                        # identity of this file in the file system, which differs
+//!                        # for a copy; empty until the cluster has accepted a start
+//! checksum = "89abcdef"  # CRC-32C of all lines above
+//! ```
+//!
+//! Version 6 says that the cluster has feature level 2. Until then a node writes version 5, which has
+//! the same fields. Version 4 has no `file_identity` and no checksum. No release wrote an earlier version.
+//!
+//! The file is replaced atomically: a new file is written and synced, renamed over the old one,
+//! and the directory is synced. After a power failure either the old or the new file exists.
+
+use super::{DataDirectoryError, ExpectedIdentity};
+use pyralog_directory::{FeatureLevel, Roles};
+use pyralog_env::{Disk, DiskFile, Entropy, file_identity};
+use pyralog_model::{BootNumber, ClusterId, NodeNumber, StartToken, StoreId};
+use serde::{Deserialize, Serialize};
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+/// The newest version that this program can read.
+pub const FORMAT_VERSION: u32 = format_version(FeatureLevel::LATEST);
+
+/// The version of a data directory in a cluster with this feature level.
+pub(super) const fn format_version(level: FeatureLevel) -> u32 {
+    4 + level.0 as u32
+}
+
+const NAME: &str = "node.toml";
+const NEXT_NAME: &str = "node.toml.new";
+
+/// Larger files are rejected.
+const BYTES_MAX: u64 = 64 * 1024;
+/// Maximum number of unanswered start tokens.
+const START_TOKENS_MAX: usize = 16;
+
+/// The contents of `node.toml`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NodeFile {
+    /// The version that is written. It never decreases.
+    pub format_version: u32,
+    /// The cluster, once the node has created or joined one.
+    pub cluster: Option<ClusterId>,
+    /// Name of the node.
+    pub name: String,
+    /// Number of the node, once it is registered.
+    pub number: Option<NodeNumber>,
+    /// The id of the data directory.
+    pub store: StoreId,
+    /// Number of starts.
+    pub boot: BootNumber,
+    /// True between a clean shutdown and the next start.
+    pub clean: bool,
+    /// The last token that the cluster accepted, and all tokens sent after it.
+    pub start_tokens: Vec<StartToken>,
+    /// True if the cluster has accepted a start from this directory, and it was neither copied nor
+    /// restored since. `None` if an earlier version wrote the file.
+    pub accepted_here: Option<bool>,
+}
+
+/// The serialised form of the file.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct NodeToml {
+    format_version: u32,
+    cluster_id: Option<String>,
+    name: String,
+    number: Option<u32>,
+    store_id: String,
+    boot: u64,
+    clean: bool,
+    start_tokens: Vec<String>,
+    file_identity: Option<String>,
+}
+
+/// Parsed first, to distinguish newer formats from damage.
+#[derive(Deserialize)]
+struct VersionOnly {
+    format_version: u32,
+}
+
+impl NodeFile {
+    pub(super) fn create(expected: &ExpectedIdentity, entropy: &dyn Entropy) -> NodeFile {
+        NodeFile {
+            format_version: format_version(FeatureLevel::FIRST),
+            cluster: match expected.cluster {
+                None if expected.creates_cluster => Some(ClusterId(entropy.next_u128())),
+                named => named,
+            },
+            name: expected.name.clone().unwrap_or_else(|| default_name(expected.roles)),
+            number: None,
+            store: StoreId(entropy.next_u128()),
+            boot: BootNumber(0),
+            clean: true,
+            start_tokens: Vec::new(),
+            accepted_here: Some(false),
+        }
+    }
+
+    /// Adds the token of the next start. Returns `drawn`, or if the list is full the last token.
+    /// No token is ever removed, since the cluster may have accepted any of them without the node
+    /// receiving the response.
+    pub(super) fn add_start_token(&mut self, drawn: StartToken) -> StartToken {
+        if let (Some(&last), START_TOKENS_MAX..) =
+            (self.start_tokens.last(), self.start_tokens.len())
+        {
+            return last;
+        }
+        self.start_tokens.push(drawn);
+        drawn
+    }
+
+    /// Checks the identity against the configuration. The name can be changed until the cluster
+    /// has registered it, since a node whose name is taken must choose another one.
+    pub(super) fn check_identity(
+        mut self,
+        dir: &Path,
+        expected: &ExpectedIdentity,
+    ) -> Result<NodeFile, DataDirectoryError> {
+        match &expected.name {
+            Some(name) if *name != self.name && self.number.is_some() => {
+                let (found, expected) = (self.name, name.clone());
+                return Err(DataDirectoryError::OtherNode {
+                    path: dir.to_owned(),
+                    found,
+                    expected,
+                });
+            }
+            Some(name) => self.name.clone_from(name),
+            None => {}
+        }
+        self.with_cluster(dir, expected.cluster)
+    }
+
+    /// Sets the cluster, if one is given. Fails if the node belongs to another cluster.
+    pub(super) fn with_cluster(
+        self,
+        dir: &Path,
+        cluster: Option<ClusterId>,
+    ) -> Result<NodeFile, DataDirectoryError> {
+        match (self.cluster, cluster) {
+            (Some(found), Some(expected)) if found != expected => {
+                Err(DataDirectoryError::OtherCluster { path: dir.to_owned(), found, expected })
+            }
+            (found, expected) => Ok(NodeFile { cluster: found.or(expected), ..self }),
+        }
+    }
+
+    /// Reads the file in `dir`. Returns `None` if it does not exist.
+    pub fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<NodeFile>, DataDirectoryError> {
+        let path = dir.join(NAME);
+        let damaged = |reason: String| DataDirectoryError::Damaged { path: path.clone(), reason };
+        let text = match read_text(disk, &path) {
+            Ok(text) => text,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+                return Err(damaged(error.to_string()));
+            }
+            Err(error) => return Err(DataDirectoryError::io("read", &path)(error)),
+        };
+        let text = verify_checksum(&text).map_err(damaged)?;
+        let version: VersionOnly =
+            toml::from_str(text).map_err(|error| damaged(error.message().to_owned()))?;
+        if version.format_version > FORMAT_VERSION {
+            return Err(DataDirectoryError::TooNew {
+                path: dir.to_owned(),
+                found: version.format_version,
+                known: FORMAT_VERSION,
+            });
+        }
+        let written: NodeToml =
+            toml::from_str(text).map_err(|error| damaged(error.message().to_owned()))?;
+        let identity = |_| damaged("an id is not 32 hexadecimal digits".into());
+        let tokens = written.start_tokens.iter().map(|text| u128::from_str_radix(text, 16));
+        let is_this =
+            |identity_text: String| file_identity(&path).is_ok_and(|found| found == identity_text);
+        Ok(Some(NodeFile {
+            format_version: written.format_version.max(format_version(FeatureLevel::FIRST)),
+            accepted_here: written.file_identity.map(is_this),
+            start_tokens: tokens
+                .map(|token| token.map(StartToken))
+                .collect::<Result<_, _>>()
+                .map_err(identity)?,
+            cluster: written.cluster_id.map(|id| id.parse()).transpose().map_err(identity)?,
+            name: written.name,
+            number: written.number.map(NodeNumber),
+            store: written.store_id.parse().map_err(identity)?,
+            boot: BootNumber(written.boot),
+            clean: written.clean,
+        }))
+    }
+
+    /// Replaces the file in `dir`. The file is durable on return.
+    pub(super) fn write(&self, disk: &dyn Disk, dir: &Path) -> Result<(), DataDirectoryError> {
+        let (path, next) = (dir.join(NAME), dir.join(NEXT_NAME));
+        let fail = DataDirectoryError::io("write", &path);
+        let file = create_anew(disk, &next).map_err(&fail)?;
+        // Renaming keeps the identity of the file. If it cannot be determined, the node counts as
+        // copied and waits for the cluster at the next start.
+        let identity = match self.accepted_here {
+            Some(true) => file_identity(&next).unwrap_or_default(),
+            Some(false) | None => String::new(),
+        };
+        let written = NodeToml {
+            format_version: self.format_version,
+            cluster_id: self.cluster.map(|id| id.to_string()),
+            name: self.name.clone(),
+            number: self.number.map(|number| number.0),
+            store_id: self.store.to_string(),
+            boot: self.boot.0,
+            clean: self.clean,
+            start_tokens: self.start_tokens.iter().map(|t| format!("{:032x}", t.0)).collect(),
+            file_identity: Some(identity),
+        };
+        let mut text = toml::to_string(&written).expect("plain fields have a TOML form");
+        text.push_str(&checksum_line(&text));
+        let replace = || {
+            file.write_all_at(text.as_bytes(), 0)?;
+            file.sync_all()?;
+            disk.rename(&next, &path)?;
+            disk.sync_dir(dir)
+        };
+        replace().map_err(fail)
+    }
+}
+
+fn checksum_line(above: &str) -> String {
+    format!("checksum = \"{:08x}\"\n", crc_fast::crc32_iscsi(above.as_bytes()))
+}
+
+/// Verifies the checksum, if there is one, and returns the text above it.
+fn verify_checksum(text: &str) -> Result<&str, String> {
+    let last = text.trim_end().rfind('\n').map_or(0, |newline| newline + 1);
+    let (above, line) = text.split_at(last);
+    if !line.starts_with("checksum = ") {
+        return Ok(text);
+    }
+    match line == checksum_line(above) {
+        true => Ok(above),
+        false => {
+            Err("its checksum is wrong; if you have edited the file, remove the checksum line"
+                .into())
+        }
+    }
+}
+
+/// Creates a new file. After a power failure an unfinished one may still exist.
+fn create_anew(disk: &dyn Disk, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+    if disk.exists(path)? {
+        disk.remove_file(path)?;
+    }
+    disk.create(path)
+}
+
+fn read_text(disk: &dyn Disk, path: &Path) -> io::Result<String> {
+    let file = disk.open(path)?;
+    let len = file.len()?;
+    if len > BYTES_MAX {
+        return Err(io::Error::new(
+            io::ErrorKind::InvalidData,
+            format!("{len} bytes are too many"),
+        ));
+    }
+    let mut bytes = vec![0; usize::try_from(len).expect("at most 64 KiB")];
+    file.read_exact_at(&mut bytes, 0)?;
+    String::from_utf8(bytes).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+}
+
+/// The default name: the host name. A Pyramid without the Obelisk role has a suffix, so that it
+/// can share a host with an Obelisk.
+fn default_name(roles: Roles) -> String {
+    match roles {
+        Roles { obelisk: false, pyramid: true } => format!("{}-pyramid", host_name()),
+        _ => host_name(),
+    }
+}
+
+/// The name of this machine, or `pyralog` if it has none.
+pub fn host_name() -> String {
+    let name = rustix::system::uname().nodename().to_string_lossy().into_owned();
+    if name.is_empty() { "pyralog".into() } else { name }
+}

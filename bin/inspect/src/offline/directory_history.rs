@@ -1,0 +1,170 @@
+//! Reads a `directory.redb`: its snapshot, its commands, and the resulting directory.
+
+use pyralog_directory::{Directory, DirectoryCommand, PartitionAssignment};
+use pyralog_env::ReadOnlyDisk;
+use pyralog_meta::{CommandLog, MetaError};
+use pyralog_model::LogicalTime;
+use pyralog_text::output;
+use std::path::Path;
+
+/// The contents of a command database.
+#[derive(Debug)]
+pub struct DirectoryHistory {
+    /// Last index and size of the snapshot.
+    pub snapshot: Option<(u64, usize)>,
+    pub snapshot_damage: Option<String>,
+    /// Commands after the snapshot.
+    pub steps: Vec<DirectoryCommandEntry>,
+    /// The directory after the last command that could be applied.
+    pub directory: Directory,
+}
+
+#[derive(Debug)]
+pub struct DirectoryCommandEntry {
+    pub index: u64,
+    /// The command, or why it cannot be decoded.
+    pub command: Result<DirectoryCommand, String>,
+    /// Why the directory rejected the command. This is not an error.
+    pub refused: Option<String>,
+}
+
+/// Reads a database and applies its commands.
+///
+/// # Errors
+/// Fails if the database cannot be opened or a command is missing.
+pub fn replay_directory(path: &Path) -> Result<DirectoryHistory, MetaError> {
+    let (snapshot, commands) = CommandLog::open_read_only(&ReadOnlyDisk, path)?.load()?;
+    let (mut directory, mut damage) = (Directory::default(), None);
+    if let Some((index, bytes)) = &snapshot {
+        match Directory::restore(bytes) {
+            Ok(restored) if restored.last_index() == *index => directory = restored,
+            Ok(restored) => {
+                let found = restored.last_index();
+                damage = Some(format!("the snapshot of index {index} contains index {found}"));
+            }
+            Err(error) => damage = Some(format!("the snapshot cannot be read: {error}")),
+        }
+    }
+    let mut broken = damage.is_some();
+    let mut steps = Vec::with_capacity(commands.len());
+    for (index, bytes) in commands {
+        let command = DirectoryCommand::decode(&bytes).map_err(|error| error.to_string());
+        broken |= command.is_err();
+        let applied = match &command {
+            Ok(command) if !broken => directory.apply(index, command).map(drop),
+            _ => Ok(()),
+        };
+        steps.push(DirectoryCommandEntry {
+            index,
+            command,
+            refused: applied.err().map(|error| error.to_string()),
+        });
+    }
+    let snapshot = snapshot.map(|(index, bytes)| (index, bytes.len()));
+    Ok(DirectoryHistory { snapshot, snapshot_damage: damage, steps, directory })
+}
+
+/// Describes a command in one line, without secrets.
+pub fn describe_command(command: &DirectoryCommand) -> String {
+    match command {
+        DirectoryCommand::FoundCluster { cluster } => format!("create cluster {cluster}"),
+        DirectoryCommand::RegisterNode { name, store, .. } => {
+            format!("register node {name}, store {store}")
+        }
+        DirectoryCommand::CreateLog { name, partitions, .. } => {
+            format!("create log {name} with {}", count(*partitions))
+        }
+        DirectoryCommand::DeleteLog { number } => format!("delete log {}", number.0),
+        DirectoryCommand::AlterLog { number, .. } => {
+            format!("alter the settings of log {}", number.0)
+        }
+        DirectoryCommand::StartNode { name, store, .. } => {
+            format!("start node {name}, store {store}")
+        }
+        DirectoryCommand::LeaseLane { node, incarnation, now, term_ms, .. } => format!(
+            "lease a lane to node {} in start {} at {} for {term_ms} ms",
+            node.0,
+            incarnation.0,
+            format_logical_time(*now)
+        ),
+        DirectoryCommand::ReleaseLane { node, lane, .. } => {
+            format!("release lane {} of node {}", lane.number(), node.0)
+        }
+        DirectoryCommand::CreateCounter { name, mode } => format!("create counter {name}, {mode}"),
+        DirectoryCommand::CreateTypedLog { name, partitions, schema, .. } => {
+            format!("create log {name} with {}: {schema}", count(*partitions))
+        }
+        DirectoryCommand::AlterSchema { number, schema } => {
+            format!("alter the schema of log {}: {schema}", number.0)
+        }
+        DirectoryCommand::AddPartitions { number, partitions } => {
+            format!("set log {} to {}", number.0, count(*partitions))
+        }
+        DirectoryCommand::ForgetNode { number } => format!("forget node {}", number.0),
+        DirectoryCommand::CreateLocalLog { node, name, partitions, schema, .. } => {
+            let schema = schema.as_ref().map(|schema| format!(": {schema}")).unwrap_or_default();
+            format!("create log {name} with {} on node {}{schema}", count(*partitions), node.0)
+        }
+        DirectoryCommand::AddLocalPartitions { node, number, partitions } => {
+            format!(
+                "set log {} to {}, new partitions on node {}",
+                number.0,
+                count(*partitions),
+                node.0
+            )
+        }
+        DirectoryCommand::CreatePlacedLog { assignment, name, partitions, schema, .. } => {
+            let schema = schema.as_ref().map(|schema| format!(": {schema}")).unwrap_or_default();
+            let nodes = describe_nodes(assignment);
+            format!("create log {name} with {} on {nodes}{schema}", count(*partitions))
+        }
+        DirectoryCommand::AddPlacedPartitions { assignment, number, partitions } => {
+            let nodes = describe_nodes(assignment);
+            format!("set log {} to {}, new partitions on {nodes}", number.0, count(*partitions))
+        }
+        DirectoryCommand::ChangeReplicas { number, partitions, .. } => {
+            let count = count(partitions.len() as u32);
+            format!("give {count} of log {} other nodes", number.0)
+        }
+        DirectoryCommand::ContinueMoves { number, partitions, are_copied } => {
+            let count = count(partitions.len() as u32);
+            let what = if *are_copied { "completely copied to" } else { "taken over by" };
+            format!("{count} of log {} {what} the new nodes", number.0)
+        }
+        DirectoryCommand::RecoverPartitions { number, partitions, node, .. } => {
+            let count = count(partitions.len() as u32);
+            format!("recover {count} of log {} from the copy on node {}", number.0, node.0)
+        }
+        DirectoryCommand::RaiseLevel { level } => format!("raise the feature level to {level}"),
+        DirectoryCommand::CancelMoves { number, partitions } => {
+            format!("cancel the moves of {} of log {}", count(partitions.len() as u32), number.0)
+        }
+        DirectoryCommand::RevertMoves { number, partitions } => {
+            let count = count(partitions.len() as u32);
+            format!("{count} of log {} kept by the earlier nodes", number.0)
+        }
+    }
+}
+
+fn describe_nodes(assignment: &PartitionAssignment) -> String {
+    let mut nodes: Vec<u32> = match assignment {
+        PartitionAssignment::Spread(nodes) => nodes.iter().map(|node| node.0).collect(),
+        PartitionAssignment::Explicit(partitions) => {
+            partitions.iter().flatten().map(|node| node.0).collect()
+        }
+    };
+    nodes.sort_unstable();
+    nodes.dedup();
+    let nodes: Vec<String> = nodes.iter().map(u32::to_string).collect();
+    format!("{} {}", if nodes.len() == 1 { "node" } else { "nodes" }, nodes.join(", "))
+}
+
+fn count(partitions: u32) -> String {
+    output::format_count(partitions.into(), "partition")
+}
+
+pub fn format_logical_time(clock: LogicalTime) -> String {
+    let unix_ms = i64::try_from(clock.unix_ms()).ok();
+    let time = unix_ms.and_then(|unix_ms| jiff::Timestamp::from_millisecond(unix_ms).ok());
+    time.map_or_else(|| clock.0.to_string(), |time| format!("{time:.3}"))
+}
