@@ -12,9 +12,9 @@
 //! - [`Queries`]: the handle for callers. The actor behind it starts the engine.
 //! - [`ResultStream`]: the rows of a result. [`ResultEncoder`] encodes them as JSON or CSV.
 //! - `parsing`, `read_only`, `unsupported_clauses`: which statements are refused.
-//! - `catalog`, `table`, `columns`: logs as tables. [`SystemSchema`]: the `sys` tables.
+//! - `catalog`, `table`: logs as tables. [`SystemSchema`]: the `sys` tables.
 //! - `predicate`, `offset_set`, `ranges`: which records a query can skip.
-//! - `scan`, `decode`: reads records and decodes them into columns.
+//! - `scan`: reads records. `pyralog_columns` decodes them.
 //! - `engine`: plans and runs queries. `functions`: SQL functions.
 //! - `programs`, `parameters`: functions and queries of Batuta programs.
 //! - `column_names`, `sql_types`, `errors`, `unknown_table`: what users see of DataFusion.
