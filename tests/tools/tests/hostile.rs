@@ -11,7 +11,6 @@ fn hostile_clients_use_bounded_memory() {
     let output = Command::new(env!("CARGO_BIN_EXE_hostile")).args(MUTATIONS).output().unwrap();
     let (stdout, stderr) =
         (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    println!("{stdout}");
     let lines: Vec<&str> = stderr.lines().collect();
     assert!(
         output.status.success(),
