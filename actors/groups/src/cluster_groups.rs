@@ -141,6 +141,7 @@ fn api_error(error: GroupError) -> ApiError {
         GroupError::Loading => ApiError::unavailable("the group's coordinator"),
         GroupError::Unavailable(cause) => cause,
         GroupError::NotFound => ApiError::new(ErrorCode::GroupNotFound, error.to_string()),
+        GroupError::InvalidGroup => ApiError::new(ErrorCode::GroupNameInvalid, error.to_string()),
         _ => ApiError::new(ErrorCode::RequestInvalid, error.to_string()),
     }
 }

@@ -37,13 +37,13 @@ impl KafkaMetrics {
         duration: Duration,
         outcome: &Result<Option<KafkaResponse>, CloseReason>,
     ) {
-        let metrics = &self.apis[api as usize];
-        match outcome {
-            Ok(response) => {
-                let code = response.as_ref().map(|response| response.first_error);
-                metrics.record(duration, code.filter(|code| *code != NONE));
-            }
-            Err(_) => metrics.record(duration, Some("closed")),
-        }
+        let Ok(response) = outcome else { return self.record_closed(api, duration) };
+        let code = response.as_ref().map(|response| response.first_error);
+        self.apis[api as usize].record(duration, code.filter(|code| *code != NONE));
+    }
+
+    /// Counts a request that has ended its connection.
+    pub(crate) fn record_closed(&self, api: ApiKey, duration: Duration) {
+        self.apis[api as usize].record(duration, Some("closed"));
     }
 }

@@ -66,6 +66,11 @@ pub(crate) enum ParsedRequest {
     },
 }
 
+/// The API that a frame names, if it is supported. The rest of the frame may be invalid.
+pub(crate) fn api_of(frame: &[u8]) -> Option<&'static SupportedApi> {
+    supported_api(i16::from_be_bytes(*frame.first_chunk()?))
+}
+
 /// Parses a frame without its length.
 pub(crate) fn parse_request(frame: Bytes) -> Result<ParsedRequest, CloseReason> {
     let mut reader = WireReader::new(&frame, false);

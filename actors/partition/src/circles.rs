@@ -44,8 +44,8 @@ use crate::partition::PartitionMessage;
 use crate::registry::PartitionRegistry;
 use crate::replication::ReplicaEvent;
 use calls::{
-    CallKind, KnowledgeRequest, LeaseGrant, OrdersRequest, RaftMessage, ReportsRequest, respond,
-    split_call,
+    CallKind, KnowledgeRequest, LeaseGrant, LeaseRequest, OrdersRequest, RaftMessage,
+    ReportsRequest, respond, split_call,
 };
 use circle::Circle;
 use controller::ControllerTask;
@@ -593,7 +593,8 @@ impl Circles {
                 respond(request, |KnowledgeRequest| ready(self.answer_knowledge(circle))).await
             }
             CallKind::Lease => {
-                respond(request, |it| ready(Some(self.grant_lease(circle, it)))).await
+                let grant = LeaseRequest::decode(request).map(|it| self.grant_lease(circle, it));
+                Some(grant.unwrap_or(LeaseGrant::Refused).encode())
             }
         }
     }

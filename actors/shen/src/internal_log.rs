@@ -40,7 +40,8 @@ pub struct InternalPartition {
     id: PartitionId,
 }
 
-/// A partition of an internal log, under one leadership of this node.
+/// A partition of an internal log that this node leads. Appends and confirmations succeed only under
+/// this leadership. Reads do not check it.
 #[derive(Debug, Clone)]
 pub struct LedPartition {
     partition: InternalPartition,
@@ -124,24 +125,27 @@ impl InternalPartition {
         self.shen.records().reader_of_remaining(self.id, from, READ_BYTES).await
     }
 
-    /// Calls `each` for the records from an offset to the end. Returns the end.
+    /// Calls `each` for the records from an offset to the end. Returns the offsets that it has read.
+    /// They begin later if the records before the log start were removed.
     ///
     /// # Errors
     /// As `reader`; the first error of `each`.
     pub async fn replay(
         &self,
-        mut from: Offset,
+        from: Offset,
         mut each: impl FnMut(VisibleRecord) -> Result<(), ApiError>,
-    ) -> Result<Offset, ApiError> {
+    ) -> Result<Range<Offset>, ApiError> {
+        let mut reader = self.reader(from).await?;
+        let start = reader.position();
         loop {
-            let mut reader = self.reader(from).await?;
             while let Some(record) = reader.next_record()? {
                 each(record)?;
             }
-            from = reader.position();
-            if from >= reader.watermarks().high {
-                return Ok(from);
+            let position = reader.position();
+            if position >= reader.watermarks().high {
+                return Ok(start..position);
             }
+            reader = self.shen.records().reader(self.id, position, READ_BYTES).await?;
         }
     }
 

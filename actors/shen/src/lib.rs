@@ -36,8 +36,8 @@ pub use peers::{
 pub use pyralog_log::RetentionTime;
 pub use pyralog_partition::{AppendResponse, FoundRecord, PendingAppend, Watermarks};
 pub use records::{
-    BatchRefusal, FindKey, Leadership, PartitionView, ProducedBatches, ReadResponse, RecordReader,
-    Records, StartedRead, ValidatedAppend, ValidatedBatches, VisibleBatch, VisibleRecord,
+    BatchRefusal, FindKey, Leadership, PartitionView, ProducedBatches, ReadResponse, ReaderBatch,
+    RecordReader, Records, StartedRead, ValidatedAppend, ValidatedBatches, VisibleRecord,
 };
 pub use shen::{NodeIdentity, Shen, ShenSettings};
 pub use view::{

@@ -22,7 +22,7 @@ pub use appends::ValidatedAppend;
 pub(crate) use failover::after_queueing;
 pub use find_key::FindKey;
 pub use leadership::Leadership;
-pub use reader::{RecordReader, VisibleBatch, VisibleRecord};
+pub use reader::{ReaderBatch, RecordReader, VisibleRecord};
 pub use reads::ReadResponse;
 pub use validation::{BatchRefusal, ProducedBatches, ValidatedBatches};
 

@@ -2,6 +2,7 @@
 
 use clap::ValueEnum;
 use pyralog_text::failure::{Failure, FailureStatus};
+use std::backtrace::Backtrace;
 use std::io::IsTerminal;
 use tracing_subscriber::EnvFilter;
 
@@ -51,7 +52,9 @@ pub fn start(default: &str, format: LogFormat) {
             subscriber.with_ansi(has_colours).try_init()
         }
         LogFormat::Json => {
-            std::panic::set_hook(Box::new(|panic| tracing::error!("{panic}")));
+            std::panic::set_hook(Box::new(|panic| {
+                tracing::error!(backtrace = %Backtrace::capture(), "{panic}");
+            }));
             subscriber.json().with_span_list(false).try_init()
         }
     };

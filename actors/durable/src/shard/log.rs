@@ -2,7 +2,7 @@
 
 use crate::record::{OUTBOX_KEY_PREFIX, OutputsRecord, ShardRecord, TIMESTAMPS_HEADER, malformed};
 use bytes::Bytes;
-use pyralog_model::{ApiError, Offset};
+use pyralog_model::{ApiError, ErrorCode, Offset};
 use pyralog_shen::{LedPartition, VisibleRecord};
 
 #[derive(Clone)]
@@ -48,6 +48,12 @@ impl ShardLog {
             each(Offset(offset.0 - u64::from(record.offset_delta.unsigned_abs())), outputs);
             Ok(())
         };
-        self.partition.replay(from, decode).await
+        let offsets = self.partition.replay(from, decode).await?;
+        if offsets.start > from {
+            let message =
+                format!("the outputs of the shard before offset {} are lost", offsets.start);
+            return Err(ApiError::new(ErrorCode::OffsetOutOfRange, message));
+        }
+        Ok(offsets.end)
     }
 }

@@ -17,7 +17,7 @@ use super::response_writer::ResponseWriter;
 use crate::context::{ConnectionAddresses, KafkaContext};
 use crate::frame::{FrameError, FrameReader};
 use crate::handlers::{api_versions, produce};
-use crate::request::{CloseReason, KafkaRequest, ParsedRequest, parse_request};
+use crate::request::{CloseReason, KafkaRequest, ParsedRequest, api_of, parse_request};
 use crate::request_timer::RequestTimer;
 use crate::response::KafkaResponse;
 use crate::supported_apis::{ApiHandler, HandleRequest};
@@ -136,7 +136,12 @@ async fn read_requests(mut reader: RequestReader<'_>) -> Result<(), ConnectionEr
             context.acquire_request_memory(bytes).await
         };
         let (frame, memory) = reader.frames.read_frame(acquire_memory).await?;
-        reader.enqueue(frame, memory).await?;
+        let (api, received) = (api_of(&frame), Instant::now());
+        let queued = reader.enqueue(frame, received, memory).await;
+        if let (Err(_), Some(api)) = (&queued, api) {
+            context.metrics.record_closed(api.key, received.elapsed());
+        }
+        queued?;
     }
     Ok(())
 }
@@ -159,9 +164,10 @@ impl RequestReader<'_> {
     async fn enqueue(
         &mut self,
         frame: Bytes,
+        received: Instant,
         memory: OwnedSemaphorePermit,
     ) -> Result<(), ConnectionError> {
-        let (bytes, received) = (frame.len(), Instant::now());
+        let bytes = frame.len();
         let parsed = parse_request(frame)?;
         let api = match &parsed {
             ParsedRequest::Known(request) => request.api.key,

@@ -4,7 +4,8 @@
 //!   call   number of the circle u64 · kind u8 · request        numbers are little-endian
 //! ```
 //!
-//! A node that is not part of the circle, or cannot answer now, responds with no bytes.
+//! A node that is not part of the circle, or cannot answer now, responds with no bytes. The
+//! exception is a lease, which it must refuse: there no bytes mean that the node knows no leases.
 
 use super::MemberReport;
 use super::admission::StoreLoss;

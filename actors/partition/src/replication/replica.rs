@@ -558,7 +558,8 @@ async fn first_refusal(responses: Vec<oneshot::Receiver<CommitterResponse>>) -> 
     refusal
 }
 
-/// Tells the actor when more records are durable.
+/// Tells the actor when more records are durable. The committer moves `durable` when it answers an
+/// append: see `store/commit_queue.rs`.
 fn report_durable(
     durable: &HighWatermark,
     era: u64,

@@ -56,8 +56,8 @@ impl CatalogLog {
             }
             Ok(())
         };
-        let end = self.partition.replay(Offset(from), collect).await?;
-        Ok((changed, end.0))
+        let offsets = self.partition.replay(Offset(from), collect).await?;
+        Ok((changed, offsets.end.0))
     }
 
     pub async fn sources(&self, name: &str, version: u64) -> Result<Vec<ProgramSource>, ApiError> {

@@ -13,7 +13,7 @@ use futures::Stream;
 use open::OpenBatch;
 use pyralog_columns::{BatchRecordFields, RowDecoder};
 use pyralog_model::{ApiError, BatchHeader, ErrorCode, Offset, PartitionId};
-use pyralog_shen::{RecordReader, StartedRead, VisibleBatch};
+use pyralog_shen::{ReaderBatch, RecordReader, StartedRead};
 
 mod open;
 
@@ -86,12 +86,9 @@ impl ForwardReader {
             if self.open.is_some() {
                 self.decode()?;
             } else if let Some(reader) = &mut self.reader {
-                match (reader.next_batch().map_err(external)?, reader.position()) {
-                    (Some(batch), _) => self.open_batch(batch)?,
-                    (None, position) => {
-                        self.reader = None;
-                        self.advance(position.0);
-                    }
+                match reader.next_batch().map_err(external)? {
+                    Some(batch) => self.open_batch(batch)?,
+                    None => self.reader = None,
                 }
             } else if !self.read().await? {
                 break;
@@ -156,7 +153,7 @@ impl ForwardReader {
     }
 
     /// Opens a batch, unless it is outside the range or too old.
-    fn open_batch(&mut self, batch: VisibleBatch) -> Result<()> {
+    fn open_batch(&mut self, batch: ReaderBatch) -> Result<()> {
         let Some(range) = self.range else { return Ok(()) };
         let (header, base, end) = (batch.header, batch.base.0, batch.end.0);
         if end <= range.from {
@@ -165,7 +162,11 @@ impl ForwardReader {
         // After compaction the next batch can begin later, even after the range.
         let to = end.min(range.to);
         let wanted = range.from.max(base).min(to)..to;
-        self.advance(to);
+        self.range = (to < range.to).then_some(OffsetRange { from: to, ..range });
+        if self.range.is_none() {
+            // The batches after the range do not belong to the next range.
+            self.reader = None;
+        }
         let is_old =
             header.max_timestamp < self.scan.work.time.from_ms && !header.lacks_max_timestamp();
         if wanted.is_empty() || is_old {
@@ -185,20 +186,10 @@ impl ForwardReader {
         let timer = self.scan.metrics.decoding_timer();
         let others = self.unread_bytes() + batch.bytes.len() + self.decoder.bytes();
         let reserve = |bytes| self.scan.reserve(others + bytes);
-        let open = OpenBatch::new(position, header, batch.bytes, wanted, needs_records, reserve);
+        let open = OpenBatch::new(position, batch, wanted, needs_records, reserve);
         drop(timer);
         self.open = Some(open?);
         self.update_reservation()
-    }
-
-    /// Removes the offsets before `offset` from the current range.
-    fn advance(&mut self, offset: u64) {
-        let rest = self.range.filter(|range| offset < range.to);
-        self.range = rest.map(|range| OffsetRange { from: offset.max(range.from), ..range });
-        if self.range.is_none() {
-            // The batches after the range do not belong to the next range.
-            self.reader = None;
-        }
     }
 
     fn unread_bytes(&self) -> usize {

@@ -1,9 +1,9 @@
 //! Turns the batches of a read into records. HTTP, SQL, programs, the Rust API and the internal logs
-//! all read through it, so this file decides which records a reader sees.
+//! get their records from it, so this file decides which records a reader sees.
 //!
 //! - The first batch may begin before the requested offset. Those records are left out.
 //! - Compaction leaves offsets without a record. The position passes them.
-//! - A control batch has a marker of Kafka's protocol and no records of users. It is left out.
+//! - A control batch has a marker of Kafka's protocol and no records of users. It is hidden.
 //!
 //! Kafka clients get the stored batches, and apply these rules themselves.
 
@@ -22,7 +22,7 @@ pub struct RecordReader {
     /// The batches that are not opened yet. Each has the Scarab id of its first record, or 0.
     batches: VecDeque<(Bytes, u64)>,
     unread_bytes: usize,
-    open: Option<(VisibleBatch, RecordIter)>,
+    open: Option<(ReaderBatch, RecordIter)>,
     position: Offset,
     /// No record from this offset on is returned.
     end: Offset,
@@ -41,9 +41,9 @@ pub struct VisibleRecord {
     pub record: Record,
 }
 
-/// A batch whose records readers may see.
+/// A batch of a read.
 #[derive(Debug, Clone)]
-pub struct VisibleBatch {
+pub struct ReaderBatch {
     /// Its header.
     pub header: BatchHeader,
     /// The whole batch, as it is stored.
@@ -54,6 +54,8 @@ pub struct VisibleBatch {
     pub end: Offset,
     /// The id that belongs to the first offset, if the log assigns ids.
     pub scarab_base: Option<ScarabId>,
+    /// No reader may see the content of its records.
+    pub is_hidden: bool,
 }
 
 impl Records {
@@ -170,11 +172,11 @@ impl RecordReader {
     }
 
     /// The next batch, for a caller that decodes the records itself. The first batch may begin before
-    /// the requested offset.
+    /// the requested offset. Hidden batches are included, because SQL has a row for each offset.
     ///
     /// # Errors
     /// `storage-corrupt` if its header is invalid.
-    pub fn next_batch(&mut self) -> Result<Option<VisibleBatch>, ApiError> {
+    pub fn next_batch(&mut self) -> Result<Option<ReaderBatch>, ApiError> {
         let batch = self.remember_error(RecordReader::find_batch)?;
         Ok(batch.inspect(|batch| self.advance(batch.end)))
     }
@@ -183,6 +185,10 @@ impl RecordReader {
         while self.position < self.end {
             let Some((batch, records)) = &mut self.open else {
                 let Some(batch) = self.find_batch()? else { break };
+                if batch.is_hidden || batch.base >= self.end {
+                    self.advance(batch.end);
+                    continue;
+                }
                 let records = decode_records(&batch.header, &batch.bytes, BATCH_RECORDS_BYTES_MAX);
                 let records = records.map_err(|error| undecodable(&batch, &error))?;
                 self.open = Some((batch, records));
@@ -207,20 +213,19 @@ impl RecordReader {
         Ok(None)
     }
 
-    fn find_batch(&mut self) -> Result<Option<VisibleBatch>, ApiError> {
-        while let Some((bytes, scarab_base)) = self.batches.pop_front() {
-            self.unread_bytes -= bytes.len();
-            let header = BatchHeader::parse(&bytes).map_err(corrupt)?;
-            let base = Offset(u64::try_from(header.base_offset).map_err(corrupt)?);
-            let end = base.plus(header.offset_count());
-            if header.is_control() || base >= self.end {
-                self.advance(end);
-                continue;
-            }
-            let scarab_base = (scarab_base != 0).then_some(ScarabId(scarab_base));
-            return Ok(Some(VisibleBatch { header, bytes, base, end, scarab_base }));
-        }
-        Ok(None)
+    fn find_batch(&mut self) -> Result<Option<ReaderBatch>, ApiError> {
+        let Some((bytes, scarab_base)) = self.batches.pop_front() else { return Ok(None) };
+        self.unread_bytes -= bytes.len();
+        let header = BatchHeader::parse(&bytes).map_err(corrupt)?;
+        let base = Offset(u64::try_from(header.base_offset).map_err(corrupt)?);
+        Ok(Some(ReaderBatch {
+            header,
+            bytes,
+            base,
+            end: base.plus(header.offset_count()),
+            scarab_base: (scarab_base != 0).then_some(ScarabId(scarab_base)),
+            is_hidden: header.is_control(),
+        }))
     }
 
     fn advance(&mut self, to: Offset) {
@@ -245,7 +250,7 @@ fn corrupt(error: impl std::fmt::Display) -> ApiError {
 
 /// The error for a batch that a producer has compressed wrongly. Kafka clients can still fetch it,
 /// because they get it unchanged.
-fn undecodable(batch: &VisibleBatch, error: &RecordsError) -> ApiError {
+fn undecodable(batch: &ReaderBatch, error: &RecordsError) -> ApiError {
     let base = batch.base;
     let message =
         format!("the batch at offset {base} cannot be decoded: {error}; fetch it over Kafka");
@@ -302,7 +307,10 @@ mod tests {
         }
         let mut reader = reader(&batches, 0);
         let visible = std::iter::from_fn(|| reader.next_batch().unwrap());
-        assert_eq!(visible.map(|batch| batch.base.0).collect::<Vec<_>>(), [0, 10]);
+        assert_eq!(
+            visible.filter(|batch| !batch.is_hidden).map(|batch| batch.base.0).collect::<Vec<_>>(),
+            [0, 10]
+        );
         assert_eq!((reader.position(), reader.unread_bytes()), (Offset(16), 0));
     }
 

@@ -178,7 +178,11 @@ impl LogReader {
     /// The next record of the last read, if it has another one.
     fn next_of_read(&mut self) -> Result<Option<LogRecord>, ApiError> {
         let Some(reader) = &mut self.reader else { return Ok(None) };
-        let (next, cursor) = (reader.next_record()?, &mut self.cursors[self.current]);
+        let in_partition = |error: ApiError| {
+            ApiError::new(error.code, format!("partition {}: {}", self.current, error.message))
+        };
+        let next = reader.next_record().map_err(in_partition)?;
+        let cursor = &mut self.cursors[self.current];
         cursor.read = reader.position().0;
         let Some(VisibleRecord { offset, record, .. }) = next else {
             self.reader = None;

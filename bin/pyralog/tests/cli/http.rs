@@ -185,7 +185,9 @@ fn requests_are_counted_by_route_and_by_kafka_api() {
         let request = [0, 0, 0, 17, 0, 3, 0, 1, 0, 0, 0, 9, 0, 0, 0, 0, 0, 1, 0, 1, name];
         kafka.write_all(&request).unwrap();
     }
-    kafka.shutdown(std::net::Shutdown::Write).unwrap();
+    // A heartbeat without a body closes the connection.
+    kafka.write_all(&[0, 0, 0, 10, 0, 12, 0, 0, 0, 0, 0, 9, 0, 0]).unwrap();
+    kafka.set_read_timeout(Some(std::time::Duration::from_secs(60))).unwrap();
     kafka.read_to_end(&mut Vec::new()).unwrap();
     let (_, page) = send(&node, "GET", "/metrics", "");
     let is_count = |line: &&str| {
@@ -200,10 +202,11 @@ fn requests_are_counted_by_route_and_by_kafka_api() {
         r#"pyralog_http_request_errors_total{route="other",method="GET",status="404"} 1"#,
         r#"pyralog_kafka_request_seconds_count{api="Metadata"} 2"#,
         r#"pyralog_kafka_request_errors_total{api="Metadata",code="17"} 1"#,
+        r#"pyralog_kafka_request_errors_total{api="Heartbeat",code="closed"} 1"#,
     ] {
         assert!(counts.contains(&line), "{line} is missing from {counts:#?}");
     }
-    assert_eq!(counts.iter().filter(|line| line.contains("errors")).count(), 4, "{counts:#?}");
+    assert_eq!(counts.iter().filter(|line| line.contains("errors")).count(), 5, "{counts:#?}");
     assert!(page.contains(r#"pyralog_kafka_request_seconds_bucket{api="Metadata",le="+Inf"} 2"#));
 }
 

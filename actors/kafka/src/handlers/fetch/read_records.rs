@@ -24,7 +24,7 @@ const CONTROL_ATTRIBUTES: i16 = 0x30;
 /// 0 and type 1 (commit); the value with version 0 and coordinator epoch 0; no headers.
 const COMMIT_RECORD: [u8; 17] = [32, 0, 0, 0, 8, 0, 0, 0, 1, 12, 0, 0, 0, 0, 0, 0, 0];
 
-/// Reads batches from `offset` on, as `Shen::read`. Every batch has a record at or after
+/// Reads batches from `offset` on, as `Records::read`. Every batch has a record at or after
 /// `offset`, or is a control batch before the high watermark.
 pub(super) async fn read_records(
     context: &KafkaContext,

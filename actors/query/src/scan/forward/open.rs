@@ -9,6 +9,7 @@ use pyralog_model::{
     ApiError, BATCH_HEADER_BYTES, BATCH_RECORDS_BYTES_MAX, BatchHeader, Compression,
     CompressionError, ErrorCode, Record, RecordIter, RecordsError, decode_records, decompress,
 };
+use pyralog_shen::ReaderBatch;
 use std::ops::Range;
 
 /// The usual ratio of decompressed to compressed size.
@@ -30,6 +31,8 @@ pub(super) struct OpenBatch {
     next: u64,
     /// After compaction some offsets have no record. The remaining records contain their offsets.
     has_gaps: bool,
+    /// The rows of hidden records have no key and value.
+    is_hidden: bool,
     bytes: usize,
 }
 
@@ -50,8 +53,7 @@ impl OpenBatch {
     /// with the total size of the batch.
     pub(super) fn new(
         base: BatchRecordFields,
-        header: BatchHeader,
-        batch: Bytes,
+        ReaderBatch { header, bytes: batch, is_hidden, .. }: ReaderBatch,
         wanted: Range<u64>,
         needs_records: bool,
         reserve: impl Fn(usize) -> Result<(), DataFusionError>,
@@ -65,7 +67,7 @@ impl OpenBatch {
         }
         let next = base.offset as u64;
         let has_gaps = header.records() < header.offset_count();
-        Ok(OpenBatch { base, wanted, records, next, has_gaps, bytes })
+        Ok(OpenBatch { base, wanted, records, next, has_gaps, is_hidden, bytes })
     }
 
     pub(super) fn bytes(&self) -> usize {
@@ -121,8 +123,17 @@ impl OpenBatch {
                 return Ok(None);
             }
             if offset >= self.wanted.start {
-                return Ok(Some((offset, record)));
+                return Ok(Some((offset, self.without_hidden_content(record))));
             }
+        }
+    }
+
+    /// Removes the content of a hidden record. Its offset stays a row, because `count(*)` and `LIMIT`
+    /// compute with offsets.
+    fn without_hidden_content(&self, record: Record) -> Record {
+        match self.is_hidden {
+            false => record,
+            true => Record { key: None, value: None, headers: Vec::new(), ..record },
         }
     }
 
