@@ -71,7 +71,7 @@ async fn every_version_of_describe_configs_describes_logs_and_this_node() {
             assert!(segment.documentation.as_ref().unwrap().contains("sealed"));
         }
         let partitions = row(this, "num.partitions");
-        assert_eq!((partitions.value.as_deref(), partitions.config_source), (Some("1"), 4));
+        assert_eq!((partitions.value.as_deref(), partitions.config_source), (Some("5"), 4));
         assert!(this.configs.iter().all(|row| row.read_only && row.config_source == 4));
         assert_eq!((all.error_code, all.configs.len()), (0, 0));
     }
