@@ -8,6 +8,7 @@
 
 mod administration;
 mod any_node;
+mod containers;
 mod copies;
 mod copy_faults;
 mod created_again;

@@ -95,15 +95,18 @@ struct VersionOnly {
 
 impl NodeFile {
     pub(super) fn create(expected: &ExpectedIdentity, entropy: &dyn Entropy) -> NodeFile {
+        let cluster = match expected.cluster {
+            None if expected.creates_cluster => Some(ClusterId(entropy.next_u128())),
+            named => named,
+        };
+        let store = StoreId(entropy.next_u128());
+        let name = expected.name.as_deref().map(|name| expand_name(name, store));
         NodeFile {
             format_version: format_version(FeatureLevel::FIRST),
-            cluster: match expected.cluster {
-                None if expected.creates_cluster => Some(ClusterId(entropy.next_u128())),
-                named => named,
-            },
-            name: expected.name.clone().unwrap_or_else(|| default_name(expected.roles)),
+            cluster,
+            name: name.unwrap_or_else(|| default_name(expected.roles)),
             number: None,
-            store: StoreId(entropy.next_u128()),
+            store,
             boot: BootNumber(0),
             clean: true,
             start_tokens: Vec::new(),
@@ -131,16 +134,14 @@ impl NodeFile {
         dir: &Path,
         expected: &ExpectedIdentity,
     ) -> Result<NodeFile, DataDirectoryError> {
-        match &expected.name {
-            Some(name) if *name != self.name && self.number.is_some() => {
-                let (found, expected) = (self.name, name.clone());
-                return Err(DataDirectoryError::OtherNode {
-                    path: dir.to_owned(),
-                    found,
-                    expected,
-                });
+        // Earlier releases stored a name with placeholders as it was written.
+        let name = expected.name.as_deref().filter(|name| *name != self.name);
+        match name.map(|name| expand_name(name, self.store)) {
+            Some(expected) if expected != self.name && self.number.is_some() => {
+                let (path, found) = (dir.to_owned(), self.name);
+                return Err(DataDirectoryError::OtherNode { path, found, expected });
             }
-            Some(name) => self.name.clone_from(name),
+            Some(name) => self.name = name,
             None => {}
         }
         self.with_cluster(dir, expected.cluster)
@@ -278,6 +279,12 @@ fn read_text(disk: &dyn Disk, path: &Path) -> io::Result<String> {
     let mut bytes = vec![0; usize::try_from(len).expect("at most 64 KiB")];
     file.read_exact_at(&mut bytes, 0)?;
     String::from_utf8(bytes).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+}
+
+/// Replaces `{host}` and `{store}`. With `{store}`, a machine that has lost its disk returns under a new
+/// name. Eight digits of the id are enough to tell its data directories apart.
+fn expand_name(name: &str, store: StoreId) -> String {
+    name.replace("{host}", &host_name()).replace("{store}", &store.to_string()[..8])
 }
 
 /// The default name: the host name. A Pyramid without the Obelisk role has a suffix, so that it

@@ -35,6 +35,22 @@ fn the_identity_is_created_once_and_starts_are_counted() {
 }
 
 #[test]
+fn placeholders_give_each_directory_its_own_lasting_name() {
+    let expected =
+        ExpectedIdentity { name: Some("{host}-{store}".into()), ..ExpectedIdentity::default() };
+    let dir = tempfile::tempdir().unwrap();
+    let name = |folder: &str| {
+        let mut data = open(&dir.path().join(folder), &expected).unwrap();
+        data.record_membership(ClusterId(1), NodeNumber(7), StartToken(5)).unwrap();
+        let store = data.store().to_string();
+        assert_eq!(data.node().name, format!("{}-{}", host_name(), &store[..8]));
+        data.node().name.clone()
+    };
+    assert_eq!(name("first"), name("first"));
+    assert_ne!(name("first"), name("second"));
+}
+
+#[test]
 fn a_directory_has_one_process_one_name_and_one_cluster() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path();

@@ -302,7 +302,7 @@ fn node_arguments(options: &NodeStartOptions<'_>) -> NodeArguments {
         link_listener: Arc::clone(&options.listeners.link),
         pharaoh_endpoints: settings.pharaoh_endpoints.clone(),
         obelisk: settings.obelisk.as_ref().map(|obelisk| LocalObeliskSettings {
-            endpoint: reachable_address(options.listeners.link_address()),
+            endpoint: reachable_address(settings, options.listeners.link_address()),
             timing: ElectionTiming {
                 election_timeout: obelisk.election_timeout,
                 heartbeat_interval: obelisk.heartbeat_interval,
@@ -339,7 +339,9 @@ fn http_hosts(settings: &NodeSettings) -> Vec<String> {
     let advertised = settings.pyramid.as_ref().and_then(|pyramid| pyramid.advertised.clone());
     let advertised = advertised.map(|(host, _)| host);
     let listening = settings.http_addr.rsplit_once(':').map(|(host, _)| host.to_owned());
-    let own = [advertised, listening, Some(host_name())].into_iter().flatten();
+    let own = [advertised, settings.advertised_host.clone(), listening, Some(host_name())]
+        .into_iter()
+        .flatten();
     // Addresses and names without a dot are always allowed. Adding them to this list would also
     // allow web pages of other servers on this machine.
     let is_public = |name: &String| name.contains('.') && name.parse::<IpAddr>().is_err();
@@ -443,13 +445,14 @@ fn query_settings(pyramid: &PyramidSettings) -> QuerySettings {
 /// cluster checks before it accepts the node.
 fn advertised_addresses(options: &NodeStartOptions<'_>) -> BTreeMap<String, String> {
     let listeners = options.listeners;
+    let reachable = |address| reachable_address(options.settings, address);
     let kafka = match options.settings.pyramid.as_ref().and_then(|p| p.advertised.as_ref()) {
         Some((host, port)) => Some(format!("{host}:{port}")),
-        None => listeners.kafka_address().map(reachable_address),
+        None => listeners.kafka_address().map(reachable),
     };
     let mut addresses = BTreeMap::from([
-        ("http".to_owned(), reachable_address(listeners.http_address())),
-        ("link".to_owned(), reachable_address(listeners.link_address())),
+        ("http".to_owned(), reachable(listeners.http_address())),
+        ("link".to_owned(), reachable(listeners.link_address())),
     ]);
     addresses.extend(kafka.map(|address| ("kafka".to_owned(), address)));
     let (capability, version) = pyralog_durable::ACTORS_CAPABILITY;
@@ -460,12 +463,12 @@ fn advertised_addresses(options: &NodeStartOptions<'_>) -> BTreeMap<String, Stri
     addresses
 }
 
-/// The address at which other machines can reach a listener. For an unspecified IP address this is
-/// the host name.
-fn reachable_address(address: SocketAddr) -> String {
-    match address.ip().is_unspecified() {
-        true => format!("{}:{}", host_name(), address.port()),
-        false => address.to_string(),
+/// The address at which other machines can reach a listener.
+fn reachable_address(settings: &NodeSettings, address: SocketAddr) -> String {
+    match &settings.advertised_host {
+        Some(host) => format!("{host}:{}", address.port()),
+        None if address.ip().is_unspecified() => format!("{}:{}", host_name(), address.port()),
+        None => address.to_string(),
     }
 }
 

@@ -45,6 +45,9 @@ pub struct NodeFlags {
     /// Address that Kafka clients are told to connect to
     #[arg(long, value_name = "HOST:PORT")]
     pub advertised_addr: Option<String>,
+    /// Host under which other nodes reach this node
+    #[arg(long, value_name = "HOST")]
+    pub advertised_host: Option<String>,
     /// Addresses of the Obelisks, comma-separated
     #[arg(long, value_name = "ADDRESSES")]
     pub pharaoh_endpoints: Option<String>,
@@ -87,6 +90,7 @@ impl NodeFlags {
             sql_addr: more.sql_addr.or(self.sql_addr),
             link_addr: more.link_addr.or(self.link_addr),
             advertised_addr: more.advertised_addr.or(self.advertised_addr),
+            advertised_host: more.advertised_host.or(self.advertised_host),
             pharaoh_endpoints: more.pharaoh_endpoints.or(self.pharaoh_endpoints),
             cookie_file: more.cookie_file.or(self.cookie_file),
             counter_file_size: more.counter_file_size.or(self.counter_file_size),
@@ -126,6 +130,7 @@ impl NodeFlags {
             ("sql_addr", self.sql_addr.clone()),
             ("link_addr", self.link_addr.clone()),
             ("advertised_addr", self.advertised_addr.clone()),
+            ("advertised_host", self.advertised_host.clone()),
             ("pharaoh_endpoints", self.pharaoh_endpoints.clone()),
             ("cookie_file", path(&self.cookie_file)),
             ("counter_file_size", self.counter_file_size.clone()),

@@ -39,6 +39,8 @@ pub enum ValueKind {
     Address,
     /// A list of `host:port`; comma-separated outside a file.
     Addresses,
+    /// A host name or an IP address, without a port.
+    Host,
     /// A list of host names without ports; comma-separated outside a file.
     Hosts,
     /// A path.
@@ -62,6 +64,7 @@ impl ValueKind {
             ValueKind::Text => "text".into(),
             ValueKind::Address => "an address like \"127.0.0.1:9092\"".into(),
             ValueKind::Addresses => "a list of addresses like [\"obelisk-1:7070\"]".into(),
+            ValueKind::Host => "a host name like \"node-1.example.com\", or an IP address".into(),
             ValueKind::Hosts => "a list of host names like [\"logs.example.com\"]".into(),
             ValueKind::Path => "a path".into(),
             ValueKind::Bytes => "a size like \"1GB\" (10^9 bytes) or \"1GiB\" (2^30)".into(),
@@ -144,7 +147,7 @@ const fn obelisk(
 /// All keys.
 #[rustfmt::skip]
 pub static KEYS: &[ConfigKey] = &[
-    pyramid("node_id", ValueKind::Text, "", KeyEffect::Now, "Name of the node. Not set: the name stored in the data directory, otherwise the host name. A Pyramid without the Obelisk role adds `-pyramid` to the host name."),
+    pyramid("node_id", ValueKind::Text, "", KeyEffect::Now, "Name of the node. `{host}` stands for the host name, and `{store}` for the id of the data directory. Not set: the name stored in the data directory, otherwise the host name. A Pyramid without the Obelisk role adds `-pyramid` to the host name."),
     pyramid("listen_addr", ValueKind::Address, "127.0.0.1:9092", KeyEffect::Now, "Listen address for Kafka clients. With 127.0.0.1 the node also listens on [::1], since `localhost` may mean either."),
     pyramid("data_dir", ValueKind::Path, "pyralog-data", KeyEffect::Now, "Data directory. It is created if necessary, and only one process can use it at a time."),
     pyramid("segment_size", ValueKind::Bytes, "1GB", KeyEffect::Now, "Maximum size of a segment of a new log. A full segment is sealed and a new one is started."),
@@ -158,6 +161,7 @@ pub static KEYS: &[ConfigKey] = &[
     pyramid("http_hosts", ValueKind::Hosts, "", KeyEffect::Now, "Public host names under which HTTP clients and web pages may use the /v1 API. Addresses and private names are always allowed."),
     pyramid("sql_addr", ValueKind::Address, "127.0.0.1:5433", KeyEffect::With("PostgreSQL support"), "Listen address for PostgreSQL clients."),
     pyramid("link_addr", ValueKind::Address, "127.0.0.1:9093", KeyEffect::Now, "Listen address for other nodes."),
+    pyramid("advertised_host", ValueKind::Host, "", KeyEffect::Now, "Host under which other nodes reach this node. They also give it to clients, unless `advertised_addr` is set. Not set: the host of each listen address, or the name of this machine for 0.0.0.0."),
     pyramid("advertised_addr", ValueKind::Address, "", KeyEffect::Now, "Address that Kafka clients are told to connect to. Not set: the address they used for their first connection."),
     pyramid("cookie_file", ValueKind::Path, "", KeyEffect::Now, "File with the shared secret of the cluster. Not set: a file in the user's state directory, which is only suitable for nodes on one machine."),
     pyramid("insecure", ValueKind::Switch, "false", KeyEffect::Now, "Allows listen addresses that other machines can reach, although there is no TLS."),
@@ -183,8 +187,9 @@ pub static KEYS: &[ConfigKey] = &[
     pyramid("key_index_memory", ValueKind::Bytes, "256MiB", KeyEffect::Now, "Memory for the key index: three quarters cache index files, one quarter holds the newest keys."),
     pyramid("compaction_memory", ValueKind::Bytes, "64MiB", KeyEffect::Now, "Memory for the keys of a partition during compaction. With more keys, compaction needs several passes."),
     pyramid("open_files", ValueKind::Count(64, 1_000_000), "4096", KeyEffect::Now, "Maximum number of open segment files. It is also limited to half of the process's open file limit."),
-    obelisk("node_id", ValueKind::Text, "", KeyEffect::Now, "Name of the node. Not set: the name stored in the data directory, otherwise the host name."),
+    obelisk("node_id", ValueKind::Text, "", KeyEffect::Now, "Name of the node. `{host}` stands for the host name, and `{store}` for the id of the data directory. Not set: the name stored in the data directory, otherwise the host name."),
     obelisk("listen_addr", ValueKind::Address, "127.0.0.1:7070", KeyEffect::Now, "Listen address for other nodes."),
+    obelisk("advertised_host", ValueKind::Host, "", KeyEffect::Now, "Host under which other nodes reach this node. Not set: the host of each listen address, or the name of this machine for 0.0.0.0."),
     obelisk("data_dir", ValueKind::Path, "pyralog-data", KeyEffect::Now, "Data directory. It is created if necessary, and only one process can use it at a time."),
     obelisk("counter_file_size", ValueKind::Bytes, "1TB", KeyEffect::Now, "Apparent size of the sparse file that holds the counters. It only occupies the space that is used."),
     obelisk("lease_term", ValueKind::Duration, "10m", KeyEffect::Now, "How long a node may issue Scarab ids without contact to an Obelisk. Afterwards its records are written without ids."),

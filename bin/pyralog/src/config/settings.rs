@@ -29,6 +29,8 @@ pub struct NodeSettings {
     /// Pyramid role.
     pub link_addr: String,
     pub http_addr: String,
+    /// The host under which other nodes reach this one, if configured.
+    pub advertised_host: Option<String>,
     /// Public host names under which HTTP clients may access the node.
     pub http_hosts: Vec<String>,
     /// Addresses of the Obelisks in order of preference. Empty if none are configured. The list
@@ -117,6 +119,7 @@ impl NodeSettings {
             cluster: own.text("cluster_id").and_then(|id| id.parse().ok()),
             link_addr: own.text(link).unwrap_or_default(),
             http_addr: own.text("http_addr").unwrap_or_default(),
+            advertised_host: own.text("advertised_host"),
             http_hosts: own.list("http_hosts"),
             pharaoh_endpoints: own.list("pharaoh_endpoints"),
             cookie_file: own.path("cookie_file"),

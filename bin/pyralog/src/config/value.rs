@@ -2,6 +2,7 @@
 
 use super::ValueKind;
 use pyralog_text::size::parse_bytes;
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -49,6 +50,7 @@ impl ConfigValue {
                 | ValueKind::Address
                 | ValueKind::Path
                 | ValueKind::Addresses
+                | ValueKind::Host
                 | ValueKind::Hosts
                 | ValueKind::Identity
                 | ValueKind::Duration,
@@ -69,6 +71,7 @@ impl ConfigValue {
             ValueKind::Text => Ok(ConfigValue::Text(text.to_owned())),
             ValueKind::Path => Ok(ConfigValue::Path(PathBuf::from(text))),
             ValueKind::Address => address(text).map(|()| ConfigValue::Text(text.to_owned())),
+            ValueKind::Host => host(text).map(ConfigValue::Text),
             ValueKind::Identity => match u128::from_str_radix(text, 16) {
                 Ok(_) if text.len() == 32 => Ok(ConfigValue::Text(text.to_owned())),
                 _ => refused(),
@@ -103,6 +106,15 @@ fn hosts<'a>(items: impl Iterator<Item = &'a str>) -> Result<ConfigValue, String
     match items.iter().find(|item| !is_host(item)) {
         Some(item) => Err(format!("'{item}' is not a host name; write it without scheme and port")),
         None => Ok(ConfigValue::List(items)),
+    }
+}
+
+/// The host as it stands before `:port`, so an IPv6 address gets brackets.
+fn host(text: &str) -> Result<String, String> {
+    match text.trim_matches(['[', ']']).parse::<IpAddr>() {
+        Ok(address) if address.is_unspecified() => Err(format!("no node can connect to {text}")),
+        Ok(IpAddr::V6(address)) => Ok(format!("[{address}]")),
+        _ => hosts([text].into_iter()).map(|_| text.to_owned()),
     }
 }
 
@@ -175,5 +187,21 @@ mod tests {
         check(ValueKind::Hosts, "https://logs.example.com", None);
         check(ValueKind::Hosts, "logs.example.com:8080", None);
         check(ValueKind::Identity, "abc", None);
+    }
+
+    #[test]
+    fn a_host_has_no_port_and_can_be_reached() {
+        for (text, expect) in [
+            ("pod-1.pyralog.default.svc", Some("pod-1.pyralog.default.svc")),
+            ("10.0.0.1", Some("10.0.0.1")),
+            ("fd00::1", Some("[fd00::1]")),
+            ("[fd00::1]", Some("[fd00::1]")),
+            ("pod-1:9093", None),
+            ("http://pod-1", None),
+            ("0.0.0.0", None),
+            ("::", None),
+        ] {
+            check(ValueKind::Host, text, expect.map(|host| ConfigValue::Text(host.into())));
+        }
     }
 }
