@@ -4,6 +4,7 @@
 mod earlier_release;
 mod requests;
 
+use crate::groups::GroupShare;
 use crate::protocol::{
     FetchOffsets, GroupDescription, GroupError, GroupState, GroupSummary, PartitionOffset,
 };
@@ -47,28 +48,29 @@ impl ClusterGroups {
     /// All groups, sorted by name.
     ///
     /// # Errors
-    /// A node does not respond. Without its groups the list would be incomplete.
+    /// A node does not respond, or a coordinator is moving. The list would be incomplete.
     pub async fn list(&self) -> Result<Vec<GroupSummary>, GroupError> {
         let nodes: BTreeSet<_> = (0..COORDINATORS).filter_map(|n| self.node_of(n)).collect();
         let remote = nodes.into_iter().map(|node| self.list_of(node));
         let (local, remote) = futures::future::try_join(
-            self.groups.list_local(&GroupState::ALIVE),
+            self.groups.list_by_coordinators(&GroupState::ALIVE),
             try_join_all(remote),
         )
         .await?;
-        let mut groups = [vec![local], remote].concat().concat();
-        groups.sort_by(|a, b| a.group.cmp(&b.group));
-        Ok(groups)
+        merge(remote.into_iter().chain([local]))
     }
 
-    async fn list_of(&self, node: NodeNumber) -> Result<Vec<GroupSummary>, GroupError> {
+    async fn list_of(&self, node: NodeNumber) -> Result<GroupShare, GroupError> {
+        let expected = (0..COORDINATORS).filter(|it| self.node_of(*it) == Some(node)).collect();
         let list = match self.shen.ask(node, ListGroups).await {
             Err(error) if is_earlier_release(&error) => {
                 earlier_release::list(&self.shen, node).await
             }
             list => list.flatten(),
         };
-        Ok(list.map_err(group_error)?.groups.into_iter().map(GroupSummary::from).collect())
+        let ListedGroups { groups, coordinators } = list.map_err(group_error)?;
+        let groups = groups.into_iter().map(GroupSummary::from).collect();
+        Ok(GroupShare { coordinators: coordinators.unwrap_or(expected), groups })
     }
 
     /// Describes a group. A missing group has the state `Dead`, or the error `NotFound`.
@@ -116,9 +118,26 @@ impl ClusterGroups {
     }
 }
 
+/// All groups, if each coordinator has answered. A coordinator that moves meanwhile may answer on no
+/// node, or on two.
+fn merge(shares: impl Iterator<Item = GroupShare>) -> Result<Vec<GroupSummary>, GroupError> {
+    let (mut answered, mut groups) = (BTreeSet::new(), Vec::new());
+    for share in shares {
+        answered.extend(share.coordinators);
+        groups.extend(share.groups);
+    }
+    if !(0..COORDINATORS).all(|coordinator| answered.contains(&coordinator)) {
+        return Err(GroupError::Unavailable(ApiError::unavailable("a coordinator of the groups")));
+    }
+    groups.sort_by(|a, b| a.group.cmp(&b.group));
+    groups.dedup_by(|a, b| a.group == b.group);
+    Ok(groups)
+}
+
 async fn list_own(groups: Groups) -> Result<ListedGroups, ApiError> {
-    let list = groups.list_local(&GroupState::ALIVE).await.map_err(api_error)?;
-    Ok(ListedGroups { groups: list.into_iter().map(Into::into).collect() })
+    let share = groups.list_by_coordinators(&GroupState::ALIVE).await.map_err(api_error)?;
+    let groups = share.groups.into_iter().map(Into::into).collect();
+    Ok(ListedGroups { groups, coordinators: Some(share.coordinators) })
 }
 
 async fn describe_own(groups: Groups, group: String) -> Result<DescribedGroup, ApiError> {
@@ -150,5 +169,31 @@ fn group_error(error: ApiError) -> GroupError {
     match error.code {
         ErrorCode::GroupNotFound => GroupError::NotFound,
         _ => GroupError::Unavailable(error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::ops::Range;
+
+    /// One group for each of these coordinators.
+    fn share(coordinators: Range<u32>) -> GroupShare {
+        let group = |number| GroupSummary {
+            group: format!("group-{number}"),
+            state: GroupState::Empty,
+            protocol_type: String::new(),
+            members: 0,
+        };
+        let groups = coordinators.clone().map(group).collect();
+        GroupShare { coordinators: coordinators.collect(), groups }
+    }
+
+    #[test]
+    fn a_list_is_whole_or_unavailable_while_a_coordinator_moves() {
+        let merged = |first, second| merge([share(first), share(second)].into_iter());
+        assert_eq!(merged(0..8, 8..COORDINATORS).unwrap().len(), COORDINATORS as usize);
+        assert_eq!(merged(0..9, 8..COORDINATORS).unwrap().len(), COORDINATORS as usize);
+        assert!(matches!(merged(0..7, 8..COORDINATORS), Err(GroupError::Unavailable(_))));
     }
 }

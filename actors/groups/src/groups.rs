@@ -40,6 +40,12 @@ struct Shared {
 
 type GroupResult<T> = Result<T, GroupError>;
 
+/// The groups of some coordinators.
+pub(crate) struct GroupShare {
+    pub(crate) coordinators: Vec<u32>,
+    pub(crate) groups: Vec<GroupSummary>,
+}
+
 impl Groups {
     /// Groups that are stored in the internal log `__groups`. Their coordinators must be started
     /// with [`groups_child`](crate::groups_child).
@@ -162,8 +168,19 @@ impl Groups {
     /// Lists the groups that this node coordinates and that are in one of `states`, sorted by name.
     /// Kafka's clients ask every node for its own groups.
     pub async fn list_local(&self, states: &[GroupState]) -> GroupResult<Vec<GroupSummary>> {
+        Ok(self.list_by_coordinators(states).await?.groups)
+    }
+
+    /// Like `list_local`, with the coordinators that have answered.
+    pub(crate) async fn list_by_coordinators(
+        &self,
+        states: &[GroupState],
+    ) -> GroupResult<GroupShare> {
         if !self.log_exists()? {
-            return Ok(Vec::new());
+            return Ok(GroupShare {
+                coordinators: (0..COORDINATORS).collect(),
+                groups: Vec::new(),
+            });
         }
         let calls = (0..COORDINATORS).map(|number| async move {
             let listed = async {
@@ -171,17 +188,19 @@ impl Groups {
                 self.call_coordinator(number, GroupRequest::List(states.to_vec())).await
             };
             match listed.await {
-                Ok(GroupResponse::Listed(groups)) => Ok(groups),
+                Ok(GroupResponse::Listed(groups)) => Ok(Some((number, groups))),
                 Ok(other) => Err(unexpected_response(&other)),
                 Err(GroupError::Unavailable(error)) if error.code == ErrorCode::Elsewhere => {
-                    Ok(Vec::new())
+                    Ok(None)
                 }
                 Err(error) => Err(error),
             }
         });
-        let mut groups = try_join_all(calls).await?.concat();
+        let answers = try_join_all(calls).await?.into_iter().flatten();
+        let (coordinators, groups): (Vec<_>, Vec<_>) = answers.unzip();
+        let mut groups = groups.concat();
         groups.sort_by(|a, b| a.group.cmp(&b.group));
-        Ok(groups)
+        Ok(GroupShare { coordinators, groups })
     }
 
     /// Describes a group. A missing group has the state `Dead`.

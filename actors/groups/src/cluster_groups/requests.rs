@@ -32,6 +32,8 @@ impl NodeRequest for DescribeGroup {
 #[derive(Serialize, Deserialize)]
 pub(super) struct ListedGroups {
     pub(super) groups: Vec<ListedGroup>,
+    /// The coordinators whose groups these are. An earlier release does not say.
+    pub(super) coordinators: Option<Vec<u32>>,
 }
 
 #[derive(Serialize, Deserialize)]
