@@ -231,8 +231,13 @@ fn dispatch(cli: Cli) -> Result<(), Failure> {
                 (Some(command), _) => command::dev::run(command, flags.data_dir.as_deref()),
                 (None, None) => run::dev(flags, random_ports, demo),
                 (None, Some(nodes)) => {
-                    let data_dir = flags.data_dir;
-                    local_cluster::run(&LocalClusterOptions { nodes, data_dir, random_ports })
+                    let (data_dir, log_format) = (flags.data_dir, flags.log_format);
+                    local_cluster::run(&LocalClusterOptions {
+                        nodes,
+                        data_dir,
+                        random_ports,
+                        log_format,
+                    })
                 }
             }
         }

@@ -14,7 +14,7 @@
 // - `run`: a node as the whole process. `local_cluster`: several nodes on this machine.
 // - `demo`: example data and queries.
 // - `bench`: measures throughput and latency.
-// - `telemetry`: logging.
+// - `telemetry`: logging. `systemd`: the states of a service.
 
 #![cfg_attr(
     not(feature = "cli"),
@@ -43,6 +43,8 @@ mod node_flags;
 mod run;
 #[cfg(feature = "cli")]
 mod signals;
+#[cfg(feature = "cli")]
+mod systemd;
 #[cfg(feature = "cli")]
 mod telemetry;
 

@@ -13,6 +13,7 @@ pub use control::{ControlCommand, send_command};
 pub use local_node::LocalClusterOptions;
 
 use crate::signals::ShutdownSignals;
+use crate::systemd;
 use control::ControlSocket;
 use futures::future::join_all;
 use local_node::{LocalNode, plan_nodes};
@@ -67,6 +68,7 @@ impl LocalCluster {
             outcome = cluster.serve() => outcome,
             _ = signals.next() => Ok(()),
         };
+        systemd::notify_stopping();
         cluster.stop().await;
         outcome
     }
@@ -77,6 +79,7 @@ impl LocalCluster {
         }
         self.wait_until_connected().await?;
         self.print_greeting()?;
+        systemd::notify_ready().await;
         let mut exit_checks = tokio::time::interval(EXIT_CHECK_INTERVAL);
         loop {
             tokio::select! {

@@ -1,7 +1,6 @@
 //! Runs a node with the settings from flags, environment and file.
 
 mod process;
-mod systemd;
 
 use crate::config::NodeSettings;
 use crate::node_flags::NodeFlags;

@@ -1,5 +1,7 @@
 //! Names, addresses and arguments of the nodes in a local cluster.
 
+use crate::telemetry::LogFormat;
+use clap::ValueEnum;
 use pyralog_text::failure::Failure;
 use std::ffi::OsString;
 use std::net::TcpListener;
@@ -13,6 +15,8 @@ pub struct LocalClusterOptions {
     pub data_dir: Option<PathBuf>,
     /// Use free ports instead of the default ones.
     pub random_ports: bool,
+    /// The format of the logs of the nodes, if the flag is given.
+    pub log_format: Option<LogFormat>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,6 +31,7 @@ pub struct LocalNode {
     pub folder: PathBuf,
     /// Link addresses of all Obelisks, comma-separated.
     obelisks: String,
+    log_format: Option<LogFormat>,
 }
 
 impl LocalNode {
@@ -65,6 +70,9 @@ impl LocalNode {
         if self.kafka.is_some() {
             arguments.extend(["--link-addr".into(), self.link.clone().into()]);
         }
+        if let Some(format) = self.log_format.and_then(|format| format.to_possible_value()) {
+            arguments.extend(["--log-format".into(), format.get_name().into()]);
+        }
         arguments
     }
 }
@@ -88,6 +96,7 @@ pub(super) fn plan_nodes(
     let node = |name: String, role, kafka, link, http| LocalNode {
         folder: folder.join(&name),
         obelisks: links.clone(),
+        log_format: options.log_format,
         name,
         role,
         kafka,
@@ -137,7 +146,8 @@ mod tests {
 
     #[test]
     fn every_node_has_its_own_ports_and_knows_all_obelisks() {
-        let options = LocalClusterOptions { nodes: 3, data_dir: None, random_ports: true };
+        let options =
+            LocalClusterOptions { nodes: 3, data_dir: None, random_ports: true, log_format: None };
         let nodes = plan_nodes(&options, Path::new("/d")).unwrap();
         let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
         let expect = ["obelisk-1", "obelisk-2", "obelisk-3", "pyramid-1", "pyramid-2", "pyramid-3"];

@@ -26,6 +26,7 @@ impl NodeProcess {
         let log = File::options().create(true).append(true).open(node.log())?;
         let child = Command::new(std::env::current_exe()?)
             .args(node.arguments(std::process::id()))
+            .env_remove(crate::systemd::SOCKET_VARIABLE)
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
             .stderr(log)

@@ -1,13 +1,12 @@
 //! A node as the whole process: signals, the limit of open files, the greeting, and the exit after
 //! a failure.
 
-use super::systemd::{self, ServiceState};
 use crate::config::NodeSettings;
-use crate::demo;
 use crate::embedding::{NodeError, NodeLaunch, Pyralog};
 use crate::listeners::{AddressHelp, Listeners};
 use crate::node::role_text;
 use crate::signals::ShutdownSignals;
+use crate::{demo, systemd};
 use pyralog_model::ClusterId;
 use pyralog_query::ConfigRow;
 use pyralog_text::failure::{Failure, FailureStatus};
@@ -41,7 +40,7 @@ pub struct RunParameters {
 pub async fn run_node(parameters: RunParameters) -> Result<(), Failure> {
     let signals = ShutdownSignals::install().map_err(Failure::failed)?;
     let mut signals = signals.end_with(parameters.end_with);
-    systemd::notify(ServiceState::Starting);
+    systemd::notify_starting();
     raise_open_files_limit();
     let settings = &parameters.settings;
     let launch = NodeLaunch {
@@ -76,8 +75,8 @@ async fn greet_when_ready(parameters: &RunParameters, node: &Pyralog) {
         if parameters.demo {
             demo::load(node.http_address()).await;
         }
-        systemd::notify(ServiceState::Ready);
         print("ready\n");
+        systemd::notify_ready().await;
     }
     std::future::pending().await
 }
@@ -93,7 +92,7 @@ fn raise_open_files_limit() {
 
 /// Shuts down cleanly. A second signal exits immediately.
 async fn stop(node: &Pyralog, signal: &str, signals: &mut ShutdownSignals) -> Result<(), Failure> {
-    systemd::notify(ServiceState::Stopping);
+    systemd::notify_stopping();
     tracing::info!("{signal}: shutting down; a second signal exits immediately");
     tokio::select! {
         stopped = node.stop() => stopped.map_err(|NodeError(failure)| failure),

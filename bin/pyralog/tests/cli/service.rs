@@ -38,9 +38,15 @@ fn an_unknown_log_format_is_refused() {
 fn systemd_learns_when_a_node_is_ready_and_when_it_stops() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("notify").into_os_string().into_string().unwrap();
-    for (name, address) in [
-        (path.clone(), SocketAddr::from_pathname(&path)),
-        (format!("@{path}"), SocketAddr::from_abstract_name(&path)),
+    for (name, address, nodes) in [
+        (path.clone(), SocketAddr::from_pathname(&path), None),
+        (format!("@{path}"), SocketAddr::from_abstract_name(&path), None),
+        // The processes of a local cluster must not speak for it.
+        (
+            format!("@{path}-2"),
+            SocketAddr::from_abstract_name(format!("{path}-2")),
+            Some("--nodes=1"),
+        ),
     ] {
         let systemd = UnixDatagram::bind_addr(&address.unwrap()).unwrap();
         systemd.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
@@ -50,9 +56,9 @@ fn systemd_learns_when_a_node_is_ready_and_when_it_stops() {
             String::from_utf8_lossy(&message[..bytes]).into_owned()
         };
         let mut command = pyralog(&["dev", "--random-ports"]);
-        command.env("NOTIFY_SOCKET", name);
+        command.args(nodes).env("NOTIFY_SOCKET", name).env("XDG_STATE_HOME", folder.path());
         let node = TestNode::start(command);
-        assert!(next().starts_with("STATUS=starting"));
+        assert!(nodes.is_some() || next().starts_with("STATUS=starting"));
         assert_eq!(next(), "READY=1\nSTATUS=ready");
         node.stop();
         assert_eq!(next(), "STOPPING=1\nSTATUS=stopping");
