@@ -187,20 +187,19 @@ fn a_copy_that_is_ahead_of_a_rolled_back_leader_keeps_its_records() {
     cluster.nodes.kill(0).unwrap();
     cluster.nodes.stop_one(1).unwrap();
 
+    // Only the records go back. If the Raft log goes back too, the complete copy does not always
+    // notice the loss; see docs/faults.md.
+    let groups = "pyramid/groups.redb";
+    fs::copy(cluster.nodes.data_dir(0).join(groups), cluster.backup_of(0).join(groups)).unwrap();
     cluster.roll_back(0);
     [0, 2].into_iter().for_each(|at| cluster.nodes.spawn(at).unwrap());
     cluster.check_records(old_end);
     cluster.nodes.spawn(1).unwrap();
-    let is_advised =
-        |cluster: &Cluster| cluster.run(0, &["status"]).stdout.contains("node recover pyramid-2");
-    // If its Raft log has the later term, the other nodes follow it, and no command is needed.
-    let is_decided = wait::holds(EVENTUALLY, || is_advised(&cluster) || cluster.leader() == 1);
-    assert!(is_decided, "{}", cluster.nodes.tails());
-    if cluster.leader() != 1 {
-        cluster.wait_logged(1, "another copy lacks records that were acknowledged");
-        let recovered = cluster.run(1, &["node", "recover", "pyramid-2", "--accept-data-loss"]);
-        assert_eq!(recovered.code, 0, "{}", recovered.stderr);
-    }
+    cluster.wait_logged(1, "another copy lacks records that were acknowledged");
+    let is_advised = || cluster.run(0, &["status"]).stdout.contains("node recover pyramid-2");
+    assert!(wait::holds(EVENTUALLY, is_advised), "{}", cluster.nodes.tails());
+    let recovered = cluster.run(1, &["node", "recover", "pyramid-2", "--accept-data-loss"]);
+    assert_eq!(recovered.code, 0, "{}", recovered.stderr);
     assert!(wait::holds(EVENTUALLY, || cluster.leader() == 1));
     cluster.check_records(end);
 }
