@@ -201,7 +201,7 @@ impl LedPartition {
         let mut high_watermark = records.watch(self.id).map_err(Refused)?;
         let pending = records.append_under(&self.leadership, batches).await.map_err(Refused)?;
         let committed = async {
-            let base = pending.await.map_err(classify)?.base_offset;
+            let base = pending.await.map_err(queued_append_error)?.base_offset;
             let end = base.plus(count);
             match high_watermark.wait_for(|high| *high >= end).await {
                 Ok(_) => Ok(base..end),
@@ -244,8 +244,8 @@ impl Deref for LedPartition {
     }
 }
 
-/// The error of an append that was queued. After all but three codes the records may be stored.
-fn classify(error: ApiError) -> FencedAppendError {
+/// Three codes prove that a queued append stored nothing. After any other, the outcome is unknown.
+fn queued_append_error(error: ApiError) -> FencedAppendError {
     match error.code {
         ErrorCode::Overloaded | ErrorCode::DiskFull | ErrorCode::RecordTooLarge => {
             FencedAppendError::Refused(error)

@@ -15,23 +15,23 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Shows in `systemctl status` that the node starts.
 pub fn notify_starting() {
-    warn_of(notify("STATUS=starting; /readyz says what the node waits for"));
+    warn_if_failed(notify("STATUS=starting; /readyz says what the node waits for"));
 }
 
-/// Lets `systemctl start` return. Waits while systemd is busy, because that command would wait for ever
+/// Lets `systemctl start` return. Waits while systemd is busy, because that command would wait forever
 /// without the message.
 pub async fn notify_ready() {
     loop {
         match notify("READY=1\nSTATUS=ready") {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => sleep(RETRY_INTERVAL).await,
-            sent => return warn_of(sent),
+            sent => return warn_if_failed(sent),
         }
     }
 }
 
 /// Shows in `systemctl status` that the node stops.
 pub fn notify_stopping() {
-    warn_of(notify("STOPPING=1\nSTATUS=stopping"));
+    warn_if_failed(notify("STOPPING=1\nSTATUS=stopping"));
 }
 
 /// Does nothing unless systemd waits for this process.
@@ -40,7 +40,7 @@ fn notify(message: &str) -> io::Result<()> {
     socket.map_or(Ok(()), |socket| send(&socket, message))
 }
 
-fn warn_of(sent: io::Result<()>) {
+fn warn_if_failed(sent: io::Result<()>) {
     if let Err(error) = sent {
         tracing::warn!(%error, "systemd cannot be told the state of the node through NOTIFY_SOCKET");
     }
