@@ -3,7 +3,7 @@
 use super::Records;
 use super::all_nodes::PartitionHost;
 use bytes::Bytes;
-use pyralog_model::{ApiError, LeaderEpoch, Offset, PartitionId, ScarabId};
+use pyralog_model::{ApiError, LeaderEpoch, Offset, PartitionId};
 use pyralog_partition::{ServedPartition, Watermarks};
 use std::cmp::Ordering;
 
@@ -19,13 +19,6 @@ pub struct ReadResponse {
     pub bytes: usize,
     /// The partition's offsets at the time of the read.
     pub watermarks: Watermarks,
-}
-
-impl ReadResponse {
-    /// The Scarab id of the first record of `batches[batch]`. Record `k` has `nth(k)` of it.
-    pub fn scarab_base(&self, batch: usize) -> Option<ScarabId> {
-        self.scarab_bases.get(batch).filter(|base| **base != 0).map(|base| ScarabId(*base))
-    }
 }
 
 impl Records {
