@@ -5,7 +5,7 @@ use crate::election_signals::ElectionSignals;
 use crate::log_tail::LogTail;
 use crate::messages::{RaftRequestBody, RaftResponse, SnapshotChunk};
 use crate::network::PeerNetwork;
-use crate::raft_types::{Raft, RaftTypes, Snapshot, Vote};
+use crate::raft_types::{LogId, Raft, RaftTypes, Snapshot, Vote};
 use openraft::LogIdOptionExt;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
 use pyralog_disk::RaftLog;
@@ -56,18 +56,30 @@ impl ActiveReplica {
     }
 
     /// True if the current leader has another entry at an index that this replica has applied.
+    /// openraft does not compare such entries.
     pub(crate) fn contradicts_applied(&self, request: &RaftRequestBody) -> bool {
-        let RaftRequestBody::Append(request) = request else { return false };
+        let (leader, ids): (Vote, Vec<LogId>) = match request {
+            RaftRequestBody::Append(request) => {
+                let entries = request.entries.iter().map(|entry| entry.log_id);
+                (request.vote, request.prev_log_id.into_iter().chain(entries).collect())
+            }
+            RaftRequestBody::SnapshotChunk(chunk) => {
+                (chunk.vote, chunk.meta.last_log_id.into_iter().collect())
+            }
+            _ => return false,
+        };
         let (vote, applied) = {
             let metrics = self.raft.metrics();
             let metrics = metrics.borrow();
             (metrics.vote, metrics.last_applied)
         };
         let Some(applied) = applied else { return false };
-        let entries = request.entries.iter().map(|entry| entry.log_id);
-        let mut ids = request.prev_log_id.into_iter().chain(entries);
-        request.vote.leader_id >= vote.leader_id
-            && ids.any(|id| id.index <= applied.index && id > applied)
+        let differs = |id: LogId| match id.index <= applied.index {
+            true => self.tail.id_at(id.index).map_or(id > applied, |own| own != id),
+            // The terms of a log never decrease.
+            false => id < applied,
+        };
+        leader.leader_id >= vote.leader_id && ids.into_iter().any(differs)
     }
 
     async fn vote(&self, request: VoteRequest<u64>) -> RaftResponse {

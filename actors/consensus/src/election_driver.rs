@@ -1,6 +1,7 @@
 //! Runs the election timer of a replica: it collects the view and performs the actions.
 
 use crate::election::{ElectionAction, ElectionRole, ElectionTimer, ElectionView};
+use crate::log_storage::LOST_TERMS_MAX;
 use crate::log_tail::LogTail;
 use crate::messages::RaftRequestBody;
 use crate::mutation::{ActiveMutation, RaftMutation};
@@ -8,9 +9,11 @@ use crate::network::PeerNetwork;
 use crate::pre_vote::{PreVote, reached_by_majority};
 use crate::raft_types::{LogId, Membership, Raft, StoredMembership, Vote};
 use openraft::ServerState;
+use openraft::raft::VoteRequest;
 use pyralog_env::MonotonicTime;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::{Mutex, watch};
 use tokio::task::JoinSet;
@@ -33,6 +36,8 @@ pub(crate) struct ElectionDriver {
     pre_vote: JoinSet<()>,
     /// Held while a heartbeat or an election waits for openraft, which may be busy for long.
     raft_lock: Arc<Mutex<()>>,
+    /// The disk may have been rolled back, and no leader has told this replica the current term yet.
+    may_reuse_term: Arc<AtomicBool>,
 }
 
 struct LeaderConnection {
@@ -62,7 +67,14 @@ impl ElectionDriver {
             connected_membership: None,
             pre_vote: JoinSet::new(),
             raft_lock: Arc::default(),
+            may_reuse_term: Arc::default(),
         }
+    }
+
+    /// Lets the first election skip many terms, unless a leader is heard before. A replica that led
+    /// in a term again would give other entries the ids of lost ones, and nobody could notice that.
+    pub(crate) fn skip_terms_in_first_election(&self) {
+        self.may_reuse_term.store(true, Ordering::Release);
     }
 
     /// Runs until openraft has stopped.
@@ -77,6 +89,9 @@ impl ElectionDriver {
             };
             let membership = stored_membership.membership();
             self.connect_members(&stored_membership);
+            if leader.is_some() {
+                self.may_reuse_term.store(false, Ordering::Release);
+            }
             let leader = leader.filter(|leader| *leader != self.replica);
             self.watch_leader_connection(leader, membership);
             let leader_gone =
@@ -178,6 +193,7 @@ impl ElectionDriver {
         let (signals, lease) = (self.network.signals.clone(), self.network.timing.lease());
         let (began, raft_lock) = (signals.now(), Arc::clone(&self.raft_lock));
         let is_forced = self.mutation.is(RaftMutation::PreVoteIgnored);
+        let (may_reuse_term, tail) = (Arc::clone(&self.may_reuse_term), self.tail.clone());
         self.pre_vote = JoinSet::new();
         self.pre_vote.spawn(async move {
             if !pre_vote.run().await && !is_forced {
@@ -192,6 +208,9 @@ impl ElectionDriver {
                 let is_recent =
                     signals.now().since(began) < lease && !signals.has_heard_since(began);
                 if is_recent || is_forced {
+                    if may_reuse_term.swap(false, Ordering::AcqRel) {
+                        skip_terms(&raft, tail.last()).await;
+                    }
                     drop(raft.trigger().elect().await);
                 }
                 drop(lock);
@@ -247,6 +266,17 @@ impl ElectionDriver {
         };
         connection.reset_at
     }
+}
+
+/// Votes for this replica in a much later term.
+async fn skip_terms(raft: &Raft, last_log_id: Option<LogId>) {
+    let (replica, term) = {
+        let metrics = raft.metrics();
+        let metrics = metrics.borrow();
+        (metrics.id, metrics.current_term)
+    };
+    let vote = Vote::new(term + LOST_TERMS_MAX, replica);
+    drop(raft.vote(VoteRequest { vote, last_log_id }).await);
 }
 
 async fn connection_changed(connection: &mut Option<LeaderConnection>) {

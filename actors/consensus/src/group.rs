@@ -27,7 +27,8 @@ const SLOW_DISK_FACTOR: u32 = 5;
 pub enum ReplicaAdmission {
     /// All other replicas have told what they know.
     AllAnswered,
-    /// Some have not, but nothing suggests that the replica has lost data.
+    /// Some have not, but nothing suggests that the replica has lost data. It follows a leader as
+    /// usual, and skips terms only if it starts an election first.
     NothingLost,
     /// Some have not. The replica may have led in terms that it does not know of, and must not
     /// lead in one of them again. So it starts with a much later term.
@@ -41,7 +42,7 @@ pub struct RaftGroup(pub(crate) Arc<RaftGroupShared>);
 /// What the handle and the replica share.
 pub(crate) struct RaftGroupShared {
     pub(crate) id: RaftGroupId,
-    /// The members, if they are known in advance and never change.
+    /// The first members, if they are known in advance.
     pub(crate) fixed_members: OnceLock<Vec<RaftMember>>,
     pub(crate) state: watch::Sender<RaftGroupState>,
     pub(crate) admission: watch::Sender<Option<ReplicaAdmission>>,
@@ -63,8 +64,8 @@ impl RaftGroup {
         RaftGroup::with_mutation(id, ActiveMutation::default())
     }
 
-    /// The handle of a group whose members never change. Every replica writes the same first entry
-    /// before it takes part. So nobody has to found the group, and any majority can start it.
+    /// The handle of a group whose first members are known in advance. Every replica writes the same
+    /// first entry before it takes part. So nobody has to found the group, and any majority can start it.
     pub fn with_fixed_members(id: RaftGroupId, members: Vec<RaftMember>) -> RaftGroup {
         let group = RaftGroup::new(id);
         group.0.fixed_members.get_or_init(|| members);

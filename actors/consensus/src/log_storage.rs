@@ -21,7 +21,7 @@ use std::ops::RangeBounds;
 use tokio::sync::watch;
 
 /// Far more terms than pass between a backup and its restoration.
-const LOST_TERMS_MAX: u64 = 1_000;
+pub(crate) const LOST_TERMS_MAX: u64 = 1_000;
 
 pub(crate) struct GroupLogStorage {
     storage: RaftLog,

@@ -65,6 +65,14 @@ impl LogTail {
         this.entries.back().map(|entry| entry.log_id).or(this.purged)
     }
 
+    /// The id of the entry at this index, if the tail still knows it.
+    pub(crate) fn id_at(&self, index: u64) -> Option<LogId> {
+        let this = self.lock();
+        let place = this.entries.front().and_then(|first| index.checked_sub(first.log_id.index));
+        let entry = place.and_then(|place| this.entries.get(usize::try_from(place).ok()?));
+        entry.map(|entry| entry.log_id).or(this.purged.filter(|purged| purged.index == index))
+    }
+
     /// From now on a leader must have this entry.
     pub(crate) fn require(&self, committed: Option<LogId>) {
         let mut this = self.lock();

@@ -187,10 +187,6 @@ fn a_copy_that_is_ahead_of_a_rolled_back_leader_keeps_its_records() {
     cluster.nodes.kill(0).unwrap();
     cluster.nodes.stop_one(1).unwrap();
 
-    // Only the records go back. If the Raft log goes back too, the complete copy does not always
-    // notice the loss; see docs/faults.md.
-    let groups = "pyramid/groups.redb";
-    fs::copy(cluster.nodes.data_dir(0).join(groups), cluster.backup_of(0).join(groups)).unwrap();
     cluster.roll_back(0);
     [0, 2].into_iter().for_each(|at| cluster.nodes.spawn(at).unwrap());
     cluster.check_records(old_end);

@@ -13,7 +13,9 @@ use crate::raft_types::{
     LogId, Membership, Raft, RaftMetrics, STORAGE_VERSION, StoredMembership, Vote, snapshot_meta,
 };
 use crate::state_machine::GroupStateMachine;
-use crate::{GroupKnowledge, RaftGroupState, RaftMember, RaftMemberState, RaftRole};
+use crate::{
+    GroupKnowledge, RaftGroupState, RaftMember, RaftMemberState, RaftRole, ReplicaAdmission,
+};
 use openraft::storage::RaftStateMachine;
 use openraft::{Config, LogIdOptionExt, ServerState, SnapshotPolicy};
 use pyralog_disk::RaftLog;
@@ -160,7 +162,11 @@ impl RunningCore {
             membership_lock: Mutex::default(),
         });
         let mut tasks = JoinSet::new();
-        tasks.spawn(ElectionDriver::new(id, raft.clone(), network, tail.clone(), mutation).run());
+        let elections = ElectionDriver::new(id, raft.clone(), network, tail.clone(), mutation);
+        if *group.0.admission.borrow() == Some(ReplicaAdmission::NothingLost) {
+            elections.skip_terms_in_first_election();
+        }
+        tasks.spawn(elections.run());
         tasks.spawn(run_proposals(raft.clone(), tail.clone(), proposal_queue, mutation));
         tasks.spawn(run_leadership_checks(raft.clone(), *timing, check_queue, mutation));
         let (state, followed) = (group.0.state.clone(), Arc::clone(&replica));
