@@ -12,6 +12,8 @@ use crate::directory::Directory;
 use crate::entry::{LogEntry, PartitionAssignment};
 use crate::error::DirectoryError;
 use crate::lanes::LaneRequest;
+use crate::level::FeatureLevel;
+use moves::new_replicas;
 use pyralog_model::{LogName, LogNumber, LogSettings, NodeNumber, Schema};
 
 impl Directory {
@@ -148,6 +150,15 @@ impl Directory {
                 check_bytes(command)?;
                 self.check_log_exists(*number)
             }
+            DirectoryCommand::SetProperties { changes } => {
+                check_bytes(command)?;
+                changes.iter().try_for_each(|change| self.check_property(change))
+            }
+            DirectoryCommand::ExchangeReplicas { number, exchanges, lost } => {
+                check_bytes(command)?;
+                self.check_change_replicas(*number, &new_replicas(exchanges), lost)?;
+                self.check_are_unchanged(*number, exchanges)
+            }
         }
     }
 
@@ -277,6 +288,10 @@ impl Directory {
                 DirectoryOutcome::LogAltered(*number)
             }
             DirectoryCommand::RaiseLevel { level } => {
+                let properties = FeatureLevel::PROPERTIES;
+                if self.last_log == 0 && self.level < properties && *level >= properties {
+                    self.use_settings_of_new_cluster();
+                }
                 self.level = self.level.max(*level);
                 DirectoryOutcome::LevelRaised(self.level)
             }
@@ -286,6 +301,14 @@ impl Directory {
             }
             DirectoryCommand::RevertMoves { number, partitions } => {
                 self.revert_moves(*number, partitions);
+                DirectoryOutcome::LogAltered(*number)
+            }
+            DirectoryCommand::SetProperties { changes } => {
+                changes.iter().for_each(|change| self.set_property(change));
+                DirectoryOutcome::PropertiesSet
+            }
+            DirectoryCommand::ExchangeReplicas { number, exchanges, lost } => {
+                self.change_replicas(*number, &new_replicas(exchanges), lost);
                 DirectoryOutcome::LogAltered(*number)
             }
         }

@@ -9,6 +9,7 @@ use crate::codec;
 use crate::entry::{PartitionAssignment, Roles};
 use crate::error::DecodeError;
 use crate::level::FeatureLevel;
+use crate::properties::PropertyChange;
 use pyralog_model::{
     ClusterId, CounterMode, CounterName, CounterNumber, Incarnation, Lane, LeaderEpoch, LogName,
     LogNumber, LogSettings, LogicalTime, NodeName, NodeNumber, PartitionNumber, Schema, StartToken,
@@ -20,7 +21,7 @@ use std::collections::BTreeMap;
 /// Maximum length of an encoded command in bytes.
 pub(crate) const COMMAND_BYTES_MAX: usize = 64 * 1024;
 /// The newest and the oldest supported version.
-const VERSION: u16 = 9;
+const VERSION: u16 = 10;
 const OLDEST_VERSION: u16 = 2;
 
 /// A change of the directory.
@@ -254,6 +255,31 @@ pub enum DirectoryCommand {
         /// The partitions with their placement generations. One that has changed since stays as it is.
         partitions: Vec<(PartitionNumber, u64)>,
     },
+    /// Changes settings of the cluster, marks of nodes, witnesses, or floors of counters.
+    SetProperties {
+        /// All of them are made, or none.
+        changes: Vec<PropertyChange>,
+    },
+    /// Like `ChangeReplicas`, but rejected if somebody else has changed one of the partitions since.
+    ExchangeReplicas {
+        /// The log.
+        number: LogNumber,
+        /// The changes.
+        exchanges: Vec<ReplicaExchange>,
+        /// Nodes that are down, so that nobody waits for them.
+        lost: Vec<NodeNumber>,
+    },
+}
+
+/// New nodes for a partition.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplicaExchange {
+    /// The partition.
+    pub partition: PartitionNumber,
+    /// Its final replicas, as the proposer has seen them.
+    pub before: Vec<NodeNumber>,
+    /// Its new nodes, in chain order.
+    pub after: Vec<NodeNumber>,
 }
 
 /// The result of an accepted command.
@@ -293,6 +319,8 @@ pub enum DirectoryOutcome {
     NodeForgotten(NodeNumber),
     /// The cluster has this feature level.
     LevelRaised(FeatureLevel),
+    /// The properties were changed.
+    PropertiesSet,
 }
 
 impl DirectoryCommand {
@@ -317,6 +345,9 @@ impl DirectoryCommand {
             DirectoryCommand::RaiseLevel { .. }
             | DirectoryCommand::CancelMoves { .. }
             | DirectoryCommand::RevertMoves { .. } => 9,
+            DirectoryCommand::SetProperties { .. } | DirectoryCommand::ExchangeReplicas { .. } => {
+                10
+            }
             _ => 2,
         }
     }

@@ -6,9 +6,10 @@ use crate::history::{CommandHistory, DirectoryVersion, HistoryMatch};
 use crate::lanes::LaneTable;
 use crate::level::FeatureLevel;
 use crate::mutation::ActiveMutation;
+use crate::properties::ClusterProperties;
 use pyralog_model::{
     ApiError, ClusterId, CounterMode, CounterName, CounterNumber, ErrorCode, LogName, LogNumber,
-    LogicalTime, NodeNumber, PartitionId, PartitionNumber, StoreId,
+    LogicalTime, NodeNumber, PartitionId, StoreId,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -38,6 +39,7 @@ pub struct Directory {
     pub(crate) names: Arc<BTreeMap<LogName, LogNumber>>,
     /// The partitions whose replicas are changing.
     pub(crate) moves: Arc<BTreeMap<PartitionId, PartitionMove>>,
+    pub(crate) properties: Arc<ClusterProperties>,
     pub(crate) lanes: Arc<LaneTable>,
     pub(crate) counters: CounterTable,
     pub(crate) mutation: ActiveMutation,
@@ -123,17 +125,28 @@ impl Directory {
         placements.get(usize::try_from(partition.partition.0).ok()?)
     }
 
+    /// All partitions, by log and partition number.
+    pub fn placements(&self) -> impl Iterator<Item = (PartitionId, &Placement)> {
+        self.logs.values().flat_map(|log| {
+            let id = |partition| PartitionId::new(log.entry.number.0, partition);
+            (0..).map(id).zip(&log.placements)
+        })
+    }
+
+    /// The nodes that a partition has when its move has ended, or now if it does not move.
+    pub fn final_replicas(&self, partition: PartitionId) -> Option<&[NodeNumber]> {
+        match self.partition_move(partition) {
+            Some(change) => Some(&change.to),
+            None => Some(&self.placement(partition)?.replicas),
+        }
+    }
+
     /// All partitions that `node` holds, by log and partition number.
     pub fn partitions_of(
         &self,
         node: NodeNumber,
     ) -> impl Iterator<Item = (PartitionId, &Placement)> {
-        self.logs.values().flat_map(move |log| {
-            let partitions = (0..).map(PartitionNumber).zip(&log.placements);
-            let here = partitions.filter(move |(_, placement)| placement.replicas.contains(&node));
-            let id = |partition| PartitionId { log: log.entry.number, partition };
-            here.map(move |(partition, placement)| (id(partition), placement))
-        })
+        self.placements().filter(move |(_, placement)| placement.replicas.contains(&node))
     }
 
     /// The partitions whose replicas are changing.

@@ -44,6 +44,19 @@ pub struct NodeEntry {
 }
 
 impl NodeEntry {
+    /// The key under which a node advertises its rack.
+    pub const RACK_KEY: &str = "rack";
+
+    /// The rack or zone of the node, if it is configured.
+    pub fn rack(&self) -> Option<&str> {
+        self.advertised.get(NodeEntry::RACK_KEY).map(String::as_str)
+    }
+
+    /// The key under which a node advertises its default Kafka listener, or a named one.
+    pub fn kafka_key(listener: Option<&str>) -> String {
+        listener.map_or_else(|| "kafka".to_owned(), |name| format!("kafka.{name}"))
+    }
+
     /// The `host:port` for connections from other nodes.
     pub fn link(&self) -> Option<&str> {
         self.advertised.get("link").map(String::as_str)
@@ -107,6 +120,8 @@ pub enum PartitionAssignment {
     Spread(Vec<NodeNumber>),
     /// The replicas of each new partition, in chain order.
     Explicit(Vec<Vec<NodeNumber>>),
+    /// Like `Explicit`, for more partitions than a command has room for. The lists are used in turn.
+    Repeated(Vec<Vec<NodeNumber>>),
 }
 
 /// The nodes that hold a partition.

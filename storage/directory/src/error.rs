@@ -159,6 +159,9 @@ pub enum DirectoryError {
         /// The level of the cluster.
         current: FeatureLevel,
     },
+    /// A change of the properties is invalid.
+    #[error("{0}")]
+    Property(&'static str),
     /// The node has no role.
     #[error("a node is an Obelisk, a Pyramid or both; choose with --role")]
     NoRole,
@@ -350,6 +353,7 @@ impl From<DirectoryError> for ApiError {
             DirectoryError::AlreadyFounded(_)
             | DirectoryError::NodeDescription { .. }
             | DirectoryError::NoRole
+            | DirectoryError::Property(_)
             | DirectoryError::NodeRemoved(_)
             | DirectoryError::Tokens { .. }
             | DirectoryError::LaneLeaseTerm { .. }

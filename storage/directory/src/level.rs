@@ -8,10 +8,12 @@
 //! |---|---|
 //! | 1 | all that releases without a level know |
 //! | 2 | the cancellation of moves; the settings of logs that [`LogSettings::fit_first_level`] rejects; `TIMESTAMPTZ` and widened columns; epochs in the states of triggers |
+//! | 3 | properties; the commands of the planner; repeated assignments; more than 16 shards |
 
 use crate::command::DirectoryCommand;
 use crate::directory::Directory;
 use crate::entry::NodeEntry;
+use crate::entry::PartitionAssignment::Repeated;
 use crate::error::DirectoryError;
 use pyralog_model::{LogSettings, NodeName, Schema, StoreId};
 use serde::{Deserialize, Serialize};
@@ -26,7 +28,9 @@ impl FeatureLevel {
     /// The level of a new cluster, and of a node that advertises none.
     pub const FIRST: FeatureLevel = FeatureLevel(1);
     /// The highest level that this release supports.
-    pub const LATEST: FeatureLevel = FeatureLevel(2);
+    pub const LATEST: FeatureLevel = FeatureLevel(3);
+    /// The level that adds the properties of the cluster, and the planner that needs them.
+    pub const PROPERTIES: FeatureLevel = FeatureLevel(3);
     /// The key under which a node advertises its level, beside its addresses.
     pub const KEY: &str = "level";
 
@@ -64,6 +68,12 @@ impl DirectoryCommand {
     /// The level that the cluster must have before this command is proposed.
     pub fn required_level(&self) -> FeatureLevel {
         match self {
+            DirectoryCommand::SetProperties { .. }
+            | DirectoryCommand::ExchangeReplicas { .. }
+            | DirectoryCommand::CreatePlacedLog { assignment: Repeated(_), .. }
+            | DirectoryCommand::AddPlacedPartitions { assignment: Repeated(_), .. } => {
+                FeatureLevel::PROPERTIES
+            }
             _ if self.schema().is_some_and(Schema::has_later_type) => FeatureLevel(2),
             DirectoryCommand::CreateLog { settings, .. }
             | DirectoryCommand::CreateTypedLog { settings, .. }
@@ -98,6 +108,11 @@ impl Directory {
     /// The feature level of the cluster.
     pub fn level(&self) -> FeatureLevel {
         self.level
+    }
+
+    /// The highest level that this release and all nodes support.
+    pub fn supported_level(&self) -> FeatureLevel {
+        self.nodes().map(NodeEntry::level).fold(FeatureLevel::LATEST, FeatureLevel::min)
     }
 
     /// Checks that every node can decode the command. Even a command that the directory would reject

@@ -20,6 +20,7 @@ mod lanes;
 mod ledger;
 mod level;
 mod mutation;
+mod properties;
 mod snapshot;
 
 #[cfg(test)]
@@ -27,7 +28,7 @@ mod tests;
 
 pub use apply::TOKENS_MAX;
 pub use cluster_state::{ClusterCommand, ClusterOutcome, ClusterState};
-pub use command::{DirectoryCommand, DirectoryOutcome};
+pub use command::{DirectoryCommand, DirectoryOutcome, ReplicaExchange};
 pub use counters::COUNTERS_MAX;
 pub use directory::Directory;
 pub use entry::{
@@ -44,3 +45,4 @@ pub use ledger::{
 pub use level::FeatureLevel;
 #[cfg(any(test, feature = "mutants"))]
 pub use mutation::DirectoryMutation;
+pub use properties::{COUNTER_FLOOR_MAX, ClusterSettings, NodePair, PropertyChange};

@@ -9,6 +9,7 @@ use crate::history::EncodedHistory;
 use crate::lanes::LaneTable;
 use crate::level::FeatureLevel;
 use crate::mutation::ActiveMutation;
+use crate::properties::ClusterProperties;
 use pyralog_model::{ClusterId, LogNumber, LogicalTime, NodeNumber, PartitionId, Schema};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,8 +24,10 @@ const _: () = assert!(NAMES_BYTES_MAX + 2 * (COUNTERS_MAX as usize) < SNAPSHOT_B
 const VERSION: u16 = 3;
 /// Version with the partitions whose replicas are changing.
 const VERSION_WITH_MOVES: u16 = 4;
-/// Version with the moves and the feature level, from the second level on.
+/// Version with the moves and the feature level, at the second level.
 const VERSION_WITH_LEVEL: u16 = 5;
+/// Version with the moves, the feature level and the properties, from the third level on.
+const VERSION_WITH_PROPERTIES: u16 = 6;
 
 /// An encoded directory. Writing uses references to logs and counters, reading owns them.
 #[derive(Debug, Serialize, Deserialize)]
@@ -62,6 +65,10 @@ impl Directory {
             counters: chunks.iter().map(|chunk| &**chunk).collect(),
             history: EncodedHistory::of(&self.history),
         };
+        if self.level >= FeatureLevel::PROPERTIES {
+            let parts = (body, &*self.moves, self.level, &*self.properties);
+            return codec::encode(VERSION_WITH_PROPERTIES, &parts);
+        }
         if self.level > FeatureLevel::FIRST {
             return codec::encode(VERSION_WITH_LEVEL, &(body, &*self.moves, self.level));
         }
@@ -77,20 +84,33 @@ impl Directory {
     /// # Errors
     /// `TooLong` if there are too many bytes; otherwise the first problem of the encoding.
     pub fn restore(bytes: &[u8]) -> Result<Directory, DecodeError> {
-        let version = codec::version(bytes, SNAPSHOT_BYTES_MAX, VERSION..=VERSION_WITH_LEVEL)?;
-        let (body, moves, level): (OwnedBody, Moves, FeatureLevel) = match version {
-            VERSION => (codec::decode(bytes)?, Moves::new(), FeatureLevel::FIRST),
+        let version = codec::version(bytes, SNAPSHOT_BYTES_MAX, VERSION..=VERSION_WITH_PROPERTIES)?;
+        let (first, none) = (FeatureLevel::FIRST, ClusterProperties::default());
+        let (body, moves, level, properties): (OwnedBody, Moves, _, _) = match version {
+            VERSION => (codec::decode(bytes)?, Moves::new(), first, none),
             VERSION_WITH_MOVES => {
                 let (body, moves) = codec::decode(bytes)?;
-                (body, moves, FeatureLevel::FIRST)
+                (body, moves, first, none)
+            }
+            VERSION_WITH_LEVEL => {
+                let (body, moves, level) = codec::decode(bytes)?;
+                (body, moves, level, none)
             }
             _ => codec::decode(bytes)?,
         };
         require(version != VERSION_WITH_MOVES || !moves.is_empty(), "moves without a partition")?;
-        let is_raised = level > FeatureLevel::FIRST && level <= FeatureLevel::LATEST;
-        require(version != VERSION_WITH_LEVEL || is_raised, "an unknown feature level")?;
+        let levels = match version {
+            VERSION_WITH_PROPERTIES => FeatureLevel::PROPERTIES..=FeatureLevel::LATEST,
+            VERSION_WITH_LEVEL => FeatureLevel(2)..=FeatureLevel(2),
+            _ => first..=first,
+        };
+        require(levels.contains(&level), "an unknown feature level")?;
         body.check()?;
         body.check_moves(&moves)?;
+        require(
+            properties.nodes().all(|node| body.has_node(node)),
+            "a property of an unknown node",
+        )?;
         let history = body.history.restore(body.last_index).map_err(DecodeError::Inconsistent)?;
         let counters = CounterTable::restore(body.counters).map_err(DecodeError::Inconsistent)?;
         let nodes = body.nodes.into_iter().map(|node| (node.number, node)).collect();
@@ -110,6 +130,7 @@ impl Directory {
             logs: Arc::new(logs),
             names: Arc::new(names),
             moves: Arc::new(moves),
+            properties: Arc::new(properties),
             lanes: Arc::new(LaneTable { clock: body.clock, leased }),
             counters,
             mutation: ActiveMutation::default(),

@@ -18,6 +18,7 @@ mod leases;
 mod levels;
 mod moves;
 mod placement;
+mod properties;
 mod ranges;
 mod renewals;
 mod replay;

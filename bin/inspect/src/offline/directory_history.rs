@@ -1,6 +1,6 @@
 //! Reads a `directory.redb`: its snapshot, its commands, and the resulting directory.
 
-use pyralog_directory::{Directory, DirectoryCommand, PartitionAssignment};
+use pyralog_directory::{Directory, DirectoryCommand, PartitionAssignment, PropertyChange};
 use pyralog_env::ReadOnlyDisk;
 use pyralog_meta::{CommandLog, MetaError};
 use pyralog_model::LogicalTime;
@@ -143,13 +143,38 @@ pub fn describe_command(command: &DirectoryCommand) -> String {
             let count = count(partitions.len() as u32);
             format!("{count} of log {} kept by the earlier nodes", number.0)
         }
+        DirectoryCommand::SetProperties { changes } => {
+            changes.iter().map(describe_property).collect::<Vec<_>>().join("; ")
+        }
+        DirectoryCommand::ExchangeReplicas { number, exchanges, .. } => {
+            format!("the planner changes {} of log {}", count(exchanges.len() as u32), number.0)
+        }
+    }
+}
+
+fn describe_property(change: &PropertyChange) -> String {
+    match change {
+        PropertyChange::RepairAfter(Some(time)) => format!("set repair_after to {time:?}"),
+        PropertyChange::RepairAfter(None) => "turn repair off".to_owned(),
+        PropertyChange::AutoBalance(is_on) => format!("set auto_balance to {is_on}"),
+        PropertyChange::CopyRate(rate) => format!("set copy_rate to {rate} bytes"),
+        PropertyChange::Drained(node, true) => format!("drain node {}", node.0),
+        PropertyChange::Drained(node, false) => format!("cancel the drain of node {}", node.0),
+        PropertyChange::Witness(pair, witness) => {
+            let witness = witness.map_or("no node".to_owned(), |node| format!("node {}", node.0));
+            let [one, other] = pair.nodes();
+            format!("{witness} is the witness of nodes {} and {}", one.0, other.0)
+        }
+        PropertyChange::CounterFloor(counter, floor) => {
+            format!("raise counter {} to {floor}", counter.0)
+        }
     }
 }
 
 fn describe_nodes(assignment: &PartitionAssignment) -> String {
     let mut nodes: Vec<u32> = match assignment {
         PartitionAssignment::Spread(nodes) => nodes.iter().map(|node| node.0).collect(),
-        PartitionAssignment::Explicit(partitions) => {
+        PartitionAssignment::Explicit(partitions) | PartitionAssignment::Repeated(partitions) => {
             partitions.iter().flatten().map(|node| node.0).collect()
         }
     };

@@ -97,8 +97,8 @@ impl Directory {
     }
 
     /// Checks that the node is a Pyramid.
-    pub(super) fn check_pyramid(&self, number: NodeNumber) -> Result<(), DirectoryError> {
-        let found = self.pyramids().find(|node| node.number == number);
+    pub(crate) fn check_pyramid(&self, number: NodeNumber) -> Result<(), DirectoryError> {
+        let found = self.node(number).filter(|node| node.roles.pyramid);
         found.map(|_| ()).ok_or(DirectoryError::NodeNotFound(number))
     }
 
@@ -119,9 +119,12 @@ impl Directory {
                     }
                 }
             }
-            PartitionAssignment::Explicit(partitions) => {
+            PartitionAssignment::Explicit(partitions)
+            | PartitionAssignment::Repeated(partitions) => {
                 let replicas = usize::from(replicas);
-                if partitions.len() != new as usize {
+                let is_repeated = matches!(assignment, PartitionAssignment::Repeated(_));
+                let lists_min = if is_repeated { 1 } else { new as usize };
+                if !(lists_min..=new as usize).contains(&partitions.len()) {
                     return Err(DirectoryError::Assignment);
                 }
                 for nodes in partitions {
@@ -146,7 +149,7 @@ impl Directory {
     }
 
     /// Returns the number of nodes, if they are different Pyramids.
-    pub(super) fn check_different_pyramids(
+    pub(crate) fn check_different_pyramids(
         &self,
         nodes: &[NodeNumber],
     ) -> Result<usize, DirectoryError> {
@@ -214,8 +217,8 @@ fn place(assignment: &PartitionAssignment, log: &LogEntry, new: Range<u32>) -> V
         PartitionAssignment::Spread(nodes) => {
             new.map(|partition| placement(spread(nodes, log, partition))).collect()
         }
-        PartitionAssignment::Explicit(partitions) => {
-            partitions.iter().cloned().map(placement).collect()
+        PartitionAssignment::Explicit(partitions) | PartitionAssignment::Repeated(partitions) => {
+            partitions.iter().cycle().take(new.len()).cloned().map(placement).collect()
         }
     }
 }

@@ -16,6 +16,7 @@
 //!
 //! `RecoverPartitions` is the exception: it leaves a single node at once, and ends any move.
 
+use crate::command::ReplicaExchange;
 use crate::directory::{Directory, PlacedLog};
 use crate::entry::{PartitionMove, Placement, REPLICAS_MAX};
 use crate::error::DirectoryError;
@@ -57,6 +58,20 @@ impl Directory {
             }
         }
         Ok(())
+    }
+
+    pub(super) fn check_are_unchanged(
+        &self,
+        log: LogNumber,
+        exchanges: &[ReplicaExchange],
+    ) -> Result<(), DirectoryError> {
+        exchanges.iter().try_for_each(|exchange| {
+            let id = PartitionId { log, partition: exchange.partition };
+            match self.final_replicas(id) == Some(&exchange.before) {
+                true => Ok(()),
+                false => Err(DirectoryError::PartitionMoves(id)),
+            }
+        })
     }
 
     pub(super) fn change_replicas(
@@ -211,6 +226,12 @@ impl Directory {
             change(Arc::make_mut(log), Arc::make_mut(&mut self.moves));
         }
     }
+}
+
+pub(super) fn new_replicas(
+    exchanges: &[ReplicaExchange],
+) -> Vec<(PartitionNumber, Vec<NodeNumber>)> {
+    exchanges.iter().map(|exchange| (exchange.partition, exchange.after.clone())).collect()
 }
 
 /// Continues a move that was cancelled after the partition had left its earlier circle.

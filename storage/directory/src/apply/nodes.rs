@@ -138,6 +138,7 @@ impl Directory {
     /// The lane of the node becomes free when its lease expires.
     pub(super) fn forget_node(&mut self, number: NodeNumber) {
         Arc::make_mut(&mut self.nodes).remove(&number);
+        self.forget_properties_of(number);
         if self.moves.values().any(|change| change.from.contains(&number)) {
             let moves = Arc::make_mut(&mut self.moves);
             moves.values_mut().for_each(|change| change.from.retain(|node| *node != number));

@@ -34,11 +34,16 @@ impl AllocationLedger {
         if requests.len() > RANGE_REQUESTS_MAX || !known {
             return Err(DirectoryError::RangeRequests { most: RANGE_REQUESTS_MAX });
         }
-        Ok(requests.iter().map(|request| self.take_range(request)).collect())
+        Ok(requests.iter().map(|request| self.take_range(directory, request)).collect())
     }
 
-    fn take_range(&mut self, request: &RangeRequest) -> CounterRange {
-        let end = self.end(request.counter);
+    /// The value after which the next range of a counter begins.
+    pub fn next_range_after(&self, directory: &Directory, counter: CounterNumber) -> u64 {
+        self.end(counter).max(directory.counter_floor(counter))
+    }
+
+    fn take_range(&mut self, directory: &Directory, request: &RangeRequest) -> CounterRange {
+        let end = self.next_range_after(directory, request.counter);
         if end >= VALUE_MAX {
             return CounterRange { counter: request.counter, after: end, to: end };
         }

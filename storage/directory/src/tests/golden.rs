@@ -15,7 +15,7 @@ pub(super) fn bytes(hex: &str) -> Vec<u8> {
 }
 
 #[track_caller]
-fn check(command: DirectoryCommand, expect: &str) {
+pub(super) fn check(command: DirectoryCommand, expect: &str) {
     assert_eq!(hex(&command.encode()), expect, "{command:?}");
     assert_eq!(DirectoryCommand::decode(&command.encode()), Ok(command));
 }
@@ -120,8 +120,8 @@ const SNAPSHOT: [&str; 20] = [
 fn invalid_encodings_are_rejected() {
     let good = delete(1).encode();
     assert_eq!(
-        DirectoryCommand::decode(&[10, 3, 1]),
-        Err(DecodeError::Version { found: 10, known: 9 }),
+        DirectoryCommand::decode(&[11, 3, 1]),
+        Err(DecodeError::Version { found: 11, known: 10 }),
         "a newer version"
     );
     assert_eq!(
@@ -134,7 +134,7 @@ fn invalid_encodings_are_rejected() {
     assert!(matches!(unknown, Err(DecodeError::Malformed(_))));
     for found in [0, 1] {
         let old = DirectoryCommand::decode(&[found, 0]);
-        assert_eq!(old, Err(DecodeError::Version { found: found.into(), known: 9 }));
+        assert_eq!(old, Err(DecodeError::Version { found: found.into(), known: 10 }));
     }
     assert!(matches!(DirectoryCommand::decode(&good[..2]), Err(DecodeError::Malformed(_))));
     let long = vec![1; 65_537];

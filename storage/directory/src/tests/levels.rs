@@ -9,7 +9,7 @@ pub(super) fn raise(level: u16) -> DirectoryCommand {
 }
 
 /// Registers node `n{number}` again, as one that supports this level.
-fn upgrade(number: u32, level: u16) -> DirectoryCommand {
+pub(super) fn upgrade(number: u32, level: u16) -> DirectoryCommand {
     DirectoryCommand::RegisterNode {
         name: NodeName(format!("n{number}")),
         store: StoreId(number.into()),
