@@ -5,7 +5,7 @@
 //!   ├─ router      handles calls from peers
 //!   ├─ server      ractor_cluster: sessions over the connections
 //!   ├─ peers       dynamic: a child per dialled endpoint and per accepted link
-//!   ├─ dialling    starts the children that dial
+//!   ├─ dialling    starts and stops the children that dial
 //!   ├─ streams     closes streams
 //!   └─ door        accepts connections, if there is a listener
 //! ```

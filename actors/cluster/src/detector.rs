@@ -18,6 +18,12 @@ use std::time::Duration;
 #[cfg(test)]
 mod tests;
 
+/// A node with at most this many links does not delay its heartbeats.
+const QUICK_LINKS_MAX: usize = 10;
+const DELAY_PER_LINK: Duration = Duration::from_millis(75);
+/// A link ends after ten seconds of silence.
+const DELAY_MAX: Duration = Duration::from_millis(5_000);
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct DetectorSettings {
     /// The silence before a heartbeat, and between heartbeats.
@@ -37,6 +43,27 @@ impl DetectorSettings {
     /// none itself.
     pub(crate) const INBOUND: DetectorSettings =
         DetectorSettings { heartbeat_after: Duration::from_secs(1), ..DetectorSettings::OUTBOUND };
+
+    /// A tick that is later than this shows that the process was paused.
+    fn pause_min(&self) -> Duration {
+        self.heartbeat_after.min(DetectorSettings::INBOUND.heartbeat_after)
+    }
+
+    /// The settings for a link of a node that has this many links.
+    pub(crate) fn among(self, links: usize) -> DetectorSettings {
+        let delay = heartbeat_delay(links);
+        DetectorSettings {
+            heartbeat_after: self.heartbeat_after + delay,
+            suspect_after: self.suspect_after + delay,
+        }
+    }
+}
+
+/// How much later than usual a node with this many links sends heartbeats. So their total rate does not
+/// grow with the cluster. The nodes of a circle notice a silent node by their Raft heartbeats anyway.
+pub(crate) fn heartbeat_delay(links: usize) -> Duration {
+    let further = u32::try_from(links.saturating_sub(QUICK_LINKS_MAX)).unwrap_or(u32::MAX);
+    DELAY_PER_LINK.saturating_mul(further).min(DELAY_MAX)
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -85,6 +112,13 @@ impl FailureDetector {
         }
     }
 
+    /// Changes the settings, unless the peer is late already. It would get no time for a heartbeat.
+    pub(crate) fn adjust(&mut self, now: MonotonicTime, settings: DetectorSettings) {
+        if now.since(self.last_heard) <= settings.heartbeat_after {
+            self.settings = settings;
+        }
+    }
+
     pub(crate) fn is_suspected(&self) -> bool {
         self.is_suspected
     }
@@ -112,7 +146,7 @@ impl FailureDetector {
     }
 
     fn on_tick(&mut self, now: MonotonicTime, actions: &mut Vec<DetectorAction>) {
-        if !self.is_suspected && now.since(self.wake) > self.settings.heartbeat_after {
+        if !self.is_suspected && now.since(self.wake) > self.settings.pause_min() {
             // This process was paused: bytes from the peer may still be unread.
             let silent_since = self.last_heard.max(self.wake);
             let paused = now - silent_since;

@@ -25,7 +25,7 @@ pub(crate) struct StreamTimeouts {
 }
 
 impl StreamTimeouts {
-    /// Heartbeats come twice a second.
+    /// Heartbeats come at least every six seconds.
     pub(crate) const LINK: StreamTimeouts =
         StreamTimeouts { read: Duration::from_secs(10), write: Duration::from_secs(10) };
 }

@@ -4,6 +4,7 @@
 //! the lower store id dialled. Each node decides this alone.
 
 use crate::connection::{LinkConnection, LinkState};
+use crate::detector::heartbeat_delay;
 use crate::link::Link;
 use crate::{LinkRefusal, PeerIdentity};
 use pyralog_env::Clock;
@@ -49,10 +50,11 @@ impl LinkTable {
         let number = self.next_number.fetch_add(1, Ordering::Relaxed);
         let connection = LinkConnection::new(self.clock.clone());
         let link = Arc::new(Link::new(number, is_outbound, peer, connection));
+        let quiet_max = QUIET_MAX + heartbeat_delay(links.len());
         match links.entry((peer.store, peer.boot)) {
             Entry::Vacant(entry) => drop(entry.insert(link.clone())),
             Entry::Occupied(mut entry) => {
-                self.replace(entry.get(), peer, is_outbound)?;
+                self.replace(entry.get(), peer, is_outbound, quiet_max)?;
                 entry.insert(link.clone());
             }
         }
@@ -65,6 +67,7 @@ impl LinkTable {
         old: &Link,
         peer: PeerIdentity,
         is_outbound: bool,
+        quiet_max: Duration,
     ) -> Result<(), LinkRefusal> {
         let is_opening = match old.connection.state() {
             LinkState::Ended => return Ok(()),
@@ -79,7 +82,7 @@ impl LinkTable {
             old.close();
             return Ok(());
         }
-        let is_quiet = self.clock.monotonic().since(old.connection.last_heard()) > QUIET_MAX;
+        let is_quiet = self.clock.monotonic().since(old.connection.last_heard()) > quiet_max;
         if !is_opening && is_quiet && !is_outbound {
             // The old session must end before a new one begins. The peer will dial again.
             old.close();
@@ -108,6 +111,10 @@ impl LinkTable {
         if links.get(&(store, boot)).is_some_and(|current| current.number == link.number) {
             links.remove(&(store, boot));
         }
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.links().len()
     }
 
     pub(crate) fn all(&self) -> Vec<Arc<Link>> {

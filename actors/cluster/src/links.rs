@@ -18,7 +18,6 @@ use hyper::{Request, Response};
 use pyralog_env::{Clock, Entropy};
 use ractor::ActorRef;
 use ractor_cluster::NodeServerMessage;
-use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashSet};
 use std::error::Error;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -94,6 +93,13 @@ impl Links {
         self.context.dial(endpoint)
     }
 
+    /// Stops dialling an endpoint, until the next [`dial`](Links::dial). Its handle stays valid.
+    pub fn hang_up(&self, endpoint: &str) {
+        if lock(&self.context.peers).get(endpoint).is_some_and(|peer| peer.set_dialled(false)) {
+            self.context.peers_changed.notify_one();
+        }
+    }
+
     /// Offers a service for streams to all peers. Replaces the service with the same
     /// [`StreamServiceId`](crate::StreamServiceId).
     pub fn serve_streams(&self, number: impl Into<u16>, service: Arc<dyn StreamService>) {
@@ -167,8 +173,8 @@ pub(crate) struct LinkContext {
     pub pending_nonces: PendingNonces,
     peers: Mutex<BTreeMap<String, PeerHandle>>,
     server: Mutex<Option<ActorRef<NodeServerMessage>>>,
-    /// Wakes the child that starts outbound links.
-    pub peer_added: Notify,
+    /// Wakes the child that starts and stops outbound links.
+    pub peers_changed: Notify,
 }
 
 impl LinkContext {
@@ -187,23 +193,25 @@ impl LinkContext {
             pending_nonces: PendingNonces::default(),
             peers: Mutex::default(),
             server: Mutex::default(),
-            peer_added: Notify::new(),
+            peers_changed: Notify::new(),
         }
     }
 
     fn dial(&self, endpoint: &str) -> PeerHandle {
-        match lock(&self.peers).entry(endpoint.to_owned()) {
-            Entry::Occupied(peer) => peer.get().clone(),
-            Entry::Vacant(entry) => {
-                let peer = entry.insert(PeerHandle::new(endpoint)).clone();
-                self.peer_added.notify_one();
-                peer
-            }
+        let mut peers = lock(&self.peers);
+        let peer = match peers.get(endpoint) {
+            Some(peer) => peer.clone(),
+            None => peers.entry(endpoint.to_owned()).or_insert(PeerHandle::new(endpoint)).clone(),
+        };
+        if peer.set_dialled(true) {
+            self.peers_changed.notify_one();
         }
+        peer
     }
 
+    /// The peers that are dialled.
     pub(crate) fn peers(&self) -> Vec<PeerHandle> {
-        lock(&self.peers).values().cloned().collect()
+        lock(&self.peers).values().filter(|peer| peer.is_dialled()).cloned().collect()
     }
 
     pub(crate) fn set_server(&self, server: ActorRef<NodeServerMessage>) {

@@ -20,6 +20,7 @@ use crate::{LinkRefusal, PeerIdentity};
 use pyralog_behaviour::{ChildContext, ChildSpec, StartChildError, SupervisorMessage, Vitals};
 use pyralog_env::Entropy;
 use ractor::{ActorProcessingErr, call_t};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -34,16 +35,19 @@ const START_TIMEOUT_MS: u64 = 5_000;
 
 /// The child that keeps a link to `peer`.
 pub(crate) fn outbound_link_child(links: &Arc<LinkContext>, peer: PeerHandle) -> ChildSpec {
-    // Paths are made of ids, so an id must not contain a slash.
-    let id = format!("to-{}", peer.endpoint().replace('/', "_"));
     let links = links.clone();
-    ChildSpec::task(id, "link-dialler", move |context| {
+    ChildSpec::task(child_id(&peer), "link-dialler", move |context| {
         let vitals = context.vitals();
         let observed = peer.clone();
         vitals.refresh_with(move |vitals| describe_peer(&observed, vitals));
         let link = OutboundLink::new(links.clone(), peer.clone(), vitals);
         Ok(async move { link.run().await })
     })
+}
+
+/// Paths are made of ids, so an id must not contain a slash.
+fn child_id(peer: &PeerHandle) -> String {
+    format!("to-{}", peer.endpoint().replace('/', "_"))
 }
 
 fn describe_peer(peer: &PeerHandle, vitals: &Vitals) {
@@ -225,7 +229,7 @@ fn reconnect_delay(attempt: u32, entropy: &dyn Entropy) -> Duration {
     half + half.mul_f64(f64::from(random) / f64::from(u32::MAX))
 }
 
-/// The child that starts the outbound links.
+/// The child that starts and stops the outbound links.
 pub(crate) fn link_starter_child(links: Arc<LinkContext>) -> ChildSpec {
     ChildSpec::task("dialling", "link-dialling", move |context| {
         let observed = links.clone();
@@ -236,25 +240,32 @@ pub(crate) fn link_starter_child(links: Arc<LinkContext>) -> ChildSpec {
     })
 }
 
-/// Starts a link to each peer, and again when a peer is added. Returns only errors.
+/// Keeps a child for each peer that is dialled. Returns only errors.
 async fn start_links(
     links: Arc<LinkContext>,
     context: ChildContext,
 ) -> Result<(), ActorProcessingErr> {
+    let mut running = BTreeSet::new();
     loop {
+        let supervisor = context.sibling::<SupervisorMessage>(PEERS);
+        let supervisor = supervisor.ok_or("the supervisor of the links is not running")?;
+        let mut dialled = BTreeSet::new();
         for peer in links.peers() {
-            let supervisor = context.sibling::<SupervisorMessage>(PEERS);
-            let supervisor = supervisor.ok_or("the supervisor of the links is not running")?;
-            let spec = outbound_link_child(&links, peer);
-            let started =
-                call_t!(supervisor, SupervisorMessage::StartChild, START_TIMEOUT_MS, spec);
-            match started? {
-                Ok(_) | Err(StartChildError::AlreadyExists(_)) => {}
-                Err(error) => return Err(error.into()),
+            let id = child_id(&peer);
+            if !running.remove(&id) {
+                let spec = outbound_link_child(&links, peer);
+                match call_t!(supervisor, SupervisorMessage::StartChild, START_TIMEOUT_MS, spec)? {
+                    Ok(_) | Err(StartChildError::AlreadyExists(_)) => {}
+                    Err(error) => return Err(error.into()),
+                }
             }
+            dialled.insert(id);
+        }
+        for id in std::mem::replace(&mut running, dialled) {
+            call_t!(supervisor, SupervisorMessage::StopChild, START_TIMEOUT_MS, id)?;
         }
         context.vitals().handled();
-        links.peer_added.notified().await;
+        links.peers_changed.notified().await;
     }
 }
 

@@ -2,6 +2,7 @@
 
 use crate::link::Link;
 use crate::{LinkRefusal, PeerIdentity};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -71,6 +72,7 @@ struct Inner {
     endpoint: String,
     state: watch::Sender<PeerState>,
     link: Mutex<Option<Arc<Link>>>,
+    is_dialled: AtomicBool,
 }
 
 impl PeerHandle {
@@ -80,7 +82,30 @@ impl PeerHandle {
             endpoint: endpoint.to_owned(),
             state: watch::Sender::new(state),
             link: Mutex::new(None),
+            is_dialled: AtomicBool::new(false),
         }))
+    }
+
+    /// False after [`Links::hang_up`](crate::Links::hang_up), until the endpoint is dialled again.
+    pub(crate) fn is_dialled(&self) -> bool {
+        self.0.is_dialled.load(Ordering::Acquire)
+    }
+
+    /// Returns true if that is a change.
+    pub(crate) fn set_dialled(&self, is_dialled: bool) -> bool {
+        self.0.is_dialled.swap(is_dialled, Ordering::AcqRel) != is_dialled
+    }
+
+    /// Waits until calls cannot pass: the link has ended, or the peer is silent. A caller that waits
+    /// long for a reply learns in this way that none will come.
+    pub async fn wait_until_down(&self) {
+        // This handle has the sender.
+        let _ = self.watch().wait_for(|state| !matches!(state, PeerState::Up { .. })).await;
+    }
+
+    /// Waits until calls can pass.
+    pub async fn wait_until_up(&self) {
+        let _ = self.watch().wait_for(|state| matches!(state, PeerState::Up { .. })).await;
     }
 
     /// The address that is dialled, as `host:port`.

@@ -22,6 +22,12 @@ pub enum CallServiceId {
     ListGroups = 12,
     /// Members and offsets of one consumer group: `pyralog_groups`.
     DescribeGroup = 13,
+    /// The leaders in all circles of a Pyramid: `pyralog_partition`.
+    Leaders = 14,
+    /// The disk and the replicas of a Pyramid, for the planner: `pyralog_shen`.
+    NodeReport = 15,
+    /// What the planner is doing: `pyralog_shen`.
+    PlannerStatus = 16,
 }
 
 /// A service that has connections of its own, so that its data does not delay other calls.

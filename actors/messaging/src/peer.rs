@@ -9,6 +9,7 @@ use crate::protocol::{
 };
 use crate::registry::ListPage;
 use crate::send_queue::SendQueue;
+use crate::service::FOLLOW_TIMEOUT;
 use futures::future::BoxFuture;
 use pyralog_cluster::{CallServiceId, LinkCallError, PeerHandle};
 use pyralog_model::{ApiError, NodeNumber};
@@ -20,6 +21,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 /// The names of a node are removed after it has not answered for this long.
 pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(3);
+/// A link reports a silent peer late, so the peer gets this much less time afterwards.
+const SILENT_LINK_ALLOWANCE: Duration = Duration::from_secs(1);
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// For a peer of a release without named actors.
 const UNSUPPORTED_RETRY_INTERVAL: Duration = Duration::from_secs(2);
@@ -27,11 +30,35 @@ const UNSUPPORTED_RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// The way to another node.
 pub(crate) trait MessagingLink: Send + Sync {
     fn call(&self, request: Vec<u8>) -> BoxFuture<'_, Result<Vec<u8>, LinkCallError>>;
+
+    /// A call whose response may take `FOLLOW_TIMEOUT`. It fails when the peer is gone or silent.
+    fn long_call(&self, request: Vec<u8>) -> BoxFuture<'_, Result<Vec<u8>, LinkCallError>> {
+        self.call(request)
+    }
+
+    /// Returns when a call is worth another attempt.
+    fn wait_until_up(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
 }
 
 impl MessagingLink for PeerHandle {
     fn call(&self, request: Vec<u8>) -> BoxFuture<'_, Result<Vec<u8>, LinkCallError>> {
         Box::pin(PeerHandle::call(self, CallServiceId::Actors, request, SILENCE_TIMEOUT))
+    }
+
+    fn long_call(&self, request: Vec<u8>) -> BoxFuture<'_, Result<Vec<u8>, LinkCallError>> {
+        let time_max = FOLLOW_TIMEOUT + SILENCE_TIMEOUT;
+        Box::pin(async move {
+            tokio::select! {
+                response = PeerHandle::call(self, CallServiceId::Actors, request, time_max) => response,
+                () = self.wait_until_down() => Err(LinkCallError::Unknown),
+            }
+        })
+    }
+
+    fn wait_until_up(&self) -> BoxFuture<'_, ()> {
+        Box::pin(PeerHandle::wait_until_up(self))
     }
 }
 
@@ -194,26 +221,45 @@ impl PeerSender {
     async fn follow_list(&self, messaging: &Messaging, link: &dyn MessagingLink) {
         // `None` while the names of the peer are removed.
         let mut silent_at = Some(Instant::now() + SILENCE_TIMEOUT);
+        let (mut has_answered, mut knows_follow) = (false, true);
         loop {
             let position = messaging.position_of(self.node);
-            let request = protocol::encode(&MessagingRequest::<()>::List(position));
-            let deadline = silent_at.unwrap_or_else(|| Instant::now() + SILENCE_TIMEOUT);
-            let response = timeout_at(deadline, link.call(request)).await;
-            let response = response.unwrap_or(Err(LinkCallError::Unknown));
+            let response = if has_answered && knows_follow {
+                let request = protocol::encode(&MessagingRequest::<()>::Follow(position));
+                let response = link.long_call(request).await;
+                knows_follow = !response.as_ref().is_ok_and(Vec::is_empty);
+                silent_at = Some(Instant::now() + SILENCE_TIMEOUT - SILENT_LINK_ALLOWANCE);
+                if !knows_follow {
+                    continue;
+                }
+                response
+            } else {
+                let request = protocol::encode(&MessagingRequest::<()>::List(position));
+                let deadline = silent_at.unwrap_or_else(|| Instant::now() + SILENCE_TIMEOUT);
+                let response = timeout_at(deadline, link.call(request)).await;
+                response.unwrap_or(Err(LinkCallError::Unknown))
+            };
             if let Some(page) = response.as_deref().ok().and_then(protocol::decode::<ListPage>) {
                 if position.run != 0 && position.run != page.position.run {
                     messaging.calls().fail_all(self.node);
                 }
-                messaging.apply_page(self.node, page);
-                silent_at = Some(Instant::now() + SILENCE_TIMEOUT);
+                if !has_answered || page.position != position {
+                    messaging.apply_page(self.node, page);
+                }
+                (has_answered, silent_at) = (true, Some(Instant::now() + SILENCE_TIMEOUT));
                 continue;
             }
+            // The next process of the peer may run another release.
+            (has_answered, knows_follow) = (false, true);
             let is_unsupported = response == Err(LinkCallError::NoSuchService);
             if silent_at.take_if(|at| is_unsupported || Instant::now() >= *at).is_some() {
                 messaging.forget(self.node);
             }
             messaging.set_unreachable(self.node);
             sleep(if is_unsupported { UNSUPPORTED_RETRY_INTERVAL } else { RETRY_INTERVAL }).await;
+            if silent_at.is_none() {
+                link.wait_until_up().await;
+            }
         }
     }
 }

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `Deliver(MessageBatch)` | a `GroupOutcome` for each group of the batch |
 //! | `List(ListPosition)` | a `ListPage`, as soon as the list changes or after half a second |
+//! | `Follow(ListPosition)` | the same, but after half a minute; earlier releases respond with no bytes |
 //!
 //! A reply travels in a batch of the opposite direction, with the number of its call. So a slow
 //! actor occupies no call of the link.
@@ -22,6 +23,7 @@ const VERSION: u8 = 1;
 pub(crate) enum MessagingRequest<B> {
     Deliver(BatchOrigin, B),
     List(ListPosition),
+    Follow(ListPosition),
 }
 
 /// The sender of a batch.

@@ -11,6 +11,9 @@ use std::time::Duration;
 
 /// How long a request for changes of the list waits. The answer also shows that this node is alive.
 const LIST_TIMEOUT: Duration = Duration::from_millis(500);
+/// The same for a caller that learns from its link whether this node is alive. Each node follows all
+/// others, so a short time would keep a large cluster busy.
+pub(crate) const FOLLOW_TIMEOUT: Duration = Duration::from_secs(30);
 
 const _: () = assert!(4 * LIST_TIMEOUT.as_millis() <= SILENCE_TIMEOUT.as_millis());
 
@@ -29,6 +32,9 @@ impl LinkService for MessagingService {
                 }
                 Some(MessagingRequest::List(after)) => {
                     protocol::encode(&messaging.page(after, LIST_TIMEOUT).await)
+                }
+                Some(MessagingRequest::Follow(after)) => {
+                    protocol::encode(&messaging.page(after, FOLLOW_TIMEOUT).await)
                 }
                 None => Vec::new(),
             }
