@@ -241,7 +241,7 @@ impl ArenaActorState {
             let last_allocated = |counter| {
                 let state = state.read();
                 let is_exact = state.directory.counter_mode(counter) == Some(CounterMode::Exact);
-                is_exact.then(|| state.ledger.end(counter))
+                is_exact.then(|| state.ledger.next_range_after(&state.directory, counter))
             };
             (arena.missing_values(&requests, &last_allocated), RaiseStep::Missing)
         });

@@ -174,6 +174,8 @@ impl ObeliskShared {
             | DirectoryCommand::CancelMoves { .. }
             | DirectoryCommand::RevertMoves { .. }
             | DirectoryCommand::RaiseLevel { .. }
+            | DirectoryCommand::SetProperties { .. }
+            | DirectoryCommand::ExchangeReplicas { .. }
             | DirectoryCommand::ForgetNode { .. } => {
                 self.check_level(&command).await?;
                 if let DirectoryCommand::ForgetNode { number } = &command {

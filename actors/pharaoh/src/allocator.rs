@@ -120,6 +120,7 @@ impl AllocatorState {
             self.fail_waiting(&error);
             return;
         }
+        self.ranges.skip_to(pharaoh.hub().directory().counter_floor(self.arguments.counter));
         while let Some((count, _)) = self.waiting.front() {
             let Some(first) = self.ranges.take(now, *count) else { break };
             pharaoh.shared().issuance.record();

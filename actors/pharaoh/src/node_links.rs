@@ -9,7 +9,7 @@ use pyralog_cluster::{Links, PeerHandle, PeerState};
 use pyralog_directory::{Directory, NodeEntry};
 use pyralog_model::{NodeNumber, StoreId};
 use ractor::ActorProcessingErr;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// Whether a node is up, as this node sees it.
@@ -133,13 +133,23 @@ fn describe(pharaoh: &Pharaoh, vitals: &Vitals) {
     vitals.set_detail("up", directory.pyramids().filter(is_up).count().to_string());
 }
 
-/// Connects to the Pyramids that are added to the directory. Returns only errors.
+/// Connects to the Pyramids that are added to the directory, and stops dialling the addresses that it
+/// no longer names. Returns only errors.
 async fn keep_links(pharaoh: Pharaoh, vitals: Vitals) -> Result<(), ActorProcessingErr> {
     let mut directory = pharaoh.hub().watch();
+    let mut previous = directory.borrow().clone();
     loop {
         vitals.handled();
-        let present = directory.borrow_and_update().clone();
-        pharaoh.other_pyramids(&present);
+        let current = directory.borrow_and_update().clone();
+        pharaoh.other_pyramids(&current);
+        if let Some(links) = pharaoh.shared().links.get() {
+            let named: BTreeSet<&str> = current.nodes().filter_map(NodeEntry::link).collect();
+            // The address of an Obelisk may be configured.
+            let pyramids = previous.pyramids().filter(|node| !node.roles.obelisk);
+            let gone = pyramids.filter_map(NodeEntry::link).filter(|link| !named.contains(link));
+            gone.for_each(|link| links.hang_up(link));
+        }
+        previous = current;
         directory.changed().await?;
     }
 }

@@ -8,6 +8,7 @@ use crate::protocol::{
 };
 use crate::retry_policy::RetryPolicy;
 use pyralog_counter::ValueBlock;
+use pyralog_directory::{DirectoryCommand, FeatureLevel, PropertyChange};
 use pyralog_model::{
     ApiError, CounterMode, CounterName, CounterNumber, ErrorCode, FencingToken, LeaseHolderId,
     LeaseName, LogicalTime, NodeName, ProducerId, ScarabId,
@@ -140,6 +141,34 @@ impl Pharaoh {
             ObeliskResponse::CounterCreated { number, index } => {
                 self.shared().hub.wait_for_index(index, READ_YOUR_WRITES_TIMEOUT).await?;
                 Ok(number)
+            }
+            other => Err(Pharaoh::unexpected(&other)),
+        }
+    }
+
+    /// Makes a counter issue only values above `floor`. A counter that is higher stays as it is. Other
+    /// nodes give up their blocks of a leased counter when their directory has the returned index.
+    ///
+    /// # Errors
+    /// `counter-not-found`; `not-supported` if a node prevents the feature level; `obelisk-away`.
+    pub async fn raise_counter(&self, name: &CounterName, floor: u64) -> Result<u64, ApiError> {
+        let (counter, _) = self.find_counter(name).await?;
+        let (directory, level) = (self.hub().directory(), FeatureLevel::PROPERTIES);
+        let change = PropertyChange::CounterFloor(counter, floor);
+        directory.check_property(&change)?;
+        if directory.level() < level {
+            directory.check(&DirectoryCommand::RaiseLevel { level })?;
+            self.commit(DirectoryCommand::RaiseLevel { level }).await?;
+        }
+        self.commit(DirectoryCommand::SetProperties { changes: vec![change] }).await
+    }
+
+    /// Returns the index of the command, when this node's copy of the directory has it.
+    async fn commit(&self, command: DirectoryCommand) -> Result<u64, ApiError> {
+        match self.call(ObeliskRequest::Propose(command), CALL_TIMEOUT).await? {
+            ObeliskResponse::Committed { index, .. } => {
+                self.hub().wait_for_index(index, READ_YOUR_WRITES_TIMEOUT).await?;
+                Ok(index)
             }
             other => Err(Pharaoh::unexpected(&other)),
         }

@@ -9,6 +9,9 @@ use pyralog_directory::{DirectoryCommand, DirectoryOutcome};
 use pyralog_model::{ApiError, CounterMode, CounterName, CounterNumber, ErrorCode};
 use pyralog_pharaoh::{CLAIM_MAX, CounterView};
 
+/// The values below the floor of a counter that are skipped at once.
+const SKIPPED_VALUES_MAX: u64 = 1 << 16;
+
 impl ObeliskShared {
     /// Creates a counter in the directory, then in the arena, so that a full disk is noticed here.
     /// If the second step fails, the next claim repeats it. Returns the counter's number and the
@@ -34,13 +37,27 @@ impl ObeliskShared {
         count: u32,
     ) -> Result<u64, ApiError> {
         let count = check_count(count, CLAIM_MAX)?;
-        match self.directory()?.counter_mode(counter) {
-            None => Err(no_counter(counter)),
-            Some(CounterMode::Leased) => self.counters.claim(counter, count).await,
-            Some(CounterMode::Exact) => {
-                self.group.confirm_leadership().await?;
-                let last_allocated = || self.last_allocated(counter);
+        let mode = self.directory()?.counter_mode(counter).ok_or_else(|| no_counter(counter))?;
+        if mode == CounterMode::Exact {
+            self.group.confirm_leadership().await?;
+        }
+        let last_allocated = || self.last_allocated(counter);
+        let claim = async |count| match mode {
+            CounterMode::Leased => self.counters.claim(counter, count).await,
+            CounterMode::Exact => {
                 self.counters.claim_in_last_range(counter, count, &last_allocated).await
+            }
+        };
+        let floor = self.directory()?.counter_floor(counter);
+        loop {
+            let first = claim(count).await?;
+            if first > floor {
+                return Ok(first);
+            }
+            // The counter was raised after this Obelisk got its range. The next range is above the floor.
+            let gap = floor.saturating_sub(first + count - 1);
+            if gap > 0 {
+                claim(gap.min(SKIPPED_VALUES_MAX)).await?;
             }
         }
     }
@@ -61,15 +78,17 @@ impl ObeliskShared {
         let view = self.arena.call(|reply| ArenaMessage::View { counter, reply }).await?;
         // For the cluster's own counters, an Obelisk shows only what it has issued itself.
         let last = if mode.is_some() { self.last_allocated(counter) } else { 0 };
+        let floor = self.directory()?.counter_floor(counter);
         Ok(match view.durable_bound >= last {
-            true => view,
+            true => CounterView { value: view.value.max(floor), ..view },
             false => CounterView { value: last, durable_bound: last },
         })
     }
 
-    /// The end of the last range that any Obelisk has received.
+    /// The end of the last range that any Obelisk has received, or the floor if that is higher.
     fn last_allocated(&self, counter: CounterNumber) -> u64 {
-        self.group.state().read().ledger.end(counter)
+        let state = self.group.state().read();
+        state.ledger.next_range_after(&state.directory, counter)
     }
 }
 

@@ -55,6 +55,15 @@ impl LeasedRanges {
         Some(first)
     }
 
+    /// Gives up all values up to `floor`.
+    pub(crate) fn skip_to(&mut self, floor: u64) {
+        for range in [&mut self.current].into_iter().chain(&mut self.spare) {
+            let skipped = (floor + 1).saturating_sub(range.next).min(range.remaining);
+            (range.next, range.remaining) = (range.next + skipped, range.remaining - skipped);
+        }
+        self.spare = self.spare.filter(|spare| spare.remaining > 0);
+    }
+
     /// How many values to lease now, if any. `waiting` is the number of values that callers wait
     /// for. The result of the lease is reported by `leased` or `lease_failed`.
     pub(crate) fn next_lease(&mut self, waiting: u32) -> Option<u32> {
