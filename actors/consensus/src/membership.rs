@@ -102,6 +102,13 @@ impl RaftGroup {
         };
         timeout(wait, change).await.unwrap_or_else(|_| Err(timed_out(wait)))
     }
+
+    /// Lets another replica lead, if this one does. It leads on if no other one is elected soon.
+    pub async fn resign(&self) {
+        if let Ok(leader) = self.leader() {
+            leader.resign().await;
+        }
+    }
 }
 
 fn timed_out(wait: Duration) -> RaftGroupError {

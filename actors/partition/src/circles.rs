@@ -6,12 +6,14 @@
 //!                               ├─ controller   decides about epochs while this node leads the group
 //!                               ├─ moves        brings partitions from and to other circles
 //!                               ├─ leases       confirms that this node still leads its partitions
+//!                               ├─ witness      gives a circle of two stores a third vote
 //!                               ├─ roles        tells the partitions of this node what the table says
 //!                               └─ reports      sends their reports to the controller
 //! ```
 //!
 //! The protocol is that of `pyralog_ouroboros`. A circle is not stored anywhere: it follows from the
-//! placements in the directory, and its number from its stores.
+//! placements in the directory, and its number from its stores. It is stopped when the directory no
+//! longer names it.
 
 mod admission;
 mod assignments;
@@ -21,6 +23,7 @@ mod controller;
 mod hand_over;
 mod leaders;
 mod leases;
+mod lifecycle;
 mod links;
 mod moves;
 mod obstacles;
@@ -31,8 +34,10 @@ mod restore;
 mod restore_file;
 mod table;
 mod watchdog;
+mod witness;
 
 pub use leaders::PartitionLeader;
+pub(crate) use lifecycle::{circle_child_id, circles_of};
 pub(crate) use links::link_endpoint;
 pub(crate) use obstacles::ReplicaObstacle;
 pub(crate) use rebuild::RebuildCause;
@@ -48,16 +53,13 @@ use calls::{
     ReportsRequest, respond, split_call,
 };
 use circle::Circle;
-use controller::ControllerTask;
 use leaders::OtherCircles;
-use links::{CircleTransport, StoreLinks};
-use moves::MovesTask;
+use links::StoreLinks;
 use patience::Patience;
-use pyralog_behaviour::{ChildSpec, RestartIntensity, SupervisorSpec};
 use pyralog_cluster::{CallServiceId, LinkService, Links, NodeMessage, ServiceFuture};
-use pyralog_consensus::{ElectionTiming, RaftReplicaArguments, replica_child};
+use pyralog_consensus::ElectionTiming;
 use pyralog_directory::Directory;
-use pyralog_disk::{HealthLatch, RaftLogError, RaftLogs};
+use pyralog_disk::{HealthLatch, RaftLogs};
 use pyralog_env::{Clock, Disk, MonotonicTime};
 use pyralog_model::{BootNumber, LeaderEpoch, NodeNumber, PartitionId, StoreId};
 use pyralog_ouroboros::{
@@ -73,9 +75,8 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Duration;
-use table::{CircleMachine, TableChanges};
+use table::TableChanges;
 use tokio::sync::{OnceCell, watch};
-use watchdog::WatchedTransport;
 
 /// How long a call with reports or orders may take.
 const CALL_TIMEOUT: Duration = Duration::from_millis(500);
@@ -111,6 +112,10 @@ struct SharedCircles {
     links: StoreLinks,
     logs: OnceCell<RaftLogs>,
     circles: RwLock<BTreeMap<CircleNumber, Arc<Circle>>>,
+    /// A circle that starts again must not act on an older table than before, so its table is kept.
+    stopped: Mutex<BTreeMap<CircleNumber, Arc<Circle>>>,
+    /// Notified when the answers about the leaders of this node's circles may have changed.
+    leaders_changed: watch::Sender<()>,
     /// The partitions of this node. While this is locked, none of them gets another role.
     members: Mutex<HashMap<PartitionId, CircleMember>>,
     others: OtherCircles,
@@ -154,6 +159,8 @@ impl Circles {
             links,
             logs: OnceCell::new(),
             circles: RwLock::default(),
+            stopped: Mutex::default(),
+            leaders_changed: watch::Sender::new(()),
             members: Mutex::default(),
             others: OtherCircles::default(),
             last_incarnation: AtomicU64::new(0),
@@ -166,76 +173,10 @@ impl Circles {
             did_disk_hang: AtomicBool::new(false),
             arguments,
         }));
+        let (links, answering) = (&circles.0.arguments.links, circles.clone());
+        links.serve(CallServiceId::Circles, Arc::new(CircleService(circles.clone())));
+        links.answer(move |request| answering.clone().answer_all_leaders(request));
         circles
-            .0
-            .arguments
-            .links
-            .serve(CallServiceId::Circles, Arc::new(CircleService(circles.clone())));
-        circles
-    }
-
-    /// The child that runs the circle of these stores.
-    ///
-    /// # Errors
-    /// The file for the Raft groups cannot be opened.
-    pub(crate) async fn circle_child(&self, stores: &[StoreId]) -> Result<ChildSpec, RaftLogError> {
-        let logs = self.0.logs.get_or_try_init(|| self.open_logs()).await?.clone();
-        let mut circles = self.0.circles.write().unwrap_or_else(PoisonError::into_inner);
-        let new = || Arc::new(Circle::new(stores, self.0.store, self.0.links.clone(), self.now()));
-        let circle = Arc::clone(circles.entry(CircleNumber::of(stores)).or_insert_with(new));
-        Ok(self.child_of(circle, logs))
-    }
-
-    async fn open_logs(&self) -> Result<RaftLogs, RaftLogError> {
-        let CirclesArguments { disk, file, health, .. } = self.0.arguments.clone();
-        let opened = tokio::task::spawn_blocking(move || RaftLogs::start(disk, &file, health));
-        opened.await.map_err(|error| RaftLogError::Failed(error.to_string()))?
-    }
-
-    fn child_of(&self, circle: Arc<Circle>, logs: RaftLogs) -> ChildSpec {
-        let CirclesArguments { clock, health, timing, .. } = self.0.arguments.clone();
-        let (latest, group, number) = (circle.table.clone(), circle.group.clone(), circle.number);
-        let transport = CircleTransport { links: self.0.links.clone(), circle: number };
-        let replica = replica_child(RaftReplicaArguments {
-            group: circle.group.clone(),
-            me: circle.me(),
-            logs,
-            state_machine: Arc::new(move || {
-                latest.follow_discards(group.discards());
-                Box::new(CircleMachine::new(latest.clone()))
-            }),
-            transport: Arc::new(WatchedTransport { circles: self.clone(), transport }),
-            timing,
-            initial_state: Arc::new(|| Ok(None)),
-            clock,
-            health,
-        });
-        let (circles, of_task) = (self.clone(), Arc::clone(&circle));
-        let controller = ChildSpec::task("controller", "controller", move |context| {
-            let (circles, circle) = (circles.clone(), Arc::clone(&of_task));
-            Ok(ControllerTask::new(circles, circle, context.vitals()).run())
-        });
-        let (circles, of_task) = (self.clone(), Arc::clone(&circle));
-        let roles = ChildSpec::task("roles", "roles", move |_| {
-            Ok(assignments::assign_roles(circles.clone(), Arc::clone(&of_task)))
-        });
-        let (circles, of_task) = (self.clone(), Arc::clone(&circle));
-        let reports = ChildSpec::task("reports", "reports", move |_| {
-            Ok(assignments::send_reports(circles.clone(), Arc::clone(&of_task)))
-        });
-        let (circles, of_task) = (self.clone(), Arc::clone(&circle));
-        let moves = ChildSpec::task("moves", "moves", move |context| {
-            let (circles, circle) = (circles.clone(), Arc::clone(&of_task));
-            Ok(MovesTask { circles, circle, vitals: context.vitals() }.run())
-        });
-        let (circles, of_task) = (self.clone(), Arc::clone(&circle));
-        let leases = ChildSpec::task("leases", "leases", move |_| {
-            Ok(circles.clone().renew_leases(Arc::clone(&of_task)))
-        });
-        let children = vec![replica, controller, moves, leases, roles, reports];
-        ChildSpec::supervisor(format!("{:016x}", number.0), move |_| {
-            SupervisorSpec::one_for_one(children.clone()).intensity(RestartIntensity::unlimited())
-        })
     }
 
     fn circle(&self, number: CircleNumber) -> Option<Arc<Circle>> {
@@ -250,7 +191,8 @@ impl Circles {
         let generation = |circle: &Arc<Circle>| {
             circle.table.read(|table| table.row(partition).map(|row| row.generation))
         };
-        let known = circles.values().filter_map(|circle| Some((generation(circle)?, circle)));
+        let own = circles.values().filter(|circle| !circle.is_witness());
+        let known = own.filter_map(|circle| Some((generation(circle)?, circle)));
         known.max_by_key(|(generation, _)| *generation).map(|(_, circle)| Arc::clone(circle))
     }
 
@@ -330,6 +272,7 @@ impl Circles {
             }
         }
         drop(members);
+        self.0.leaders_changed.send_replace(());
         self.registry().notify();
     }
 
@@ -347,10 +290,11 @@ impl Circles {
                 ))
             })
         };
-        let latest = circles.values().filter_map(role).max_by_key(|(generation, ..)| *generation);
+        let own = || circles.values().filter(|circle| !circle.is_witness());
+        let latest = own().filter_map(role).max_by_key(|(generation, ..)| *generation);
         let (generation, assignment, is_left, is_isolated) =
             latest.unwrap_or((0, Assignment::Idle, false, false));
-        for circle in circles.values() {
+        for circle in own() {
             let in_use = |row: &PartitionRow| row.left.is_none().then_some(row.generation);
             let earlier = circle.table.read(|table| table.row(id).and_then(in_use));
             if let Some(earlier) = earlier.filter(|earlier| *earlier < generation) {
@@ -392,6 +336,7 @@ impl Circles {
             }
         }
         drop(members);
+        self.0.leaders_changed.send_replace(());
         self.registry().notify();
     }
 
@@ -466,6 +411,13 @@ impl Circles {
         self.0.arguments.clock.monotonic()
     }
 
+    /// The time until the next multiple of `interval`. The timers of all circles then wake the process
+    /// together, which is most of their cost.
+    fn until_next_tick(&self, interval: Duration) -> Duration {
+        let nanos = u64::try_from(interval.as_nanos()).unwrap_or(u64::MAX).max(1);
+        Duration::from_nanos(nanos - self.now().0 % nanos)
+    }
+
     /// A new run of a partition in this store.
     pub(crate) fn new_incarnation(&self) -> MemberIncarnation {
         let generation = self.0.last_incarnation.fetch_add(1, Ordering::AcqRel) + 1;
@@ -478,7 +430,7 @@ impl Circles {
         BootNumber(own.0.saturating_add(self.restore_state().skipped_boots))
     }
 
-    fn hub(&self) -> &DirectoryHub {
+    pub(crate) fn hub(&self) -> &DirectoryHub {
         self.0.arguments.pharaoh.hub()
     }
 
@@ -486,7 +438,7 @@ impl Circles {
         &self.0.arguments.pharaoh
     }
 
-    fn registry(&self) -> &PartitionRegistry {
+    pub(crate) fn registry(&self) -> &PartitionRegistry {
         &self.0.arguments.registry
     }
 

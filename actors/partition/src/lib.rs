@@ -23,6 +23,7 @@
 
 mod appender;
 mod circles;
+mod follower_partition;
 mod min_in_sync;
 mod partition;
 mod reconciler;
@@ -37,6 +38,7 @@ pub use circles::{
     Circles, CirclesArguments, PartitionLeader, earlier_stores_of, groups_file, is_replicated,
     mark_restored, stores_of,
 };
+pub use follower_partition::FollowerPartition;
 pub use min_in_sync::{min_in_sync, minimum_lowered_by_removal};
 pub use partition::{Partition, PartitionArguments, PartitionMessage};
 pub use reconciler::{Reconciler, ReconcilerArguments, ReconcilerMessage, ReplicationArguments};

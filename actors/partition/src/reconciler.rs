@@ -8,6 +8,7 @@
 //! and the directory does not list them. If the store has a number that the directory never gave
 //! out, the directory is older than the data, or another one. Then nothing is started or removed.
 
+mod circles;
 mod rebuilding;
 
 use crate::circles::{
@@ -31,6 +32,7 @@ use ractor_cluster_derive::RactorMessage;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 
 /// The start of one partition may wait for a slow disk.
 const START_TIMEOUT_MS: u64 = 30_000;
@@ -98,6 +100,8 @@ pub struct ReconcilerState {
     arguments: ReconcilerArguments,
     running: BTreeMap<PartitionId, CopyKind>,
     running_circles: BTreeSet<CircleNumber>,
+    /// Since when the directory does not name these circles.
+    unused_circles: BTreeMap<CircleNumber, Instant>,
     /// The boot number with which the running replicas were started.
     boot: Option<BootNumber>,
     is_retry_due: bool,
@@ -124,6 +128,7 @@ impl Actor for Reconciler {
             arguments,
             running: BTreeMap::new(),
             running_circles: BTreeSet::new(),
+            unused_circles: BTreeMap::new(),
             boot: None,
             is_retry_due: false,
             watcher,
@@ -215,10 +220,11 @@ impl ReconcilerState {
             // Its new nodes have it.
             self.stop(id).await?;
         }
+        let circles_wait = self.reconcile_circles(&directory).await?;
         for wanted in wanted {
             let stores =
                 [stores_of(&directory, wanted.id), earlier_stores_of(&directory, wanted.id)];
-            if !self.start_circle(&stores[0]).await? || !self.start_circle(&stores[1]).await? {
+            if !stores.iter().all(|stores| self.has_circle(stores)) {
                 waiting += 1;
                 continue;
             }
@@ -253,7 +259,7 @@ impl ReconcilerState {
         }
         self.arguments.registry.apply_settings(&directory);
         self.arguments.vitals.set_detail("partitions_waiting", waiting.to_string());
-        if waiting > 0 || is_restoring {
+        if waiting > 0 || is_restoring || circles_wait {
             self.schedule_retry(myself);
         }
         Ok(())
@@ -284,39 +290,6 @@ impl ReconcilerState {
         tracing::error!("{what}");
         self.arguments.vitals.set_last_error(&what);
         None
-    }
-
-    /// Starts the circle of these stores. Returns true if it runs, or a partition with these stores
-    /// needs none.
-    async fn start_circle(&mut self, stores: &[StoreId]) -> Result<bool, ActorProcessingErr> {
-        let number = CircleNumber::of(stores);
-        let Some(replication) = &self.arguments.replication else { return Ok(true) };
-        if !stores.contains(&self.arguments.store_id)
-            || stores.len() < 2
-            || self.running_circles.contains(&number)
-        {
-            return Ok(true);
-        }
-        let started = match replication.circles.circle_child(stores).await {
-            Ok(spec) => {
-                let circles = &replication.supervisor;
-                let started =
-                    call_t!(circles, SupervisorMessage::StartChild, START_TIMEOUT_MS, spec)?;
-                match started {
-                    Ok(_) | Err(StartChildError::AlreadyExists(_)) => Ok(()),
-                    Err(error) => Err(error.to_string()),
-                }
-            }
-            Err(error) => Err(error.to_string()),
-        };
-        match started {
-            Ok(()) => drop(self.running_circles.insert(number)),
-            Err(error) => {
-                self.arguments.vitals.set_last_error(&error);
-                tracing::warn!(error, "partitions with several copies are not started; retrying");
-            }
-        }
-        Ok(self.running_circles.contains(&number))
     }
 
     /// True if the circle of these stores can choose a leader.

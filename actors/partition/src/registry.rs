@@ -1,6 +1,7 @@
 //! The partitions that this node serves at the moment. The partitions' actors add and remove
 //! them, and the façade looks them up. The registry outlives the actors.
 
+use crate::follower_partition::FollowerPartition;
 use crate::served_partition::{PartitionCopy, ServedPartition};
 use crate::store::StoreHandle;
 use pyralog_directory::Directory;
@@ -17,6 +18,8 @@ pub struct PartitionRegistry {
     partitions: Arc<RwLock<HashMap<PartitionId, Arc<ServedPartition>>>>,
     /// The partitions of this node that have several copies.
     copies: Arc<RwLock<HashMap<PartitionId, Arc<PartitionCopy>>>>,
+    /// The replicas that are in sync and do not lead.
+    followers: Arc<RwLock<HashMap<PartitionId, Arc<FollowerPartition>>>>,
     /// The store of all partitions, once it has started.
     store: Arc<RwLock<Option<StoreHandle>>>,
     /// Grows with every change, for callers that wait for a partition.
@@ -29,8 +32,8 @@ impl Default for PartitionRegistry {
     fn default() -> PartitionRegistry {
         let version = Arc::new(watch::Sender::new(0));
         let (partitions, copies, store) = (Arc::default(), Arc::default(), Arc::default());
-        let leader_changes = Arc::default();
-        PartitionRegistry { partitions, copies, store, version, leader_changes }
+        let (followers, leader_changes) = Default::default();
+        PartitionRegistry { partitions, copies, followers, store, version, leader_changes }
     }
 }
 
@@ -101,6 +104,25 @@ impl PartitionRegistry {
         if copies.get(&id).is_some_and(|copy| Arc::ptr_eq(&copy.log, log)) {
             copies.remove(&id);
         }
+    }
+
+    /// This node's replica of the partition, if it is in sync and does not lead.
+    pub fn follower(&self, id: PartitionId) -> Option<Arc<FollowerPartition>> {
+        self.followers.read().expect("no one panics holding the followers").get(&id).cloned()
+    }
+
+    pub(crate) fn insert_follower(&self, follower: Arc<FollowerPartition>) {
+        let mut followers = self.followers.write().expect("no one panics holding the followers");
+        followers.insert(follower.log.id(), follower);
+    }
+
+    /// Removes a follower, unless a later start of its actor has replaced it.
+    pub(crate) fn remove_follower(&self, follower: &Arc<FollowerPartition>) {
+        let mut followers = self.followers.write().expect("no one panics holding the followers");
+        if followers.get(&follower.log.id()).is_some_and(|current| Arc::ptr_eq(current, follower)) {
+            followers.remove(&follower.log.id());
+        }
+        follower.committed.wake();
     }
 
     /// How often this node has begun to lead a partition with several copies.

@@ -12,6 +12,7 @@
 //! Only the leader removes old records, and it does so last: see `replicated_start.rs`. A leader on a
 //! full disk lets another copy lead: see `replica/disk_room.rs`.
 
+mod copy_rate;
 mod frame;
 mod links;
 mod replica;

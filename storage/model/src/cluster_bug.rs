@@ -51,6 +51,8 @@ pub enum ClusterBug {
     CleanStopDropsRecords,
     /// The key index claims offsets above the commit offset.
     IndexSkipsUncommitted,
+    /// The circle of two replicas never adds its witness.
+    WitnessNeverVotes,
 }
 
 impl ClusterBug {

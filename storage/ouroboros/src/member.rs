@@ -137,8 +137,7 @@ impl Member {
     }
 
     /// The epoch in which this store is a member of the chain and has matched its log.
-    #[cfg(test)]
-    pub(crate) fn matched_epoch(&self) -> Option<LeaderEpoch> {
+    pub fn matched_epoch(&self) -> Option<LeaderEpoch> {
         let active = self.configuration()?;
         let is_matched = self.stage == Stage::Matched && active.place(self.store).is_some();
         is_matched.then_some(active.epoch)

@@ -5,6 +5,7 @@
 
 use super::calls::{KnowledgeRequest, KnowledgeResponse};
 use super::restore_file::Affected;
+use super::witness::witness_of;
 use super::{CALL_TIMEOUT, Circle, Circles, stores_of};
 use futures::future::join_all;
 use pyralog_behaviour::Vitals;
@@ -45,7 +46,9 @@ impl Circles {
             && is_new
             && self.has_replicated_records();
         let answers = loop {
-            let answers = join_all(circle.others().map(|store| self.learn_from(circle, store)));
+            let witness = witness_of(&self.hub().directory(), &circle.stores);
+            let voters = circle.others().chain(witness.filter(|store| *store != circle.store));
+            let answers = join_all(voters.map(|store| self.learn_from(circle, store)));
             let answers: Vec<Option<StoreLoss>> = answers.await;
             let may_vote = match self.loss_in(circle) {
                 StoreLoss::Nothing => !waits_for_all || !answers.contains(&None),
@@ -72,7 +75,9 @@ impl Circles {
         if matches!(loss, StoreLoss::Votes | StoreLoss::VotesAndRecords) {
             let is_restored =
                 |other: &Option<StoreLoss>| *other == Some(StoreLoss::VotesAndRecords);
-            let all_restored = is_restored(&Some(loss)) && answers.iter().all(is_restored);
+            // The answer of a witness comes last, and says nothing about records.
+            let mut replicas = answers.iter().take(circle.others().count());
+            let all_restored = is_restored(&Some(loss)) && replicas.all(is_restored);
             self.end_loss_of_votes(circle, all_restored).await?;
         }
         Ok(())

@@ -34,7 +34,7 @@ pub(super) async fn assign_roles(
         // After a first message the newer commands of the table are still missing.
         let is_isolated = isolated_at.is_some_and(|at| at.elapsed() < timeout / 2);
         circles.set_isolated(&circle, is_isolated);
-        let due = Instant::now() + timeout / 4;
+        let due = Instant::now() + circles.until_next_tick(timeout / 4);
         tokio::select! {
             changed = versions.changed() => changed?,
             changed = raft.changed() => changed?,

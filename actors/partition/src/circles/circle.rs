@@ -80,6 +80,12 @@ impl Circle {
         member(self.store)
     }
 
+    /// True if this store only votes in the circle, and has none of its partitions.
+    pub(super) fn is_witness(&self) -> bool {
+        !self.stores.contains(&self.store)
+    }
+
+    /// The other stores with replicas.
     pub(super) fn others(&self) -> impl Iterator<Item = StoreId> {
         self.stores.iter().copied().filter(|store| *store != self.store)
     }
@@ -159,6 +165,6 @@ pub(super) fn leader_of(state: &RaftGroupState) -> Option<StoreId> {
     state.leader.as_ref().map(|leader| leader.store)
 }
 
-fn member(store: StoreId) -> RaftMember {
+pub(super) fn member(store: StoreId) -> RaftMember {
     RaftMember { store, name: String::new(), endpoint: String::new() }
 }

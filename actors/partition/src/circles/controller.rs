@@ -2,16 +2,15 @@
 
 use super::circle::leader_of;
 use super::{Circle, Circles, first_generation, partition_placement, stores_of};
-use futures::StreamExt;
-use futures::stream;
+use futures::{StreamExt, stream};
 use pyralog_behaviour::Vitals;
 use pyralog_consensus::{RaftGroupState, RaftRole};
 use pyralog_directory::Directory;
 use pyralog_env::MonotonicTime;
 use pyralog_model::{LeaderEpoch, LogNumber, PartitionId, StoreId};
 use pyralog_ouroboros::{
-    CatchUp, CircleNumber, Controller, ControllerEffect, ControllerEvent, PartitionRow,
-    TableCommand, epoch_after_gap,
+    CatchUp, CircleNumber, ConfigurationTable, Controller, ControllerEffect, ControllerEvent,
+    PartitionRow, TableCommand, epoch_after_gap,
 };
 use ractor::ActorProcessingErr;
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,6 +25,8 @@ const CONCURRENT_PROPOSALS: usize = 1_024;
 const SEALED_PARTITIONS_MAX: usize = 2_000;
 /// A turn that takes this long is followed by a pause, so that the next one handles many reports.
 const LONG_TURN: Duration = Duration::from_millis(2);
+/// A circle is calm after this many election timeouts without a change.
+const CALM_FACTOR: u32 = 4;
 
 pub(super) struct ControllerTask {
     circles: Circles,
@@ -78,6 +79,7 @@ impl ControllerTask {
         let mut connections: Vec<watch::Receiver<bool>> =
             others.map(|store| self.circles.connection(store)).collect();
         let interval = self.circles.timing().election_timeout / 8;
+        let mut changed_at = Instant::now();
         loop {
             let state = raft.borrow_and_update().clone();
             versions.mark_unchanged();
@@ -98,21 +100,45 @@ impl ControllerTask {
             let connection_changed = futures::future::select_all(
                 connections.iter_mut().map(|connection| Box::pin(connection.changed())),
             );
-            let began = self.circles.now();
-            tokio::select! {
-                changed = raft.changed() => changed?,
-                changed = versions.changed() => changed?,
-                changed = directories.changed() => changed?,
-                _ = connection_changed => {}
-                () = self.circle.inbox.added() => {}
-                () = tokio::time::sleep(interval) => {}
+            let (began, wait) = (self.circles.now(), self.time_to_next_turn(changed_at));
+            let is_tick = tokio::select! {
+                changed = raft.changed() => changed.map(|()| false)?,
+                changed = versions.changed() => changed.map(|()| false)?,
+                changed = directories.changed() => changed.map(|()| false)?,
+                _ = connection_changed => false,
+                () = self.circle.inbox.added() => false,
+                () = tokio::time::sleep(wait) => true,
+            };
+            if !is_tick {
+                changed_at = Instant::now();
             }
             let now = self.circles.now();
             if let Some(active) = &mut self.active
-                && now.since(began) >= interval * 2
+                && now.since(began) >= wait + interval
             {
                 active.resumed = now;
             }
+        }
+    }
+
+    /// A calm circle has few turns. An idle node spends most of its time on timers.
+    fn time_to_next_turn(&self, changed_at: Instant) -> Duration {
+        let timeout = self.circles.timing().election_timeout;
+        let is_busy = changed_at.elapsed() < timeout * CALM_FACTOR;
+        let Some(active) = &self.active else {
+            let has_booted = |table: &ConfigurationTable| {
+                table.has_booted(self.circle.store, self.circles.boot())
+            };
+            return match is_busy || !self.circle.table.read(has_booted) {
+                true => timeout / 8,
+                false => self.circles.until_next_tick(timeout * CALM_FACTOR),
+            };
+        };
+        let is_late = |store| self.circle.group.silence_of(store).is_none_or(|it| it > timeout / 2);
+        let mut answering = self.circle.others().filter(|store| !active.lost.contains(store));
+        match is_busy || answering.any(is_late) {
+            true => timeout / 8,
+            false => self.circles.until_next_tick(timeout / 4),
         }
     }
 
@@ -235,19 +261,18 @@ impl ControllerTask {
                 true => ControllerEvent::StoreLost(store),
                 false => ControllerEvent::StoreFound(store),
             });
-            let name = self.circles.node_name(store);
+            let _ = if is_lost { active.lost.insert(store) } else { active.lost.remove(&store) };
+            // The nodes of a new circle start it one after the other.
+            if self.circle.table.read(|table| table.last_boot(store).is_none()) {
+                continue;
+            }
+            let node = self.circles.node_name(store);
             match is_lost {
-                true => {
-                    active.lost.insert(store);
-                    tracing::warn!(
-                        node = name,
-                        "a node with copies does not answer; the other copies go on"
-                    );
-                }
-                false => {
-                    active.lost.remove(&store);
-                    tracing::info!(node = name, "a node with copies answers again");
-                }
+                true => tracing::warn!(
+                    node,
+                    "a node with copies does not answer; the other copies go on"
+                ),
+                false => tracing::info!(node, "a node with copies answers again"),
             }
         }
     }

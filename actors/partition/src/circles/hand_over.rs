@@ -10,7 +10,6 @@ use futures::future::join_all;
 use pyralog_model::ClusterBug;
 use pyralog_ouroboros::PartitionRow;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 /// Afterwards this node still answers for so long, so that waiting clients learn the new leaders.
@@ -25,10 +24,7 @@ impl Circles {
     /// Lets other nodes lead the partitions of this one, and returns when they do, or after `timeout`.
     pub async fn hand_over(&self, timeout: Duration) {
         self.0.is_leaving.store(true, Ordering::Release);
-        let circles: Vec<Arc<Circle>> = {
-            let circles = self.0.circles.read().unwrap_or_else(PoisonError::into_inner);
-            circles.values().cloned().collect()
-        };
+        let circles = self.circles_with_replicas();
         let left = join_all(circles.iter().map(|circle| self.leave_circle(circle)));
         match tokio::time::timeout(timeout, left).await {
             Ok(left) => {

@@ -1,21 +1,30 @@
 //! The leaders of partitions, also of circles that this node is not part of.
 //!
-//! A node asks a store of the other circle. The store answers as soon as something has changed, or after a
-//! moment. This needs no Obelisk.
+//! A node keeps one request open to each Pyramid whose circles it was asked about. That Pyramid answers
+//! as soon as one of its tables has changed. All stores of a circle answer, so one that is frozen
+//! delays nothing. This needs no Obelisk.
 
 use super::calls::{LeadersRequest, LeadersResponse};
-use super::{Circle, Circles};
+use super::{Circle, Circles, circles_of};
+use futures::future::join_all;
+use pyralog_cluster::{CallServiceId, LinkCallError, NodeRequest};
 use pyralog_model::{LeaderEpoch, PartitionId, StoreId};
 use pyralog_ouroboros::{CircleNumber, ConfigurationTable, PartitionRow};
 use serde::{Deserialize, Serialize};
-use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout};
 
-/// How long the answer may take in addition to the wait for a change.
-const ANSWER_TIMEOUT: Duration = Duration::from_millis(200);
+/// How long a request for all circles waits for a change. The link shows whether the node is alive.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long the answer may take in addition to that wait.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause after a call that failed.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+/// The pause after an answer is this multiple of the time that reading it took. The tables of a
+/// failover with thousands of partitions change faster than they can be sent.
+const PAUSE_FACTOR: u32 = 10;
 
 /// No table has this version, so a store answers at once.
 const NO_VERSION: u64 = u64::MAX;
@@ -86,63 +95,200 @@ impl CircleLeaders {
     }
 }
 
-/// The circles that this node follows from outside.
+/// Asks a Pyramid for the leaders in all of its circles.
+#[derive(Serialize, Deserialize)]
+pub(super) struct AllLeadersRequest {
+    /// The versions of the tables that were current in its last answer.
+    known: BTreeMap<CircleNumber, u64>,
+}
+
+impl NodeRequest for AllLeadersRequest {
+    const SERVICE: CallServiceId = CallServiceId::Leaders;
+    type Response = Vec<(CircleNumber, CircleNews)>;
+}
+
+/// What a store says about one of its circles.
+#[derive(Serialize, Deserialize)]
+pub(super) enum CircleNews {
+    Changed(CircleLeaders),
+    Unchanged,
+    /// The store has just started, or has lost the other ones. They may know more.
+    NotCurrent,
+}
+
+/// The last table of a circle that one store has sent.
+struct KnownLeaders {
+    /// The store has not failed or withdrawn it since.
+    is_current: bool,
+    version: u64,
+    leaders: LeaderMap,
+}
+
+type PeerCircles = HashMap<CircleNumber, KnownLeaders>;
+
+/// The circles that this node follows from outside, by the store that reports them.
 #[derive(Default)]
-pub(super) struct OtherCircles(Mutex<HashMap<CircleNumber, Arc<LeaderMap>>>);
+pub(super) struct OtherCircles(Mutex<HashMap<StoreId, PeerCircles>>);
+
+impl OtherCircles {
+    fn lock(&self) -> MutexGuard<'_, HashMap<StoreId, PeerCircles>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn current_versions(&self, store: StoreId) -> BTreeMap<CircleNumber, u64> {
+        let peers = self.lock();
+        let current = peers.get(&store).into_iter().flatten().filter(|(_, known)| known.is_current);
+        current.map(|(circle, known)| (*circle, known.version)).collect()
+    }
+
+    /// Forgets the circles that the answer does not list. Returns true if leaders have changed.
+    fn apply(&self, store: StoreId, answer: Vec<(CircleNumber, CircleNews)>) -> bool {
+        let mut peers = self.lock();
+        let circles = peers.entry(store).or_default();
+        let (mut previous, mut has_changed) = (std::mem::take(circles), false);
+        for (circle, news) in answer {
+            let known = match news {
+                CircleNews::Changed(changed) => {
+                    has_changed = true;
+                    Some(KnownLeaders {
+                        is_current: true,
+                        version: changed.version,
+                        leaders: changed.into_map(),
+                    })
+                }
+                CircleNews::Unchanged => previous.remove(&circle),
+                CircleNews::NotCurrent => previous
+                    .remove(&circle)
+                    .map(|known| KnownLeaders { is_current: false, ..known }),
+            };
+            circles.extend(known.map(|known| (circle, known)));
+        }
+        has_changed
+    }
+
+    fn set_not_current(&self, store: StoreId) {
+        let mut peers = self.lock();
+        let circles = peers.get_mut(&store).into_iter().flat_map(HashMap::values_mut);
+        circles.for_each(|known| known.is_current = false);
+    }
+}
 
 impl Circles {
-    /// The leader of a partition of another circle. The first question about a circle starts to
-    /// follow it.
+    /// The leader of a partition, as the other stores of its circle report it. The first question
+    /// starts to follow these stores.
     pub(super) fn leadership_elsewhere(
         &self,
         partition: PartitionId,
         stores: &[StoreId],
     ) -> Option<PartitionLeader> {
-        let circle = CircleNumber::of(stores);
-        let mut circles = self.others().0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(leaders) = circles.get(&circle) {
-            return leaders.get(&partition).cloned();
+        let (circle, mut peers) = (CircleNumber::of(stores), self.others().lock());
+        for store in stores.iter().copied().filter(|store| *store != self.0.store) {
+            peers.entry(store).or_insert_with(|| {
+                self.0.links.start(self.clone().follow_store(store));
+                PeerCircles::new()
+            });
         }
-        circles.insert(circle, Arc::default());
-        self.0.links.start(self.clone().follow_circle(circle, stores.to_vec()));
-        None
+        // A table begins again when all stores have lost it. So only current versions compare.
+        let tables = stores.iter().filter_map(|store| peers.get(store)?.get(&circle));
+        tables
+            .max_by_key(|known| (known.is_current, known.version))?
+            .leaders
+            .get(&partition)
+            .cloned()
     }
 
-    /// Runs as long as the node. A store of the circle follows it only while its own disk hangs.
-    async fn follow_circle(self, circle: CircleNumber, stores: Vec<StoreId>) {
-        let is_needed = || !stores.contains(&self.0.store) || self.disk_hang().is_some();
-        let others = stores.iter().copied().filter(|store| *store != self.0.store);
-        for store in others.cycle().take_while(|_| is_needed()) {
-            // A table begins again when all stores have lost it. So an earlier version says nothing.
-            let mut version = NO_VERSION;
-            while is_needed()
-                && let Some(answer) = self.ask_leaders(store, circle, version).await
-            {
-                let LeadersResponse::Changed(answer) = answer else { continue };
-                version = answer.version;
-                let leaders = Arc::new(answer.into_map());
-                let mut circles = self.others().0.lock().unwrap_or_else(PoisonError::into_inner);
-                circles.insert(circle, leaders);
-                drop(circles);
-                self.registry().notify();
+    /// Runs until the directory no longer lists the store.
+    async fn follow_store(self, store: StoreId) {
+        let (mut directories, mut connection) = (self.hub().watch(), self.connection(store));
+        while directories.borrow_and_update().node_of_store(store).is_some() {
+            let request = AllLeadersRequest { known: self.others().current_versions(store) };
+            let answer =
+                match self.links().poll(store, request, CHANGE_TIMEOUT + ANSWER_TIMEOUT).await {
+                    Err(LinkCallError::NoSuchService) => Ok(self.ask_each_circle(store).await),
+                    answer => answer,
+                };
+            let began = Instant::now();
+            match answer {
+                Ok(answer) => {
+                    if self.others().apply(store, answer) {
+                        self.registry().notify();
+                        sleep(began.elapsed() * PAUSE_FACTOR).await;
+                    }
+                }
+                Err(_) => {
+                    self.others().set_not_current(store);
+                    sleep(RETRY_INTERVAL).await;
+                    tokio::select! {
+                        _ = connection.wait_for(|is_connected| *is_connected) => {}
+                        _ = directories.changed() => {}
+                    }
+                }
             }
-            tokio::time::sleep(RETRY_INTERVAL).await;
         }
-        self.others().0.lock().unwrap_or_else(PoisonError::into_inner).remove(&circle);
+        self.others().lock().remove(&store);
     }
 
-    /// `None` if the store does not answer.
-    async fn ask_leaders(
-        &self,
-        store: StoreId,
-        circle: CircleNumber,
-        known_version: u64,
-    ) -> Option<LeadersResponse> {
-        let timeout = self.timing().election_timeout + ANSWER_TIMEOUT;
-        self.links().call(store, circle, LeadersRequest { known_version }, timeout).await.ok()
+    /// An earlier release answers only for one circle at a time, and waits one election timeout.
+    async fn ask_each_circle(&self, store: StoreId) -> Vec<(CircleNumber, CircleNews)> {
+        let (known, timeout) =
+            (self.others().current_versions(store), self.timing().election_timeout);
+        let ask = async |circle| {
+            let known_version = known.get(&circle).copied().unwrap_or(NO_VERSION);
+            let request = LeadersRequest { known_version };
+            let news =
+                match self.links().call(store, circle, request, timeout + ANSWER_TIMEOUT).await {
+                    Ok(LeadersResponse::Changed(leaders)) => CircleNews::Changed(leaders),
+                    Ok(LeadersResponse::Unchanged) => CircleNews::Unchanged,
+                    Err(_) => CircleNews::NotCurrent,
+                };
+            (circle, news)
+        };
+        let answers = join_all(circles_of(&self.hub().directory(), store).into_keys().map(ask));
+        tokio::join!(answers, sleep(RETRY_INTERVAL)).0
     }
 
-    /// Answers another node when the table differs from the version that it knows, or after some time.
+    /// The version of the table. `None` if another store may know more.
+    fn current_version(&self, circle: &Circle) -> Option<u64> {
+        let boot = self.boot();
+        let version = |table: &ConfigurationTable| {
+            table.has_booted(circle.store, boot).then(|| table.version())
+        };
+        circle.table.read(version).filter(|_| !circle.is_isolated())
+    }
+
+    pub(super) fn circles_with_replicas(&self) -> Vec<Arc<Circle>> {
+        let circles = self.0.circles.read().unwrap_or_else(PoisonError::into_inner);
+        circles.values().filter(|circle| !circle.is_witness()).cloned().collect()
+    }
+
+    /// Answers another node when a table differs from the version that it knows, or after some time.
+    pub(super) async fn answer_all_leaders(
+        self,
+        AllLeadersRequest { known }: AllLeadersRequest,
+    ) -> Vec<(CircleNumber, CircleNews)> {
+        let has_changed = || {
+            let circles = self.circles_with_replicas();
+            let version =
+                |circle: &Arc<Circle>| Some((circle.number, self.current_version(circle)?));
+            !circles
+                .iter()
+                .filter_map(version)
+                .eq(known.iter().map(|(it, version)| (*it, *version)))
+        };
+        let mut changes = self.0.leaders_changed.subscribe();
+        let changed = async { while !has_changed() && changes.changed().await.is_ok() {} };
+        let _ = timeout(CHANGE_TIMEOUT, changed).await;
+        let news = |circle: &Circle| match self.current_version(circle) {
+            None => CircleNews::NotCurrent,
+            Some(version) if known.get(&circle.number) == Some(&version) => CircleNews::Unchanged,
+            Some(_) => CircleNews::Changed(
+                circle.table.read(|table| CircleLeaders::of(table, &circle.stores)),
+            ),
+        };
+        self.circles_with_replicas().iter().map(|circle| (circle.number, news(circle))).collect()
+    }
+
+    /// Like `answer_all_leaders`, for one circle. Earlier releases ask in this way.
     pub(super) async fn answer_leaders(
         &self,
         circle: &Circle,
@@ -150,14 +296,9 @@ impl Circles {
     ) -> Option<LeadersResponse> {
         let mut versions = circle.table.watch();
         let changed = versions.wait_for(|version| *version != request.known_version);
-        let changed = tokio::time::timeout(self.timing().election_timeout, changed).await;
-        // Another store may know more. A store that has just started has an old table.
-        let boot = self.boot();
-        if circle.is_isolated() || !circle.table.read(|table| table.has_booted(circle.store, boot))
-        {
-            return None;
-        }
-        if changed.is_err() {
+        let is_unchanged = timeout(self.timing().election_timeout, changed).await.is_err();
+        self.current_version(circle)?;
+        if is_unchanged {
             return Some(LeadersResponse::Unchanged);
         }
         let answer = circle.table.read(|table| CircleLeaders::of(table, &circle.stores));

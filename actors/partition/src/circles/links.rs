@@ -3,7 +3,7 @@
 
 use super::calls::{CircleCall, CircleRequest, RaftMessage};
 use futures::future::BoxFuture;
-use pyralog_cluster::{Links, PeerHandle, PeerState};
+use pyralog_cluster::{LinkCallError, Links, NodeRequest, PeerHandle, PeerState};
 use pyralog_consensus::{PeerUnreachable, RaftMember, RaftTransport};
 use pyralog_directory::Directory;
 use pyralog_model::StoreId;
@@ -59,6 +59,20 @@ impl StoreLinks {
             let (peer, call) = (peer.ok_or(PeerUnreachable)?, CircleCall(circle, request));
             peer.request(call, timeout).await.map_err(|_| PeerUnreachable)
         })
+    }
+
+    /// Sends a request whose response may take long. Fails as soon as the link is down.
+    pub(super) async fn poll<R: NodeRequest>(
+        &self,
+        to: StoreId,
+        request: R,
+        timeout: Duration,
+    ) -> Result<R::Response, LinkCallError> {
+        let peer = self.peer(to).filter(|peer| is_up(peer, to)).ok_or(LinkCallError::Down)?;
+        tokio::select! {
+            response = peer.request(request, timeout) => response,
+            () = peer.wait_until_down() => Err(LinkCallError::Unknown),
+        }
     }
 
     fn peer(&self, store: StoreId) -> Option<PeerHandle> {

@@ -392,8 +392,12 @@ impl Circles {
 
     /// The last epoch in a circle that the partition has left. A single copy goes on after it.
     pub(crate) fn last_epoch_in_circle(&self, partition: PartitionId) -> Option<LeaderEpoch> {
-        let circle = self.acting_circle(partition)?;
-        circle.table.read(|table| table.row(partition).map(|row| row.epoch))
+        let mut circles: Vec<Arc<Circle>> = self.acting_circle(partition).into_iter().collect();
+        circles.extend(self.stopped().values().cloned());
+        let last = |circle: &Arc<Circle>| {
+            circle.table.read(|table| table.row(partition).map(|row| (row.generation, row.epoch)))
+        };
+        circles.iter().filter_map(last).max().map(|(_, epoch)| epoch)
     }
 
     /// The epoch with which the only copy enters a circle. `None` until its actor was started for this

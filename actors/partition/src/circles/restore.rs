@@ -6,7 +6,7 @@
 //!   copied again when the others have gone on without it (`rebuild.rs`).
 
 use super::restore_file::{Affected, RestoreState, SKIPPED_BOOTS};
-use super::{Circles, earlier_stores_of, is_replicated, partitions_on, stores_of};
+use super::{Circles, circles_of, earlier_stores_of, is_replicated, partitions_on, stores_of};
 use pyralog_directory::Directory;
 use pyralog_log::LogError;
 use pyralog_model::{BootNumber, ClusterBug, LeaderEpoch, PartitionId};
@@ -41,11 +41,16 @@ impl Circles {
         {
             let directory = self.hub().directory();
             let partitions = self.shared_partitions(&directory);
-            let stores = |id| [stores_of(&directory, id), earlier_stores_of(&directory, id)];
-            let circles = partitions.iter().flat_map(|id| stores(*id));
-            let circles =
-                circles.filter(|stores| stores.len() > 1 && stores.contains(&self.0.store));
-            let circles = circles.map(|stores| CircleNumber::of(&stores)).collect();
+            let mut circles = circles_of(&directory, self.0.store);
+            // The only replica of a partition loses nothing by the votes of a circle that it enters.
+            let of_shared =
+                |id: &PartitionId| [stores_of(&directory, *id), earlier_stores_of(&directory, *id)];
+            let shared: BTreeSet<_> =
+                partitions.iter().flat_map(of_shared).map(|it| CircleNumber::of(&it)).collect();
+            circles.retain(|number, stores| {
+                shared.contains(number) || !stores.contains(&self.0.store)
+            });
+            let circles = circles.into_keys().collect();
             self.change_restore_state(|state| {
                 state.partitions.narrow(partitions);
                 state.circles.narrow(circles);

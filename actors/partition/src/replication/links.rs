@@ -9,12 +9,14 @@
 //! get [`MemberEvent::Connected`], and begin again.
 
 use super::ReplicaMessage;
+use super::copy_rate::CopyRate;
 use super::frame::{EncodedFrame, ReplicaFrame};
 use super::replica::ReplicaEvent;
 use crate::circles::link_endpoint;
 use crate::partition::PartitionMessage;
 use pyralog_behaviour::ChildSpec;
 use pyralog_cluster::{Links, PeerStream, ServiceFuture, StreamService, StreamServiceId};
+use pyralog_directory::Directory;
 use pyralog_model::{PartitionId, StoreId};
 use pyralog_ouroboros::{MemberEvent, MemberMessage};
 use pyralog_pharaoh::DirectoryHub;
@@ -54,6 +56,7 @@ struct SharedLinks {
     receive_memory: Arc<Semaphore>,
     /// The number of the last stream from each peer. Earlier streams end.
     inbound: Mutex<HashMap<StoreId, u64>>,
+    copy_rate: CopyRate,
 }
 
 /// Another node, as a receiver.
@@ -92,6 +95,7 @@ impl ReplicaLinks {
             peer_added: Notify::new(),
             receive_memory: Arc::new(Semaphore::new(RECEIVE_BYTES_MAX)),
             inbound: Mutex::default(),
+            copy_rate: CopyRate::default(),
         }));
         links.serve_streams(StreamServiceId::Replication, Arc::new(shared.clone()));
         shared
@@ -135,6 +139,11 @@ impl ReplicaLinks {
         reserve(&self.peer(to).memory, bytes as usize, SEND_BYTES_MAX).await
     }
 
+    /// Limits what is sent to the new replicas of moves.
+    pub(crate) fn copy_rate(&self) -> &CopyRate {
+        &self.0.copy_rate
+    }
+
     fn peer(&self, store: StoreId) -> Arc<Peer> {
         let mut peers = lock(&self.0.peers);
         let peer = peers.entry(store).or_insert_with(|| {
@@ -163,6 +172,10 @@ impl ReplicaLinks {
     async fn keep_connected(self, peer: Arc<Peer>) {
         let mut interval = RECONNECT_INTERVAL_MIN;
         loop {
+            // A node that was removed is not dialled any more.
+            let is_listed =
+                |directory: &Arc<Directory>| directory.node_of_store(peer.store).is_some();
+            let _ = self.0.hub.watch().wait_for(is_listed).await;
             if let Some(stream) = self.connect(&peer).await {
                 interval = RECONNECT_INTERVAL_MIN;
                 tracing::info!(store = %peer.store, "connected to a node with copies");
@@ -332,7 +345,7 @@ mod tests {
         Cookie, LinkArguments, LinkIdentity, LinkSettings, SimulatedNetwork, SimulatedSocket,
         link_child,
     };
-    use pyralog_directory::{Directory, DirectoryCommand, Roles};
+    use pyralog_directory::{DirectoryCommand, Roles};
     use pyralog_env::{RealClock, RealEntropy};
     use pyralog_model::{BootNumber, ClusterId, NodeName};
     use std::net::SocketAddr;

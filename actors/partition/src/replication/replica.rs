@@ -7,6 +7,7 @@ mod reading;
 
 use super::{ReplicaLinks, ReplicaMessage, ReplicaNotice, ReplicaRecords};
 use crate::circles::{CircleMember, Circles, RebuildCause, Report};
+use crate::follower_partition::FollowerPartition;
 use crate::partition::{PartitionMessage, PartitionServer};
 use crate::served_partition::LeaderState;
 use crate::store::{HighWatermark, StartRequest, StoreHandle};
@@ -102,6 +103,10 @@ pub(crate) struct Replica {
     progress: progress::Progress,
     /// An order of the controller. It can arrive before the epoch that it is for.
     order: Option<CatchUp>,
+    /// The placement generation of the last move, and the end of the log when its first learner read.
+    end_before_move: Option<(u64, Offset)>,
+    /// What consumers read, while this replica is in sync and does not lead.
+    follower: Option<Arc<FollowerPartition>>,
     /// Why this copy does not follow any more.
     error: Option<&'static str>,
 }
@@ -132,6 +137,8 @@ impl Replica {
             failed_reads: Vec::new(),
             progress: progress::Progress::new(opened.end),
             order: None,
+            end_before_move: None,
+            follower: None,
             error: None,
             arguments,
         };
@@ -219,9 +226,30 @@ impl Replica {
         if self.is_serving() && self.can_show_start() {
             server.register();
         }
+        self.publish_follower();
         self.publish_obstacle();
         self.schedule_tick();
         Ok(())
+    }
+
+    /// Lets consumers read here while this replica follows in a chain.
+    fn publish_follower(&mut self) {
+        let ReplicaArguments { log, store, circles, .. } = &self.arguments;
+        let follows = self.leads.is_none() && !self.is_isolated && self.refusal.is_none();
+        let epoch = self.member.matched_epoch().filter(|_| follows);
+        if epoch == self.follower.as_ref().map(|follower| follower.epoch) {
+            return;
+        }
+        if let Some(previous) = self.follower.take() {
+            circles.registry().remove_follower(&previous);
+        }
+        self.follower = epoch.map(|epoch| {
+            let (log, store, committed) =
+                (Arc::clone(log), store.clone(), Arc::clone(&self.committed));
+            let follower = Arc::new(FollowerPartition { log, store, committed, epoch });
+            circles.registry().insert_follower(Arc::clone(&follower));
+            follower
+        });
     }
 
     async fn tick(&mut self, server: &mut PartitionServer) -> Result<(), ActorProcessingErr> {
@@ -523,6 +551,7 @@ impl Drop for Replica {
         self.durable_task.abort();
         let ReplicaArguments { links, circles, log, actor, .. } = &self.arguments;
         links.leave(log.id(), actor);
+        self.follower.iter().for_each(|follower| circles.registry().remove_follower(follower));
         // The other copies go on without this one.
         circles.report(log.id(), Report::MustSeal(self.epoch));
         circles.leave(log.id(), actor);

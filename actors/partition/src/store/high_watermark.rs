@@ -45,6 +45,11 @@ impl HighWatermark {
     /// this watermark.
     pub(crate) fn end(&self) {
         self.is_ended.store(true, Ordering::Release);
+        self.wake();
+    }
+
+    /// Wakes everything that waits for this watermark.
+    pub(crate) fn wake(&self) {
         self.offset.send_modify(|_| ());
     }
 

@@ -9,6 +9,8 @@ use tokio::time::Instant;
 
 /// A learner that lacks no more records than this can join the chain. It gets the rest at once.
 const NEAR_RECORDS: u64 = 100;
+/// With large records it may lack fewer, because writes wait for them and `copy_rate` does not apply.
+const NEAR_BYTES: u64 = 1 << 20;
 /// How long the last other copy may make no progress. Without it, a single disk would have the next
 /// records.
 const LAST_COPY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -116,8 +118,10 @@ impl Replica {
         // Writes wait until it has the rest. That takes less than a quarter of the time between ticks.
         let end = self.arguments.log.end();
         let received = end.0.saturating_sub(std::mem::replace(&mut self.progress.last_end, end).0);
-        let is_near =
-            self.member.learner_lag().is_some_and(|lag| lag <= NEAR_RECORDS.max(received / 4));
+        let is_near = self
+            .member
+            .learner_lag()
+            .is_some_and(|lag| lag <= self.near_records().max(received / 4));
         if is_near {
             self.offer_to_join();
         }
@@ -127,6 +131,14 @@ impl Replica {
         self.progress.quiet_ticks = if is_quiet { self.progress.quiet_ticks + 1 } else { 0 };
         self.report_lagging_member();
         self.is_source_silent(received > 0 || self.member.learner_lag() == Some(0))
+    }
+
+    /// The records that this learner may lack, by the average size of those that it has.
+    fn near_records(&self) -> u64 {
+        let log = &self.arguments.log;
+        let (sizes, records) = (log.sizes(), log.end().0.saturating_sub(log.bounds().0.0));
+        let bytes = (sizes.segment_bytes + sizes.tail_bytes as u64).max(1);
+        (records.saturating_mul(NEAR_BYTES) / bytes).min(NEAR_RECORDS)
     }
 
     fn report_lagging_member(&mut self) {

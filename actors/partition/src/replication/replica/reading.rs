@@ -3,8 +3,9 @@
 use super::{Replica, ReplicaArguments, ReplicaEvent};
 use crate::partition::PartitionMessage;
 use crate::replication::ReplicaRecords;
+use crate::replication::copy_rate::CopyRate;
 use pyralog_log::{LogError, PartitionLog, ReplicaBatch};
-use pyralog_model::{LeaderEpoch, Offset};
+use pyralog_model::{LeaderEpoch, Offset, StoreId};
 use pyralog_ouroboros::{Chunk, LogEnd, MemberEvent, Ticket};
 use ractor::ActorRef;
 use std::sync::Arc;
@@ -19,15 +20,19 @@ impl Replica {
     /// Reads records for the next copy: at once if they are in memory and the next copy is not too
     /// far behind.
     pub(super) fn read(
-        &self,
+        &mut self,
         ticket: Ticket,
         offsets: std::ops::Range<Offset>,
         bytes_max: u32,
     ) -> Option<MemberEvent<ReplicaRecords>> {
-        let ReplicaArguments { log, store, links, actor, .. } = &self.arguments;
         if !self.chain.contains(&ticket.follower()) {
-            log.keep_tombstones_for(TOMBSTONE_HOLD);
+            self.arguments.log.keep_tombstones_for(TOMBSTONE_HOLD);
+            if let Some(rate) = self.rate_for(ticket.follower(), offsets.start) {
+                self.read_at_rate(ticket, offsets, bytes_max, rate);
+                return None;
+            }
         }
+        let ReplicaArguments { log, store, links, actor, .. } = &self.arguments;
         let memory = links.try_reserve(ticket.follower(), bytes_max);
         if memory.is_some() && log.is_in_memory_for_replica(offsets.start) {
             match read_chunk(log, offsets.clone(), bytes_max) {
@@ -59,6 +64,57 @@ impl Replica {
             }
         });
         None
+    }
+
+    /// The bytes per second for a learner that reads at this offset. `None` if there is no limit.
+    ///
+    /// Only the records from before a move are limited. Otherwise a partition that is written faster
+    /// than the limit would never be complete.
+    fn rate_for(&mut self, learner: StoreId, offset: Offset) -> Option<u64> {
+        let ReplicaArguments { log, circles, .. } = &self.arguments;
+        let directory = circles.hub().directory();
+        let node = directory.node_of_store(learner)?.number;
+        let change = directory.partition_move(log.id()).filter(|it| !it.from.contains(&node));
+        let generation = change.and(directory.placement(log.id()))?.generation;
+        let (_, end) = *self.end_before_move.insert(match self.end_before_move {
+            Some((known, end)) if known == generation => (known, end),
+            _ => (generation, log.end()),
+        });
+        // While the next epoch is prepared, writes wait for the learner.
+        (offset < end && self.member.is_in_chain()).then(|| directory.settings().copy_rate)
+    }
+
+    fn read_at_rate(
+        &self,
+        ticket: Ticket,
+        offsets: std::ops::Range<Offset>,
+        bytes_max: u32,
+        rate: u64,
+    ) {
+        let ReplicaArguments { log, store, links, actor, .. } = &self.arguments;
+        let (log, store, links, actor) =
+            (Arc::clone(log), store.clone(), links.clone(), actor.clone());
+        let bytes_max = bytes_max.min(CopyRate::read_bytes_max(rate));
+        tokio::spawn(async move {
+            let (_turn, memory) = loop {
+                let turn = links.copy_rate().wait_for_turn().await;
+                if let Some(memory) = links.try_reserve(ticket.follower(), bytes_max) {
+                    break (turn, memory);
+                }
+                // A learner that reads nothing must not hold the turn of the others.
+                drop(turn);
+                drop(links.reserve(ticket.follower(), bytes_max).await);
+            };
+            match store.read_log(&log, move |log| read_chunk(log, offsets.clone(), bytes_max)).await
+            {
+                Ok(mut chunk) => {
+                    links.copy_rate().charge(chunk.bytes, rate);
+                    chunk.payload.memory = Some(shrink(memory, chunk.bytes));
+                    send(&actor, MemberEvent::Read { ticket, chunk: Some(chunk) });
+                }
+                Err(error) => read_failed(&actor, ticket, error),
+            }
+        });
     }
 
     pub(super) fn find_epoch_end(&self, ticket: Ticket, epoch: LeaderEpoch) {
