@@ -6,7 +6,7 @@ use crate::lanes::CommandLanes;
 use crate::metrics::ShardCounters;
 use crate::mutation::ActiveMutation;
 use crate::protocol::signature_hash;
-use crate::{ActorOutput, DurableKind, DurableMetrics, SHARDS};
+use crate::{ActorIdentity, ActorOutput, DurableKind, DurableMetrics};
 use pyralog_env::{Clock, Entropy};
 use pyralog_messaging::Messaging;
 use pyralog_model::{
@@ -14,7 +14,7 @@ use pyralog_model::{
     PartitionId,
 };
 use pyralog_pharaoh::Pharaoh;
-use pyralog_shen::{InternalLog, Leadership, LogMetadata, Shen};
+use pyralog_shen::{InternalLog, Leadership, LogMetadata, SHARDS_DEFAULT, SHARDS_MAX, Shen};
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -69,7 +69,7 @@ pub(crate) struct DurableNode {
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) settings: DurableSettings,
     pub(crate) lanes: CommandLanes,
-    pub(crate) counters: [ShardCounters; SHARDS as usize],
+    pub(crate) counters: Vec<ShardCounters>,
     pub(crate) mutation: ActiveMutation,
     kinds: RwLock<HashMap<String, HostedKind>>,
     /// The node has just started, and does not know all of its kinds yet.
@@ -108,7 +108,7 @@ impl DurableActors {
             clock,
             settings,
             lanes: CommandLanes::new(entropy.next_u64()),
-            counters: Default::default(),
+            counters: (0..SHARDS_MAX).map(|_| ShardCounters::default()).collect(),
             mutation: ActiveMutation::default(),
             kinds: RwLock::default(),
             is_loading_kinds: AtomicBool::new(false),
@@ -181,7 +181,7 @@ impl DurableActors {
             cleanup: CleanupSettings { policy: CleanupPolicy::Compact, ..Default::default() },
             ..LogSettings::default()
         };
-        self.0.log.create(SHARDS, settings).await
+        self.0.log.create_with_shards(settings).await
     }
 
     /// Checks whether the log of this output would accept it now.
@@ -191,6 +191,16 @@ impl DurableActors {
     /// `record-too-large`.
     pub fn check_output(&self, output: &ActorOutput) -> Result<(), ApiError> {
         output.check(&self.0.shen).map(|_| ())
+    }
+
+    /// The shard of an actor. `None` while `__actors` does not exist.
+    pub fn shard_of(&self, actor: &ActorIdentity) -> Option<u32> {
+        self.0.log.shards().map(|shards| actor.shard(shards))
+    }
+
+    /// Waits until `__actors` exists. Returns the shard of the actor.
+    pub async fn wait_for_shard_of(&self, actor: &ActorIdentity) -> u32 {
+        actor.shard(self.0.log.wait_for_shards().await)
     }
 
     /// The node that leads a shard, as this node knows it. `None` during a failover, and while
@@ -233,7 +243,7 @@ impl DurableNode {
 /// Earlier releases let users create a log with this name. Its records are not ours.
 fn check_log(log: &LogMetadata) -> Result<(), ApiError> {
     let LogSettings { cleanup, max_message_bytes, .. } = log.settings;
-    let is_ours = log.partitions == SHARDS
+    let is_ours = (SHARDS_DEFAULT..=SHARDS_MAX).contains(&log.partitions)
         && cleanup.policy == CleanupPolicy::Compact
         && max_message_bytes as usize == BATCH_BYTES_MAX;
     if is_ours {

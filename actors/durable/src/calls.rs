@@ -178,7 +178,7 @@ impl DurableActors {
     ) -> Result<ShardResponse, ApiError> {
         let (kind, key) = (actor.kind().to_owned(), actor.key().to_owned());
         let mut request = ShardRequest { kind, key, operation };
-        let (started, shard) = (Instant::now(), actor.shard());
+        let started = Instant::now();
         let first_sent = self.0.clock.wall().0;
         let (mut pause, mut is_unknown) = (RETRY_PAUSES.0, false);
         loop {
@@ -186,7 +186,7 @@ impl DurableActors {
                 command.first_sent = Some(first_sent);
             }
             let message = Envelope::encode(BodyFormat::Postcard, &request)?;
-            let error = match self.attempt(actor, shard, message, deadline).await {
+            let error = match self.attempt(actor, message, deadline).await {
                 // This attempt failed, but the outcome of the earlier attempt is still unknown.
                 Ok(ShardResponse::Failed(error))
                     if is_unknown && error.code != ErrorCode::Timeout =>
@@ -195,7 +195,7 @@ impl DurableActors {
                 }
                 Ok(ShardResponse::Failed(error)) => return Err(error),
                 Ok(ShardResponse::Refused(error)) => error,
-                Ok(ShardResponse::NotHosted) => self.not_hosted(actor, shard),
+                Ok(ShardResponse::NotHosted) => self.not_hosted(actor),
                 Ok(ShardResponse::OtherSignature) if is_unknown => {
                     return Err(unknown_outcome(actor, "its types have changed"));
                 }
@@ -228,18 +228,17 @@ impl DurableActors {
     async fn attempt(
         &self,
         actor: &ActorIdentity,
-        shard: u32,
         message: Envelope,
         deadline: Instant,
     ) -> Result<ShardResponse, ApiError> {
         // A node that is joining has no directory yet. The flag is read first, as it is cleared later.
         let is_loading = self.0.is_loading_kinds.load(Ordering::Acquire);
-        if self.0.log.partition(shard).is_none() {
+        let Some(shard) = self.shard_of(actor) else {
             return match is_loading {
                 true => Err(ApiError::unavailable("the node")),
                 false => Ok(ShardResponse::NotHosted),
             };
-        }
+        };
         let Some(leader) = self.leader(shard) else {
             let message = format!("a node is being chosen for actor '{actor}'; try again");
             return Err(ApiError::new(ErrorCode::Unavailable, message));
@@ -276,9 +275,10 @@ impl DurableActors {
         }
     }
 
-    fn not_hosted(&self, actor: &ActorIdentity, shard: u32) -> ApiError {
+    fn not_hosted(&self, actor: &ActorIdentity) -> ApiError {
         let (kind, directory) = (actor.kind(), self.0.shen.view().directory());
-        let message = match self.leader(shard).and_then(|leader| directory.node(leader)) {
+        let leader = self.shard_of(actor).and_then(|shard| self.leader(shard));
+        let message = match leader.and_then(|leader| directory.node(leader)) {
             Some(node) => format!(
                 "there is no actor '{actor}'; check the name with `pyralog actors list`. If '{kind}' is a \
                  keyed or durable kind, node '{}' does not host it; host it on every Pyramid",

@@ -4,9 +4,6 @@ use pyralog_model::{ApiError, ErrorCode};
 use std::fmt;
 use std::sync::Arc;
 
-/// The partitions of `__actors`. The number can never change, because it is part of the hash.
-pub const SHARDS: u32 = 16;
-
 const KIND_BYTES_MAX: usize = 128;
 const KEY_BYTES_MAX: usize = 1_024;
 /// The record keys of a shard's own records begin with these kinds.
@@ -50,9 +47,9 @@ impl ActorIdentity {
         &self.text[self.kind_bytes + 1..]
     }
 
-    /// The partition of `__actors` with the records of this actor.
-    pub fn shard(&self) -> u32 {
-        (self.stable_hash() % u64::from(SHARDS)) as u32
+    /// The partition of `__actors` with the records of this actor, if that log has `shards` partitions.
+    pub fn shard(&self, shards: u32) -> u32 {
+        (self.stable_hash() % u64::from(shards)) as u32
     }
 
     pub(crate) fn stable_hash(&self) -> u64 {
@@ -129,7 +126,7 @@ mod tests {
     /// Stored actors are only found if these numbers stay the same.
     #[test]
     fn the_shard_of_an_actor_never_changes() {
-        let shard = |key| ActorIdentity::new("account", key).unwrap().shard();
+        let shard = |key| ActorIdentity::new("account", key).unwrap().shard(16);
         assert_eq!(["ada", "bob", "eve", "1"].map(shard), [3, 0, 15, 0]);
     }
 }

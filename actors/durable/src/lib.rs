@@ -42,7 +42,7 @@ mod typed;
 
 pub use actors::{ACTORS_CAPABILITY, DurableActors, DurableSettings};
 pub use calls::CommandOptions;
-pub use identity::{ActorIdentity, SHARDS};
+pub use identity::ActorIdentity;
 pub use keyed::{KeyedContext, KeyedHandle};
 pub use kind::{
     DurableDecision, DurableKind, DurableTurn, REPLY_BYTES_MAX, STATE_BYTES_MAX, StateChange,

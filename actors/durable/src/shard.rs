@@ -16,13 +16,13 @@ mod durable_turn;
 mod keyed_turn;
 mod log;
 
+use crate::DurableActors;
 use crate::actors::DurableNode;
 use crate::metrics::ShardCounters;
 use crate::protocol::{ShardResponse, shard_name};
-use crate::{DurableActors, SHARDS};
 use committer::ShardCommitter;
 use log::ShardLog;
-use pyralog_behaviour::{Backoff, ChildSpec, RestartIntensity, SupervisorSpec, Vitals};
+use pyralog_behaviour::{Backoff, ChildSpec, RestartIntensity, Vitals};
 use pyralog_messaging::{
     ActorListing, BodyFormat, Delivery, EncodedReply, Envelope, Inbox, MailboxLimits,
 };
@@ -47,16 +47,22 @@ const BACKOFF: Backoff = Backoff { first: Duration::from_millis(10), max: Durati
 pub fn durable_child(actors: &DurableActors) -> ChildSpec {
     let actors = actors.clone();
     ChildSpec::supervisor("actors", move |_| {
-        let shards = (0..SHARDS).map(|number| shard_child(actors.clone(), number));
+        let of_children = actors.clone();
+        let shards =
+            actors.0.log.shard_supervisor(move |number| shard_child(of_children.clone(), number));
         // A shard that keeps failing, for example on a full disk, must not end the node.
-        SupervisorSpec::one_for_one(shards.collect()).intensity(RestartIntensity::unlimited())
+        shards.intensity(RestartIntensity::unlimited())
     })
 }
 
 fn shard_child(actors: DurableActors, number: u32) -> ChildSpec {
     ChildSpec::task(number.to_string(), "shard", move |context| {
-        let shard = Shard { node: Arc::clone(&actors.0), number, vitals: context.vitals() };
-        Ok(async move { Err(shard.run().await.into()) })
+        let (node, vitals) = (Arc::clone(&actors.0), context.vitals());
+        vitals.set_state("idle");
+        Ok(async move {
+            let count = node.log.wait_for_shards().await;
+            Err(Shard { node, number, count, vitals }.run().await.into())
+        })
     })
     .backoff(BACKOFF)
 }
@@ -66,13 +72,14 @@ fn shard_child(actors: DurableActors, number: u32) -> ChildSpec {
 struct Shard {
     node: Arc<DurableNode>,
     number: u32,
+    /// The number of all shards.
+    count: u32,
     vitals: Vitals,
 }
 
 impl Shard {
     /// Serves the shard whenever this node leads it. Returns the error that ends it.
     async fn run(self) -> ApiError {
-        self.vitals.set_state("idle");
         loop {
             let log = ShardLog { partition: self.node.log.wait_until_led(self.number).await };
             let _gauges = GaugeReset(&self);

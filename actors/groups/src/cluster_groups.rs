@@ -8,7 +8,7 @@ use crate::groups::GroupShare;
 use crate::protocol::{
     FetchOffsets, GroupDescription, GroupError, GroupState, GroupSummary, PartitionOffset,
 };
-use crate::{COORDINATORS, GROUPS_LOG, Groups, coordinator_of};
+use crate::{GROUPS_LOG, Groups};
 use futures::future::try_join_all;
 use pyralog_model::{ApiError, ErrorCode, NodeNumber, PartitionId};
 use pyralog_shen::{Shen, Watermarks};
@@ -37,7 +37,7 @@ impl ClusterGroups {
 
     /// The node that coordinates a group, if it is not this one.
     pub fn coordinator(&self, group: &str) -> Option<NodeNumber> {
-        self.node_of(coordinator_of(group))
+        self.node_of(self.groups.coordinator_of(group))
     }
 
     fn node_of(&self, coordinator: u32) -> Option<NodeNumber> {
@@ -50,18 +50,21 @@ impl ClusterGroups {
     /// # Errors
     /// A node does not respond, or a coordinator is moving. The list would be incomplete.
     pub async fn list(&self) -> Result<Vec<GroupSummary>, GroupError> {
-        let nodes: BTreeSet<_> = (0..COORDINATORS).filter_map(|n| self.node_of(n)).collect();
+        let coordinators = self.groups.logs().coordinators();
+        let nodes: BTreeSet<_> = (0..coordinators).filter_map(|n| self.node_of(n)).collect();
         let remote = nodes.into_iter().map(|node| self.list_of(node));
         let (local, remote) = futures::future::try_join(
             self.groups.list_by_coordinators(&GroupState::ALIVE),
             try_join_all(remote),
         )
         .await?;
-        merge(remote.into_iter().chain([local]))
+        merge(remote.into_iter().chain([local]), coordinators)
     }
 
     async fn list_of(&self, node: NodeNumber) -> Result<GroupShare, GroupError> {
-        let expected = (0..COORDINATORS).filter(|it| self.node_of(*it) == Some(node)).collect();
+        let expected = (0..self.groups.logs().coordinators())
+            .filter(|it| self.node_of(*it) == Some(node))
+            .collect();
         let list = match self.shen.ask(node, ListGroups).await {
             Err(error) if is_earlier_release(&error) => {
                 earlier_release::list(&self.shen, node).await
@@ -120,13 +123,16 @@ impl ClusterGroups {
 
 /// All groups, if each coordinator has answered. A coordinator that moves meanwhile may answer on no
 /// node, or on two.
-fn merge(shares: impl Iterator<Item = GroupShare>) -> Result<Vec<GroupSummary>, GroupError> {
+fn merge(
+    shares: impl Iterator<Item = GroupShare>,
+    coordinators: u32,
+) -> Result<Vec<GroupSummary>, GroupError> {
     let (mut answered, mut groups) = (BTreeSet::new(), Vec::new());
     for share in shares {
         answered.extend(share.coordinators);
         groups.extend(share.groups);
     }
-    if !(0..COORDINATORS).all(|coordinator| answered.contains(&coordinator)) {
+    if !(0..coordinators).all(|coordinator| answered.contains(&coordinator)) {
         return Err(GroupError::Unavailable(ApiError::unavailable("a coordinator of the groups")));
     }
     groups.sort_by(|a, b| a.group.cmp(&b.group));
@@ -191,9 +197,9 @@ mod tests {
 
     #[test]
     fn a_list_is_whole_or_unavailable_while_a_coordinator_moves() {
-        let merged = |first, second| merge([share(first), share(second)].into_iter());
-        assert_eq!(merged(0..8, 8..COORDINATORS).unwrap().len(), COORDINATORS as usize);
-        assert_eq!(merged(0..9, 8..COORDINATORS).unwrap().len(), COORDINATORS as usize);
-        assert!(matches!(merged(0..7, 8..COORDINATORS), Err(GroupError::Unavailable(_))));
+        let merged = |first, second| merge([share(first), share(second)].into_iter(), 16);
+        assert_eq!(merged(0..8, 8..16).unwrap().len(), 16);
+        assert_eq!(merged(0..9, 8..16).unwrap().len(), 16);
+        assert!(matches!(merged(0..7, 8..16), Err(GroupError::Unavailable(_))));
     }
 }

@@ -19,13 +19,13 @@ mod replay;
 mod running;
 
 use crate::coordinator_slot::{CoordinatorSlot, CoordinatorStatus};
-use crate::group_log::{COORDINATORS, GroupLog, GroupLogs, LogNumbers};
+use crate::group_log::{GroupLog, GroupLogs, LogNumbers};
 use crate::groups::Groups;
 use crate::protocol::GroupError;
 use crate::settings::GroupSettings;
 use crate::state_machine::{GroupRequest, GroupResponse};
 use crate::stored_state::{ReplayError, ReplayedLog};
-use pyralog_behaviour::{ActorSnapshot, ChildSpec, Observe, SupervisorSpec, Vitals};
+use pyralog_behaviour::{ActorSnapshot, ChildSpec, Observe, Vitals};
 use pyralog_env::{Clock, Entropy};
 use pyralog_model::ErrorCode;
 use pyralog_shen::FencedAppendError;
@@ -44,8 +44,10 @@ const QUARANTINE_AFTER: u32 = 20;
 pub fn groups_child(groups: &Groups) -> ChildSpec {
     let groups = groups.clone();
     ChildSpec::supervisor("groups", move |_| {
-        let children = (0..COORDINATORS).map(|number| coordinator_child(groups.clone(), number));
-        SupervisorSpec::one_for_one(children.collect())
+        let of_children = groups.clone();
+        groups
+            .logs()
+            .supervisor(Box::new(move |number| coordinator_child(of_children.clone(), number)))
     })
 }
 

@@ -5,9 +5,10 @@ mod shen;
 
 use crate::record::EncodedGroupRecord;
 use futures::future::BoxFuture;
+use pyralog_behaviour::{ChildSpec, SupervisorSpec};
 use pyralog_env::WallMillis;
 use pyralog_model::{ApiError, LogNumber};
-use pyralog_shen::{FencedAppendError, RetentionTime};
+use pyralog_shen::{FencedAppendError, RetentionTime, SHARDS_DEFAULT};
 pub(crate) use shen::ShenLogs;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -17,14 +18,10 @@ use tokio::sync::watch;
 /// The name of the internal log.
 pub const GROUPS_LOG: &str = "__groups";
 
-/// The partitions of `__groups`, each with a coordinator. The number can never change, because a
-/// group is assigned to its coordinator by the hash of its name.
-pub const COORDINATORS: u32 = 16;
-
-/// The number of a group's coordinator.
-pub fn coordinator_of(group: &str) -> u32 {
+/// The number of a group's coordinator. Each partition of `__groups` has one.
+pub fn coordinator_of(group: &str, coordinators: u32) -> u32 {
     let hash = twox_hash::XxHash3_64::oneshot(group.as_bytes());
-    u32::try_from(hash % u64::from(COORDINATORS)).expect("it is below 16")
+    u32::try_from(hash % u64::from(coordinators)).expect("it is below a u32")
 }
 
 /// The numbers of all logs by their names. A log that is deleted and created again gets another
@@ -44,6 +41,16 @@ pub trait GroupLogs: Debug + Send + Sync + 'static {
     /// # Errors
     /// It cannot be created at the moment.
     fn create(&self) -> BoxFuture<'_, Result<(), ApiError>>;
+
+    /// The partitions of `__groups`. The default while it does not exist.
+    fn coordinators(&self) -> u32 {
+        SHARDS_DEFAULT
+    }
+
+    /// A supervisor with a child for each coordinator.
+    fn supervisor(&self, child: Box<dyn Fn(u32) -> ChildSpec + Send + Sync>) -> SupervisorSpec {
+        SupervisorSpec::one_for_one((0..self.coordinators()).map(child).collect())
+    }
 
     /// Waits until `__groups` exists and this node leads this partition of it. Each call returns
     /// another log.
@@ -118,9 +125,9 @@ mod tests {
     fn a_group_always_has_the_same_coordinator() {
         // If these numbers changed, every existing group would be lost.
         let groups = ["", "g", "flights", "console-consumer-4711"];
-        assert_eq!(groups.map(coordinator_of), [2, 7, 9, 3]);
+        assert_eq!(groups.map(|group| coordinator_of(group, 16)), [2, 7, 9, 3]);
         let used: std::collections::BTreeSet<u32> =
-            (0..1_000).map(|n| coordinator_of(&format!("group-{n}"))).collect();
-        assert_eq!(used.len(), COORDINATORS as usize);
+            (0..1_000).map(|n| coordinator_of(&format!("group-{n}"), 64)).collect();
+        assert_eq!(used.len(), 64);
     }
 }

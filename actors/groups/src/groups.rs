@@ -2,7 +2,7 @@
 
 use crate::coordinator::CoordinatorArguments;
 use crate::coordinator_slot::{CoordinatorSlot, unavailable};
-use crate::group_log::{COORDINATORS, GroupLogs, ShenLogs, coordinator_of};
+use crate::group_log::{GroupLogs, ShenLogs, coordinator_of};
 use crate::protocol::*;
 use crate::settings::GroupSettings;
 use crate::state_machine::{GroupRequest, GroupResponse, OffsetLookup, dead_group};
@@ -10,7 +10,7 @@ use futures::future::try_join_all;
 use pyralog_behaviour::Vitals;
 use pyralog_env::{Clock, Entropy};
 use pyralog_model::ErrorCode;
-use pyralog_shen::Shen;
+use pyralog_shen::{SHARDS_MAX, Shen};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -66,7 +66,7 @@ impl Groups {
         settings: GroupSettings,
     ) -> Groups {
         let slot = |_| Arc::new(CoordinatorSlot::new(settings.limits.requests_max));
-        let slots = (0..COORDINATORS).map(slot).collect();
+        let slots = (0..SHARDS_MAX).map(slot).collect();
         let settings = Arc::new(settings);
         Groups { shared: Arc::new(Shared { logs, clock, entropy, settings, slots }) }
     }
@@ -82,7 +82,7 @@ impl Groups {
         if !self.shared.logs.exists().unwrap_or(false) {
             self.shared.logs.create().await.map_err(GroupError::Unavailable)?;
         }
-        self.wait_for_coordinator(coordinator_of(group)).await
+        self.wait_for_coordinator(self.coordinator_of(group)).await
     }
 
     /// Joins a group. Returns when all members have joined.
@@ -160,7 +160,8 @@ impl Groups {
     /// A coordinator does not respond, or is on another node: then the list would be incomplete.
     pub async fn list(&self) -> GroupResult<Vec<GroupSummary>> {
         if self.log_exists()? {
-            (0..COORDINATORS).try_for_each(|number| self.check_not_elsewhere(number))?;
+            (0..self.logs().coordinators())
+                .try_for_each(|number| self.check_not_elsewhere(number))?;
         }
         self.list_local(&GroupState::ALIVE).await
     }
@@ -178,11 +179,11 @@ impl Groups {
     ) -> GroupResult<GroupShare> {
         if !self.log_exists()? {
             return Ok(GroupShare {
-                coordinators: (0..COORDINATORS).collect(),
+                coordinators: (0..self.logs().coordinators()).collect(),
                 groups: Vec::new(),
             });
         }
-        let calls = (0..COORDINATORS).map(|number| async move {
+        let calls = (0..self.logs().coordinators()).map(|number| async move {
             let listed = async {
                 self.wait_for_coordinator(number).await?;
                 self.call_coordinator(number, GroupRequest::List(states.to_vec())).await
@@ -232,6 +233,15 @@ impl Groups {
         results(self.call_when_running(group, request).await?)
     }
 
+    /// The number of a group's coordinator, which is also its partition of `__groups`.
+    pub fn coordinator_of(&self, group: &str) -> u32 {
+        coordinator_of(group, self.logs().coordinators())
+    }
+
+    pub(crate) fn logs(&self) -> &dyn GroupLogs {
+        &*self.shared.logs
+    }
+
     pub(crate) fn coordinator_arguments(
         &self,
         number: u32,
@@ -262,7 +272,7 @@ impl Groups {
 
     async fn call(&self, group: &str, request: GroupRequest) -> GroupResult<GroupResponse> {
         check_name(group)?;
-        self.call_coordinator(coordinator_of(group), request).await
+        self.call_coordinator(self.coordinator_of(group), request).await
     }
 
     async fn call_coordinator(
@@ -286,7 +296,7 @@ impl Groups {
         request: GroupRequest,
     ) -> GroupResult<GroupResponse> {
         check_name(group)?;
-        let number = coordinator_of(group);
+        let number = self.coordinator_of(group);
         self.wait_for_coordinator(number).await?;
         // A coordinator that was paused may not know yet that another one has taken over.
         self.shared.logs.confirm_leader(number).await.map_err(GroupError::Unavailable)?;

@@ -30,7 +30,7 @@ mod stored_state;
 pub use append_queue::{AppendOutcome, AppendQueue};
 pub use cluster_groups::ClusterGroups;
 pub use coordinator::groups_child;
-pub use group_log::{COORDINATORS, GROUPS_LOG, GroupLog, GroupLogs, LogNumbers, coordinator_of};
+pub use group_log::{GROUPS_LOG, GroupLog, GroupLogs, LogNumbers, coordinator_of};
 pub use groups::Groups;
 pub use mutation::GroupMutation;
 pub use protocol::{

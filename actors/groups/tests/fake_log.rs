@@ -105,8 +105,10 @@ impl GroupLog for LedLog {
             }
             self.log.appends.lock().unwrap().push(records.len());
             tokio::select! {
-                permit = self.log.append_permits.acquire() => permit.unwrap().forget(),
+                // An append of an earlier leader must not take the permit of the next one.
+                biased;
                 () = self.wait_until_lost() => return Err(FencedAppendError::Unknown(moved())),
+                permit = self.log.append_permits.acquire() => permit.unwrap().forget(),
             }
             let fate = std::mem::replace(&mut *self.log.fate.lock().unwrap(), AppendFate::Stored);
             let mut log = self.log.records.lock().unwrap();
@@ -161,7 +163,7 @@ impl GroupLogs for FakeLogs {
     }
 
     fn lead(&self, number: u32) -> BoxFuture<'_, Arc<dyn GroupLog>> {
-        if number != coordinator_of("g") {
+        if number != coordinator_of("g", 16) {
             let log = FakeLog::new();
             let leadership = *log.leader.borrow();
             return std::future::ready(Arc::new(LedLog { log, leadership }) as _).boxed();

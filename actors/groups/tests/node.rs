@@ -139,6 +139,7 @@ fn shen_settings() -> ShenSettings {
     ShenSettings {
         default_partitions: 2,
         partitions_per_log_max: 16,
+        shards: pyralog_shen::SHARDS_DEFAULT,
         partitions_max: 40,
         replication_factor: 1,
         log_settings: LogSettings::default(),

@@ -69,7 +69,7 @@ async fn the_first_coordinated_group_creates_the_internal_log() {
     let (a, b) =
         tokio::join!(node.groups.ensure_coordinator("g"), node.groups.ensure_coordinator("h"));
     assert_eq!((a, b), (Ok(()), Ok(())));
-    assert_eq!(node.shen.view().log(GROUPS_LOG).unwrap().partitions, COORDINATORS);
+    assert_eq!(node.shen.view().log(GROUPS_LOG).unwrap().partitions, 16);
     node.kill().await;
 }
 
@@ -104,7 +104,7 @@ async fn a_checkpoint_truncates_the_log() {
         );
     }
     let log = node.shen.view().log(GROUPS_LOG).unwrap().number;
-    let id = PartitionId::new(log.0, coordinator_of("g"));
+    let id = PartitionId::new(log.0, coordinator_of("g", 16));
     eventually("the log is truncated", async || {
         node.shen.records().watermarks(id).is_ok_and(|marks| marks.log_start.0 > 100)
     })

@@ -72,7 +72,7 @@ enum RootFailure {
 pub async fn run(program: Arc<RunningProgram>) -> Result<(), ActorProcessingErr> {
     let _slot = address::serve(&program)?;
     let _clear = ClearOnDrop(&program);
-    let shard = program.shard();
+    let shard = program.services.durable.wait_for_shard_of(&program.identity()).await;
     loop {
         reset(&program).await;
         let leadership = tokio::select! {
@@ -308,9 +308,9 @@ fn publish(program: &RunningProgram, change: impl FnOnce(&mut RunState)) {
 }
 
 impl RunningProgram {
-    /// The top level runs on the leader of this shard.
-    pub fn shard(&self) -> u32 {
-        ActorIdentity::new("program", &self.name).map_or(0, |identity| identity.shard())
+    /// The top level runs on the leader of this actor's shard.
+    pub fn identity(&self) -> ActorIdentity {
+        ActorIdentity::new("program", &self.name).expect("the name of a program is a valid key")
     }
 
     /// The state of the top level on this node, as soon as it differs from the report `known`.

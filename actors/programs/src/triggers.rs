@@ -89,8 +89,9 @@ async fn run_where_led(program: Arc<RunningProgram>, input: TriggerInput, permit
         Ok(actor) => actor,
         Err(error) => return program.output.fault(&input.name, &error.message),
     };
+    let shard = program.services.durable.wait_for_shard_of(&actor).await;
     loop {
-        let leadership = program.services.durable.wait_until_led(actor.shard()).await;
+        let leadership = program.services.durable.wait_until_led(shard).await;
         let id = program.services.next_number();
         let mut driver = TriggerDriver {
             program: &program,

@@ -6,11 +6,16 @@
 mod log_changes;
 mod logs;
 mod placement;
+mod planner;
+mod properties;
 mod recovery;
 mod replicas;
 mod settings;
 
 pub use log_changes::LogChanges;
+pub use planner::PlannerStatus;
+pub(crate) use planner::SharedPlannerState;
+pub use properties::NodeDrain;
 pub use recovery::RecoverablePartition;
 pub use replicas::NodeReplacement;
 

@@ -4,6 +4,10 @@
 //! These appends are fenced: none is stored after the leadership has ended, so the state in the owner's
 //! memory never differs from the log.
 
+mod shards;
+
+pub use shards::{SHARDS_DEFAULT, SHARDS_MAX};
+
 use crate::records::{FindKey, Leadership, RecordReader, VisibleRecord};
 use crate::shen::Shen;
 use crate::view::LogMetadata;

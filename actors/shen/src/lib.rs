@@ -25,9 +25,13 @@ mod peers;
 #[cfg(test)]
 mod tests;
 
-pub use admin::{Administration, CreateLog, LogChanges, NodeReplacement, RecoverablePartition};
+pub use admin::{
+    Administration, CreateLog, LogChanges, NodeDrain, NodeReplacement, PlannerStatus,
+    RecoverablePartition,
+};
 pub use internal_log::{
-    FencedAppendError, InternalLog, InternalPartition, LedPartition, OwnLogCheck,
+    FencedAppendError, InternalLog, InternalPartition, LedPartition, OwnLogCheck, SHARDS_DEFAULT,
+    SHARDS_MAX,
 };
 pub use peers::{
     ForwardedRequest, ForwardedResponse, HttpHandler, MessageBody, PeerResponseBody, PeerSendError,
@@ -36,8 +40,9 @@ pub use peers::{
 pub use pyralog_log::RetentionTime;
 pub use pyralog_partition::{AppendResponse, FoundRecord, PendingAppend, Watermarks};
 pub use records::{
-    BatchRefusal, FindKey, Leadership, PartitionView, ProducedBatches, ReadResponse, ReaderBatch,
-    RecordReader, Records, StartedRead, ValidatedAppend, ValidatedBatches, VisibleRecord,
+    BatchRefusal, FindKey, Follower, Leadership, PartitionView, ProducedBatches, ReadResponse,
+    ReaderBatch, RecordReader, Records, StartedRead, ValidatedAppend, ValidatedBatches,
+    VisibleRecord,
 };
 pub use shen::{NodeIdentity, Shen, ShenSettings};
 pub use view::{

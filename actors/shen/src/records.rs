@@ -2,6 +2,7 @@
 //!
 //! - `validation`, `record_keys`, `appends`: the way of a batch into a partition.
 //! - `reads`, `find_key`: reads of batches and of keys. `following` waits for new records.
+//! - `follower`: reads from a replica that does not lead.
 //! - `reader`: turns batches into the records that a reader may see.
 //! - `leadership`: whether this node leads a partition, and may answer a read.
 //! - `all_nodes`, `failover`: partitions of other nodes, and requests while their leaders change.
@@ -10,6 +11,7 @@ mod all_nodes;
 mod appends;
 mod failover;
 mod find_key;
+mod follower;
 mod following;
 mod leadership;
 mod reader;
@@ -21,6 +23,7 @@ pub use all_nodes::StartedRead;
 pub use appends::ValidatedAppend;
 pub(crate) use failover::after_queueing;
 pub use find_key::FindKey;
+pub use follower::Follower;
 pub use leadership::Leadership;
 pub use reader::{ReaderBatch, RecordReader, VisibleRecord};
 pub use reads::ReadResponse;

@@ -39,6 +39,8 @@ pub struct ShenSettings {
     pub partitions_max: u32,
     /// The default number of copies, if the cluster has that many Pyramids.
     pub replication_factor: u16,
+    /// The partitions of `__groups` and `__actors`, if this node creates them.
+    pub shards: u32,
     /// The default settings of a log.
     pub log_settings: LogSettings,
 }
@@ -111,6 +113,7 @@ impl Shen {
     pub fn offer_services(&self, links: &Links) {
         PeerService::new(self).offer(links);
         self.admin.offer_change_service(links);
+        self.view().offer_planner_services(links);
     }
 
     /// Lets other nodes lead the partitions of this one, which is about to stop. Returns when they do,

@@ -144,6 +144,7 @@ impl Nodes {
             let settings = ShenSettings {
                 default_partitions: 1,
                 partitions_per_log_max: 1,
+                shards: crate::SHARDS_DEFAULT,
                 partitions_max: 10,
                 replication_factor: 2,
                 log_settings: LogSettings::default(),

@@ -16,6 +16,7 @@ pub use partitions::{PartitionCopies, ReplicaChange};
 pub(crate) use replica_states::{CopyOffsets, NodeCopies};
 pub use replica_states::{PartitionReplicas, ReplicaState};
 
+use crate::admin::SharedPlannerState;
 use crate::peers::Peers;
 use crate::shen::{NodeIdentity, ShenSettings};
 use log_metadata::DirectoryViewCache;
@@ -37,6 +38,7 @@ pub struct ClusterView {
     pub(crate) peers: Option<Peers>,
     /// Knows who leads partitions with several copies.
     pub(crate) circles: Option<Circles>,
+    pub(crate) planner: SharedPlannerState,
     views: Arc<DirectoryViewCache>,
 }
 
@@ -55,6 +57,7 @@ impl ClusterView {
             registry,
             peers: None,
             circles: None,
+            planner: SharedPlannerState::default(),
             views: Arc::default(),
         }
     }

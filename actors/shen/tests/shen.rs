@@ -117,6 +117,7 @@ impl TestNode {
         let settings = ShenSettings {
             default_partitions: 2,
             partitions_per_log_max: 16,
+            shards: pyralog_shen::SHARDS_DEFAULT,
             partitions_max: 20,
             replication_factor: 1,
             log_settings: LogSettings::default(),

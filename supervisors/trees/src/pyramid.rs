@@ -198,6 +198,7 @@ pub(crate) fn pyramid_child(
         durable_child(&durable),
         programs_child(&programs),
         shen.admin().internal_logs_child(),
+        shen.admin().planner_child(),
         ChildSpec::supervisor("doors", move |_| SupervisorSpec::one_for_one(doors.clone())),
     ];
     let child = ChildSpec::supervisor("pyramid", move |_| {

@@ -92,7 +92,7 @@ impl Dispatcher {
         shard.vitals.handled();
         let request = envelope.decode().and_then(|ShardRequest { kind, key, operation }| {
             let actor = ActorIdentity::new(&kind, &key)?;
-            match actor.shard() == shard.number {
+            match actor.shard(shard.count) == shard.number {
                 true => Ok((actor, operation)),
                 false => {
                     Err(ApiError::new(ErrorCode::MessageInvalid, "another shard has the actor"))

@@ -113,7 +113,7 @@ async fn a_full_actor_blocks_no_other_and_no_message_is_delivered_twice() {
     }
     let refused = room("full").call("x".to_owned(), Duration::from_millis(300)).await;
     assert_error(refused, ErrorCode::Overloaded, "was not handled");
-    let shard = |key: &String| ActorIdentity::new("room", key).unwrap().shard();
+    let shard = |key: &String| ActorIdentity::new("room", key).unwrap().shard(16);
     let mut keys = (0..).map(|number: u32| number.to_string());
     let neighbour = keys.find(|key| shard(key) == shard(&"full".to_owned())).unwrap();
     assert_eq!(room(&neighbour).call(String::new(), TIMEOUT).await, Ok(neighbour));

@@ -1,7 +1,7 @@
 //! A node with a store, partitions, the directory and the shards.
 
 use super::{Account, eventually};
-use crate::{DurableActors, DurableMutation, DurableSettings, SHARDS, durable_child};
+use crate::{DurableActors, DurableMutation, DurableSettings, durable_child};
 use pyralog_behaviour::{
     ChildSpec, SupervisionTree, Supervisor, SupervisorMessage, SupervisorSpec, Vitals,
 };
@@ -151,7 +151,7 @@ impl TestNode {
 
     /// Kills all shards that run. Their supervisor starts them again.
     pub(super) async fn kill_shards(&self) {
-        for shard in 0..SHARDS {
+        for shard in 0..pyralog_shen::SHARDS_DEFAULT {
             let _ = self.tree.kill(&format!("node/actors/{shard}")).await;
         }
     }
@@ -199,6 +199,7 @@ fn shen_settings() -> ShenSettings {
     ShenSettings {
         default_partitions: 1,
         partitions_per_log_max: 16,
+        shards: pyralog_shen::SHARDS_DEFAULT,
         partitions_max: 40,
         replication_factor: 1,
         log_settings: LogSettings::default(),

@@ -1,14 +1,16 @@
 //! The log of a coordinator as a partition behind [`Shen`].
 
-use super::{COORDINATORS, GROUPS_LOG, GroupLog, GroupLogs, LogNumbers};
+use super::{GROUPS_LOG, GroupLog, GroupLogs, LogNumbers};
 use crate::record::EncodedGroupRecord;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use pyralog_behaviour::{ChildSpec, SupervisorSpec};
 use pyralog_env::WallMillis;
 use pyralog_model::{ApiError, BatchBuilder, ErrorCode, LogNumber, LogSettings, Offset};
 use pyralog_shen::{
-    FencedAppendError, InternalLog, LedPartition, RetentionTime, Shen, VisibleRecord,
+    FencedAppendError, InternalLog, LedPartition, RetentionTime, SHARDS_DEFAULT, Shen,
+    VisibleRecord,
 };
 use std::sync::{Arc, OnceLock};
 use tokio::sync::watch;
@@ -49,7 +51,15 @@ impl GroupLogs for ShenLogs {
             scarab_ids: false,
             ..LogSettings::default()
         };
-        self.log.create(COORDINATORS, settings).boxed()
+        self.log.create_with_shards(settings).boxed()
+    }
+
+    fn coordinators(&self) -> u32 {
+        self.log.shards().unwrap_or(SHARDS_DEFAULT)
+    }
+
+    fn supervisor(&self, child: Box<dyn Fn(u32) -> ChildSpec + Send + Sync>) -> SupervisorSpec {
+        self.log.shard_supervisor(child)
     }
 
     fn lead(&self, partition: u32) -> BoxFuture<'_, Arc<dyn GroupLog>> {

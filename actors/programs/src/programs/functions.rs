@@ -57,7 +57,8 @@ impl Programs {
         let (services, deadline) = (&program.services, Instant::now() + call.timeout);
         loop {
             let call = FunctionCall { timeout: deadline - Instant::now(), ..call.clone() };
-            let result = match services.durable.leader(program.shard()) {
+            let shard = services.durable.shard_of(&program.identity());
+            let result = match shard.and_then(|shard| services.durable.leader(shard)) {
                 Some(node) if node != services.shen.view().node() => {
                     let time_max = call.timeout + FORWARDING_TIME;
                     let request = ProgramRequest::Call { name: name.to_owned(), call };

@@ -39,6 +39,7 @@ impl Fixture {
         let settings = ShenSettings {
             default_partitions: 1,
             partitions_per_log_max: 16,
+            shards: pyralog_shen::SHARDS_DEFAULT,
             partitions_max: 16,
             replication_factor: 1,
             log_settings: LogSettings::default(),

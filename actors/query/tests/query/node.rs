@@ -91,6 +91,7 @@ impl Node {
         let shen_settings = ShenSettings {
             default_partitions: 1,
             partitions_per_log_max: 64,
+            shards: pyralog_shen::SHARDS_DEFAULT,
             partitions_max: 4096,
             replication_factor: 1,
             log_settings: LogSettings::default(),

@@ -4,16 +4,15 @@
 mod feature_level;
 mod other_pyramids;
 
-use feature_level::needs_level;
 pub(super) use feature_level::{MinimumOrigin, apply_on_trial};
 
-use super::placement::{Copies, NewPartitions, copies_of_new_log, place};
+use super::placement::{Copies, NewPartitions, copies_of_new_log, place, undrained_pyramids};
 use super::settings::check_min_in_sync;
 use super::{Administration, CreateLog};
 use crate::shen::check_changeable;
 use crate::view::{LogMetadata, ReplicaState};
 use other_pyramids::AwaitedChange;
-use pyralog_directory::{Directory, DirectoryCommand};
+use pyralog_directory::{Directory, DirectoryCommand, FeatureLevel};
 use pyralog_model::{
     ApiError, Durability, ErrorCode, LogName, LogNumber, LogSettings, MIN_IN_SYNC_REPLICAS,
     NodeNumber, PartitionId, Schema,
@@ -152,8 +151,7 @@ impl Administration {
         let is_widened =
             |it: Schema| it.has_other_type_in(&wanted) && it.changed_to(&wanted).is_ok();
         if present.is_some_and(is_widened) {
-            let raised = self.raise_level_to_latest().await;
-            raised.map_err(|error| needs_level("widening a column", error))?;
+            self.require_level(FeatureLevel(2), "widening a column").await?;
         }
         let command = DirectoryCommand::AlterSchema { number, schema: wanted };
         apply_on_trial(&mut Directory::clone(&self.view.hub.directory()), &command)?;
@@ -204,7 +202,7 @@ impl Administration {
 
     /// The number of replicas in this cluster.
     fn count_of(&self, copies: Copies) -> u16 {
-        copies.in_cluster_of(self.view.directory().pyramids().count())
+        copies.in_cluster_of(undrained_pyramids(&self.view.directory()).len())
     }
 
     /// The command with the nodes of its new partitions, among the Pyramids that answer now.
@@ -230,11 +228,20 @@ impl Administration {
     }
 
     async fn commit(&self, command: DirectoryCommand) -> Result<CreatedObject, ApiError> {
+        let created = self.commit_here(command).await?;
+        let change = AwaitedChange { index: self.view.directory().last_index(), log: LogNumber(0) };
+        self.wait_for_other_pyramids(change, OTHER_COPIES_TIMEOUT).await;
+        Ok(created)
+    }
+
+    /// Changes the directory, and waits only for the copy of this node.
+    pub(super) async fn commit_here(
+        &self,
+        command: DirectoryCommand,
+    ) -> Result<CreatedObject, ApiError> {
         match self.view.pharaoh.call(ObeliskRequest::Propose(command), CALL_TIMEOUT).await? {
             ObeliskResponse::Committed { index, created } => {
                 self.view.hub.wait_for_index(index, DIRECTORY_COPY_TIMEOUT).await?;
-                let change = AwaitedChange { index, log: LogNumber(0) };
-                self.wait_for_other_pyramids(change, OTHER_COPIES_TIMEOUT).await;
                 Ok(created)
             }
             other => Err(unexpected(&other)),

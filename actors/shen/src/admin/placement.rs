@@ -3,9 +3,13 @@
 //!
 //! The node that receives a request chooses, and the directory command carries its choice.
 
-use pyralog_directory::{Directory, DirectoryCommand, PartitionAssignment};
+use pyralog_directory::{Directory, DirectoryCommand, FeatureLevel, PartitionAssignment};
 use pyralog_model::{ApiError, ClusterBug, ErrorCode, NodeNumber};
+use pyralog_planner::PlacementRequest;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// The bytes of a command with the nodes of its partitions. The directory accepts 64 KiB.
+const COMMAND_BYTES_MAX: usize = 60 << 10;
 
 /// Partitions that need nodes.
 pub(super) struct NewPartitions {
@@ -29,18 +33,63 @@ pub(super) fn place(
     new: NewPartitions,
 ) -> Result<DirectoryCommand, ApiError> {
     let load = NodeLoad::of(directory, partitions_max);
-    let known: BTreeSet<NodeNumber> = directory.pyramids().map(|node| node.number).collect();
+    let known = undrained_pyramids(directory);
+    let up: BTreeSet<NodeNumber> =
+        up.into_iter().filter(|node| !directory.is_drained(*node)).collect();
     let copies = new.copies.with_nodes(up.len(), known.len())?;
     let assignment = match new.chosen {
-        Some(chosen) => load.check_chosen(chosen, copies, &up, &known)?,
+        Some(chosen) => {
+            chosen.iter().flatten().try_for_each(|node| check_not_drained(directory, *node))?;
+            load.check_chosen(chosen, copies, &up, &known)?
+        }
         None => {
             // A node that is down gets its copies when it is back.
             let missing = usize::from(copies).saturating_sub(up.len());
             let down: Vec<NodeNumber> = known.difference(&up).copied().take(missing).collect();
-            load.spread(up.into_iter().chain(down).collect(), new.count, copies)?
+            let request = PlacementRequest {
+                log: match command {
+                    DirectoryCommand::AddPartitions { number, .. } => number,
+                    _ => directory.next_log_number(),
+                },
+                partitions: new.count,
+                replicas: copies.into(),
+                nodes: up.into_iter().chain(down).collect(),
+                partitions_max,
+            };
+            load.assign(
+                directory,
+                request,
+                COMMAND_BYTES_MAX.saturating_sub(encoded_bytes(&command)),
+            )?
         }
     };
-    Ok(if known.len() > 1 { with_assignment(command, copies, assignment) } else { command })
+    let is_alone = directory.pyramids().nth(1).is_none();
+    Ok(if is_alone { command } else { with_assignment(command, copies, assignment) })
+}
+
+/// The Pyramids that may get partitions.
+pub(super) fn undrained_pyramids(directory: &Directory) -> BTreeSet<NodeNumber> {
+    directory
+        .pyramids()
+        .map(|node| node.number)
+        .filter(|node| !directory.is_drained(*node))
+        .collect()
+}
+
+/// Refuses a drained node, because the planner would take the partition away again.
+pub(super) fn check_not_drained(directory: &Directory, node: NodeNumber) -> Result<(), ApiError> {
+    let Some(node) = directory.node(node).filter(|_| directory.is_drained(node)) else {
+        return Ok(());
+    };
+    let message = format!(
+        "node {0} is drained, so it gets no partitions; undo that with `pyralog node drain {0} --cancel`",
+        node.name
+    );
+    Err(ApiError::new(ErrorCode::ReplicationInvalid, message))
+}
+
+fn encoded_bytes(value: &impl serde::Serialize) -> usize {
+    postcard::to_stdvec(value).expect("plain data can always be encoded").len()
 }
 
 /// The wanted number of copies of each partition.
@@ -58,7 +107,7 @@ impl Copies {
     /// The number of copies in a cluster with `known` Pyramids.
     pub(super) fn in_cluster_of(self, known: usize) -> u16 {
         match self {
-            // Two copies stop when one of them is missing, so they are less available than one.
+            // Without a witness, two copies stop when one is missing. That is worse than one copy.
             Copies::AtMost(3..) if known == 2 => 1,
             Copies::AtMost(copies) => copies.min(u16::try_from(known).unwrap_or(u16::MAX)).max(1),
             Copies::Exactly(copies) => copies,
@@ -103,6 +152,30 @@ pub(super) struct NodeLoad {
 impl NodeLoad {
     pub(super) fn of(directory: &Directory, partitions_max: u32) -> NodeLoad {
         NodeLoad { partitions: directory.partition_counts(), partitions_max }
+    }
+
+    /// The planner's choice, in at most `bytes_max`. Below feature level 3, a larger one is replaced by
+    /// `spread`.
+    fn assign(
+        &self,
+        directory: &Directory,
+        request: PlacementRequest,
+        bytes_max: usize,
+    ) -> Result<PartitionAssignment, ApiError> {
+        let lists = pyralog_planner::place(directory, &request);
+        let mut lists = lists.ok_or_else(|| self.no_room("the Pyramids that are up do"))?;
+        if encoded_bytes(&lists) <= bytes_max {
+            return Ok(PartitionAssignment::Explicit(lists));
+        }
+        // Each node leads once in every `nodes` lists.
+        let nodes = request.nodes.len();
+        let fitting =
+            bytes_max / lists.iter().map(encoded_bytes).max().unwrap_or(1) / nodes * nodes;
+        if directory.level() < FeatureLevel::PROPERTIES || fitting == 0 {
+            return self.spread(request.nodes, request.partitions, request.replicas as u16);
+        }
+        lists.truncate(fitting);
+        Ok(PartitionAssignment::Repeated(lists))
     }
 
     /// Spreads `new` partitions with their copies over those of the nodes that have room for their

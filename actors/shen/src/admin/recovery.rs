@@ -10,7 +10,7 @@
 use super::Administration;
 use super::replicas::PARTITIONS_PER_COMMAND;
 use crate::view::{LEADER_CHECK_INTERVAL, LogMetadata, PartitionReplicas, ReplicaState};
-use pyralog_directory::DirectoryCommand;
+use pyralog_directory::{Directory, DirectoryCommand};
 use pyralog_model::{ApiError, LeaderEpoch, LogNumber, NodeNumber, Offset, PartitionId};
 use pyralog_ouroboros::epoch_after_gap;
 use pyralog_partition::is_replicated;
@@ -126,7 +126,7 @@ impl Administration {
             in_sync: &copies.in_sync,
             leader: copies.leader,
         };
-        nodes.is_stuck(self.view.node(), up)
+        nodes.is_stuck(&directory, self.view.node(), up)
     }
 
     /// Those of the partitions that get no leader within [`LEADERLESS_TIME`].
@@ -192,10 +192,11 @@ struct PartitionNodes<'a> {
 
 impl PartitionNodes<'_> {
     /// True if the partition waits for nodes that are down.
-    fn is_stuck(&self, here: NodeNumber, up: &BTreeSet<NodeNumber>) -> bool {
+    fn is_stuck(&self, directory: &Directory, here: NodeNumber, up: &BTreeSet<NodeNumber>) -> bool {
         let count_up = |nodes: &[NodeNumber]| nodes.iter().filter(|node| up.contains(node)).count();
-        let lacks_majority =
-            |nodes: &[NodeNumber]| !nodes.is_empty() && count_up(nodes) * 2 <= nodes.len();
+        let lacks_majority = |nodes: &[NodeNumber]| {
+            !nodes.is_empty() && !directory.has_majority(nodes, |node| up.contains(&node))
+        };
         if self.earlier == [here] {
             // The only copy may still serve, but its move cannot end.
             return lacks_majority(self.present);
@@ -232,7 +233,7 @@ mod tests {
             let (present, earlier, in_sync) = (&nodes(present), &nodes(earlier), &nodes(in_sync));
             let partition =
                 PartitionNodes { present, earlier, in_sync, leader: leader.map(NodeNumber) };
-            let is_stuck = partition.is_stuck(NodeNumber(1), &up);
+            let is_stuck = partition.is_stuck(&Directory::default(), NodeNumber(1), &up);
             assert_eq!(is_stuck, expect, "{present:?} from {earlier:?}, in sync {in_sync:?}");
         }
     }

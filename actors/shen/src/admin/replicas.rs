@@ -7,9 +7,9 @@ mod cancellation;
 mod internal_logs;
 
 use super::Administration;
-use super::placement::{Copies, NodeLoad};
+use super::placement::{Copies, NodeLoad, check_not_drained, undrained_pyramids};
 use crate::view::LogMetadata;
-use pyralog_directory::{Directory, DirectoryCommand};
+use pyralog_directory::{Directory, DirectoryCommand, PropertyChange};
 use pyralog_model::{
     ApiError, ClusterBug, ErrorCode, LogNumber, NodeNumber, PartitionId, PartitionNumber,
 };
@@ -72,15 +72,17 @@ impl Administration {
     ) -> Result<(), ApiError> {
         let log = self.view.log_by_number(number)?;
         let (up, directory) = (self.answering_pyramids().await, self.view.hub.directory());
-        let known = directory.pyramids().count();
-        let copies = usize::from(Copies::Exactly(copies).with_nodes(up.len(), known)?);
+        let known = undrained_pyramids(&directory);
+        let receivers = &up & &known;
+        let copies = usize::from(Copies::Exactly(copies).with_nodes(receivers.len(), known.len())?);
         let moving = directory.moves().map(|(id, _)| id).filter(|id| id.log == number);
         let stuck: Vec<_> = moving.filter(|id| self.is_stuck(&directory, *id, &up)).collect();
         let plan = |directory: &Directory| {
             let mut partitions = Vec::new();
             for (partition, present) in final_replicas(directory, &log) {
                 let known = self.view.partition_copies(PartitionId { log: number, partition });
-                let new = with_copies(&present, copies, &up, &known.unwrap_or_default().in_sync);
+                let new =
+                    with_copies(&present, copies, &receivers, &known.unwrap_or_default().in_sync);
                 check_count(&log, &new, copies)?;
                 partitions.extend((new != present).then_some((partition, new)));
             }
@@ -92,6 +94,8 @@ impl Administration {
     /// Gives the copies of one node to another one, for example because its machine is lost. Where the
     /// new node has a copy already, a third one gets it. Stuck moves to the old node are cancelled first.
     /// Partitions that cannot change their nodes now are skipped.
+    ///
+    /// If the cluster balances itself, an old node that is up is drained, so that it gets nothing back.
     ///
     /// # Errors
     /// The reason of the first partition, if all of them would be skipped.
@@ -105,7 +109,11 @@ impl Administration {
         let stuck: Vec<_> =
             of_old.filter(|id| up.contains(&new) && self.is_stuck(&directory, *id, &up)).collect();
         let cancel_error = self.cancel(&stuck).await.err();
-        let (directory, mut others) = (self.view.hub.directory(), up.clone());
+        if up.contains(&new) {
+            self.cancel_drain(new).await?;
+        }
+        let directory = self.view.hub.directory();
+        let mut others = &up & &undrained_pyramids(&directory);
         others.remove(&old);
         let (mut plan, mut replacement) = (ReplicaPlan::new(), NodeReplacement::default());
         for log in self.view.logs() {
@@ -135,6 +143,9 @@ impl Administration {
             return Err(error.clone());
         }
         self.change_copies(&[], |_| Ok(plan.clone()), &up, false).await?;
+        if directory.settings().auto_balance && up.contains(&old) && others.contains(&new) {
+            self.set_properties(vec![PropertyChange::Drained(old, true)]).await?;
+        }
         Ok(replacement)
     }
 
@@ -274,14 +285,15 @@ fn check_nodes_are_up(
 ) -> Result<(), ApiError> {
     let refuse = |message| Err(ApiError::new(ErrorCode::ReplicationInvalid, message));
     let mut new = nodes.iter().filter(|node| !present.contains(node));
+    new.clone().try_for_each(|node| check_not_drained(directory, *node))?;
     if let Some(down) = new.find(|node| !up.contains(node)) {
         let name = directory.node(*down).map(|node| format!(" ({})", node.name.0));
         let name = name.unwrap_or_default();
         return refuse(format!("node {}{name} is down, or is no Pyramid", down.0));
     }
     for nodes in [present, nodes] {
-        let answering = nodes.iter().filter(|node| up.contains(node)).count();
-        if answering * 2 <= nodes.len() {
+        if !directory.has_majority(nodes, |node| up.contains(&node)) {
+            let answering = nodes.iter().filter(|node| up.contains(node)).count();
             return refuse(format!(
                 "{answering} of {} nodes of partition {partition} are up, which is no majority; bring one \
                  of them back first, or see `pyralog node recover`",

@@ -3,6 +3,7 @@
 use super::Records;
 use super::all_nodes::PartitionHost;
 use bytes::Bytes;
+use pyralog_log::LogReadResult;
 use pyralog_model::{ApiError, LeaderEpoch, Offset, PartitionId};
 use pyralog_partition::{ServedPartition, Watermarks};
 use std::cmp::Ordering;
@@ -19,6 +20,15 @@ pub struct ReadResponse {
     pub bytes: usize,
     /// The partition's offsets at the time of the read.
     pub watermarks: Watermarks,
+}
+
+impl ReadResponse {
+    pub(super) fn new(read: LogReadResult, mut watermarks: Watermarks) -> ReadResponse {
+        // The committer shows records to readers a moment before it moves the high watermark.
+        watermarks.high = watermarks.high.max(read.end);
+        let LogReadResult { batches, scarab_bases, bytes, .. } = read;
+        ReadResponse { batches, scarab_bases, bytes, watermarks }
+    }
 }
 
 impl Records {
@@ -110,11 +120,7 @@ async fn read_here(
     bytes_max: usize,
 ) -> Result<ReadResponse, ApiError> {
     let read = served.store.read(&served.log, from, bytes_max).await?;
-    let mut watermarks = served.watermarks();
-    // The committer shows records to readers a moment before it moves the high watermark.
-    watermarks.high = watermarks.high.max(read.end);
-    let pyralog_log::LogReadResult { batches, scarab_bases, bytes, .. } = read;
-    Ok(ReadResponse { batches, scarab_bases, bytes, watermarks })
+    Ok(ReadResponse::new(read, served.watermarks()))
 }
 
 async fn epoch_end_here(

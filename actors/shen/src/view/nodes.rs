@@ -16,14 +16,36 @@ pub struct BrokerAddress {
     pub host: String,
     /// The port that it advertises.
     pub port: u16,
+    /// Its rack, if it is configured.
+    pub rack: Option<String>,
 }
 
 impl ClusterView {
-    /// The other Pyramids that advertise a Kafka address, without those that are down.
-    pub fn other_brokers(&self) -> Vec<BrokerAddress> {
+    /// The other Pyramids that have this Kafka listener, without those that are down. `None` is the
+    /// listener without a name.
+    pub fn other_brokers(&self, listener: Option<&str>) -> Vec<BrokerAddress> {
         let (directory, here, down) = (self.hub.directory(), self.node(), self.pyramids_down());
+        let key = NodeEntry::kafka_key(listener);
         let others = directory.pyramids().filter(|node| node.number != here);
-        others.filter(|node| !down.contains(&node.number)).filter_map(broker_address).collect()
+        let up = others.filter(|node| !down.contains(&node.number));
+        up.filter_map(|node| broker_address(node, &key)).collect()
+    }
+
+    /// The Pyramids that clients of this listener cannot use: they are down, or lack the listener.
+    pub fn offline_brokers(&self, listener: Option<&str>) -> BTreeSet<NodeNumber> {
+        let (directory, here, mut offline) =
+            (self.hub.directory(), self.node(), self.pyramids_down());
+        if listener.is_some() {
+            let key = NodeEntry::kafka_key(listener);
+            let lacking = directory.pyramids().filter(|node| !node.advertised.contains_key(&key));
+            offline.extend(lacking.map(|node| node.number).filter(|node| *node != here));
+        }
+        offline
+    }
+
+    /// The rack of this node, if it is configured.
+    pub fn rack(&self) -> Option<String> {
+        self.hub.directory().node_of_store(self.identity.store)?.rack().map(str::to_owned)
     }
 
     /// The Pyramids that are down, as this node sees them.
@@ -67,8 +89,13 @@ impl ClusterView {
     }
 }
 
-fn broker_address(node: &NodeEntry) -> Option<BrokerAddress> {
-    let (host, port) = node.advertised.get("kafka")?.rsplit_once(':')?;
+fn broker_address(node: &NodeEntry, key: &str) -> Option<BrokerAddress> {
+    let (host, port) = node.advertised.get(key)?.rsplit_once(':')?;
     let host = host.trim_matches(['[', ']']).to_owned();
-    Some(BrokerAddress { node: node.number, host, port: port.parse().ok()? })
+    Some(BrokerAddress {
+        node: node.number,
+        host,
+        port: port.parse().ok()?,
+        rack: node.rack().map(str::to_owned),
+    })
 }

@@ -140,15 +140,20 @@ impl ClusterView {
         self.registry.leader_changes()
     }
 
-    /// The copies on this node, also those that are leaving it. With `log`, only of that log.
-    pub(crate) fn own_copies(&self, log: Option<LogNumber>) -> NodeCopies {
-        let mut copies = NodeCopies::default();
-        let Some(store) = self.registry.store() else { return copies };
+    /// The partitions on this node, also those that are leaving it.
+    pub(crate) fn own_partitions(&self) -> BTreeSet<PartitionId> {
         let (directory, node) = (self.hub.directory(), self.node());
         let leaving =
             directory.moves().filter(|(_, change)| change.earlier_nodes().contains(&node));
-        let here = directory.partitions_of(node).map(|(id, _)| id).chain(leaving.map(|(id, _)| id));
-        for id in here.filter(|id| log.is_none_or(|log| id.log == log)).collect::<BTreeSet<_>>() {
+        directory.partitions_of(node).map(|(id, _)| id).chain(leaving.map(|(id, _)| id)).collect()
+    }
+
+    /// The copies of `own_partitions`. With `log`, only of that log.
+    pub(crate) fn own_copies(&self, log: Option<LogNumber>) -> NodeCopies {
+        let mut copies = NodeCopies::default();
+        let Some(store) = self.registry.store() else { return copies };
+        for id in self.own_partitions().into_iter().filter(|id| log.is_none_or(|log| id.log == log))
+        {
             if let Some(copy) = store.partition(id) {
                 let offsets = CopyOffsets { log_start: copy.bounds().0, end: copy.end() };
                 copies.offsets.push((id, offsets));
@@ -198,13 +203,16 @@ impl ClusterView {
         answers
     }
 
-    /// This node learns the leaders of partitions on other nodes a moment after the first question.
+    /// This node learns the leaders of partitions on other nodes a moment after the first question. A
+    /// partition that moves has no leader for a moment at each step.
     async fn wait_until_leaders_known(&self, ids: &[PartitionId]) {
         let down = self.pyramids_down();
         let is_awaited = |id: &PartitionId| {
             self.partition_copies(*id).is_some_and(|copies| {
                 let can_be_known = copies.nodes.iter().any(|node| !down.contains(node));
-                copies.nodes.len() > 1 && copies.epoch.is_none() && can_be_known
+                let is_moving = self.hub.directory().partition_move(*id).is_some();
+                let is_unknown = copies.nodes.len() > 1 && copies.epoch.is_none();
+                can_be_known && (is_unknown || is_moving && copies.leader.is_none())
             })
         };
         while ids.iter().any(is_awaited) {

@@ -1,7 +1,7 @@
 //! Raises the feature level of the cluster at the first use of a feature that needs it.
 
 use super::Administration;
-use pyralog_directory::{Directory, DirectoryCommand, FeatureLevel};
+use pyralog_directory::{Directory, DirectoryCommand, FeatureLevel, PropertyChange};
 use pyralog_model::{ApiError, ErrorCode, LogNumber, LogSettings, Schema};
 
 /// The origin of a log's `min.insync.replicas` setting.
@@ -25,24 +25,44 @@ impl Administration {
     }
 
     /// A cluster that never had a log has no data to take back to an earlier release. So it begins with
-    /// the latest level, if all of its nodes support that.
+    /// the highest level that all of its nodes support.
     pub(super) async fn raise_level_of_new_cluster(&self) {
-        if begins_with_latest_level(&self.view.hub.directory())
-            && let Err(error) = self.raise_level(FeatureLevel::LATEST).await
+        let directory = self.view.hub.directory();
+        if begins_with_higher_level(&directory)
+            && let Err(error) = self.raise_level(directory.supported_level()).await
         {
             tracing::debug!(%error, "the new cluster keeps its feature level");
         }
     }
 
-    /// Raises the level to the highest one of this release. Returns that level.
+    /// Raises the level to the highest one that all nodes support. Returns the new level.
     ///
     /// # Errors
-    /// `not-supported` names a node that prevents it.
+    /// `not-supported` names a node that prevents the next level.
     pub async fn raise_level_to_latest(&self) -> Result<FeatureLevel, ApiError> {
-        if self.view.hub.directory().level() < FeatureLevel::LATEST {
-            self.raise_level(FeatureLevel::LATEST).await?;
+        let directory = self.view.hub.directory();
+        if directory.level() < FeatureLevel::LATEST {
+            self.raise_level(
+                directory.supported_level().max(FeatureLevel(directory.level().0 + 1)),
+            )
+            .await?;
         }
         Ok(self.view.hub.directory().level())
+    }
+
+    /// Raises the level to `level`, if it is lower.
+    ///
+    /// # Errors
+    /// `not-supported` names the feature, and a node that prevents it.
+    pub(crate) async fn require_level(
+        &self,
+        level: FeatureLevel,
+        feature: &str,
+    ) -> Result<(), ApiError> {
+        if self.view.hub.directory().level() >= level {
+            return Ok(());
+        }
+        self.raise_level(level).await.map_err(|error| needs_level(feature, error))
     }
 
     async fn raise_level(&self, level: FeatureLevel) -> Result<(), ApiError> {
@@ -80,7 +100,7 @@ impl Administration {
         origin: MinimumOrigin,
     ) -> LogSettings {
         let (directory, level) = (self.view.hub.directory(), FeatureLevel::of_settings(&settings));
-        let is_supported = level <= directory.level() || begins_with_latest_level(&directory);
+        let is_supported = level <= directory.level() || begins_with_higher_level(&directory);
         if is_supported || settings.later_feature().is_some() {
             return settings;
         }
@@ -103,8 +123,8 @@ impl Administration {
 }
 
 /// True if the cluster never had a log, and all of its nodes support a higher level.
-fn begins_with_latest_level(directory: &Directory) -> bool {
-    let level = FeatureLevel::LATEST;
+fn begins_with_higher_level(directory: &Directory) -> bool {
+    let level = directory.supported_level();
     directory.next_log_number() == LogNumber(1)
         && directory.level() < level
         && directory.check(&DirectoryCommand::RaiseLevel { level }).is_ok()
@@ -128,6 +148,10 @@ pub(in crate::admin) fn apply_on_trial(
 fn explain(command: &DirectoryCommand, error: ApiError) -> ApiError {
     let feature = match command {
         DirectoryCommand::CancelMoves { .. } => "cancelling a move",
+        DirectoryCommand::SetProperties { changes } => match changes.first() {
+            Some(PropertyChange::Drained(..)) => "draining a node",
+            _ => "a setting of the cluster",
+        },
         DirectoryCommand::CreateLog { settings, .. }
         | DirectoryCommand::CreateTypedLog { settings, .. }
         | DirectoryCommand::CreateLocalLog { settings, .. }
@@ -143,7 +167,7 @@ fn explain(command: &DirectoryCommand, error: ApiError) -> ApiError {
     needs_level(feature, error)
 }
 
-pub(super) fn needs_level(feature: &str, error: ApiError) -> ApiError {
+fn needs_level(feature: &str, error: ApiError) -> ApiError {
     if error.code != ErrorCode::NotSupported {
         return error;
     }

@@ -23,6 +23,8 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(60);
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a node may take to show that it is there.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long a node may take to confirm a change that must not be missed.
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
 /// The pause before a call is repeated that did not reach the peer.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -97,6 +99,14 @@ impl Administration {
         let responses = self.ask_other_pyramids(nothing, PROBE_TIMEOUT).await;
         let up = responses.into_iter().filter(|(_, response)| *response != PyramidResponse::Down);
         up.map(|(node, _)| node).chain([self.view.node()]).collect()
+    }
+
+    /// The Pyramids that have applied the command with this index, or do so within a few seconds.
+    pub async fn pyramids_with_index(&self, index: u64) -> BTreeSet<NodeNumber> {
+        let change = AwaitedChange { index, log: LogNumber(0) };
+        let responses = self.ask_other_pyramids(change, CONFIRMATION_TIMEOUT).await.into_iter();
+        let applied = responses.filter(|(_, response)| *response == PyramidResponse::Applied);
+        applied.map(|(node, _)| node).chain([self.view.node()]).collect()
     }
 
     /// Waits until all other Pyramids that are up have applied the change. Returns false if one of

@@ -43,13 +43,15 @@ impl Administration {
         let in_sync = self.view.partition_copies(id).unwrap_or_default().in_sync;
         let is_behind = |node| change.from.contains(node) && !in_sync.contains(node);
         let is_awaited = |node| !up.contains(node) || !in_sync.is_empty() && is_behind(node);
-        let answering = change.from.iter().filter(|node| up.contains(node)).count();
-        answering * 2 > change.from.len()
+        directory.has_majority(&change.from, |node| up.contains(&node))
             && (change.is_cancelled() || replicas_of(directory, id).iter().any(is_awaited))
     }
 
     /// Returns when the earlier circles have decided about all of these partitions.
-    pub(super) async fn cancel(&self, partitions: &[PartitionId]) -> Result<(), ApiError> {
+    pub(in crate::admin) async fn cancel(
+        &self,
+        partitions: &[PartitionId],
+    ) -> Result<(), ApiError> {
         for (number, partitions) in by_log(&self.view.hub.directory(), partitions) {
             if ClusterBug::MoveCannotBeCancelled.is_planted() {
                 return Err(ApiError::unavailable("the cancellation of a move"));

@@ -5,7 +5,7 @@
 //! Pyramids.
 
 use super::{Administration, NewReplicas, with_copies};
-use crate::admin::placement::Copies;
+use crate::admin::placement::{Copies, undrained_pyramids};
 use pyralog_behaviour::{ChildSpec, Vitals};
 use pyralog_directory::Directory;
 use pyralog_model::{ApiError, Durability, LogNumber, NodeNumber, PartitionId};
@@ -36,8 +36,9 @@ impl Administration {
         loop {
             let directory = directories.borrow_and_update().clone();
             vitals.handled();
-            let wanted =
-                usize::from(Copies::INTERNAL_LOG.in_cluster_of(directory.pyramids().count()));
+            let wanted = usize::from(
+                Copies::INTERNAL_LOG.in_cluster_of(undrained_pyramids(&directory).len()),
+            );
             let short = short_partitions(&directory, self.view.node(), wanted, was_small);
             if short.is_empty() {
                 was_small = wanted == 1;
@@ -55,7 +56,7 @@ impl Administration {
     }
 
     async fn add_replicas(&self, short: ShortPartitions, wanted: usize) -> Result<(), ApiError> {
-        let up = self.answering_pyramids().await;
+        let up = &self.answering_pyramids().await & &undrained_pyramids(&self.view.directory());
         if up.len() < wanted {
             return Ok(());
         }

@@ -7,7 +7,7 @@ use pyralog_consensus::ElectionTiming;
 use pyralog_counter::ArenaOptions;
 use pyralog_directory::Roles;
 use pyralog_env::{Clock, RealClock, RealDisk, RealEntropy};
-use pyralog_groups::{COORDINATORS, GROUPS_LOG, GroupSettings};
+use pyralog_groups::{GROUPS_LOG, GroupSettings};
 use pyralog_http::{NodeInfo, Readiness};
 use pyralog_kafka::KafkaSettings;
 use pyralog_log::LogOptions;
@@ -92,6 +92,7 @@ pub async fn start(folder: &Path, sockets: &Sockets) -> Result<NodeTree> {
             shen_settings: ShenSettings {
                 default_partitions: 1,
                 partitions_per_log_max: 8,
+                shards: pyralog_shen::SHARDS_DEFAULT,
                 partitions_max: 64,
                 replication_factor: 1,
                 log_settings: LogSettings::default(),
@@ -139,7 +140,10 @@ pub async fn start(folder: &Path, sockets: &Sockets) -> Result<NodeTree> {
 async fn create_groups(shen: &Shen) -> Result<(), ApiError> {
     let groups = GROUPS_LOG.parse().expect("a valid name");
     let shen = shen.for_cluster();
-    shen.admin().create_internal_log(groups, COORDINATORS, LogSettings::default()).await.map(|_| ())
+    shen.admin()
+        .create_internal_log(groups, pyralog_shen::SHARDS_DEFAULT, LogSettings::default())
+        .await
+        .map(|_| ())
 }
 
 /// The listeners of the node.

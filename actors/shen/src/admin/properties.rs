@@ -1,0 +1,93 @@
+//! The settings of the cluster, and drains of nodes.
+
+use super::Administration;
+use super::logs::apply_on_trial;
+use pyralog_directory::{ClusterSettings, Directory, DirectoryCommand, PropertyChange};
+use pyralog_model::{ApiError, Durability, ErrorCode, LogName, NodeNumber};
+use std::collections::BTreeMap;
+
+/// The partitions of a node that is being drained.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct NodeDrain {
+    /// All of them.
+    pub partitions: usize,
+    /// Those that cannot move because their log is not synced, by log.
+    pub unmovable: BTreeMap<LogName, usize>,
+}
+
+impl Administration {
+    /// The settings of the cluster. A new cluster shows those that it gets with its first log.
+    pub fn cluster_settings(&self) -> ClusterSettings {
+        let mut trial = Directory::clone(&self.view.directory());
+        let command = DirectoryCommand::RaiseLevel { level: trial.supported_level() };
+        // This fails if the cluster has that level already.
+        let _ = apply_on_trial(&mut trial, &command);
+        trial.settings()
+    }
+
+    /// Makes all of these changes, or none.
+    ///
+    /// # Errors
+    /// `request-invalid` for a value out of range; `not-supported` if a node prevents the feature level.
+    pub async fn set_properties(&self, changes: Vec<PropertyChange>) -> Result<(), ApiError> {
+        let command = DirectoryCommand::SetProperties { changes };
+        // A mistaken request must not raise the level.
+        apply_on_trial(&mut Directory::clone(&self.view.directory()), &command)?;
+        self.propose(command).await.map(drop)
+    }
+
+    /// Marks a Pyramid, so that it gets no new partitions and the planner empties it.
+    ///
+    /// # Errors
+    /// `replication-invalid` if too few Pyramids would remain; else as `set_properties`.
+    pub async fn drain_node(&self, node: NodeNumber) -> Result<NodeDrain, ApiError> {
+        let directory = self.view.directory();
+        let drain = check_drain(&directory, node)?;
+        self.set_properties(vec![PropertyChange::Drained(node, true)]).await?;
+        Ok(drain)
+    }
+
+    /// Removes the mark of `drain_node`. Moves that have begun go on.
+    ///
+    /// # Errors
+    /// As `set_properties`.
+    pub async fn cancel_drain(&self, node: NodeNumber) -> Result<(), ApiError> {
+        match self.view.directory().is_drained(node) {
+            true => self.set_properties(vec![PropertyChange::Drained(node, false)]).await,
+            false => Ok(()),
+        }
+    }
+}
+
+fn check_drain(directory: &Directory, node: NodeNumber) -> Result<NodeDrain, ApiError> {
+    let refuse = |message: String| Err(ApiError::new(ErrorCode::ReplicationInvalid, message));
+    let others = directory.pyramids().filter(|other| other.number != node);
+    let remaining = others.filter(|other| !directory.is_drained(other.number)).count();
+    if remaining == 0 {
+        return refuse("no other Pyramid would remain; add one first".to_owned());
+    }
+    let mut drain = NodeDrain::default();
+    for (id, _) in directory.placements() {
+        let (Some(log), Some(replicas)) =
+            (directory.log_by_number(id.log), directory.final_replicas(id))
+        else {
+            continue;
+        };
+        if replicas.len() > remaining {
+            return refuse(format!(
+                "log '{}' has {} copies, but only {remaining} of the Pyramids would remain; add one \
+                 first, or use `pyralog log alter {} --replication-factor {remaining}`",
+                log.name,
+                replicas.len(),
+                log.name
+            ));
+        }
+        if replicas.contains(&node) {
+            drain.partitions += 1;
+            if log.settings.durability != Durability::Fsync {
+                *drain.unmovable.entry(log.name.clone()).or_default() += 1;
+            }
+        }
+    }
+    Ok(drain)
+}
