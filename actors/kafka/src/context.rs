@@ -5,7 +5,7 @@ use crate::children::ProducerIdSource;
 use crate::client_warnings::ClientWarnings;
 use crate::kafka_errors::UNKNOWN_TOPIC_OR_PARTITION;
 use crate::metrics::KafkaMetrics;
-use crate::settings::KafkaSettings;
+use crate::settings::{KafkaSettings, NamedListener};
 use pyralog_groups::Groups;
 use pyralog_shen::{BrokerAddress, Shen};
 use std::net::SocketAddr;
@@ -100,9 +100,19 @@ impl KafkaContext {
         self.acquire_response_memory(bytes.min(share.max(FETCH_BYTES_MIN))).await
     }
 
+    fn named_listener(&self, addresses: ConnectionAddresses) -> Option<&NamedListener> {
+        self.settings.named_listeners.iter().find(|listener| listener.accepts(addresses.local))
+    }
+
+    /// The name of the listener that a client has used, if that has one.
+    pub(crate) fn listener_name(&self, addresses: ConnectionAddresses) -> Option<&str> {
+        self.named_listener(addresses).map(|listener| listener.name.as_str())
+    }
+
     /// The host and port of this node for a client.
     pub(crate) fn advertised_address(&self, addresses: ConnectionAddresses) -> (String, u16) {
-        match &self.settings.advertised {
+        let named = self.named_listener(addresses).map(|listener| &listener.advertised);
+        match named.or(self.settings.advertised.as_ref()) {
             Some(address) => address.clone(),
             // An IPv4 client of a dual-stack socket does not know ::ffff:1.2.3.4.
             None => (addresses.local.ip().to_canonical().to_string(), addresses.local.port()),
@@ -118,11 +128,12 @@ impl KafkaContext {
         }
     }
 
-    /// This node and the other brokers, without those that are down.
+    /// This node and the other brokers, without those that are down or lack the client's listener.
     pub(crate) fn brokers(&self, addresses: ConnectionAddresses) -> Vec<BrokerAddress> {
         let (host, port) = self.advertised_address(addresses);
-        let mut brokers = vec![BrokerAddress { node: self.shen.view().node(), host, port }];
-        brokers.extend(self.shen.view().other_brokers());
+        let view = self.shen.view();
+        let mut brokers = vec![BrokerAddress { node: view.node(), host, port, rack: view.rack() }];
+        brokers.extend(view.other_brokers(self.listener_name(addresses)));
         brokers
     }
 }

@@ -31,7 +31,7 @@ mod wire;
 pub use children::{KafkaArguments, ProducerIdSource, kafka_children};
 pub use fuzzing::decode_request;
 pub use metrics::KafkaMetrics;
-pub use settings::KafkaSettings;
+pub use settings::{KafkaSettings, NamedListener};
 pub use supported_apis::{SUPPORTED_APIS, SupportedApi, supported_api};
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! The settings of the Kafka listener.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 /// The settings of the Kafka listener.
@@ -27,6 +28,28 @@ pub struct KafkaSettings {
     /// The host and port that clients are told. `None` for the address that the client has
     /// connected to.
     pub advertised: Option<(String, u16)>,
+    /// The sockets whose clients are told other addresses.
+    pub named_listeners: Vec<NamedListener>,
+}
+
+/// A socket for the clients of one network. They are told the addresses that the nodes advertise under
+/// the same name.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NamedListener {
+    /// The name, which is the same on all nodes.
+    pub name: String,
+    /// The address to which the socket is bound.
+    pub bound: SocketAddr,
+    /// The host and port of this node for its clients.
+    pub advertised: (String, u16),
+}
+
+impl NamedListener {
+    /// True if a connection with this local address has come through the listener.
+    pub(crate) fn accepts(&self, local: SocketAddr) -> bool {
+        let host = self.bound.ip();
+        self.bound.port() == local.port() && (host.is_unspecified() || host == local.ip())
+    }
 }
 
 impl Default for KafkaSettings {
@@ -43,6 +66,7 @@ impl Default for KafkaSettings {
             idle_timeout: Duration::from_secs(600),
             transfer_timeout: Duration::from_secs(30),
             advertised: None,
+            named_listeners: Vec::new(),
         }
     }
 }

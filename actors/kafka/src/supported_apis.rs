@@ -76,7 +76,9 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
         max_version: 12,
         first_flexible_version: 12,
         schema: schemas::FETCH,
-        handler: ApiHandler::Other(|context, _, request| fetch::handle(context, request).boxed()),
+        handler: ApiHandler::Other(|context, addresses, request| {
+            fetch::handle(context, addresses, request).boxed()
+        }),
         decode: |request| Ok(fetch::FetchRequest::read(request).map(drop)?),
     },
     SupportedApi {

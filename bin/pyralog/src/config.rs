@@ -7,6 +7,7 @@
 
 mod error;
 mod file;
+mod kafka_listener;
 mod key;
 mod layers;
 mod setting_rows;
@@ -14,6 +15,7 @@ mod settings;
 mod value;
 
 pub use error::{ConfigError, ErrorLocation};
+pub use kafka_listener::KafkaListener;
 pub use key::{ConfigKey, ConfigSection, KEYS, KeyEffect, ValueKind};
 pub use layers::{ConfigLayers, MergedConfig, Setting, SettingOrigin, process_environment};
 pub use setting_rows::ConfigSettingRow;

@@ -2,6 +2,7 @@
 //! immediately, and a restarted listener actor never rejects connections.
 
 use crate::config::NodeSettings;
+use pyralog_kafka::NamedListener;
 use pyralog_text::failure::{Failure, FailureStatus};
 use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, ToSocketAddrs};
@@ -10,8 +11,11 @@ use std::sync::Arc;
 /// The bound sockets of a node.
 #[derive(Debug, Clone)]
 pub struct Listeners {
-    /// Sockets for Kafka clients, if the node is a Pyramid. There are two for `localhost`.
+    /// Sockets for Kafka clients, if the node is a Pyramid. There are two for `localhost`. Those of
+    /// `listen_addr` come first.
     pub kafka: Option<Arc<[TcpListener]>>,
+    /// An entry for each of the other sockets in `kafka`.
+    pub named_kafka: Vec<NamedListener>,
     pub http: Arc<TcpListener>,
     /// Socket for other nodes.
     pub link: Arc<TcpListener>,
@@ -32,10 +36,21 @@ impl Listeners {
         random_ports: bool,
         help: AddressHelp,
     ) -> Result<Listeners, Failure> {
-        let kafka = settings.pyramid.as_ref();
-        let kafka = kafka.map(|pyramid| bind_kafka(&pyramid.listen_addr, random_ports, help));
+        let (mut kafka, mut named_kafka) = (None, Vec::new());
+        if let Some(pyramid) = &settings.pyramid {
+            let mut sockets = bind_kafka("listen_addr", &pyramid.listen_addr, random_ports, help)?;
+            for listener in &pyramid.kafka_listeners {
+                for socket in bind_kafka("kafka_listeners", &listener.listen_addr, false, help)? {
+                    let (name, advertised) = (listener.name.clone(), listener.advertised.clone());
+                    named_kafka.push(NamedListener { name, bound: address(&socket), advertised });
+                    sockets.push(socket);
+                }
+            }
+            kafka = Some(sockets.into());
+        }
         Ok(Listeners {
-            kafka: kafka.transpose()?,
+            kafka,
+            named_kafka,
             http: Arc::new(bind("http_addr", &settings.http_addr, random_ports, help)?),
             link: Arc::new(bind(settings.link_key(), &settings.link_addr, random_ports, help)?),
         })
@@ -72,11 +87,12 @@ fn address(listener: &TcpListener) -> SocketAddr {
 /// others, and not all of them try both. Therefore both addresses are bound, unless the port is in
 /// use on the other one.
 fn bind_kafka(
+    key: &str,
     configured: &str,
     random_port: bool,
     help: AddressHelp,
-) -> Result<Arc<[TcpListener]>, Failure> {
-    let first = bind("listen_addr", configured, random_port, help)?;
+) -> Result<Vec<TcpListener>, Failure> {
+    let first = bind(key, configured, random_port, help)?;
     let other = other_loopback(address(&first)).and_then(|other| listen(other).ok());
     Ok([first].into_iter().chain(other).collect())
 }
@@ -131,7 +147,9 @@ mod tests {
     #[test]
     fn both_loopback_addresses_are_bound() {
         for host in ["127.0.0.1", "localhost"] {
-            let sockets = bind_kafka(&format!("{host}:9092"), true, AddressHelp::Flags).unwrap();
+            let sockets =
+                bind_kafka("listen_addr", &format!("{host}:9092"), true, AddressHelp::Flags)
+                    .unwrap();
             for socket in sockets.iter() {
                 TcpStream::connect(address(socket)).unwrap();
             }

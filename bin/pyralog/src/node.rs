@@ -13,7 +13,7 @@ use pyralog_disk::DiskHealth;
 use pyralog_env::{Clock, Disk, Entropy};
 use pyralog_groups::GroupSettings;
 use pyralog_http::{NodeInfo, Readiness};
-use pyralog_kafka::KafkaSettings;
+use pyralog_kafka::{KafkaSettings, NamedListener};
 use pyralog_log::{LogOptions, SegmentCache};
 use pyralog_model::{BootNumber, ErrorCode, LogSettings, NodeName, StartToken};
 use pyralog_partition::{CleanupOptions, KeyIndexSettings, groups_file, mark_restored};
@@ -390,6 +390,7 @@ fn pyramid_arguments(
         shen_settings: ShenSettings {
             default_partitions: pyramid.partitions_default,
             partitions_per_log_max: PARTITIONS_PER_LOG_MAX,
+            shards: pyramid.shards,
             partitions_max: PARTITIONS_MAX,
             replication_factor: u16::try_from(pyramid.replication_factor).unwrap_or(u16::MAX),
             log_settings,
@@ -413,6 +414,7 @@ fn pyramid_arguments(
         kafka_settings: KafkaSettings {
             auto_create_logs: pyramid.auto_create_logs,
             advertised: pyramid.advertised.clone(),
+            named_listeners: options.listeners.named_kafka.clone(),
             request_bytes_max: usize::try_from(pyramid.kafka_request_bytes_max)
                 .unwrap_or(usize::MAX),
             connections_max: open_files_max(pyramid.kafka_connections_max),
@@ -454,7 +456,12 @@ fn advertised_addresses(options: &NodeStartOptions<'_>) -> BTreeMap<String, Stri
         ("http".to_owned(), reachable(listeners.http_address())),
         ("link".to_owned(), reachable(listeners.link_address())),
     ]);
-    addresses.extend(kafka.map(|address| ("kafka".to_owned(), address)));
+    addresses.extend(kafka.map(|address| (NodeEntry::kafka_key(None), address)));
+    for NamedListener { name, advertised: (host, port), .. } in &listeners.named_kafka {
+        addresses.insert(NodeEntry::kafka_key(Some(name)), format!("{host}:{port}"));
+    }
+    let rack = options.settings.pyramid.as_ref().and_then(|pyramid| pyramid.rack.clone());
+    addresses.extend(rack.map(|rack| (NodeEntry::RACK_KEY.to_owned(), rack)));
     let (capability, version) = pyralog_durable::ACTORS_CAPABILITY;
     addresses.insert(capability.to_owned(), version.to_owned());
     addresses.insert(FeatureLevel::KEY.to_owned(), options.settings.feature_level.to_string());

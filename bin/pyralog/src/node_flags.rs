@@ -45,6 +45,12 @@ pub struct NodeFlags {
     /// Address that Kafka clients are told to connect to
     #[arg(long, value_name = "HOST:PORT")]
     pub advertised_addr: Option<String>,
+    /// Further listeners for Kafka clients, comma-separated
+    #[arg(long, value_name = "NAME=LISTEN/ADVERTISED")]
+    pub kafka_listeners: Option<String>,
+    /// Rack or zone of the node
+    #[arg(long, value_name = "NAME")]
+    pub rack: Option<String>,
     /// Host under which other nodes reach this node
     #[arg(long, value_name = "HOST")]
     pub advertised_host: Option<String>,
@@ -90,6 +96,8 @@ impl NodeFlags {
             sql_addr: more.sql_addr.or(self.sql_addr),
             link_addr: more.link_addr.or(self.link_addr),
             advertised_addr: more.advertised_addr.or(self.advertised_addr),
+            kafka_listeners: more.kafka_listeners.or(self.kafka_listeners),
+            rack: more.rack.or(self.rack),
             advertised_host: more.advertised_host.or(self.advertised_host),
             pharaoh_endpoints: more.pharaoh_endpoints.or(self.pharaoh_endpoints),
             cookie_file: more.cookie_file.or(self.cookie_file),
@@ -130,6 +138,8 @@ impl NodeFlags {
             ("sql_addr", self.sql_addr.clone()),
             ("link_addr", self.link_addr.clone()),
             ("advertised_addr", self.advertised_addr.clone()),
+            ("kafka_listeners", self.kafka_listeners.clone()),
+            ("rack", self.rack.clone()),
             ("advertised_host", self.advertised_host.clone()),
             ("pharaoh_endpoints", self.pharaoh_endpoints.clone()),
             ("cookie_file", path(&self.cookie_file)),

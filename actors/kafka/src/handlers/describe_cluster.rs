@@ -48,7 +48,7 @@ fn cluster_response(
             .with_broker_id(BrokerId(broker.node.0 as i32))
             .with_host(StrBytes::from_string(broker.host))
             .with_port(i32::from(broker.port))
-            .with_rack(None)
+            .with_rack(broker.rack.map(StrBytes::from_string))
     };
     DescribeClusterResponse::default()
         .with_error_code(NONE)

@@ -11,6 +11,7 @@
 //! otherwise a consumer could never get past it. Batches without any requested record are left out.
 
 mod pass;
+mod racks;
 mod read_records;
 mod request;
 mod response;
@@ -18,7 +19,7 @@ mod response;
 pub(crate) use pass::check_leader_epoch;
 pub(crate) use request::{FetchPartition, FetchRequest, FetchTopic};
 
-use crate::context::KafkaContext;
+use crate::context::{ConnectionAddresses, KafkaContext};
 use crate::handlers::partition_id;
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
@@ -26,6 +27,7 @@ use futures::future::{FutureExt, select_all};
 use pass::FetchPass;
 use pyralog_model::{Offset, PartitionId};
 use pyralog_shen::Leadership;
+use racks::RackRouting;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::watch::Receiver;
@@ -51,6 +53,7 @@ const PARTITION_RESTART_DELAY: Duration = Duration::from_millis(50);
 
 pub(crate) async fn handle(
     context: &KafkaContext,
+    addresses: ConnectionAddresses,
     request: &KafkaRequest,
 ) -> Result<KafkaResponse, CloseReason> {
     let fetch = FetchRequest::read(request)?;
@@ -63,15 +66,16 @@ pub(crate) async fn handle(
         _ => LARGE_REQUEST_WAIT_MAX,
     };
     let deadline = Instant::now() + Duration::from_millis(fetch.max_wait_ms).min(wait_max);
+    let routing = RackRouting::new(context, addresses, &fetch);
     let mut watch = AppendWatch::default();
     let bytes_min = fetch.bytes_min.min(fetch.bytes_max);
     loop {
         if fetch.max_wait_ms > 0 {
             // Before the pass, so that a record that is appended during the pass ends the wait.
-            watch.mark_seen(context, &fetch);
+            watch.mark_seen(context, &fetch, &routing);
         }
-        let pass = FetchPass::run(context, request, &fetch, RESPONSE_BYTES_MAX).await;
-        if pass.has_errors || pass.bytes >= bytes_min || Instant::now() >= deadline {
+        let pass = FetchPass::run(context, request, &fetch, &routing, RESPONSE_BYTES_MAX).await;
+        if pass.is_urgent || pass.bytes >= bytes_min || Instant::now() >= deadline {
             return Ok(pass.into_response(request));
         }
         let has_some = pass.bytes > 0;
@@ -84,42 +88,53 @@ pub(crate) async fn handle(
     }
 }
 
-/// The partitions of a fetch that this node leads.
+/// The partitions of a fetch that this node leads or follows.
 #[derive(Default)]
 struct AppendWatch(BTreeMap<PartitionId, WatchedPartition>);
 
 struct WatchedPartition {
-    leadership: Leadership,
+    /// `None` for a follower.
+    leadership: Option<Leadership>,
     /// A change means that a record was appended.
     high_watermark: Receiver<Offset>,
 }
 
 impl AppendWatch {
     /// Marks the present high watermarks as seen. Only later ones end a wait.
-    fn mark_seen(&mut self, context: &KafkaContext, fetch: &FetchRequest) {
+    fn mark_seen(&mut self, context: &KafkaContext, fetch: &FetchRequest, routing: &RackRouting) {
         for topic in &fetch.topics {
             let log = context.shen.view().log(topic.name());
             for partition in &topic.partitions {
                 if let Some(id) = partition_id(log.as_deref(), partition.index) {
-                    self.mark_partition_seen(context, id);
+                    self.mark_partition_seen(context, routing, id);
                 }
             }
         }
     }
 
-    fn mark_partition_seen(&mut self, context: &KafkaContext, id: PartitionId) {
+    fn mark_partition_seen(
+        &mut self,
+        context: &KafkaContext,
+        routing: &RackRouting,
+        id: PartitionId,
+    ) {
         if let Some(watched) = self.0.get_mut(&id)
-            && watched.leadership.is_current()
+            && watched.leadership.as_ref().is_some_and(Leadership::is_current)
         {
             watched.high_watermark.borrow_and_update();
             return;
         }
         self.0.remove(&id);
-        let Ok(leadership) = context.shen.records().leadership(id) else { return };
-        if let Ok(mut high_watermark) = context.shen.records().watch(id) {
-            high_watermark.borrow_and_update();
-            self.0.insert(id, WatchedPartition { leadership, high_watermark });
-        }
+        let records = context.shen.records();
+        let (leadership, mut high_watermark) = match (records.leadership(id), records.watch(id)) {
+            (Ok(leadership), Ok(high_watermark)) => (Some(leadership), high_watermark),
+            _ => match routing.follower(context, id) {
+                Some(follower) => (None, follower.watch()),
+                None => return,
+            },
+        };
+        high_watermark.borrow_and_update();
+        self.0.insert(id, WatchedPartition { leadership, high_watermark });
     }
 
     /// Waits until a high watermark changes, this node ceases to lead a partition, or the deadline
@@ -128,7 +143,8 @@ impl AppendWatch {
         if self.0.is_empty() {
             return tokio::time::sleep_until(deadline).await;
         }
-        let leaderships: Vec<_> = self.0.values().map(|one| one.leadership.clone()).collect();
+        let leaderships: Vec<_> =
+            self.0.values().filter_map(|one| one.leadership.clone()).collect();
         let changes = self.0.values_mut().map(|one| one.high_watermark.changed().boxed());
         let has_stopped = async {
             tokio::select! {

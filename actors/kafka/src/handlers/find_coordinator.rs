@@ -16,7 +16,7 @@ use crate::kafka_errors::{
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::{MalformedRequest, WireWriter};
-use pyralog_groups::{GROUPS_LOG, GroupError, coordinator_of};
+use pyralog_groups::{GROUPS_LOG, GroupError};
 use pyralog_model::{ErrorCode, PartitionId};
 use pyralog_shen::BrokerAddress;
 
@@ -68,7 +68,7 @@ pub(crate) async fn handle(
     if version >= MANY_KEYS_SINCE {
         out.count(keys.len());
     }
-    let others = context.shen.view().other_brokers();
+    let others = context.shen.view().other_brokers(context.listener_name(addresses));
     for key in keys {
         let coordinator = find_coordinator(context, &others, key_type, key).await;
         if version < MANY_KEYS_SINCE {
@@ -121,12 +121,16 @@ fn remote_coordinator(
     group: &str,
 ) -> Result<BrokerAddress, KafkaError> {
     let log = context.shen.view().log(GROUPS_LOG);
-    let partition = log.map(|log| PartitionId::new(log.number.0, coordinator_of(group)));
+    let partition =
+        log.map(|log| PartitionId::new(log.number.0, context.groups.coordinator_of(group)));
     let node = partition.and_then(|partition| context.shen.view().served_elsewhere(partition));
     let broker = others.iter().find(|broker| Some(broker.node) == node);
     broker.cloned().ok_or_else(|| {
         let message = match node {
-            Some(node) => format!("node {} coordinates this group, and is down", node.0),
+            Some(node) => format!(
+                "node {} coordinates this group, and is down or lacks this listener",
+                node.0
+            ),
             None => "the coordinator of this group is being chosen".to_owned(),
         };
         (COORDINATOR_NOT_AVAILABLE, message)

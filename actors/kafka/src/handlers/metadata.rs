@@ -141,7 +141,7 @@ pub(crate) async fn handle(
 ) -> Result<KafkaResponse, CloseReason> {
     let body = MetadataRequest::read(request)?;
     let format = body.format;
-    let down = context.shen.view().pyramids_down();
+    let down = context.shen.view().offline_brokers(context.listener_name(addresses));
     let mut out = WireWriter::new(request.is_flexible(), 256 + 2 * request.body.len());
     write_brokers(context, addresses, request.version, &mut out);
     match body.topics {
@@ -229,7 +229,7 @@ fn write_brokers(
         out.string(&broker.host);
         out.i32(i32::from(broker.port));
         if version >= 1 {
-            out.null_string(); // rack
+            out.nullable_string(broker.rack.as_deref());
         }
         out.end_struct();
     }

@@ -37,6 +37,7 @@ pub fn children(obelisk: &SimObelisk, id: StoreId) -> (Vec<ChildSpec>, Shen, Gro
     let settings = ShenSettings {
         default_partitions: 5,
         partitions_per_log_max: 1024,
+        shards: pyralog_shen::SHARDS_DEFAULT,
         partitions_max: 4096,
         replication_factor: 1,
         log_settings: LogSettings::default(),

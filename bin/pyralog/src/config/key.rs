@@ -43,6 +43,8 @@ pub enum ValueKind {
     Host,
     /// A list of host names without ports; comma-separated outside a file.
     Hosts,
+    /// A list of `NAME=LISTEN/ADVERTISED`; comma-separated outside a file.
+    Listeners,
     /// A path.
     Path,
     /// A size: `"1GB"` is 10⁹ bytes, `"1GiB"` 2³⁰, a bare number bytes.
@@ -66,6 +68,7 @@ impl ValueKind {
             ValueKind::Addresses => "a list of addresses like [\"obelisk-1:7070\"]".into(),
             ValueKind::Host => "a host name like \"node-1.example.com\", or an IP address".into(),
             ValueKind::Hosts => "a list of host names like [\"logs.example.com\"]".into(),
+            ValueKind::Listeners => "a list like [\"host=0.0.0.0:19092/localhost:19092\"]".into(),
             ValueKind::Path => "a path".into(),
             ValueKind::Bytes => "a size like \"1GB\" (10^9 bytes) or \"1GiB\" (2^30)".into(),
             ValueKind::Duration => "a duration like \"24h\" or \"90s\"".into(),
@@ -163,10 +166,13 @@ pub static KEYS: &[ConfigKey] = &[
     pyramid("link_addr", ValueKind::Address, "127.0.0.1:9093", KeyEffect::Now, "Listen address for other nodes."),
     pyramid("advertised_host", ValueKind::Host, "", KeyEffect::Now, "Host under which other nodes reach this node. They also give it to clients, unless `advertised_addr` is set. Not set: the host of each listen address, or the name of this machine for 0.0.0.0."),
     pyramid("advertised_addr", ValueKind::Address, "", KeyEffect::Now, "Address that Kafka clients are told to connect to. Not set: the address they used for their first connection."),
+    pyramid("kafka_listeners", ValueKind::Listeners, "", KeyEffect::Now, "Up to 8 further listeners for Kafka clients, each as `NAME=LISTEN/ADVERTISED`. A client is told the addresses that the nodes advertise under the name of its listener."),
+    pyramid("rack", ValueKind::Text, "", KeyEffect::Now, "Rack or zone of the node. If all Pyramids have one, the copies of a partition are in different racks, and consumers with `client.rack` read from their own."),
+    pyramid("shards", ValueKind::Count(16, 256), "16", KeyEffect::Now, "Number of shards for consumer groups, and for durable actors and triggers. Give all Pyramids the same value before their first use; it cannot change afterwards."),
     pyramid("cookie_file", ValueKind::Path, "", KeyEffect::Now, "File with the shared secret of the cluster. Not set: a file in the user's state directory, which is only suitable for nodes on one machine."),
     pyramid("insecure", ValueKind::Switch, "false", KeyEffect::Now, "Allows listen addresses that other machines can reach, although there is no TLS."),
     pyramid("cluster_id", ValueKind::Identity, "", KeyEffect::Now, "Cluster that a new data directory belongs to. Not set: a new cluster, or for a Pyramid without the Obelisk role the cluster of its Obelisks."),
-    pyramid("feature_level_max", ValueKind::Count(1, 1_000), "", KeyEffect::Now, "Highest feature level that this node supports. With 1, the cluster stays able to return to a release without feature levels. Not set: the latest."),
+    pyramid("feature_level_max", ValueKind::Count(1, 1_000), "", KeyEffect::Now, "Highest feature level that this node supports. With the level of an earlier release, the cluster stays able to return to it. Not set: the latest."),
     pyramid("auto_create_logs", ValueKind::Switch, "false", KeyEffect::Now, "Creates a log when a Kafka client uses a topic that does not exist. Enabled in `dev`."),
     pyramid("default_partitions", ValueKind::Count(1, 10_000), "1", KeyEffect::Now, "Number of partitions of a new log, unless specified."),
     pyramid("max_message_bytes", ValueKind::Bytes, "1048588", KeyEffect::Now, "Maximum size of a record batch in a new log."),
@@ -201,6 +207,6 @@ pub static KEYS: &[ConfigKey] = &[
     obelisk("insecure", ValueKind::Switch, "false", KeyEffect::Now, "Allows listen addresses that other machines can reach, although there is no TLS."),
     obelisk("cookie_file", ValueKind::Path, "", KeyEffect::Now, "File with the shared secret of the cluster. Not set: a file in the user's state directory, which is only suitable for nodes on one machine."),
     obelisk("cluster_id", ValueKind::Identity, "", KeyEffect::Now, "Cluster that a new data directory belongs to. Not set: a new cluster."),
-    obelisk("feature_level_max", ValueKind::Count(1, 1_000), "", KeyEffect::Now, "Highest feature level that this node supports. With 1, the cluster stays able to return to a release without feature levels. Not set: the latest."),
+    obelisk("feature_level_max", ValueKind::Count(1, 1_000), "", KeyEffect::Now, "Highest feature level that this node supports. With the level of an earlier release, the cluster stays able to return to it. Not set: the latest."),
     obelisk("pharaoh_endpoints", ValueKind::Addresses, "", KeyEffect::Now, "Addresses of all Obelisks; all Obelisks must have the same list. It may include this node. Not set: this is the only Obelisk."),
 ];

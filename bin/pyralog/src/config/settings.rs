@@ -6,6 +6,7 @@
 
 mod check;
 
+use super::kafka_listener::{KafkaListener, split_address};
 use super::layers::SettingOrigin;
 use super::{
     ConfigError, ConfigLayers, ConfigSection, ConfigSettingRow, ConfigValue, MergedConfig,
@@ -50,6 +51,9 @@ pub struct NodeSettings {
 pub struct PyramidSettings {
     pub listen_addr: String,
     pub advertised: Option<(String, u16)>,
+    pub kafka_listeners: Vec<KafkaListener>,
+    pub rack: Option<String>,
+    pub shards: u32,
     pub segment_bytes: u64,
     pub segment_cache_bytes: u64,
     pub open_files_max: u64,
@@ -152,10 +156,11 @@ impl PyramidSettings {
             // The first releases accepted any interval and did not use it.
             heartbeat_interval: heartbeat_interval.min(election_timeout / 3),
             listen_addr: keys.text("listen_addr").unwrap_or_default(),
-            advertised: keys.text("advertised_addr").and_then(|address| {
-                let (host, port) = address.rsplit_once(':')?;
-                Some((host.trim_matches(['[', ']']).to_owned(), port.parse().ok()?))
-            }),
+            advertised: keys.text("advertised_addr").as_deref().and_then(split_address),
+            kafka_listeners: KafkaListener::parse_all(&keys.list("kafka_listeners"))
+                .expect("the value was checked"),
+            rack: keys.text("rack"),
+            shards: u32::try_from(keys.number("shards")).expect("the table caps it"),
             segment_bytes: keys.number("segment_size"),
             segment_cache_bytes: keys.number("segment_cache_size"),
             open_files_max: keys.number("open_files"),

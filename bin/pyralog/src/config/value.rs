@@ -1,6 +1,6 @@
 //! Parses setting values. The conversion is the same for all sources.
 
-use super::ValueKind;
+use super::{KafkaListener, ValueKind};
 use pyralog_text::size::parse_bytes;
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -13,7 +13,7 @@ pub enum ConfigValue {
     Unset,
     /// Text, an address or an id.
     Text(String),
-    /// A list of addresses or host names.
+    /// A list of addresses, host names or listeners.
     List(Vec<String>),
     Path(PathBuf),
     Bytes(u64),
@@ -44,6 +44,9 @@ impl ConfigValue {
             (ValueKind::Hosts, RawConfigValue::List(items)) => {
                 return hosts(items.iter().map(String::as_str));
             }
+            (ValueKind::Listeners, RawConfigValue::List(items)) => {
+                return listeners(items.iter().map(String::as_str));
+            }
             (_, RawConfigValue::List(_)) => return refused(),
             (
                 ValueKind::Text
@@ -52,6 +55,7 @@ impl ConfigValue {
                 | ValueKind::Addresses
                 | ValueKind::Host
                 | ValueKind::Hosts
+                | ValueKind::Listeners
                 | ValueKind::Identity
                 | ValueKind::Duration,
                 RawConfigValue::Bare(_),
@@ -66,6 +70,9 @@ impl ConfigValue {
             }
             ValueKind::Hosts => {
                 hosts(text.split(',').map(str::trim).filter(|item| !item.is_empty()))
+            }
+            ValueKind::Listeners => {
+                listeners(text.split(',').map(str::trim).filter(|item| !item.is_empty()))
             }
             _ if text.is_empty() => Ok(ConfigValue::Unset),
             ValueKind::Text => Ok(ConfigValue::Text(text.to_owned())),
@@ -97,6 +104,12 @@ fn addresses<'a>(items: impl Iterator<Item = &'a str>) -> Result<ConfigValue, St
     Ok(ConfigValue::List(items))
 }
 
+fn listeners<'a>(items: impl Iterator<Item = &'a str>) -> Result<ConfigValue, String> {
+    let items: Vec<String> = items.map(str::to_owned).collect();
+    KafkaListener::parse_all(&items)?;
+    Ok(ConfigValue::List(items))
+}
+
 fn hosts<'a>(items: impl Iterator<Item = &'a str>) -> Result<ConfigValue, String> {
     let items: Vec<String> = items.map(str::to_owned).collect();
     let is_host = |item: &String| {
@@ -110,7 +123,7 @@ fn hosts<'a>(items: impl Iterator<Item = &'a str>) -> Result<ConfigValue, String
 }
 
 /// The host as it stands before `:port`, so an IPv6 address gets brackets.
-fn host(text: &str) -> Result<String, String> {
+pub(super) fn host(text: &str) -> Result<String, String> {
     match text.trim_matches(['[', ']']).parse::<IpAddr>() {
         Ok(address) if address.is_unspecified() => Err(format!("no node can connect to {text}")),
         Ok(IpAddr::V6(address)) => Ok(format!("[{address}]")),
@@ -118,7 +131,7 @@ fn host(text: &str) -> Result<String, String> {
     }
 }
 
-fn address(text: &str) -> Result<(), String> {
+pub(super) fn address(text: &str) -> Result<(), String> {
     if let Some((scheme, _)) = text.split_once("://") {
         return Err(format!("expected HOST:PORT without '{scheme}://'"));
     }

@@ -1,5 +1,6 @@
 //! One pass over the partitions of a fetch. What is read goes directly into the response.
 
+use super::racks::RackRouting;
 use super::read_records::read_records;
 use super::request::{FetchPartition, FetchRequest};
 use super::response::FetchResponse;
@@ -12,16 +13,16 @@ use crate::kafka_errors::{
 use crate::request::KafkaRequest;
 use crate::response::KafkaResponse;
 use bytes::Bytes;
-use pyralog_model::{Offset, PartitionId};
-use pyralog_shen::Watermarks;
+use pyralog_model::{NodeNumber, Offset, PartitionId};
+use pyralog_shen::{Follower, Watermarks};
 use tokio::sync::OwnedSemaphorePermit;
 
 pub(super) struct FetchPass {
     response: FetchResponse,
     /// Bytes of records that were read.
     pub bytes: usize,
-    /// A partition has an error, which the client should receive without further waiting.
-    pub has_errors: bool,
+    /// A partition has an error or a nearer replica. The client should learn that at once.
+    pub is_urgent: bool,
     /// Bytes that may still be read.
     bytes_left: usize,
     /// The sum of the limits of all partitions.
@@ -30,11 +31,14 @@ pub(super) struct FetchPass {
 }
 
 /// The result for one partition.
+#[derive(Default)]
 pub(super) struct FetchedPartition {
     pub error: i16,
     pub watermarks: Option<Watermarks>,
     pub batches: Vec<Bytes>,
     pub bytes: usize,
+    /// The client is to fetch from this node.
+    pub nearer_replica: Option<NodeNumber>,
 }
 
 impl FetchPass {
@@ -43,12 +47,13 @@ impl FetchPass {
         context: &KafkaContext,
         request: &KafkaRequest,
         fetch: &FetchRequest,
+        routing: &RackRouting,
         bytes_max: usize,
     ) -> FetchPass {
         let mut pass = FetchPass {
             response: FetchResponse::start(request, fetch),
             bytes: 0,
-            has_errors: false,
+            is_urgent: false,
             bytes_left: fetch.bytes_max.min(bytes_max),
             requested_bytes: fetch.partitions_bytes_max(),
             permit: None,
@@ -58,9 +63,9 @@ impl FetchPass {
             pass.response.start_topic(topic);
             for partition in &topic.partitions {
                 let id = partition_id(log.as_deref(), partition.index);
-                let fetched = pass.fetch_partition(context, partition, id).await;
+                let fetched = pass.fetch_partition(context, routing, partition, id).await;
                 pass.bytes += fetched.bytes;
-                pass.has_errors |= fetched.error != NONE;
+                pass.is_urgent |= fetched.error != NONE || fetched.nearer_replica.is_some();
                 pass.response.write_partition(partition.index, fetched);
             }
             pass.response.end_struct();
@@ -77,13 +82,24 @@ impl FetchPass {
     async fn fetch_partition(
         &mut self,
         context: &KafkaContext,
+        routing: &RackRouting,
         partition: &FetchPartition,
         id: Option<PartitionId>,
     ) -> FetchedPartition {
         let Some(id) = id else {
             return FetchedPartition::failed(context.unknown_log(NOT_LEADER_OR_FOLLOWER));
         };
-        let without_records = FetchedPartition::check(context, partition, id).await;
+        let follower = routing.follower(context, id);
+        let without_records = match &follower {
+            Some(follower) => FetchedPartition::check_follower(follower, partition),
+            None => FetchedPartition::check(context, partition, id).await,
+        };
+        if follower.is_none()
+            && without_records.reaches(partition.offset)
+            && let nearer_replica @ Some(_) = routing.nearer_replica(context, id)
+        {
+            return FetchedPartition { nearer_replica, ..without_records };
+        }
         let is_full = self.bytes_left == 0 && self.bytes > 0;
         if !without_records.has_records_from(partition.offset) || is_full {
             return without_records;
@@ -94,7 +110,7 @@ impl FetchPass {
             self.bytes_left = self.bytes_left.min(permit.num_permits());
             self.permit = Some(permit);
         }
-        self.read(context, partition, id, without_records).await
+        self.read(context, partition, (id, follower.as_ref()), without_records).await
     }
 
     /// Reads the batches that fit. The first batches of a pass are returned whatever their size.
@@ -102,11 +118,12 @@ impl FetchPass {
         &mut self,
         context: &KafkaContext,
         partition: &FetchPartition,
-        id: PartitionId,
+        (id, follower): (PartitionId, Option<&Follower>),
         without_records: FetchedPartition,
     ) -> FetchedPartition {
         let bytes_max = self.bytes_left.min(partition.bytes_max as usize);
-        match read_records(context, id, Offset(partition.offset as u64), bytes_max).await {
+        match read_records(context, id, follower, Offset(partition.offset as u64), bytes_max).await
+        {
             Ok(read) if self.bytes == 0 || read.bytes <= bytes_max => {
                 self.bytes_left = self.bytes_left.saturating_sub(read.bytes);
                 FetchedPartition {
@@ -114,6 +131,7 @@ impl FetchPass {
                     watermarks: Some(read.watermarks),
                     batches: read.batches,
                     bytes: read.bytes,
+                    nearer_replica: None,
                 }
             }
             Ok(_) => {
@@ -123,6 +141,7 @@ impl FetchPass {
                 }
                 without_records
             }
+            Err(_) if follower.is_some() => FetchedPartition::failed(NOT_LEADER_OR_FOLLOWER),
             Err(error) => FetchedPartition::failed(kafka_error(error.code)),
         }
     }
@@ -137,7 +156,7 @@ impl FetchPass {
 
 impl FetchedPartition {
     fn failed(error: i16) -> FetchedPartition {
-        FetchedPartition { error, watermarks: None, batches: Vec::new(), bytes: 0 }
+        FetchedPartition { error, ..FetchedPartition::default() }
     }
 
     /// Checks epoch and offset. The result has no records yet.
@@ -162,7 +181,27 @@ impl FetchedPartition {
             false => offset >= watermarks.log_start.0 as i64,
         };
         let error = if is_valid { NONE } else { OFFSET_OUT_OF_RANGE };
-        FetchedPartition { error, watermarks: Some(watermarks), batches: Vec::new(), bytes: 0 }
+        FetchedPartition { error, watermarks: Some(watermarks), ..FetchedPartition::default() }
+    }
+
+    fn check_follower(follower: &Follower, partition: &FetchPartition) -> FetchedPartition {
+        let watermarks = follower.watermarks();
+        if let Err(error) = check_leader_epoch(partition.leader_epoch, &watermarks) {
+            return FetchedPartition::failed(error);
+        }
+        match u64::try_from(partition.offset)
+            .is_ok_and(|offset| follower.has_offset(Offset(offset)))
+        {
+            true => {
+                FetchedPartition { watermarks: Some(watermarks), ..FetchedPartition::default() }
+            }
+            false => FetchedPartition::failed(NOT_LEADER_OR_FOLLOWER),
+        }
+    }
+
+    /// True if all records before this offset are committed.
+    fn reaches(&self, offset: i64) -> bool {
+        self.has_records_from(offset.saturating_sub(1))
     }
 
     fn has_records_from(&self, offset: i64) -> bool {

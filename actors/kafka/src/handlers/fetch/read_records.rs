@@ -15,7 +15,7 @@ use pyralog_model::{
     ApiError, BATCH_HEADER_BYTES, BATCH_RECORDS_BYTES_MAX, BatchHeader, Offset, PartitionId,
     batch_crc, decode_raw_records,
 };
-use pyralog_shen::ReadResponse;
+use pyralog_shen::{Follower, ReadResponse};
 
 /// The attributes of the control batch: transactional and control.
 const CONTROL_ATTRIBUTES: i16 = 0x30;
@@ -29,12 +29,16 @@ const COMMIT_RECORD: [u8; 17] = [32, 0, 0, 0, 8, 0, 0, 0, 1, 12, 0, 0, 0, 0, 0, 
 pub(super) async fn read_records(
     context: &KafkaContext,
     id: PartitionId,
+    follower: Option<&Follower>,
     offset: Offset,
     bytes_max: usize,
 ) -> Result<ReadResponse, ApiError> {
     let mut from = offset;
     loop {
-        let mut read = context.shen.records().read(id, from, bytes_max).await?;
+        let mut read = match follower {
+            Some(follower) => follower.read(from, bytes_max).await?,
+            None => context.shen.records().read(id, from, bytes_max).await?,
+        };
         let Some(last) = read.batches.last().and_then(|batch| BatchHeader::parse(batch).ok())
         else {
             return Ok(read);

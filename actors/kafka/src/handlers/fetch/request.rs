@@ -1,7 +1,7 @@
 //! Decodes a fetch request into little more memory than its bytes.
 
 use crate::request::KafkaRequest;
-use crate::wire::MalformedRequest;
+use crate::wire::{MalformedRequest, WireReader};
 use bytes::Bytes;
 
 pub(crate) struct FetchRequest {
@@ -10,6 +10,8 @@ pub(crate) struct FetchRequest {
     pub bytes_max: usize,
     pub session_epoch: i32,
     pub topics: Vec<FetchTopic>,
+    /// The rack of the client, if it wants to read from a replica there.
+    pub rack: Option<String>,
 }
 
 pub(crate) struct FetchTopic {
@@ -68,8 +70,8 @@ impl FetchRequest {
             reader.skip_tagged_fields()?;
             topics.push(FetchTopic { name, partitions });
         }
-        // The remaining fields have no effect here: forgotten topics and the rack id.
-        Ok(FetchRequest { max_wait_ms, bytes_min, bytes_max, session_epoch, topics })
+        let rack = if version >= 11 { read_rack(&mut reader)? } else { None };
+        Ok(FetchRequest { max_wait_ms, bytes_min, bytes_max, session_epoch, topics, rack })
     }
 
     /// The sum of the limits of all partitions.
@@ -77,4 +79,15 @@ impl FetchRequest {
         let partitions = self.topics.iter().flat_map(|topic| &topic.partitions);
         partitions.fold(0, |sum: usize, partition| sum.saturating_add(partition.bytes_max as usize))
     }
+}
+
+/// Skips the forgotten topics, which belong to fetch sessions, and reads the rack after them.
+fn read_rack(reader: &mut WireReader<'_>) -> Result<Option<String>, MalformedRequest> {
+    for _ in 0..reader.count()? {
+        reader.string()?;
+        let partitions = reader.count()?;
+        reader.take(partitions.saturating_mul(4))?;
+        reader.skip_tagged_fields()?;
+    }
+    Ok(reader.nullable_string()?.filter(|rack| !rack.is_empty()).map(str::to_owned))
 }

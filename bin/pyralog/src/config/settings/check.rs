@@ -24,6 +24,9 @@ const COMPACTION_RATE_MIN: u64 = 1 << 20;
 const KEY_INDEX_MEMORY_MIN: u64 = 1 << 20;
 const QUERY_MEMORY_BYTES_MIN: u64 = 16 << 20;
 
+/// The longest text that a node can advertise.
+const RACK_BYTES_MAX: usize = 255;
+
 /// Default rebalance timeout of Kafka clients.
 const GROUP_REBALANCE_DELAY_MAX: Duration = Duration::from_secs(300);
 
@@ -140,7 +143,9 @@ impl NodeSettings {
     fn listeners(&self) -> Vec<(&'static str, &String)> {
         let kafka = self.pyramid.as_ref().map(|pyramid| ("listen_addr", &pyramid.listen_addr));
         let both = [("http_addr", &self.http_addr), (self.link_key(), &self.link_addr)];
-        kafka.into_iter().chain(both).collect()
+        let named = self.pyramid.iter().flat_map(|pyramid| &pyramid.kafka_listeners);
+        let named = named.map(|listener| ("kafka_listeners", &listener.listen_addr));
+        kafka.into_iter().chain(both).chain(named).collect()
     }
 }
 
@@ -162,6 +167,12 @@ impl ObeliskSettings {
 
 impl PyramidSettings {
     fn check(&self) -> Result<(), ConfigError> {
+        let rack = self.rack.as_deref().unwrap_or_default();
+        require(
+            rack.len() <= RACK_BYTES_MAX && !rack.contains(char::is_control),
+            format!("rack is {rack:?}"),
+            "choose a name of at most 255 bytes, without control characters",
+        )?;
         require(
             self.min_in_sync_replicas <= self.replication_factor,
             format!(

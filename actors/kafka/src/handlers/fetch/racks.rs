@@ -1,0 +1,56 @@
+//! Chooses the replica from which a consumer with `client.rack` reads.
+//!
+//! The leader names a replica that is in sync and in that rack. The consumer then fetches there, until
+//! it gets an error. So a follower answers every offset that it lacks with NOT_LEADER_OR_FOLLOWER, and
+//! only the leader says that an offset is out of range.
+
+use super::request::FetchRequest;
+use crate::context::{ConnectionAddresses, KafkaContext};
+use pyralog_model::{NodeNumber, PartitionId};
+use pyralog_shen::Follower;
+
+/// The replicas that one fetch may use besides the leader.
+pub(super) struct RackRouting {
+    has_rack: bool,
+    /// The other nodes in the client's rack that it can reach. Empty if this node is in that rack.
+    nearer: Vec<NodeNumber>,
+}
+
+impl RackRouting {
+    pub(super) fn new(
+        context: &KafkaContext,
+        addresses: ConnectionAddresses,
+        fetch: &FetchRequest,
+    ) -> RackRouting {
+        let view = context.shen.view();
+        let mut nearer = Vec::new();
+        if fetch.rack.is_some() && view.rack().is_some_and(|own| Some(own) != fetch.rack) {
+            let others = view.other_brokers(context.listener_name(addresses)).into_iter();
+            nearer.extend(
+                others.filter(|broker| broker.rack == fetch.rack).map(|broker| broker.node),
+            );
+        }
+        RackRouting { has_rack: fetch.rack.is_some(), nearer }
+    }
+
+    /// This node's replica, if it does not lead. A client without a rack has come here by mistake, and
+    /// must look for the leader.
+    pub(super) fn follower(&self, context: &KafkaContext, id: PartitionId) -> Option<Follower> {
+        self.has_rack.then(|| context.shen.records().follower(id))?
+    }
+
+    /// The replica to which the leader sends the client.
+    pub(super) fn nearer_replica(
+        &self,
+        context: &KafkaContext,
+        id: PartitionId,
+    ) -> Option<NodeNumber> {
+        self.nearer.first()?;
+        let copies = context.shen.view().partition_copies(id)?;
+        // A replica that is leaving would send the client back.
+        let directory = context.shen.view().directory();
+        let stays =
+            |node: &NodeNumber| directory.final_replicas(id).is_some_and(|all| all.contains(node));
+        copies.in_sync.into_iter().find(|node| self.nearer.contains(node) && stays(node))
+    }
+}
