@@ -1,4 +1,4 @@
-//! The document of `/v1/cluster`.
+//! The documents of `/v1/cluster`.
 
 use serde::{Deserialize, Serialize};
 
@@ -15,6 +15,44 @@ pub struct ClusterResponse {
     /// Sentences about logs that are less safe than they could be, and about moves that wait.
     #[serde(default)]
     pub warnings: Vec<String>,
+    /// `null` if the node is an Obelisk, or the cluster has one Pyramid or has never had a log.
+    #[serde(default)]
+    pub planner: Option<PlannerDescription>,
+}
+
+/// `GET /v1/cluster/planner`: what repairs, drains and balances the cluster.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PlannerDescription {
+    /// The Pyramid that plans. `null` while there is none.
+    pub node: Option<String>,
+    /// Sentences about what it does, how far it is, and why it waits. Empty if there is nothing to do.
+    pub notes: Vec<String>,
+}
+
+/// `GET /v1/cluster/settings`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClusterSettingsResponse {
+    /// The copies of a node are made again after it has been silent for this time. 0 for never.
+    pub repair_after_ms: u64,
+    /// Copies and leaders move so that all nodes have an equal share.
+    pub auto_balance: bool,
+    /// The bytes per second that one node sends to new copies.
+    pub copy_rate: u64,
+}
+
+/// `PATCH /v1/cluster/settings`, with the fields of [`ClusterSettingsResponse`] that are to change.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ChangeClusterSettingsRequest {
+    /// 0 turns repair off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub repair_after_ms: Option<u64>,
+    /// Turns balancing on or off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub auto_balance: Option<bool>,
+    /// In bytes per second.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy_rate: Option<u64>,
 }
 
 /// The copies of a partition.
@@ -74,4 +112,10 @@ pub struct NodeDescription {
     pub http: Option<String>,
     /// The address for other nodes.
     pub link: Option<String>,
+    /// The rack of the node, if it is configured.
+    #[serde(default)]
+    pub rack: Option<String>,
+    /// True if the node gets no partitions, and loses those that it has.
+    #[serde(default)]
+    pub drained: bool,
 }

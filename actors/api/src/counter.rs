@@ -79,6 +79,26 @@ pub struct NextValuesResponse {
     pub last: Decimal,
 }
 
+/// `POST /v1/counters/{name}/raise`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RaiseCounterRequest {
+    /// The counter issues only greater values afterwards.
+    pub to: Decimal,
+}
+
+/// The response to a [`RaiseCounterRequest`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RaiseCounterResponse {
+    /// The name of the counter.
+    pub name: String,
+    /// The highest value to which it was ever raised.
+    pub floor: Decimal,
+    /// The nodes that have not confirmed the change of a leased counter. If one of them runs, it may
+    /// issue lower values until it reaches an Obelisk.
+    pub unconfirmed: Vec<String>,
+}
+
 impl Default for NextValuesRequest {
     fn default() -> NextValuesRequest {
         NextValuesRequest { count: one(), mode: None }

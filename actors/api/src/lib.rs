@@ -21,11 +21,12 @@ mod status;
 
 pub use actor::{NamedActorList, NamedActorSummary};
 pub use cluster::{
-    ClusterResponse, NodeDescription, PartitionCopiesDescription, ReplicaDescription,
+    ChangeClusterSettingsRequest, ClusterResponse, ClusterSettingsResponse, NodeDescription,
+    PartitionCopiesDescription, PlannerDescription, ReplicaDescription,
 };
 pub use counter::{
     COUNTERS_LISTED_MAX, CounterDescription, CounterList, CounterSummary, CreateCounterRequest,
-    NextValuesRequest, NextValuesResponse,
+    NextValuesRequest, NextValuesResponse, RaiseCounterRequest, RaiseCounterResponse,
 };
 pub use decimal::Decimal;
 pub use group::{
@@ -45,8 +46,9 @@ pub use log::{
     PartitionDescription, SchemaDescription, ValidatedLog,
 };
 pub use node::{
-    LevelResponse, NodeList, NodeSummary, OtherCopy, RecoverNodeRequest, RecoverNodeResponse,
-    RecoveredPartition, ReplaceNodeRequest, ReplaceNodeResponse, SkippedPartition,
+    DrainNodeResponse, LevelResponse, NodeList, NodeSummary, OtherCopy, RecoverNodeRequest,
+    RecoverNodeResponse, RecoveredPartition, ReplaceNodeRequest, ReplaceNodeResponse,
+    SkippedPartition,
 };
 pub use obelisk::{ObeliskDescription, ObeliskList, ObeliskRoleName};
 pub use program::{

@@ -1,6 +1,7 @@
 //! The documents of `/v1/nodes`.
 
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// The response to `GET` and `DELETE`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,6 +27,24 @@ pub struct NodeSummary {
     pub incomplete: u64,
     /// The number of partitions that the node loses when their new copies are complete.
     pub leaving: u64,
+    /// The number of pairs of nodes for whose two copies this node is the third vote.
+    #[serde(default)]
+    pub witnessed: u64,
+    /// The rack of the node, if it is configured.
+    #[serde(default)]
+    pub rack: Option<String>,
+    /// True if the node gets no partitions, and loses those that it has.
+    #[serde(default)]
+    pub drained: bool,
+}
+
+/// The response of `POST /v1/nodes/{name}/drain`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DrainNodeResponse {
+    /// The number of partitions on the node.
+    pub partitions: u64,
+    /// The number of those that cannot move because their log is not synced to disk, by log.
+    pub unmovable: BTreeMap<String, u64>,
 }
 
 /// `POST /v1/nodes/{name}/replace`.

@@ -1,23 +1,30 @@
 //! `GET /v1/cluster`: all nodes and partitions of the cluster, as this node sees them.
-//! `POST /v1/cluster/level` raises the feature level.
+//! The paths below it have the feature level, the settings and the planner.
 
 mod warnings;
 
 use crate::error::HttpError;
 use crate::replicas::describe_partition;
+use crate::request::JsonBody;
 use crate::routes::{HttpContext, WithLogs};
 use axum::Json;
 use axum::extract::State;
-use pyralog_api::{ClusterResponse, LevelResponse, NodeDescription};
-use pyralog_directory::{NodeEntry, Roles};
+use pyralog_api::{
+    ChangeClusterSettingsRequest, ClusterResponse, ClusterSettingsResponse, LevelResponse,
+    NodeDescription, PlannerDescription,
+};
+use pyralog_directory::{NodeEntry, PropertyChange, Roles};
 use pyralog_shen::Shen;
+use std::time::Duration;
 
 /// `GET /v1/cluster`.
 pub async fn describe(State(context): State<HttpContext>) -> Json<ClusterResponse> {
-    let partitions = match &context.shen {
-        // This fails only while the node stops.
-        Some(shen) => shen.view().replicas(None).await.ok(),
-        None => None,
+    let (partitions, planner) = match &context.shen {
+        // The replicas are missing only while the node stops.
+        Some(shen) => {
+            tokio::join!(async { shen.view().replicas(None).await.ok() }, describe_planner(shen))
+        }
+        None => (None, None),
     };
     let warnings =
         |shen: &Shen| warnings::of(&shen.view().directory(), &shen.view().pyramids_down());
@@ -26,7 +33,50 @@ pub async fn describe(State(context): State<HttpContext>) -> Json<ClusterRespons
         cluster: context.pharaoh.hub().directory().cluster().map(|cluster| cluster.to_string()),
         nodes: describe_nodes(&context),
         partitions: partitions.map(|all| all.iter().map(describe_partition).collect()),
+        planner,
     })
+}
+
+/// `GET /v1/cluster/planner`.
+pub async fn planner(WithLogs(context): WithLogs) -> Json<PlannerDescription> {
+    Json(describe_planner(&context.shen).await.unwrap_or_default())
+}
+
+async fn describe_planner(shen: &Shen) -> Option<PlannerDescription> {
+    let status = shen.view().planner_status().await?;
+    let directory = shen.view().directory();
+    let node = status.node.and_then(|node| directory.node(node));
+    Some(PlannerDescription { node: node.map(|node| node.name.0.clone()), notes: status.notes })
+}
+
+/// `GET /v1/cluster/settings`.
+pub async fn settings(WithLogs(context): WithLogs) -> Json<ClusterSettingsResponse> {
+    let settings = context.shen.admin().cluster_settings();
+    let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+    Json(ClusterSettingsResponse {
+        repair_after_ms: settings.repair_after.map_or(0, millis),
+        auto_balance: settings.auto_balance,
+        copy_rate: settings.copy_rate,
+    })
+}
+
+/// `PATCH /v1/cluster/settings`.
+pub async fn change_settings(
+    WithLogs(context): WithLogs,
+    JsonBody(request): JsonBody<ChangeClusterSettingsRequest>,
+) -> Result<Json<ClusterSettingsResponse>, HttpError> {
+    let repair_after =
+        |millis| PropertyChange::RepairAfter((millis > 0).then(|| Duration::from_millis(millis)));
+    let changes = [
+        request.repair_after_ms.map(repair_after),
+        request.auto_balance.map(PropertyChange::AutoBalance),
+        request.copy_rate.map(PropertyChange::CopyRate),
+    ];
+    let changes: Vec<_> = changes.into_iter().flatten().collect();
+    if !changes.is_empty() {
+        context.shen.admin().set_properties(changes).await?;
+    }
+    Ok(settings(WithLogs(context)).await)
 }
 
 /// `POST /v1/cluster/level`.
@@ -52,6 +102,8 @@ pub fn describe_nodes(context: &HttpContext) -> Vec<NodeDescription> {
             kafka: address("kafka"),
             http: address("http"),
             link: address("link"),
+            rack: node.rack().map(str::to_owned),
+            drained: directory.is_drained(node.number),
         }
     };
     directory.nodes().map(description).collect()

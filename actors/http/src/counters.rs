@@ -1,4 +1,4 @@
-//! `/v1/counters`: create counters, take values, describe and list them.
+//! `/v1/counters`: create counters, take values, raise, describe and list them.
 
 use crate::error::HttpError;
 use crate::request::{JsonBody, OptionalJsonBody, PathName, QueryParameters};
@@ -8,11 +8,19 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use pyralog_api::{
     COUNTERS_LISTED_MAX, CounterDescription, CounterList, CounterSummary, CreateCounterRequest,
-    Decimal, NextValuesRequest, NextValuesResponse,
+    Decimal, NextValuesRequest, NextValuesResponse, RaiseCounterRequest, RaiseCounterResponse,
 };
 use pyralog_directory::{CounterEntry, Directory};
-use pyralog_model::{CounterName, CounterNameError, CounterNumber, ErrorCode};
+use pyralog_model::{
+    CounterMode, CounterName, CounterNameError, CounterNumber, ErrorCode, NodeNumber,
+};
 use serde::Deserialize;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// How often, and at which interval, a raise looks whether the Obelisks have caught up.
+const OBELISK_CHECKS: u32 = 10;
+const OBELISK_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -72,6 +80,46 @@ pub async fn next_values(
         first: Decimal(issued.first),
         last: Decimal(issued.first + u64::from(issued.count) - 1),
     }))
+}
+
+/// `POST /v1/counters/{name}/raise`.
+pub async fn raise(
+    State(context): State<HttpContext>,
+    PathName(name): PathName,
+    JsonBody(RaiseCounterRequest { to }): JsonBody<RaiseCounterRequest>,
+) -> Result<Json<RaiseCounterResponse>, HttpError> {
+    let name = Directory::user_counter_name(&name)?;
+    let index = context.pharaoh.raise_counter(&name, to.0).await?;
+    let directory = context.pharaoh.hub().directory();
+    let counter = directory.counter(&name).expect("a counter is never deleted");
+    let mut unconfirmed = Vec::new();
+    // Any node may have a block of a leased counter.
+    if counter.mode == CounterMode::Leased {
+        let confirmed = nodes_with_index(&context, index).await;
+        let others = directory.nodes().filter(|node| !confirmed.contains(&node.number));
+        unconfirmed.extend(others.map(|node| node.name.0.clone()));
+    }
+    let floor = Decimal(directory.counter_floor(counter.number));
+    Ok(Json(RaiseCounterResponse { name: name.to_string(), floor, unconfirmed }))
+}
+
+/// The nodes that are known to have the command with this index. Only a Pyramid can ask other Pyramids.
+async fn nodes_with_index(context: &HttpContext, index: u64) -> BTreeSet<NodeNumber> {
+    let mut nodes = match &context.shen {
+        Some(shen) => shen.admin().pyramids_with_index(index).await,
+        None => BTreeSet::new(),
+    };
+    for _ in 0..OBELISK_CHECKS {
+        let obelisks = context.pharaoh.list_obelisks().await.unwrap_or_default();
+        let up = || obelisks.iter().filter(|obelisk| obelisk.up);
+        nodes.extend(up().filter(|obelisk| obelisk.lag == 0).filter_map(|obelisk| obelisk.node));
+        // An Obelisk applies an entry at the heartbeat after the one that has brought it.
+        tokio::time::sleep(OBELISK_CHECK_INTERVAL).await;
+        if up().all(|obelisk| obelisk.node.is_none_or(|node| nodes.contains(&node))) {
+            break;
+        }
+    }
+    nodes
 }
 
 /// `GET /v1/counters/{name}`.

@@ -1,5 +1,5 @@
-//! `/v1/nodes`: list the nodes with the copies that they still make, replace a Pyramid, recover
-//! partitions from one, remove one.
+//! `/v1/nodes`: list the nodes with the copies that they still make, drain or replace a Pyramid,
+//! recover partitions from one, remove one.
 
 use crate::cluster::describe_nodes;
 use crate::error::HttpError;
@@ -11,8 +11,9 @@ use axum::Json;
 use axum::http::Uri;
 use axum::response::{IntoResponse, Response};
 use pyralog_api::{
-    NodeDescription, NodeList, NodeSummary, OtherCopy, RecoverNodeRequest, RecoverNodeResponse,
-    RecoveredPartition, ReplaceNodeRequest, ReplaceNodeResponse, SkippedPartition,
+    DrainNodeResponse, NodeDescription, NodeList, NodeSummary, OtherCopy, RecoverNodeRequest,
+    RecoverNodeResponse, RecoveredPartition, ReplaceNodeRequest, ReplaceNodeResponse,
+    SkippedPartition,
 };
 use pyralog_model::{ErrorCode, NodeNumber};
 use pyralog_shen::{ForwardedRequest, RecoverablePartition, ReplicaChange, ReplicaState};
@@ -23,9 +24,14 @@ pub async fn list(WithLogs(context): WithLogs) -> Json<NodeList> {
     let count = |node: u32, nodes: fn(&ReplicaChange) -> &[NodeNumber]| {
         changes.iter().filter(|change| nodes(change).contains(&NodeNumber(node))).count() as u64
     };
+    let directory = context.shen.view().directory();
     let summary = |node: NodeDescription| NodeSummary {
         incomplete: count(node.number, |change| &change.incomplete),
         leaving: count(node.number, |change| &change.removing),
+        witnessed: directory.witnesses().filter(|(_, witness)| witness.0 == node.number).count()
+            as u64,
+        rack: node.rack,
+        drained: node.drained,
         number: node.number,
         name: node.name,
         role: node.role,
@@ -33,6 +39,28 @@ pub async fn list(WithLogs(context): WithLogs) -> Json<NodeList> {
         partitions: node.partitions,
     };
     Json(NodeList { nodes: describe_nodes(&context).into_iter().map(summary).collect() })
+}
+
+/// `POST /v1/nodes/{name}/drain`: responds when the node is marked. The planner empties it afterwards.
+pub async fn drain(
+    WithLogs(context): WithLogs,
+    PathName(name): PathName,
+) -> Result<Json<DrainNodeResponse>, HttpError> {
+    let drain = context.shen.admin().drain_node(find_pyramid(&context, &name)?).await?;
+    let unmovable = drain.unmovable.into_iter().map(|(log, count)| (log.to_string(), count as u64));
+    Ok(Json(DrainNodeResponse {
+        partitions: drain.partitions as u64,
+        unmovable: unmovable.collect(),
+    }))
+}
+
+/// `DELETE /v1/nodes/{name}/drain`.
+pub async fn cancel_drain(
+    WithLogs(context): WithLogs,
+    PathName(name): PathName,
+) -> Result<Json<NodeList>, HttpError> {
+    context.shen.admin().cancel_drain(find_pyramid(&context, &name)?).await?;
+    Ok(list(WithLogs(context)).await)
 }
 
 /// `POST /v1/nodes/{name}/replace`: responds when the change is decided. The copies are made
@@ -65,12 +93,7 @@ pub async fn recover(
     uri: Uri,
     JsonBody(request): JsonBody<RecoverNodeRequest>,
 ) -> Result<Response, HttpError> {
-    let (shen, node) = (&context.shen, find_node(&context, &name)?);
-    if !shen.view().directory().pyramids().any(|pyramid| pyramid.number == node) {
-        return Err(HttpError::invalid(format!(
-            "node '{name}' is no Pyramid, so it has no copies"
-        )));
-    }
+    let (shen, node) = (&context.shen, find_pyramid(&context, &name)?);
     if node != shen.view().node() {
         if context.is_for_peer {
             return Err(HttpError::invalid(format!("another node has the address of '{name}'")));
@@ -109,6 +132,16 @@ pub async fn remove(
 ) -> Result<Json<NodeList>, HttpError> {
     context.shen.admin().remove_node(find_node(&context, &name)?).await?;
     Ok(list(WithLogs(context)).await)
+}
+
+fn find_pyramid(context: &LogContext, name: &str) -> Result<NodeNumber, HttpError> {
+    let node = find_node(context, name)?;
+    match context.shen.view().directory().pyramids().any(|pyramid| pyramid.number == node) {
+        true => Ok(node),
+        false => {
+            Err(HttpError::invalid(format!("node '{name}' is no Pyramid, so it has no copies")))
+        }
+    }
 }
 
 fn find_node(context: &LogContext, name: &str) -> Result<NodeNumber, HttpError> {

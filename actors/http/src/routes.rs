@@ -115,6 +115,8 @@ pub fn router(context: HttpContext) -> Router {
         .route("/v1/status", get(status::status))
         .route("/v1/cluster", get(cluster::describe))
         .route("/v1/cluster/level", post(cluster::raise_level))
+        .route("/v1/cluster/planner", get(cluster::planner))
+        .route("/v1/cluster/settings", get(cluster::settings).patch(cluster::change_settings))
         .route("/v1/logs", get(logs::list).post(logs::create))
         .route("/v1/logs/{name}", get(logs::describe).patch(logs::alter).delete(logs::delete))
         .route("/v1/logs/{name}/records", get(records::consume).post(records::produce))
@@ -131,12 +133,14 @@ pub fn router(context: HttpContext) -> Router {
         .route("/v1/leases/{name}/release", post(leases::release))
         .route("/v1/nodes", get(nodes::list))
         .route("/v1/nodes/{name}", delete(nodes::remove))
+        .route("/v1/nodes/{name}/drain", post(nodes::drain).delete(nodes::cancel_drain))
         .route("/v1/nodes/{name}/replace", post(nodes::replace))
         .route("/v1/nodes/{name}/recover", post(nodes::recover))
         .route("/v1/obelisks", get(obelisks::list))
         .route("/v1/obelisks/{name}", post(obelisks::add).delete(obelisks::remove))
         .route("/v1/counters", get(counters::list).post(counters::create))
         .route("/v1/counters/{name}", get(counters::describe).post(counters::next_values))
+        .route("/v1/counters/{name}/raise", post(counters::raise))
         .route("/v1/sql", post(sql::run))
         .merge(group_routes().route_layer(middleware::from_fn_with_state(
             context.clone(),

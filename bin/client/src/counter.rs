@@ -1,14 +1,14 @@
-//! `pyralog counter`: creates and increments counters.
+//! `pyralog counter`: creates, increments and raises counters.
 
 use crate::client::{ApiClient, Resource, block_on};
 use crate::flags::{ApiFlags, OutputFormat};
 use clap::Subcommand;
 use pyralog_api::{
-    CounterDescription, CounterList, CounterSummary, CreateCounterRequest, NextValuesRequest,
-    NextValuesResponse,
+    CounterDescription, CounterList, CounterSummary, CreateCounterRequest, Decimal,
+    NextValuesRequest, NextValuesResponse, RaiseCounterRequest, RaiseCounterResponse,
 };
 use pyralog_model::CounterMode;
-use pyralog_text::failure::Failure;
+use pyralog_text::failure::{Failure, FailureStatus};
 use pyralog_text::output;
 
 #[derive(Debug, Subcommand)]
@@ -34,6 +34,16 @@ pub enum CounterCommand {
         /// Create the counter with this mode if it does not exist
         #[arg(long, value_name = "MODE", value_parser = parse_counter_mode)]
         mode: Option<CounterMode>,
+        #[command(flatten)]
+        api: ApiFlags,
+    },
+    /// Let a counter issue only values above a number; a counter that is higher stays as it is
+    Raise {
+        /// Name of the counter
+        name: String,
+        /// The last value that was issued elsewhere
+        #[arg(long, value_name = "N")]
+        to: u64,
         #[command(flatten)]
         api: ApiFlags,
     },
@@ -74,6 +84,7 @@ pub fn run(command: CounterCommand) -> Result<(), Failure> {
                 OutputFormat::Table => output::print_numbers(response.first.0..=response.last.0),
             }
         }
+        CounterCommand::Raise { name, to, api } => raise(&name, to, &api),
         CounterCommand::Value { name, api } => {
             let counter: CounterDescription = api.client()?.get_one(Resource::Counter, &name)?;
             api.print(&counter, || counter.value.to_string())
@@ -88,6 +99,26 @@ pub fn run(command: CounterCommand) -> Result<(), Failure> {
             })
         }
     }
+}
+
+fn raise(name: &str, to: u64, api: &ApiFlags) -> Result<(), Failure> {
+    let client = api.client()?;
+    let (path, request) = (
+        format!("{}/raise", Resource::Counter.path(name)),
+        RaiseCounterRequest { to: Decimal(to) },
+    );
+    let raised: RaiseCounterResponse =
+        client.run(Resource::Counter, name, client.post(&path, &request))?;
+    api.print(&raised, || format!("counter {name} issues only values above {}", raised.floor))?;
+    if raised.unconfirmed.is_empty() {
+        return Ok(());
+    }
+    let message = format!(
+        "these nodes have not confirmed that, and may still issue lower values if they run: {}",
+        raised.unconfirmed.join(", ")
+    );
+    Err(Failure::new(FailureStatus::Retryable, message)
+        .help("repeat the command through a Pyramid; a node that has stopped has no values left"))
 }
 
 fn row(CounterSummary { name, mode, number }: &CounterSummary) -> Vec<String> {

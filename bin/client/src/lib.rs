@@ -15,6 +15,7 @@ mod line_editor;
 
 pub mod actors;
 pub mod batuta;
+pub mod cluster;
 pub mod consume;
 pub mod counter;
 pub mod debug;

@@ -1,6 +1,7 @@
-//! `pyralog node`: lists nodes, moves the copies of one to another, recovers partitions, removes
-//! Pyramids, and raises the feature level.
+//! `pyralog node`: lists nodes, drains, replaces and removes Pyramids, recovers partitions, and raises
+//! the feature level.
 
+mod drain;
 mod recovery;
 
 use crate::client::{block_on, encode_path_segment};
@@ -20,6 +21,19 @@ const SKIPPED_NAMES_MAX: usize = 8;
 pub enum NodeCommand {
     /// List all nodes, and how many copies of partitions they are still making
     List {
+        #[command(flatten)]
+        api: ApiFlags,
+    },
+    /// Move all copies away from a Pyramid, so that it can be removed
+    Drain {
+        /// Name of the Pyramid; it need not be running
+        name: String,
+        /// Show the progress, and return when the node is empty
+        #[arg(long)]
+        wait: bool,
+        /// Let the node have partitions again
+        #[arg(long, conflicts_with = "wait")]
+        cancel: bool,
         #[command(flatten)]
         api: ApiFlags,
     },
@@ -63,6 +77,10 @@ pub enum NodeCommand {
 pub fn run(command: NodeCommand) -> Result<(), Failure> {
     match command {
         NodeCommand::List { api } => print_list(&api, &block_on(api.client()?.get("/v1/nodes"))?),
+        NodeCommand::Drain { name, cancel: true, api, .. } => {
+            print_list(&api, &block_on(api.client()?.delete(&format!("{}/drain", path(&name))))?)
+        }
+        NodeCommand::Drain { name, wait, api, .. } => drain::run(&name, wait, &api),
         NodeCommand::Replace { old, with, api } => {
             let path = format!("{}/replace", path(&old));
             let request = ReplaceNodeRequest { with };
@@ -125,7 +143,7 @@ fn row(node: &NodeSummary) -> Vec<String> {
         node.name.clone(),
         node.number.to_string(),
         node.role.clone(),
-        state.to_owned(),
+        if node.drained { format!("{state}, drained") } else { state.to_owned() },
         or_dash(node.partitions),
         node.incomplete.to_string(),
         node.leaving.to_string(),

@@ -6,7 +6,9 @@ mod tiers;
 use crate::client::block_on;
 use crate::flags::ApiFlags;
 use copies::CopiesStatus;
-use pyralog_api::{LaneLease, NodeDescription, ObeliskEndpointStatus, StatusResponse};
+use pyralog_api::{
+    LaneLease, NodeDescription, ObeliskEndpointStatus, PlannerDescription, StatusResponse,
+};
 use pyralog_text::failure::Failure;
 use pyralog_text::output;
 use serde::Serialize;
@@ -19,6 +21,8 @@ struct StatusReport {
     /// `None` if the server is an Obelisk or of an earlier version.
     copies: Option<CopiesStatus>,
     warnings: Vec<String>,
+    /// `None` if the cluster needs no planner, or the server cannot tell.
+    planner: Option<PlannerDescription>,
     tiers: [TierStatus; 2],
     nodes: Vec<NodeDescription>,
     #[serde(flatten)]
@@ -26,10 +30,10 @@ struct StatusReport {
 }
 
 pub fn run(api: &ApiFlags) -> Result<(), Failure> {
-    let ClusterStatus { tiers, node, nodes, partitions, warnings } =
+    let ClusterStatus { tiers, node, nodes, partitions, warnings, planner } =
         block_on(tiers::fetch(&api.client()?))?;
     let copies = partitions.as_deref().map(CopiesStatus::of);
-    let report = StatusReport { copies, warnings, tiers, nodes, node };
+    let report = StatusReport { copies, warnings, planner, tiers, nodes, node };
     api.print(&report, || {
         let rows = rows(report.node.clone()).into_iter();
         let lines: Vec<_> =
@@ -42,10 +46,12 @@ pub fn run(api: &ApiFlags) -> Result<(), Failure> {
                 format!("{}\n\n", tiers::node_table(&report.nodes, partitions))
             }
         };
-        let warnings: Vec<_> =
-            report.warnings.iter().map(|text| format!("\nwarning: {text}")).collect();
+        let warnings = report.warnings.iter().map(|text| format!("\nwarning: {text}"));
+        let notes = report.planner.iter().flat_map(|planner| &planner.notes);
+        let notes = notes.map(|note| format!("\nplanner: {}", output::escape_control(note)));
+        let remarks: String = warnings.chain(notes).collect();
         let copies = report.copies.as_ref();
-        let copies = copies.map(|copies| format!("{}{}\n\n", copies.describe(), warnings.concat()));
+        let copies = copies.map(|copies| format!("{}{remarks}\n\n", copies.describe()));
         let (copies, tiers) = (copies.unwrap_or_default(), tiers::table(&report.tiers));
         format!("{copies}{tiers}\n\n{nodes}{}", lines.join("\n"))
     })

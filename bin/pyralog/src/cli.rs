@@ -11,6 +11,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory, Parser, Subcommand};
 use pyralog_client::actors::ActorsArguments;
 use pyralog_client::batuta::BatutaCommand;
+use pyralog_client::cluster::ClusterCommand;
 use pyralog_client::consume::ConsumeArguments;
 use pyralog_client::counter::CounterCommand;
 use pyralog_client::debug::DebugCommand;
@@ -101,7 +102,12 @@ pub enum CliCommand {
         #[command(subcommand)]
         command: LeaseCommand,
     },
-    /// List nodes, move the partitions of one to another, and remove Pyramids
+    /// Show and change how the cluster repairs and balances itself
+    Cluster {
+        #[command(subcommand)]
+        command: ClusterCommand,
+    },
+    /// List nodes, and drain, replace or remove Pyramids
     Node {
         #[command(subcommand)]
         command: NodeCommand,
@@ -254,6 +260,7 @@ fn dispatch(cli: Cli) -> Result<(), Failure> {
         CliCommand::Group { command } => pyralog_client::group::run(command),
         CliCommand::Counter { command } => pyralog_client::counter::run(command),
         CliCommand::Lease { command } => pyralog_client::lease::run(command),
+        CliCommand::Cluster { command } => pyralog_client::cluster::run(command),
         CliCommand::Node { command } => pyralog_client::node::run(command),
         CliCommand::Obelisk { command } => pyralog_client::obelisk::run(command),
         CliCommand::Actors(arguments) => pyralog_client::actors::run(arguments),

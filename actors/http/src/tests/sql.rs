@@ -27,6 +27,7 @@ async fn server() -> TestServer {
     let settings = ShenSettings {
         default_partitions: 1,
         partitions_per_log_max: 1,
+        shards: pyralog_shen::SHARDS_DEFAULT,
         partitions_max: 1,
         replication_factor: 1,
         log_settings: LogSettings::default(),

@@ -3,7 +3,7 @@
 use crate::client::ApiClient;
 use pyralog_api::{
     ClusterResponse, NodeDescription, ObeliskDescription, ObeliskList, ObeliskRoleName,
-    PartitionCopiesDescription, StatusResponse,
+    PartitionCopiesDescription, PlannerDescription, StatusResponse,
 };
 use pyralog_text::failure::Failure;
 use pyralog_text::output::{self, or_dash};
@@ -43,6 +43,7 @@ pub struct ClusterStatus {
     /// `None` if the server is an Obelisk or of an earlier version.
     pub partitions: Option<Vec<PartitionCopiesDescription>>,
     pub warnings: Vec<String>,
+    pub planner: Option<PlannerDescription>,
 }
 
 /// Requests the status of a node, and that of the cluster as this node sees it.
@@ -55,8 +56,10 @@ pub async fn fetch(client: &ApiClient) -> Result<ClusterStatus, Failure> {
     let (obelisks, cluster, ()) =
         tokio::join!(obelisks, client.get("/v1/cluster"), tokio::time::sleep(SAMPLE_INTERVAL));
     let after: StatusResponse = client.get("/v1/status").await?;
-    let (nodes, partitions, warnings) = cluster
-        .map(|cluster: ClusterResponse| (cluster.nodes, cluster.partitions, cluster.warnings))
+    let (nodes, partitions, warnings, planner) = cluster
+        .map(|cluster: ClusterResponse| {
+            (cluster.nodes, cluster.partitions, cluster.warnings, cluster.planner)
+        })
         .unwrap_or_default();
     let seconds = after.uptime_ms.saturating_sub(before.uptime_ms).max(1) as f64 / 1e3;
     let rate = |count: fn(&StatusResponse) -> Option<u64>| {
@@ -71,7 +74,7 @@ pub async fn fetch(client: &ApiClient) -> Result<ClusterStatus, Failure> {
         Err(_) => Err("no leader answers".to_owned()),
     };
     let tiers = [coordination(&after, decided, ids), storage(&after, &nodes, records)];
-    Ok(ClusterStatus { tiers, node: after, nodes, partitions, warnings })
+    Ok(ClusterStatus { tiers, node: after, nodes, partitions, warnings, planner })
 }
 
 /// Uses the leader's list of Obelisks, or without a leader what this node knows.
@@ -142,7 +145,9 @@ pub fn table(tiers: &[TierStatus]) -> String {
 
 /// All nodes, in the order of the tiers.
 pub fn node_table(nodes: &[NodeDescription], partitions: &[PartitionCopiesDescription]) -> String {
-    let header = ["node", "no", "role", "state", "copies", "leads", "kafka", "http"];
+    let has_racks = nodes.iter().any(|node| node.rack.is_some());
+    let mut header = vec!["node", "no", "role", "state", "copies", "leads", "kafka", "http"];
+    header.extend(has_racks.then_some("rack"));
     let mut nodes: Vec<&NodeDescription> = nodes.iter().collect();
     nodes.sort_by_key(|node| (node.partitions.is_some(), &node.name));
     let leads = |node: &NodeDescription| {
@@ -150,7 +155,11 @@ pub fn node_table(nodes: &[NodeDescription], partitions: &[PartitionCopiesDescri
             partitions.iter().filter(|partition| partition.leader.as_ref() == Some(&node.name));
         led.count()
     };
-    let rows = nodes.into_iter().map(|node| node_row(node, leads(node)));
+    let rows = nodes.into_iter().map(|node| {
+        let mut row = node_row(node, leads(node));
+        row.extend(has_racks.then(|| or_dash(node.rack.as_ref())));
+        row
+    });
     output::table(&header, &[1, 4, 5], rows)
 }
 
@@ -164,7 +173,7 @@ fn node_row(node: &NodeDescription, leads: usize) -> Vec<String> {
         node.name.clone(),
         node.number.to_string(),
         node.role.clone(),
-        state.to_owned(),
+        if node.drained { format!("{state}, drained") } else { state.to_owned() },
         or_dash(node.partitions),
         or_dash(node.partitions.map(|_| leads)),
         or_dash(node.kafka.as_ref()),
