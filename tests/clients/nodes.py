@@ -12,12 +12,12 @@ from pathlib import Path
 TIMEOUT_S = 90
 
 
-def wait_until(condition, what, interval_s=0.02):
+def wait_until(condition, what, interval_s=0.02, timeout_s=TIMEOUT_S):
     """Returns the first true result of `condition`."""
-    deadline = time.monotonic() + TIMEOUT_S
+    deadline = time.monotonic() + timeout_s
     while not (result := condition()):
         if time.monotonic() > deadline:
-            raise TimeoutError(f"{what}: not within {TIMEOUT_S} s")
+            raise TimeoutError(f"{what}: not within {timeout_s} s")
         time.sleep(interval_s)
     return result
 
@@ -52,13 +52,16 @@ class Node:
         self.command = [binary, *(f"{flag}={value}" for flag, value in flags.items())]
         self.process = None
 
-    def start(self):
+    def spawn(self) -> None:
         with self.output.open("w") as output, self.log.open("a") as log:
             self.process = subprocess.Popen(self.command, stdout=output, stderr=log)
-        wait_until(self._is_ready, "the start of a node")
+
+    def start(self):
+        self.spawn()
+        wait_until(self.is_ready, "the start of a node")
         return self
 
-    def _is_ready(self):
+    def is_ready(self):
         if self.process.poll() is not None:
             raise RuntimeError(f"a node has ended:\n{self.log.read_text()[-2000:]}")
         return "ready" in self.output.read_text().splitlines()

@@ -1,9 +1,9 @@
 //! An Obelisk and three Pyramids in separate processes, which tests kill and restart.
 
-use crate::http;
 use crate::node::{NodePlan, READY_TIMEOUT, ServerProcess};
-use crate::wait;
+use crate::{http, wait};
 use anyhow::{Context, Result, ensure};
+use serde_json::json;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
@@ -20,17 +20,32 @@ pub struct PyramidProcesses {
 }
 
 impl PyramidProcesses {
-    /// Starts all nodes with their data below `folder`, and waits until they see each other.
+    /// Starts all nodes with their data below `folder`, and waits until they see each other. Balancing is
+    /// off, so partitions stay where a test puts them.
     pub fn start(folder: &Path) -> Result<PyramidProcesses> {
+        let cluster = PyramidProcesses::start_with(folder, PYRAMIDS, |_, plan| plan)?;
+        let body = json!({ "auto_balance": false }).to_string();
+        let changed = http::request(cluster.http(0), "PATCH", "/v1/cluster/settings", Some(body))?;
+        ensure!(changed.status == 200, "{}", changed.body);
+        Ok(cluster)
+    }
+
+    /// Like `start`, with the default settings of a cluster. `adapt` changes the plan of each Pyramid.
+    pub fn start_with(
+        folder: &Path,
+        pyramids: usize,
+        adapt: impl Fn(usize, NodePlan) -> NodePlan,
+    ) -> Result<PyramidProcesses> {
         let obelisk = NodePlan::obelisk(folder).start()?;
         let plan = |at| {
-            NodePlan::pyramid(folder, &format!("pyramid-{}", at + 1), &[obelisk.plan.link_port])
+            let name = format!("pyramid-{}", at + 1);
+            adapt(at, NodePlan::pyramid(folder, &name, &[obelisk.plan.link_port]))
         };
-        let plans: Vec<NodePlan> = (0..PYRAMIDS).map(plan).collect();
+        let plans: Vec<NodePlan> = (0..pyramids).map(plan).collect();
         let mut cluster =
-            PyramidProcesses { obelisk, plans, pyramids: (0..PYRAMIDS).map(|_| None).collect() };
-        (0..PYRAMIDS).try_for_each(|at| cluster.spawn(at))?;
-        (0..PYRAMIDS).try_for_each(|at| cluster.wait_ready(at))?;
+            PyramidProcesses { obelisk, plans, pyramids: (0..pyramids).map(|_| None).collect() };
+        (0..pyramids).try_for_each(|at| cluster.spawn(at))?;
+        (0..pyramids).try_for_each(|at| cluster.wait_ready(at))?;
         cluster.wait_connected()?;
         Ok(cluster)
     }

@@ -17,7 +17,7 @@ const EVENTUALLY: Duration = Duration::from_secs(90);
 
 /// Runs a command against one node. It must fail. Returns all that it has printed.
 #[track_caller]
-fn refused(http: SocketAddr, arguments: &[&str]) -> String {
+pub fn refused(http: SocketAddr, arguments: &[&str]) -> String {
     let server = format!("--server=http://{http}");
     let finished = binary::run(arguments.iter().copied().chain([server.as_str()]));
     assert_ne!(finished.code, 0, "{arguments:?}: {}", finished.stdout);
@@ -58,7 +58,7 @@ pub fn wait_for_nodes(http: SocketAddr, log: &str, pyramids: &[usize]) {
 
 /// Waits until `pyralog status` has this text. Returns all of it.
 #[track_caller]
-fn wait_for_status(http: SocketAddr, text: &str) -> String {
+pub fn wait_for_status(http: SocketAddr, text: &str) -> String {
     let status = || crate::replica_changes::run(http, &["status"]);
     let found = wait::until(EVENTUALLY, || Some(status()).filter(|status| status.contains(text)));
     found.unwrap_or_else(|| panic!("no '{text}' in\n{}", status()))

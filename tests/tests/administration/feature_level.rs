@@ -1,6 +1,6 @@
 //! The feature level, and the data directories of each format.
 
-use super::{EVENTUALLY, minimum, refused};
+use super::{EVENTUALLY, minimum, refused, wait_for_status};
 use crate::replica_changes::{run, unpack_fixture};
 use pyralog_tests::checker::read_values;
 use pyralog_tests::kafka::KafkaClient;
@@ -64,18 +64,47 @@ fn the_first_use_of_a_feature_raises_the_level_if_all_nodes_support_it() {
 }
 
 #[test]
+fn an_upgraded_cluster_repairs_and_balances_only_when_it_is_told_to() {
+    let folder = tempfile::tempdir().unwrap();
+    let obelisk = NodePlan::obelisk(folder.path()).start().unwrap();
+    let plan = |name| NodePlan::pyramid(folder.path(), name, &[obelisk.plan.link_port]);
+    let (first, second) = (plan("pyramid-1").start().unwrap(), plan("pyramid-2"));
+    let limited =
+        second.clone().variable("PYRALOG_PYRAMID_FEATURE_LEVEL_MAX", "2").start().unwrap();
+    let http = first.plan.http();
+    run(http, &["log", "create", "rides"]);
+    assert_eq!(level(&first), 2);
+    wait_for_status(http, "planner: repair and balancing are off");
+    for command in [&["cluster", "set", "auto_balance=on"][..], &["node", "drain", "pyramid-1"]] {
+        let refusal = refused(http, command);
+        assert!(refusal.contains("'pyramid-2' does not support feature level 3"), "{refusal}");
+    }
+
+    limited.stop().unwrap();
+    let _second = second.start().unwrap();
+    assert!(refused(http, &["cluster", "set", "copy_rate=5"]).contains("at least 1MB"));
+    assert_eq!(level(&first), 2);
+    let settings = run(http, &["cluster", "set", "copy_rate=5MB", "--output=json"]);
+    let expected = json!({ "repair_after_ms": 0, "auto_balance": false, "copy_rate": 5_000_000 });
+    assert_eq!(serde_json::from_str::<serde_json::Value>(&settings).unwrap(), expected);
+    [&obelisk, &first].into_iter().for_each(|node| wait_for_format(node, 7));
+}
+
+#[test]
 fn a_new_cluster_raises_the_level_with_its_first_log() {
     let folder = tempfile::tempdir().unwrap();
     let node = NodePlan::new(&folder.path().join("data"), folder.path()).start().unwrap();
     assert_eq!(level(&node), 1);
     run(node.plan.http(), &["log", "create", "rides"]);
-    assert_eq!(level(&node), 2);
-    wait_for_format(&node, 6);
+    assert_eq!(level(&node), 3);
+    wait_for_format(&node, 7);
 }
 
 #[test]
 fn the_data_directory_of_each_format_opens_and_keeps_its_level() {
-    for (fixture, expect) in [("first-release", 1), ("format-5", 1), ("format-6", 2)] {
+    for (fixture, expect) in
+        [("first-release", 1), ("format-5", 1), ("format-6", 2), ("format-7", 3)]
+    {
         let folder = tempfile::tempdir().unwrap();
         let plan = NodePlan::new(&folder.path().join("data"), &folder.path().join("output"));
         let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures");
@@ -88,7 +117,7 @@ fn the_data_directory_of_each_format_opens_and_keeps_its_level() {
         assert_eq!(level(&node), expect, "{fixture}");
         wait_for_format(&node, 4 + expect as u32);
         run(node.plan.http(), &["node", "raise-level"]);
-        wait_for_format(&node, 6);
+        wait_for_format(&node, 7);
     }
 }
 

@@ -28,6 +28,8 @@ pub struct RunShape {
     pub has_groups: bool,
     pub has_actors: bool,
     pub has_sql: bool,
+    /// The cluster repairs and balances itself. Witnesses and drains do not depend on this.
+    pub has_planner: bool,
 }
 
 pub struct Cluster {

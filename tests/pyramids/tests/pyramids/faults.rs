@@ -4,7 +4,10 @@
 mod damage;
 mod machines;
 mod operations;
+mod planner;
 mod recovery;
+
+pub use planner::configure_planner;
 
 use crate::cluster::Cluster;
 use crate::expectations::{expect_service, wait_until_whole};
@@ -16,7 +19,7 @@ use machines::Outage;
 use std::rc::Rc;
 
 /// The counts of faults and operations. A long series of runs must have each of them.
-pub const FAULT_COUNTS: [&str; 22] = [
+pub const FAULT_COUNTS: [&str; 26] = [
     "faults: kills",
     "faults: power cuts",
     "faults: power cuts of all nodes",
@@ -39,19 +42,31 @@ pub const FAULT_COUNTS: [&str; 22] = [
     "operations: more replicas",
     "operations: new logs",
     "operations: ends of compaction",
+    "planner: drains",
+    "planner: new nodes",
+    "planner: repairs",
+    "planner: outages with two replicas",
 ];
 
 pub async fn run_round(cluster: &Rc<Cluster>) {
     if cluster.random.chance(8) {
         operations::stop_compaction(cluster).await;
     }
-    match cluster.random.below(20) {
+    if cluster.shape.has_planner && cluster.random.chance(30) {
+        return match cluster.random.chance(50) {
+            true => planner::add_node(cluster).await,
+            false => damage::lose_one_node(cluster).await,
+        };
+    }
+    match cluster.random.below(22) {
         0..=6 => overlap(cluster).await,
         7..=12 => long_outage(cluster).await,
         13..=16 => damage::destroy_one_node(cluster).await,
         17 => operations::rolling_restart(cluster).await,
         18 => operations::move_calmly(cluster).await,
-        _ => operations::stop_leader_calmly(cluster).await,
+        19 => operations::stop_leader_calmly(cluster).await,
+        20 => planner::lose_one_of_two_replicas(cluster).await,
+        _ => planner::drain(cluster).await,
     }
 }
 

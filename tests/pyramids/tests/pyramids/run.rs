@@ -31,10 +31,12 @@ async fn run_cluster(random: Random) {
         has_groups: random.chance(12),
         has_actors: random.chance(12),
         has_sql: random.chance(25),
+        has_planner: random.chance(35),
     };
     note(format_args!("{shape:?}"));
     let cluster = Cluster::new(shape, random);
     start_nodes(&cluster).await;
+    faults::configure_planner(&cluster).await;
     workload::start(&cluster);
     match cluster.random.chance(40) {
         true => _ = tokio::join!(create_logs(&cluster), faults::overlap(&cluster)),

@@ -39,7 +39,7 @@ const EFFECT_COUNTS: [&str; 13] = [
     "truncations",
 ];
 
-const BUGS: [ClusterBug; 19] = [
+const BUGS: [ClusterBug; 20] = [
     ClusterBug::OneDiskAcknowledges,
     ClusterBug::ReadyBeforeInSync,
     ClusterBug::RestoredStoreIsTrusted,
@@ -59,6 +59,7 @@ const BUGS: [ClusterBug; 19] = [
     ClusterBug::ReadsWithoutLease,
     ClusterBug::CleanStopDropsRecords,
     ClusterBug::IndexSkipsUncommitted,
+    ClusterBug::WitnessNeverVotes,
 ];
 
 fn number(variable: &str) -> Option<u64> {

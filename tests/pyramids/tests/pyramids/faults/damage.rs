@@ -10,6 +10,7 @@ use crate::expectations::wait_until_whole;
 use crate::report::{count, note};
 use crate::workload::reads::answered;
 use crate::world::Node;
+use pyralog_model::NodeNumber;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -25,6 +26,12 @@ pub async fn destroy_one_node(cluster: &Rc<Cluster>) {
         3..=7 => restore(cluster, &node).await,
         _ => replace(cluster, &node).await,
     }
+    wait_until_whole(cluster).await;
+}
+
+pub async fn lose_one_node(cluster: &Rc<Cluster>) {
+    grow_all(cluster).await;
+    replace(cluster, &free_pyramid(cluster).expect("no fault is in effect")).await;
     wait_until_whole(cluster).await;
 }
 
@@ -86,7 +93,8 @@ async fn restore(cluster: &Rc<Cluster>, node: &Rc<Node>) {
     }
 }
 
-/// The machine is lost. An operator adds a new one, and gives it the replicas.
+/// The machine is lost. An operator adds a new one. The planner gives it the replicas, or else the
+/// operator does.
 pub async fn replace(cluster: &Rc<Cluster>, lost: &Node) {
     cluster.has_damage.set(true);
     let lose = async {
@@ -112,17 +120,13 @@ pub async fn replace(cluster: &Rc<Cluster>, lost: &Node) {
             recover_from_longest_replicas(cluster, old).await;
         }
         let process = cluster.free_process().ok_or("no node runs")?;
-        let directory = cluster.directory().await.ok_or("no answer")?;
-        for model in cluster.partitions() {
-            if directory.partition_move(model.id).is_some_and(|change| change.to.contains(&old)) {
-                let _ = cancel_move(cluster, &model).await;
-            }
-        }
-        let replaced = answered(
-            process
-                .ask(move |shen| async move { shen.admin().replace_node(old, new).await.map(drop) })
-                .await,
-        );
+        let replaced = match cluster.shape.has_planner {
+            true => Err(format!(
+                "{:?}",
+                process.ask(|shen| async move { shen.view().planner_status().await }).await
+            )),
+            false => replace_by_hand(cluster, old, new).await,
+        };
         let removed = answered(
             process
                 .ask(move |shen| async move {
@@ -137,4 +141,26 @@ pub async fn replace(cluster: &Rc<Cluster>, lost: &Node) {
     };
     cluster.eventually(format_args!("{node} replaces {lost}"), attempt).await;
     note(format_args!("{node} has replaced {lost}"));
+    if cluster.shape.has_planner {
+        count("planner: repairs");
+    }
+}
+
+async fn replace_by_hand(
+    cluster: &Cluster,
+    old: NodeNumber,
+    new: NodeNumber,
+) -> Result<(), String> {
+    let process = cluster.free_process().ok_or("no node runs")?;
+    let directory = cluster.directory().await.ok_or("no answer")?;
+    for model in cluster.partitions() {
+        if directory.partition_move(model.id).is_some_and(|change| change.to.contains(&old)) {
+            let _ = cancel_move(cluster, &model).await;
+        }
+    }
+    answered(
+        process
+            .ask(move |shen| async move { shen.admin().replace_node(old, new).await.map(drop) })
+            .await,
+    )
 }

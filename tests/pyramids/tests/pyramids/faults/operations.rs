@@ -75,7 +75,7 @@ pub async fn cancel_move(cluster: &Cluster, model: &PartitionModel) -> Result<()
     Ok(())
 }
 
-async fn set_replication_factor(
+pub async fn set_replication_factor(
     cluster: &Cluster,
     model: &PartitionModel,
     replicas: u16,

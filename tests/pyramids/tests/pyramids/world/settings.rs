@@ -139,6 +139,7 @@ fn pyramid_arguments(entropy: &dyn Entropy, kafka: TcpListener) -> PyramidArgume
         shen_settings: ShenSettings {
             default_partitions: 1,
             partitions_per_log_max: 100,
+            shards: pyralog_shen::SHARDS_DEFAULT,
             partitions_max: 1_000,
             replication_factor: 3,
             log_settings: LogSettings { segment_bytes: SEGMENT_BYTES, ..LogSettings::default() },

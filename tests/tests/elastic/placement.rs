@@ -1,0 +1,109 @@
+//! Where copies, leaders and shards are, and what follows when a node dies.
+
+use super::{EVENTUALLY, LOG, leads, name, partitions, wait_until_whole};
+use crate::replica_changes::{Load, run};
+use pyralog_tests::kafka::KafkaClient;
+use pyralog_tests::programs::ProgramClient;
+use pyralog_tests::pyramids::PyramidProcesses;
+use pyralog_tests::{http, wait};
+use serde_json::json;
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+
+/// Waits until each partition acknowledges a record.
+#[track_caller]
+fn wait_until_written(http: SocketAddr, partitions: usize) {
+    for partition in 0..partitions {
+        let body = json!({ "value": "x", "partition": partition });
+        let append = || http::post(http, "/v1/logs/probes/records", &body).unwrap();
+        assert!(wait::holds(EVENTUALLY, || append().status == 200), "{}", append().body);
+    }
+}
+
+#[test]
+fn two_copies_survive_the_loss_of_either_node() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = PyramidProcesses::start(folder.path()).unwrap();
+    run(cluster.http(0), &["log", "create", "probes", "--partitions=3", "--replication-factor=2"]);
+    run(cluster.http(0), &["log", "create", LOG, "--partitions=2", "--replication-factor=2"]);
+    let load = Load::start(&cluster);
+    let pairs = |http| {
+        let both = [partitions(http, LOG), partitions(http, "probes")].concat().into_iter();
+        let pairs =
+            both.map(|it| it.replicas.into_iter().map(|it| it.node).collect::<BTreeSet<_>>());
+        pairs.collect::<BTreeSet<_>>().len()
+    };
+    let logged = |at| {
+        cluster.process(at).unwrap().stderr().matches("a witness votes for two copies").count()
+    };
+    assert!(wait::holds(EVENTUALLY, || (0..3).map(logged).sum::<usize>() >= pairs(cluster.http(0))));
+    for at in 0..3 {
+        cluster.kill(at).unwrap();
+        wait_until_written(cluster.http((at + 1) % 3), 3);
+        cluster.restart(at).unwrap();
+        wait_until_whole(cluster.http(at), "both copies are back", |all| {
+            all.iter().all(|it| it.replicas.len() == 2)
+        });
+    }
+    load.stop(cluster.kafka(0));
+}
+
+#[test]
+fn the_leaders_of_a_dead_node_spread_over_the_others() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = PyramidProcesses::start_with(folder.path(), 4, |_, plan| plan).unwrap();
+    let http = cluster.http(0);
+    run(http, &["log", "create", LOG, "--partitions=24"]);
+    wait_until_whole(http, "each node leads six partitions", |all| {
+        (0..4).all(|at| leads(all, at) == 6)
+    });
+    cluster.kill(3).unwrap();
+    let leaders = || [0, 1, 2].map(|at| leads(&partitions(http, LOG), at));
+    let is_spread = wait::holds(EVENTUALLY, || {
+        let leaders = leaders();
+        leaders.iter().sum::<usize>() == 24 && leaders.iter().all(|count| (7..=9).contains(count))
+    });
+    assert!(is_spread, "{:?}", leaders());
+}
+
+const ACCOUNTS: &str = "
+(defactor account [balance] :durable true
+  (init [] 0)
+  (receive cents -> (do (reply (+ balance cents)) (recur (+ balance cents)))))
+";
+
+#[test]
+fn the_number_of_shards_is_chosen_at_first_and_stays() {
+    let folder = tempfile::tempdir().unwrap();
+    let only_first = |at, plan: pyralog_tests::node::NodePlan| match at {
+        0 => plan.variable("PYRALOG_PYRAMID_SHARDS", "24"),
+        _ => plan,
+    };
+    let mut cluster = PyramidProcesses::start_with(folder.path(), 2, only_first).unwrap();
+    let client = ProgramClient(cluster.http(0));
+    client.deploy("bank", ACCOUNTS);
+    KafkaClient::connect(cluster.kafka(0)).unwrap().coordinator("first").unwrap();
+    assert_eq!(["__actors", "__groups"].map(|log| partitions(client.0, log).len()), [24, 24]);
+    let deposit_all = |client: ProgramClient, balance: u64| {
+        for account in 0..60 {
+            assert_eq!(client.ask(&format!("bank.account/{account}"), json!(5)), balance);
+        }
+    };
+    deposit_all(ProgramClient(cluster.http(1)), 5);
+
+    let third = cluster.add().unwrap();
+    wait_until_whole(client.0, "the new node leads shards", |_| {
+        ["__actors", "__groups"]
+            .into_iter()
+            .all(|log| leads(&partitions(client.0, log), third) >= 7)
+    });
+    cluster.kill(0).unwrap();
+    deposit_all(ProgramClient(cluster.http(third)), 10);
+    let mut kafka = KafkaClient::connect(cluster.kafka(third)).unwrap();
+    for group in (0..60).map(|number| format!("group-{number}")) {
+        let coordinator = wait::until(EVENTUALLY, || kafka.coordinator(&group).unwrap().1);
+        let mut there =
+            KafkaClient::connect(coordinator.expect("the group has a coordinator")).unwrap();
+        assert_eq!(there.coordinator(&group).unwrap().1, coordinator, "{group} on {}", name(third));
+    }
+}
