@@ -29,6 +29,8 @@ mod http;
 mod imports;
 #[path = "cli/inspect.rs"]
 mod inspect;
+#[path = "cli/kubernetes.rs"]
+mod kubernetes;
 #[path = "cli/local_cluster.rs"]
 mod local_cluster;
 #[path = "cli/logs.rs"]
