@@ -204,6 +204,9 @@ def earlier_part(run):
 
 def create_log(pyramids, name, partitions, copies):
     """The first Pyramid leads all partitions, because the load generator writes to one node."""
+    # An earlier release fails here, and does not balance anyway.
+    setting = ["cluster", "set", "auto_balance=off", f"--server=http://{pyramids[0].http}"]
+    subprocess.run([pyramids[0].command[0], *setting], capture_output=True, timeout=TIMEOUT_S)
     nodes = [pyramid.number() for pyramid in pyramids[:copies]]
     admin = AdminClient({"bootstrap.servers": pyramids[0].kafka, **QUIET})
     topic = NewTopic(name, partitions, replica_assignment=[nodes] * partitions)

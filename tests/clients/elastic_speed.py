@@ -154,7 +154,8 @@ def idle_cores(processes: list[Node]) -> list[float]:
 
 
 def nodes(binary: str, folder: str, count: int) -> None:
-    addresses = free_addresses(3 * (5 + count))
+    # The links between the nodes take thousands of ports of 127.0.0.1.
+    addresses = free_addresses(3 * (5 + count), "127.0.0.2")
     roles = ["obelisk"] * 5 + ["pyramid"] * count
     every = [
         Node(binary, folder, f"{role}-{at}", role, addresses[3 * at : 3 * at + 3])

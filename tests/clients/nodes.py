@@ -22,12 +22,12 @@ def wait_until(condition, what, interval_s=0.02, timeout_s=TIMEOUT_S):
     return result
 
 
-def free_addresses(count):
+def free_addresses(count, host="127.0.0.1"):
     with ExitStack() as stack:
         sockets = [
-            stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)
+            stack.enter_context(socket.create_server((host, 0))) for _ in range(count)
         ]
-        return [f"127.0.0.1:{one.getsockname()[1]}" for one in sockets]
+        return [f"{host}:{one.getsockname()[1]}" for one in sockets]
 
 
 class Node:

@@ -38,6 +38,8 @@ const NAMES_MAX: usize = 64;
 const AUTH: u8 = field_key(1);
 const NODE: u8 = field_key(2);
 const CONTROL: u8 = field_key(3);
+/// The field of a control message.
+const PING: u8 = field_key(3);
 
 /// The peer sent something that no node sends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -191,6 +193,13 @@ impl FrameValidator {
             _ => Err(ProtocolViolation("more names of actors than are allowed")),
         }
     }
+}
+
+/// True if these bytes are one whole frame with a ping of ractor_cluster.
+pub(crate) fn is_ping(bytes: &[u8]) -> bool {
+    let Some((length, frame)) = bytes.split_first_chunk() else { return false };
+    let is_whole = u64::from_be_bytes(*length) == frame.len() as u64;
+    is_whole && matches!(*frame, [CONTROL, _, PING, ..])
 }
 
 fn begin_frame(length: u64) -> Result<FramePosition, ProtocolViolation> {

@@ -3,9 +3,12 @@
 //! Reading fails when the peer is silent for too long, and writing fails when the peer reads
 //! nothing. Both fail when the link is closed, or when the peer sends a frame that no node
 //! sends.
+//!
+//! The pings of ractor_cluster are dropped. It sends one every three seconds in each direction and
+//! never misses an answer, and the link has heartbeats of its own.
 
 use crate::connection::{LinkConnection, LinkState};
-use crate::frames::FrameValidator;
+use crate::frames::{FrameValidator, is_ping};
 use ractor_cluster::{BoxRead, BoxWrite, ClusterBidiStream};
 use std::future::Future;
 use std::io;
@@ -52,7 +55,13 @@ impl<R, W> LinkStream<R, W> {
             timeout: timeouts.read,
             timer: None,
         };
-        let writer = LinkWriter { inner: writer, connection, timeout: timeouts.write, timer: None };
+        let writer = LinkWriter {
+            inner: writer,
+            connection,
+            timeout: timeouts.write,
+            timer: None,
+            is_flushed: true,
+        };
         LinkStream { label, reader, writer }
     }
 }
@@ -143,6 +152,8 @@ struct LinkWriter<W> {
     timeout: Duration,
     /// Set while a write is blocked.
     timer: Option<Pin<Box<Sleep>>>,
+    /// ractor_cluster flushes only after whole frames, so the next byte begins one.
+    is_flushed: bool,
 }
 
 impl<W> LinkWriter<W> {
@@ -174,6 +185,9 @@ impl<W: AsyncWrite + Unpin> AsyncWrite for LinkWriter<W> {
         if this.connection.is_closed() {
             return Poll::Ready(Err(closed()));
         }
+        if std::mem::take(&mut this.is_flushed) && is_ping(bytes) {
+            return Poll::Ready(Ok(bytes.len()));
+        }
         let written = Pin::new(&mut this.inner).poll_write(context, bytes);
         if let Poll::Ready(Ok(count)) = written {
             this.connection.on_bytes_written(count);
@@ -184,6 +198,7 @@ impl<W: AsyncWrite + Unpin> AsyncWrite for LinkWriter<W> {
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         let flushed = Pin::new(&mut this.inner).poll_flush(context);
+        this.is_flushed = true;
         this.apply_timeout(context, flushed)
     }
 
@@ -266,5 +281,18 @@ mod tests {
         assert_eq!(reading.await.unwrap().unwrap_err().kind(), io::ErrorKind::ConnectionAborted);
         assert!(writer.write_all(&[0]).await.is_err());
         assert_eq!(connection.state(), LinkState::Ended);
+    }
+
+    #[tokio::test]
+    async fn a_ping_is_dropped_only_at_the_start_of_a_frame() {
+        let (_reader, mut writer, mut peer, _) = link();
+        let ping = [0, 0, 0, 0, 0, 0, 0, 4, 0x1a, 2, 0x1a, 0];
+        writer.write_all(&ping).await.unwrap();
+        writer.flush().await.unwrap();
+        writer.write_all(b"x").await.unwrap();
+        writer.write_all(&ping).await.unwrap();
+        let mut arrived = [0; 13];
+        peer.read_exact(&mut arrived).await.unwrap();
+        assert_eq!(arrived[..], [&b"x"[..], &ping].concat());
     }
 }

@@ -71,18 +71,18 @@ impl Administration {
         loop {
             let directory = directories.wait_for(|it| needs_planner(it)).await?.clone();
             vitals.handled();
-            let fence = self.hold_lease(&directory, held.is_some()).await;
-            let fence = fence.inspect_err(|error| vitals.set_last_error(&error.message));
-            // Under another token this node has not watched the others all the time.
-            let observer = held.take().filter(|(known, _)| fence == Ok(Some(*known)));
-            if let Ok(Some(fence)) = fence {
-                vitals.set_state("planning");
-                let mut observer = observer.map(|(_, observer)| observer).unwrap_or_default();
-                self.plan_once(&mut observer).await;
-                held = Some((fence, observer));
-            } else {
-                vitals.set_state("standby");
-                self.view.planner.stand_by(fence.err());
+            match self.hold_lease(&directory, held.is_some()).await {
+                Ok(Some(fence)) => {
+                    vitals.set_state("planning");
+                    // Under another token this node has not watched the others all the time.
+                    held.take_if(|(known, _)| *known != fence);
+                    self.plan_once(&mut held.get_or_insert((fence, Observer::default())).1).await;
+                }
+                other => {
+                    vitals.set_state("standby");
+                    held.take_if(|_| other.is_ok());
+                    self.view.planner.stand_by(other.err());
+                }
             }
             if timeout(interval(&directory), directories.changed()).await.is_ok() {
                 sleep(CHANGE_DELAY.min(interval(&directory))).await;

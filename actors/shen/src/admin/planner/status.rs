@@ -1,6 +1,6 @@
 //! What the planner is doing, as any Pyramid can tell it.
 
-use super::{needs_planner, term};
+use super::{MAINTENANCE_LEASE, needs_planner, term};
 use crate::view::ClusterView;
 use pyralog_cluster::{CallServiceId, Links, NodeRequest};
 use pyralog_model::{ApiError, NodeNumber};
@@ -108,7 +108,9 @@ impl ClusterView {
             Some(error) => {
                 without_planner(&format!("nothing moves without the Obelisks: {}", error.message))
             }
-            None => without_planner("a Pyramid is being chosen to plan"),
+            None => without_planner(&format!(
+                "no Pyramid plans until the lease {MAINTENANCE_LEASE} is free"
+            )),
         })
     }
 }
