@@ -57,6 +57,7 @@ class Run:
         flags = {"seconds": self.seconds, **flags}
         given = {flag: value for flag, value in flags.items() if value is not None}
         words = [f"--{flag.replace('_', '-')}={value}" for flag, value in given.items()]
+        words = [word.removesuffix("=True") for word in words]
         command = [self.binary, "bench", what, "-o", "json", *words]
         return json.loads(subprocess.check_output(command, timeout=4 * TIMEOUT_S))
 
@@ -241,6 +242,18 @@ def copies_part(run):
                     produce_with_copies(run, f"{copies} copies, {load}", pyramids, copies, flags)
 
 
+def cores_part(run: Run) -> None:
+    """The processor time of three Pyramids for each record, in large batches."""
+    with three_pyramids(run.binary, run.folder) as pyramids:
+        create_log(pyramids, "cores", 1, 3)
+        for _ in run.rounds:
+            for record_bytes, keys in [(1024, None), (100, None), (100, True)]:
+                name = f"{record_bytes} bytes{', with keys' if keys else ''}"
+                run.produce(
+                    name, pyramids, "cores", record_bytes, keys=keys, **LOADS_WITH_COPIES["batches"]
+                )
+
+
 def produce_with_copies(
     run: Run, name: str, pyramids: list[Node], copies: int, flags: dict[str, int]
 ) -> None:
@@ -361,6 +374,7 @@ PARTS = {
     "store": store_part,
     "earlier": earlier_part,
     "copies": copies_part,
+    "cores": cores_part,
     "earlier-copies": earlier_copies_part,
     "create": create_part,
     "failover": failover_part,

@@ -4,9 +4,11 @@
     elastic_speed.py BINARY FOLDER nodes PYRAMIDS
 
 `moves` adds a fourth Pyramid under load, and then kills one. `nodes` starts five Obelisks and this
-many Pyramids, with ten partitions for each. MB is 10^6 bytes.
+many Pyramids, with ten partitions for each. Their Raft heartbeats have a tenth of the usual rate,
+unless the environment sets another one. MB is 10^6 bytes.
 """
 
+import os
 import statistics
 import subprocess
 import sys
@@ -21,7 +23,7 @@ from confluent_kafka import KafkaError, Message, Producer
 from nodes import TIMEOUT_S, Node, free_addresses, three_pyramids, wait_until
 
 LONG_S = 600
-IDLE_S = 30
+IDLE_S = 15
 PARTITIONS = 24
 PARTITION_MB = 40
 COPY_RATE_MB = 10
@@ -154,6 +156,8 @@ def idle_cores(processes: list[Node]) -> list[float]:
 
 
 def nodes(binary: str, folder: str, count: int) -> None:
+    os.environ.setdefault("PYRALOG_PYRAMID_RAFT_ELECTION_TIMEOUT_MS", "3000")
+    os.environ.setdefault("PYRALOG_PYRAMID_RAFT_HEARTBEAT_INTERVAL_MS", "1000")
     # The links between the nodes take thousands of ports of 127.0.0.1.
     addresses = free_addresses(3 * (5 + count), "127.0.0.2")
     roles = ["obelisk"] * 5 + ["pyramid"] * count

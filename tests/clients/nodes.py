@@ -24,9 +24,7 @@ def wait_until(condition, what, interval_s=0.02, timeout_s=TIMEOUT_S):
 
 def free_addresses(count, host="127.0.0.1"):
     with ExitStack() as stack:
-        sockets = [
-            stack.enter_context(socket.create_server((host, 0))) for _ in range(count)
-        ]
+        sockets = [stack.enter_context(socket.create_server((host, 0))) for _ in range(count)]
         return [f"{host}:{one.getsockname()[1]}" for one in sockets]
 
 
