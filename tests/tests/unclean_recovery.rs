@@ -91,7 +91,11 @@ fn a_copy_that_is_behind_goes_on_when_the_operator_accepts_the_loss() {
 #[test]
 fn two_copies_of_which_one_is_lost_go_on_without_a_loss() {
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = PyramidProcesses::start(folder.path()).unwrap();
+    // Below feature level 3, two copies have no witness.
+    let mut cluster = PyramidProcesses::start_with(folder.path(), 3, |_, plan| {
+        plan.variable("PYRALOG_PYRAMID_FEATURE_LEVEL_MAX", "2")
+    })
+    .unwrap();
     let mut client = ReplicatedLogClient::create(&cluster, &[]).unwrap();
     run(cluster.http(0), &["log", "alter", LOG, "--replication-factor=2"]);
     wait_for_copies(&cluster, 0, 2);

@@ -125,7 +125,7 @@ fn check_none_skipped(old: &str, response: &ReplaceNodeResponse) -> Result<(), F
         "{count} of {old} cannot be copied now:\n  {}",
         lines.join("\n  ")
     ))
-    .help("repeat the command when the causes are removed; --json lists all of them"))
+    .help("repeat the command when the causes are removed; `-o json` lists all of them"))
 }
 
 fn print_list(api: &ApiFlags, NodeList { nodes }: &NodeList) -> Result<(), Failure> {

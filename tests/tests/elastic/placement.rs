@@ -1,6 +1,7 @@
 //! Where copies, leaders and shards are, and what follows when a node dies.
 
-use super::{EVENTUALLY, LOG, leads, name, partitions, wait_until_whole};
+use super::{EVENTUALLY, LOG, copies, leads, name, partitions, wait_until_whole};
+use crate::administration::refused;
 use crate::replica_changes::{Load, run};
 use pyralog_tests::kafka::KafkaClient;
 use pyralog_tests::programs::ProgramClient;
@@ -46,6 +47,37 @@ fn two_copies_survive_the_loss_of_either_node() {
         });
     }
     load.stop(cluster.kafka(0));
+}
+
+#[test]
+fn a_witness_that_is_needed_is_not_removed_and_notices_the_loss_of_its_votes() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = PyramidProcesses::start(folder.path()).unwrap();
+    run(cluster.http(0), &["log", "create", "probes", "--replication-factor=2"]);
+    let created = partitions(cluster.http(0), "probes");
+    let mut order = [0, 1, 2];
+    order.sort_by_key(|at| copies(&created, *at));
+    let [witness, current, stale] = order;
+    let logs = |cluster: &PyramidProcesses, text| {
+        (0..3).any(|at| cluster.process(at).is_ok_and(|it| it.stderr().contains(text)))
+    };
+    assert!(wait::holds(EVENTUALLY, || logs(&cluster, "a witness votes for two copies")));
+    cluster.kill(stale).unwrap();
+    wait_until_written(cluster.http(current), 1);
+    cluster.kill(witness).unwrap();
+    let refusal = refused(cluster.http(current), &["node", "remove", &name(witness)]);
+    assert!(refusal.contains("is the witness of two copies"), "{refusal}");
+
+    cluster.kill(current).unwrap();
+    std::fs::remove_file(cluster.data_dir(witness).join("pyramid/groups.redb")).unwrap();
+    [witness, stale].into_iter().for_each(|at| cluster.spawn(at).unwrap());
+    assert!(wait::holds(EVENTUALLY, || logs(&cluster, "the file is missing")));
+    cluster.wait_ready(stale).unwrap();
+    assert_eq!(partitions(cluster.http(stale), "probes")[0].leader, None);
+    cluster.restart(current).unwrap();
+    wait_until_whole(cluster.http(current), "both copies have the record", |all| {
+        all[0].replicas.iter().all(|replica| replica.end >= Some(1))
+    });
 }
 
 #[test]

@@ -70,7 +70,7 @@ impl Circles {
         }
         self.0.restore.is_known.store(!state.partitions.is_empty(), Ordering::Release);
         *self.0.restore.state.write().unwrap_or_else(PoisonError::into_inner) = state;
-        if !has_groups_file && self.has_replicated_records() {
+        if !has_groups_file && (self.has_replicated_records() || self.is_witness()) {
             tracing::warn!(
                 file = %self.0.arguments.file.display(),
                 "the file is missing; this node asks the other nodes for what it contained"
@@ -108,6 +108,12 @@ impl Circles {
 
     fn is_shared(&self, directory: &Directory, id: PartitionId) -> bool {
         is_replicated(directory, id) && earlier_stores_of(directory, id) != [self.0.store]
+    }
+
+    /// A witness has votes to lose, although it may have no records.
+    fn is_witness(&self) -> bool {
+        let circles = circles_of(&self.hub().directory(), self.0.store);
+        circles.values().any(|stores| !stores.contains(&self.0.store))
     }
 
     /// True if this store has records that it has received or written as part of a circle.

@@ -163,8 +163,15 @@ impl Administration {
             );
             return Err(ApiError::new(ErrorCode::RequestInvalid, message));
         }
-        if self.answering_pyramids().await.contains(&number) {
+        let (up, directory) = (self.answering_pyramids().await, self.view.directory());
+        if up.contains(&number) {
             let message = "the node still runs; stop it first";
+            return Err(ApiError::new(ErrorCode::RequestInvalid, message));
+        }
+        let mut witnessed = directory.witnesses().filter(|(_, witness)| *witness == number);
+        if witnessed.any(|(pair, _)| pair.nodes().iter().any(|node| !up.contains(node))) {
+            let message = "the node is the witness of two copies of which one is down; start one of \
+                           these nodes, or see `pyralog node recover`";
             return Err(ApiError::new(ErrorCode::RequestInvalid, message));
         }
         self.propose(command).await.map(|_| ())

@@ -1,5 +1,7 @@
 //! Clusters that grow, lose nodes and shrink. `--nocapture` prints the figures.
 
+#![allow(clippy::disallowed_macros, reason = "the tests print their figures")]
+
 use super::cluster::{Cluster, GIB};
 use crate::circles::CIRCLES_MAX;
 use pyralog_directory::{DirectoryCommand, PropertyChange};
