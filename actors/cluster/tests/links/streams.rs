@@ -1,6 +1,6 @@
 //! Streams between processes. `tests/streams` has the other tests of streams.
 
-use super::node::Node;
+use super::node::{Node, Settings};
 
 #[test]
 fn calls_do_not_wait_for_a_transfer() {
@@ -30,7 +30,7 @@ fn streams_end_with_the_process_at_either_end() {
     assert!(ended.starts_with("Err("), "{ended}");
     pyramid.ask_until(streams, |detail| detail.contains("\"outbound\": \"0\""));
 
-    let mut obelisk = Node::start(1);
+    let mut obelisk = Settings { boot: 2, ..Settings::of(1) }.start();
     pyramid.ask(&format!("hold {} 100", obelisk.address));
     obelisk.ask_until(streams, |detail| {
         detail.contains("\"inbound\": \"1\"") && detail.contains("\"watches\": \"1\"")
