@@ -27,7 +27,7 @@ pub struct NodeSummary {
     pub incomplete: u64,
     /// The number of partitions that the node loses when their new copies are complete.
     pub leaving: u64,
-    /// The number of pairs of nodes for whose two copies this node is the third vote.
+    /// The number of Raft groups in which the node is a witness: it votes, but has no copy.
     #[serde(default)]
     pub witnessed: u64,
     /// The rack of the node, if it is configured.
@@ -43,7 +43,7 @@ pub struct NodeSummary {
 pub struct DrainNodeResponse {
     /// The number of partitions on the node.
     pub partitions: u64,
-    /// The number of those that cannot move because their log is not synced to disk, by log.
+    /// The number of partitions that cannot move, by log. These logs are not synced to disk.
     pub unmovable: BTreeMap<String, u64>,
 }
 

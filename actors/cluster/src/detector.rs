@@ -50,7 +50,7 @@ impl DetectorSettings {
     }
 
     /// The settings for a link of a node that has this many links.
-    pub(crate) fn among(self, links: usize) -> DetectorSettings {
+    pub(crate) fn for_link_count(self, links: usize) -> DetectorSettings {
         let delay = heartbeat_delay(links);
         DetectorSettings {
             heartbeat_after: self.heartbeat_after + delay,

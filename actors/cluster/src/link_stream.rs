@@ -4,8 +4,8 @@
 //! nothing. Both fail when the link is closed, or when the peer sends a frame that no node
 //! sends.
 //!
-//! The pings of ractor_cluster are dropped. It sends one every three seconds in each direction and
-//! never misses an answer, and the link has heartbeats of its own.
+//! The writer drops the pings of ractor_cluster, which has no setting to turn them off. ractor_cluster
+//! sends one every three seconds and does not wait for the answer. The link has its own heartbeats.
 
 use crate::connection::{LinkConnection, LinkState};
 use crate::frames::{FrameValidator, is_ping};

@@ -199,6 +199,7 @@ impl LinkContext {
 
     fn dial(&self, endpoint: &str) -> PeerHandle {
         let mut peers = lock(&self.peers);
+        // `entry` needs an owned key. Most calls find the peer, and then allocate nothing.
         let peer = match peers.get(endpoint) {
             Some(peer) => peer.clone(),
             None => peers.entry(endpoint.to_owned()).or_insert(PeerHandle::new(endpoint)).clone(),

@@ -67,7 +67,7 @@ impl LinkGuard {
             let now = connection.now();
             let heard = DetectorEvent::Heard(connection.last_heard());
             monitor.detector.step(now, heard, &mut actions);
-            monitor.detector.adjust(now, settings.among(self.links.table.len()));
+            monitor.detector.adjust(now, settings.for_link_count(self.links.table.len()));
             if now >= monitor.wake {
                 monitor.detector.step(now, DetectorEvent::Tick, &mut actions);
             }

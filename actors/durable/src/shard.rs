@@ -47,9 +47,9 @@ const BACKOFF: Backoff = Backoff { first: Duration::from_millis(10), max: Durati
 pub fn durable_child(actors: &DurableActors) -> ChildSpec {
     let actors = actors.clone();
     ChildSpec::supervisor("actors", move |_| {
-        let of_children = actors.clone();
+        let for_children = actors.clone();
         let shards =
-            actors.0.log.shard_supervisor(move |number| shard_child(of_children.clone(), number));
+            actors.0.log.shard_supervisor(move |number| shard_child(for_children.clone(), number));
         // A shard that keeps failing, for example on a full disk, must not end the node.
         shards.intensity(RestartIntensity::unlimited())
     })

@@ -44,10 +44,10 @@ const QUARANTINE_AFTER: u32 = 20;
 pub fn groups_child(groups: &Groups) -> ChildSpec {
     let groups = groups.clone();
     ChildSpec::supervisor("groups", move |_| {
-        let of_children = groups.clone();
+        let for_children = groups.clone();
         groups
             .logs()
-            .supervisor(Box::new(move |number| coordinator_child(of_children.clone(), number)))
+            .supervisor(Box::new(move |number| coordinator_child(for_children.clone(), number)))
     })
 }
 

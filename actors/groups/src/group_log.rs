@@ -21,7 +21,7 @@ pub const GROUPS_LOG: &str = "__groups";
 /// The number of a group's coordinator. Each partition of `__groups` has one.
 pub fn coordinator_of(group: &str, coordinators: u32) -> u32 {
     let hash = twox_hash::XxHash3_64::oneshot(group.as_bytes());
-    u32::try_from(hash % u64::from(coordinators)).expect("it is below a u32")
+    u32::try_from(hash % u64::from(coordinators)).expect("the divisor is a u32")
 }
 
 /// The numbers of all logs by their names. A log that is deleted and created again gets another
@@ -126,8 +126,10 @@ mod tests {
         // If these numbers changed, every existing group would be lost.
         let groups = ["", "g", "flights", "console-consumer-4711"];
         assert_eq!(groups.map(|group| coordinator_of(group, 16)), [2, 7, 9, 3]);
-        let used: std::collections::BTreeSet<u32> =
-            (0..1_000).map(|n| coordinator_of(&format!("group-{n}"), 64)).collect();
-        assert_eq!(used.len(), 64);
+        for coordinators in [16, 64] {
+            let used: std::collections::BTreeSet<u32> =
+                (0..1_000).map(|n| coordinator_of(&format!("group-{n}"), coordinators)).collect();
+            assert_eq!(used.len(), coordinators as usize);
+        }
     }
 }

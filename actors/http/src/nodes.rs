@@ -28,8 +28,7 @@ pub async fn list(WithLogs(context): WithLogs) -> Json<NodeList> {
     let summary = |node: NodeDescription| NodeSummary {
         incomplete: count(node.number, |change| &change.incomplete),
         leaving: count(node.number, |change| &change.removing),
-        witnessed: directory.witnesses().filter(|(_, witness)| witness.0 == node.number).count()
-            as u64,
+        witnessed: directory.witnessed_by(NodeNumber(node.number)).count() as u64,
         rack: node.rack,
         drained: node.drained,
         number: node.number,

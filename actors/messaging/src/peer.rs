@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 /// The names of a node are removed after it has not answered for this long.
 pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(3);
-/// A link reports a silent peer late, so the peer gets this much less time afterwards.
+/// A link needs at least this long to detect a silent peer. The time counts towards [`SILENCE_TIMEOUT`].
 const SILENT_LINK_ALLOWANCE: Duration = Duration::from_secs(1);
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// For a peer of a release without named actors.

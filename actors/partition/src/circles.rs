@@ -411,8 +411,8 @@ impl Circles {
         self.0.arguments.clock.monotonic()
     }
 
-    /// The time until the next multiple of `interval`. The timers of all circles then wake the process
-    /// together, which is most of their cost.
+    /// The time until the next multiple of `interval`. The timers of all circles then fire together, so
+    /// the process wakes only once for them.
     fn until_next_tick(&self, interval: Duration) -> Duration {
         let nanos = u64::try_from(interval.as_nanos()).unwrap_or(u64::MAX).max(1);
         Duration::from_nanos(nanos - self.now().0 % nanos)

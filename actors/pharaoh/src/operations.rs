@@ -4,7 +4,8 @@
 use crate::allocator::{AllocatorMessage, AllocatorRegistryMessage};
 use crate::pharaoh::{CALL_TIMEOUT, Pharaoh};
 use crate::protocol::{
-    CLAIM_MAX, CounterView, LeaseView, ObeliskRequest, ObeliskResponse, ObeliskResult, ObeliskView,
+    CLAIM_MAX, CounterView, CreatedObject, LeaseView, ObeliskRequest, ObeliskResponse,
+    ObeliskResult, ObeliskView,
 };
 use crate::retry_policy::RetryPolicy;
 use pyralog_counter::ValueBlock;
@@ -160,15 +161,24 @@ impl Pharaoh {
             directory.check(&DirectoryCommand::RaiseLevel { level })?;
             self.commit(DirectoryCommand::RaiseLevel { level }).await?;
         }
-        self.commit(DirectoryCommand::SetProperties { changes: vec![change] }).await
+        let (index, _) =
+            self.commit(DirectoryCommand::SetProperties { changes: vec![change] }).await?;
+        Ok(index)
     }
 
-    /// Returns the index of the command, when this node's copy of the directory has it.
-    async fn commit(&self, command: DirectoryCommand) -> Result<u64, ApiError> {
+    /// Changes the directory, and waits until this node's copy has the change. Returns the index of the
+    /// command, and what it has created.
+    ///
+    /// # Errors
+    /// The directory refuses the command; `obelisk-away`.
+    pub async fn commit(
+        &self,
+        command: DirectoryCommand,
+    ) -> Result<(u64, CreatedObject), ApiError> {
         match self.call(ObeliskRequest::Propose(command), CALL_TIMEOUT).await? {
-            ObeliskResponse::Committed { index, .. } => {
+            ObeliskResponse::Committed { index, created } => {
                 self.hub().wait_for_index(index, READ_YOUR_WRITES_TIMEOUT).await?;
-                Ok(index)
+                Ok((index, created))
             }
             other => Err(Pharaoh::unexpected(&other)),
         }

@@ -78,9 +78,14 @@ impl InternalLog {
 
     /// A partition, if the log exists.
     pub fn partition(&self, number: u32) -> Option<InternalPartition> {
-        let log = self.shen.view().log(self.name).filter(|log| (self.check)(log).is_ok())?;
+        let log = self.metadata()?;
         let id = PartitionId::new(log.number.0, number);
         Some(InternalPartition { shen: self.shen.clone(), log, id })
+    }
+
+    /// `None` if the log does not exist, or belongs to a user.
+    fn metadata(&self) -> Option<Arc<LogMetadata>> {
+        self.shen.view().log(self.name).filter(|log| (self.check)(log).is_ok())
     }
 
     /// Waits until the log exists, and this node leads the partition and has all of its records.

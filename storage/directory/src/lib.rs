@@ -45,4 +45,4 @@ pub use ledger::{
 pub use level::FeatureLevel;
 #[cfg(any(test, feature = "mutants"))]
 pub use mutation::DirectoryMutation;
-pub use properties::{COUNTER_FLOOR_MAX, ClusterSettings, NodePair, PropertyChange};
+pub use properties::{ClusterSettings, NodePair, PropertyChange};

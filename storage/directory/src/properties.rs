@@ -12,7 +12,7 @@ use std::time::Duration;
 /// The most counters with a floor.
 const FLOORS_MAX: usize = 1_000_000;
 /// The highest floor. It leaves a counter more than 2⁶⁰ values.
-pub const COUNTER_FLOOR_MAX: u64 = 8_000_000_000_000_000_000;
+const COUNTER_FLOOR_MAX: u64 = 8_000_000_000_000_000_000;
 
 /// The settings that all nodes of a cluster share. `default()` is that of an upgraded cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -105,6 +105,11 @@ impl Directory {
     /// All pairs that have a witness, with that node.
     pub fn witnesses(&self) -> impl Iterator<Item = (NodePair, NodeNumber)> {
         self.properties.witnesses.iter().map(|(pair, witness)| (*pair, *witness))
+    }
+
+    /// The pairs whose witness is this node.
+    pub fn witnessed_by(&self, node: NodeNumber) -> impl Iterator<Item = NodePair> {
+        self.witnesses().filter(move |(_, witness)| *witness == node).map(|(pair, _)| pair)
     }
 
     /// The witness of the partitions with these replicas. Only two replicas can have one.

@@ -125,6 +125,13 @@ pub struct PartitionSizes {
     pub tail_bytes: usize,
 }
 
+impl PartitionSizes {
+    /// The bytes in segments and in memory.
+    pub fn total_bytes(&self) -> u64 {
+        self.segment_bytes + self.tail_bytes as u64
+    }
+}
+
 impl LogReadResult {
     pub(crate) fn push(&mut self, batch: Bytes, header: &FrameHeader) {
         self.bytes += batch.len();

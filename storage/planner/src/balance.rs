@@ -76,15 +76,12 @@ pub(crate) fn balance_bytes(layout: &mut Layout<'_>) {
         let wanted = room.min(excesses[&giver] + TOLERANCE / 2.0 * targets[&giver]);
         // If all partitions are larger, one may move as long as the giver keeps more than the receiver.
         let single_max = room.min(difference(&pair) * (0.5 + ROUNDING));
-        let _ = steps.try_step(giver, receiver, |partitions| largest_that_fit(partitions, wanted))
-            || steps.try_step(giver, receiver, |partitions| {
-                partitions
-                    .last()
-                    .filter(|(_, it)| it.weight() <= single_max)
-                    .map(|(at, _)| *at)
-                    .into_iter()
-                    .collect()
+        if !steps.try_step(giver, receiver, |partitions| largest_that_fit(partitions, wanted)) {
+            steps.try_step(giver, receiver, |partitions| {
+                let smallest = partitions.last().filter(|(_, it)| it.weight() <= single_max);
+                smallest.map(|(at, _)| *at).into_iter().collect()
             });
+        }
     }
 }
 
@@ -154,7 +151,7 @@ impl<'l, 'a> Steps<'l, 'a> {
         let count = |log, node| self.shards.get(&(log, node)).copied().unwrap_or(0);
         let mut taken: BTreeMap<LogNumber, usize> = BTreeMap::new();
         let mut may_move = |partition: &PartitionLoad| {
-            let (log, is_idle) = (partition.id.log, partition.is_whole && !partition.is_changing);
+            let (log, is_idle) = (partition.id.log, partition.is_in_sync && !partition.is_changing);
             if !is_idle || !partition.is_internal {
                 return is_idle;
             }

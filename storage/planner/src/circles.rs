@@ -4,7 +4,7 @@ use pyralog_directory::Directory;
 use pyralog_model::NodeNumber;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// New partitions found circles until their leader is in this many.
+/// A new partition gets a new circle while its leader is in fewer circles than this.
 pub(crate) const CIRCLES_WANTED: usize = 6;
 /// Only the replacement of a node may give another one more circles, if there is no other way.
 pub(crate) const CIRCLES_MAX: usize = 12;

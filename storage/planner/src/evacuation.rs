@@ -9,7 +9,7 @@ use std::time::Duration;
 /// A move or a witness is given up after its node has been silent for this time, or for `repair_after`
 /// if that is shorter. During a move a circle has four members, so one more failure would stop it.
 const GONE_AFTER: Duration = Duration::from_secs(30);
-/// Repair waits if more than one in this many Pyramids are dead. The cause is then rather the network,
+/// Repair waits if more than one in this many Pyramids are dead. The network is then the likely cause,
 /// and the copies could fill the other nodes.
 const DEAD_SHARE_DIVISOR: usize = 5;
 /// A receiver is preferred for an existing circle while it stays within this multiple of its target.
@@ -167,7 +167,7 @@ pub(crate) fn correct_racks(layout: &mut Layout<'_>) {
     for at in layout.by_circle().into_values().flatten() {
         let partition = &layout.partitions[at];
         let lacking = layout.racks.lacking(&partition.nodes);
-        if lacking == 0 || partition.is_changing || !partition.is_whole {
+        if lacking == 0 || partition.is_changing || !partition.is_in_sync {
             continue;
         }
         let crowded = partition

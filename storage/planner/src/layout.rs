@@ -42,7 +42,7 @@ pub(crate) struct PartitionLoad {
     /// It moves, or a change is planned for it.
     pub(crate) is_changing: bool,
     /// All of its nodes answer and are in sync.
-    pub(crate) is_whole: bool,
+    pub(crate) is_in_sync: bool,
     /// Only logs that are synced can have a second replica for a while.
     pub(crate) can_move: bool,
     pub(crate) is_internal: bool,
@@ -110,7 +110,7 @@ impl<'a> Layout<'a> {
             id,
             bytes: sizes.map(|(_, bytes)| *bytes).max().unwrap_or(0),
             is_changing: change.is_some(),
-            is_whole: nodes.iter().all(|node| self.is_up(*node) && in_sync.contains(node)),
+            is_in_sync: nodes.iter().all(|node| self.is_up(*node) && in_sync.contains(node)),
             can_move: log.is_some_and(|log| log.settings.durability == Durability::Fsync),
             is_internal: log.is_some_and(|log| log.name.is_internal()),
             nodes,
@@ -121,7 +121,7 @@ impl<'a> Layout<'a> {
         }
         if let Some(change) = change {
             for receiver in change.to.iter().filter(|node| !change.from.contains(node)) {
-                self.expect(*receiver, &partition);
+                self.add_incoming(*receiver, &partition);
             }
             for giver in change.from.iter().filter(|node| !change.to.contains(node)) {
                 self.node_mut(*giver).is_busy = true;
@@ -135,7 +135,7 @@ impl<'a> Layout<'a> {
         self.nodes.entry(node).or_default()
     }
 
-    fn expect(&mut self, receiver: NodeNumber, partition: &PartitionLoad) {
+    fn add_incoming(&mut self, receiver: NodeNumber, partition: &PartitionLoad) {
         let missing = self.missing_bytes(partition, receiver);
         let node = self.node_mut(receiver);
         (node.is_busy, node.bytes) = (true, node.bytes + missing);
@@ -174,12 +174,12 @@ impl<'a> Layout<'a> {
         self.nodes.iter().filter(|(_, node)| node.can_receive).map(target).collect()
     }
 
-    /// The places of the partitions in each circle, the largest partition first.
+    /// The indexes of the partitions in each circle, the largest partition first.
     pub(crate) fn by_circle(&self) -> BTreeMap<NodeSet, Vec<usize>> {
-        let mut places: Vec<usize> = (0..self.partitions.len()).collect();
-        places.sort_by_key(|at| std::cmp::Reverse(self.partitions[*at].bytes));
+        let mut indexes: Vec<usize> = (0..self.partitions.len()).collect();
+        indexes.sort_by_key(|at| std::cmp::Reverse(self.partitions[*at].bytes));
         let mut circles: BTreeMap<NodeSet, Vec<usize>> = BTreeMap::new();
-        for at in places {
+        for at in indexes {
             circles.entry(set_of(&self.partitions[at].nodes)).or_default().push(at);
         }
         circles
@@ -206,7 +206,7 @@ impl<'a> Layout<'a> {
                 after: after.clone(),
             });
         }
-        self.expect(new, &partition);
+        self.add_incoming(new, &partition);
         (self.partitions[at].nodes, self.partitions[at].is_changing) = (after, true);
     }
 }

@@ -47,7 +47,7 @@ fn of_node(layout: &Layout<'_>, absences: &Absences, node: NodeNumber) -> Option
     let remove = format!("remove it with `pyralog node remove {name}`");
     if directory.is_drained(node) {
         return Some(match count {
-            0 if directory.witnesses().any(|(_, witness)| witness == node) => format!(
+            0 if directory.witnessed_by(node).next().is_some() => format!(
                 "node {name} is still the witness of two copies; that can change only while both are up"
             ),
             0 if layout.is_up(node) => format!("node {name} is drained; stop it, and {remove}"),

@@ -89,9 +89,9 @@ impl Placer<'_> {
         };
         let leader = *free.iter().min_by_key(order)?;
         let existing = self.least_loaded_circle(leader);
-        let founded = || self.found_circle(leader, &free, CIRCLES_MAX);
+        let created = || self.new_circle(leader, &free, CIRCLES_MAX);
         let mut replicas = match self.circles.count(leader) < CIRCLES_WANTED || existing.is_none() {
-            true => founded().or(existing).or_else(|| self.found_circle(leader, &free, usize::MAX)),
+            true => created().or(existing).or_else(|| self.new_circle(leader, &free, usize::MAX)),
             false => existing,
         }?;
         replicas.sort_by_key(|node| (*node != leader, self.succession(leader, *node)));
@@ -123,7 +123,7 @@ impl Placer<'_> {
     }
 
     /// Adds nodes that are in fewer than `circles_max` circles. The result may be an existing circle.
-    fn found_circle(
+    fn new_circle(
         &self,
         leader: NodeNumber,
         free: &[NodeNumber],

@@ -62,8 +62,8 @@ pub fn plan(directory: &Directory, observed: &Observations) -> Plan {
 
 /// Corrects racks and balances. Returns a note about that.
 fn improve(layout: &mut Layout<'_>) -> Option<String> {
-    let is_missed = |node: &NodeNumber| !layout.is_up(*node);
-    if let Some(down) = layout.partitions.iter().flat_map(|it| &it.nodes).find(|it| is_missed(it)) {
+    let is_down = |node: &&NodeNumber| !layout.is_up(**node);
+    if let Some(down) = layout.partitions.iter().flat_map(|it| &it.nodes).find(is_down) {
         let name = notes::name(layout.directory, *down);
         return Some(format!("balancing waits until node {name} is back or repaired"));
     }

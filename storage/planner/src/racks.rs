@@ -42,7 +42,7 @@ impl<'a> Racks<'a> {
         replicas.len().min(self.count).saturating_sub(used)
     }
 
-    /// Names the nodes whose loads can be made equal to that of this one.
+    /// Bytes are balanced only between nodes of the same group: a rack, or the whole cluster.
     pub(crate) fn balance_group(&self, node: NodeNumber) -> &str {
         if self.count <= FIXED_SHARE_RACKS_MAX { self.rack(node) } else { "" }
     }

@@ -40,7 +40,7 @@ impl PartitionActors for ShenPartitions {
             Ok(PartitionStatus {
                 log_start: view.watermarks.log_start.0,
                 high: view.watermarks.high.0,
-                bytes: view.sizes.segment_bytes + view.sizes.tail_bytes as u64,
+                bytes: view.sizes.total_bytes(),
             })
         })
     }

@@ -50,8 +50,7 @@ pub fn of(directory: &Directory, down: &BTreeSet<NodeNumber>) -> Vec<String> {
 fn fewest_replicas(directory: &Directory, log: &LogEntry) -> usize {
     let replicas = (0..log.partitions).filter_map(|partition| {
         let id = PartitionId::new(log.number.0, partition);
-        let moving = directory.partition_move(id).map(|change| change.to.len());
-        moving.or_else(|| Some(directory.placement(id)?.replicas.len()))
+        Some(directory.final_replicas(id)?.len())
     });
     replicas.min().unwrap_or(0)
 }

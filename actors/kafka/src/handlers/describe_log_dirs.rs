@@ -101,7 +101,7 @@ fn partition_sizes(
 ) -> PartitionBytes {
     let size = |index: i32| {
         let sizes = context.shen.view().stored_sizes(partition_id(Some(log), index)?)?;
-        Some((index, (sizes.segment_bytes + sizes.tail_bytes as u64) as i64))
+        Some((index, sizes.total_bytes() as i64))
     };
     partitions.filter_map(size).collect()
 }

@@ -75,7 +75,7 @@ pub(crate) async fn handle(
             watch.mark_seen(context, &fetch, &routing);
         }
         let pass = FetchPass::run(context, request, &fetch, &routing, RESPONSE_BYTES_MAX).await;
-        if pass.is_urgent || pass.bytes >= bytes_min || Instant::now() >= deadline {
+        if pass.must_respond || pass.bytes >= bytes_min || Instant::now() >= deadline {
             return Ok(pass.into_response(request));
         }
         let has_some = pass.bytes > 0;

@@ -25,8 +25,8 @@ const CONCURRENT_PROPOSALS: usize = 1_024;
 const SEALED_PARTITIONS_MAX: usize = 2_000;
 /// A turn that takes this long is followed by a pause, so that the next one handles many reports.
 const LONG_TURN: Duration = Duration::from_millis(2);
-/// A circle is calm after this many election timeouts without a change.
-const CALM_FACTOR: u32 = 4;
+/// A circle is idle after this many election timeouts without a change.
+const IDLE_FACTOR: u32 = 4;
 
 pub(super) struct ControllerTask {
     circles: Circles,
@@ -121,17 +121,17 @@ impl ControllerTask {
         }
     }
 
-    /// A calm circle has few turns. An idle node spends most of its time on timers.
+    /// An idle circle wakes less often, because timers are the main cost of an idle node.
     fn time_to_next_turn(&self, changed_at: Instant) -> Duration {
         let timeout = self.circles.timing().election_timeout;
-        let is_busy = changed_at.elapsed() < timeout * CALM_FACTOR;
+        let is_busy = changed_at.elapsed() < timeout * IDLE_FACTOR;
         let Some(active) = &self.active else {
             let has_booted = |table: &ConfigurationTable| {
                 table.has_booted(self.circle.store, self.circles.boot())
             };
             return match is_busy || !self.circle.table.read(has_booted) {
                 true => timeout / 8,
-                false => self.circles.until_next_tick(timeout * CALM_FACTOR),
+                false => self.circles.until_next_tick(timeout * IDLE_FACTOR),
             };
         };
         let is_late = |store| self.circle.group.silence_of(store).is_none_or(|it| it > timeout / 2);
@@ -261,7 +261,11 @@ impl ControllerTask {
                 true => ControllerEvent::StoreLost(store),
                 false => ControllerEvent::StoreFound(store),
             });
-            let _ = if is_lost { active.lost.insert(store) } else { active.lost.remove(&store) };
+            if is_lost {
+                active.lost.insert(store);
+            } else {
+                active.lost.remove(&store);
+            }
             // The nodes of a new circle start it one after the other.
             if self.circle.table.read(|table| table.last_boot(store).is_none()) {
                 continue;

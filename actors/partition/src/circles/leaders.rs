@@ -104,12 +104,12 @@ pub(super) struct AllLeadersRequest {
 
 impl NodeRequest for AllLeadersRequest {
     const SERVICE: CallServiceId = CallServiceId::Leaders;
-    type Response = Vec<(CircleNumber, CircleNews)>;
+    type Response = Vec<(CircleNumber, CircleUpdate)>;
 }
 
 /// What a store says about one of its circles.
 #[derive(Serialize, Deserialize)]
-pub(super) enum CircleNews {
+pub(super) enum CircleUpdate {
     Changed(CircleLeaders),
     Unchanged,
     /// The store has just started, or has lost the other ones. They may know more.
@@ -142,13 +142,13 @@ impl OtherCircles {
     }
 
     /// Forgets the circles that the answer does not list. Returns true if leaders have changed.
-    fn apply(&self, store: StoreId, answer: Vec<(CircleNumber, CircleNews)>) -> bool {
+    fn apply(&self, store: StoreId, answer: Vec<(CircleNumber, CircleUpdate)>) -> bool {
         let mut peers = self.lock();
         let circles = peers.entry(store).or_default();
         let (mut previous, mut has_changed) = (std::mem::take(circles), false);
         for (circle, news) in answer {
             let known = match news {
-                CircleNews::Changed(changed) => {
+                CircleUpdate::Changed(changed) => {
                     has_changed = true;
                     Some(KnownLeaders {
                         is_current: true,
@@ -156,8 +156,8 @@ impl OtherCircles {
                         leaders: changed.into_map(),
                     })
                 }
-                CircleNews::Unchanged => previous.remove(&circle),
-                CircleNews::NotCurrent => previous
+                CircleUpdate::Unchanged => previous.remove(&circle),
+                CircleUpdate::NotCurrent => previous
                     .remove(&circle)
                     .map(|known| KnownLeaders { is_current: false, ..known }),
             };
@@ -229,7 +229,7 @@ impl Circles {
     }
 
     /// An earlier release answers only for one circle at a time, and waits one election timeout.
-    async fn ask_each_circle(&self, store: StoreId) -> Vec<(CircleNumber, CircleNews)> {
+    async fn ask_each_circle(&self, store: StoreId) -> Vec<(CircleNumber, CircleUpdate)> {
         let (known, timeout) =
             (self.others().current_versions(store), self.timing().election_timeout);
         let ask = async |circle| {
@@ -237,9 +237,9 @@ impl Circles {
             let request = LeadersRequest { known_version };
             let news =
                 match self.links().call(store, circle, request, timeout + ANSWER_TIMEOUT).await {
-                    Ok(LeadersResponse::Changed(leaders)) => CircleNews::Changed(leaders),
-                    Ok(LeadersResponse::Unchanged) => CircleNews::Unchanged,
-                    Err(_) => CircleNews::NotCurrent,
+                    Ok(LeadersResponse::Changed(leaders)) => CircleUpdate::Changed(leaders),
+                    Ok(LeadersResponse::Unchanged) => CircleUpdate::Unchanged,
+                    Err(_) => CircleUpdate::NotCurrent,
                 };
             (circle, news)
         };
@@ -265,7 +265,7 @@ impl Circles {
     pub(super) async fn answer_all_leaders(
         self,
         AllLeadersRequest { known }: AllLeadersRequest,
-    ) -> Vec<(CircleNumber, CircleNews)> {
+    ) -> Vec<(CircleNumber, CircleUpdate)> {
         let has_changed = || {
             let circles = self.circles_with_replicas();
             let version =
@@ -279,9 +279,9 @@ impl Circles {
         let changed = async { while !has_changed() && changes.changed().await.is_ok() {} };
         let _ = timeout(CHANGE_TIMEOUT, changed).await;
         let news = |circle: &Circle| match self.current_version(circle) {
-            None => CircleNews::NotCurrent,
-            Some(version) if known.get(&circle.number) == Some(&version) => CircleNews::Unchanged,
-            Some(_) => CircleNews::Changed(
+            None => CircleUpdate::NotCurrent,
+            Some(version) if known.get(&circle.number) == Some(&version) => CircleUpdate::Unchanged,
+            Some(_) => CircleUpdate::Changed(
                 circle.table.read(|table| CircleLeaders::of(table, &circle.stores)),
             ),
         };

@@ -27,8 +27,8 @@ pub(crate) fn circles_of(
     let earlier = directory.moves().map(|(_, change)| change.earlier_nodes());
     let mut sets: BTreeSet<&[NodeNumber]> = placed.chain(earlier).collect();
     sets.retain(|nodes| nodes.len() > 1 && nodes.contains(&node));
-    let witnessed = directory.witnesses().filter(|(_, witness)| *witness == node);
-    let witnessed = witnessed.map(|(pair, _)| stores_of_nodes(directory, pair.nodes()));
+    let witnessed =
+        directory.witnessed_by(node).map(|pair| stores_of_nodes(directory, pair.nodes()));
     let all = sets.into_iter().map(|nodes| stores_of_nodes(directory, nodes)).chain(witnessed);
     all.map(|stores| (CircleNumber::of(&stores), stores)).collect()
 }

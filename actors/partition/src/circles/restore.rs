@@ -42,7 +42,7 @@ impl Circles {
             let directory = self.hub().directory();
             let partitions = self.shared_partitions(&directory);
             let mut circles = circles_of(&directory, self.0.store);
-            // The only replica of a partition loses nothing by the votes of a circle that it enters.
+            // Keep the circles of shared partitions, and those in which this store is the witness.
             let of_shared =
                 |id: &PartitionId| [stores_of(&directory, *id), earlier_stores_of(&directory, *id)];
             let shared: BTreeSet<_> =
@@ -110,7 +110,7 @@ impl Circles {
         is_replicated(directory, id) && earlier_stores_of(directory, id) != [self.0.store]
     }
 
-    /// A witness has votes to lose, although it may have no records.
+    /// A witness stores Raft votes, although it may have no records.
     fn is_witness(&self) -> bool {
         let circles = circles_of(&self.hub().directory(), self.0.store);
         circles.values().any(|stores| !stores.contains(&self.0.store))

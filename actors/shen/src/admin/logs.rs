@@ -17,7 +17,7 @@ use pyralog_model::{
     ApiError, Durability, ErrorCode, LogName, LogNumber, LogSettings, MIN_IN_SYNC_REPLICAS,
     NodeNumber, PartitionId, Schema,
 };
-use pyralog_pharaoh::{CALL_TIMEOUT, CreatedObject, ObeliskRequest, ObeliskResponse};
+use pyralog_pharaoh::CreatedObject;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -228,24 +228,10 @@ impl Administration {
     }
 
     async fn commit(&self, command: DirectoryCommand) -> Result<CreatedObject, ApiError> {
-        let created = self.commit_here(command).await?;
+        let (_, created) = self.view.pharaoh.commit(command).await?;
         let change = AwaitedChange { index: self.view.directory().last_index(), log: LogNumber(0) };
         self.wait_for_other_pyramids(change, OTHER_COPIES_TIMEOUT).await;
         Ok(created)
-    }
-
-    /// Changes the directory, and waits only for the copy of this node.
-    pub(super) async fn commit_here(
-        &self,
-        command: DirectoryCommand,
-    ) -> Result<CreatedObject, ApiError> {
-        match self.view.pharaoh.call(ObeliskRequest::Propose(command), CALL_TIMEOUT).await? {
-            ObeliskResponse::Committed { index, created } => {
-                self.view.hub.wait_for_index(index, DIRECTORY_COPY_TIMEOUT).await?;
-                Ok(created)
-            }
-            other => Err(unexpected(&other)),
-        }
     }
 
     async fn create(

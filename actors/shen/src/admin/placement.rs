@@ -154,8 +154,8 @@ impl NodeLoad {
         NodeLoad { partitions: directory.partition_counts(), partitions_max }
     }
 
-    /// The planner's choice, in at most `bytes_max`. Below feature level 3, a larger one is replaced by
-    /// `spread`.
+    /// Asks the planner for the nodes of new partitions. If the encoded lists exceed `bytes_max`, the
+    /// first ones are repeated. Below feature level 3, `spread` chooses the nodes instead.
     fn assign(
         &self,
         directory: &Directory,

@@ -52,14 +52,10 @@ fn needs_planner(directory: &Directory) -> bool {
 impl Administration {
     /// The task that plans whenever this node has the maintenance lease.
     pub fn planner_child(&self) -> ChildSpec {
-        let admin = self.for_cluster();
+        let admin = self.clone();
         ChildSpec::task("planner", "planner", move |context| {
             Ok(admin.clone().run_planner(context.vitals()))
         })
-    }
-
-    fn for_cluster(&self) -> Administration {
-        Administration { for_cluster: true, ..self.clone() }
     }
 
     /// Returns only errors.
@@ -78,10 +74,15 @@ impl Administration {
                     held.take_if(|(known, _)| *known != fence);
                     self.plan_once(&mut held.get_or_insert((fence, Observer::default())).1).await;
                 }
-                other => {
+                Ok(None) => {
                     vitals.set_state("standby");
-                    held.take_if(|_| other.is_ok());
-                    self.view.planner.stand_by(other.err());
+                    held = None;
+                    self.view.planner.stand_by(None);
+                }
+                // The lease may still be this node's, so the observer stays.
+                Err(error) => {
+                    vitals.set_state("standby");
+                    self.view.planner.stand_by(Some(error));
                 }
             }
             if timeout(interval(&directory), directories.changed()).await.is_ok() {

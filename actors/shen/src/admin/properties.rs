@@ -2,6 +2,7 @@
 
 use super::Administration;
 use super::logs::apply_on_trial;
+use super::placement::undrained_pyramids;
 use pyralog_directory::{ClusterSettings, Directory, DirectoryCommand, PropertyChange};
 use pyralog_model::{ApiError, Durability, ErrorCode, LogName, NodeNumber};
 use std::collections::BTreeMap;
@@ -9,9 +10,9 @@ use std::collections::BTreeMap;
 /// The partitions of a node that is being drained.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NodeDrain {
-    /// All of them.
+    /// The number of partitions on the node.
     pub partitions: usize,
-    /// Those that cannot move because their log is not synced, by log.
+    /// The number of partitions that cannot move, by log. These logs are not synced to disk.
     pub unmovable: BTreeMap<LogName, usize>,
 }
 
@@ -20,7 +21,7 @@ impl Administration {
     pub fn cluster_settings(&self) -> ClusterSettings {
         let mut trial = Directory::clone(&self.view.directory());
         let command = DirectoryCommand::RaiseLevel { level: trial.supported_level() };
-        // This fails if the cluster has that level already.
+        // If the level cannot be raised, the present settings apply.
         let _ = apply_on_trial(&mut trial, &command);
         trial.settings()
     }
@@ -61,8 +62,7 @@ impl Administration {
 
 fn check_drain(directory: &Directory, node: NodeNumber) -> Result<NodeDrain, ApiError> {
     let refuse = |message: String| Err(ApiError::new(ErrorCode::ReplicationInvalid, message));
-    let others = directory.pyramids().filter(|other| other.number != node);
-    let remaining = others.filter(|other| !directory.is_drained(other.number)).count();
+    let remaining = undrained_pyramids(directory).iter().filter(|other| **other != node).count();
     if remaining == 0 {
         return refuse("no other Pyramid would remain; add one first".to_owned());
     }

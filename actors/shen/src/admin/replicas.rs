@@ -168,8 +168,10 @@ impl Administration {
             let message = "the node still runs; stop it first";
             return Err(ApiError::new(ErrorCode::RequestInvalid, message));
         }
-        let mut witnessed = directory.witnesses().filter(|(_, witness)| *witness == number);
-        if witnessed.any(|(pair, _)| pair.nodes().iter().any(|node| !up.contains(node))) {
+        if directory
+            .witnessed_by(number)
+            .any(|pair| pair.nodes().iter().any(|node| !up.contains(node)))
+        {
             let message = "the node is the witness of two copies of which one is down; start one of \
                            these nodes, or see `pyralog node recover`";
             return Err(ApiError::new(ErrorCode::RequestInvalid, message));
@@ -275,9 +277,7 @@ fn final_replicas<'a>(
 ) -> impl Iterator<Item = NewReplicas> + 'a {
     (0..log.partitions).filter_map(|partition| {
         let id = PartitionId::new(log.number.0, partition);
-        let change = directory.partition_move(id).map(|change| &change.to);
-        let nodes = change.or_else(|| Some(&directory.placement(id)?.replicas))?;
-        Some((PartitionNumber(partition), nodes.clone()))
+        Some((PartitionNumber(partition), directory.final_replicas(id)?.to_vec()))
     })
 }
 

@@ -29,7 +29,7 @@ impl InternalLog {
 
     /// The number of shards, if the log exists.
     pub fn shards(&self) -> Option<u32> {
-        self.partition(0).map(|partition| partition.log.partitions)
+        self.metadata().map(|log| log.partitions)
     }
 
     /// Waits until the log exists. Returns its number of shards.

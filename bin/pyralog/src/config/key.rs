@@ -1,6 +1,7 @@
 //! The table of all configuration keys: section, type, default, description and whether the key is
 //! supported yet.
 
+use pyralog_shen::{SHARDS_DEFAULT, SHARDS_MAX};
 use std::fmt;
 
 /// A section of the configuration file.
@@ -168,7 +169,7 @@ pub static KEYS: &[ConfigKey] = &[
     pyramid("advertised_addr", ValueKind::Address, "", KeyEffect::Now, "Address that Kafka clients are told to connect to. Not set: the address they used for their first connection."),
     pyramid("kafka_listeners", ValueKind::Listeners, "", KeyEffect::Now, "Up to 8 further listeners for Kafka clients, each as `NAME=LISTEN/ADVERTISED`. A client is told the addresses that the nodes advertise under the name of its listener."),
     pyramid("rack", ValueKind::Text, "", KeyEffect::Now, "Rack or zone of the node. If all Pyramids have one, the copies of a partition are in different racks, and consumers with `client.rack` read from their own."),
-    pyramid("shards", ValueKind::Count(16, 256), "16", KeyEffect::Now, "Number of shards for consumer groups, and for durable actors and triggers. Give all Pyramids the same value before their first use; it cannot change afterwards."),
+    pyramid("shards", ValueKind::Count(SHARDS_DEFAULT as u64, SHARDS_MAX as u64), "16", KeyEffect::Now, "Number of shards for consumer groups, and for durable actors and triggers. Give all Pyramids the same value before their first use; it cannot change afterwards."),
     pyramid("cookie_file", ValueKind::Path, "", KeyEffect::Now, "File with the shared secret of the cluster. Not set: a file in the user's state directory, which is only suitable for nodes on one machine."),
     pyramid("insecure", ValueKind::Switch, "false", KeyEffect::Now, "Allows listen addresses that other machines can reach, although there is no TLS."),
     pyramid("cluster_id", ValueKind::Identity, "", KeyEffect::Now, "Cluster that a new data directory belongs to. Not set: a new cluster, or for a Pyramid without the Obelisk role the cluster of its Obelisks."),

@@ -64,16 +64,11 @@ impl ConfigValue {
             }
             (_, RawConfigValue::Text(text) | RawConfigValue::Bare(text)) => text.trim(),
         };
+        let items = || text.split(',').map(str::trim).filter(|item| !item.is_empty());
         match kind {
-            ValueKind::Addresses => {
-                addresses(text.split(',').map(str::trim).filter(|item| !item.is_empty()))
-            }
-            ValueKind::Hosts => {
-                hosts(text.split(',').map(str::trim).filter(|item| !item.is_empty()))
-            }
-            ValueKind::Listeners => {
-                listeners(text.split(',').map(str::trim).filter(|item| !item.is_empty()))
-            }
+            ValueKind::Addresses => addresses(items()),
+            ValueKind::Hosts => hosts(items()),
+            ValueKind::Listeners => listeners(items()),
             _ if text.is_empty() => Ok(ConfigValue::Unset),
             ValueKind::Text => Ok(ConfigValue::Text(text.to_owned())),
             ValueKind::Path => Ok(ConfigValue::Path(PathBuf::from(text))),

@@ -207,9 +207,9 @@ impl Cluster {
     #[track_caller]
     pub(super) fn settle(&mut self) -> Vec<String> {
         for _ in 0..2_000 {
-            let is_calm = self.directory.moves().next().is_none();
+            let is_idle = self.directory.moves().next().is_none();
             let plan = self.round();
-            if is_calm && plan.changes.is_empty() && plan.witnesses.is_empty() {
+            if is_idle && plan.changes.is_empty() && plan.witnesses.is_empty() {
                 return plan.notes;
             }
         }

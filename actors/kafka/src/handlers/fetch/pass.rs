@@ -21,8 +21,8 @@ pub(super) struct FetchPass {
     response: FetchResponse,
     /// Bytes of records that were read.
     pub bytes: usize,
-    /// A partition has an error or a nearer replica. The client should learn that at once.
-    pub is_urgent: bool,
+    /// A partition has an error or a preferred read replica. The client should learn that at once.
+    pub must_respond: bool,
     /// Bytes that may still be read.
     bytes_left: usize,
     /// The sum of the limits of all partitions.
@@ -38,7 +38,7 @@ pub(super) struct FetchedPartition {
     pub batches: Vec<Bytes>,
     pub bytes: usize,
     /// The client is to fetch from this node.
-    pub nearer_replica: Option<NodeNumber>,
+    pub preferred_read_replica: Option<NodeNumber>,
 }
 
 impl FetchPass {
@@ -53,7 +53,7 @@ impl FetchPass {
         let mut pass = FetchPass {
             response: FetchResponse::start(request, fetch),
             bytes: 0,
-            is_urgent: false,
+            must_respond: false,
             bytes_left: fetch.bytes_max.min(bytes_max),
             requested_bytes: fetch.partitions_bytes_max(),
             permit: None,
@@ -65,7 +65,8 @@ impl FetchPass {
                 let id = partition_id(log.as_deref(), partition.index);
                 let fetched = pass.fetch_partition(context, routing, partition, id).await;
                 pass.bytes += fetched.bytes;
-                pass.is_urgent |= fetched.error != NONE || fetched.nearer_replica.is_some();
+                pass.must_respond |=
+                    fetched.error != NONE || fetched.preferred_read_replica.is_some();
                 pass.response.write_partition(partition.index, fetched);
             }
             pass.response.end_struct();
@@ -95,10 +96,10 @@ impl FetchPass {
             None => FetchedPartition::check(context, partition, id).await,
         };
         if follower.is_none()
-            && without_records.reaches(partition.offset)
-            && let nearer_replica @ Some(_) = routing.nearer_replica(context, id)
+            && without_records.is_committed_up_to(partition.offset)
+            && let preferred_read_replica @ Some(_) = routing.preferred_read_replica(context, id)
         {
-            return FetchedPartition { nearer_replica, ..without_records };
+            return FetchedPartition { preferred_read_replica, ..without_records };
         }
         let is_full = self.bytes_left == 0 && self.bytes > 0;
         if !without_records.has_records_from(partition.offset) || is_full {
@@ -131,7 +132,7 @@ impl FetchPass {
                     watermarks: Some(read.watermarks),
                     batches: read.batches,
                     bytes: read.bytes,
-                    nearer_replica: None,
+                    preferred_read_replica: None,
                 }
             }
             Ok(_) => {
@@ -200,7 +201,7 @@ impl FetchedPartition {
     }
 
     /// True if all records before this offset are committed.
-    fn reaches(&self, offset: i64) -> bool {
+    fn is_committed_up_to(&self, offset: i64) -> bool {
         self.has_records_from(offset.saturating_sub(1))
     }
 

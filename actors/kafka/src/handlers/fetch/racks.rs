@@ -13,7 +13,7 @@ use pyralog_shen::Follower;
 pub(super) struct RackRouting {
     has_rack: bool,
     /// The other nodes in the client's rack that it can reach. Empty if this node is in that rack.
-    nearer: Vec<NodeNumber>,
+    in_client_rack: Vec<NodeNumber>,
 }
 
 impl RackRouting {
@@ -23,14 +23,14 @@ impl RackRouting {
         fetch: &FetchRequest,
     ) -> RackRouting {
         let view = context.shen.view();
-        let mut nearer = Vec::new();
+        let mut in_client_rack = Vec::new();
         if fetch.rack.is_some() && view.rack().is_some_and(|own| Some(own) != fetch.rack) {
             let others = view.other_brokers(context.listener_name(addresses)).into_iter();
-            nearer.extend(
+            in_client_rack.extend(
                 others.filter(|broker| broker.rack == fetch.rack).map(|broker| broker.node),
             );
         }
-        RackRouting { has_rack: fetch.rack.is_some(), nearer }
+        RackRouting { has_rack: fetch.rack.is_some(), in_client_rack }
     }
 
     /// This node's replica, if it does not lead. A client without a rack has come here by mistake, and
@@ -40,17 +40,17 @@ impl RackRouting {
     }
 
     /// The replica to which the leader sends the client.
-    pub(super) fn nearer_replica(
+    pub(super) fn preferred_read_replica(
         &self,
         context: &KafkaContext,
         id: PartitionId,
     ) -> Option<NodeNumber> {
-        self.nearer.first()?;
+        self.in_client_rack.first()?;
         let copies = context.shen.view().partition_copies(id)?;
         // A replica that is leaving would send the client back.
         let directory = context.shen.view().directory();
         let stays =
             |node: &NodeNumber| directory.final_replicas(id).is_some_and(|all| all.contains(node));
-        copies.in_sync.into_iter().find(|node| self.nearer.contains(node) && stays(node))
+        copies.in_sync.into_iter().find(|node| self.in_client_rack.contains(node) && stays(node))
     }
 }

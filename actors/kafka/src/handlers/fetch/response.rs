@@ -57,7 +57,7 @@ impl FetchResponse {
         }
         out.count(0); // aborted transactions
         if self.version >= 11 {
-            out.i32(fetched.nearer_replica.map_or(-1, |node| node.0 as i32));
+            out.i32(fetched.preferred_read_replica.map_or(-1, |node| node.0 as i32));
         }
         // Without records the field is empty, not null: some clients fail at null.
         out.count(fetched.bytes);

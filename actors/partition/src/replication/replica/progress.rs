@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 /// A learner that lacks no more records than this can join the chain. It gets the rest at once.
 const NEAR_RECORDS: u64 = 100;
-/// With large records it may lack fewer, because writes wait for them and `copy_rate` does not apply.
+/// The same limit in bytes. Writes wait while the learner gets the rest, and `copy_rate` does not apply.
 const NEAR_BYTES: u64 = 1 << 20;
 /// How long the last other copy may make no progress. Without it, a single disk would have the next
 /// records.
@@ -133,12 +133,12 @@ impl Replica {
         self.is_source_silent(received > 0 || self.member.learner_lag() == Some(0))
     }
 
-    /// The records that this learner may lack, by the average size of those that it has.
+    /// The largest lag, in records, with which this learner may join the chain. The average size of its
+    /// records converts [`NEAR_BYTES`] to a number of records.
     fn near_records(&self) -> u64 {
         let log = &self.arguments.log;
-        let (sizes, records) = (log.sizes(), log.end().0.saturating_sub(log.bounds().0.0));
-        let bytes = (sizes.segment_bytes + sizes.tail_bytes as u64).max(1);
-        (records.saturating_mul(NEAR_BYTES) / bytes).min(NEAR_RECORDS)
+        let records = log.end().0.saturating_sub(log.bounds().0.0);
+        (records.saturating_mul(NEAR_BYTES) / log.sizes().total_bytes().max(1)).min(NEAR_RECORDS)
     }
 
     fn report_lagging_member(&mut self) {

@@ -53,15 +53,8 @@ impl Replica {
                 Some(memory) => memory,
                 None => links.reserve(ticket.follower(), bytes_max).await,
             };
-            let read =
-                store.read_log(&log, move |log| read_chunk(log, offsets.clone(), bytes_max)).await;
-            match read {
-                Ok(mut chunk) => {
-                    chunk.payload.memory = Some(shrink(memory, chunk.bytes));
-                    send(&actor, MemberEvent::Read { ticket, chunk: Some(chunk) });
-                }
-                Err(error) => read_failed(&actor, ticket, error),
-            }
+            let read = store.read_log(&log, move |log| read_chunk(log, offsets.clone(), bytes_max));
+            send_chunk(&actor, ticket, read.await, memory);
         });
         None
     }
@@ -105,15 +98,12 @@ impl Replica {
                 drop(turn);
                 drop(links.reserve(ticket.follower(), bytes_max).await);
             };
-            match store.read_log(&log, move |log| read_chunk(log, offsets.clone(), bytes_max)).await
-            {
-                Ok(mut chunk) => {
-                    links.copy_rate().charge(chunk.bytes, rate);
-                    chunk.payload.memory = Some(shrink(memory, chunk.bytes));
-                    send(&actor, MemberEvent::Read { ticket, chunk: Some(chunk) });
-                }
-                Err(error) => read_failed(&actor, ticket, error),
+            let read =
+                store.read_log(&log, move |log| read_chunk(log, offsets.clone(), bytes_max)).await;
+            if let Ok(chunk) = &read {
+                links.copy_rate().charge(chunk.bytes, rate);
             }
+            send_chunk(&actor, ticket, read, memory);
         });
     }
 
@@ -177,6 +167,22 @@ fn read_chunk(
 /// The actor may have ended.
 fn send(actor: &ActorRef<PartitionMessage>, event: MemberEvent<ReplicaRecords>) {
     let _ = actor.cast(PartitionMessage::Replicate(ReplicaEvent::Member(event)));
+}
+
+/// Sends the result of a read to the replica. The chunk keeps the part of `memory` that it needs.
+fn send_chunk(
+    actor: &ActorRef<PartitionMessage>,
+    ticket: Ticket,
+    read: Result<Chunk<ReplicaRecords>, LogError>,
+    memory: OwnedSemaphorePermit,
+) {
+    match read {
+        Ok(mut chunk) => {
+            chunk.payload.memory = Some(shrink(memory, chunk.bytes));
+            send(actor, MemberEvent::Read { ticket, chunk: Some(chunk) });
+        }
+        Err(error) => read_failed(actor, ticket, error),
+    }
 }
 
 fn read_failed(actor: &ActorRef<PartitionMessage>, ticket: Ticket, error: LogError) {

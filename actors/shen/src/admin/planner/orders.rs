@@ -25,7 +25,7 @@ impl Administration {
         let witnesses = witnesses.map(|changes| DirectoryCommand::SetProperties { changes });
         let mut result = Ok(());
         for command in witnesses.into_iter().chain(exchange_commands(&ready, &plan.lost)) {
-            result = result.and(self.commit_here(command).await.map(drop));
+            result = result.and(self.view.pharaoh.commit(command).await.map(drop));
         }
         if !ready.is_empty() {
             tracing::info!(

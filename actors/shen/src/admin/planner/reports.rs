@@ -66,7 +66,7 @@ impl Observer {
 }
 
 impl ClusterView {
-    pub(crate) fn offer_reports(&self, links: &Links) {
+    pub(super) fn offer_reports(&self, links: &Links) {
         let view = self.clone();
         links.answer(move |ReportRequest { planner }| {
             let view = view.clone();
@@ -93,10 +93,7 @@ impl ClusterView {
             return None;
         }
         let free_bytes = timeout(REPORT_TIMEOUT, self.storage_space()).await.ok()?.ok()?.free_bytes;
-        let size = |id: PartitionId| {
-            let sizes = self.stored_sizes(id)?;
-            Some((id, sizes.segment_bytes + sizes.tail_bytes as u64))
-        };
+        let size = |id: PartitionId| Some((id, self.stored_sizes(id)?.total_bytes()));
         Some(NodeReport {
             free_bytes,
             replicas: self.own_partitions().into_iter().filter_map(size).collect(),
