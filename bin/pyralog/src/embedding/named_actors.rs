@@ -72,9 +72,11 @@ impl Pyralog {
     pub async fn stop_actor(&self, name: &str) -> Result<(), ApiError> {
         of_pyramid(&self.parts().shen)?;
         let id = child_id(name);
+        // The supervisor drops the specification on another thread. A name that is being dropped
+        // cannot be found, and is not yet free. So the names are looked up first.
+        let names = self.0.names.below(&format!("{USERS_PATH}/{id}"));
         self.parts().users.remove(&id).await?;
-        // The supervisor drops the specification a moment later.
-        self.0.names.give_up_below(&format!("{USERS_PATH}/{id}"));
+        names.iter().for_each(|name| name.give_up_if_ended());
         Ok(())
     }
 

@@ -42,16 +42,15 @@ impl ServedNames {
         Ok(name)
     }
 
-    /// Gives up the names of the ended actors at `path` and below it.
-    pub(super) fn give_up_below(&self, path: &str) {
-        let names: Vec<_> = lock(&self.0).values().filter_map(Weak::upgrade).collect();
-        for name in names {
-            let mut state = lock(&name.state);
+    /// The names of the actors at `path` and below it.
+    pub(super) fn below(&self, path: &str) -> Vec<Arc<ServedName>> {
+        let mut names: Vec<_> = lock(&self.0).values().filter_map(Weak::upgrade).collect();
+        names.retain(|name| {
+            let state = lock(&name.state);
             let rest = state.path.strip_prefix(path);
-            if rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/')) {
-                state.slot.take_if(|slot| !slot.is_occupied());
-            }
-        }
+            rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+        });
+        names
     }
 
     /// Gives up the names of quarantined actors, until the tree has ended.
@@ -59,7 +58,7 @@ impl ServedNames {
         loop {
             match reports.recv().await {
                 Ok(report) if report.kind == ReportKind::Quarantined => {
-                    self.give_up_below(&report.path);
+                    self.below(&report.path).iter().for_each(|name| name.give_up_if_ended());
                 }
                 Ok(_) | Err(RecvError::Lagged(_)) => {}
                 Err(RecvError::Closed) => return,
@@ -95,6 +94,11 @@ impl ServedName {
     /// Frees the name at once, although the specification of the actor may still exist.
     pub(super) fn give_up(&self) {
         lock(&self.state).slot = None;
+    }
+
+    /// Frees the name, unless its actor runs.
+    pub(super) fn give_up_if_ended(&self) {
+        lock(&self.state).slot.take_if(|slot| !slot.is_occupied());
     }
 }
 
