@@ -95,7 +95,12 @@ impl DurableActors {
     /// durable actor: the cluster has none, or the kind is not one that applications can host.
     pub fn parse_address(&self, address: &str) -> Option<Result<ActorIdentity, ApiError>> {
         let (kind, key) = address.split_once('/')?;
-        check_kind_of_application(kind).ok().and(self.0.log.partition(0))?;
+        check_kind_of_application(kind).ok()?;
+        // A node that is joining does not know the logs yet.
+        if self.0.shen.view().node() == NodeNumber::default() {
+            return Some(Err(ApiError::unavailable("the node")));
+        }
+        self.0.log.partition(0)?;
         Some(ActorIdentity::new(kind, key))
     }
 
