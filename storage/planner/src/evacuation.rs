@@ -151,12 +151,14 @@ fn choose_receiver(
         let (after, node) = (partition.with(old, *new), &layout.nodes[new]);
         // The giver of an unfinished move still has all records.
         let has_records = change.is_some_and(|change| change.from.contains(new));
+        // Without the witness, the loss of the receiver would leave one of three votes.
+        let is_witness = layout.directory.witness_of(&partition.nodes) == Some(*new);
         let is_bounded = layout.circles.allows(&partition.nodes, &after, true);
         let joins_circle = layout.circles.partitions(&after) > 0
             && node.weight + partition.weight() <= targets[new] * TARGET_SLACK;
         let load = (node.weight + partition.weight()) / node.capacity;
         // The bits of positive numbers have the order of the numbers.
-        (!has_records, lacking(*new), !is_bounded, !joins_circle, load.to_bits())
+        (!has_records, lacking(*new), is_witness, !is_bounded, !joins_circle, load.to_bits())
     };
     candidates.into_iter().min_by_key(order).ok_or(Obstacle::NoOtherNode)
 }

@@ -209,3 +209,20 @@ fn two_replicas_have_a_witness_that_is_up() {
     assert!(!repaired.contains(&pair[0]) && cluster.directory.witness_of(repaired).is_some());
     assert_eq!(cluster.directory.witnesses().count(), 1);
 }
+
+#[test]
+fn a_repair_of_two_replicas_copies_to_another_node_than_their_witness() {
+    for lost in 0..2 {
+        let mut cluster = with_log(&[""; 4], 1, 2);
+        let pair = cluster.directory.placement(PartitionId::new(1, 0)).unwrap().replicas.clone();
+        let witness = cluster.directory.witness_of(&pair).unwrap();
+        cluster.set(PropertyChange::AutoBalance(false));
+        // The witness would be the least loaded receiver.
+        cluster.disks.insert(witness, 100_000 * GIB);
+        cluster.kill(pair[lost]);
+        cluster.pass_repair_time();
+        cluster.settle();
+        let repaired = &cluster.directory.placement(PartitionId::new(1, 0)).unwrap().replicas;
+        assert!(!repaired.contains(&pair[lost]) && !repaired.contains(&witness), "{repaired:?}");
+    }
+}
