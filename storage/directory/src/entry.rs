@@ -57,6 +57,11 @@ impl NodeEntry {
         listener.map_or_else(|| "kafka".to_owned(), |name| format!("kafka.{name}"))
     }
 
+    /// The names of the node's further Kafka listeners.
+    pub fn named_listeners(&self) -> impl Iterator<Item = &str> {
+        self.advertised.keys().filter_map(|key| key.strip_prefix("kafka."))
+    }
+
     /// The `host:port` for connections from other nodes.
     pub fn link(&self) -> Option<&str> {
         self.advertised.get("link").map(String::as_str)

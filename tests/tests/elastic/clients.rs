@@ -42,6 +42,9 @@ fn clients_get_the_addresses_of_their_listener() {
     let coordinators =
         (0..40).filter_map(|group| client.coordinator(&group.to_string()).unwrap().1);
     assert_eq!(coordinators.collect::<BTreeSet<_>>(), BTreeSet::from(named));
+
+    let status = run(cluster.http(0), &["status"]);
+    assert!(status.contains("Pyramids without the Kafka listener 'host': "), "{status}");
 }
 
 fn fetch(broker: SocketAddr, rack: &str, offset: i64) -> PartitionData {

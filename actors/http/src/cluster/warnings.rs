@@ -1,11 +1,11 @@
 //! What operators should know although no copy is missing: logs that are less safe than they could be,
-//! and moves that cannot end.
+//! moves that cannot end, and nodes that some clients cannot reach.
 
-use pyralog_directory::{Directory, LogEntry};
+use pyralog_directory::{Directory, LogEntry, NodeEntry};
 use pyralog_model::{Durability, NodeNumber, PartitionId};
 use std::collections::BTreeSet;
 
-/// Logs that a warning lists by name.
+/// Logs or nodes that a warning lists by name.
 const NAMES_MAX: usize = 8;
 
 /// The warnings about a cluster in which the nodes `down` do not answer.
@@ -43,7 +43,22 @@ pub fn of(directory: &Directory, down: &BTreeSet<NodeNumber>) -> Vec<String> {
             )
         }));
     }
+    warnings.extend(missing_listeners(directory));
     warnings
+}
+
+/// A warning for each named Kafka listener that only some Pyramids have.
+fn missing_listeners(directory: &Directory) -> impl Iterator<Item = String> {
+    let all: BTreeSet<&str> = directory.pyramids().flat_map(NodeEntry::named_listeners).collect();
+    all.into_iter().filter_map(|listener| {
+        let lacking =
+            directory.pyramids().filter(|node| node.named_listeners().all(|it| it != listener));
+        let names = list(lacking.map(|node| node.name.0.as_str()).collect())?;
+        Some(format!(
+            "Pyramids without the Kafka listener '{listener}': {names}; its clients cannot use the \
+             partitions that they lead; add it with `--kafka-listeners`"
+        ))
+    })
 }
 
 /// The fewest replicas that a partition of the log has when its move has ended.
@@ -58,7 +73,10 @@ fn fewest_replicas(directory: &Directory, log: &LogEntry) -> usize {
 /// The names of the logs that `is_meant` accepts. `None` if there are none.
 fn names(directory: &Directory, is_meant: impl Fn(&LogEntry) -> bool) -> Option<String> {
     let logs = directory.logs().filter(|log| is_meant(log));
-    let all: Vec<&str> = logs.map(|log| log.name.as_str()).collect();
+    list(logs.map(|log| log.name.as_str()).collect())
+}
+
+fn list(all: Vec<&str>) -> Option<String> {
     match all.len() {
         0 => None,
         1..=NAMES_MAX => Some(all.join(", ")),
