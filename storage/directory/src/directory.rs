@@ -114,6 +114,12 @@ impl Directory {
         self.logs.get(&number).map(|log| &log.entry)
     }
 
+    /// A partition as operators see it, such as `orders/3`.
+    pub fn partition_name(&self, id: PartitionId) -> String {
+        let log = self.log_by_number(id.log);
+        log.map_or_else(|| id.to_string(), |log| format!("{}/{}", log.name, id.partition.0))
+    }
+
     /// The number of the next log. It and all larger numbers are unused.
     pub fn next_log_number(&self) -> LogNumber {
         LogNumber(self.last_log + 1)

@@ -3,7 +3,7 @@
 use crate::level::FeatureLevel;
 use pyralog_model::{
     ApiError, ClusterId, CounterMode, CounterName, ErrorCode, Lane, LeaseName, LogName, LogNumber,
-    NodeName, NodeNumber, PartitionId, SchemaError, SettingError,
+    NodeName, NodeNumber, SchemaError, SettingError,
 };
 use thiserror::Error;
 
@@ -103,12 +103,12 @@ pub enum DirectoryError {
     Assignment,
     /// The replicas of the partition are changing already.
     #[error("other nodes are just taking over partition {0}; try again in a moment")]
-    PartitionMoves(PartitionId),
+    PartitionMoves(String),
     /// All nodes with the records are lost.
     #[error(
         "no node that is up has partition {0}, so it cannot be copied; bring one of its nodes back"
     )]
-    NoNodeStays(PartitionId),
+    NoNodeStays(String),
     /// Only logs that are synced can have several copies.
     #[error("log '{0}' can only have one copy, because its durability is not fsync")]
     OneCopyOnly(LogName),

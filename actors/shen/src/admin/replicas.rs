@@ -157,8 +157,9 @@ impl Administration {
         let command = DirectoryCommand::ForgetNode { number };
         self.view.hub.directory().check(&command)?;
         if let Some(id) = minimum_lowered_by_removal(&self.view.hub.directory(), number) {
+            let name = self.view.directory().partition_name(id);
             let message = format!(
-                "partition {id} needs the replacement of this node for min.insync.replicas, and that \
+                "partition {name} needs the replacement of this node for min.insync.replicas, and that \
                  is still copying; try again when `pyralog status` shows all copies"
             );
             return Err(ApiError::new(ErrorCode::RequestInvalid, message));
@@ -302,9 +303,10 @@ fn check_nodes_are_up(
         if !directory.has_majority(nodes, |node| up.contains(&node)) {
             let answering = nodes.iter().filter(|node| up.contains(node)).count();
             return refuse(format!(
-                "{answering} of {} nodes of partition {partition} are up, which is no majority; bring one \
+                "{answering} of {} nodes of partition {} are up, which is no majority; bring one \
                  of them back first, or see `pyralog node recover`",
-                nodes.len()
+                nodes.len(),
+                directory.partition_name(partition)
             ));
         }
     }

@@ -42,7 +42,7 @@ impl Directory {
             let id = PartitionId { log: number, partition: *partition };
             let present = self.placement(id).ok_or(DirectoryError::Assignment)?;
             if self.moves.get(&id).is_some_and(|change| !change.has_arrived) {
-                return Err(DirectoryError::PartitionMoves(id));
+                return Err(DirectoryError::PartitionMoves(self.partition_name(id)));
             }
             let count = self.check_different_pyramids(to)?;
             let is_moving = self.moves.contains_key(&id);
@@ -54,7 +54,7 @@ impl Directory {
                 return Err(DirectoryError::OneCopyOnly(log.name.clone()));
             }
             if !present.replicas.iter().any(|node| next.contains(node)) {
-                return Err(DirectoryError::NoNodeStays(id));
+                return Err(DirectoryError::NoNodeStays(self.partition_name(id)));
             }
         }
         Ok(())
@@ -69,7 +69,7 @@ impl Directory {
             let id = PartitionId { log, partition: exchange.partition };
             match self.final_replicas(id) == Some(&exchange.before) {
                 true => Ok(()),
-                false => Err(DirectoryError::PartitionMoves(id)),
+                false => Err(DirectoryError::PartitionMoves(self.partition_name(id))),
             }
         })
     }

@@ -57,7 +57,7 @@ fn a_node_leaves_when_the_new_one_has_all_records() {
     assert_eq!(directory.log_by_number(LogNumber(1)).unwrap().replication_factor, 3);
     assert_eq!(Directory::restore(&directory.snapshot()).unwrap(), directory);
 
-    let moves = DirectoryError::PartitionMoves(PartitionId::new(1, 1));
+    let moves = DirectoryError::PartitionMoves(directory.partition_name(PartitionId::new(1, 1)));
     assert_eq!(apply(&mut directory, &change(1, &[(1, &[2])], &[])), Err(moves));
     // The first one is of an earlier generation.
     apply(&mut directory, &go_on(1, &[(0, 1), (1, 2)], false)).unwrap();
@@ -145,7 +145,10 @@ fn impossible_changes_are_refused() {
     apply(&mut directory, &create).unwrap();
     let id = PartitionId::new(1, 0);
     for (command, error) in [
-        (change(1, &[(0, &[2, 3])], &[1]), DirectoryError::NoNodeStays(id)),
+        (
+            change(1, &[(0, &[2, 3])], &[1]),
+            DirectoryError::NoNodeStays(directory.partition_name(id)),
+        ),
         (change(1, &[(0, &[1, 1])], &[]), DirectoryError::Assignment),
         (change(1, &[(0, &[])], &[]), DirectoryError::Assignment),
         (change(1, &[(1, &[1])], &[]), DirectoryError::Assignment),

@@ -121,7 +121,10 @@ fn an_exchange_is_refused_if_somebody_has_changed_the_partition() {
     let placed: Vec<_> = directory.placements().flat_map(|(_, it)| it.replicas.clone()).collect();
     assert_eq!(placed, nodes(&[2, 3, 2]));
     let id = PartitionId::new(1, 0);
-    assert_eq!(refused(&directory, exchange(&[3], &[1])), DirectoryError::PartitionMoves(id));
+    assert_eq!(
+        refused(&directory, exchange(&[3], &[1])),
+        DirectoryError::PartitionMoves(directory.partition_name(id))
+    );
     apply(&mut directory, &exchange(&[2], &[1])).unwrap();
     assert_eq!(directory.final_replicas(id), Some(&nodes(&[1])[..]));
 }
