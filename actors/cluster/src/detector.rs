@@ -23,6 +23,8 @@ const QUICK_LINKS_MAX: usize = 10;
 const DELAY_PER_LINK: Duration = Duration::from_millis(75);
 /// A link ends after ten seconds of silence.
 const DELAY_MAX: Duration = Duration::from_millis(5_000);
+/// Delayed heartbeats are sent in groups, this many during one delay.
+const TICKS_PER_DELAY: u32 = 5;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct DetectorSettings {
@@ -30,6 +32,8 @@ pub(crate) struct DetectorSettings {
     heartbeat_after: Duration,
     /// The silence after which the peer is suspected.
     suspect_after: Duration,
+    /// Heartbeats are sent early, at multiples of this time.
+    tick: Duration,
 }
 
 impl DetectorSettings {
@@ -37,6 +41,7 @@ impl DetectorSettings {
     pub(crate) const OUTBOUND: DetectorSettings = DetectorSettings {
         heartbeat_after: Duration::from_millis(500),
         suspect_after: Duration::from_secs(2),
+        tick: Duration::ZERO,
     };
 
     /// For the node that accepted. Normally it hears the heartbeats of the other node and sends
@@ -55,6 +60,7 @@ impl DetectorSettings {
         DetectorSettings {
             heartbeat_after: self.heartbeat_after + delay,
             suspect_after: self.suspect_after + delay,
+            tick: delay / TICKS_PER_DELAY,
         }
     }
 }
@@ -169,6 +175,6 @@ impl FailureDetector {
 
     fn next_heartbeat(&self) -> MonotonicTime {
         let last = self.last_heartbeat.map_or(self.last_heard, |last| last.max(self.last_heard));
-        last + self.settings.heartbeat_after
+        (last + self.settings.heartbeat_after).round_down(self.settings.tick)
     }
 }

@@ -131,11 +131,13 @@ impl<R> LinkReader<R> {
         Ok(())
     }
 
-    /// The timer is not reset at each read. When it fires too early, it is set again.
+    /// The timer is not reset at each read. When it fires too early, it is set again. The timers of
+    /// all links fire together, up to a tenth of the timeout late.
     fn poll_timeout(&mut self, context: &mut Context<'_>) -> Poll<()> {
         loop {
-            let silence = self.connection.now().since(self.connection.last_heard());
-            let left = self.timeout.saturating_sub(silence);
+            let tick = self.timeout / 10;
+            let deadline = (self.connection.last_heard() + self.timeout + tick).round_down(tick);
+            let left = deadline.since(self.connection.now());
             let timer = self.timer.get_or_insert_with(|| Box::pin(sleep(left)));
             ready!(timer.as_mut().poll(context));
             self.timer = None;

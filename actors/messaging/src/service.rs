@@ -13,7 +13,7 @@ use std::time::Duration;
 const LIST_TIMEOUT: Duration = Duration::from_millis(500);
 /// The same for a caller that learns from its link whether this node is alive. Each node follows all
 /// others, so a short time would keep a large cluster busy.
-pub(crate) const FOLLOW_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const FOLLOW_TIMEOUT: Duration = Duration::from_secs(120);
 
 const _: () = assert!(4 * LIST_TIMEOUT.as_millis() <= SILENCE_TIMEOUT.as_millis());
 

@@ -13,6 +13,13 @@ impl MonotonicTime {
     pub fn since(self, earlier: MonotonicTime) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
     }
+
+    /// The last multiple of `tick`. Timers that are set to such times fire together, so the process
+    /// wakes only once for them. A tick of zero changes nothing.
+    pub fn round_down(self, tick: Duration) -> MonotonicTime {
+        let nanos = u64::try_from(tick.as_nanos()).unwrap_or(u64::MAX).max(1);
+        MonotonicTime(self.0 - self.0 % nanos)
+    }
 }
 
 impl Add<Duration> for MonotonicTime {

@@ -96,6 +96,21 @@ fn only_newer_bytes_end_the_suspicion() {
     assert!(!detector.is_suspected(), "a time ahead counts as now");
 }
 
+#[test]
+fn a_node_with_many_links_sends_their_heartbeats_together() {
+    let settings = SETTINGS.for_link_count(100);
+    let first_heartbeat = |heard_ms| {
+        let mut actions = Vec::new();
+        let mut detector = FailureDetector::new(settings, at(heard_ms), &mut actions);
+        let sends = |ms: &u64| {
+            detector.step(at(*ms), DetectorEvent::Tick, &mut actions);
+            actions.contains(&DetectorAction::SendHeartbeat)
+        };
+        (heard_ms..10_000).find(sends)
+    };
+    assert_eq!([0, 130, 499, 500].map(first_heartbeat), [5_000, 5_000, 5_000, 6_000].map(Some));
+}
+
 proptest! {
     #[test]
     fn a_peer_is_suspected_after_exactly_two_seconds_of_silence(gaps in prop::collection::vec(1u64..5_000, 1..60)) {

@@ -17,7 +17,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
 /// How long a request for all circles waits for a change. The link shows whether the node is alive.
-const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long the answer may take in addition to that wait.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause after a call that failed.
