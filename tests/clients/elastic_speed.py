@@ -4,11 +4,9 @@
     elastic_speed.py BINARY FOLDER nodes PYRAMIDS
 
 `moves` adds a fourth Pyramid under load, and then kills one. `nodes` starts five Obelisks and this
-many Pyramids, with ten partitions for each. Their Raft heartbeats have a tenth of the usual rate,
-unless the environment sets another one. MB is 10^6 bytes.
+many Pyramids, with ten partitions for each. MB is 10^6 bytes.
 """
 
-import os
 import statistics
 import subprocess
 import sys
@@ -155,9 +153,16 @@ def idle_cores(processes: list[Node]) -> list[float]:
     return [(node.processor_s() - used_s) / IDLE_S for node, used_s in zip(processes, before)]
 
 
+def kill_together(every: list[Node]) -> None:
+    """One by one takes minutes, because the other nodes react to each kill."""
+    for node in every:
+        if node.process:
+            node.process.kill()
+    for node in every:
+        node.kill()
+
+
 def nodes(binary: str, folder: str, count: int) -> None:
-    os.environ.setdefault("PYRALOG_PYRAMID_RAFT_ELECTION_TIMEOUT_MS", "3000")
-    os.environ.setdefault("PYRALOG_PYRAMID_RAFT_HEARTBEAT_INTERVAL_MS", "1000")
     # The links between the nodes take thousands of ports of 127.0.0.1.
     addresses = free_addresses(3 * (5 + count), "127.0.0.2")
     roles = ["obelisk"] * 5 + ["pyramid"] * count
@@ -172,16 +177,24 @@ def nodes(binary: str, folder: str, count: int) -> None:
         listed = first.request("/v1/nodes")["nodes"] if are_ready else []
         return sum(one["role"] == "pyramid" and one["up"] is True for one in listed) == count
 
+    def create_log() -> bool:
+        """On an overloaded machine, the Obelisks can lose their leader during the command."""
+        try:
+            command(first, "log", "create", "wide", f"--partitions={10 * count}")
+        except subprocess.CalledProcessError:
+            return bool(partitions(first, "wide"))
+        return True
+
     with ExitStack() as stack:
         began = time.monotonic()
+        stack.callback(kill_together, every)
         for node in every:
             node.command.append(f"--pharaoh-endpoints={endpoints}")
-            stack.callback(node.kill)
             node.spawn()
         timed("the cluster", has_formed)
         print(f"5 Obelisks and {count} Pyramids form a cluster in {time.monotonic() - began:.0f} s")
         began = time.monotonic()
-        command(first, "log", "create", "wide", f"--partitions={10 * count}")
+        timed("the log", create_log)
         producer = Producer({"bootstrap.servers": first.kafka, **CLIENT})
         write_to_all(producer, "wide", 10 * count, b"first")
         print(f"{10 * count} partitions take a record after {time.monotonic() - began:.0f} s")

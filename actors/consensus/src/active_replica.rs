@@ -47,6 +47,15 @@ impl ActiveReplica {
             RaftRequestBody::PreVote { candidate, last } => self.pre_vote(candidate, last),
             RaftRequestBody::Vote(request) => self.vote(request).await,
             RaftRequestBody::Append(request) => self.append(request).await,
+            RaftRequestBody::SlowHeartbeat(request) => match self.append(request).await {
+                RaftResponse::Append(AppendEntriesResponse::Success)
+                    if self.network.transport.allows_slow_heartbeats() =>
+                {
+                    self.signals().slow_heartbeats().accept(self.signals().now());
+                    RaftResponse::SlowHeartbeatAccepted
+                }
+                response => response,
+            },
             RaftRequestBody::SnapshotChunk(chunk) => self.receive_chunk(chunk).await,
             RaftRequestBody::Resigned(vote) => {
                 self.signals().record_resignation(vote);
@@ -59,7 +68,7 @@ impl ActiveReplica {
     /// openraft does not compare such entries.
     pub(crate) fn contradicts_applied(&self, request: &RaftRequestBody) -> bool {
         let (leader, ids): (Vote, Vec<LogId>) = match request {
-            RaftRequestBody::Append(request) => {
+            RaftRequestBody::Append(request) | RaftRequestBody::SlowHeartbeat(request) => {
                 let entries = request.entries.iter().map(|entry| entry.log_id);
                 (request.vote, request.prev_log_id.into_iter().chain(entries).collect())
             }

@@ -54,6 +54,8 @@ pub(crate) struct ElectionView {
     pub(crate) last_heard: MonotonicTime,
     /// The last vote that was refused to this replica.
     pub(crate) rejection: Option<VoteRejection>,
+    /// What a leader adds to the interval of its heartbeats.
+    pub(crate) extra_interval: Duration,
 }
 
 /// The `rank` of a replica is the number of voters that start an election before it.
@@ -148,7 +150,8 @@ impl ElectionTimer {
             ElectionRole::Leader { quorum_answered } => {
                 (self.last_election, self.attempts, self.last_led) = (None, 0, now);
                 if let Some(answered) = quorum_answered {
-                    self.lead(now, now.since(answered.max(self.resumed)), actions);
+                    let interval = self.timing.heartbeat_interval + view.extra_interval;
+                    self.lead(now, now.since(answered.max(self.resumed)), interval, actions);
                 }
             }
             ElectionRole::Follower { .. }
@@ -163,8 +166,14 @@ impl ElectionTimer {
 
     /// Sends heartbeats while a majority has answered within the election timeout. On a slow
     /// disk replicas may be late to answer heartbeats, but a probe needs no write.
-    fn lead(&mut self, now: MonotonicTime, silence: Duration, actions: &mut Vec<ElectionAction>) {
-        let ElectionTiming { election_timeout, heartbeat_interval } = self.timing;
+    fn lead(
+        &mut self,
+        now: MonotonicTime,
+        silence: Duration,
+        heartbeat_interval: Duration,
+        actions: &mut Vec<ElectionAction>,
+    ) {
+        let election_timeout = self.timing.election_timeout;
         self.has_lost_quorum = silence > election_timeout;
         let last = match self.last_heartbeat.filter(|last| *last + heartbeat_interval > now) {
             Some(last) => last,

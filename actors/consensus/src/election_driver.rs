@@ -105,14 +105,18 @@ impl ElectionDriver {
                 _ => non_leader_role(self.replica, state, leader, leader_gone, membership),
             };
             let patience = match role {
-                ElectionRole::Follower { leader_gone: None, .. } => {
-                    self.network.transport.patience()
-                }
+                ElectionRole::Follower { leader_gone: None, .. } => self.network.patience(),
                 _ => Duration::ZERO,
             };
             let (last_heard, rejection) = (signals.last_heard() + patience, signals.rejection());
             let now = signals.now();
-            self.timer.step(now, &ElectionView { role, last_heard, rejection }, &mut actions);
+            let view = ElectionView {
+                role,
+                last_heard,
+                rejection,
+                extra_interval: self.extra_interval(membership),
+            };
+            self.timer.step(now, &view, &mut actions);
             if self.timer.has_lost_quorum() && !signals.has_lost_quorum() {
                 self.announce_lost_quorum(vote, membership);
             }
@@ -230,12 +234,17 @@ impl ElectionDriver {
     /// When a majority last answered. None if there is no other member.
     fn quorum_answered(&self, membership: &Membership) -> Option<MonotonicTime> {
         let (signals, now) = (&self.network.signals, self.network.signals.now());
-        let patience = self.network.transport.patience();
+        let patience = self.network.patience();
         let answered = |voter| match voter == self.replica {
             true => now,
             false => now.min(signals.last_response(voter) + patience),
         };
         reached_by_majority(membership, answered).filter(|_| membership.nodes().count() > 1)
+    }
+
+    fn extra_interval(&self, membership: &Membership) -> Duration {
+        let others = membership.nodes().map(|(id, _)| *id).filter(|id| *id != self.replica);
+        self.network.signals.slow_heartbeats().extra_interval(others, self.network.timing)
     }
 
     fn watch_leader_connection(&mut self, leader: Option<u64>, membership: &Membership) {

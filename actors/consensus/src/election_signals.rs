@@ -3,6 +3,7 @@
 
 use crate::election::VoteRejection;
 use crate::raft_types::Vote;
+use crate::slow_heartbeats::SlowHeartbeats;
 use pyralog_env::{Clock, MonotonicTime};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
@@ -36,6 +37,7 @@ struct Signals {
     /// This replica leads and gets no answers from a majority.
     quorum_lost: watch::Sender<bool>,
     inactive: watch::Sender<Option<InactiveReason>>,
+    slow_heartbeats: Mutex<SlowHeartbeats>,
     /// Wakes the election driver.
     changed: Notify,
 }
@@ -94,6 +96,7 @@ impl ElectionSignals {
             is_leader_gone: AtomicBool::new(false),
             quorum_lost: watch::Sender::new(false),
             inactive: watch::Sender::new(None),
+            slow_heartbeats: Mutex::default(),
             changed: Notify::new(),
         }))
     }
@@ -141,6 +144,17 @@ impl ElectionSignals {
     /// When another replica last answered a request.
     pub(crate) fn last_response(&self, replica: u64) -> MonotonicTime {
         lock(&self.0.responses).get(&replica).copied().unwrap_or_default()
+    }
+
+    pub(crate) fn slow_heartbeats(&self) -> MutexGuard<'_, SlowHeartbeats> {
+        lock(&self.0.slow_heartbeats)
+    }
+
+    /// Another replica has accepted slow heartbeats, or has not.
+    pub(crate) fn record_slow_answer(&self, replica: u64, accepts: bool) {
+        if self.slow_heartbeats().record_answer(self.now(), replica, accepts) {
+            self.0.changed.notify_one();
+        }
     }
 
     /// The leader with this vote resigned.

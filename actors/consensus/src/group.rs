@@ -219,6 +219,12 @@ impl RaftGroup {
         (answered != MonotonicTime::default()).then(|| signals.now().since(answered))
     }
 
+    /// The time that the members wait longer for each other at present, because they have agreed on
+    /// slow heartbeats. See [`RaftTransport::allows_slow_heartbeats`](crate::RaftTransport::allows_slow_heartbeats).
+    pub fn extra_timeout(&self) -> Duration {
+        self.replica().map_or(Duration::ZERO, |replica| replica.network.extra_timeout())
+    }
+
     /// True if this replica has been without a leader for `silence`: it leads without a majority, or
     /// it has heard from no leader. A request that waits for the disk counts as heard, but not for long.
     pub fn is_isolated(&self, silence: Duration) -> bool {

@@ -35,6 +35,7 @@ mod network;
 
 mod log_storage;
 mod log_tail;
+mod slow_heartbeats;
 mod state_machine;
 
 mod codec;

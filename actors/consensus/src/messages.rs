@@ -35,6 +35,8 @@ pub(crate) enum RaftRequestBody {
         /// The last entry of the candidate's log.
         last: Option<LogId>,
     },
+    /// A heartbeat that offers longer intervals. See `slow_heartbeats`.
+    SlowHeartbeat(AppendEntriesRequest<RaftTypes>),
 }
 
 /// A part of a snapshot. After the last chunk the receiver installs the snapshot.
@@ -66,6 +68,8 @@ pub(crate) enum RaftResponse {
         /// The candidate's log is behind. If false, there is a leader, or may be one soon.
         candidate_is_behind: bool,
     },
+    /// The heartbeat has succeeded, and the follower waits longer for the next one.
+    SlowHeartbeatAccepted,
 }
 
 impl RaftRequest {
@@ -104,15 +108,9 @@ impl BinaryFormat for RaftRequest {
                 0u8.write(out);
                 (*vote, *last_log_id).write(out);
             }
-            RaftRequestBody::Append(AppendEntriesRequest {
-                vote,
-                prev_log_id,
-                entries,
-                leader_commit,
-            }) => {
+            RaftRequestBody::Append(request) => {
                 1u8.write(out);
-                (*vote, (*prev_log_id, *leader_commit)).write(out);
-                entries.write(out);
+                request.write(out);
             }
             RaftRequestBody::SnapshotChunk(SnapshotChunk { vote, meta, total, offset, bytes }) => {
                 2u8.write(out);
@@ -129,6 +127,10 @@ impl BinaryFormat for RaftRequest {
                 4u8.write(out);
                 (*candidate, *last).write(out);
             }
+            RaftRequestBody::SlowHeartbeat(request) => {
+                5u8.write(out);
+                request.write(out);
+            }
         }
     }
 
@@ -139,17 +141,7 @@ impl BinaryFormat for RaftRequest {
                 let (vote, last_log_id) = <(Vote, Option<LogId>)>::read(from)?;
                 RaftRequestBody::Vote(VoteRequest { vote, last_log_id })
             }
-            1 => {
-                let vote = Vote::read(from)?;
-                let (prev_log_id, leader_commit) = <(Option<LogId>, Option<LogId>)>::read(from)?;
-                let entries = Vec::<Entry>::read(from)?;
-                RaftRequestBody::Append(AppendEntriesRequest {
-                    vote,
-                    prev_log_id,
-                    entries,
-                    leader_commit,
-                })
-            }
+            1 => RaftRequestBody::Append(AppendEntriesRequest::read(from)?),
             2 => {
                 let (vote, meta) = <(Vote, SnapshotMeta)>::read(from)?;
                 let (total, offset) = <(u64, u64)>::read(from)?;
@@ -161,9 +153,24 @@ impl BinaryFormat for RaftRequest {
                 let (candidate, last) = <(u64, Option<LogId>)>::read(from)?;
                 RaftRequestBody::PreVote { candidate, last }
             }
+            5 => RaftRequestBody::SlowHeartbeat(AppendEntriesRequest::read(from)?),
             _ => return Err(InvalidEncoding),
         };
         Ok(RaftRequest { group, to, body })
+    }
+}
+
+impl BinaryFormat for AppendEntriesRequest<RaftTypes> {
+    fn write(&self, out: &mut Vec<u8>) {
+        (self.vote, (self.prev_log_id, self.leader_commit)).write(out);
+        self.entries.write(out);
+    }
+
+    fn read(from: &mut ByteReader<'_>) -> Result<Self, InvalidEncoding> {
+        let vote = Vote::read(from)?;
+        let (prev_log_id, leader_commit) = <(Option<LogId>, Option<LogId>)>::read(from)?;
+        let entries = Vec::<Entry>::read(from)?;
+        Ok(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
     }
 }
 
@@ -200,6 +207,7 @@ impl BinaryFormat for RaftResponse {
                 11u8.write(out);
                 candidate_is_behind.write(out);
             }
+            RaftResponse::SlowHeartbeatAccepted => 12u8.write(out),
         }
     }
 
@@ -221,6 +229,7 @@ impl BinaryFormat for RaftResponse {
             9 => RaftResponse::CandidateRemoved(LogId::read(from)?),
             10 => RaftResponse::PreVoteGranted,
             11 => RaftResponse::PreVoteRejected { candidate_is_behind: bool::read(from)? },
+            12 => RaftResponse::SlowHeartbeatAccepted,
             _ => return Err(InvalidEncoding),
         })
     }

@@ -47,6 +47,13 @@ pub trait RaftTransport: Send + Sync + 'static {
     fn patience(&self) -> Duration {
         Duration::ZERO
     }
+
+    /// Whether a silent member may be noticed ten times later at present. While all members allow it,
+    /// the group sends a tenth of its heartbeats. Must be false while a member runs a release that
+    /// does not know this.
+    fn allows_slow_heartbeats(&self) -> bool {
+        false
+    }
 }
 
 /// Added to the timeout of a call for each MiB of its body.
@@ -78,6 +85,16 @@ impl PeerNetwork {
     pub(crate) fn client(&self, replica: u64, member: &RaftMember) -> PeerClient {
         PeerClient { network: self.clone(), replica, member: member.clone() }
     }
+
+    /// The time that slow heartbeats add to the limits for silent members.
+    pub(crate) fn extra_timeout(&self) -> Duration {
+        self.signals.slow_heartbeats().extra_timeout(self.signals.now(), self.timing)
+    }
+
+    /// All time that is added to these limits.
+    pub(crate) fn patience(&self) -> Duration {
+        self.transport.patience() + self.extra_timeout()
+    }
 }
 
 impl RaftNetworkFactory<RaftTypes> for PeerNetwork {
@@ -103,8 +120,7 @@ impl PeerClient {
     ) -> Result<RaftResponse, PeerUnreachable> {
         let request = RaftRequest { group: self.network.group, to: self.replica, body }.encode();
         let mebibytes = request.len() as f64 / f64::from(1 << 20);
-        let timeout =
-            timeout + TIMEOUT_PER_MEBIBYTE.mul_f64(mebibytes) + self.network.transport.patience();
+        let timeout = timeout + TIMEOUT_PER_MEBIBYTE.mul_f64(mebibytes) + self.network.patience();
         let call = self.network.transport.call(&self.member, request, timeout);
         // The transport applies the timeout. This one is for a faulty transport.
         let response = tokio::time::timeout(timeout * 2, call).await;
@@ -169,7 +185,16 @@ impl RaftNetwork<RaftTypes> for PeerClient {
         let timeout =
             if request.entries.is_empty() { heartbeat_interval } else { election_timeout };
         let own_vote = request.vote;
-        match self.call(RaftRequestBody::Append(request), timeout).await {
+        let body =
+            match request.entries.is_empty() && self.network.transport.allows_slow_heartbeats() {
+                true => RaftRequestBody::SlowHeartbeat(request),
+                false => RaftRequestBody::Append(request),
+            };
+        let response = self.call(body, timeout).await;
+        let accepts = matches!(response, Ok(RaftResponse::SlowHeartbeatAccepted));
+        self.network.signals.record_slow_answer(self.replica, accepts);
+        match response {
+            Ok(RaftResponse::SlowHeartbeatAccepted) => Ok(AppendEntriesResponse::Success),
             Ok(RaftResponse::Append(AppendEntriesResponse::HigherVote(vote)))
                 if self.has_lost_vote(own_vote, vote) =>
             {

@@ -90,7 +90,9 @@ impl ActiveReplica {
             && signals.inactive_reason().is_none();
         if self.tail.lacks_required(last, signals.now()) || self.tail.last() > last {
             RaftResponse::PreVoteRejected { candidate_is_behind: true }
-        } else if is_leader || signals.has_leader(self.network.timing.lease()) {
+        } else if is_leader
+            || signals.has_leader(self.network.timing.lease() + self.network.extra_timeout())
+        {
             RaftResponse::PreVoteRejected { candidate_is_behind: false }
         } else {
             RaftResponse::PreVoteGranted

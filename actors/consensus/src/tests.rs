@@ -19,6 +19,7 @@ mod openraft_suite;
 mod power_cuts;
 mod random_faults;
 mod single_voter;
+mod slow_heartbeats;
 mod test_network;
 
 use cluster::TestCluster;

@@ -21,6 +21,7 @@ mod calls;
 mod circle;
 mod controller;
 mod hand_over;
+mod idle;
 mod leaders;
 mod leases;
 mod lifecycle;
@@ -411,11 +412,10 @@ impl Circles {
         self.0.arguments.clock.monotonic()
     }
 
-    /// The time until the next multiple of `interval`. The timers of all circles then fire together, so
-    /// the process wakes only once for them.
+    /// The time until the next multiple of `interval`, at which the timers of all circles fire.
     fn until_next_tick(&self, interval: Duration) -> Duration {
-        let nanos = u64::try_from(interval.as_nanos()).unwrap_or(u64::MAX).max(1);
-        Duration::from_nanos(nanos - self.now().0 % nanos)
+        let now = self.now();
+        (now + interval).round_down(interval).since(now)
     }
 
     /// A new run of a partition in this store.

@@ -8,7 +8,7 @@
 //! |---|---|
 //! | 1 | all that releases without a level know |
 //! | 2 | the cancellation of moves; the settings of logs that [`LogSettings::fit_first_level`] rejects; `TIMESTAMPTZ` and widened columns; epochs in the states of triggers |
-//! | 3 | properties; the commands of the planner; repeated assignments; more than 16 shards |
+//! | 3 | properties; the commands of the planner; repeated assignments; more than 16 shards; slow heartbeats |
 
 use crate::command::DirectoryCommand;
 use crate::directory::Directory;
@@ -31,6 +31,8 @@ impl FeatureLevel {
     pub const LATEST: FeatureLevel = FeatureLevel(3);
     /// The level that adds the properties of the cluster, and the planner that needs them.
     pub const PROPERTIES: FeatureLevel = FeatureLevel(3);
+    /// The level from which idle circles send fewer heartbeats.
+    pub const SLOW_HEARTBEATS: FeatureLevel = FeatureLevel(3);
     /// The key under which a node advertises its level, beside its addresses.
     pub const KEY: &str = "level";
 

@@ -81,7 +81,8 @@ fn messages() -> Vec<Vec<u8>> {
     let chunk = SnapshotChunk { vote, meta, total: 900, offset: 7, bytes: vec![5; 20] };
     let bodies = [
         RaftRequestBody::Vote(VoteRequest { vote, last_log_id: Some(log_id()) }),
-        RaftRequestBody::Append(append),
+        RaftRequestBody::Append(append.clone()),
+        RaftRequestBody::SlowHeartbeat(append),
         RaftRequestBody::SnapshotChunk(chunk),
         RaftRequestBody::Resigned(vote),
         RaftRequestBody::PreVote { candidate: 7, last: Some(log_id()) },
@@ -104,6 +105,7 @@ fn responses() -> Vec<Vec<u8>> {
         RaftResponse::CandidateRemoved(log_id()),
         RaftResponse::PreVoteGranted,
         RaftResponse::PreVoteRejected { candidate_is_behind: true },
+        RaftResponse::SlowHeartbeatAccepted,
     ];
     responses.iter().map(RaftResponse::encode).collect()
 }

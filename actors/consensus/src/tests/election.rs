@@ -37,7 +37,7 @@ fn run(view: &ElectionView, from: u64, to: u64) -> (Vec<u64>, Vec<u64>) {
 }
 
 fn view(role: ElectionRole) -> ElectionView {
-    ElectionView { role, last_heard: at(1_000), rejection: None }
+    ElectionView { role, last_heard: at(1_000), rejection: None, extra_interval: Duration::ZERO }
 }
 
 /// The milliseconds from the last heartbeat to the first election.
@@ -68,7 +68,11 @@ fn a_late_message_of_a_stopped_leader_does_not_cause_many_elections() {
         let role = ElectionRole::Follower { leader_gone, rank: 0 };
         let rejection = Some(VoteRejection { at: at(now), candidate_is_behind: false });
         let mut actions = Vec::new();
-        timer.step(at(now), &ElectionView { role, last_heard: at(now), rejection }, &mut actions);
+        timer.step(
+            at(now),
+            &ElectionView { last_heard: at(now), rejection, ..view(role) },
+            &mut actions,
+        );
         asked += actions.iter().filter(|action| **action == ElectionAction::StartElection).count();
     }
     assert!(asked <= 3, "{asked} times in 20 ms");

@@ -5,7 +5,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use pyralog_env::Entropy;
 use pyralog_env::sim::SimEntropy;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::runtime::Handle;
@@ -24,6 +24,9 @@ struct State {
     up: BTreeMap<String, watch::Sender<bool>>,
     /// The percentage of lost messages from one node to another.
     loss: BTreeMap<(String, String), u64>,
+    /// The nodes that allow slow heartbeats.
+    idle: BTreeSet<String>,
+    calls: u64,
     entropy: SimEntropy,
 }
 
@@ -33,6 +36,8 @@ impl TestNetwork {
             endpoints: BTreeMap::new(),
             up: BTreeMap::new(),
             loss: BTreeMap::new(),
+            idle: BTreeSet::new(),
+            calls: 0,
             entropy: SimEntropy::new(seed),
         })))
     }
@@ -75,6 +80,17 @@ impl TestNetwork {
         self.0.lock().unwrap().loss.clear();
     }
 
+    /// Lets exactly these nodes allow slow heartbeats.
+    pub fn set_idle(&self, members: &[RaftMember]) {
+        self.0.lock().unwrap().idle =
+            members.iter().map(|member| member.endpoint.clone()).collect();
+    }
+
+    /// The number of calls so far.
+    pub fn calls(&self) -> u64 {
+        self.0.lock().unwrap().calls
+    }
+
     fn loses(&self, from: &str, to: &str) -> bool {
         let state = self.0.lock().unwrap();
         let percent = state.loss.get(&(from.to_owned(), to.to_owned())).copied().unwrap_or(0);
@@ -100,6 +116,7 @@ impl RaftTransport for TestTransport {
         patience: Duration,
     ) -> BoxFuture<'static, Result<Vec<u8>, PeerUnreachable>> {
         assert!(body.len() <= crate::MESSAGE_BYTES_MAX, "{} bytes at once", body.len());
+        self.network.0.lock().unwrap().calls += 1;
         let (network, from, to) =
             (self.network.clone(), self.from.endpoint.clone(), to.endpoint.clone());
         let delivered = async move {
@@ -120,5 +137,9 @@ impl RaftTransport for TestTransport {
 
     fn watch_connection(&self, to: &RaftMember) -> watch::Receiver<bool> {
         self.network.0.lock().unwrap().up.entry(to.endpoint.clone()).or_default().subscribe()
+    }
+
+    fn allows_slow_heartbeats(&self) -> bool {
+        self.network.0.lock().unwrap().idle.contains(&self.from.endpoint)
     }
 }

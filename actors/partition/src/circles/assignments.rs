@@ -28,13 +28,17 @@ pub(super) async fn assign_roles(
             circles.for_each_sealing(&circle, || ReplicaEvent::Member(MemberEvent::Retry));
         }
         // The other stores begin a new epoch after one timeout, and this node cannot know it.
-        if circles.check_disk() || circle.group.is_isolated(timeout * 2 + circles.patience()) {
+        let current_timeout = circles.timeout_of(&circle);
+        if circles.check_disk()
+            || circle.group.is_isolated(current_timeout + timeout + circles.patience())
+        {
             isolated_at = Some(Instant::now());
         }
         // After a first message the newer commands of the table are still missing.
         let is_isolated = isolated_at.is_some_and(|at| at.elapsed() < timeout / 2);
         circles.set_isolated(&circle, is_isolated);
-        let due = Instant::now() + circles.until_next_tick(timeout / 4);
+        let due = Instant::now()
+            + circles.until_next_tick(if is_isolated { timeout } else { current_timeout } / 4);
         tokio::select! {
             changed = versions.changed() => changed?,
             changed = raft.changed() => changed?,

@@ -124,6 +124,7 @@ impl ControllerTask {
     /// An idle circle wakes less often, because timers are the main cost of an idle node.
     fn time_to_next_turn(&self, changed_at: Instant) -> Duration {
         let timeout = self.circles.timing().election_timeout;
+        let current_timeout = self.circles.timeout_of(&self.circle);
         let is_busy = changed_at.elapsed() < timeout * IDLE_FACTOR;
         let Some(active) = &self.active else {
             let has_booted = |table: &ConfigurationTable| {
@@ -131,14 +132,15 @@ impl ControllerTask {
             };
             return match is_busy || !self.circle.table.read(has_booted) {
                 true => timeout / 8,
-                false => self.circles.until_next_tick(timeout * IDLE_FACTOR),
+                false => self.circles.until_next_tick(current_timeout * IDLE_FACTOR),
             };
         };
-        let is_late = |store| self.circle.group.silence_of(store).is_none_or(|it| it > timeout / 2);
+        let is_late =
+            |store| self.circle.group.silence_of(store).is_none_or(|it| it > current_timeout / 2);
         let mut answering = self.circle.others().filter(|store| !active.lost.contains(store));
         match is_busy || answering.any(is_late) {
             true => timeout / 8,
-            false => self.circles.until_next_tick(timeout / 4),
+            false => self.circles.until_next_tick(current_timeout / 4),
         }
     }
 
@@ -243,10 +245,11 @@ impl ControllerTask {
     fn observe_stores(&self, active: &mut ActiveController, now: MonotonicTime) {
         let (timing, patience) = (self.circles.timing(), self.circles.patience());
         active.controller.set_timeout(timing.election_timeout + patience);
+        let silence_max = self.circles.timeout_of(&self.circle) + patience;
         for store in self.circle.others() {
             let is_lost = !*self.circles.connection(store).borrow()
                 || match self.circle.group.silence_of(store) {
-                    Some(silence) if silence < timing.election_timeout + patience => false,
+                    Some(silence) if silence < silence_max => false,
                     // This process was paused, not the other one.
                     Some(_) if now.since(active.resumed) < timing.election_timeout => false,
                     // It was replaced because it was silent.

@@ -67,6 +67,11 @@ impl CircleLeases {
         self.valid_until.get(&store).is_some_and(|until| until.load(Ordering::Acquire) > time.0)
     }
 
+    /// True if there was a read in the last seconds.
+    pub(super) fn are_wanted(&self, now: MonotonicTime) -> bool {
+        *self.wanted_until.borrow() > now
+    }
+
     fn want(&self, now: MonotonicTime) {
         if *self.wanted_until.borrow() < now + RENEWAL_TIME / 2 {
             self.wanted_until.send_replace(now + RENEWAL_TIME);

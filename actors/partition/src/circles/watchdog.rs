@@ -63,4 +63,9 @@ impl RaftTransport for WatchedTransport {
     fn patience(&self) -> Duration {
         self.circles.patience()
     }
+
+    fn allows_slow_heartbeats(&self) -> bool {
+        let circle = self.circles.circle(self.transport.circle);
+        circle.is_some_and(|circle| self.circles.allows_slow_heartbeats(&circle))
+    }
 }

@@ -503,6 +503,11 @@ impl StoreHandle {
         self.write_watch.oldest_write_age()
     }
 
+    /// The time since the last commit that has synced. `None` before the first one.
+    pub fn time_since_sync(&self) -> Option<Duration> {
+        self.write_watch.time_since_sync()
+    }
+
     /// The median time of a sync in the last commits. Zero before the first few commits.
     pub fn recent_sync_time(&self) -> Duration {
         self.write_watch.recent_sync_time()

@@ -37,6 +37,8 @@ pub(crate) struct WriteWatch {
     /// The durations of the last syncs in nanoseconds, as a ring.
     sync_nanos: [AtomicU64; RECENT_SYNCS],
     syncs: AtomicUsize,
+    /// When the last of them ended.
+    synced_at: AtomicU64,
 }
 
 /// Frees the slot of an operation when it ends, also after a panic.
@@ -55,6 +57,7 @@ impl WriteWatch {
             began: [const { AtomicU64::new(FREE) }; SLOTS],
             sync_nanos: Default::default(),
             syncs: AtomicUsize::new(0),
+            synced_at: AtomicU64::new(0),
         }
     }
 
@@ -71,6 +74,13 @@ impl WriteWatch {
         let index = self.syncs.fetch_add(1, Ordering::Relaxed) % RECENT_SYNCS;
         let nanos = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
         self.sync_nanos[index].store(nanos, Ordering::Relaxed);
+        self.synced_at.store(self.clock.monotonic().0, Ordering::Relaxed);
+    }
+
+    /// The time since the last commit that has synced. `None` before the first one.
+    pub(crate) fn time_since_sync(&self) -> Option<Duration> {
+        let at = self.synced_at.load(Ordering::Relaxed);
+        (at > 0).then(|| self.clock.monotonic().since(MonotonicTime(at)))
     }
 
     /// The median of the recent syncs. Zero until more than half of them have happened.

@@ -11,6 +11,7 @@ use pyralog_scheduler::elapsed;
 use pyralog_shen::{CreateLog, PartitionCopies};
 use std::cell::{Cell, RefCell};
 use std::fmt::Display;
+use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,6 +46,8 @@ pub struct Cluster {
     pub has_damage: Cell<bool>,
     /// Clients begin nothing new.
     pub is_ending: Cell<bool>,
+    /// Clients wait until this ends.
+    pub is_idle: Cell<bool>,
     /// Lost ones included.
     all_pyramids: RefCell<Vec<Rc<Node>>>,
     partitions: RefCell<Vec<Rc<PartitionModel>>>,
@@ -64,6 +67,7 @@ impl Cluster {
             is_calm: Cell::new(false),
             has_damage: Cell::new(false),
             is_ending: Cell::new(false),
+            is_idle: Cell::new(false),
             all_pyramids: RefCell::default(),
             partitions: RefCell::default(),
         });
@@ -102,6 +106,14 @@ impl Cluster {
                 );
             }
         });
+    }
+
+    /// The pause of a client between two requests.
+    pub async fn pause_client(&self, millis: Range<u64>) {
+        self.random.sleep(millis.clone()).await;
+        while self.is_idle.get() {
+            self.random.sleep(millis.clone()).await;
+        }
     }
 
     /// The Pyramids that are not lost.

@@ -17,9 +17,10 @@ use futures::FutureExt;
 use futures::future::{LocalBoxFuture, join_all};
 use machines::Outage;
 use std::rc::Rc;
+use std::time::Duration;
 
 /// The counts of faults and operations. A long series of runs must have each of them.
-pub const FAULT_COUNTS: [&str; 26] = [
+pub const FAULT_COUNTS: [&str; 27] = [
     "faults: kills",
     "faults: power cuts",
     "faults: power cuts of all nodes",
@@ -35,6 +36,7 @@ pub const FAULT_COUNTS: [&str; 26] = [
     "faults: flipped bits",
     "faults: restores",
     "faults: lost nodes",
+    "faults: outages during slow heartbeats",
     "operations: rolling restarts",
     "operations: moves",
     "operations: cancelled moves",
@@ -51,6 +53,10 @@ pub const FAULT_COUNTS: [&str; 26] = [
 pub async fn run_round(cluster: &Rc<Cluster>) {
     if cluster.random.chance(8) {
         operations::stop_compaction(cluster).await;
+    }
+    // Smaller clusters have no slow heartbeats.
+    if cluster.pyramids().len() >= 5 && cluster.random.chance(50) {
+        return idle_outage(cluster).await;
     }
     if cluster.shape.has_planner && cluster.random.chance(30) {
         return match cluster.random.chance(50) {
@@ -129,5 +135,30 @@ async fn long_outage(cluster: &Rc<Cluster>) {
         // Compaction removes tombstones that the absent node has not seen.
         cluster.random.sleep(1_000..3_000).await;
     }
+    outage.end(cluster).await;
+}
+
+/// One node goes out while nobody uses the cluster. The clients return before or after that is noticed.
+async fn idle_outage(cluster: &Rc<Cluster>) {
+    wait_until_whole(cluster).await;
+    cluster.is_idle.set(true);
+    let messages_within = async |seconds| {
+        let before = cluster.network.messages_sent();
+        tokio::time::sleep(Duration::from_secs(seconds)).await;
+        cluster.network.messages_sent() - before
+    };
+    let at_first = messages_within(3).await;
+    cluster.random.sleep(3_000..5_000).await;
+    if messages_within(3).await * 3 < at_first * 2 {
+        count("faults: outages during slow heartbeats");
+    }
+    let outage =
+        Outage::begin(cluster, free_pyramid(cluster).expect("no fault is in effect"), true).await;
+    cluster.random.sleep(0..5_000).await;
+    cluster.is_idle.set(false);
+    if cluster.random.chance(40) {
+        overlap(cluster).await;
+    }
+    expect_service(cluster, outage.node_number()).await;
     outage.end(cluster).await;
 }

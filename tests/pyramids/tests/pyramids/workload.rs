@@ -29,7 +29,7 @@ pub fn start(cluster: &Rc<Cluster>) {
 
 async fn read_randomly(cluster: Rc<Cluster>) {
     while !cluster.is_ending.get() {
-        cluster.random.sleep(20..300).await;
+        cluster.pause_client(20..300).await;
         if let Some(process) = cluster.any_process() {
             start_read(&cluster, &process);
         }

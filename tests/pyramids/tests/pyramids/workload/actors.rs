@@ -61,7 +61,7 @@ impl ActorModel {
 
 pub async fn deposit(cluster: Rc<Cluster>) {
     while !cluster.is_ending.get() {
-        cluster.random.sleep(20..300).await;
+        cluster.pause_client(20..300).await;
         let Some(process) = cluster.any_process() else { continue };
         let number = cluster.random.below(ACCOUNTS);
         let expected = cluster.actors.0[number].get() + 1;

@@ -42,7 +42,7 @@ impl GroupModel {
 pub async fn commit_offsets(cluster: Rc<Cluster>) {
     let (group, mut coordinator) = (&cluster.group, None);
     while !cluster.is_ending.get() {
-        cluster.random.sleep(50..500).await;
+        cluster.pause_client(50..500).await;
         let Some(model) = cluster.partitions().first().cloned() else { continue };
         if coordinator.is_none() {
             coordinator = group.coordinator(&cluster).await;

@@ -40,7 +40,7 @@ pub async fn produce(cluster: Rc<Cluster>, model: Rc<PartitionModel>) {
         producer.renew_session().await;
         producer.add_batches();
         producer.send().await;
-        producer.cluster.random.sleep(10..350).await;
+        producer.cluster.pause_client(10..350).await;
     }
 }
 

@@ -35,6 +35,7 @@ struct NetworkState {
     pipes: Vec<Pipe>,
     /// When the readers of pipes must be woken.
     arrivals: BinaryHeap<Reverse<(Duration, usize)>>,
+    messages_sent: u64,
 }
 
 #[derive(Default)]
@@ -85,6 +86,7 @@ impl NetworkState {
         let arrival = messages.back().map_or(arrival, |(last, _)| arrival.max(*last));
         messages.push_back((arrival, bytes));
         self.arrivals.push(Reverse((arrival, number)));
+        self.messages_sent += 1;
     }
 
     fn close_writer(&mut self, number: usize) {
@@ -133,6 +135,7 @@ impl Network {
             routes: vec![[Route::default(); HOSTS_MAX]; HOSTS_MAX],
             pipes: Vec::new(),
             arrivals: BinaryHeap::new(),
+            messages_sent: 0,
         };
         let network = Network(Arc::new((Mutex::new(state), Condvar::new())));
         let delivering = network.clone();
@@ -172,6 +175,10 @@ impl Network {
                 }
             }
         });
+    }
+
+    pub fn messages_sent(&self) -> u64 {
+        self.lock().messages_sent
     }
 
     /// Holds back the bytes in one direction until [`mend`](Network::mend).
