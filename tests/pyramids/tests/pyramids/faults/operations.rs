@@ -7,9 +7,9 @@ use crate::model::{LogKind, PartitionModel, decode_batches};
 use crate::report::{count, note, require};
 use crate::workload::kafka::{self, TopicPartition};
 use crate::workload::reads::{answered, kafka_error};
-use crate::world::ProcessPhase;
+use crate::world::{Node, ProcessPhase};
 use bytes::Bytes;
-use pyralog_model::{BatchBuilder, NodeNumber};
+use pyralog_model::{BatchBuilder, NodeNumber, PartitionId};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -154,6 +154,15 @@ pub async fn create_log(cluster: &Rc<Cluster>) {
     }
 }
 
+/// False for a replica that the planner is moving to the node. Readiness does not wait for that.
+async fn has_own_replica(cluster: &Cluster, node: &Node, id: PartitionId) -> bool {
+    let number = node.number().expect("it has joined");
+    cluster.directory().await.is_some_and(|directory| {
+        directory.placement(id).is_some_and(|placement| placement.replicas.contains(&number))
+            && directory.partition_move(id).is_none_or(|change| change.from.contains(&number))
+    })
+}
+
 /// Restarts each node when the last one is ready. Then a node may be lost.
 pub async fn rolling_restart(cluster: &Rc<Cluster>) {
     grow_all(cluster).await;
@@ -163,10 +172,7 @@ pub async fn rolling_restart(cluster: &Rc<Cluster>) {
         cluster.random.sleep(0..800).await;
         let mut expected = Vec::new();
         for model in cluster.partitions().into_iter().filter(|model| model.kind.keeps_all()) {
-            let replicas = cluster.replicas(model.id).await;
-            if replicas.is_some_and(|replicas| {
-                replicas.nodes.contains(&node.number().expect("it has joined"))
-            }) {
+            if has_own_replica(cluster, &node, model.id).await {
                 expected.push((model.acknowledged.get(), model));
             }
         }
@@ -180,7 +186,7 @@ pub async fn rolling_restart(cluster: &Rc<Cluster>) {
         for (acknowledged, model) in expected {
             let stored = node.disk().stored_end(model.id);
             require!(
-                stored >= acknowledged,
+                stored >= acknowledged || !has_own_replica(cluster, &node, model.id).await,
                 "{node} is ready with {stored} of {acknowledged} records of {model}"
             );
         }
