@@ -97,7 +97,13 @@ impl Records {
                     }
                 }
             };
-            records.repeat_during_failover(&[partition], attempt).await
+            // The handshake with a silent leader may use up the time for repetitions, so it begins later.
+            match attempt().await {
+                Err(error) if records.is_failover(partition, &error) => {
+                    records.repeat_during_failover(&[partition], attempt).await
+                }
+                result => result,
+            }
         };
         Ok(PendingAppend::remote(peers.runtime().spawn(append), admitted))
     }
