@@ -1,6 +1,7 @@
 //! Groups whose members allow slow heartbeats.
 
 use super::cluster::{TIMING, TestCluster};
+use crate::RaftMember;
 use std::time::Duration;
 
 /// Three replicas that have agreed on slow heartbeats, and the index of their leader.
@@ -15,10 +16,10 @@ fn idle_cluster(seed: u64) -> (TestCluster, usize) {
     (cluster, leader)
 }
 
-fn calls_within(cluster: &TestCluster, time: Duration) -> u64 {
-    let before = cluster.network.calls();
+fn calls_within(cluster: &TestCluster, from: &[RaftMember], time: Duration) -> u64 {
+    let before = cluster.network.calls(from);
     cluster.rest(time);
-    cluster.network.calls() - before
+    cluster.network.calls(from) - before
 }
 
 #[test]
@@ -27,14 +28,18 @@ fn an_idle_group_keeps_its_leader_with_few_heartbeats_until_one_member_is_used()
     let term = cluster.state(leader).term;
     // Four slow intervals, each twice as long as the usual election timeout.
     let time = TIMING.heartbeat_interval * 40;
-    let slow = calls_within(&cluster, time);
+    let members = cluster.members();
+    let slow = calls_within(&cluster, &members, time);
     assert!((2..=20).contains(&slow), "{slow} calls");
 
     let mut idle = cluster.members();
     let used = (leader + 1) % 3;
     idle.remove(used);
     cluster.network.set_idle(&idle);
-    cluster.wait_until("the heartbeats are frequent again", || calls_within(&cluster, time) >= 40);
+    // Only the leader counts, because a follower that misses heartbeats makes calls too.
+    cluster.wait_until("the heartbeats are frequent again", || {
+        calls_within(&cluster, &members[leader..=leader], time) >= 40
+    });
     assert_eq!(cluster.state(leader).term, term);
     cluster.wait_until("the used replica has its usual limit", || {
         cluster.nodes[used].group().extra_timeout().is_zero()

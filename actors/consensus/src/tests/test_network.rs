@@ -26,7 +26,8 @@ struct State {
     loss: BTreeMap<(String, String), u64>,
     /// The nodes that allow slow heartbeats.
     idle: BTreeSet<String>,
-    calls: u64,
+    /// The number of calls that each node has made.
+    calls: BTreeMap<String, u64>,
     entropy: SimEntropy,
 }
 
@@ -37,7 +38,7 @@ impl TestNetwork {
             up: BTreeMap::new(),
             loss: BTreeMap::new(),
             idle: BTreeSet::new(),
-            calls: 0,
+            calls: BTreeMap::new(),
             entropy: SimEntropy::new(seed),
         })))
     }
@@ -86,9 +87,10 @@ impl TestNetwork {
             members.iter().map(|member| member.endpoint.clone()).collect();
     }
 
-    /// The number of calls so far.
-    pub fn calls(&self) -> u64 {
-        self.0.lock().unwrap().calls
+    /// The number of calls that these nodes have made so far.
+    pub fn calls(&self, from: &[RaftMember]) -> u64 {
+        let state = self.0.lock().unwrap();
+        from.iter().filter_map(|member| state.calls.get(&member.endpoint)).sum()
     }
 
     fn loses(&self, from: &str, to: &str) -> bool {
@@ -116,7 +118,7 @@ impl RaftTransport for TestTransport {
         patience: Duration,
     ) -> BoxFuture<'static, Result<Vec<u8>, PeerUnreachable>> {
         assert!(body.len() <= crate::MESSAGE_BYTES_MAX, "{} bytes at once", body.len());
-        self.network.0.lock().unwrap().calls += 1;
+        *self.network.0.lock().unwrap().calls.entry(self.from.endpoint.clone()).or_default() += 1;
         let (network, from, to) =
             (self.network.clone(), self.from.endpoint.clone(), to.endpoint.clone());
         let delivered = async move {
