@@ -21,14 +21,8 @@ from contextlib import ExitStack, contextmanager
 
 from confluent_kafka import KafkaError, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
-from nodes import (
-    TIMEOUT_S,
-    Node,
-    free_addresses,
-    single_node,
-    three_pyramids,
-    wait_until,
-)
+from nodes import TIMEOUT_S, Node, single_node, three_pyramids, wait_until
+from ports import free_port
 
 QUIET = {"log_level": 0}
 VALUE = bytes(1024)
@@ -86,7 +80,7 @@ class Run:
 
 @contextmanager
 def redis_server(folder):
-    port = free_addresses(1)[0].split(":")[1]
+    port = str(free_port())
     flags = ["--bind", "127.0.0.1", "--port", port, "--dir", folder, "--save", ""]
     flags += ["--appendonly", "yes", "--appendfsync", "always"]
     with subprocess.Popen(["redis-server", *flags], stdout=subprocess.DEVNULL) as server:

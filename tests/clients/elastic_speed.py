@@ -18,7 +18,8 @@ from contextlib import ExitStack
 from typing import Any
 
 from confluent_kafka import KafkaError, Message, Producer
-from nodes import TIMEOUT_S, Node, free_addresses, three_pyramids, wait_until
+from nodes import TIMEOUT_S, Node, three_pyramids, wait_until
+from ports import free_addresses
 
 LONG_S = 600
 IDLE_S = 15
@@ -163,8 +164,7 @@ def kill_together(every: list[Node]) -> None:
 
 
 def nodes(binary: str, folder: str, count: int) -> None:
-    # The links between the nodes take thousands of ports of 127.0.0.1.
-    addresses = free_addresses(3 * (5 + count), "127.0.0.2")
+    addresses = free_addresses(3 * (5 + count))
     roles = ["obelisk"] * 5 + ["pyramid"] * count
     every = [
         Node(binary, folder, f"{role}-{at}", role, addresses[3 * at : 3 * at + 3])

@@ -2,12 +2,13 @@
 
 import json
 import os
-import socket
 import subprocess
 import time
 import urllib.request
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 from pathlib import Path
+
+from ports import free_addresses
 
 TIMEOUT_S = 90
 
@@ -20,12 +21,6 @@ def wait_until(condition, what, interval_s=0.02, timeout_s=TIMEOUT_S):
             raise TimeoutError(f"{what}: not within {timeout_s} s")
         time.sleep(interval_s)
     return result
-
-
-def free_addresses(count, host="127.0.0.1"):
-    with ExitStack() as stack:
-        sockets = [stack.enter_context(socket.create_server((host, 0))) for _ in range(count)]
-        return [f"{host}:{one.getsockname()[1]}" for one in sockets]
 
 
 class Node:

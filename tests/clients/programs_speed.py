@@ -10,12 +10,13 @@ machine must have no other work. Times are the best of three runs.
 import argparse
 import json
 import re
-import socket
 import subprocess
 import tempfile
 import time
 import urllib.request
 from pathlib import Path
+
+from ports import free_addresses
 
 ACTORS = """
 (defactor tally [n] (receive :tick -> (recur (+ n 1)) :value -> (reply n)))
@@ -36,10 +37,7 @@ class Node:
     """A `pyralog dev` on free ports."""
 
     def __init__(self, binary, folder):
-        sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(3)]
-        http, kafka, link = (f"127.0.0.1:{it.getsockname()[1]}" for it in sockets)
-        for it in sockets:
-            it.close()
+        http, kafka, link = free_addresses(3)
         self.url = f"http://{http}"
         addresses = ["--http-addr", http, "--listen-addr", kafka, "--link-addr", link]
         self.process = subprocess.Popen(

@@ -25,6 +25,9 @@ import judge
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
+from ports import free_addresses
+
 ASSIGNORS = ["range", "roundrobin", "cooperative-sticky"]
 # The least that a node takes, and what most members have.
 SESSION_MS = 6000
@@ -39,21 +42,14 @@ class Node:
     """A node on a data directory that outlives it."""
 
     def __init__(self, binary, folder):
-        self.binary, self.folder, self.process, self.address = binary, folder, None, None
+        self.binary, self.folder, self.process = binary, folder, None
+        [self.address] = free_addresses(1)
         self.log = open(folder / "node.log", "ab")
 
     def start(self):
-        """Always on the same port after the first time: clients come back to it."""
-        ports = ["--random-ports"]
-        if self.address is not None:
-            ports = [
-                "--listen-addr",
-                self.address,
-                "--http-addr",
-                "127.0.0.1:0",
-                "--link-addr",
-                "127.0.0.1:0",
-            ]
+        """The Kafka port stays the same, because clients reconnect to it."""
+        ports = ["--listen-addr", self.address]
+        ports += ["--http-addr", "127.0.0.1:0", "--link-addr", "127.0.0.1:0"]
         self.process = subprocess.Popen(
             [self.binary, "dev", *ports, "--data-dir", str(self.folder / "data")],
             stdout=subprocess.PIPE,
@@ -61,9 +57,6 @@ class Node:
             text=True,
         )
         for line in self.process.stdout:
-            words = line.split()
-            if words[:1] == ["Kafka"]:
-                self.address = words[1]
             if line.strip() == "ready":
                 # Nothing more is read from it, so it must not fill.
                 threading.Thread(target=self.process.stdout.read, daemon=True).start()
