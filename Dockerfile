@@ -23,6 +23,8 @@ RUN groupadd --gid 10001 pyralog \
     && install --directory --owner pyralog --group pyralog /var/lib/pyralog
 COPY --from=build /usr/local/bin/pyralog /usr/local/bin/
 COPY LICENSE /usr/share/doc/pyralog/
+# The client of the bucket needs the root certificates.
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 
 # A node keeps its cookie below the home directory, so the cookie is in the volume too.
 ENV HOME=/var/lib/pyralog

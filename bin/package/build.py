@@ -127,6 +127,7 @@ def write_debian(prefix: Path, version: str, machine: str, out: Path) -> Path:
             "Maintainer: The Pyralog authors\n"
             f"Installed-Size: {size}\n"
             f"Depends: libc6 (>= {c_library(prefix / 'bin/pyralog')}), libgcc-s1, passwd\n"
+            "Recommends: ca-certificates\n"
             f"Section: database\nPriority: optional\n"
             f"Description: {SUMMARY}\n"
         )

@@ -1,5 +1,6 @@
 //! The documents of `/v1/cluster`.
 
+use crate::backup::BackupSummary;
 use serde::{Deserialize, Serialize};
 
 /// `GET /v1/cluster`: the cluster, as this node sees it.
@@ -18,6 +19,9 @@ pub struct ClusterResponse {
     /// `null` if the node is an Obelisk, or the cluster has one Pyramid or has never had a log.
     #[serde(default)]
     pub planner: Option<PlannerDescription>,
+    /// Absent if the cluster uses no bucket, or the node is an Obelisk.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<BackupSummary>,
 }
 
 /// `GET /v1/cluster/planner`: what repairs, drains and balances the cluster.

@@ -2,6 +2,7 @@
 //! This crate names no actor, so a change of the server does not rebuild the client.
 
 mod actor;
+mod backup;
 mod cluster;
 mod counter;
 mod decimal;
@@ -20,6 +21,11 @@ mod sql;
 mod status;
 
 pub use actor::{NamedActorList, NamedActorSummary};
+pub use backup::{
+    BackupList, BackupResponse, BackupSummary, ClusterBackupDescription, DiscardBackupRequest,
+    PartitionBackupDescription, RestoreClusterRequest, RestoreLogRequest, VerifyBackupRequest,
+    VerifyBackupResponse,
+};
 pub use cluster::{
     ChangeClusterSettingsRequest, ClusterResponse, ClusterSettingsResponse, NodeDescription,
     PartitionCopiesDescription, PlannerDescription, ReplicaDescription,

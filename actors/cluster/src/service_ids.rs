@@ -28,6 +28,8 @@ pub enum CallServiceId {
     NodeReport = 15,
     /// What the planner is doing: `pyralog_shen`.
     PlannerStatus = 16,
+    /// The uploads of a Pyramid, and orders for them: `pyralog_shen`.
+    Backup = 17,
 }
 
 /// A service that has connections of its own, so that its data does not delay other calls.

@@ -3,6 +3,7 @@
 
 mod warnings;
 
+use crate::backups;
 use crate::error::HttpError;
 use crate::replicas::describe_partition;
 use crate::request::JsonBody;
@@ -19,12 +20,16 @@ use std::time::Duration;
 
 /// `GET /v1/cluster`.
 pub async fn describe(State(context): State<HttpContext>) -> Json<ClusterResponse> {
-    let (partitions, planner) = match &context.shen {
+    let (partitions, planner, backup) = match &context.shen {
         // The replicas are missing only while the node stops.
         Some(shen) => {
-            tokio::join!(async { shen.view().replicas(None).await.ok() }, describe_planner(shen))
+            tokio::join!(
+                async { shen.view().replicas(None).await.ok() },
+                describe_planner(shen),
+                backups::summary(shen)
+            )
         }
-        None => (None, None),
+        None => (None, None, None),
     };
     let warnings =
         |shen: &Shen| warnings::of(&shen.view().directory(), &shen.view().pyramids_down());
@@ -34,6 +39,7 @@ pub async fn describe(State(context): State<HttpContext>) -> Json<ClusterRespons
         nodes: describe_nodes(&context),
         partitions: partitions.map(|all| all.iter().map(describe_partition).collect()),
         planner,
+        backup,
     })
 }
 

@@ -86,11 +86,15 @@ fn status_of_code(code: ErrorCode) -> StatusCode {
         | ErrorCode::KeyIndexOff
         | ErrorCode::LeaseHeld
         | ErrorCode::LeaseLost
+        | ErrorCode::TierUnsupported
+        | ErrorCode::TierDiverged
         | ErrorCode::Fenced => StatusCode::CONFLICT,
         ErrorCode::OffsetOutOfRange => StatusCode::RANGE_NOT_SATISFIABLE,
         ErrorCode::RecordTooLarge => StatusCode::PAYLOAD_TOO_LARGE,
         ErrorCode::Overloaded => StatusCode::TOO_MANY_REQUESTS,
-        ErrorCode::DiskFull | ErrorCode::CountersExhausted => StatusCode::INSUFFICIENT_STORAGE,
+        ErrorCode::DiskFull | ErrorCode::TierFull | ErrorCode::CountersExhausted => {
+            StatusCode::INSUFFICIENT_STORAGE
+        }
         ErrorCode::QueryOutOfMemory | ErrorCode::QueryFailed | ErrorCode::ProgramFault => {
             StatusCode::UNPROCESSABLE_ENTITY
         }
@@ -101,6 +105,7 @@ fn status_of_code(code: ErrorCode) -> StatusCode {
         | ErrorCode::LanesExhausted
         | ErrorCode::DirectoryDiverged
         | ErrorCode::NotEnoughReplicas
+        | ErrorCode::TierUnavailable
         | ErrorCode::StorageFailed => StatusCode::SERVICE_UNAVAILABLE,
         ErrorCode::PeerRefused => StatusCode::FORBIDDEN,
         ErrorCode::Elsewhere => StatusCode::MISDIRECTED_REQUEST,

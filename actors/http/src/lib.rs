@@ -16,6 +16,7 @@ mod server;
 mod web_origin;
 
 mod actors;
+mod backups;
 mod cluster;
 mod counters;
 mod groups;

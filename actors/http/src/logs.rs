@@ -74,7 +74,7 @@ pub async fn delete(
     PathName(name): PathName,
 ) -> Result<Json<LogSummary>, HttpError> {
     let log = find_log(&context.shen, &name)?;
-    if log.internal {
+    if log.internal && context.shen.view().directory().log_restore(log.number).is_none() {
         let message = format!("'{name}' belongs to the system and cannot be deleted");
         return Err(HttpError::new(ErrorCode::LogNameInvalid, message));
     }

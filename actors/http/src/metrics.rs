@@ -4,6 +4,7 @@
 mod lag;
 mod replicas;
 mod requests;
+mod tier;
 
 pub use requests::{RequestSeries, RouteMetrics, measure};
 
@@ -106,6 +107,7 @@ async fn write_own_obelisk(context: &HttpContext, page: &mut PrometheusPage) {
 
 fn write_partitions(context: &HttpContext, page: &mut PrometheusPage) {
     let Some(shen) = &context.shen else { return };
+    tier::write(shen, page);
     let mut partitions = Vec::new();
     for log in shen.view().logs() {
         for partition in 0..log.partitions {

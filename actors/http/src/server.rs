@@ -9,6 +9,7 @@ use crate::metrics::AdditionalMetrics;
 use crate::routes::{HttpContext, peer_router, router};
 use crate::status::NodeInfo;
 use pyralog_api::Readiness;
+use pyralog_backup::Backups;
 use pyralog_behaviour::{ChildContext, ChildSpec, Observe, SupervisionTree, Vitals};
 use pyralog_durable::DurableActors;
 use pyralog_env::Clock;
@@ -59,6 +60,8 @@ pub struct HttpArguments {
     pub durable: Option<DurableActors>,
     /// The Batuta programs. `None` on a node that is only an Obelisk.
     pub programs: Option<Programs>,
+    /// The backups. `None` on a node without a bucket.
+    pub backups: Option<Arc<Backups>>,
     /// The supervision tree. It is set after the start, because it contains this actor.
     pub tree: Arc<OnceLock<SupervisionTree>>,
     /// Constant properties of the node.

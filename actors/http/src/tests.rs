@@ -52,6 +52,7 @@ impl TestServer {
         let (readiness, readiness_seen) = watch::channel(Readiness::Ready);
         let (stop, stopping) = watch::channel(false);
         let arguments = HttpArguments {
+            backups: None,
             listener: Arc::new(TcpListener::bind("127.0.0.1:0").unwrap()),
             pharaoh,
             shen: None,

@@ -92,9 +92,13 @@ pub(crate) fn kafka_error(code: ErrorCode) -> i16 {
         ErrorCode::SequenceDuplicate => DUPLICATE_SEQUENCE_NUMBER,
         ErrorCode::ProducerFenced => INVALID_PRODUCER_EPOCH,
         // Every client retries it after it has requested the metadata again.
-        ErrorCode::DiskFull | ErrorCode::StorageFailed | ErrorCode::StorageCorrupt => {
-            KAFKA_STORAGE_ERROR
-        }
+        ErrorCode::DiskFull
+        | ErrorCode::StorageFailed
+        | ErrorCode::StorageCorrupt
+        | ErrorCode::TierUnavailable
+        | ErrorCode::TierUnsupported
+        | ErrorCode::TierDiverged
+        | ErrorCode::TierFull => KAFKA_STORAGE_ERROR,
         // Every client requests the metadata and sends again, also batches that are stored already:
         // then an idempotent producer gets their offsets. Kafka's brokers do the same. After
         // NOT_ENOUGH_REPLICAS_AFTER_APPEND clients would first try the old leader again.

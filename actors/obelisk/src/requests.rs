@@ -56,16 +56,20 @@ impl ObeliskShared {
                 self.change_feed.call(fetch).await
             }
             ObeliskRequest::NewProducerId => {
-                let id = self.producer_ids.claim(CounterNumber::PRODUCER_IDS, 1).await?;
+                let id =
+                    self.claim_internal(&self.producer_ids, CounterNumber::PRODUCER_IDS, 1).await?;
                 Ok(ObeliskResponse::ProducerId(ProducerId(id)))
             }
             ObeliskRequest::NewEpochLabels(count) => {
                 let count = check_count(count, CLAIM_MAX)?;
-                let first = self.epoch_labels.claim(CounterNumber::EPOCHS, count).await;
+                let first =
+                    self.claim_internal(&self.epoch_labels, CounterNumber::EPOCHS, count).await;
                 first.map(ObeliskResponse::EpochLabels)
             }
             ObeliskRequest::NewTransactionId => {
-                let id = self.transaction_ids.claim(CounterNumber::TRANSACTION_IDS, 1).await;
+                let id = self
+                    .claim_internal(&self.transaction_ids, CounterNumber::TRANSACTION_IDS, 1)
+                    .await;
                 id.map(ObeliskResponse::TransactionId)
             }
             ObeliskRequest::NewIds(count) => {
@@ -98,6 +102,9 @@ impl ObeliskShared {
             }
             ObeliskRequest::GetCounter(counter) => {
                 self.get_counter(counter).await.map(ObeliskResponse::Counter)
+            }
+            ObeliskRequest::GetCounterBounds { first, count } => {
+                self.counter_bounds(first, count).await.map(ObeliskResponse::CounterBounds)
             }
             ObeliskRequest::AllocateRanges { node, incarnation, requests } => {
                 let take = LedgerCommand::AllocateRanges { node, incarnation, requests };
@@ -176,6 +183,7 @@ impl ObeliskShared {
             | DirectoryCommand::RaiseLevel { .. }
             | DirectoryCommand::SetProperties { .. }
             | DirectoryCommand::ExchangeReplicas { .. }
+            | DirectoryCommand::Backup(_)
             | DirectoryCommand::ForgetNode { .. } => {
                 self.check_level(&command).await?;
                 if let DirectoryCommand::ForgetNode { number } = &command {

@@ -209,7 +209,7 @@ impl PartitionAppender {
         if let Some(wait) = self.time_until_ids_increase() {
             tokio::time::sleep(wait).await;
         }
-        let log_start = self.log.bounds().0;
+        let log_start = self.log.visible_start();
         let durability = self.log.durability();
         let mut has_waited = false;
         loop {

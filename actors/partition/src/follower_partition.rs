@@ -21,7 +21,7 @@ pub struct FollowerPartition {
 impl FollowerPartition {
     /// The offsets that clients see.
     pub fn watermarks(&self) -> Watermarks {
-        let (log_start, high) = self.log.bounds();
+        let (log_start, high) = (self.log.visible_start(), self.log.bounds().1);
         Watermarks { log_start, high, epoch: self.epoch }
     }
 

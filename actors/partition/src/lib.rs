@@ -47,7 +47,8 @@ pub use replication::{ReplicaLinks, replication_child};
 pub use served_partition::{LeaderState, ServedPartition, Watermarks, has_key_index};
 pub use services::{EpochLabelSource, PartitionServices, ScarabIdSource};
 pub use store::{
-    CleanupMetrics, CleanupOptions, ClusterTime, CommitSlot, FoundRecord, HighWatermark,
-    KeyIndexMetrics, KeyIndexSettings, KeyLookup, KeyLookupError, LatencyBucket, Store,
-    StoreArguments, StoreGauges, StoreHandle, StoreMessage, StoreMetrics, take_commit_turns,
+    CleanupMetrics, CleanupOptions, ClusterTime, ColdKeyRequest, ColdKeySource, CommitSlot,
+    FoundRecord, HighWatermark, KeyIndexMetrics, KeyIndexSettings, KeyLookup, KeyLookupError,
+    LatencyBucket, Store, StoreArguments, StoreGauges, StoreHandle, StoreMessage, StoreMetrics,
+    take_commit_turns,
 };

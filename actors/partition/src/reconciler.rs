@@ -221,7 +221,8 @@ impl ReconcilerState {
             self.stop(id).await?;
         }
         let circles_wait = self.reconcile_circles(&directory).await?;
-        for wanted in wanted {
+        // A restore writes its partitions without their actors.
+        for wanted in wanted.into_iter().filter(|it| directory.log_restore(it.id.log).is_none()) {
             let stores =
                 [stores_of(&directory, wanted.id), earlier_stores_of(&directory, wanted.id)];
             if !stores.iter().all(|stores| self.has_circle(stores)) {

@@ -44,7 +44,7 @@ impl PartitionRegistry {
     }
 
     /// All partitions that this node serves.
-    pub(crate) fn all(&self) -> Vec<Arc<ServedPartition>> {
+    pub fn all(&self) -> Vec<Arc<ServedPartition>> {
         self.partitions
             .read()
             .expect("no one panics holding the registry")

@@ -141,7 +141,7 @@ impl ServedPartition {
 
     /// The offsets that clients see.
     pub fn watermarks(&self) -> Watermarks {
-        let (log_start, end) = self.log.bounds();
+        let (log_start, end) = (self.log.visible_start(), self.log.bounds().1);
         // The committer shows records to readers a moment before it moves the high watermark. A
         // reader that has seen them must not be told that the next offset is out of range.
         let high = self.committed.as_deref().unwrap_or(self.appender.durable()).get().max(end);
@@ -201,8 +201,11 @@ fn apply_log_settings(
     let Some(LogEntry { settings, .. }) = directory.log_by_number(log.id().log) else { return };
     log.set_segment_bytes(settings.segment_bytes);
     log.set_has_deltas(name.has_deltas());
+    if settings.is_tiered() {
+        log.set_tiered();
+    }
     store.set_key_index(log, has_key_index(name, settings));
-    if log.set_cleanup_settings(settings.cleanup) {
+    if log.set_cleanup_settings(settings.local_cleanup()) {
         store.wake_cleanup();
     }
 }

@@ -40,7 +40,9 @@ mod write_watch;
 pub use cleanup_thread::CleanupOptions;
 pub use handle::{CommitSlot, StoreHandle};
 pub use high_watermark::HighWatermark;
-pub use key_index::{FoundRecord, KeyIndexSettings, KeyLookup, KeyLookupError};
+pub use key_index::{
+    ColdKeyRequest, ColdKeySource, FoundRecord, KeyIndexSettings, KeyLookup, KeyLookupError,
+};
 pub use metrics::{CleanupMetrics, KeyIndexMetrics, LatencyBucket, StoreGauges, StoreMetrics};
 use pyralog_checkpoints::MetaCheckpointStore;
 pub use retention_time::ClusterTime;

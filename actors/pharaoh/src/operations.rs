@@ -129,6 +129,25 @@ impl Pharaoh {
         }
     }
 
+    /// For each counter with a number below `end`, the greatest value that it may have issued.
+    ///
+    /// # Errors
+    /// `obelisk-away`.
+    pub async fn counter_bounds(&self, end: CounterNumber) -> Result<Vec<u64>, ApiError> {
+        let mut bounds = Vec::new();
+        for first in (0..end.0).step_by(u16::MAX.into()).map(CounterNumber) {
+            let count = u16::try_from(end.0 - first.0).unwrap_or(u16::MAX);
+            match self.call(ObeliskRequest::GetCounterBounds { first, count }, CALL_TIMEOUT).await?
+            {
+                ObeliskResponse::CounterBounds(page) if page.len() == usize::from(count) => {
+                    bounds.extend(page)
+                }
+                other => return Err(Pharaoh::unexpected(&other)),
+            }
+        }
+        Ok(bounds)
+    }
+
     /// Creates a counter. Returns the existing one if it has the same mode.
     ///
     /// # Errors

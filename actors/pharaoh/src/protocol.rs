@@ -184,6 +184,13 @@ pub enum ObeliskRequest {
         /// The Obelisk's name.
         name: NodeName,
     },
+    /// The bounds of consecutive counters, for a backup. Needs feature level 4.
+    GetCounterBounds {
+        /// The first counter.
+        first: CounterNumber,
+        /// The number of counters.
+        count: u16,
+    },
 }
 
 /// The start of a node.
@@ -276,6 +283,8 @@ pub enum ObeliskResponse {
     LeaseReleased,
     /// To `ListObelisks`, `AddObelisk` and `RemoveObelisk`: all Obelisks by name.
     Obelisks(Vec<ObeliskView>),
+    /// To `GetCounterBounds`: no greater values were ever issued.
+    CounterBounds(Vec<u64>),
 }
 
 /// A lease that is held.

@@ -49,6 +49,7 @@ impl RetryPolicy {
             | ObeliskRequest::RenewLease { .. }
             | ObeliskRequest::ReleaseLease { .. }
             | ObeliskRequest::GetLease(_)
+            | ObeliskRequest::GetCounterBounds { .. }
             | ObeliskRequest::ListObelisks
             | ObeliskRequest::AddObelisk { .. }
             | ObeliskRequest::RemoveObelisk { .. } => RetryPolicy::Leader,

@@ -9,7 +9,7 @@
 //! ```
 //!
 //! [`RecordReader`] decides which records a reader sees. [`InternalLog`] keeps the state of groups,
-//! actors and programs.
+//! actors and programs. [`Tier`] has what reads of old records share with the uploads.
 //!
 //! This crate has no state on disk and decides nothing about leaders. `pyralog_partition` does both.
 
@@ -18,6 +18,7 @@ mod shen;
 mod admin;
 mod internal_log;
 mod records;
+mod tier;
 mod view;
 
 mod peers;
@@ -45,6 +46,9 @@ pub use records::{
     VisibleRecord,
 };
 pub use shen::{NodeIdentity, Shen, ShenSettings};
+pub use tier::{
+    BackupReport, PartitionBackup, RestoreProgress, Tier, UploadOrder, UploadSlot, UploadState,
+};
 pub use view::{
     BrokerAddress, ClusterView, LogMetadata, PartitionCopies, PartitionReplicas, ReplicaChange,
     ReplicaState, StorageSpace,

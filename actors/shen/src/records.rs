@@ -2,6 +2,7 @@
 //!
 //! - `validation`, `record_keys`, `appends`: the way of a batch into a partition.
 //! - `reads`, `find_key`: reads of batches and of keys. `following` waits for new records.
+//! - `cold`, `cold_keys`: the same for records that are only in the bucket.
 //! - `follower`: reads from a replica that does not lead.
 //! - `reader`: turns batches into the records that a reader may see.
 //! - `leadership`: whether this node leads a partition, and may answer a read.
@@ -9,6 +10,8 @@
 
 mod all_nodes;
 mod appends;
+mod cold;
+mod cold_keys;
 mod failover;
 mod find_key;
 mod follower;
@@ -85,12 +88,15 @@ impl Records {
     }
 
     /// The epoch in which the first record of a partition of this node was appended. `None` if the
-    /// partition has no record.
+    /// partition has no record, or only the bucket has the first one.
     pub async fn first_epoch(
         &self,
         partition: PartitionId,
     ) -> Result<Option<LeaderEpoch>, ApiError> {
         let served = self.view.served(partition)?;
+        if cold::has_cold_records(&served, Offset::ZERO) {
+            return Ok(None);
+        }
         Ok(served.store.first_epoch(&served.log).await?)
     }
 
@@ -133,7 +139,10 @@ impl Records {
                 let message = format!("offset {before} is outside {log_start}..{high}");
                 return Err(ApiError::new(ErrorCode::OffsetOutOfRange, message));
             }
-            served.remove_before(before).await
+            match self.view.log_by_number(partition.log)?.settings.is_tiered() {
+                true => Box::pin(self.delete_tiered(&served, before)).await,
+                false => served.remove_before(before).await,
+            }
         })
         .await
     }

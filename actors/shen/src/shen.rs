@@ -4,6 +4,7 @@
 use crate::admin::Administration;
 use crate::peers::{PeerService, Peers};
 use crate::records::Records;
+use crate::tier::Tier;
 use crate::view::ClusterView;
 use pyralog_cluster::Links;
 use pyralog_model::{ApiError, ErrorCode, LogName, LogSettings, NodeName, StoreId};
@@ -109,11 +110,19 @@ impl Shen {
         Shen::of(view, self.admin.altering)
     }
 
+    /// Reads the old records of tiered logs from the bucket, if there is one.
+    pub fn with_tier(self, tier: Option<Tier>) -> Shen {
+        let mut view = self.view().clone();
+        view.tier = tier;
+        Shen::of(view, self.admin.altering)
+    }
+
     /// Answers the requests of other Pyramids.
     pub fn offer_services(&self, links: &Links) {
         PeerService::new(self).offer(links);
         self.admin.offer_change_service(links);
         self.view().offer_planner_services(links);
+        self.offer_backup_service();
     }
 
     /// Lets other nodes lead the partitions of this one, which is about to stop. Returns when they do,

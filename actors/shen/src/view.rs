@@ -19,6 +19,7 @@ pub use replica_states::{PartitionReplicas, ReplicaState};
 use crate::admin::SharedPlannerState;
 use crate::peers::Peers;
 use crate::shen::{NodeIdentity, ShenSettings};
+use crate::tier::Tier;
 use log_metadata::DirectoryViewCache;
 use pyralog_directory::Directory;
 use pyralog_model::{ApiError, ClusterId, ErrorCode, LogNumber, NodeNumber};
@@ -39,6 +40,8 @@ pub struct ClusterView {
     /// Knows who leads partitions with several copies.
     pub(crate) circles: Option<Circles>,
     pub(crate) planner: SharedPlannerState,
+    /// `None` if this node has no bucket.
+    pub(crate) tier: Option<Tier>,
     views: Arc<DirectoryViewCache>,
 }
 
@@ -57,6 +60,7 @@ impl ClusterView {
             registry,
             peers: None,
             circles: None,
+            tier: None,
             planner: SharedPlannerState::default(),
             views: Arc::default(),
         }

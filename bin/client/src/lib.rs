@@ -14,6 +14,7 @@ pub mod flags;
 mod line_editor;
 
 pub mod actors;
+pub mod backup;
 pub mod batuta;
 pub mod cluster;
 pub mod consume;
@@ -27,5 +28,6 @@ pub mod log;
 pub mod node;
 pub mod obelisk;
 pub mod produce;
+pub mod restore;
 pub mod sql;
 pub mod status;

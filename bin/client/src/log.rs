@@ -5,6 +5,7 @@ mod progress;
 use super::produce::read_schema_argument;
 use crate::client::{Resource, block_on};
 use crate::flags::ApiFlags;
+use crate::restore::RestoreLogArguments;
 use clap::{Args, Subcommand};
 use progress::with_progress;
 use pyralog_api::{
@@ -62,6 +63,18 @@ pub enum LogCommand {
     Delete {
         /// Name of the log
         name: String,
+        #[command(flatten)]
+        api: ApiFlags,
+    },
+    /// Restore a log from the bucket, also a deleted one or to a point in time
+    Restore(RestoreLogArguments),
+    /// Make the backup of a log agree with the log again, after tier-diverged or damage
+    CutBackup {
+        /// Name of the log
+        name: String,
+        /// Confirm that the backup loses the records that the log lacks
+        #[arg(long)]
+        accept_data_loss: bool,
         #[command(flatten)]
         api: ApiFlags,
     },
@@ -142,6 +155,10 @@ pub fn run(command: LogCommand) -> Result<(), Failure> {
             api.print(&log, || describe(&log))
         }
         LogCommand::Alter(arguments) => alter(arguments),
+        LogCommand::Restore(arguments) => crate::restore::log(arguments),
+        LogCommand::CutBackup { name, accept_data_loss, api } => {
+            crate::backup::cut(&name, accept_data_loss, &api)
+        }
         LogCommand::Delete { name, api } => {
             let log: LogSummary = api.client()?.delete_one(Resource::Log, &name)?;
             api.print(&log, || format!("deleted {}", log.name))

@@ -7,7 +7,8 @@ use crate::client::block_on;
 use crate::flags::ApiFlags;
 use copies::CopiesStatus;
 use pyralog_api::{
-    LaneLease, NodeDescription, ObeliskEndpointStatus, PlannerDescription, StatusResponse,
+    BackupSummary, LaneLease, NodeDescription, ObeliskEndpointStatus, PlannerDescription,
+    StatusResponse,
 };
 use pyralog_text::failure::Failure;
 use pyralog_text::output;
@@ -23,6 +24,8 @@ struct StatusReport {
     warnings: Vec<String>,
     /// `None` if the cluster needs no planner, or the server cannot tell.
     planner: Option<PlannerDescription>,
+    /// `None` if the cluster uses no bucket.
+    backup: Option<BackupSummary>,
     tiers: [TierStatus; 2],
     nodes: Vec<NodeDescription>,
     #[serde(flatten)]
@@ -30,10 +33,10 @@ struct StatusReport {
 }
 
 pub fn run(api: &ApiFlags) -> Result<(), Failure> {
-    let ClusterStatus { tiers, node, nodes, partitions, warnings, planner } =
+    let ClusterStatus { tiers, node, nodes, partitions, warnings, planner, backup } =
         block_on(tiers::fetch(&api.client()?))?;
     let copies = partitions.as_deref().map(CopiesStatus::of);
-    let report = StatusReport { copies, warnings, planner, tiers, nodes, node };
+    let report = StatusReport { copies, warnings, planner, backup, tiers, nodes, node };
     api.print(&report, || {
         let rows = rows(report.node.clone()).into_iter();
         let lines: Vec<_> =
@@ -49,7 +52,12 @@ pub fn run(api: &ApiFlags) -> Result<(), Failure> {
         let warnings = report.warnings.iter().map(|text| format!("\nwarning: {text}"));
         let notes = report.planner.iter().flat_map(|planner| &planner.notes);
         let notes = notes.map(|note| format!("\nplanner: {}", output::escape_control(note)));
-        let remarks: String = warnings.chain(notes).collect();
+        let backup = report
+            .backup
+            .iter()
+            .flat_map(crate::backup::summary_lines)
+            .map(|line| format!("\nbackup: {line}"));
+        let remarks: String = warnings.chain(notes).chain(backup).collect();
         let copies = report.copies.as_ref();
         let copies = copies.map(|copies| format!("{}{remarks}\n\n", copies.describe()));
         let (copies, tiers) = (copies.unwrap_or_default(), tiers::table(&report.tiers));
@@ -113,7 +121,7 @@ fn lease(LaneLease { lane, remaining_ms }: LaneLease) -> String {
 }
 
 /// Formats a duration without its fraction of a second.
-fn whole_seconds(millis: u64) -> Option<String> {
+pub(crate) fn whole_seconds(millis: u64) -> Option<String> {
     let time = jiff::SignedDuration::try_from(Duration::from_secs(millis / 1000)).ok()?;
     Some(format!("{time:#}"))
 }

@@ -10,6 +10,7 @@ use crate::{bench, command, run, telemetry};
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory, Parser, Subcommand};
 use pyralog_client::actors::ActorsArguments;
+use pyralog_client::backup::BackupCommand;
 use pyralog_client::batuta::BatutaCommand;
 use pyralog_client::cluster::ClusterCommand;
 use pyralog_client::consume::ConsumeArguments;
@@ -24,6 +25,7 @@ use pyralog_client::log::LogCommand;
 use pyralog_client::node::NodeCommand;
 use pyralog_client::obelisk::ObeliskCommand;
 use pyralog_client::produce::ProduceArguments;
+use pyralog_client::restore::RestoreClusterArguments;
 use pyralog_client::sql::SqlArguments;
 use pyralog_inspect::inspect::InspectArguments;
 use pyralog_inspect::verify::VerifyArguments;
@@ -67,7 +69,7 @@ pub enum CliCommand {
         #[command(subcommand)]
         command: Option<DevCommand>,
     },
-    /// Create, list, describe, alter and delete logs
+    /// Create, list, describe, alter, delete and restore logs
     Log {
         #[command(subcommand)]
         command: LogCommand,
@@ -107,6 +109,13 @@ pub enum CliCommand {
         #[command(subcommand)]
         command: ClusterCommand,
     },
+    /// Show, complete and check the backup in the bucket
+    Backup {
+        #[command(subcommand)]
+        command: BackupCommand,
+    },
+    /// Restore a whole cluster from the bucket into a new one
+    Restore(RestoreClusterArguments),
     /// List nodes, and drain, replace or remove Pyramids
     Node {
         #[command(subcommand)]
@@ -243,6 +252,7 @@ fn dispatch(cli: Cli) -> Result<(), Failure> {
                         data_dir,
                         random_ports,
                         log_format,
+                        tier_url: flags.tier_url,
                     })
                 }
             }
@@ -261,6 +271,8 @@ fn dispatch(cli: Cli) -> Result<(), Failure> {
         CliCommand::Counter { command } => pyralog_client::counter::run(command),
         CliCommand::Lease { command } => pyralog_client::lease::run(command),
         CliCommand::Cluster { command } => pyralog_client::cluster::run(command),
+        CliCommand::Backup { command } => pyralog_client::backup::run(command),
+        CliCommand::Restore(arguments) => pyralog_client::restore::cluster(arguments),
         CliCommand::Node { command } => pyralog_client::node::run(command),
         CliCommand::Obelisk { command } => pyralog_client::obelisk::run(command),
         CliCommand::Actors(arguments) => pyralog_client::actors::run(arguments),

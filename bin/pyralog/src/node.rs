@@ -3,6 +3,7 @@
 
 use crate::config::{NodeSettings, PyramidSettings};
 use crate::listeners::Listeners;
+use pyralog_backup::TierOptions;
 use pyralog_behaviour::TreeOutcome;
 use pyralog_cluster::{Cookie, LinkIdentity, LinkSettings, Links};
 use pyralog_consensus::ElectionTiming;
@@ -98,7 +99,9 @@ impl RunningNode {
                     .help("check the disk of the data directory, and start again with --restored")
             })?;
         }
-        let arguments = node_arguments(&options);
+        let tier =
+            options.settings.pyramid.as_ref().map_or(Ok(None), |pyramid| pyramid.tier.open())?;
+        let arguments = node_arguments(&options, tier);
         let start = arguments.registration.clone();
         let tree = start_node(arguments).await.map_err(|error| {
             Failure::failed(format!("cannot start the node: {error}")).help(format!(
@@ -266,7 +269,7 @@ impl RunningNode {
     }
 }
 
-fn node_arguments(options: &NodeStartOptions<'_>) -> NodeArguments {
+fn node_arguments(options: &NodeStartOptions<'_>, tier: Option<TierOptions>) -> NodeArguments {
     let (settings, data) = (options.settings, options.data_directory);
     let node = data.node();
     let roles = settings.roles();
@@ -314,7 +317,7 @@ fn node_arguments(options: &NodeStartOptions<'_>) -> NodeArguments {
             },
             lease_term: obelisk.lease_term,
         }),
-        pyramid: settings.pyramid.as_ref().map(|pyramid| pyramid_arguments(options, pyramid)),
+        pyramid: settings.pyramid.as_ref().map(|pyramid| pyramid_arguments(options, pyramid, tier)),
         http_listener: Arc::clone(&options.listeners.http),
         node_info: NodeInfo {
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -358,6 +361,7 @@ fn boot_on_links(options: &NodeStartOptions<'_>) -> BootNumber {
 fn pyramid_arguments(
     options: &NodeStartOptions<'_>,
     pyramid: &PyramidSettings,
+    tier: Option<TierOptions>,
 ) -> PyramidArguments {
     if pyramid.idle_priority {
         pyralog_disk::keep_background_threads_idle();
@@ -402,6 +406,7 @@ fn pyramid_arguments(
             offsets_retention: pyramid.group_offsets_retention,
             ..GroupSettings::default()
         },
+        tier,
         query_settings: query_settings(pyramid),
         timing: ElectionTiming {
             election_timeout: pyramid.election_timeout,

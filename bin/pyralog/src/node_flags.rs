@@ -60,6 +60,9 @@ pub struct NodeFlags {
     /// File with the shared secret of the cluster
     #[arg(long, value_name = "FILE")]
     pub cookie_file: Option<PathBuf>,
+    /// Bucket for backups and tiered logs: s3://…, gs://…, az://… or a folder
+    #[arg(long, visible_alias = "tier", value_name = "URL")]
+    pub tier_url: Option<String>,
     /// Apparent size of the sparse file that holds the Obelisk's counters
     #[arg(long, value_name = "SIZE")]
     pub counter_file_size: Option<String>,
@@ -101,6 +104,7 @@ impl NodeFlags {
             advertised_host: more.advertised_host.or(self.advertised_host),
             pharaoh_endpoints: more.pharaoh_endpoints.or(self.pharaoh_endpoints),
             cookie_file: more.cookie_file.or(self.cookie_file),
+            tier_url: more.tier_url.or(self.tier_url),
             counter_file_size: more.counter_file_size.or(self.counter_file_size),
             fsync_on_increment: more.fsync_on_increment || self.fsync_on_increment,
             insecure: more.insecure || self.insecure,
@@ -143,6 +147,7 @@ impl NodeFlags {
             ("advertised_host", self.advertised_host.clone()),
             ("pharaoh_endpoints", self.pharaoh_endpoints.clone()),
             ("cookie_file", path(&self.cookie_file)),
+            ("tier_url", self.tier_url.clone()),
             ("counter_file_size", self.counter_file_size.clone()),
             ("fsync_on_increment", self.fsync_on_increment.then(|| "true".to_owned())),
             ("insecure", self.insecure.then(|| "true".to_owned())),

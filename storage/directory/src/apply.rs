@@ -4,6 +4,7 @@
 mod logs;
 mod moves;
 mod nodes;
+mod restores;
 
 pub use nodes::TOKENS_MAX;
 
@@ -44,6 +45,7 @@ impl Directory {
     /// The errors of `apply`, except `Index`.
     pub fn check(&self, command: &DirectoryCommand) -> Result<(), DirectoryError> {
         self.check_level(command)?;
+        self.check_beside_restores(command)?;
         match command {
             DirectoryCommand::FoundCluster { cluster } => self.check_found_cluster(*cluster),
             DirectoryCommand::RegisterNode { name, store, advertised } => {
@@ -158,6 +160,10 @@ impl Directory {
                 check_bytes(command)?;
                 self.check_change_replicas(*number, &new_replicas(exchanges), lost)?;
                 self.check_are_unchanged(*number, exchanges)
+            }
+            DirectoryCommand::Backup(backup) => {
+                check_bytes(command)?;
+                self.check_backup(backup)
             }
         }
     }
@@ -311,6 +317,7 @@ impl Directory {
                 self.change_replicas(*number, &new_replicas(exchanges), lost);
                 DirectoryOutcome::LogAltered(*number)
             }
+            DirectoryCommand::Backup(backup) => self.execute_backup(backup),
         }
     }
 }

@@ -5,6 +5,7 @@
 //! it: the encoding of existing variants never changes, and older programs reject only the
 //! variants that they do not know.
 
+use crate::backup::BackupCommand;
 use crate::codec;
 use crate::entry::{PartitionAssignment, Roles};
 use crate::error::DecodeError;
@@ -21,7 +22,7 @@ use std::collections::BTreeMap;
 /// Maximum length of an encoded command in bytes.
 pub(crate) const COMMAND_BYTES_MAX: usize = 64 * 1024;
 /// The newest and the oldest supported version.
-const VERSION: u16 = 10;
+const VERSION: u16 = 11;
 const OLDEST_VERSION: u16 = 2;
 
 /// A change of the directory.
@@ -269,6 +270,8 @@ pub enum DirectoryCommand {
         /// Nodes that are down, so that nobody waits for them.
         lost: Vec<NodeNumber>,
     },
+    /// Sets the bucket, or advances a restore.
+    Backup(BackupCommand),
 }
 
 /// New nodes for a partition.
@@ -348,7 +351,20 @@ impl DirectoryCommand {
             DirectoryCommand::SetProperties { .. } | DirectoryCommand::ExchangeReplicas { .. } => {
                 10
             }
+            DirectoryCommand::Backup(_) => 11,
             _ => 2,
+        }
+    }
+
+    /// The settings that the command gives to a log.
+    pub fn settings(&self) -> Option<&LogSettings> {
+        match self {
+            DirectoryCommand::CreateLog { settings, .. }
+            | DirectoryCommand::CreateTypedLog { settings, .. }
+            | DirectoryCommand::CreateLocalLog { settings, .. }
+            | DirectoryCommand::CreatePlacedLog { settings, .. }
+            | DirectoryCommand::AlterLog { settings, .. } => Some(settings),
+            _ => None,
         }
     }
 
@@ -358,6 +374,9 @@ impl DirectoryCommand {
             | DirectoryCommand::AlterSchema { schema, .. } => Some(schema),
             DirectoryCommand::CreateLocalLog { schema, .. }
             | DirectoryCommand::CreatePlacedLog { schema, .. } => schema.as_ref(),
+            DirectoryCommand::Backup(BackupCommand::RestoreLog { entry, .. }) => {
+                entry.schema.as_ref()
+            }
             _ => None,
         }
     }

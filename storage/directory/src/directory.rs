@@ -1,5 +1,6 @@
 //! The state of the directory and its queries.
 
+use crate::backup::BackupState;
 use crate::counters::{CounterTable, row_of};
 use crate::entry::{CounterEntry, LaneEntry, LogEntry, NodeEntry, PartitionMove, Placement};
 use crate::history::{CommandHistory, DirectoryVersion, HistoryMatch};
@@ -40,6 +41,7 @@ pub struct Directory {
     /// The partitions whose replicas are changing.
     pub(crate) moves: Arc<BTreeMap<PartitionId, PartitionMove>>,
     pub(crate) properties: Arc<ClusterProperties>,
+    pub(crate) backup: Arc<BackupState>,
     pub(crate) lanes: Arc<LaneTable>,
     pub(crate) counters: CounterTable,
     pub(crate) mutation: ActiveMutation,

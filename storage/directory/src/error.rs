@@ -237,6 +237,12 @@ pub enum DirectoryError {
          one was copied; stop one of them and start it from an empty data directory"
     )]
     NodeRunsTwice(NodeName),
+    /// A step of a restore is not possible.
+    #[error("{0}")]
+    Restore(&'static str),
+    /// The command has to wait for a restore.
+    #[error("{0} is being restored; `pyralog backup status` shows the progress")]
+    Restoring(String),
     /// The node cannot be removed.
     #[error("node '{name}' cannot be forgotten: {why}")]
     NodeInUse {
@@ -328,7 +334,10 @@ impl From<DirectoryError> for ApiError {
             | DirectoryError::Assignment
             | DirectoryError::NoNodeStays(_)
             | DirectoryError::OneCopyOnly(_) => ErrorCode::ReplicationInvalid,
-            DirectoryError::PartitionMoves(_) => ErrorCode::Unavailable,
+            DirectoryError::PartitionMoves(_) | DirectoryError::Restoring(_) => {
+                ErrorCode::Unavailable
+            }
+            DirectoryError::Restore(_) => ErrorCode::RequestInvalid,
             DirectoryError::NodeLacksActors(_)
             | DirectoryError::NodeBelowLevel { .. }
             | DirectoryError::NodeLacksLevel { .. }

@@ -52,6 +52,16 @@ impl AllocationLedger {
         self.ends.iter()
     }
 
+    /// No greater value of this counter was ever issued.
+    pub fn bound(&self, directory: &Directory, counter: CounterNumber) -> u64 {
+        match counter {
+            CounterNumber::FENCING_TOKENS => {
+                self.leases.last_fence.0.max(directory.counter_floor(counter))
+            }
+            _ => self.next_range_after(directory, counter),
+        }
+    }
+
     /// Raises the end of a counter's allocated range. Lower values are ignored.
     pub fn raise_end(&mut self, counter: CounterNumber, end: u64) {
         if end > self.end(counter) {
@@ -88,6 +98,7 @@ impl AllocationLedger {
                 Ok(LedgerOutcome::Timestamps { from, to: self.timestamps })
             }
             LedgerCommand::AcquireLease { name, holder, term_ms, now_ms } => {
+                self.leases.last_fence.0 = self.bound(directory, CounterNumber::FENCING_TOKENS);
                 self.acquire_lease(name, *holder, *term_ms, *now_ms).map(LedgerOutcome::Lease)
             }
             LedgerCommand::RenewLease { name, fence, term_ms, now_ms } => {

@@ -9,6 +9,7 @@
 //! | 1 | all that releases without a level know |
 //! | 2 | the cancellation of moves; the settings of logs that [`LogSettings::fit_first_level`] rejects; `TIMESTAMPTZ` and widened columns; epochs in the states of triggers |
 //! | 3 | properties; the commands of the planner; repeated assignments; more than 16 shards; slow heartbeats |
+//! | 4 | the bucket, tiered logs and restores |
 
 use crate::command::DirectoryCommand;
 use crate::directory::Directory;
@@ -28,11 +29,13 @@ impl FeatureLevel {
     /// The level of a new cluster, and of a node that advertises none.
     pub const FIRST: FeatureLevel = FeatureLevel(1);
     /// The highest level that this release supports.
-    pub const LATEST: FeatureLevel = FeatureLevel(3);
+    pub const LATEST: FeatureLevel = FeatureLevel(4);
     /// The level that adds the properties of the cluster, and the planner that needs them.
     pub const PROPERTIES: FeatureLevel = FeatureLevel(3);
     /// The level from which idle circles send fewer heartbeats.
     pub const SLOW_HEARTBEATS: FeatureLevel = FeatureLevel(3);
+    /// The level that adds the bucket.
+    pub const BUCKET: FeatureLevel = FeatureLevel(4);
     /// The key under which a node advertises its level, beside its addresses.
     pub const KEY: &str = "level";
 
@@ -43,7 +46,13 @@ impl FeatureLevel {
 
     /// The level that a log with these settings needs.
     pub fn of_settings(settings: &LogSettings) -> FeatureLevel {
-        if settings.fit_first_level() { FeatureLevel::FIRST } else { FeatureLevel(2) }
+        if settings.is_tiered() {
+            FeatureLevel::BUCKET
+        } else if settings.fit_first_level() {
+            FeatureLevel::FIRST
+        } else {
+            FeatureLevel(2)
+        }
     }
 }
 
@@ -70,6 +79,8 @@ impl DirectoryCommand {
     /// The level that the cluster must have before this command is proposed.
     pub fn required_level(&self) -> FeatureLevel {
         match self {
+            DirectoryCommand::Backup(_) => FeatureLevel::BUCKET,
+            _ if self.settings().is_some_and(LogSettings::is_tiered) => FeatureLevel::BUCKET,
             DirectoryCommand::SetProperties { .. }
             | DirectoryCommand::ExchangeReplicas { .. }
             | DirectoryCommand::CreatePlacedLog { assignment: Repeated(_), .. }

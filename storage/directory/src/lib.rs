@@ -8,6 +8,7 @@
 
 mod admission;
 mod apply;
+mod backup;
 mod cluster_state;
 mod codec;
 mod command;
@@ -27,6 +28,9 @@ mod snapshot;
 mod tests;
 
 pub use apply::TOKENS_MAX;
+pub use backup::{
+    BackupCommand, BucketId, FilledPartition, LogRestore, RestoreSource, RestoreStage,
+};
 pub use cluster_state::{ClusterCommand, ClusterOutcome, ClusterState};
 pub use command::{DirectoryCommand, DirectoryOutcome, ReplicaExchange};
 pub use counters::COUNTERS_MAX;

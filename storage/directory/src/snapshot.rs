@@ -1,5 +1,6 @@
 //! Snapshots of the directory.
 
+use crate::backup::{BackupState, LogRestore};
 use crate::codec;
 use crate::counters::{COUNTERS_MAX, CounterChunk, CounterTable, NAMES_BYTES_MAX};
 use crate::directory::{Directory, PlacedLog};
@@ -26,8 +27,10 @@ const VERSION: u16 = 3;
 const VERSION_WITH_MOVES: u16 = 4;
 /// Version with the moves and the feature level, at the second level.
 const VERSION_WITH_LEVEL: u16 = 5;
-/// Version with the moves, the feature level and the properties, from the third level on.
+/// Version with the moves, the feature level and the properties, at the third level.
 const VERSION_WITH_PROPERTIES: u16 = 6;
+/// Version that also has the bucket and the restores, from the fourth level on.
+const VERSION_WITH_BACKUP: u16 = 7;
 
 /// An encoded directory. Writing uses references to logs and counters, reading owns them.
 #[derive(Debug, Serialize, Deserialize)]
@@ -67,6 +70,9 @@ impl Directory {
         };
         if self.level >= FeatureLevel::PROPERTIES {
             let parts = (body, &*self.moves, self.level, &*self.properties);
+            if self.level >= FeatureLevel::BUCKET {
+                return codec::encode(VERSION_WITH_BACKUP, &(parts, &*self.backup));
+            }
             return codec::encode(VERSION_WITH_PROPERTIES, &parts);
         }
         if self.level > FeatureLevel::FIRST {
@@ -84,7 +90,8 @@ impl Directory {
     /// # Errors
     /// `TooLong` if there are too many bytes; otherwise the first problem of the encoding.
     pub fn restore(bytes: &[u8]) -> Result<Directory, DecodeError> {
-        let version = codec::version(bytes, SNAPSHOT_BYTES_MAX, VERSION..=VERSION_WITH_PROPERTIES)?;
+        let version = codec::version(bytes, SNAPSHOT_BYTES_MAX, VERSION..=VERSION_WITH_BACKUP)?;
+        let mut backup = BackupState::default();
         let (first, none) = (FeatureLevel::FIRST, ClusterProperties::default());
         let (body, moves, level, properties): (OwnedBody, Moves, _, _) = match version {
             VERSION => (codec::decode(bytes)?, Moves::new(), first, none),
@@ -96,11 +103,17 @@ impl Directory {
                 let (body, moves, level) = codec::decode(bytes)?;
                 (body, moves, level, none)
             }
-            _ => codec::decode(bytes)?,
+            VERSION_WITH_PROPERTIES => codec::decode(bytes)?,
+            _ => {
+                let parts;
+                (parts, backup) = codec::decode(bytes)?;
+                parts
+            }
         };
         require(version != VERSION_WITH_MOVES || !moves.is_empty(), "moves without a partition")?;
         let levels = match version {
-            VERSION_WITH_PROPERTIES => FeatureLevel::PROPERTIES..=FeatureLevel::LATEST,
+            VERSION_WITH_BACKUP => FeatureLevel::BUCKET..=FeatureLevel::LATEST,
+            VERSION_WITH_PROPERTIES => FeatureLevel::PROPERTIES..=FeatureLevel::PROPERTIES,
             VERSION_WITH_LEVEL => FeatureLevel(2)..=FeatureLevel(2),
             _ => first..=first,
         };
@@ -118,6 +131,10 @@ impl Directory {
         let logs: BTreeMap<LogNumber, Arc<PlacedLog>> = logs.collect();
         let names: BTreeMap<_, _> =
             logs.iter().map(|(&number, log)| (log.entry.name.clone(), number)).collect();
+        let is_valid = |(number, restore): (&LogNumber, &LogRestore)| {
+            logs.get(number).is_some_and(|log| log.placements.len() == restore.replicas.len())
+        };
+        require(backup.logs.iter().all(is_valid), "a restore of unknown partitions")?;
         let leased = body.lanes.into_iter().map(|entry| (entry.lane, entry)).collect();
         Ok(Directory {
             history,
@@ -131,6 +148,7 @@ impl Directory {
             names: Arc::new(names),
             moves: Arc::new(moves),
             properties: Arc::new(properties),
+            backup: Arc::new(backup),
             lanes: Arc::new(LaneTable { clock: body.clock, leased }),
             counters,
             mutation: ActiveMutation::default(),

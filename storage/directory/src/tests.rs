@@ -22,6 +22,7 @@ mod properties;
 mod ranges;
 mod renewals;
 mod replay;
+mod restores;
 mod schemas;
 mod starts;
 

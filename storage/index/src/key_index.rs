@@ -122,6 +122,19 @@ impl KeyIndex {
         self.state().freeze(end, self.options.frozen_bytes_max);
     }
 
+    /// Makes a gap of offsets whose records the caller cannot insert now. They must follow all
+    /// inserted records.
+    pub fn skip(&self, range: Range<Offset>) {
+        let mut state = self.state();
+        state.freeze(range.start, self.options.frozen_bytes_max);
+        state.skip_to(range.end);
+    }
+
+    /// The index knows nothing about the offsets before this one.
+    pub fn start(&self) -> Offset {
+        self.state().start
+    }
+
     /// Removes all offsets from `end` on, so that the log can reuse them. The change is durable
     /// when this function returns. Call it before appending at `end`. After an error it must be
     /// called again.

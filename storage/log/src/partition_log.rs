@@ -15,6 +15,7 @@ mod epochs;
 mod marks;
 mod memory;
 mod replication;
+mod tier;
 mod timestamps;
 
 pub(crate) use cleanup::SegmentFacts;
@@ -41,6 +42,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, RwLock, RwLockReadGuard};
 use std::time::Duration;
+use tier::TierOffsets;
 
 /// One partition of a store.
 #[derive(Debug)]
@@ -85,6 +87,7 @@ pub(crate) struct LogView {
     /// The sessions as of `end`.
     pub(crate) sessions: SessionTable,
     pub(crate) marks: MarkState,
+    pub(crate) tier: TierOffsets,
 }
 
 /// The result of a read.

@@ -47,6 +47,21 @@ impl ReplicaBatch {
         ReplicaBatch::new(header, bytes, scarab_base)
     }
 
+    /// Gives a batch of a `BatchBuilder` its place in a log.
+    ///
+    /// # Errors
+    /// As `receive`.
+    pub fn placed(
+        batch: &[u8],
+        base: Offset,
+        epoch: LeaderEpoch,
+    ) -> Result<ReplicaBatch, LogError> {
+        let mut bytes = batch.to_vec();
+        bytes[0..8].copy_from_slice(&base.0.to_be_bytes());
+        bytes[12..16].copy_from_slice(&epoch.0.to_be_bytes());
+        ReplicaBatch::receive(bytes.into(), 0)
+    }
+
     /// A batch that was read from this log.
     pub(crate) fn stored(bytes: Bytes, scarab_base: u64) -> Result<ReplicaBatch, LogError> {
         let header = BatchHeader::parse(&bytes).map_err(|error| invalid(error.to_string()))?;
@@ -100,6 +115,29 @@ impl ReplicaBatch {
         header.crc = batch_crc(&bytes);
         bytes[17..21].copy_from_slice(&header.crc.to_be_bytes());
         ReplicaBatch { header, bytes: Bytes::copy_from_slice(&bytes), scarab_base: 0 }
+    }
+
+    /// Batches without records that cover any number of offsets.
+    pub fn covering(offsets: Range<Offset>, epoch: LeaderEpoch) -> Vec<ReplicaBatch> {
+        let bases = (offsets.start.0..offsets.end.0).step_by(EMPTY_BATCH_OFFSETS_MAX as usize);
+        let range = |base| Offset(base)..offsets.end.min(Offset(base + EMPTY_BATCH_OFFSETS_MAX));
+        bases.map(|base| ReplicaBatch::empty(&range(base), Some(epoch), None)).collect()
+    }
+
+    /// The same records, as if a producer without a session had sent them.
+    pub fn without_session(self) -> ReplicaBatch {
+        let mut header =
+            BatchHeader { producer_id: -1, producer_epoch: -1, base_sequence: -1, ..self.header };
+        let mut bytes = self.bytes.to_vec();
+        bytes[43..57].fill(0xff);
+        header.crc = batch_crc(&bytes);
+        bytes[17..21].copy_from_slice(&header.crc.to_be_bytes());
+        ReplicaBatch { header, bytes: bytes.into(), ..self }
+    }
+
+    /// The header. Its greatest timestamp is taken from the records if the producer has left it out.
+    pub fn header(&self) -> &BatchHeader {
+        &self.header
     }
 
     /// The leader epoch. `None` for an empty batch whose records had epochs that are not known.

@@ -25,14 +25,14 @@ pub struct RetentionAction {
 }
 
 /// The action that the settings of a partition require, if any. Records at or above `below`, and
-/// records that are not committed, are always kept.
+/// records that are not committed, are always kept. So are those of a tiered log that are not uploaded.
 pub fn retention_action(
     log: &PartitionLog,
     now: WallMillis,
     below: Offset,
 ) -> Option<RetentionAction> {
     let settings = log.cleanup_settings()?;
-    let below = below.min(log.bounds().1);
+    let below = below.min(log.removable_end());
     if log.durability() == Durability::Memory {
         let retention_ms = settings.retention_ms.filter(|_| settings.policy.deletes());
         let oldest = retention_ms.map_or(i64::MIN, |ms| time_before(now, ms));

@@ -115,6 +115,10 @@ error_codes! {
     ProgramInvalid, "program-invalid", GiveUp, "The program does not compile, or cannot replace the running version.";
     ProgramFault, "program-fault", GiveUp, "The program ended with a fault.";
     TimestampInvalid, "timestamp-invalid", GiveUp, "The timestamp of a record is further from the present than the log allows.";
+    TierUnavailable, "tier-unavailable", Retry, "The bucket is down or slow, or refuses the request; local records are served.";
+    TierUnsupported, "tier-unsupported", Repair, "A node has no bucket, another one than its cluster, or one that lacks a required feature.";
+    TierDiverged, "tier-diverged", Repair, "A log contradicts its backup, so nothing is uploaded or removed.";
+    TierFull, "tier-full", Repair, "A partition has too many objects in the bucket, so nothing is uploaded.";
 }
 
 impl fmt::Display for ErrorCode {

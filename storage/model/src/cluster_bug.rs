@@ -53,6 +53,18 @@ pub enum ClusterBug {
     IndexSkipsUncommitted,
     /// The circle of two replicas never adds its witness.
     WitnessNeverVotes,
+    /// Local retention may remove records whose object is uploaded, before a manifest names it.
+    RemovalBeforeCommit,
+    /// Local retention does not wait for uploads.
+    RemovalBeforeUpload,
+    /// A commit of a manifest counts although its request has failed.
+    FailedCommitCounts,
+    /// The sweep also deletes the objects of manifests that are younger than the delay.
+    SweepTakesNewObjects,
+    /// A new replica of a tiered log does not index the keys in the bucket.
+    ColdKeysAreSkipped,
+    /// The backup of a compacted log continues although a tombstone was removed before its upload.
+    BackupMissesTombstone,
 }
 
 impl ClusterBug {

@@ -44,6 +44,8 @@ impl CounterNumber {
     pub const PRODUCER_IDS: CounterNumber = CounterNumber(7);
     /// Transaction ids.
     pub const TRANSACTION_IDS: CounterNumber = CounterNumber(9);
+    /// The fencing tokens of leases. They have no ranges; the number names their bound and their floor.
+    pub const FENCING_TOKENS: CounterNumber = CounterNumber(11);
     /// The first number of user-created counters.
     pub const FIRST_USER_COUNTER: CounterNumber = CounterNumber(16);
 }

@@ -2,6 +2,7 @@
 //! `encoding` defines how they are stored. `cleanup` has the settings for retention and
 //! compaction, `timestamps` the limits for timestamps. `ignored` lists settings of Kafka that are
 //! accepted but have no effect. `first_level` has what feature level 1 can store.
+//! `tiering` has the settings of logs whose old records are only in the bucket.
 
 mod cleanup;
 mod encoding;
@@ -9,6 +10,7 @@ mod first_level;
 mod ignored;
 #[cfg(test)]
 mod tests;
+mod tiering;
 mod timestamps;
 
 pub use cleanup::{CleanupPolicy, CleanupSettings};
@@ -96,6 +98,9 @@ pub enum SettingError {
         /// The requested policy.
         policy: String,
     },
+    /// The other settings do not allow this value of `remote.storage.enable`.
+    #[error("'remote.storage.enable' {0}")]
+    Tiering(&'static str),
     /// The durability of a log cannot be changed.
     #[error(
         "'pyralog.durability' is '{from}' and cannot be changed to '{to}': \
@@ -216,8 +221,9 @@ impl LogSettings {
     /// Checks that the settings are compatible with each other.
     ///
     /// # Errors
-    /// `CompactionInMemory`.
+    /// `CompactionInMemory`, `Tiering`.
     pub fn validate(&self) -> Result<(), SettingError> {
+        self.validate_tiering()?;
         match self.durability == Durability::Memory && self.cleanup.policy.compacts() {
             true => {
                 Err(SettingError::CompactionInMemory { policy: self.cleanup.policy.to_string() })
@@ -234,6 +240,12 @@ impl LogSettings {
         let (from, to) = (present.durability, self.durability);
         if from != to {
             return Err(SettingError::DurabilityFixed { from, to });
+        }
+        if present.is_tiered() && !self.is_tiered() {
+            return Err(SettingError::Tiering(
+                "cannot be turned off, because old records are only in the bucket; to keep all new \
+                 records on the disks, set local.retention.ms and local.retention.bytes to -1",
+            ));
         }
         self.validate()
     }

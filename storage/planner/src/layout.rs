@@ -110,7 +110,8 @@ impl<'a> Layout<'a> {
             id,
             bytes: sizes.map(|(_, bytes)| *bytes).max().unwrap_or(0),
             is_changing: change.is_some(),
-            is_in_sync: nodes.iter().all(|node| self.is_up(*node) && in_sync.contains(node)),
+            is_in_sync: self.directory.log_restore(id.log).is_none()
+                && nodes.iter().all(|node| self.is_up(*node) && in_sync.contains(node)),
             can_move: log.is_some_and(|log| log.settings.durability == Durability::Fsync),
             is_internal: log.is_some_and(|log| log.name.is_internal()),
             nodes,

@@ -23,9 +23,10 @@
 //! │  ├─ actors          one_for_one    the 16 shards of keyed and durable actors
 //! │  ├─ programs        dynamic        one supervisor for each Batuta program
 //! │  ├─ internal-logs   worker         gives internal logs their replicas when the cluster grows
-//! │  └─ doors           one_for_one
-//! │     ├─ kafka-connections  dynamic  one temporary child per connection
-//! │     └─ kafka        worker         accepts connections
+//! │  ├─ doors           one_for_one
+//! │  │  ├─ kafka-connections  dynamic  one temporary child per connection
+//! │  │  └─ kafka        worker         accepts connections
+//! │  └─ backup          one_for_one    uploads and restores, if the node has a bucket
 //! ├─ users              dynamic        the actors of an embedding program         role pyramid
 //! └─ console            worker         HTTP
 //! ```

@@ -5,6 +5,7 @@ use crate::obelisk::LocalObelisk;
 use crate::partition_actors::ShenPartitions;
 use crate::pyramid::{NodeContext, PyramidArguments, pyramid_child};
 use crate::users::UserActors;
+use pyralog_backup::Backups;
 use pyralog_behaviour::{SupervisionTree, Supervisor, SupervisorReports, SupervisorSpec};
 use pyralog_cluster::{LinkArguments, Links, link_child};
 use pyralog_consensus::ElectionTiming;
@@ -98,6 +99,8 @@ pub struct NodeTree {
     pub messaging: Messaging,
     /// The keyed and durable actors, on a Pyramid.
     pub durable: Option<DurableActors>,
+    /// The backups, on a Pyramid with a bucket.
+    pub backups: Option<Arc<Backups>>,
     /// The actors of an embedding program, on a Pyramid.
     pub users: UserActors,
     /// Whether the data directory can be written.
@@ -184,6 +187,7 @@ pub async fn start_node_with(
     let durable = handles.as_ref().map(|handles| handles.durable.clone());
     let groups = handles.as_ref().map(|handles| handles.groups.clone());
     let programs = handles.as_ref().map(|handles| handles.programs.clone());
+    let backups = handles.as_ref().and_then(|handles| handles.backups.clone());
     let kafka = handles.as_ref().map(|handles| handles.kafka.clone());
     let queries = handles.map(|handles| handles.queries);
     let additional_metrics = node_metrics(
@@ -202,6 +206,7 @@ pub async fn start_node_with(
         messaging: shen.is_some().then(|| messaging.clone()),
         durable: durable.clone(),
         programs,
+        backups: backups.clone(),
         pharaoh: pharaoh.clone(),
         tree: Arc::clone(&tree_cell),
         node_info: arguments.node_info,
@@ -218,6 +223,7 @@ pub async fn start_node_with(
     let _ = tree_cell.set(tree.clone());
     Ok(NodeTree {
         tree,
+        backups,
         reports,
         pharaoh,
         shen,

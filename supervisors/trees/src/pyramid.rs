@@ -3,6 +3,7 @@
 
 use crate::id_sources::{LaneIdSource, ObeliskIdSource};
 use crate::program_sql::{ProgramsInSql, QueriesOfPrograms};
+use pyralog_backup::{BackupArguments, Backups, TierOptions};
 use pyralog_behaviour::{
     ChildContext, ChildSpec, RestartIntensity, SupervisionTree, SupervisorMessage, SupervisorSpec,
 };
@@ -70,6 +71,8 @@ pub struct PyramidArguments {
     pub kafka_listeners: Arc<[TcpListener]>,
     /// The limits of Kafka connections.
     pub kafka_settings: KafkaSettings,
+    /// The bucket, if the node has one.
+    pub tier: Option<TierOptions>,
 }
 
 /// What the actors of a node share.
@@ -97,6 +100,7 @@ pub(crate) struct PyramidHandles {
     pub(crate) durable: DurableActors,
     pub(crate) queries: Queries,
     pub(crate) programs: Programs,
+    pub(crate) backups: Option<Arc<Backups>>,
     pub(crate) gauges: Arc<StoreGauges>,
     pub(crate) kafka: KafkaMetrics,
 }
@@ -122,7 +126,8 @@ pub(crate) fn pyramid_child(
     });
     let shen = Shen::new(identity, arguments.shen_settings, pharaoh.clone(), registry.clone())
         .with_peers(Peers::over_links(&node.links))
-        .with_circles(circles.clone());
+        .with_circles(circles.clone())
+        .with_tier(arguments.tier.as_ref().map(TierOptions::new_tier));
     shen.offer_services(&node.links);
     let services = PartitionServices {
         ids: Some(Arc::new(LaneIdSource(pharaoh.lane()))),
@@ -187,7 +192,18 @@ pub(crate) fn pyramid_child(
     let store_options =
         (arguments.log_options, arguments.cleanup_options, arguments.key_index_settings);
     let replica_links = ReplicaLinks::new(&node.links, pharaoh.hub().clone());
-    let children = vec![
+    let backups = arguments.tier.map(|options| {
+        let (clock, entropy) = (Arc::clone(&node.clock), Arc::clone(&node.entropy));
+        Backups::new(BackupArguments {
+            shen: shen.clone(),
+            pharaoh,
+            registry: registry.clone(),
+            clock,
+            entropy,
+            options,
+        })
+    });
+    let mut children = vec![
         store_child(node, store_options, &gauges),
         ChildSpec::supervisor("circles", |_| SupervisorSpec::dynamic()),
         ChildSpec::supervisor("partitions", |_| SupervisorSpec::dynamic()),
@@ -201,10 +217,12 @@ pub(crate) fn pyramid_child(
         shen.admin().planner_child(),
         ChildSpec::supervisor("doors", move |_| SupervisorSpec::one_for_one(doors.clone())),
     ];
+    // It comes last, so that its failure closes no connection.
+    children.extend(backups.as_ref().map(Backups::child));
     let child = ChildSpec::supervisor("pyramid", move |_| {
         SupervisorSpec::rest_for_one(children.clone()).intensity(INTENSITY)
     });
-    (child, PyramidHandles { shen, groups, durable, queries, programs, gauges, kafka })
+    (child, PyramidHandles { shen, groups, durable, queries, programs, backups, gauges, kafka })
 }
 
 fn store_child(

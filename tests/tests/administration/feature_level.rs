@@ -96,14 +96,14 @@ fn a_new_cluster_raises_the_level_with_its_first_log() {
     let node = NodePlan::new(&folder.path().join("data"), folder.path()).start().unwrap();
     assert_eq!(level(&node), 1);
     run(node.plan.http(), &["log", "create", "rides"]);
-    assert_eq!(level(&node), 3);
-    wait_for_format(&node, 7);
+    assert_eq!(level(&node), 4);
+    wait_for_format(&node, 8);
 }
 
 #[test]
 fn the_data_directory_of_each_format_opens_and_keeps_its_level() {
     for (fixture, expect) in
-        [("first-release", 1), ("format-5", 1), ("format-6", 2), ("format-7", 3)]
+        [("first-release", 1), ("format-5", 1), ("format-6", 2), ("format-7", 3), ("format-8", 4)]
     {
         let folder = tempfile::tempdir().unwrap();
         let plan = NodePlan::new(&folder.path().join("data"), &folder.path().join("output"));
@@ -117,8 +117,25 @@ fn the_data_directory_of_each_format_opens_and_keeps_its_level() {
         assert_eq!(level(&node), expect, "{fixture}");
         wait_for_format(&node, 4 + expect as u32);
         run(node.plan.http(), &["node", "raise-level"]);
-        wait_for_format(&node, 7);
+        wait_for_format(&node, 8);
     }
+}
+
+#[test]
+fn the_bucket_of_the_first_format_is_restored() {
+    let folder = tempfile::tempdir().unwrap();
+    let bucket = folder.path().join("bucket");
+    unpack_fixture(&Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/bucket-1"), &bucket);
+    let old = fs::read_dir(&bucket).unwrap().next().unwrap().unwrap().file_name();
+    let plan = NodePlan::new(&folder.path().join("data"), &folder.path().join("output"));
+    let node = plan.variable("PYRALOG_PYRAMID_TIER_URL", bucket.to_str().unwrap()).start().unwrap();
+    let http = node.plan.http();
+    run(http, &["restore", "--from", old.to_str().unwrap()]);
+    let mut client = KafkaClient::connect(node.plan.kafka()).unwrap();
+    let lines = read_values(&mut client, "rides", 0).unwrap().into_iter().map(|(_, line)| line);
+    assert!(lines.eq((1..=300).map(|number| format!("old-{number}"))));
+    assert_eq!(run(http, &["get", "people", "ada"]).trim(), "1852");
+    assert!(run(http, &["counter", "next", "invoices"]).trim().parse::<u64>().unwrap() > 1 << 32);
 }
 
 #[test]

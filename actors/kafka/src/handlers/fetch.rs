@@ -10,6 +10,7 @@
 //! them. The first batch may begin before the requested offset, and may be larger than the limits:
 //! otherwise a consumer could never get past it. Batches without any requested record are left out.
 
+mod cold_reads;
 mod pass;
 mod racks;
 mod read_records;
@@ -23,6 +24,7 @@ use crate::context::{ConnectionAddresses, KafkaContext};
 use crate::handlers::partition_id;
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
+use cold_reads::ColdReads;
 use futures::future::{FutureExt, select_all};
 use pass::FetchPass;
 use pyralog_model::{Offset, PartitionId};
@@ -67,21 +69,26 @@ pub(crate) async fn handle(
     };
     let deadline = Instant::now() + Duration::from_millis(fetch.max_wait_ms).min(wait_max);
     let routing = RackRouting::new(context, addresses, &fetch);
-    let mut watch = AppendWatch::default();
+    let (mut watch, mut cold) = (AppendWatch::default(), ColdReads::default());
     let bytes_min = fetch.bytes_min.min(fetch.bytes_max);
     loop {
         if fetch.max_wait_ms > 0 {
             // Before the pass, so that a record that is appended during the pass ends the wait.
             watch.mark_seen(context, &fetch, &routing);
         }
-        let pass = FetchPass::run(context, request, &fetch, &routing, RESPONSE_BYTES_MAX).await;
+        let pass =
+            FetchPass::run(context, request, &fetch, &routing, &mut cold, RESPONSE_BYTES_MAX).await;
         if pass.must_respond || pass.bytes >= bytes_min || Instant::now() >= deadline {
             return Ok(pass.into_response(request));
         }
         let has_some = pass.bytes > 0;
         // Release the memory of the records while waiting.
         drop(pass);
-        watch.wait(deadline).await;
+        tokio::select! {
+            biased;
+            () = watch.wait(deadline) => {}
+            () = cold.wait() => {}
+        }
         if has_some {
             tokio::time::sleep_until((Instant::now() + APPEND_BATCHING_DELAY).min(deadline)).await;
         }

@@ -99,6 +99,14 @@ async fn find_offset(
     partition: &ListOffsetsPartition,
 ) -> Result<FoundOffset, i16> {
     context.shen.records().confirm_leadership(id).await.map_err(|error| kafka_error(error.code))?;
+    if partition.timestamp != LATEST {
+        context
+            .shen
+            .records()
+            .confirm_log_start(id)
+            .await
+            .map_err(|error| kafka_error(error.code))?;
+    }
     let watermarks =
         context.shen.records().watermarks(id).map_err(|error| kafka_error(error.code))?;
     check_leader_epoch(partition.leader_epoch, &watermarks)?;

@@ -4,6 +4,7 @@
 
 use super::{CommittedChange, check_count};
 use crate::arena::ArenaMessage;
+use crate::counter_allocator::CounterAllocator;
 use crate::handle::ObeliskShared;
 use pyralog_directory::{DirectoryCommand, DirectoryOutcome};
 use pyralog_model::{ApiError, CounterMode, CounterName, CounterNumber, ErrorCode};
@@ -42,24 +43,37 @@ impl ObeliskShared {
             self.group.confirm_leadership().await?;
         }
         let last_allocated = || self.last_allocated(counter);
-        let claim = async |count| match mode {
-            CounterMode::Leased => self.counters.claim(counter, count).await,
-            CounterMode::Exact => {
-                self.counters.claim_in_last_range(counter, count, &last_allocated).await
+        let claim = |count| async move {
+            match mode {
+                CounterMode::Leased => self.counters.claim(counter, count).await,
+                CounterMode::Exact => {
+                    self.counters.claim_in_last_range(counter, count, &last_allocated).await
+                }
             }
         };
-        let floor = self.directory()?.counter_floor(counter);
-        loop {
-            let first = claim(count).await?;
-            if first > floor {
-                return Ok(first);
-            }
-            // The counter was raised after this Obelisk got its range. The next range is above the floor.
-            let gap = floor.saturating_sub(first + count - 1);
-            if gap > 0 {
-                claim(gap.min(SKIPPED_VALUES_MAX)).await?;
-            }
-        }
+        claim_above(self.directory()?.counter_floor(counter), count, claim).await
+    }
+
+    /// Claims values of one of the cluster's own counters. Such a counter has a floor after a restore.
+    pub(super) async fn claim_internal(
+        &self,
+        allocator: &CounterAllocator,
+        counter: CounterNumber,
+        count: u64,
+    ) -> Result<u64, ApiError> {
+        let floor = self.group.state().read().directory.counter_floor(counter);
+        claim_above(floor, count, |count| allocator.claim(counter, count)).await
+    }
+
+    pub(super) async fn counter_bounds(
+        &self,
+        first: CounterNumber,
+        count: u16,
+    ) -> Result<Vec<u64>, ApiError> {
+        self.group.confirm_leadership().await?;
+        let state = self.group.state().read();
+        let counters = (first.0..first.0.saturating_add(count.into())).map(CounterNumber);
+        Ok(counters.map(|counter| state.ledger.bound(&state.directory, counter)).collect())
     }
 
     /// The last value that was issued, if this Obelisk has the counter's last range. Otherwise the
@@ -95,4 +109,22 @@ impl ObeliskShared {
 fn no_counter(counter: CounterNumber) -> ApiError {
     let message = format!("there is no counter with the number {}; create it first", counter.0);
     ApiError::new(ErrorCode::CounterNotFound, message)
+}
+
+/// Claims values until they are above the floor.
+async fn claim_above<F>(floor: u64, count: u64, claim: impl Fn(u64) -> F) -> Result<u64, ApiError>
+where
+    F: Future<Output = Result<u64, ApiError>>,
+{
+    loop {
+        let first = claim(count).await?;
+        if first > floor {
+            return Ok(first);
+        }
+        // The counter was raised after this Obelisk got its range. The next range is above the floor.
+        let gap = floor.saturating_sub(first + count - 1);
+        if gap > 0 {
+            claim(gap.min(SKIPPED_VALUES_MAX)).await?;
+        }
+    }
 }

@@ -4,7 +4,9 @@ use super::cleanup_thread::CleanupJob;
 use super::commit_queue::QueuedRequest;
 use super::findings::DamageFindings;
 use super::high_watermark::HighWatermark;
-use super::key_index::{FoundRecord, KeyIndexJob, KeyIndexes, KeyLookup, KeyLookupError};
+use super::key_index::{
+    ColdKeySource, FoundRecord, KeyIndexJob, KeyIndexes, KeyLookup, KeyLookupError,
+};
 use super::metrics::{StoreGauges, StoreMetrics};
 use super::reader_threads::ReadJob;
 use super::retention_time::{ClusterTime, RetentionTimeSource};
@@ -22,6 +24,7 @@ use pyralog_log::{
 };
 use pyralog_model::{Durability, LeaderEpoch, LogNumber, Offset, PartitionId};
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::mpsc::{SyncSender, TrySendError};
 use std::sync::{Arc, RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -281,7 +284,7 @@ impl StoreHandle {
 
     /// Like [`StoreHandle::move_start`]. If no record remains, their segment is removed, too. Returns
     /// the new log start.
-    pub(crate) async fn remove_before(
+    pub async fn remove_before(
         &self,
         log: &Arc<PartitionLog>,
         start: Offset,
@@ -384,6 +387,21 @@ impl StoreHandle {
         self.run_on_reader(&self.key_lookups, find_all).await?
     }
 
+    /// The offsets before the log start that may have a key, newest first. A range is one record, or is
+    /// not indexed. Call it after `find`, which brings the index up to date.
+    ///
+    /// # Errors
+    /// `NoIndex`; errors of the index files.
+    pub async fn cold_candidates(
+        &self,
+        id: PartitionId,
+        lookup: KeyLookup,
+    ) -> Result<Vec<Range<Offset>>, KeyLookupError> {
+        let indexes = Arc::clone(&self.key_indexes);
+        self.run_on_reader(&self.key_lookups, move || Ok(indexes.cold_candidates(id, &lookup)))
+            .await?
+    }
+
     /// Like [`StoreHandle::find`], on the calling thread. Blocks on the disk.
     ///
     /// # Errors
@@ -415,7 +433,7 @@ impl StoreHandle {
     }
 
     /// Runs a read of one log on a reader thread. Damage that it meets becomes a finding.
-    pub(crate) async fn read_log<T: Send + 'static>(
+    pub async fn read_log<T: Send + 'static>(
         &self,
         log: &Arc<PartitionLog>,
         read: impl Fn(&PartitionLog) -> Result<T, LogError> + Send + 'static,
@@ -459,6 +477,11 @@ impl StoreHandle {
     /// Turns the key index of a partition on or off.
     pub fn set_key_index(&self, log: &Arc<PartitionLog>, enabled: bool) {
         self.key_indexes.set_enabled(log, enabled);
+    }
+
+    /// Lets the key indexes read the keys of records that are only in the bucket.
+    pub fn set_cold_keys(&self, source: ColdKeySource) {
+        self.key_indexes.set_cold_keys(source);
     }
 
     /// Updates all key indexes, and returns when it is done. Indexes with errors are left for a

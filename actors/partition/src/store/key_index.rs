@@ -20,15 +20,18 @@
 //!   that were not truncated since. Records at later offsets may differ from those that they name.
 //! - After a start, a replica learns its commit offset from the others. The thread opens the index
 //!   only then. A lookup that comes earlier opens it, and cuts its files at the commit offset.
+//! - The index of a tiered log also covers the records in the bucket: see `cold_keys`.
 //! - Before the files of a partition are removed, its index is closed. That waits for the work in
 //!   progress.
 
+mod cold_keys;
 mod lookup;
 mod partition_index;
 mod slot;
 mod stored_records;
 mod thread;
 
+pub use cold_keys::{ColdKeyRequest, ColdKeySource};
 pub use lookup::{FoundRecord, KeyLookup, KeyLookupError};
 pub(crate) use thread::{KeyIndexJob, KeyIndexThread};
 
@@ -79,6 +82,7 @@ pub(crate) struct KeyIndexes {
     gauges: Arc<StoreGauges>,
     findings: DamageFindings,
     slots: RwLock<BTreeMap<PartitionId, Arc<PartitionIndexSlot>>>,
+    cold_keys: RwLock<Option<ColdKeySource>>,
     /// The thread has something to do even if no records were appended.
     has_work: AtomicBool,
     /// Lookups in progress give up.
@@ -103,6 +107,7 @@ impl KeyIndexes {
             gauges,
             findings,
             slots: RwLock::default(),
+            cold_keys: RwLock::default(),
             has_work: AtomicBool::new(true),
             is_stopped: AtomicBool::new(false),
         }

@@ -9,7 +9,7 @@ use super::table::{
 use futures::{StreamExt, stream};
 use pyralog_directory::Directory;
 use pyralog_model::{ApiError, PartitionId};
-use pyralog_shen::{LogMetadata, PartitionCopies, PartitionView};
+use pyralog_shen::{BackupReport, LogMetadata, PartitionBackup, PartitionCopies, PartitionView};
 use std::sync::Arc;
 
 pub static PARTITIONS: SystemTableDefinition = SystemTableDefinition {
@@ -30,6 +30,10 @@ pub static PARTITIONS: SystemTableDefinition = SystemTableDefinition {
         ("nodes", Text, "the numbers of the nodes with a copy, the leader first"),
         ("error", Text, "why the partition is not available; else NULL"),
         ("leader", Text, "the name of the node that leads; NULL while there is none"),
+        ("local_start", Number, "the first offset on the leader's disk; NULL without a backup"),
+        ("uploaded_end", Number, "the bucket has the records before this offset"),
+        ("upload_lag_ms", Number, "for how long the oldest record that is not uploaded has waited"),
+        ("upload_error", Text, "why the last upload has failed; else NULL"),
     ],
     read,
 };
@@ -37,7 +41,21 @@ pub static PARTITIONS: SystemTableDefinition = SystemTableDefinition {
 /// Partitions that are described at the same time.
 const PARTITIONS_AT_ONCE: usize = 1_024;
 
-fn read(sources: SystemSources, _: RequestedColumns) -> RowStream {
+/// These columns need another request to each node.
+const BACKUP_COLUMNS: [&str; 4] = ["local_start", "uploaded_end", "upload_lag_ms", "upload_error"];
+
+fn read(sources: SystemSources, columns: RequestedColumns) -> RowStream {
+    let rows = async move {
+        let backups = match BACKUP_COLUMNS.iter().any(|name| columns.has(name)) {
+            true => sources.shen.view().backup_report().await,
+            false => BackupReport::default(),
+        };
+        rows(sources, Arc::new(backups))
+    };
+    stream::once(rows).flatten().boxed()
+}
+
+fn rows(sources: SystemSources, backups: Arc<BackupReport>) -> RowStream {
     let shen = sources.shen;
     let directory = sources.pharaoh.hub().directory();
     let all = shen.view().logs().into_iter().flat_map(|log| {
@@ -45,7 +63,8 @@ fn read(sources: SystemSources, _: RequestedColumns) -> RowStream {
         partitions.map(move |partition| (log.clone(), partition))
     });
     let rows = stream::iter(all).chunks(PARTITIONS_AT_ONCE).then(move |partitions| {
-        let (shen, directory) = (shen.clone(), Arc::clone(&directory));
+        let (shen, directory, backups) =
+            (shen.clone(), Arc::clone(&directory), Arc::clone(&backups));
         async move {
             let id = |(log, partition): &(Arc<LogMetadata>, u32)| {
                 PartitionId::new(log.number.0, *partition)
@@ -59,7 +78,8 @@ fn read(sources: SystemSources, _: RequestedColumns) -> RowStream {
                 if let Some(copies) = &mut copies {
                     copies.leader = copies.leader.filter(|leader| !down.contains(leader));
                 }
-                Ok(row(&directory, &log, number, (view, copies)))
+                let backup = backups.partitions.get(&id).cloned().unwrap_or_default();
+                Ok(row(&directory, &log, number, (view, copies), backup))
             });
             stream::iter(rows.collect::<Vec<_>>())
         }
@@ -72,6 +92,7 @@ fn row(
     log: &LogMetadata,
     partition: u32,
     (view, copies): (Result<PartitionView, ApiError>, Option<PartitionCopies>),
+    backup: PartitionBackup,
 ) -> Row {
     let id = PartitionId::new(log.number.0, partition);
     let serving = view.as_ref().ok();
@@ -98,5 +119,9 @@ fn row(
         nodes.into(),
         view.as_ref().err().map(ToString::to_string).into(),
         leader.map(|leader| leader.name.to_string()).into(),
+        optional_number(backup.local_start.map(|offset| offset.0)),
+        optional_number(backup.uploaded_end.map(|offset| offset.0)),
+        optional_number(backup.lag_ms),
+        backup.error.map(|error| error.message).into(),
     ]
 }

@@ -1,6 +1,7 @@
 //! Creates, changes and deletes logs. Each change is proposed to the Obelisks, and the call returns
 //! when all Pyramids that are up have it in their copies of the directory.
 
+mod backups;
 mod feature_level;
 mod other_pyramids;
 
@@ -10,6 +11,7 @@ use super::placement::{Copies, NewPartitions, copies_of_new_log, place, undraine
 use super::settings::check_min_in_sync;
 use super::{Administration, CreateLog};
 use crate::shen::check_changeable;
+use crate::tier::UploadOrder;
 use crate::view::{LogMetadata, ReplicaState};
 use other_pyramids::AwaitedChange;
 use pyralog_directory::{Directory, DirectoryCommand, FeatureLevel};
@@ -63,6 +65,7 @@ impl Administration {
         }
         let possible = settings.validate();
         possible.map_err(|error| ApiError::new(ErrorCode::SettingInvalid, error.to_string()))?;
+        self.check_bucket_for(&settings).await?;
         let copies = self.copies(create.replication_factor, nodes.as_deref(), &settings)?;
         let origin = match create.settings.iter().any(|(key, _)| key == MIN_IN_SYNC_REPLICAS) {
             true => MinimumOrigin::Request,
@@ -132,7 +135,12 @@ impl Administration {
 
     /// Deletes a log. Its files are removed soon after.
     pub async fn delete_log(&self, number: LogNumber) -> Result<(), ApiError> {
-        self.changeable(number)?;
+        // A damaged backup of an internal log must not block the restore of all others.
+        if self.view.directory().log_restore(number).is_none() {
+            self.changeable(number)?;
+        }
+        // The last records can then be restored too, if the bucket answers in time.
+        self.order_uploads(Some(number), UploadOrder::Upload).await;
         self.propose(DirectoryCommand::DeleteLog { number }).await.map(|_| ())
     }
 

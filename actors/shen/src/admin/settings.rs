@@ -58,6 +58,9 @@ impl Administration {
             };
             changed.map_err(|error| ApiError::new(ErrorCode::SettingInvalid, error.to_string()))?;
         }
+        if !self.view.log_by_number(number)?.settings.is_tiered() {
+            self.check_bucket_for(&settings).await?;
+        }
         let given =
             changes.iter().filter_map(|(key, value)| Some((key.as_str(), value.as_deref()?)));
         let replicas = self.view.log_by_number(number)?.replication_factor;

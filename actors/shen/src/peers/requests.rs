@@ -5,6 +5,7 @@
 
 use super::protocol::{PeerRequest, PeerResponse};
 use crate::shen::Shen;
+use crate::view::ClusterView;
 use pyralog_cluster::{NodeMessage, NodeRequest, request_service};
 use pyralog_model::{ApiError, NodeNumber};
 
@@ -20,7 +21,7 @@ impl Shen {
         }
     }
 
-    /// Sends a request that changes nothing to another Pyramid.
+    /// Sends a request that is safe to repeat to another Pyramid.
     ///
     /// # Errors
     /// `unavailable` if the node does not respond; `not-supported` if its release does not know the
@@ -30,7 +31,18 @@ impl Shen {
         node: NodeNumber,
         request: R,
     ) -> Result<R::Response, ApiError> {
-        let (peer, call) = (self.view().peer(node)?, PeerRequest::Call(R::SERVICE.into()));
+        self.view().ask(node, request).await
+    }
+}
+
+impl ClusterView {
+    /// As [`Shen::ask`].
+    pub(crate) async fn ask<R: NodeRequest>(
+        &self,
+        node: NodeNumber,
+        request: R,
+    ) -> Result<R::Response, ApiError> {
+        let (peer, call) = (self.peer(node)?, PeerRequest::Call(R::SERVICE.into()));
         match peer.call(call, vec![request.encode().into()]).await? {
             (PeerResponse::Called, response) => R::Response::decode(&response),
             _ => None,

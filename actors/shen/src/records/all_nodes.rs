@@ -5,7 +5,7 @@ use super::failover::{FAILOVER_TIMEOUT, RETRY_INTERVAL};
 use super::{FindKey, PartitionView, ReadResponse, Records};
 use crate::peers::PeerTask;
 use crate::view::LogMetadata;
-use futures::future::{join_all, try_join_all};
+use futures::future::{FutureExt, join_all, try_join_all};
 use pyralog_model::{ApiError, NodeNumber, Offset, PartitionId};
 use pyralog_partition::{FoundRecord, ServedPartition, Watermarks};
 use std::collections::BTreeMap;
@@ -95,6 +95,13 @@ impl Records {
     ) -> Vec<Result<T, ApiError>> {
         let mut results: Vec<Option<Result<T, ApiError>>> = Vec::with_capacity(ids.len());
         let mut remote: BTreeMap<NodeNumber, Vec<usize>> = BTreeMap::new();
+        // Without the manifest the start may be too low, but the local records must stay readable.
+        let cold: Vec<_> = ids
+            .iter()
+            .filter(|id| self.is_cold(**id, Offset::ZERO))
+            .map(|id| self.confirm_log_start(*id).boxed())
+            .collect();
+        join_all(cold).await;
         let began = self.read_start();
         for (index, id) in ids.iter().enumerate() {
             results.push(match self.host(*id) {

@@ -5,6 +5,7 @@
 use super::Records;
 use crate::view::LogMetadata;
 use bytes::Bytes;
+use futures::FutureExt;
 use pyralog_env::MonotonicTime;
 use pyralog_model::{ApiError, ErrorCode, Offset, PartitionId};
 use pyralog_partition::{FoundRecord, KeyLookup, has_key_index};
@@ -75,7 +76,10 @@ impl Records {
         loop {
             let lookups = self.lookups(log, find, partitions, deadline)?;
             let searched: Vec<_> = lookups.iter().map(|(id, lookup)| (*id, lookup.below)).collect();
-            let found = store.find(lookups).await?;
+            let found = match log.settings.is_tiered() {
+                true => self.find_tiered(&store, lookups).boxed().await?,
+                false => store.find(lookups).await?,
+            };
             // A newer record of the key may have arrived after the lookup began, and compaction
             // may have removed the older one before it was read. Then look again.
             let is_compacted = |(id, below): &(PartitionId, Offset)| {

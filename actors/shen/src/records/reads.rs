@@ -2,11 +2,14 @@
 
 use super::Records;
 use super::all_nodes::PartitionHost;
+use super::cold::has_cold_records;
 use bytes::Bytes;
+use futures::FutureExt;
 use pyralog_log::LogReadResult;
 use pyralog_model::{ApiError, LeaderEpoch, Offset, PartitionId};
 use pyralog_partition::{ServedPartition, Watermarks};
 use std::cmp::Ordering;
+use std::sync::Arc;
 
 /// The response to a read.
 #[derive(Debug, Clone)]
@@ -43,7 +46,7 @@ impl Records {
     ) -> Result<ReadResponse, ApiError> {
         let read = |host| async move {
             match host {
-                PartitionHost::Here(served) => read_here(&served, from, bytes_max).await,
+                PartitionHost::Here(served) => self.read_here(&served, from, bytes_max).await,
                 PartitionHost::Peer(node) => {
                     self.view.peer(node)?.read(partition, from, bytes_max).await
                 }
@@ -72,7 +75,7 @@ impl Records {
         let read = |host| async move {
             match host {
                 PartitionHost::Here(served) => {
-                    Ok(served.store.batch_at_time(&served.log, timestamp_ms, from).await?)
+                    self.batch_at_time_here(&served, timestamp_ms, from).boxed().await
                 }
                 PartitionHost::Peer(node) => {
                     self.view.peer(node)?.batch_at_time(partition, timestamp_ms, from).await
@@ -87,7 +90,7 @@ impl Records {
     pub async fn newest_batch(&self, partition: PartitionId) -> Result<Option<Bytes>, ApiError> {
         let read = |host| async move {
             match host {
-                PartitionHost::Here(served) => Ok(served.store.newest_batch(&served.log).await?),
+                PartitionHost::Here(served) => self.newest_batch_here(&served).boxed().await,
                 PartitionHost::Peer(node) => self.view.peer(node)?.newest_batch(partition).await,
             }
         };
@@ -95,7 +98,7 @@ impl Records {
     }
 
     /// The end of the records of an epoch: the greatest epoch up to `epoch` that has records, and
-    /// the offset after them. Before the first stored epoch this is `epoch` and the log start.
+    /// the offset after them. Before the first stored epoch this is `epoch` and the start on the disk.
     /// `None` if the epoch has not begun.
     pub async fn epoch_end(
         &self,
@@ -112,28 +115,36 @@ impl Records {
         };
         self.read_on_leader(partition, read).await
     }
-}
 
-async fn read_here(
-    served: &ServedPartition,
-    from: Offset,
-    bytes_max: usize,
-) -> Result<ReadResponse, ApiError> {
-    let read = served.store.read(&served.log, from, bytes_max).await?;
-    Ok(ReadResponse::new(read, served.watermarks()))
+    async fn read_here(
+        &self,
+        served: &Arc<ServedPartition>,
+        from: Offset,
+        bytes_max: usize,
+    ) -> Result<ReadResponse, ApiError> {
+        if !has_cold_records(served, from) {
+            match served.store.read(&served.log, from, bytes_max).await {
+                // The records have just left the disk.
+                Err(_) if has_cold_records(served, from) => {}
+                read => return Ok(ReadResponse::new(read?, served.watermarks())),
+            }
+        }
+        self.read_cold(served, from, bytes_max).boxed().await
+    }
 }
 
 async fn epoch_end_here(
     served: &ServedPartition,
     epoch: LeaderEpoch,
 ) -> Result<Option<(LeaderEpoch, Offset)>, ApiError> {
-    let Watermarks { log_start, high, epoch: present } = served.watermarks();
+    let Watermarks { high, epoch: present, .. } = served.watermarks();
     match epoch.cmp(&present) {
         Ordering::Greater => Ok(None),
         Ordering::Equal => Ok(Some((present, high))),
         Ordering::Less => {
             let found = served.store.epoch_end(&served.log, epoch).await?;
-            Ok(Some(found.unwrap_or((epoch, log_start))))
+            // An end before the cold records would tell their consumers that the log was truncated.
+            Ok(Some(found.unwrap_or((epoch, served.log.bounds().0))))
         }
     }
 }

@@ -120,6 +120,7 @@ impl ClusterView {
         if let Some(partition) = self.registry.get(id) {
             return Ok(partition);
         }
+        self.hub.directory().check_log_is_restored(id.log)?;
         match self.hub.directory().log_by_number(id.log) {
             None => Err(no_log(id.log)),
             Some(log) if id.partition.0 >= log.partitions => Err(ApiError::new(

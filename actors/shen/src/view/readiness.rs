@@ -49,7 +49,8 @@ impl ClusterView {
         id: PartitionId,
     ) -> StartProgress {
         let Some(circles) = self.circles.as_ref().filter(|_| is_replicated(directory, id)) else {
-            let is_done = self.leads(id) || self.is_damaged(id);
+            let is_done =
+                self.leads(id) || self.is_damaged(id) || directory.log_restore(id.log).is_some();
             return if is_done { StartProgress::Done } else { StartProgress::Leaderless };
         };
         let leader = self.partition_copies(id).and_then(|copies| copies.leader);
@@ -69,6 +70,9 @@ impl ClusterView {
     /// Why this node's replica of a partition makes no progress, or delays the other replicas. The text
     /// follows the name of the node: "node p2: its disk has not answered for 12 s".
     pub fn obstacle(&self, id: PartitionId) -> Option<String> {
+        if self.hub.directory().log_restore(id.log).is_some() {
+            return Some("its copy is being restored from the bucket".to_owned());
+        }
         let circles = self.circles.as_ref().filter(|_| is_replicated(&self.hub.directory(), id))?;
         circles.obstacle(id)
     }

@@ -2,8 +2,8 @@
 
 use crate::client::ApiClient;
 use pyralog_api::{
-    ClusterResponse, NodeDescription, ObeliskDescription, ObeliskList, ObeliskRoleName,
-    PartitionCopiesDescription, PlannerDescription, StatusResponse,
+    BackupSummary, ClusterResponse, NodeDescription, ObeliskDescription, ObeliskList,
+    ObeliskRoleName, PartitionCopiesDescription, PlannerDescription, StatusResponse,
 };
 use pyralog_text::failure::Failure;
 use pyralog_text::output::{self, or_dash};
@@ -44,6 +44,7 @@ pub struct ClusterStatus {
     pub partitions: Option<Vec<PartitionCopiesDescription>>,
     pub warnings: Vec<String>,
     pub planner: Option<PlannerDescription>,
+    pub backup: Option<BackupSummary>,
 }
 
 /// Requests the status of a node, and that of the cluster as this node sees it.
@@ -56,9 +57,9 @@ pub async fn fetch(client: &ApiClient) -> Result<ClusterStatus, Failure> {
     let (obelisks, cluster, ()) =
         tokio::join!(obelisks, client.get("/v1/cluster"), tokio::time::sleep(SAMPLE_INTERVAL));
     let after: StatusResponse = client.get("/v1/status").await?;
-    let (nodes, partitions, warnings, planner) = cluster
+    let (nodes, partitions, warnings, planner, backup) = cluster
         .map(|cluster: ClusterResponse| {
-            (cluster.nodes, cluster.partitions, cluster.warnings, cluster.planner)
+            (cluster.nodes, cluster.partitions, cluster.warnings, cluster.planner, cluster.backup)
         })
         .unwrap_or_default();
     let seconds = after.uptime_ms.saturating_sub(before.uptime_ms).max(1) as f64 / 1e3;
@@ -74,7 +75,7 @@ pub async fn fetch(client: &ApiClient) -> Result<ClusterStatus, Failure> {
         Err(_) => Err("no leader answers".to_owned()),
     };
     let tiers = [coordination(&after, decided, ids), storage(&after, &nodes, records)];
-    Ok(ClusterStatus { tiers, node: after, nodes, partitions, warnings, planner })
+    Ok(ClusterStatus { tiers, node: after, nodes, partitions, warnings, planner, backup })
 }
 
 /// Uses the leader's list of Obelisks, or without a leader what this node knows.

@@ -1,6 +1,8 @@
 //! Reads a `directory.redb`: its snapshot, its commands, and the resulting directory.
 
-use pyralog_directory::{Directory, DirectoryCommand, PartitionAssignment, PropertyChange};
+use pyralog_directory::{
+    BackupCommand, Directory, DirectoryCommand, PartitionAssignment, PropertyChange,
+};
 use pyralog_env::ReadOnlyDisk;
 use pyralog_meta::{CommandLog, MetaError};
 use pyralog_model::LogicalTime;
@@ -148,6 +150,22 @@ pub fn describe_command(command: &DirectoryCommand) -> String {
         }
         DirectoryCommand::ExchangeReplicas { number, exchanges, .. } => {
             format!("the planner changes {} of log {}", count(exchanges.len() as u32), number.0)
+        }
+        DirectoryCommand::Backup(command) => describe_backup(command),
+    }
+}
+
+fn describe_backup(command: &BackupCommand) -> String {
+    match command {
+        BackupCommand::SetBucket { after, .. } => format!("use the bucket {:032x}", after.0),
+        BackupCommand::BeginClusterRestore { source, .. } => format!("restore cluster {source}"),
+        BackupCommand::RestoreLog { entry, source, .. } => {
+            format!("restore log {} of cluster {} as {}", source.log.0, source.cluster, entry.name)
+        }
+        BackupCommand::RestoreCounters { .. } => "restore counters".to_owned(),
+        BackupCommand::EndListing => "the restore has added all logs and counters".to_owned(),
+        BackupCommand::PartitionsFilled { number, .. } => {
+            format!("partitions of log {} are restored", number.0)
         }
     }
 }

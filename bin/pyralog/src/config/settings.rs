@@ -5,6 +5,7 @@
 //! HTTP port.
 
 mod check;
+mod tier;
 
 use super::kafka_listener::{KafkaListener, split_address};
 use super::layers::SettingOrigin;
@@ -17,6 +18,7 @@ use pyralog_query::ConfigRow;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
+use tier::TierSettings;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeSettings {
@@ -81,6 +83,7 @@ pub struct PyramidSettings {
     pub compaction_bytes_per_second_max: u64,
     pub compaction_memory_bytes: u64,
     pub key_index_memory_bytes: u64,
+    pub tier: TierSettings,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -186,6 +189,7 @@ impl PyramidSettings {
             compaction_bytes_per_second_max: keys.number("compaction_rate"),
             compaction_memory_bytes: keys.number("compaction_memory"),
             key_index_memory_bytes: keys.number("key_index_memory"),
+            tier: TierSettings::of(keys),
         }
     }
 }

@@ -17,6 +17,8 @@ pub struct LocalClusterOptions {
     pub random_ports: bool,
     /// The format of the logs of the nodes, if the flag is given.
     pub log_format: Option<LogFormat>,
+    /// The bucket of the Pyramids, if the flag is given.
+    pub tier_url: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,6 +33,7 @@ pub struct LocalNode {
     pub folder: PathBuf,
     /// Link addresses of all Obelisks, comma-separated.
     obelisks: String,
+    tier_url: Option<String>,
     log_format: Option<LogFormat>,
 }
 
@@ -69,6 +72,7 @@ impl LocalNode {
         arguments.extend(["--data-dir".into(), self.folder.clone().into()]);
         if self.kafka.is_some() {
             arguments.extend(["--link-addr".into(), self.link.clone().into()]);
+            arguments.extend(self.tier_url.iter().map(|url| format!("--tier-url={url}").into()));
         }
         if let Some(format) = self.log_format.and_then(|format| format.to_possible_value()) {
             arguments.extend(["--log-format".into(), format.get_name().into()]);
@@ -96,6 +100,7 @@ pub(super) fn plan_nodes(
     let node = |name: String, role, kafka, link, http| LocalNode {
         folder: folder.join(&name),
         obelisks: links.clone(),
+        tier_url: options.tier_url.clone(),
         log_format: options.log_format,
         name,
         role,
@@ -146,8 +151,13 @@ mod tests {
 
     #[test]
     fn every_node_has_its_own_ports_and_knows_all_obelisks() {
-        let options =
-            LocalClusterOptions { nodes: 3, data_dir: None, random_ports: true, log_format: None };
+        let options = LocalClusterOptions {
+            nodes: 3,
+            data_dir: None,
+            random_ports: true,
+            log_format: None,
+            tier_url: None,
+        };
         let nodes = plan_nodes(&options, Path::new("/d")).unwrap();
         let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
         let expect = ["obelisk-1", "obelisk-2", "obelisk-3", "pyramid-1", "pyramid-2", "pyramid-3"];

@@ -172,8 +172,16 @@ impl Directory {
         assignment: &PartitionAssignment,
     ) -> LogNumber {
         self.last_log += 1;
-        let number = LogNumber(self.last_log);
-        let entry = LogEntry { number, ..entry };
+        self.insert_log(LogEntry { number: LogNumber(self.last_log), ..entry }, assignment)
+    }
+
+    /// Places the partitions of a log that has its number.
+    pub(super) fn insert_log(
+        &mut self,
+        entry: LogEntry,
+        assignment: &PartitionAssignment,
+    ) -> LogNumber {
+        let number = entry.number;
         let placements = place(assignment, &entry, 0..entry.partitions);
         Arc::make_mut(&mut self.names).insert(entry.name.clone(), number);
         Arc::make_mut(&mut self.logs).insert(number, Arc::new(PlacedLog { entry, placements }));
@@ -183,6 +191,7 @@ impl Directory {
     pub(super) fn delete_log(&mut self, number: LogNumber) {
         if let Some(log) = Arc::make_mut(&mut self.logs).remove(&number) {
             Arc::make_mut(&mut self.names).remove(&log.entry.name);
+            self.cancel_restore(number);
             if self.moves.keys().any(|partition| partition.log == number) {
                 Arc::make_mut(&mut self.moves).retain(|partition, _| partition.log != number);
             }

@@ -117,6 +117,16 @@ impl KeyIndexState {
         }
     }
 
+    /// Moves the empty memtable to `end`, and leaves a gap before it.
+    pub(crate) fn skip_to(&mut self, end: Offset) {
+        let base = self.memtable.base().max(self.start);
+        if base < end {
+            self.memtable = KeyMemtable::new(end);
+            let gap = self.new_section(base..end, SectionData::Gap(GapReason::NotBuilt));
+            Arc::make_mut(&mut self.sections).push(gap);
+        }
+    }
+
     pub(crate) fn truncate(&mut self, end: Offset, mutation: ActiveMutation) {
         let mut sections = std::mem::take(Arc::make_mut(&mut self.sections));
         let cut_files = !mutation.is(IndexMutation::TruncateKeepsFiles);

@@ -146,10 +146,11 @@ impl PartitionLog {
     }
 
     /// True if offsets may have no record: a segment is compacted, or batches were copied from a
-    /// compacted log.
+    /// compacted log. The records in the bucket count too.
     pub fn has_gaps(&self) -> bool {
         self.view(|view| {
             view.may_have_copied_gaps()
+                || view.tier.may_have_gaps(view.log_start)
                 || view.segments.iter().any(|segment| segment.is_compacted())
         })
     }

@@ -16,7 +16,9 @@ impl LogSettings {
     /// Names a setting with an effect that feature level 1 lacks, apart from
     /// `min.insync.replicas=1`.
     pub fn later_feature(&self) -> Option<&'static str> {
-        if self.max_message_bytes > BATCH_BYTES_MAX {
+        if self.is_tiered() {
+            Some("tiered storage")
+        } else if self.max_message_bytes > BATCH_BYTES_MAX {
             Some("max.message.bytes above 16000000")
         } else if self.cleanup.policy == CleanupPolicy::Keep {
             Some("an empty cleanup.policy")

@@ -1,5 +1,6 @@
 //! Kafka topic settings that have no effect here, such as flush intervals. Some tools fail if
 //! such a setting is rejected or not returned. So values are validated, stored and returned.
+//! The table also has the settings that `tiering` reads, because earlier releases stored them this way.
 
 use super::parse_boolean;
 
@@ -8,8 +9,6 @@ use super::parse_boolean;
 enum ValueKind {
     Number,
     Boolean,
-    /// A boolean that must be false; the text says why.
-    False(&'static str),
     Text,
     /// A list of replicas, which grows with the number of partitions.
     Replicas,
@@ -42,7 +41,7 @@ const IGNORED_SETTINGS: &[(&str, ValueKind)] = &[
     ("message.downconversion.enable", ValueKind::Boolean),
     ("message.format.version", ValueKind::Text),
     ("preallocate", ValueKind::Boolean),
-    ("remote.storage.enable", ValueKind::False("only 'false': tiered storage is not supported")),
+    ("remote.storage.enable", ValueKind::Boolean),
     ("segment.index.bytes", ValueKind::Number),
     ("segment.jitter.ms", ValueKind::Number),
     ("unclean.leader.election.enable", ValueKind::Boolean),
@@ -68,7 +67,7 @@ fn kind_of(key: &str) -> Option<ValueKind> {
 
 /// True for an ignored setting whose value is a boolean.
 pub(super) fn is_boolean(key: &str) -> bool {
-    matches!(kind_of(key), Some(ValueKind::Boolean | ValueKind::False(_)))
+    matches!(kind_of(key), Some(ValueKind::Boolean))
 }
 
 /// Maximum length of the value of any setting in bytes.
@@ -91,7 +90,6 @@ pub(super) fn validate(key: &str, value: &str) -> Option<Result<(), &'static str
     let (is_valid, expect) = match kind_of(key)? {
         ValueKind::Number => (value.parse::<i64>().is_ok(), "a whole number"),
         ValueKind::Boolean => (parse_boolean(value).is_some(), "'true' or 'false'"),
-        ValueKind::False(expect) => (parse_boolean(value) == Some(false), expect),
         ValueKind::Text | ValueKind::Replicas => return Some(Ok(())),
         ValueKind::OneOf(words, expect) => (words.contains(&value), expect),
     };

@@ -224,7 +224,7 @@ fn ignored_settings_are_validated_stored_and_returned() {
         ("flush.ms", "soon", "a whole number"),
         ("preallocate", "1", "'true' or 'false'"),
         ("message.timestamp.before.max.ms", "-1", "milliseconds"),
-        ("remote.storage.enable", "true", "only 'false'"),
+        ("remote.storage.enable", "yes", "'true' or 'false'"),
     ] {
         let refused = settings.set(key, bad).unwrap_err().to_string();
         assert!(refused.contains(told), "{refused}");

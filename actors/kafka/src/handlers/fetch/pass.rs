@@ -1,5 +1,6 @@
 //! One pass over the partitions of a fetch. What is read goes directly into the response.
 
+use super::cold_reads::ColdReads;
 use super::racks::RackRouting;
 use super::read_records::read_records;
 use super::request::{FetchPartition, FetchRequest};
@@ -48,6 +49,7 @@ impl FetchPass {
         request: &KafkaRequest,
         fetch: &FetchRequest,
         routing: &RackRouting,
+        cold: &mut ColdReads,
         bytes_max: usize,
     ) -> FetchPass {
         let mut pass = FetchPass {
@@ -63,7 +65,7 @@ impl FetchPass {
             pass.response.start_topic(topic);
             for partition in &topic.partitions {
                 let id = partition_id(log.as_deref(), partition.index);
-                let fetched = pass.fetch_partition(context, routing, partition, id).await;
+                let fetched = pass.fetch_partition(context, routing, cold, partition, id).await;
                 pass.bytes += fetched.bytes;
                 pass.must_respond |=
                     fetched.error != NONE || fetched.preferred_read_replica.is_some();
@@ -84,6 +86,7 @@ impl FetchPass {
         &mut self,
         context: &KafkaContext,
         routing: &RackRouting,
+        cold: &mut ColdReads,
         partition: &FetchPartition,
         id: Option<PartitionId>,
     ) -> FetchedPartition {
@@ -95,7 +98,11 @@ impl FetchPass {
             Some(follower) => FetchedPartition::check_follower(follower, partition),
             None => FetchedPartition::check(context, partition, id).await,
         };
+        let (records, offset) = (context.shen.records(), Offset(partition.offset as u64));
+        // Only the leader reads from the bucket.
+        let is_cold = records.is_cold(id, offset);
         if follower.is_none()
+            && !is_cold
             && without_records.is_committed_up_to(partition.offset)
             && let preferred_read_replica @ Some(_) = routing.preferred_read_replica(context, id)
         {
@@ -104,6 +111,11 @@ impl FetchPass {
         let is_full = self.bytes_left == 0 && self.bytes > 0;
         if !without_records.has_records_from(partition.offset) || is_full {
             return without_records;
+        }
+        match is_cold.then(|| cold.is_ready(records, id, offset)) {
+            None | Some(Ok(true)) => {}
+            Some(Ok(false)) => return without_records,
+            Some(Err(error)) => return FetchedPartition::failed(kafka_error(error.code)),
         }
         if self.permit.is_none() {
             let bytes = self.bytes_left.min(self.requested_bytes).max(1);

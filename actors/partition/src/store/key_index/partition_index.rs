@@ -44,8 +44,8 @@ impl PartitionKeyIndex {
             true => log.unchanged_end(),
             false => log.unchanged_end().min(committed),
         };
-        let opened =
-            KeyIndex::open(&indexes.disk, &dir, options, start..end.max(start), &indexes.cache)?;
+        let sealed = log.visible_start().min(start)..end.max(start);
+        let opened = KeyIndex::open(&indexes.disk, &dir, options, sealed, &indexes.cache)?;
         for damage in &opened.damages {
             tracing::warn!(partition = %log.id(), %damage, "a part of the key index is rebuilt");
         }
@@ -69,15 +69,19 @@ impl PartitionKeyIndex {
         let mut fed_end = self.fed_end.lock().unwrap_or_else(PoisonError::into_inner);
         while *fed_end < until && may_continue() {
             let batches = self.read(*fed_end)?;
-            let Some(last) = batches.last() else {
-                // The remaining records were deleted meanwhile, or are not committed.
-                *fed_end = self.log.bounds().0.max(*fed_end);
-                break;
-            };
-            for batch in &batches {
-                self.index.insert_all(batch.keyed(&self.index, *fed_end));
+            // Without a batch, the remaining records were deleted meanwhile, or are not committed.
+            let end = batches.last().map_or(self.log.bounds().0, StoredRecords::end).max(*fed_end);
+            if self.may_lack_cold_keys(&batches, *fed_end) {
+                self.index.skip(*fed_end..end);
+            } else {
+                batches
+                    .iter()
+                    .for_each(|batch| self.index.insert_all(batch.keyed(&self.index, *fed_end)));
             }
-            *fed_end = last.end().max(*fed_end);
+            *fed_end = end;
+            if batches.is_empty() {
+                break;
+            }
         }
         Ok(*fed_end)
     }
@@ -85,6 +89,13 @@ impl PartitionKeyIndex {
     /// Some committed batches from `from` on. Damage that the read meets becomes a finding.
     pub(super) fn read(&self, from: Offset) -> Result<Vec<StoredRecords>, LogError> {
         self.findings.check_read(&self.log, || StoredRecords::read(&self.log, from))
+    }
+
+    /// True if the bucket may have records that a read from this offset has not returned.
+    pub(super) fn may_lack_cold_keys(&self, read: &[StoredRecords], from: Offset) -> bool {
+        self.log.is_tiered()
+            && (from < self.log.bounds().0 || read.iter().any(StoredRecords::is_empty))
+            && !ClusterBug::ColdKeysAreSkipped.is_planted()
     }
 
     /// True if all records before `end` are removed. Any other empty read before `end` means that the

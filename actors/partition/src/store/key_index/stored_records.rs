@@ -48,6 +48,11 @@ impl StoredRecords {
         self.header.base_offset as u64
     }
 
+    /// True if the batch only covers offsets.
+    pub(super) fn is_empty(&self) -> bool {
+        self.header.records() == 0
+    }
+
     /// The offset after the batch.
     pub(super) fn end(&self) -> Offset {
         Offset(self.base() + self.header.offset_count())

@@ -116,7 +116,7 @@ impl KeyIndexThread {
     }
 
     fn update_index(&self, slot: &Arc<PartitionIndexSlot>) -> Result<(), KeyLookupError> {
-        let (start, end) = slot.log.bounds();
+        let (start, end) = (slot.log.visible_start(), slot.log.bounds().1);
         // The commit offset can move without an append, which would not start another pass.
         if end < slot.log.end() {
             self.indexes.has_work.store(true, Ordering::Release);
@@ -157,6 +157,7 @@ impl KeyIndexThread {
         while !self.should_stop(slot) {
             let Some(work) = index.index.plan() else { return Ok(()) };
             let kind = work.kind();
+            let is_cold = work.required_range().is_some_and(|it| it.start < slot.log.bounds().0);
             // An index file may name only durable records: after a power cut, other records can
             // get the offsets of records that were not durable.
             slot.log.make_durable().inspect_err(|_| index.index.abandon_task())?;
@@ -167,6 +168,11 @@ impl KeyIndexThread {
             };
             index.index.install(built)?;
             self.indexes.gauges.key_index.worked(kind);
+            if is_cold && slot.log.is_tiered() {
+                // The keys of years take hours, and the other indexes must not wait for all of them.
+                self.indexes.has_work.store(true, Ordering::Release);
+                break;
+            }
         }
         Ok(())
     }
@@ -256,6 +262,11 @@ impl KeyedRecords<'_> {
                 return Err(IndexError::BuildFailed { what: "it is closing" });
             }
             let batches = self.index.read(self.range.start).map_err(unreadable)?;
+            if self.index.may_lack_cold_keys(&batches, self.range.start)
+                && self.read_from_bucket()?
+            {
+                continue;
+            }
             let end = match batches.last() {
                 Some(last) => last.end(),
                 None if self.index.is_removed_up_to(self.range.end) => self.range.end,
@@ -273,6 +284,25 @@ impl KeyedRecords<'_> {
             self.keyed = keyed.into_iter();
             self.range.start = end.max(self.range.start);
         }
+    }
+
+    /// Returns false if the disk has all remaining records.
+    fn read_from_bucket(&mut self) -> Result<bool, IndexError> {
+        let KeyedRecords { thread, slot, index, .. } = *self;
+        let read = thread
+            .indexes
+            .read_cold_keys(slot.log.id(), self.range.start, || thread.should_stop(slot));
+        let read = read.map_err(|error| IndexError::Io {
+            what: "cannot read keys from",
+            path: PathBuf::from("the bucket"),
+            cause: error.message,
+        });
+        let Some(section) = read? else { return Ok(false) };
+        let keys = section.keys().filter(|key| self.range.contains(&key.offset));
+        let keyed = keys.map(|key| (index.index.hash(key.key), key.offset, key.is_tombstone));
+        self.keyed = keyed.collect::<Vec<_>>().into_iter();
+        self.range.start = section.end();
+        Ok(true)
     }
 }
 

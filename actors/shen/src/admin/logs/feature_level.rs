@@ -148,6 +148,7 @@ pub(in crate::admin) fn apply_on_trial(
 fn explain(command: &DirectoryCommand, error: ApiError) -> ApiError {
     let feature = match command {
         DirectoryCommand::CancelMoves { .. } => "cancelling a move",
+        DirectoryCommand::Backup(_) => "the bucket",
         DirectoryCommand::SetProperties { changes } => match changes.first() {
             Some(PropertyChange::Drained(..)) => "draining a node",
             _ => "a setting of the cluster",

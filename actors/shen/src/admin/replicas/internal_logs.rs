@@ -92,6 +92,7 @@ fn short_partitions(
                 && (was_small || placement.generation == 1)
                 && log.settings.durability == Durability::Fsync
                 && directory.partition_move(id).is_none()
+                && directory.log_restore(log.number).is_none()
             {
                 short
                     .entry(log.number)

@@ -35,6 +35,7 @@ impl NodeSettings {
     pub fn check(&self) -> Result<(), ConfigError> {
         if let Some(pyramid) = &self.pyramid {
             pyramid.check()?;
+            pyramid.tier.check()?;
         }
         if let Some(obelisk) = &self.obelisk {
             let bytes = obelisk.counter_file_bytes;
@@ -230,7 +231,7 @@ impl PyramidSettings {
     }
 }
 
-fn require(is_valid: bool, message: String, help: &str) -> Result<(), ConfigError> {
+pub(super) fn require(is_valid: bool, message: String, help: &str) -> Result<(), ConfigError> {
     if is_valid { Ok(()) } else { refuse(message, help) }
 }
 

@@ -82,6 +82,7 @@ pub async fn start(folder: &Path, sockets: &Sockets) -> Result<NodeTree> {
             },
         }),
         pyramid: Some(PyramidArguments {
+            tier: None,
             timing: ElectionTiming {
                 election_timeout: Duration::from_millis(300),
                 heartbeat_interval: Duration::from_millis(100),

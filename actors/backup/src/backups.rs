@@ -1,0 +1,219 @@
+//! The handle of the backups of a node, and the supervisor of its tasks.
+
+use crate::options::{TierOptions, UPLOAD_BUFFERS};
+use pyralog_behaviour::{ChildSpec, SupervisorSpec};
+use pyralog_bucket::{ClusterFolder, ColdReader, PartitionFolder};
+use pyralog_directory::{Directory, DirectoryVersion, HistoryMatch};
+use pyralog_env::{Clock, Entropy};
+use pyralog_model::{ApiError, ErrorCode, NodeNumber};
+use pyralog_partition::{PartitionRegistry, StoreHandle};
+use pyralog_pharaoh::Pharaoh;
+use pyralog_shen::{Shen, Tier};
+use pyralog_tier::TierManifest;
+use ractor::ActorProcessingErr;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{Mutex, Semaphore};
+use tokio::time::Instant;
+
+/// The partitions that load, commit or sweep at the same time. A node may lead ten thousand.
+const CONCURRENT_PARTITIONS: usize = 32;
+/// For how long the time of the bucket is calculated from the last answer.
+const CLOCK_INTERVAL: Duration = Duration::from_secs(3_600);
+/// The shortest time between two questions to the other nodes about their directories.
+const CONFIRMATION_INTERVAL: Duration = Duration::from_secs(1);
+/// How long this node's copy of the directory may take to reach that of another writer.
+const DIRECTORY_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The parts of a Pyramid that backups use.
+pub struct BackupArguments {
+    /// The façade, with the [`Tier`] of these options.
+    pub shen: Shen,
+    /// The client of the Obelisks.
+    pub pharaoh: Pharaoh,
+    /// The partitions and the store.
+    pub registry: PartitionRegistry,
+    /// The clock.
+    pub clock: Arc<dyn Clock>,
+    /// Random bits for ids and names.
+    pub entropy: Arc<dyn Entropy>,
+    /// The settings.
+    pub options: TierOptions,
+}
+
+/// The backups of a node that has a bucket. It outlives its tasks.
+pub struct Backups {
+    pub(crate) shen: Shen,
+    pub(crate) tier: Tier,
+    pub(crate) pharaoh: Pharaoh,
+    pub(crate) registry: PartitionRegistry,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) entropy: Arc<dyn Entropy>,
+    pub(crate) options: TierOptions,
+    /// The bytes of the objects that are being built.
+    pub(crate) upload_memory: Semaphore,
+    pub(crate) partition_turns: Semaphore,
+    /// Held while this node writes a catalog.
+    pub(crate) catalog_turn: Mutex<()>,
+    /// The last time that the bucket has told, and when.
+    bucket_time: Mutex<Option<(i64, Instant)>>,
+    confirmations: Mutex<DirectoryConfirmations>,
+}
+
+#[derive(Default)]
+struct DirectoryConfirmations {
+    /// Each node's copy of the directory has at least this index.
+    indexes: BTreeMap<NodeNumber, u64>,
+    asked_at: Option<Instant>,
+}
+
+impl Backups {
+    /// The handle. Nothing runs before its [`child`](Backups::child) has started.
+    ///
+    /// # Panics
+    /// The façade has no tier.
+    pub fn new(arguments: BackupArguments) -> Arc<Backups> {
+        let BackupArguments { shen, pharaoh, registry, clock, entropy, options } = arguments;
+        Arc::new(Backups {
+            tier: shen.view().tier().expect("the façade has a tier").clone(),
+            upload_memory: Semaphore::new((UPLOAD_BUFFERS * options.object_bytes) as usize),
+            partition_turns: Semaphore::new(CONCURRENT_PARTITIONS),
+            catalog_turn: Mutex::default(),
+            bucket_time: Mutex::default(),
+            confirmations: Mutex::default(),
+            shen,
+            pharaoh,
+            registry,
+            clock,
+            entropy,
+            options,
+        })
+    }
+
+    /// The supervisor of the tasks.
+    pub fn child(self: &Arc<Self>) -> ChildSpec {
+        let children = vec![
+            self.task("connection", Backups::run_connection),
+            self.task("uploads", Backups::run_uploads),
+            self.task("catalog", Backups::run_catalog),
+            self.task("cold-keys", Backups::run_cold_keys),
+            self.task("restores", Backups::run_restores),
+        ];
+        ChildSpec::supervisor("backup", move |_| SupervisorSpec::one_for_one(children.clone()))
+    }
+
+    fn task<F>(self: &Arc<Self>, name: &'static str, run: fn(Arc<Backups>) -> F) -> ChildSpec
+    where
+        F: Future<Output = Result<(), ActorProcessingErr>> + Send + 'static,
+    {
+        let backups = Arc::clone(self);
+        ChildSpec::task(name, name, move |_| {
+            let backups = Arc::clone(&backups);
+            Ok(async move {
+                backups.shen.view().wait_until_joined().await;
+                run(backups).await
+            })
+        })
+    }
+
+    pub(crate) fn directory(&self) -> Arc<Directory> {
+        self.shen.view().directory()
+    }
+
+    pub(crate) fn store(&self) -> Result<StoreHandle, ApiError> {
+        self.registry.store().ok_or_else(|| ApiError::unavailable("the store"))
+    }
+
+    /// The folder of this cluster.
+    pub(crate) fn folder(&self) -> ClusterFolder {
+        self.tier.bucket.cluster(self.shen.view().cluster_id())
+    }
+
+    /// Checks that the last requests have gone to the cluster's bucket.
+    pub(crate) async fn check_bucket(&self) -> Result<(), ApiError> {
+        self.folder().check_id(self.tier.connection().await?).await
+    }
+
+    /// The newest manifest in a folder.
+    pub(crate) async fn load_manifest(
+        &self,
+        folder: &PartitionFolder,
+    ) -> Result<TierManifest, ApiError> {
+        self.tier.connection().await?;
+        let manifest = folder.manifest().await?;
+        self.check_bucket().await.map(|()| manifest)
+    }
+
+    pub(crate) fn reader(&self, folder: &PartitionFolder, manifest: TierManifest) -> ColdReader {
+        ColdReader {
+            cache: self.tier.cache.clone(),
+            folder: folder.clone(),
+            end: manifest.end,
+            manifest: manifest.into(),
+        }
+    }
+
+    /// What was replaced before this time of the bucket's clock may be deleted.
+    pub(crate) async fn deletion_horizon_ms(&self) -> Result<i64, ApiError> {
+        let mut known = self.bucket_time.lock().await;
+        let (time_ms, at) = match known.filter(|(_, at)| at.elapsed() < CLOCK_INTERVAL) {
+            Some(recent) => recent,
+            None => *known
+                .insert((self.folder().time_ms(self.shen.view().node()).await?, Instant::now())),
+        };
+        Ok(time_ms + at.elapsed().as_millis() as i64 - self.options.delete_delay.as_millis() as i64)
+    }
+
+    /// Checks that this node knows all that the writer of a manifest or a catalog knew. Returns false if the
+    /// two directories have different histories.
+    pub(crate) async fn follows_directory(
+        &self,
+        written: &DirectoryVersion,
+    ) -> Result<bool, ApiError> {
+        let _ = self.pharaoh.hub().wait_for_index(written.index, DIRECTORY_TIMEOUT).await;
+        match self.directory().compare_history(written) {
+            HistoryMatch::Same | HistoryMatch::Unknown => Ok(true),
+            HistoryMatch::Diverged => Ok(false),
+            HistoryMatch::Behind => {
+                let current = self.shen.view().wait_for_current_directory(DIRECTORY_TIMEOUT).await;
+                current.map_err(|error| {
+                    let message = format!(
+                        "this node's copy of the directory is older than the backup: {error}"
+                    );
+                    ApiError::new(ErrorCode::Unavailable, message)
+                })?;
+                Ok(self.directory().compare_history(written) == HistoryMatch::Same)
+            }
+        }
+    }
+
+    /// One of these nodes that is not known to have the directory up to this index.
+    pub(crate) async fn node_without_index(
+        &self,
+        nodes: &[NodeNumber],
+        index: u64,
+    ) -> Option<NodeNumber> {
+        let mut known = self.confirmations.lock().await;
+        let lacking = |known: &DirectoryConfirmations| {
+            nodes.iter().copied().find(|node| known.indexes.get(node) < Some(&index))
+        };
+        let was_asked = known.indexes.get(&self.shen.view().node()) >= Some(&index)
+            && known.asked_at.is_some_and(|at| at.elapsed() < CONFIRMATION_INTERVAL);
+        if lacking(&known).is_some() && !was_asked {
+            let current = self.directory().last_index();
+            let confirmed = self.shen.admin().pyramids_with_index(current).await;
+            known.indexes.extend(confirmed.into_iter().map(|node| (node, current)));
+            known.asked_at = Some(Instant::now());
+        }
+        lacking(&known)
+    }
+}
+
+/// The error of a commit that another writer has overtaken.
+pub(crate) fn overtaken() -> ApiError {
+    ApiError::new(
+        ErrorCode::Unavailable,
+        "another node has changed the backup at the same time; trying again",
+    )
+}

@@ -1,0 +1,190 @@
+//! Saves the catalog, and removes the objects of deleted logs.
+//!
+//! The Pyramid with the lowest number among those that are up does this. It needs no lease: if two nodes do
+//! it, only one of them can commit the next catalog.
+
+use crate::backoff::{AWAITED_PAUSE_MAX, Backoff};
+use crate::backups::{Backups, overtaken};
+use pyralog_directory::Directory;
+use pyralog_model::{ApiError, ClusterId, CounterNumber, ErrorCode, LogNumber};
+use pyralog_tier::{BackupCatalog, newest_until};
+use ractor::ActorProcessingErr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout};
+
+/// The shortest time between two catalogs while logs are being created.
+const SAVE_PAUSE: Duration = Duration::from_secs(1);
+const COMMIT_ATTEMPTS: usize = 3;
+
+/// What happens if the newest catalog is damaged, or is of another history of the directory.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CatalogConflicts {
+    Refuse,
+    Overwrite,
+}
+
+/// The directory that was saved last, and when.
+type LastSave = Option<(Arc<Directory>, Instant)>;
+
+impl Backups {
+    /// Saves the logs and counters of the cluster, if they have changed.
+    pub async fn save_catalog(&self) -> Result<(), ApiError> {
+        self.save_catalog_with(CatalogConflicts::Refuse, None).await
+    }
+
+    /// The newest catalog of a cluster in the bucket.
+    ///
+    /// # Errors
+    /// `request-invalid` if the cluster has none.
+    pub async fn catalog_of(&self, cluster: ClusterId) -> Result<BackupCatalog, ApiError> {
+        self.tier.bucket.cluster(cluster).catalogs().newest().await?.ok_or_else(|| {
+            let url = self.tier.bucket.url();
+            let message = format!(
+                "{url} has no backup of cluster {cluster}; `pyralog backup list` shows its clusters"
+            );
+            ApiError::new(ErrorCode::RequestInvalid, message)
+        })
+    }
+
+    pub(crate) async fn run_catalog(self: Arc<Self>) -> Result<(), ActorProcessingErr> {
+        let (view, mut backoff) = (self.shen.view(), Backoff::default());
+        let (mut directories, mut saved, mut swept_at) = (view.watch_directory(), None, None);
+        loop {
+            self.tier.wait_until_connected().await;
+            let result = match view.pyramids_up().first() == Some(&view.node()) {
+                true => self.maintain(&mut saved, &mut swept_at).await,
+                false => Ok(()),
+            };
+            self.tier.set_catalog_error(result.clone().err());
+            if let Err(error) = result {
+                if !backoff.has_failed() {
+                    tracing::warn!(%error, "the list of logs and counters is not backed up; retrying");
+                }
+                sleep(backoff.next_pause(AWAITED_PAUSE_MAX)).await;
+                continue;
+            }
+            backoff = Backoff::default();
+            let _ = timeout(self.options.tick(), directories.changed()).await;
+            if let Some((_, at)) = &saved {
+                sleep(SAVE_PAUSE.min(self.options.tick()).saturating_sub(at.elapsed())).await;
+            }
+        }
+    }
+
+    async fn maintain(
+        &self,
+        saved: &mut LastSave,
+        swept_at: &mut Option<Instant>,
+    ) -> Result<(), ApiError> {
+        self.continue_listing().await?;
+        let directory = self.directory();
+        if directory.restoring_from().is_some() {
+            return Ok(());
+        }
+        let is_saved = saved.as_ref().is_some_and(|(earlier, at)| {
+            at.elapsed() + self.options.tick() < self.options.interval
+                && (Arc::ptr_eq(earlier, &directory) || has_same_logs(earlier, &directory))
+        });
+        if !is_saved {
+            self.save_catalog().await?;
+            *saved = Some((directory, Instant::now()));
+        }
+        if swept_at.is_none_or(|at| at.elapsed() >= self.options.sweep_interval()) {
+            self.sweep_catalogs().await?;
+            *swept_at = Some(Instant::now());
+        }
+        Ok(())
+    }
+
+    /// `expired` is a catalog that is older than the delay. The logs that were deleted before it are dropped.
+    pub(crate) async fn save_catalog_with(
+        &self,
+        conflicts: CatalogConflicts,
+        expired: Option<&BackupCatalog>,
+    ) -> Result<(), ApiError> {
+        self.tier.connection().await?;
+        let _turn = self.catalog_turn.lock().await;
+        for _ in 0..COMMIT_ATTEMPTS {
+            let newest = self.catalog_to_continue(conflicts).await?;
+            let (directory, now_ms) = (self.directory(), self.clock.wall().0);
+            if directory.restoring_from().is_some() {
+                return Ok(());
+            }
+            let counters_end = CounterNumber(
+                CounterNumber::FIRST_USER_COUNTER.0 + directory.counter_count() as u64,
+            );
+            let mut next = newest.updated(
+                &directory,
+                &self.pharaoh.counter_bounds(counters_end).await?,
+                now_ms,
+            );
+            let is_expired = |log| {
+                expired.is_some_and(|it| it.is_deleted(log)) && !is_restore_source(&directory, log)
+            };
+            next.deleted.retain(|log| !is_expired(log.entry.number));
+            if next == newest && conflicts == CatalogConflicts::Refuse {
+                return Ok(());
+            }
+            (next.number, next.written_ms, next.directory) =
+                (newest.number + 1, now_ms, directory.version());
+            self.check_bucket().await?;
+            if self.folder().catalogs().commit(&next).await? {
+                return Ok(());
+            }
+        }
+        Err(overtaken())
+    }
+
+    async fn catalog_to_continue(
+        &self,
+        conflicts: CatalogConflicts,
+    ) -> Result<BackupCatalog, ApiError> {
+        let catalogs = self.folder().catalogs();
+        if conflicts == CatalogConflicts::Overwrite {
+            let (readable, number) = catalogs.newest_readable().await?;
+            return Ok(BackupCatalog { number, ..readable.unwrap_or_default() });
+        }
+        let newest = catalogs.newest().await?.unwrap_or_default();
+        if self.follows_directory(&newest.directory).await? {
+            return Ok(newest);
+        }
+        let message = "the backup has changes of logs that the Obelisks have lost; restore the logs that you \
+                       need under other names, then run `pyralog backup reset`";
+        Err(ApiError::new(ErrorCode::TierDiverged, message))
+    }
+
+    /// A log leaves the catalog before its objects are deleted, so no restore finds a part of them.
+    async fn sweep_catalogs(&self) -> Result<(), ApiError> {
+        let (folder, catalogs) = (self.folder(), self.folder().catalogs());
+        let versions = catalogs.versions().await?;
+        let Some(kept) = newest_until(&versions, self.deletion_horizon_ms().await?) else {
+            return Ok(());
+        };
+        let expired = catalogs.load(kept).await?;
+        let mut logs = folder.logs().await?;
+        logs.retain(|log| expired.is_deleted(*log));
+        if !logs.is_empty() || !expired.deleted.is_empty() {
+            self.save_catalog_with(CatalogConflicts::Refuse, Some(&expired)).await?;
+            let newest = catalogs.newest().await?.unwrap_or_default();
+            logs.retain(|log| {
+                newest.is_removed(*log) && self.directory().log_by_number(*log).is_none()
+            });
+        }
+        for log in logs {
+            folder.remove_log(log).await?;
+            tracing::info!(log = log.0, "removed a deleted log from the bucket");
+        }
+        catalogs.delete_before(&versions, kept).await
+    }
+}
+
+fn has_same_logs(one: &Directory, other: &Directory) -> bool {
+    one.logs().eq(other.logs()) && one.log_restores().count() == other.log_restores().count()
+}
+
+fn is_restore_source(directory: &Directory, log: LogNumber) -> bool {
+    directory
+        .log_restores()
+        .any(|(_, it)| (Some(it.source.cluster), it.source.log) == (directory.cluster(), log))
+}

@@ -1,0 +1,30 @@
+//! Uploads the logs of a cluster to the bucket, and restores them. `docs/tiering.md` has the manual.
+//!
+//! | task | does |
+//! |---|---|
+//! | `connection` | checks that the bucket works and is the cluster's |
+//! | `uploads` | runs an `uploader` for each partition that this node leads |
+//! | `catalog` | saves the list of logs and counters, and removes deleted logs |
+//! | `cold_keys` | gives the key indexes what they need from the bucket |
+//! | `restore` | fills the partitions that are being restored |
+//!
+//! No task has state on disk. Each finds its work in the directory and in the bucket, so it can be stopped at
+//! any point.
+
+mod backups;
+mod options;
+
+mod catalog;
+mod cold_keys;
+mod connection;
+mod restore;
+mod uploader;
+mod uploads;
+
+mod backoff;
+mod verify;
+
+pub use backups::{BackupArguments, Backups};
+pub use options::TierOptions;
+pub use restore::RestoreLog;
+pub use verify::VerifiedObjects;

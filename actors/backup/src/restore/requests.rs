@@ -1,0 +1,162 @@
+//! Begins restores: adds the logs and counters of a catalog to the directory.
+
+use crate::backups::Backups;
+use pyralog_directory::{BackupCommand, LogEntry, PropertyChange, RestoreSource, RestoreStage};
+use pyralog_model::{ApiError, ClusterId, ErrorCode, LogName, LogNumber, LogSettings};
+use pyralog_shen::UploadOrder;
+use pyralog_tier::BackupCatalog;
+
+/// A counter continues this far above its saved bound, because it went on after the last catalog.
+const SKIPPED_VALUES: u64 = 1 << 32;
+/// The same for log numbers. Groups and actors may name logs that the last catalog lacks.
+const SKIPPED_LOGS: u64 = 1_000;
+/// With the longest names, these fit into a command.
+const COUNTERS_PER_COMMAND: usize = 200;
+
+/// A log to be restored.
+#[derive(Debug, Clone)]
+pub struct RestoreLog {
+    /// Its name in the backup.
+    pub name: LogName,
+    /// The name of the new log.
+    pub new_name: LogName,
+    /// The cluster that had it. `None` for this one.
+    pub cluster: Option<ClusterId>,
+    /// Leaves out what was appended later, in milliseconds since 1970.
+    pub until_ms: Option<i64>,
+    /// Takes a deleted log, also if another one has its name now.
+    pub is_deleted: bool,
+}
+
+impl Backups {
+    /// Begins to restore a log. Does nothing if the same restore is running.
+    ///
+    /// # Errors
+    /// `log-not-found`, `log-exists`; the errors of the bucket and of the creation of a log.
+    pub async fn restore_log(&self, request: RestoreLog) -> Result<(), ApiError> {
+        let RestoreLog { name, new_name, cluster, until_ms, is_deleted } = request;
+        if name.is_internal() || new_name.is_internal() {
+            return Err(ApiError::new(
+                ErrorCode::LogNameInvalid,
+                "the cluster's own logs are restored only by `pyralog restore`",
+            ));
+        }
+        self.tier.connection().await?;
+        let own = self.shen.view().cluster_id();
+        let cluster = cluster.unwrap_or(own);
+        if cluster == own
+            && let Err(error) = self.save_catalog().await
+        {
+            tracing::warn!(%error, "a restore uses the last list of logs that was saved");
+        }
+        let catalog = self.catalog_of(cluster).await?;
+        let directory = self.directory();
+        let entry = catalog.find_log(name.as_str(), until_ms, is_deleted).ok_or_else(|| {
+            let kind = if is_deleted { "deleted log" } else { "log" };
+            ApiError::new(
+                ErrorCode::LogNotFound,
+                format!("the backup has no {kind} '{name}'; `pyralog backup list` shows its logs"),
+            )
+        })?;
+        let source =
+            RestoreSource { cluster, log: entry.number, until_ms, is_whole_cluster: false };
+        if let Some(existing) = directory.log(&new_name) {
+            let is_running =
+                directory.log_restore(existing.number).is_some_and(|it| it.source == source);
+            let message = format!(
+                "there is a log '{new_name}' already; give the restored one another name with --as"
+            );
+            return is_running.then_some(()).ok_or(ApiError::new(ErrorCode::LogExists, message));
+        }
+        if !entry.settings.is_backed_up() {
+            let message = format!(
+                "log '{name}' has pyralog.durability={}, so its records are not backed up",
+                entry.settings.durability
+            );
+            return Err(ApiError::new(ErrorCode::RequestInvalid, message));
+        }
+        if cluster == own {
+            self.shen.admin().order_uploads(Some(entry.number), UploadOrder::Upload).await;
+        }
+        let mut entry = LogEntry { name: new_name, ..entry.clone() };
+        for key in ["retention.ms", "retention.bytes"] {
+            entry.settings.reset(key, &LogSettings::default()).expect("the key is known");
+        }
+        self.shen.admin().add_restored_log(entry, source).await
+    }
+
+    /// Begins to restore a cluster into this one. Does nothing if that has begun or ended already.
+    ///
+    /// # Errors
+    /// `request-invalid` if this cluster is not new, or the bucket lacks the other one.
+    pub async fn restore_cluster(&self, source: ClusterId) -> Result<(), ApiError> {
+        if self.directory().cluster_restore().is_some_and(|(begun, _)| begun == source) {
+            return Ok(());
+        }
+        if source == self.shen.view().cluster_id() {
+            let message = "this is the id of the cluster that was asked; name the old one, and ask a new cluster";
+            return Err(ApiError::new(ErrorCode::RequestInvalid, message));
+        }
+        self.tier.connection().await?;
+        let catalog = self.catalog_of(source).await?;
+        if catalog.logs.is_empty() && catalog.counters.is_empty() {
+            let message = format!(
+                "cluster {source} has no logs and no counters; `pyralog backup list` shows the others"
+            );
+            return Err(ApiError::new(ErrorCode::RequestInvalid, message));
+        }
+        let last_log = LogNumber(catalog.next_log.0.saturating_add(SKIPPED_LOGS));
+        self.shen
+            .admin()
+            .change_backup(BackupCommand::BeginClusterRestore { source, last_log })
+            .await
+    }
+
+    /// Adds the logs and counters that the restore of a cluster still lacks.
+    pub(crate) async fn continue_listing(&self) -> Result<(), ApiError> {
+        let Some((cluster, RestoreStage::Listing)) = self.directory().cluster_restore() else {
+            return Ok(());
+        };
+        let BackupCatalog { logs, mut counters, mut internal_counters, settings, .. } =
+            self.catalog_of(cluster).await?;
+        let (admin, directory) = (self.shen.admin(), self.directory());
+        for log in logs {
+            if directory.log(&log.name).is_none() && log.number < directory.next_log_number() {
+                let source = RestoreSource {
+                    cluster,
+                    log: log.number,
+                    until_ms: None,
+                    is_whole_cluster: true,
+                };
+                admin.add_restored_log(log, source).await?;
+            }
+        }
+        counters.retain(|(name, ..)| directory.counter(name).is_none());
+        let bounds = counters
+            .iter_mut()
+            .map(|it| &mut it.2)
+            .chain(internal_counters.iter_mut().map(|it| &mut it.1));
+        bounds.for_each(|bound| *bound = bound.saturating_add(SKIPPED_VALUES).min(i64::MAX as u64));
+        admin
+            .change_backup(BackupCommand::RestoreCounters {
+                named: Vec::new(),
+                internal: internal_counters,
+            })
+            .await?;
+        for named in counters.chunks(COUNTERS_PER_COMMAND) {
+            admin
+                .change_backup(BackupCommand::RestoreCounters {
+                    named: named.to_vec(),
+                    internal: Vec::new(),
+                })
+                .await?;
+        }
+        let changes = vec![
+            PropertyChange::RepairAfter(settings.repair_after),
+            PropertyChange::AutoBalance(settings.auto_balance),
+            PropertyChange::CopyRate(settings.copy_rate),
+        ];
+        admin.set_properties(changes).await?;
+        admin.change_backup(BackupCommand::EndListing).await
+    }
+}

@@ -1,0 +1,129 @@
+//! Chooses the records of a restore, and gives the new partition a backup with them.
+
+use super::PartitionRestore;
+use crate::backups::overtaken;
+use futures::{StreamExt, TryStreamExt, stream};
+use pyralog_bucket::PartitionFolder;
+use pyralog_model::{ApiError, ErrorCode, Offset, PartitionId};
+use pyralog_tier::{ObjectEntry, ObjectName, TierManifest, newest_until};
+
+const CONCURRENT_COPIES: usize = 8;
+
+impl PartitionRestore<'_> {
+    /// The first manifest of the new partition. Only reads the source.
+    pub(super) async fn copy_backup(&self) -> Result<TierManifest, ApiError> {
+        let (backups, target) = (self.backups, &self.backups.folder().partition(self.id));
+        let copied = backups.load_manifest(target).await?;
+        if copied.number > 0 {
+            // Obelisks that have lost changes can give out the number of a log again.
+            let is_own = copied.number == 1 && backups.follows_directory(&copied.directory).await?;
+            let message = "the bucket has an older log with the number of this one; delete this log and restore it again";
+            return is_own.then_some(copied).ok_or(ApiError::new(ErrorCode::TierDiverged, message));
+        }
+        let source = &backups
+            .tier
+            .bucket
+            .cluster(self.source.cluster)
+            .partition(PartitionId { log: self.source.log, ..self.id });
+        let mut manifest = backups.load_manifest(source).await?;
+        if manifest.number == 0 {
+            return Ok(manifest);
+        }
+        if let Some(until_ms) = self.source.until_ms {
+            manifest = TierManifest {
+                writer_epoch: manifest.writer_epoch,
+                ..self.manifest_until(source, until_ms).await?
+            };
+        }
+        let (present, objects) = (&target.objects().await?, std::mem::take(&mut manifest.objects));
+        let count = objects.len() as u64;
+        let copy = |object: ObjectEntry| async move {
+            let copy =
+                ObjectEntry { name: ObjectName { manifest: 1, ..object.name }, ..object.clone() };
+            if target.check_listed(&copy, present).is_err() {
+                target.copy_from(source, &object, copy.name).await?;
+            }
+            Ok::<_, ApiError>(copy)
+        };
+        let mut copies = stream::iter(objects).map(copy).buffered(CONCURRENT_COPIES).boxed();
+        while let Some(object) = copies.try_next().await? {
+            let is_new = !present.contains_key(&object.name);
+            manifest.objects.push(object);
+            if is_new {
+                self.show_progress(self.copy_percent() * manifest.objects.len() as u64 / count);
+            }
+        }
+        // Azure may confirm a copy before it is complete.
+        let listed = target.objects().await?;
+        manifest.objects.iter().try_for_each(|object| target.check_listed(object, &listed))?;
+        (manifest.number, manifest.directory) = (1, backups.directory().version());
+        manifest.is_tiered = self.log.settings.is_tiered();
+        target.manifests().commit(&manifest).await?.then_some(manifest).ok_or_else(overtaken)
+    }
+
+    /// A partition without a manifest is empty, unless its log was removed meanwhile.
+    pub(super) async fn check_source_exists(&self) -> Result<(), ApiError> {
+        match self.backups.catalog_of(self.source.cluster).await?.is_removed(self.source.log) {
+            true => Err(ApiError::new(
+                ErrorCode::StorageCorrupt,
+                "the deleted log was removed from the bucket during its restore",
+            )),
+            false => Ok(()),
+        }
+    }
+
+    /// The records that the partition had at a time. The manifest of that time has those that were deleted
+    /// afterwards, and the later ones have those that were uploaded afterwards.
+    async fn manifest_until(
+        &self,
+        source: &PartitionFolder,
+        until_ms: i64,
+    ) -> Result<TierManifest, ApiError> {
+        let manifests = source.manifests();
+        let versions = manifests.versions().await?;
+        // A paused leader can have left a manifest before the unbroken series.
+        let series = versions
+            .chunk_by(|one, next| one.number + 1 == next.number)
+            .next_back()
+            .unwrap_or_default();
+        let first = newest_until(series, until_ms)
+            .or(series.first().map(|it| it.number))
+            .ok_or_else(overtaken)?;
+        let mut chosen = manifests.load(first).await?;
+        let mut is_cut = self.cut(source, &mut chosen, until_ms).await?;
+        for number in first + 1..=series[series.len() - 1].number {
+            if is_cut {
+                break;
+            }
+            let mut later = manifests.load(number).await?;
+            if chosen.extend_from(&later) {
+                is_cut = self.cut(source, &mut chosen, until_ms).await?;
+                continue;
+            }
+            is_cut = self.cut(source, &mut later, until_ms).await?;
+            // A rewrite that has later records can lack the keys that those have overwritten.
+            let is_complete = !(is_cut && later.has_gaps()) || chosen.objects.is_empty();
+            if is_complete && later.end > chosen.end && !later.objects.is_empty() {
+                chosen = later;
+            }
+        }
+        Ok(chosen)
+    }
+
+    /// Ends a manifest before the first batch that was appended later. Returns false if there is none.
+    async fn cut(
+        &self,
+        source: &PartitionFolder,
+        manifest: &mut TierManifest,
+        until_ms: i64,
+    ) -> Result<bool, ApiError> {
+        let reader = self.backups.reader(source, manifest.clone());
+        let Some(later) = reader.first_appended_after(until_ms).await? else { return Ok(false) };
+        manifest.truncate(later.base());
+        if !manifest.objects.is_empty() {
+            manifest.last_epoch =
+                reader.batch_at(Offset(manifest.end.0 - 1)).await?.epoch().unwrap_or_default();
+        }
+        Ok(true)
+    }
+}

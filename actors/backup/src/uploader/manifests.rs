@@ -1,0 +1,172 @@
+//! Loads, checks and commits manifests. Only this file lets local retention remove records (invariant TIER).
+
+use super::Uploader;
+use crate::backups::overtaken;
+use pyralog_model::{ApiError, ClusterBug, ErrorCode, Offset};
+use pyralog_tier::TierManifest;
+use std::sync::Arc;
+
+impl Uploader {
+    /// Loads the newest manifest, and checks that the log continues it.
+    pub(super) async fn load(&mut self) -> Result<(), ApiError> {
+        self.forget_check();
+        let (backups, local_start) = (Arc::clone(&self.backups), self.served.log.bounds().0);
+        let turn = backups.partition_turns.acquire().await;
+        let manifest = backups.load_manifest(&self.folder).await?;
+        drop(turn);
+        if manifest.number < self.manifest.number {
+            return Err(self.folder.manifests().missing(self.manifest.number));
+        }
+        // The records before the log start are readable even if the later ones contradict the log.
+        self.publish(manifest, local_start);
+        let contradiction = self.contradiction().await?;
+        if contradiction.is_some() || self.manifest.writer_epoch > self.served.watermarks().epoch {
+            backups.shen.records().confirm_leadership(self.served.log.id()).await?;
+        }
+        if let Some(why) = contradiction {
+            let message = format!(
+                "the backup of {} contradicts the log: {why}. Save its records with `pyralog log restore {1} \
+                 --as NAME`, then run `pyralog log cut-backup {1}`",
+                self.name(),
+                self.served.log_name
+            );
+            return Err(ApiError::new(ErrorCode::TierDiverged, message));
+        }
+        self.is_checked = true;
+        self.allow_removal();
+        Ok(())
+    }
+
+    async fn contradiction(&self) -> Result<Option<String>, ApiError> {
+        let (log, TierManifest { end, last_epoch, is_tiered, .. }) =
+            (&self.served.log, &*self.manifest);
+        let (end, last_epoch) = (*end, *last_epoch);
+        if !self.backups.follows_directory(&self.manifest.directory).await? {
+            return Ok(Some("it was written after changes that the Obelisks have lost".to_owned()));
+        }
+        let epoch_end = self
+            .served
+            .store
+            .read_log(log, move |log| log.epoch_end_for_replica(last_epoch))
+            .await?;
+        let has_epoch = epoch_end.is_some_and(|(epoch, after)| {
+            after >= end && (epoch == last_epoch || self.manifest.objects.is_empty())
+        });
+        let start = log.bounds().0;
+        Ok(if end > log.end() {
+            Some(format!("it ends at offset {end}, and the log at {}", log.end()))
+        } else if end > start && !has_epoch {
+            Some(format!("they have different records before offset {end}"))
+        } else if end < start && *is_tiered {
+            Some(format!("neither has the offsets {end} to {start}"))
+        } else {
+            None
+        })
+    }
+
+    /// The next manifest, without any change yet.
+    pub(super) fn successor(&self) -> TierManifest {
+        TierManifest {
+            number: self.manifest.number + 1,
+            writer_epoch: self.served.watermarks().epoch,
+            directory: self.backups.directory().version(),
+            ..TierManifest::clone(&self.manifest)
+        }
+    }
+
+    pub(super) async fn commit(&mut self, next: TierManifest) -> Result<(), ApiError> {
+        let local_start = self.served.log.bounds().0;
+        if ClusterBug::RemovalBeforeCommit.is_planted() && next.is_tiered {
+            self.served.log.set_uploaded(next.end, true);
+        }
+        let committed = async {
+            let _turn = self.backups.partition_turns.acquire().await;
+            self.backups.check_bucket().await?;
+            self.folder.manifests().commit(&next).await?.then_some(()).ok_or_else(overtaken)
+        };
+        if let Err(error) = committed.await
+            && !ClusterBug::FailedCommitCounts.is_planted()
+        {
+            self.forget_check();
+            return Err(error);
+        }
+        self.publish(next, local_start);
+        self.allow_removal();
+        Ok(())
+    }
+
+    /// Removes the local records before the start of a tiered manifest.
+    pub(super) async fn follow_manifest(&self) -> Result<(), ApiError> {
+        // The task of an earlier leadership may have ended after the last call.
+        self.allow_removal();
+        if self.manifest.is_tiered {
+            self.remove_before(self.manifest.start).await?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn delete_before(&mut self, offset: Offset) -> Result<(), ApiError> {
+        if self.manifest.is_tiered && offset > self.manifest.start {
+            let mut next = self.successor();
+            next.raise_start(offset);
+            self.commit(next).await?;
+        }
+        self.remove_before(offset).await
+    }
+
+    /// Makes the backup agree with the log again. A tiered log keeps its cold records.
+    pub(super) async fn cut(&mut self) -> Result<(), ApiError> {
+        self.sweep_error = None;
+        match self.load().await {
+            Err(error)
+                if matches!(error.code, ErrorCode::TierDiverged | ErrorCode::StorageCorrupt) => {}
+            loaded => return loaded.map(|()| self.must_rewrite = !self.manifest.is_tiered),
+        }
+        self.backups.shen.records().confirm_leadership(self.served.log.id()).await?;
+        let (readable, highest) = self.folder.manifests().newest_readable().await?;
+        if let Some(readable) = readable.filter(|readable| readable.number > self.manifest.number) {
+            self.manifest = Arc::new(readable);
+        }
+        let (mut next, (start, committed)) = (self.successor(), self.served.log.bounds());
+        (next.number, next.rewrites) = (next.number.max(highest + 1), next.rewrites + 1);
+        next.is_tiered &= self.settings.is_tiered();
+        match next.is_tiered {
+            true => next.truncate(start),
+            false => next.restart_at(start),
+        }
+        self.cover_lost_offsets(&mut next, start).await?;
+        tracing::warn!(partition = self.name(), from = %start, "the backup is cut, and uploaded again");
+        self.urgent_end = committed;
+        self.commit(next).await
+    }
+
+    /// The next step loads the manifest again. Until then, no record leaves the disks.
+    pub(super) fn forget_check(&mut self) {
+        self.is_checked = false;
+        self.served.log.set_uploaded(Offset::ZERO, true);
+    }
+
+    fn allow_removal(&self) {
+        if self.manifest.is_tiered {
+            self.served.log.set_uploaded(self.manifest.end, self.manifest.has_gaps());
+        }
+    }
+
+    async fn remove_before(&self, start: Offset) -> Result<(), ApiError> {
+        if start > self.served.log.bounds().0 {
+            self.served.remove_before(start).await?;
+        }
+        self.served.log.raise_visible_start(start);
+        Ok(())
+    }
+
+    /// `local_start` is the log start from before the manifest was loaded or committed.
+    fn publish(&mut self, manifest: TierManifest, local_start: Offset) {
+        self.served.log.raise_visible_start(manifest.visible_start(local_start));
+        self.manifest = Arc::new(manifest);
+        self.slot.state.send_modify(|state| {
+            (state.manifest, state.knows_start) =
+                (Some(Arc::clone(&self.manifest)), self.settings.is_tiered());
+        });
+    }
+}

@@ -1,0 +1,62 @@
+//! The only place that deletes manifests and objects of a log that exists. It keeps the newest manifest that is
+//! older than `tier_delete_delay`, all later ones, and their objects.
+
+use super::Uploader;
+use pyralog_model::{ApiError, ErrorCode};
+use pyralog_tier::newest_until;
+use std::sync::Arc;
+use tokio::time::Instant;
+
+impl Uploader {
+    /// A failure does not stop the uploads.
+    pub(super) async fn sweep_if_due(&mut self) {
+        if !self.is_checked || Instant::now() < self.next_sweep {
+            return;
+        }
+        let error = self.sweep().await.err();
+        let options = &self.backups.options;
+        let pause = options.sweep_interval();
+        self.next_sweep =
+            Instant::now() + error.as_ref().map_or(pause, |_| pause.min(options.interval));
+        if let Some(error) = error
+            .as_ref()
+            .filter(|it| it.code == ErrorCode::StorageCorrupt && self.sweep_error.is_none())
+        {
+            tracing::error!(partition = self.name(), %error, "the backup is damaged");
+        }
+        self.sweep_error = error;
+    }
+
+    async fn sweep(&mut self) -> Result<(), ApiError> {
+        let (backups, manifests) = (Arc::clone(&self.backups), self.folder.manifests());
+        let turn = backups.partition_turns.acquire().await;
+        let (horizon_ms, versions) =
+            (backups.deletion_horizon_ms().await?, manifests.versions().await?);
+        if versions.last().map_or(0, |newest| newest.number) != self.manifest.number {
+            self.forget_check();
+            return Ok(());
+        }
+        let listed = self.folder.objects().await?;
+        if let Some(kept) = newest_until(&versions, horizon_ms) {
+            let kept = match kept == self.manifest.number {
+                true => Arc::clone(&self.manifest),
+                false => Arc::new(manifests.load(kept).await?),
+            };
+            // The manifests go first, so that none of them names a deleted object.
+            manifests.delete_before(&versions, kept.number).await?;
+            self.folder.delete_garbage(&kept, &listed).await?;
+        }
+        drop(turn);
+        self.manifest
+            .objects
+            .iter()
+            .try_for_each(|object| self.folder.check_listed(object, &listed))?;
+        // The objects of an interrupted round become garbage only with the next manifest.
+        if listed.iter().any(|(name, object)| {
+            name.manifest > self.manifest.number && object.written_ms <= horizon_ms
+        }) {
+            self.commit(self.successor()).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,27 @@
+//! The client of the bucket. `pyralog_tier` has the formats.
+//!
+//! - `settings`, `key_file`: choose the store and its credentials.
+//! - `bucket`: requests with deadlines, and errors that name their cause. `folder` cleans up local stores.
+//! - `cluster_folder`, `series`, `partition_folder`: the id, manifests, catalogs and objects.
+//! - `cache`, `cold_reader`: reads of records that have left the disks.
+
+mod key_file;
+mod settings;
+
+mod bucket;
+mod folder;
+
+mod cluster_folder;
+mod partition_folder;
+mod series;
+
+mod cache;
+mod cold_reader;
+
+pub use bucket::{Bucket, BucketCounters, ListedObject};
+pub use cache::{COLD_READ_TIMEOUT, ColdCache};
+pub use cluster_folder::ClusterFolder;
+pub use cold_reader::ColdReader;
+pub use partition_folder::PartitionFolder;
+pub use series::DocumentSeries;
+pub use settings::{BucketCredentials, BucketSettings, BucketSettingsError};

@@ -1,0 +1,248 @@
+//! The manifests and objects of a partition. Reads here use no cache.
+
+use crate::bucket::{Bucket, ListedObject};
+use crate::series::DocumentSeries;
+use bytes::Bytes;
+use futures::stream::{self, BoxStream};
+use futures::{FutureExt, StreamExt, TryStreamExt};
+use object_store::PutMode;
+use pyralog_log::ReplicaBatch;
+use pyralog_model::{ApiError, Offset};
+use pyralog_tier::{
+    BlockEntry, KeySection, ObjectEntry, ObjectIndex, ObjectName, ObjectPart, TierFormatError,
+    TierManifest,
+};
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+/// The decompressed bytes of the adjacent parts that one request reads.
+const RUN_BYTES_MAX: u64 = 4 << 20;
+/// The requests that a scan has in flight, for indexes and for blocks.
+const SCAN_REQUESTS: usize = 2;
+
+/// Everything that one partition has in the bucket.
+#[derive(Debug, Clone)]
+pub struct PartitionFolder {
+    pub(crate) bucket: Bucket,
+    pub(crate) path: Arc<str>,
+}
+
+impl PartitionFolder {
+    pub(crate) fn new(bucket: &Bucket, path: String) -> PartitionFolder {
+        PartitionFolder { bucket: bucket.clone(), path: path.into() }
+    }
+
+    /// Its manifests.
+    pub fn manifests(&self) -> DocumentSeries<TierManifest> {
+        DocumentSeries::new(&self.bucket, format!("{}/manifests", self.path))
+    }
+
+    /// The newest manifest, or an empty one with the number 0.
+    ///
+    /// # Errors
+    /// `storage-corrupt` also if the objects show that there has been a manifest.
+    pub async fn manifest(&self) -> Result<TierManifest, ApiError> {
+        if let Some(newest) = self.manifests().newest().await? {
+            return Ok(newest);
+        }
+        match self.objects().await?.keys().next_back().map(|name| name.manifest) {
+            Some(number @ 2..) => {
+                self.manifests().newest().await?.ok_or_else(|| self.manifests().missing(number - 1))
+            }
+            _ => Ok(TierManifest::default()),
+        }
+    }
+
+    /// All objects, also those that no manifest names.
+    pub async fn objects(&self) -> Result<BTreeMap<ObjectName, ListedObject>, ApiError> {
+        let listed = self.bucket.list(&self.objects_path(), None).await?.into_iter();
+        Ok(listed.filter_map(|object| Some((ObjectName::parse(&object.name)?, object))).collect())
+    }
+
+    /// Checks that a listing has an object with its size.
+    pub fn check_listed(
+        &self,
+        object: &ObjectEntry,
+        listed: &BTreeMap<ObjectName, ListedObject>,
+    ) -> Result<(), ApiError> {
+        let what = match listed.get(&object.name) {
+            Some(found) if found.bytes == object.bytes() => return Ok(()),
+            Some(found) => format!("has {} bytes instead of {}", found.bytes, object.bytes()),
+            None => "is missing".to_owned(),
+        };
+        Err(self.bucket.corrupt(&self.object_path(object.name), what))
+    }
+
+    /// Writes an object.
+    pub async fn put(&self, name: ObjectName, chunks: Vec<Bytes>) -> Result<(), ApiError> {
+        let (bucket, path) = (self.bucket.clone(), self.object_path(name));
+        // The signature of S3 needs a hash of all bytes.
+        let put = async move {
+            bucket.put(&path, chunks.into_iter().collect(), PutMode::Overwrite).await
+        };
+        self.bucket.in_background(put).await.map(drop)
+    }
+
+    /// Lets the store copy an object of another partition.
+    pub async fn copy_from(
+        &self,
+        source: &PartitionFolder,
+        object: &ObjectEntry,
+        name: ObjectName,
+    ) -> Result<(), ApiError> {
+        self.bucket
+            .copy(&source.object_path(object.name), &self.object_path(name), object.bytes())
+            .await
+    }
+
+    /// Deletes those of the listed objects that are needed neither by this manifest nor by a later one.
+    pub async fn delete_garbage(
+        &self,
+        kept: &TierManifest,
+        listed: &BTreeMap<ObjectName, ListedObject>,
+    ) -> Result<(), ApiError> {
+        let garbage = kept
+            .garbage(listed.keys().copied())
+            .into_iter()
+            .map(|name| self.object_path(name))
+            .collect();
+        self.bucket.delete(garbage).await?;
+        self.bucket.remove_incomplete_files(&self.objects_path(), kept.number).await
+    }
+
+    fn objects_path(&self) -> String {
+        format!("{}/objects", self.path)
+    }
+
+    fn object_path(&self, name: ObjectName) -> String {
+        format!("{}/{name}", self.objects_path())
+    }
+}
+
+/// Reads of objects.
+impl PartitionFolder {
+    /// The batches of these objects that end after an offset, a few blocks at a time.
+    pub fn scan<'a>(
+        &'a self,
+        objects: &'a [ObjectEntry],
+        from: Offset,
+    ) -> BoxStream<'a, Result<Vec<ReplicaBatch>, ApiError>> {
+        let reads_of = move |object: &'a ObjectEntry| async move {
+            let wanted = object.clamp(&(from..object.offsets.end));
+            let index = self.read_index(object).await?;
+            let (mut blocks, mut reads) = (index.blocks_in(&wanted), Vec::new());
+            while !blocks.is_empty() {
+                let (run, wanted) =
+                    (first_run(blocks, |block| block.batches).to_vec(), wanted.clone());
+                blocks = &blocks[run.len()..];
+                let read = async move {
+                    let mut batches = self.read_blocks(object.name, run).await?;
+                    batches.retain(|batch| overlaps(batch, &wanted));
+                    Ok(batches)
+                };
+                reads.push(Ok(read.boxed()));
+            }
+            Ok::<_, ApiError>(stream::iter(reads))
+        };
+        stream::iter(objects)
+            .map(reads_of)
+            .buffered(SCAN_REQUESTS)
+            .try_flatten()
+            .try_buffered(SCAN_REQUESTS)
+            .boxed()
+    }
+
+    /// Reads and checks all parts of an object that have its records.
+    pub async fn verify(&self, object: &ObjectEntry) -> Result<(), ApiError> {
+        let (index, mut from) = (self.read_index(object).await?, object.offsets.start);
+        let mut batches = self.scan(std::slice::from_ref(object), from);
+        while batches.try_next().await?.is_some() {}
+        while from < object.offsets.end {
+            from = self.read_keys(object, &index, from).await?.end();
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn read_index(&self, object: &ObjectEntry) -> Result<ObjectIndex, ApiError> {
+        let entry = object.clone();
+        self.read_parts(object.name, vec![object.index], move |stored| {
+            ObjectIndex::decode(&entry, &stored[0])
+        })
+        .await
+    }
+
+    /// Reads adjacent blocks.
+    pub(crate) async fn read_blocks(
+        &self,
+        name: ObjectName,
+        blocks: Vec<BlockEntry>,
+    ) -> Result<Vec<ReplicaBatch>, ApiError> {
+        let parts = blocks.iter().map(|block| block.batches).collect();
+        let decode = move |stored: Vec<Bytes>| {
+            let mut batches = Vec::new();
+            for (block, stored) in blocks.iter().zip(stored) {
+                batches.extend(block.decode(&stored)?);
+            }
+            Ok(batches)
+        };
+        self.read_parts(name, parts, decode).await
+    }
+
+    /// The keys of some blocks, beginning with the one that has this offset of the object.
+    pub(crate) async fn read_keys(
+        &self,
+        object: &ObjectEntry,
+        index: &ObjectIndex,
+        from: Offset,
+    ) -> Result<KeySection, ApiError> {
+        let blocks =
+            first_run(index.blocks_in(&(from..object.offsets.end)), |block| block.keys).to_vec();
+        let mut section =
+            KeySection::until(blocks[blocks.len() - 1].offsets.end.min(object.offsets.end));
+        let parts = blocks.iter().map(|block| block.keys).collect();
+        let decode = move |stored: Vec<Bytes>| {
+            blocks
+                .iter()
+                .zip(stored)
+                .try_for_each(|(block, stored)| section.add(block, &stored))?;
+            Ok(section)
+        };
+        self.read_parts(object.name, parts, decode).await
+    }
+
+    /// Reads one or more adjacent parts with one request.
+    async fn read_parts<T: Send + 'static>(
+        &self,
+        name: ObjectName,
+        parts: Vec<ObjectPart>,
+        decode: impl FnOnce(Vec<Bytes>) -> Result<T, TierFormatError> + Send + 'static,
+    ) -> Result<T, ApiError> {
+        let (path, range) =
+            (self.object_path(name), parts[0].range().start..parts[parts.len() - 1].range().end);
+        let stored = self.bucket.get(&path, Some(range.clone())).await?;
+        let mut stored = stored.ok_or_else(|| self.bucket.corrupt(&path, "is missing"))?;
+        if stored.len() as u64 != range.end - range.start {
+            return Err(self.bucket.corrupt(&path, "is damaged: it is too short"));
+        }
+        let stored = parts.iter().map(|part| stored.split_to(part.bytes as usize)).collect();
+        let decoded = self.bucket.runtime().spawn_blocking(move || decode(stored)).await;
+        let decoded = decoded.map_err(|_| ApiError::unavailable("the client of the bucket"))?;
+        decoded.map_err(|error| self.bucket.unreadable(&path, error))
+    }
+}
+
+/// True if the batch has any of these offsets.
+pub(crate) fn overlaps(batch: &ReplicaBatch, offsets: &Range<Offset>) -> bool {
+    batch.end() > offsets.start && batch.base() < offsets.end
+}
+
+/// The first block, and further ones while their parts fit into one request.
+fn first_run(blocks: &[BlockEntry], part: fn(&BlockEntry) -> ObjectPart) -> &[BlockEntry] {
+    let mut bytes = 0;
+    let fits = |block: &&BlockEntry| {
+        bytes += u64::from(part(block).plain_bytes);
+        bytes <= RUN_BYTES_MAX
+    };
+    &blocks[..blocks.iter().take_while(fits).count().max(1)]
+}

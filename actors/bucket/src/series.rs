@@ -1,0 +1,106 @@
+//! Numbered documents, of which the newest one counts. Each number is created only once, so of two writers
+//! only one can continue the series.
+
+use crate::bucket::Bucket;
+use object_store::PutMode;
+use pyralog_model::{ApiError, ErrorCode};
+use pyralog_tier::{BucketDocument, DocumentVersion};
+use std::marker::PhantomData;
+
+/// The manifests of a partition, or the catalogs of a cluster.
+#[derive(Debug)]
+pub struct DocumentSeries<T> {
+    bucket: Bucket,
+    folder: String,
+    document: PhantomData<fn() -> T>,
+}
+
+fn name_of(number: u64) -> String {
+    format!("{number:020}")
+}
+
+impl<T: BucketDocument> DocumentSeries<T> {
+    pub(crate) fn new(bucket: &Bucket, folder: String) -> DocumentSeries<T> {
+        DocumentSeries { bucket: bucket.clone(), folder, document: PhantomData }
+    }
+
+    /// All documents, oldest first.
+    pub async fn versions(&self) -> Result<Vec<DocumentVersion>, ApiError> {
+        self.versions_after(None).await
+    }
+
+    /// The document with this number, which must exist.
+    pub async fn load(&self, number: u64) -> Result<T, ApiError> {
+        let path = self.path(number);
+        let bytes = self.bucket.get(&path, None).await?.ok_or_else(|| self.missing(number))?;
+        T::decode(&bytes, number).map_err(|error| self.bucket.unreadable(&path, error))
+    }
+
+    /// The document that counts, if there is any.
+    pub async fn newest(&self) -> Result<Option<T>, ApiError> {
+        match self.versions().await?.last() {
+            Some(newest) => self.load(newest.number).await.map(Some),
+            None => Ok(None),
+        }
+    }
+
+    /// The newest document that is not damaged, and the highest number of all, or 0.
+    pub async fn newest_readable(&self) -> Result<(Option<T>, u64), ApiError> {
+        let versions = self.versions().await?;
+        let highest = versions.last().map_or(0, |newest| newest.number);
+        for version in versions.iter().rev() {
+            match self.load(version.number).await {
+                Err(error) if error.code == ErrorCode::StorageCorrupt => {}
+                loaded => return Ok((Some(loaded?), highest)),
+            }
+        }
+        Ok((None, highest))
+    }
+
+    /// Returns true if the document is the newest one now. Otherwise, and after an error, it may or may not
+    /// count, and the caller must load the newest one.
+    ///
+    /// # Panics
+    /// The document is not consistent.
+    pub async fn commit(&self, document: &T) -> Result<bool, ApiError> {
+        assert!(document.is_consistent(), "only a document that can be read is written");
+        let number = document.number();
+        let is_created =
+            self.bucket.put(&self.path(number), document.encode().into(), PutMode::Create).await?;
+        // A writer that was paused can create a number that a sweep has deleted.
+        Ok(is_created && self.versions_after(Some(&name_of(number))).await?.is_empty())
+    }
+
+    /// Deletes those of the documents that are older than the one with the number `kept`.
+    pub async fn delete_before(
+        &self,
+        versions: &[DocumentVersion],
+        kept: u64,
+    ) -> Result<(), ApiError> {
+        let older =
+            versions.iter().filter(|it| it.number < kept).map(|it| self.path(it.number)).collect();
+        self.bucket.delete(older).await?;
+        self.bucket.remove_incomplete_files(&self.folder, kept).await
+    }
+
+    /// The error for a document that should exist.
+    pub fn missing(&self, number: u64) -> ApiError {
+        self.bucket.corrupt(&self.path(number), "is missing")
+    }
+
+    async fn versions_after(&self, after: Option<&str>) -> Result<Vec<DocumentVersion>, ApiError> {
+        let listed = self.bucket.list(&self.folder, after).await?;
+        let versions = listed.into_iter().filter_map(|object| {
+            let number =
+                object.name.parse().ok().filter(|number| name_of(*number) == object.name)?;
+            Some(DocumentVersion { number, written_ms: object.written_ms })
+        });
+        let mut versions: Vec<_> = versions.collect();
+        versions.sort_unstable();
+        Ok(versions)
+    }
+
+    fn path(&self, number: u64) -> String {
+        format!("{}/{}", self.folder, name_of(number))
+    }
+}

@@ -1,0 +1,209 @@
+//! `/v1/backup`, and the backups and restores of single logs.
+
+use crate::error::HttpError;
+use crate::logs::{check_partition, find_log};
+use crate::request::{JsonBody, PathName};
+use crate::routes::{HttpContext, LogContext, WithLogs};
+use axum::routing::{get, post};
+use axum::{Json, Router};
+use pyralog_api::{
+    BackupList, BackupResponse, BackupSummary, ClusterBackupDescription, DiscardBackupRequest,
+    PartitionBackupDescription, RestoreClusterRequest, RestoreLogRequest, VerifyBackupRequest,
+    VerifyBackupResponse,
+};
+use pyralog_backup::{Backups, RestoreLog, VerifiedObjects};
+use pyralog_directory::{Directory, LogEntry};
+use pyralog_model::{ApiError, ClusterId, ErrorCode, LogName, Offset, PartitionId};
+use pyralog_shen::{BackupReport, PartitionBackup, Shen, UploadOrder};
+
+type StatusResult = Result<Json<BackupResponse>, HttpError>;
+
+pub fn routes() -> Router<HttpContext> {
+    Router::new()
+        .route("/v1/backup", get(status))
+        .route("/v1/backup/upload", post(upload))
+        .route("/v1/backup/clusters", get(list))
+        .route("/v1/backup/reset", post(reset))
+        .route("/v1/backup/restore", post(restore_cluster))
+        .route("/v1/logs/{name}/backup/verify", post(verify))
+        .route("/v1/logs/{name}/backup/cut", post(cut))
+        .route("/v1/logs/{name}/restore", post(restore_log))
+}
+
+/// `None` if the cluster uses no bucket.
+pub async fn summary(shen: &Shen) -> Option<BackupSummary> {
+    let report = shen.view().backup_report().await;
+    (report.has_bucket || !report.partitions.is_empty()).then(|| describe(shen, report).summary())
+}
+
+async fn status(WithLogs(context): WithLogs) -> StatusResult {
+    Ok(Json(describe(&context.shen, context.shen.view().backup_report().await)))
+}
+
+async fn upload(WithLogs(context): WithLogs) -> StatusResult {
+    let backups = backups(&context)?;
+    let report = context.shen.admin().order_uploads(None, UploadOrder::Upload).await;
+    backups.save_catalog().await?;
+    Ok(Json(describe(&context.shen, report)))
+}
+
+async fn list(WithLogs(context): WithLogs) -> Result<Json<BackupList>, HttpError> {
+    let (bucket, mut clusters) = (&context.shen.view().tier()?.bucket, Vec::new());
+    for cluster in bucket.clusters().await? {
+        let here = cluster == context.shen.view().cluster_id();
+        let mut listed =
+            ClusterBackupDescription { cluster: cluster.to_string(), here, ..Default::default() };
+        match bucket.cluster(cluster).catalogs().newest().await {
+            Ok(Some(catalog)) => {
+                let of_users = catalog.logs.iter().filter(|log| !log.name.is_internal());
+                listed.logs = of_users.map(|log| log.name.to_string()).collect();
+                listed.deleted_logs =
+                    catalog.deleted.iter().map(|log| log.entry.name.to_string()).collect();
+                listed.changed_ms = Some(catalog.written_ms);
+            }
+            other => listed.error = other.err(),
+        }
+        clusters.push(listed);
+    }
+    clusters.sort_by_key(|cluster| cluster.changed_ms);
+    Ok(Json(BackupList { clusters }))
+}
+
+async fn reset(
+    WithLogs(context): WithLogs,
+    JsonBody(request): JsonBody<DiscardBackupRequest>,
+) -> StatusResult {
+    check_accepted(
+        &request,
+        "in another bucket, tiered logs lose the records that have left the disks",
+    )?;
+    backups(&context)?.reset().await?;
+    status(WithLogs(context)).await
+}
+
+async fn cut(
+    WithLogs(context): WithLogs,
+    PathName(name): PathName,
+    JsonBody(request): JsonBody<DiscardBackupRequest>,
+) -> StatusResult {
+    let log = find_log(&context.shen, &name)?;
+    context.shen.view().tier()?;
+    check_accepted(&request, "the backup loses the records that the log lacks")?;
+    let mut response = describe(
+        &context.shen,
+        context.shen.admin().order_uploads(Some(log.number), UploadOrder::Cut).await,
+    );
+    response.partitions.retain(|partition| partition.log == name);
+    Ok(Json(response))
+}
+
+async fn verify(
+    WithLogs(context): WithLogs,
+    PathName(name): PathName,
+    JsonBody(request): JsonBody<VerifyBackupRequest>,
+) -> Result<Json<VerifyBackupResponse>, HttpError> {
+    let log = find_log(&context.shen, &name)?;
+    check_partition(request.partition, log.partitions)?;
+    let id = PartitionId::new(log.number.0, request.partition);
+    let VerifiedObjects { objects, bytes, findings, next } =
+        backups(&context)?.verify(id, Offset(request.from)).await?;
+    Ok(Json(VerifyBackupResponse { objects, bytes, findings, next: next.map(|next| next.0) }))
+}
+
+async fn restore_log(
+    WithLogs(context): WithLogs,
+    PathName(name): PathName,
+    JsonBody(request): JsonBody<RestoreLogRequest>,
+) -> StatusResult {
+    let parse = |name: &str| {
+        LogName::for_user(name)
+            .map_err(|error| HttpError::new(ErrorCode::LogNameInvalid, error.to_string()))
+    };
+    let restore = RestoreLog {
+        name: parse(&name)?,
+        new_name: parse(request.new_name.as_ref().unwrap_or(&name))?,
+        cluster: request.from.as_deref().map(parse_cluster).transpose()?,
+        until_ms: request.until_ms,
+        is_deleted: request.deleted,
+    };
+    backups(&context)?.restore_log(restore).await?;
+    status(WithLogs(context)).await
+}
+
+async fn restore_cluster(
+    WithLogs(context): WithLogs,
+    JsonBody(request): JsonBody<RestoreClusterRequest>,
+) -> StatusResult {
+    backups(&context)?.restore_cluster(parse_cluster(&request.from)?).await?;
+    status(WithLogs(context)).await
+}
+
+fn backups(context: &LogContext) -> Result<&Backups, ApiError> {
+    context.shen.view().tier()?;
+    context.backups.as_deref().ok_or_else(|| ApiError::unavailable("the backup"))
+}
+
+fn parse_cluster(text: &str) -> Result<ClusterId, HttpError> {
+    let id = text.parse().ok().filter(|_| text.len() == 32);
+    id.ok_or_else(|| {
+        HttpError::invalid(
+            "a cluster id has 32 hexadecimal digits; `pyralog backup list` shows them",
+        )
+    })
+}
+
+fn check_accepted(request: &DiscardBackupRequest, loss: &str) -> Result<(), HttpError> {
+    match request.accept_data_loss {
+        true => Ok(()),
+        false => Err(HttpError::invalid(format!(
+            "nothing was changed: {loss}; confirm that with --accept-data-loss"
+        ))),
+    }
+}
+
+fn describe(shen: &Shen, mut report: BackupReport) -> BackupResponse {
+    let (directory, mut partitions) = (shen.view().directory(), Vec::new());
+    for log in directory.logs().filter(|log| log.settings.is_backed_up()) {
+        for id in (0..log.partitions).map(|partition| PartitionId::new(log.number.0, partition)) {
+            let unanswered = || {
+                let error = ApiError::new(ErrorCode::Unavailable, "no leader has answered");
+                report
+                    .has_bucket
+                    .then(|| PartitionBackup { error: Some(error), ..PartitionBackup::default() })
+            };
+            let backup = report.partitions.remove(&id).or_else(unanswered);
+            partitions.extend(backup.map(|backup| describe_partition(&directory, log, id, backup)));
+        }
+    }
+    BackupResponse {
+        url: shen.view().tier().ok().map(|tier| tier.bucket.url().to_owned()),
+        errors: report.errors,
+        restoring_from: directory.restoring_from().map(|cluster| cluster.to_string()),
+        partitions,
+    }
+}
+
+fn describe_partition(
+    directory: &Directory,
+    log: &LogEntry,
+    id: PartitionId,
+    backup: PartitionBackup,
+) -> PartitionBackupDescription {
+    let is_filled =
+        directory.log_restore(id.log).map(|restore| restore.filled.contains_key(&id.partition));
+    PartitionBackupDescription {
+        log: log.name.to_string(),
+        partition: id.partition.0,
+        tiered: log.settings.is_tiered(),
+        local_start: backup.local_start.map(|offset| offset.0),
+        end: backup.end.map(|offset| offset.0),
+        uploaded_end: backup.uploaded_end.map(|offset| offset.0),
+        objects: backup.objects,
+        bytes: backup.bytes,
+        lag_ms: backup.lag_ms,
+        restore_percent: is_filled
+            .map(|is_filled| if is_filled { 100 } else { backup.restore_percent.unwrap_or(0) }),
+        moving: directory.partition_move(id).is_some(),
+        error: backup.error,
+    }
+}

@@ -1,0 +1,130 @@
+//! The bucket of a node, and the state that its uploads share with requests. `pyralog_backup` runs the
+//! uploads, and `records/cold.rs` reads old records.
+
+mod reports;
+mod upload_slot;
+
+pub use reports::{BackupReport, PartitionBackup};
+pub use upload_slot::{UploadOrder, UploadSlot, UploadState};
+
+use crate::view::ClusterView;
+use pyralog_bucket::{Bucket, COLD_READ_TIMEOUT, ColdCache};
+use pyralog_directory::BucketId;
+use pyralog_model::{ApiError, ErrorCode, PartitionId};
+use pyralog_partition::ServedPartition;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+/// The bucket of a node. Clones share everything.
+#[derive(Debug, Clone)]
+pub struct Tier {
+    /// The client.
+    pub bucket: Bucket,
+    /// The cache for reads of old records.
+    pub cache: ColdCache,
+    /// The result of the last check of the bucket. `None` before the first one has ended.
+    connection: watch::Sender<Option<Result<BucketId, ApiError>>>,
+    state: Arc<Mutex<TierState>>,
+}
+
+#[derive(Debug, Default)]
+struct TierState {
+    /// A slot for each leadership. One that has ended stays until the next call of `retain_slots`.
+    slots: BTreeMap<PartitionId, Vec<Arc<UploadSlot>>>,
+    restores: BTreeMap<PartitionId, RestoreProgress>,
+    catalog_error: Option<ApiError>,
+}
+
+/// How far this node has come with a partition that is being restored.
+#[derive(Debug, Clone, Default)]
+pub struct RestoreProgress {
+    /// From 0 to 100.
+    pub percent: u8,
+    /// Why the last attempt has failed.
+    pub error: Option<ApiError>,
+}
+
+impl Tier {
+    /// A bucket that is not checked yet.
+    pub fn new(bucket: Bucket, cache: ColdCache) -> Tier {
+        Tier { bucket, cache, connection: watch::Sender::new(None), state: Arc::default() }
+    }
+
+    /// Publishes the result of a check of the bucket.
+    pub fn set_connection(&self, result: Result<BucketId, ApiError>) {
+        self.connection.send_replace(Some(result));
+    }
+
+    /// The result of the last check. Waits a moment for the first one.
+    pub async fn connection(&self) -> Result<BucketId, ApiError> {
+        let _ =
+            timeout(COLD_READ_TIMEOUT, self.connection.subscribe().wait_for(Option::is_some)).await;
+        self.connection
+            .borrow()
+            .clone()
+            .unwrap_or_else(|| Err(self.bucket.too_slow(COLD_READ_TIMEOUT)))
+    }
+
+    /// Returns when the last check has succeeded.
+    pub async fn wait_until_connected(&self) {
+        // This fails only without a sender, and `self` has one.
+        let _ = self.connection.subscribe().wait_for(|it| matches!(it, Some(Ok(_)))).await;
+    }
+
+    /// The slot of a partition that this node leads.
+    pub fn slot(&self, served: &Arc<ServedPartition>) -> Arc<UploadSlot> {
+        let mut state = self.state();
+        let slots = state.slots.entry(served.log.id()).or_default();
+        let found = slots.iter().find(|slot| slot.is_of(served)).cloned();
+        found.unwrap_or_else(|| Arc::clone(slots.push_mut(Arc::new(UploadSlot::new(served)))))
+    }
+
+    /// Drops the slots of leaderships that have ended. `led` returns the current one.
+    pub fn retain_slots(&self, led: impl Fn(PartitionId) -> Option<Arc<ServedPartition>>) {
+        self.state().slots.retain(|id, slots| {
+            slots.retain(|slot| led(*id).is_some_and(|served| slot.is_of(&served)));
+            !slots.is_empty()
+        });
+    }
+
+    /// Changes the progress of the restores on this node.
+    pub fn change_restores(
+        &self,
+        change: impl FnOnce(&mut BTreeMap<PartitionId, RestoreProgress>),
+    ) {
+        change(&mut self.state().restores);
+    }
+
+    /// Publishes why this node could not maintain the catalog.
+    pub fn set_catalog_error(&self, error: Option<ApiError>) {
+        self.state().catalog_error = error;
+    }
+
+    /// An error that concerns no single partition.
+    fn node_error(&self) -> Option<ApiError> {
+        let connection = self.connection.borrow().clone();
+        connection.and_then(Result::err).or_else(|| self.state().catalog_error.clone())
+    }
+
+    fn state(&self) -> MutexGuard<'_, TierState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl ClusterView {
+    /// The bucket of this node.
+    ///
+    /// # Errors
+    /// `tier-unsupported` if it has none.
+    pub fn tier(&self) -> Result<&Tier, ApiError> {
+        self.tier.as_ref().ok_or_else(|| {
+            let message = format!(
+                "node {} has no bucket; start all Pyramids with the same tier_url",
+                self.node_name()
+            );
+            ApiError::new(ErrorCode::TierUnsupported, message)
+        })
+    }
+}

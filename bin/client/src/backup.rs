@@ -1,0 +1,202 @@
+//! `pyralog backup` and `pyralog log cut-backup`.
+
+mod verify;
+pub(crate) mod waiting;
+
+use crate::client::{Resource, block_on};
+use crate::flags::ApiFlags;
+use crate::status::whole_seconds;
+use clap::Subcommand;
+use pyralog_api::{
+    BackupList, BackupResponse, BackupSummary, ClusterBackupDescription, DiscardBackupRequest,
+    PartitionBackupDescription,
+};
+use pyralog_text::failure::Failure;
+use pyralog_text::output::{escape_control, format_count, format_size, or_dash, table};
+use std::collections::BTreeMap;
+use waiting::{Remaining, wait_for};
+
+/// Names or errors that a text lists. JSON has all of them.
+const LISTED_MAX: usize = 8;
+
+#[derive(Debug, Subcommand)]
+pub enum BackupCommand {
+    /// Show what the bucket has of each log, and why uploads fail
+    Status(ApiFlags),
+    /// Upload all committed records, and wait for it
+    Now(ApiFlags),
+    /// List the clusters in the bucket, with their logs
+    List(ApiFlags),
+    /// Download every object and check it
+    Verify {
+        /// Name of a log [default: all logs]
+        log: Option<String>,
+        #[command(flatten)]
+        api: ApiFlags,
+    },
+    /// Begin a new backup after the bucket was lost
+    Reset {
+        /// Confirm that tiered logs lose the records that only the old bucket had
+        #[arg(long)]
+        accept_data_loss: bool,
+        #[command(flatten)]
+        api: ApiFlags,
+    },
+}
+
+pub fn run(command: BackupCommand) -> Result<(), Failure> {
+    match command {
+        BackupCommand::Status(api) => {
+            let status: BackupResponse = block_on(api.client()?.get("/v1/backup"))?;
+            api.print(&status, || describe(&status))
+        }
+        BackupCommand::Now(api) => upload(&api, None),
+        BackupCommand::List(api) => {
+            let list: BackupList = block_on(api.client()?.get("/v1/backup/clusters"))?;
+            api.print(&list, || match list.clusters.is_empty() {
+                true => "the bucket has no backup".to_owned(),
+                false => {
+                    list.clusters.iter().map(describe_cluster).collect::<Vec<_>>().join("\n\n")
+                }
+            })
+        }
+        BackupCommand::Verify { log, api } => verify::run(log, &api),
+        BackupCommand::Reset { accept_data_loss, api } => {
+            let request = DiscardBackupRequest { accept_data_loss };
+            block_on(api.client()?.post::<BackupResponse>("/v1/backup/reset", &request))?;
+            upload(&api, None)
+        }
+    }
+}
+
+pub(crate) fn cut(name: &str, accept_data_loss: bool, api: &ApiFlags) -> Result<(), Failure> {
+    let (client, path) = (api.client()?, format!("{}/backup/cut", Resource::Log.path(name)));
+    client.run(
+        Resource::Log,
+        name,
+        client.post::<BackupResponse>(&path, &DiscardBackupRequest { accept_data_loss }),
+    )?;
+    upload(api, Some(name))
+}
+
+/// Waits until the bucket has what a log, or each log, has now.
+fn upload(api: &ApiFlags, log: Option<&str>) -> Result<(), Failure> {
+    let (client, mut ends) = (api.client()?, BTreeMap::new());
+    let remaining = |status: &BackupResponse| {
+        let (mut behind, mut offsets, mut error) = (0, 0, None);
+        for partition in status
+            .partitions
+            .iter()
+            .filter(|it| it.restore_percent.is_none() && log.is_none_or(|log| log == it.log))
+        {
+            let end = partition.end.map(|end| {
+                *ends.entry((partition.log.clone(), partition.partition)).or_insert(end)
+            });
+            let lacking =
+                end.zip(partition.uploaded_end).map(|(end, uploaded)| end.saturating_sub(uploaded));
+            behind += u64::from(lacking != Some(0) || partition.error.is_some());
+            offsets += lacking.unwrap_or(0);
+            error = error.or_else(|| waiting::error_of(partition));
+        }
+        let text = format!(
+            "waiting for {} in {}",
+            format_count(offsets, "record"),
+            format_count(behind, "partition")
+        );
+        (behind > 0).then_some(Remaining { text, error })
+    };
+    let status =
+        block_on(wait_for(async || client.post("/v1/backup/upload", &()).await, remaining))?;
+    api.print(&status, || {
+        format!("{} has all records that were committed", or_dash(status.url.as_ref()))
+    })
+}
+
+fn describe(status: &BackupResponse) -> String {
+    if status.url.is_none() && status.partitions.is_empty() {
+        return "no backup; start the Pyramids with tier_url".to_owned();
+    }
+    let rows = status.partitions.chunk_by(|one, next| one.log == next.log).map(log_row);
+    let logs = table(
+        &["log", "kind", "objects", "size", "on disk", "waiting", "lag"],
+        &[2, 3, 4, 5, 6],
+        rows,
+    );
+    format!(
+        "{}\n\n{logs}\n\n{}",
+        or_dash(status.url.as_ref()),
+        summary_lines(&status.summary()).join("\n")
+    )
+}
+
+fn log_row(partitions: &[PartitionBackupDescription]) -> Vec<String> {
+    let sum = |of: fn(&PartitionBackupDescription) -> Option<u64>| {
+        partitions.iter().map(of).sum::<Option<u64>>()
+    };
+    let kind = match sum(|it| it.restore_percent.map(u64::from)) {
+        Some(percents) => format!("{} % restored", percents / partitions.len() as u64),
+        None if partitions[0].tiered => "tiered".to_owned(),
+        None => "backup".to_owned(),
+    };
+    vec![
+        partitions[0].log.clone(),
+        kind,
+        or_dash(sum(|it| it.objects)),
+        or_dash(sum(|it| it.bytes).map(format_size)),
+        or_dash(sum(|it| it.end?.checked_sub(it.local_start?))),
+        or_dash(sum(|it| it.end?.checked_sub(it.uploaded_end?))),
+        or_dash(partitions.iter().filter_map(|it| it.lag_ms).max().and_then(whole_seconds)),
+    ]
+}
+
+/// The state of the backup, as `status` shows it too.
+pub(crate) fn summary_lines(summary: &BackupSummary) -> Vec<String> {
+    let BackupSummary { lag_ms, partitions_behind, partitions_restoring, errors } = summary;
+    let partitions = |count: &usize| format_count(*count as u64, "partition");
+    let mut lines = Vec::new();
+    if *partitions_restoring > 0 {
+        lines.push(format!("restoring {}", partitions(partitions_restoring)));
+    }
+    if *partitions_behind > 0 {
+        lines.push(format!(
+            "behind in {}; the oldest record has waited {}",
+            partitions(partitions_behind),
+            or_dash(whole_seconds(*lag_ms))
+        ));
+    }
+    lines.extend(first_few(errors));
+    if lines.is_empty() {
+        lines.push("all records are uploaded".to_owned());
+    }
+    lines
+}
+
+fn describe_cluster(cluster: &ClusterBackupDescription) -> String {
+    let changed = cluster.changed_ms.and_then(|ms| jiff::Timestamp::from_second(ms / 1_000).ok());
+    let names =
+        |names: &[String]| or_dash((!names.is_empty()).then(|| first_few(names).join(", ")));
+    let error = cluster
+        .error
+        .as_ref()
+        .map(|error| format!("\n  error    {}", escape_control(&error.message)));
+    format!(
+        "{}{}\n  changed  {}\n  logs     {}\n  deleted  {}{}",
+        cluster.cluster,
+        if cluster.here { " (this cluster)" } else { "" },
+        or_dash(changed),
+        names(&cluster.logs),
+        names(&cluster.deleted_logs),
+        error.unwrap_or_default()
+    )
+}
+
+fn first_few(texts: &[String]) -> Vec<String> {
+    let more = (texts.len() > LISTED_MAX)
+        .then(|| format!("and {} more in `-o json`", texts.len() - LISTED_MAX));
+    texts
+        .iter()
+        .take(LISTED_MAX)
+        .map(|text| escape_control(text).into_owned())
+        .chain(more)
+        .collect()
+}

@@ -1,0 +1,116 @@
+//! `pyralog restore` and `pyralog log restore`: begin a restore, and wait until its logs have all copies.
+
+use crate::backup::waiting::{Remaining, error_of, wait_for};
+use crate::client::{Resource, block_on};
+use crate::flags::{ApiFlags, parse_unix_ms};
+use clap::Args;
+use pyralog_api::{
+    BackupResponse, PartitionBackupDescription, RestoreClusterRequest, RestoreLogRequest,
+};
+use pyralog_text::failure::Failure;
+use pyralog_text::output::{format_count, or_dash, table};
+use serde::Serialize;
+
+#[derive(Debug, Args)]
+pub struct RestoreLogArguments {
+    /// Name of the log in the backup
+    pub name: String,
+    /// Name of the new log [default: the same]
+    #[arg(long = "as", value_name = "NAME")]
+    pub new_name: Option<String>,
+    /// Leave out what was appended after this time, such as '2026-03-05 08:00' (UTC)
+    #[arg(long, value_name = "TIME", value_parser = parse_unix_ms)]
+    pub until: Option<i64>,
+    /// Take the deleted log, although another one has its name now
+    #[arg(long)]
+    pub deleted: bool,
+    /// Id of the cluster that had the log [default: this cluster]
+    #[arg(long, value_name = "CLUSTER_ID")]
+    pub from: Option<String>,
+    #[command(flatten)]
+    pub api: ApiFlags,
+}
+
+#[derive(Debug, Args)]
+pub struct RestoreClusterArguments {
+    /// Id of the old cluster; `pyralog backup list` shows it
+    #[arg(long, value_name = "CLUSTER_ID")]
+    pub from: String,
+    #[command(flatten)]
+    pub api: ApiFlags,
+}
+
+pub fn log(arguments: RestoreLogArguments) -> Result<(), Failure> {
+    let RestoreLogArguments { name, new_name, until, deleted, from, api } = arguments;
+    let request = RestoreLogRequest { new_name, from, until_ms: until, deleted };
+    let path = format!("{}/restore", Resource::Log.path(&name));
+    restore(&api, &path, &request, Some(request.new_name.as_ref().unwrap_or(&name)))
+}
+
+pub fn cluster(
+    RestoreClusterArguments { from, api }: RestoreClusterArguments,
+) -> Result<(), Failure> {
+    restore(&api, "/v1/backup/restore", &RestoreClusterRequest { from }, None)
+}
+
+/// `log` is `None` for a cluster.
+fn restore(
+    api: &ApiFlags,
+    path: &str,
+    request: &impl Serialize,
+    log: Option<&str>,
+) -> Result<(), Failure> {
+    let client = api.client()?;
+    let ask = async || {
+        let mut status: BackupResponse = client.get("/v1/backup").await?;
+        status.partitions.retain(|partition| log.is_none_or(|log| log == partition.log));
+        Ok(status)
+    };
+    let status = block_on(async {
+        client.post::<BackupResponse>(path, request).await?;
+        wait_for(ask, remaining).await
+    })?;
+    if let Some(log) = log.filter(|_| status.partitions.is_empty()) {
+        return Err(Failure::failed(format!("log '{log}' was deleted during its restore")));
+    }
+    api.print(&status, || {
+        let row = |it: &PartitionBackupDescription| {
+            vec![it.log.clone(), it.partition.to_string(), or_dash(it.end)]
+        };
+        // Most shards of the internal logs are empty.
+        let shown =
+            status.partitions.iter().filter(|it| !it.log.starts_with("__") || it.end != Some(0));
+        format!(
+            "{}\n\nrestored {}",
+            table(&["log", "partition", "end"], &[1, 2], shown.map(row)),
+            log.unwrap_or("the cluster")
+        )
+    })
+}
+
+fn remaining(status: &BackupResponse) -> Option<Remaining> {
+    let all = &status.partitions;
+    let open =
+        || all.iter().filter(|it| it.restore_percent.is_some() || it.moving || it.end.is_none());
+    let percents: Vec<usize> =
+        all.iter().filter_map(|it| it.restore_percent.map(usize::from)).collect();
+    let text = if status.restoring_from.is_some() || !percents.is_empty() {
+        let filled = percents.iter().filter(|percent| **percent == 100).count();
+        let others =
+            (percents.iter().sum::<usize>() - 100 * filled) / (percents.len() - filled).max(1);
+        format!(
+            "{filled} of {} partitions are restored, and {others} % of the others",
+            percents.len()
+        )
+    } else {
+        open().next()?;
+        format!(
+            "the records are restored; making the copies of {}",
+            format_count(open().count() as u64, "partition")
+        )
+    };
+    Some(Remaining {
+        text,
+        error: open().find_map(error_of).or_else(|| status.errors.first().cloned()),
+    })
+}

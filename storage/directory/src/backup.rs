@@ -1,0 +1,159 @@
+//! What the directory keeps from feature level 4 on: the id of the bucket, and the restores that run.
+//!
+//! ```text
+//!  a log      RestoreLog ─▶ PartitionsFilled … ─▶ served, and moving to all of its replicas
+//!  a cluster  BeginClusterRestore ─▶ RestoreLog …, RestoreCounters … ─▶ EndListing ─▶ PartitionsFilled …
+//! ```
+//!
+//! While a log is being restored, each partition has one replica and no actor. The logs of a cluster are
+//! served together, because groups and durable actors would take a missing log for a deleted one.
+
+use crate::directory::Directory;
+use crate::entry::{LogEntry, PartitionAssignment};
+use pyralog_model::{
+    ClusterId, CounterMode, CounterName, CounterNumber, LeaderEpoch, LogNumber, NodeNumber, Offset,
+    PartitionNumber,
+};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// Random bits in the cluster's folder of the bucket. They show that all nodes use the same bucket.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BucketId(pub u128);
+
+/// The content of [`DirectoryCommand::Backup`](crate::DirectoryCommand::Backup).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum BackupCommand {
+    /// Sets the id of the bucket. Changes nothing if another node has changed it first.
+    SetBucket {
+        /// The id that the proposer has seen.
+        before: Option<BucketId>,
+        /// The new id.
+        after: BucketId,
+    },
+    /// Begins to restore a cluster into this one, which must never have had a log or a counter.
+    BeginClusterRestore {
+        /// The old cluster.
+        source: ClusterId,
+        /// New logs get higher numbers.
+        last_log: LogNumber,
+    },
+    /// Adds a log that is to be filled from the bucket.
+    RestoreLog {
+        /// The log. Its number is ignored.
+        entry: Box<LogEntry>,
+        /// The final nodes of its partitions. The first one fills the partition.
+        assignment: PartitionAssignment,
+        /// Where its records are.
+        source: RestoreSource,
+    },
+    /// Creates counters with their floors, and raises the cluster's own counters.
+    RestoreCounters {
+        /// Counters of users.
+        named: Vec<(CounterName, CounterMode, u64)>,
+        /// The cluster's own counters.
+        internal: Vec<(CounterNumber, u64)>,
+    },
+    /// All logs and counters of the old cluster were added.
+    EndListing,
+    /// These partitions have all of their records.
+    PartitionsFilled {
+        /// The log.
+        number: LogNumber,
+        /// The partitions.
+        partitions: Vec<(PartitionNumber, FilledPartition)>,
+    },
+}
+
+/// The backup from which a log is restored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestoreSource {
+    /// The cluster that had the log.
+    pub cluster: ClusterId,
+    /// The number of the log there.
+    pub log: LogNumber,
+    /// Leaves out what was appended later, in milliseconds since 1970.
+    pub until_ms: Option<i64>,
+    /// The whole cluster is restored. The log then keeps its number and its producer sessions.
+    pub is_whole_cluster: bool,
+}
+
+/// A partition that has all records of its backup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FilledPartition {
+    /// The offset after its last record.
+    pub end: Offset,
+    /// The lowest epoch in which it goes on.
+    pub epoch: LeaderEpoch,
+}
+
+/// A log that is being restored.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogRestore {
+    /// Where its records are.
+    pub source: RestoreSource,
+    /// The partitions that are complete.
+    pub filled: BTreeMap<PartitionNumber, FilledPartition>,
+    /// The final nodes of each partition.
+    pub(crate) replicas: Vec<Vec<NodeNumber>>,
+}
+
+impl LogRestore {
+    /// True if all partitions are complete.
+    pub fn is_filled(&self) -> bool {
+        self.filled.len() == self.replicas.len()
+    }
+}
+
+/// How far the restore of a cluster has come.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RestoreStage {
+    /// Logs and counters are being added.
+    Listing,
+    /// Partitions are being filled.
+    Filling,
+    /// The logs are served.
+    Done,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct BackupState {
+    pub(crate) bucket: Option<BucketId>,
+    pub(crate) cluster: Option<(ClusterId, RestoreStage)>,
+    pub(crate) logs: BTreeMap<LogNumber, LogRestore>,
+}
+
+impl Directory {
+    /// The id of the cluster's bucket, if it has ever used one.
+    pub fn bucket(&self) -> Option<BucketId> {
+        self.backup.bucket
+    }
+
+    /// The cluster that is or was restored into this one.
+    pub fn cluster_restore(&self) -> Option<(ClusterId, RestoreStage)> {
+        self.backup.cluster
+    }
+
+    /// The cluster that is being restored into this one.
+    pub fn restoring_from(&self) -> Option<ClusterId> {
+        self.backup
+            .cluster
+            .filter(|(_, stage)| *stage != RestoreStage::Done)
+            .map(|(source, _)| source)
+    }
+
+    /// The restore of a log, until the log is served.
+    pub fn log_restore(&self, log: LogNumber) -> Option<&LogRestore> {
+        self.backup.logs.get(&log)
+    }
+
+    /// All logs that are being restored.
+    pub fn log_restores(&self) -> impl Iterator<Item = (LogNumber, &LogRestore)> {
+        self.backup.logs.iter().map(|(log, restore)| (*log, restore))
+    }
+
+    pub(crate) fn backup_mut(&mut self) -> &mut BackupState {
+        Arc::make_mut(&mut self.backup)
+    }
+}

@@ -1,0 +1,100 @@
+//! What feature level 4 adds: the bucket and restores.
+
+use super::golden::check;
+use super::levels::{raise, raised_cluster, upgrade};
+use super::*;
+use crate::{BackupCommand, BucketId, FilledPartition, LogEntry, RestoreSource, RestoreStage};
+use DirectoryCommand::Backup;
+use pyralog_model::{CounterNumber, LeaderEpoch, Offset, PartitionNumber};
+
+const BEGIN: BackupCommand = BackupCommand::BeginClusterRestore { source: ClusterId(9), last_log: LogNumber(20) };
+
+/// Applies commands, and checks the snapshot after each one.
+fn apply_all(directory: &mut Directory, commands: &[DirectoryCommand]) {
+    for command in commands {
+        apply(directory, command).unwrap();
+        assert_eq!(Directory::restore(&directory.snapshot()).unwrap(), *directory);
+    }
+}
+
+fn fourth_level() -> Directory {
+    let mut directory = cluster(0);
+    apply_all(&mut directory, &[upgrade(1, 4), upgrade(2, 4), upgrade(3, 4), raise(4)]);
+    directory
+}
+
+fn set_bucket(before: Option<u128>, after: u128) -> DirectoryCommand {
+    Backup(BackupCommand::SetBucket { before: before.map(BucketId), after: BucketId(after) })
+}
+
+fn restore(name: &str, log: u64, is_whole_cluster: bool) -> DirectoryCommand {
+    let entry = LogEntry {
+        number: LogNumber(log),
+        name: name.parse().unwrap(),
+        partitions: 1,
+        replication_factor: 3,
+        settings: LogSettings { segment_bytes: 65_536, max_message_bytes: 1, ..LogSettings::default() },
+        internal: false,
+        schema: None,
+    };
+    let source = RestoreSource { cluster: ClusterId(9), log: LogNumber(log), until_ms: None, is_whole_cluster };
+    Backup(BackupCommand::RestoreLog { entry: entry.into(), assignment: spread_over(&[1, 2, 3]), source })
+}
+
+fn filled(log: u64) -> DirectoryCommand {
+    let partitions = vec![(PartitionNumber(0), FilledPartition { end: Offset(5), epoch: LeaderEpoch(70) })];
+    Backup(BackupCommand::PartitionsFilled { number: LogNumber(log), partitions })
+}
+
+fn counters() -> DirectoryCommand {
+    let named = vec![("c".parse().unwrap(), CounterMode::Leased, 8)];
+    Backup(BackupCommand::RestoreCounters { named, internal: vec![(CounterNumber::PRODUCER_IDS, 6)] })
+}
+
+#[test]
+fn the_encodings_of_the_fourth_level_are_stable() {
+    check(set_bucket(Some(1), 2), "0b1900010102");
+    check(Backup(BEGIN), "0b19010914");
+    check(restore("a", 7, true), "0b1902070161010380800401000000000301020309070001");
+    check(counters(), "0b19030101630108010706");
+    check(Backup(BackupCommand::EndListing), "0b1904");
+    check(filled(7), "0b19050701000546");
+    assert!(matches!(refused(&raised_cluster(3), set_bucket(None, 1)), DirectoryError::LevelTooLow { .. }));
+}
+
+#[test]
+fn the_first_node_chooses_the_bucket() {
+    let mut directory = fourth_level();
+    apply_all(&mut directory, &[set_bucket(None, 1), set_bucket(None, 2)]);
+    assert_eq!(directory.bucket(), Some(BucketId(1)));
+}
+
+#[test]
+fn a_restored_log_has_one_replica_and_cannot_change_until_it_is_filled() {
+    let (mut directory, id) = (fourth_level(), PartitionId::new(1, 0));
+    apply_all(&mut directory, &[restore("a", 7, false)]);
+    let first = directory.placement(id).unwrap().replicas.clone();
+    assert_eq!(first.len(), 1);
+    assert!(matches!(refused(&directory, add_partitions(1, 2)), DirectoryError::Restoring(_)));
+    apply_all(&mut directory, &[filled(1)]);
+    let change = directory.partition_move(id).unwrap();
+    assert_eq!((&change.from, change.to.len()), (&first, 3));
+    assert!(directory.placement(id).unwrap().generation >= 70 && directory.log_restore(id.log).is_none());
+    assert!(matches!(refused(&directory, Backup(BEGIN)), DirectoryError::Restore(_)));
+}
+
+#[test]
+fn the_logs_of_a_cluster_keep_their_numbers_and_are_served_together() {
+    let mut directory = fourth_level();
+    apply_all(&mut directory, &[Backup(BEGIN), restore("a", 7, true), filled(7), restore("b", 3, true), counters()]);
+    apply_all(&mut directory, &[Backup(BackupCommand::EndListing)]);
+    assert_eq!(directory.log_restores().map(|(log, _)| log.0).collect::<Vec<_>>(), [3, 7]);
+    for command in [create("new", 1, 1), counter("d", CounterMode::Exact), restore("e", 4, false)] {
+        assert!(matches!(refused(&directory, command), DirectoryError::Restoring(_)));
+    }
+    apply_all(&mut directory, &[delete(3), create("new", 1, 1)]);
+    assert_eq!(directory.cluster_restore(), Some((ClusterId(9), RestoreStage::Done)));
+    assert_eq!(directory.logs().map(|log| log.number.0).collect::<Vec<_>>(), [7, 21]);
+    assert_eq!(directory.counter_floor(CounterNumber::FIRST_USER_COUNTER), 8);
+    assert_eq!(directory.log_restores().count(), 0);
+}

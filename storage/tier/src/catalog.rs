@@ -1,0 +1,110 @@
+//! The catalog of a cluster: what a restore needs of its directory and its counters.
+
+use crate::document::BucketDocument;
+use pyralog_directory::{ClusterSettings, Directory, DirectoryVersion, LogEntry};
+use pyralog_model::{CounterMode, CounterName, CounterNumber, LogNumber};
+use serde::{Deserialize, Serialize};
+
+/// The logs and counters of a cluster. `default()` is the state before the first catalog.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupCatalog {
+    /// One more than that of the previous catalog.
+    pub number: u64,
+    /// When it was written, in milliseconds since 1970.
+    pub written_ms: i64,
+    /// The directory that it describes.
+    pub directory: DirectoryVersion,
+    /// No log had this number or a higher one.
+    pub next_log: LogNumber,
+    /// The settings of the cluster.
+    pub settings: ClusterSettings,
+    /// The logs, by number.
+    pub logs: Vec<LogEntry>,
+    /// The logs that are being restored. They are incomplete, so they are no source for another restore.
+    pub restoring: Vec<LogNumber>,
+    /// Deleted logs whose objects still exist, in the order of their deletion.
+    pub deleted: Vec<DeletedLog>,
+    /// The counters of users, with the greatest values that they may have issued.
+    pub counters: Vec<(CounterName, CounterMode, u64)>,
+    /// The same for the cluster's own counters.
+    pub internal_counters: Vec<(CounterNumber, u64)>,
+}
+
+/// A log that can still be restored.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DeletedLog {
+    /// Its last entry.
+    pub entry: LogEntry,
+    /// The time of the first catalog without it.
+    pub deleted_ms: i64,
+}
+
+impl BackupCatalog {
+    /// This catalog with the logs and counters of a directory. `bounds` has a value for each counter number.
+    /// The result equals `self` if they have not changed.
+    pub fn updated(&self, directory: &Directory, bounds: &[u64], now_ms: i64) -> BackupCatalog {
+        use CounterNumber as Number;
+        let mut logs: Vec<LogEntry> = directory
+            .logs()
+            .filter(|log| directory.log_restore(log.number).is_none())
+            .cloned()
+            .collect();
+        logs.sort_by_key(|log| log.number);
+        let earlier =
+            self.logs.iter().map(|log| DeletedLog { entry: log.clone(), deleted_ms: now_ms });
+        let deleted = self.deleted.iter().cloned().chain(earlier);
+        let bound = |counter: Number| bounds[counter.0 as usize];
+        let internal =
+            [Number::EPOCHS, Number::PRODUCER_IDS, Number::TRANSACTION_IDS, Number::FENCING_TOKENS];
+        BackupCatalog {
+            next_log: directory.next_log_number(),
+            settings: directory.settings(),
+            logs,
+            restoring: directory.log_restores().map(|(log, _)| log).collect(),
+            deleted: deleted
+                .filter(|log| directory.log_by_number(log.entry.number).is_none())
+                .collect(),
+            counters: directory.counters().map(|it| (it.name, it.mode, bound(it.number))).collect(),
+            internal_counters: internal.map(|counter| (counter, bound(counter))).to_vec(),
+            ..*self
+        }
+    }
+
+    /// True if the log had been deleted when this catalog was written.
+    pub fn is_deleted(&self, log: LogNumber) -> bool {
+        log < self.next_log
+            && !self.restoring.contains(&log)
+            && self.logs.binary_search_by_key(&log, |entry| entry.number).is_err()
+    }
+
+    /// True if the objects of the log may have been removed.
+    pub fn is_removed(&self, log: LogNumber) -> bool {
+        self.is_deleted(log) && self.deleted.iter().all(|deleted| deleted.entry.number != log)
+    }
+
+    /// The log that had this name at a time, or the last one with it.
+    pub fn find_log(
+        &self,
+        name: &str,
+        time_ms: Option<i64>,
+        only_deleted: bool,
+    ) -> Option<&LogEntry> {
+        let mut deleted = self.deleted.iter().filter(|log| log.entry.name.as_str() == name);
+        let at_time = time_ms.and_then(|time| deleted.clone().find(|log| log.deleted_ms > time));
+        let current = self.logs.iter().find(|log| log.name.as_str() == name && !only_deleted);
+        at_time.map(|log| &log.entry).or(current).or(deleted.next_back().map(|log| &log.entry))
+    }
+}
+
+impl BucketDocument for BackupCatalog {
+    const MAGIC: [u8; 4] = *b"PYCT";
+
+    fn number(&self) -> u64 {
+        self.number
+    }
+
+    fn is_consistent(&self) -> bool {
+        self.logs.is_sorted_by(|one, next| one.number < next.number)
+            && self.logs.last().is_none_or(|last| last.number < self.next_log)
+    }
+}

@@ -1,0 +1,72 @@
+//! The encoding of manifests and catalogs.
+//!
+//! ```text
+//! ├─ magic, 4 bytes ─┼─ version u16 ─┼─ postcard ─┼─ CRC-32C of all before ─┤     little-endian
+//! ```
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use thiserror::Error;
+
+const VERSION: u16 = 1;
+
+/// Why bytes from the bucket cannot be used. The text follows their name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
+pub enum TierFormatError {
+    /// They are not what was written.
+    #[error("is damaged: {0}")]
+    Damaged(&'static str),
+    /// A later release wrote them.
+    #[error("has format version {0}, and this release reads version {VERSION}; upgrade this node")]
+    Version(u16),
+}
+
+pub(crate) fn require(holds: bool, what: &'static str) -> Result<(), TierFormatError> {
+    if holds { Ok(()) } else { Err(TierFormatError::Damaged(what)) }
+}
+
+pub(crate) fn from_postcard<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, TierFormatError> {
+    postcard::from_bytes(bytes).map_err(|_| TierFormatError::Damaged("it cannot be decoded"))
+}
+
+/// One of a series of numbered documents, of which the newest one counts.
+pub trait BucketDocument: Serialize + DeserializeOwned {
+    /// Its first bytes.
+    const MAGIC: [u8; 4];
+
+    /// Its number, from 1.
+    fn number(&self) -> u64;
+
+    /// True if its parts agree with each other.
+    fn is_consistent(&self) -> bool;
+
+    /// Its bytes.
+    fn encode(&self) -> Vec<u8> {
+        let header = [&Self::MAGIC[..], &VERSION.to_le_bytes()].concat();
+        let mut bytes =
+            postcard::to_extend(self, header).expect("plain data can always be encoded");
+        bytes.extend(crc_fast::crc32_iscsi(&bytes).to_le_bytes());
+        bytes
+    }
+
+    /// Decodes untrusted bytes that were stored under this number.
+    fn decode(bytes: &[u8], number: u64) -> Result<Self, TierFormatError> {
+        let too_short = TierFormatError::Damaged("it is too short");
+        let (checked, crc) = bytes.split_last_chunk().ok_or(too_short)?;
+        require(
+            crc_fast::crc32_iscsi(checked) == u32::from_le_bytes(*crc),
+            "its checksum is wrong",
+        )?;
+        let rest = checked
+            .strip_prefix(&Self::MAGIC)
+            .ok_or(TierFormatError::Damaged("it has another type"))?;
+        let (version, body) = rest.split_first_chunk().ok_or(too_short)?;
+        if u16::from_le_bytes(*version) != VERSION {
+            return Err(TierFormatError::Version(u16::from_le_bytes(*version)));
+        }
+        let document: Self = from_postcard(body)?;
+        require(document.number() == number, "it was written under another name")?;
+        require(document.is_consistent(), "its parts contradict each other")?;
+        Ok(document)
+    }
+}

@@ -1,0 +1,32 @@
+//! The formats and the rules of logs in a bucket. This crate has no I/O, clock or randomness.
+//!
+//! ```text
+//! <cluster id>/id
+//!              clocks/<node>
+//!              catalogs/<n>
+//!              logs/<log>/<partition>/manifests/<n>
+//!              logs/<log>/<partition>/objects/<n>-<base>-<random>
+//! ```
+//!
+//! An *object* has committed batches of a partition. The newest *manifest* names the objects that make up
+//! the partition. The newest *catalog* lists the logs and counters of the cluster. None of them changes
+//! after it was written.
+
+mod builder;
+mod catalog;
+mod document;
+mod keys;
+mod manifest;
+mod object;
+mod upkeep;
+
+#[cfg(test)]
+mod tests;
+
+pub use builder::{BuiltObject, ObjectBuilder};
+pub use catalog::{BackupCatalog, DeletedLog};
+pub use document::{BucketDocument, TierFormatError};
+pub use keys::{KeySection, StoredKey};
+pub use manifest::{OBJECTS_MAX, ObjectEntry, ObjectName, TierManifest};
+pub use object::{BlockEntry, ObjectIndex, ObjectPart, append_time_ms};
+pub use upkeep::{DocumentVersion, MergeLimits, newest_until};

@@ -1,0 +1,137 @@
+//! Tests of the formats and the rules. `tests/fixtures/bucket-1` has stored bytes of each format.
+
+use super::*;
+use pyralog_log::ReplicaBatch;
+use pyralog_model::{BatchBuilder, CleanupSettings, LeaderEpoch, Offset};
+
+/// Ten records with this timestamp. The second one has no key, and the third one is a tombstone.
+fn batch(base: u64, timestamp: i64) -> ReplicaBatch {
+    let mut builder = BatchBuilder::new();
+    for index in 0..10 {
+        let key = (base + index).to_string();
+        builder.push(timestamp, (index != 1).then_some(key.as_bytes()), (index != 2).then_some(b"v"), &[]);
+    }
+    ReplicaBatch::placed(&builder.finish().unwrap(), Offset(base), LeaderEpoch(3)).unwrap()
+}
+
+fn object(batches: &[ReplicaBatch], manifest: u64, now_ms: i64) -> BuiltObject {
+    let mut builder = ObjectBuilder::new(400);
+    batches.iter().for_each(|batch| builder.push(batch));
+    builder.finish(manifest, 7, now_ms).unwrap()
+}
+
+/// An object of 1,000 bytes for each timestamp. The one at position `n` was uploaded at `100 + n`.
+fn manifest(timestamps: &[i64]) -> TierManifest {
+    let mut manifest = TierManifest { number: timestamps.len() as u64, ..TierManifest::default() };
+    for (at, timestamp) in (0..).zip(timestamps) {
+        let built = object(&[batch(10 * at, *timestamp)], at + 1, 100 + at as i64);
+        manifest.push(ObjectEntry { batch_bytes: 1_000, ..built.entry }, built.last_epoch);
+    }
+    manifest
+}
+
+fn read(entry: &ObjectEntry, bytes: &[u8]) -> Result<(Vec<ReplicaBatch>, KeySection), TierFormatError> {
+    let stored = |part: ObjectPart| &bytes[part.range().start as usize..part.range().end as usize];
+    let index = ObjectIndex::decode(entry, stored(entry.index))?;
+    assert!(index.aborted.decompress(stored(index.aborted))?.is_empty());
+    let (mut batches, mut keys) = (Vec::new(), KeySection::until(entry.offsets.end));
+    for block in &index.blocks {
+        batches.extend(block.decode(stored(block.batches))?);
+        keys.add(block, stored(block.keys))?;
+    }
+    Ok((batches, keys))
+}
+
+#[test]
+fn an_object_returns_its_batches_and_keys_and_notices_any_changed_byte() {
+    let mut batches: Vec<_> = (1..6).map(|at| batch(10 * at, 50 - at as i64)).collect();
+    batches.extend(ReplicaBatch::covering(Offset(60)..Offset(1 << 32), LeaderEpoch(3)));
+    let BuiltObject { entry, chunks, .. } = object(&batches, 1, 0);
+    let mut bytes = chunks.concat();
+    assert_eq!((entry.bytes(), entry.max_timestamp, entry.has_gaps), (bytes.len() as u64, 49, true));
+    let (found, keys) = read(&entry, &bytes).unwrap();
+    assert_eq!(found, batches);
+    let expect = (10..60).filter(|at| at % 10 != 1).map(|at: u64| (at, at.to_string().into_bytes(), at % 10 == 2));
+    assert!(keys.keys().map(|it| (it.offset.0, it.key.to_vec(), it.is_tombstone)).eq(expect));
+    for position in 4..bytes.len() {
+        bytes[position] ^= 1;
+        assert!(read(&entry, &bytes).is_err(), "{position}");
+        bytes[position] ^= 1;
+    }
+}
+
+#[test]
+fn a_manifest_that_is_damaged_renamed_or_inconsistent_is_refused() {
+    let mut manifest = manifest(&[1, 2, 3]);
+    let mut bytes = manifest.encode();
+    assert_eq!(TierManifest::decode(&bytes, 3).as_ref(), Ok(&manifest));
+    assert!(TierManifest::decode(&bytes, 4).is_err() && BackupCatalog::decode(&bytes, 3).is_err());
+    for position in 0..bytes.len() {
+        assert!(TierManifest::decode(&bytes[..position], 3).is_err());
+        bytes[position] ^= 1;
+        assert!(TierManifest::decode(&bytes, 3).is_err());
+        bytes[position] ^= 1;
+    }
+    manifest.objects.remove(1);
+    assert!(TierManifest::decode(&manifest.encode(), 3).is_err());
+}
+
+#[test]
+fn a_manifest_stays_consistent_for_any_start_and_end() {
+    for (start, end) in (0..36).flat_map(|start| [0, 10, 20, 30, 40].map(|end| (start, end))) {
+        let mut manifest = manifest(&[1, 2, 3]);
+        manifest.raise_start(Offset(start));
+        assert!(manifest.is_consistent() && manifest.start == Offset(start));
+        manifest.truncate(Offset(end));
+        assert!(manifest.is_consistent() && manifest.end == Offset(end.min(start.max(30))), "{start}..{end}");
+    }
+}
+
+#[test]
+fn an_earlier_manifest_gains_later_records_and_keeps_deleted_ones() {
+    let (mut earlier, mut later) = (manifest(&[1, 2]), manifest(&[1, 2, 3, 4]));
+    later.raise_start(Offset(25));
+    assert!(!manifest(&[1]).extend_from(&later), "offsets are missing");
+    assert!(!earlier.extend_from(&TierManifest { rewrites: 1, ..later.clone() }));
+    assert!(earlier.extend_from(&later));
+    assert_eq!(earlier.objects, manifest(&[1, 2, 3, 4]).objects);
+}
+
+#[test]
+fn retention_removes_whole_objects_by_age_and_by_size() {
+    for (timestamps, retention_ms, retention_bytes, expect) in [
+        ([10, 30, 20], Some(190), None, 0),
+        ([10, 30, 20], Some(175), None, 10),
+        ([10, 30, 20], Some(169), None, 30),
+        ([-1, 10, -1], Some(0), None, 20),
+        ([9_999, 9_999, 10], Some(99), None, 10),
+        ([10, 30, 20], None, Some(2_001), 0),
+        ([10, 30, 20], None, Some(2_000), 10),
+    ] {
+        let settings = CleanupSettings { retention_ms, retention_bytes, ..CleanupSettings::default() };
+        assert_eq!(manifest(&timestamps).retained_start(&settings, 200), Offset(expect), "{settings:?}");
+    }
+}
+
+#[test]
+fn small_objects_are_merged_when_they_are_many_or_fill_one() {
+    for (object_bytes, objects, retention_ms, expect) in [
+        (9_000, 6, None, None),
+        (9_000, 5, None, Some(0..5)),
+        (4_500, 6, None, Some(0..4)),
+        (2_000, 2, None, None),
+        (9_000, 3, Some(2), Some(2..5)),
+    ] {
+        let settings = CleanupSettings { retention_ms, ..CleanupSettings::default() };
+        assert_eq!(manifest(&[1; 5]).objects_to_merge(MergeLimits { object_bytes, objects }, &settings), expect);
+    }
+}
+
+#[test]
+fn garbage_is_what_no_later_manifest_can_name() {
+    let names: Vec<_> = manifest(&[1; 3]).objects.iter().map(|object| object.name).collect();
+    let (mut kept, orphan) = (manifest(&[1; 2]), ObjectName { random: 8, ..names[1] });
+    kept.raise_start(Offset(10));
+    assert_eq!(kept.garbage(names.iter().copied().chain([orphan])), [names[0], orphan]);
+    assert_eq!((ObjectName::parse(&orphan.to_string()), ObjectName::parse("1-2-3")), (Some(orphan), None));
+}
