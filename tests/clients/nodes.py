@@ -5,15 +5,23 @@ import os
 import subprocess
 import time
 import urllib.request
+from collections.abc import Callable
 from contextlib import contextmanager
 from pathlib import Path
+from typing import TypeVar
 
 from ports import free_addresses
 
 TIMEOUT_S = 90
+T = TypeVar("T")
 
 
-def wait_until(condition, what, interval_s=0.02, timeout_s=TIMEOUT_S):
+def wait_until(
+    condition: Callable[[], T | None],
+    what: str,
+    interval_s: float = 0.02,
+    timeout_s: float = TIMEOUT_S,
+) -> T:
     """Returns the first true result of `condition`."""
     deadline = time.monotonic() + timeout_s
     while not (result := condition()):
@@ -26,8 +34,17 @@ def wait_until(condition, what, interval_s=0.02, timeout_s=TIMEOUT_S):
 class Node:
     """A process with its data below `folder`. It keeps its addresses over restarts."""
 
-    def __init__(self, binary, folder, name, role, addresses, obelisk=None):
+    def __init__(
+        self,
+        binary: str,
+        folder: str | Path,
+        name: str,
+        role: str,
+        addresses: list[str],
+        obelisk: "Node | None" = None,
+    ) -> None:
         self.kafka, self.http, self.link = addresses
+        self.name, self.data = name, Path(folder) / name
         self.obelisk = obelisk
         self.output = Path(folder) / f"{name}.out"
         self.log = Path(folder) / f"{name}.log"
@@ -35,7 +52,7 @@ class Node:
         flags = {
             "--role": role,
             "--node-id": name,
-            "--data-dir": Path(folder) / name,
+            "--data-dir": self.data,
             "--cookie-file": Path(folder) / "cookie",
             "--http-addr": self.http,
             "--end-with": os.getpid(),
@@ -43,11 +60,22 @@ class Node:
             **({"--pharaoh-endpoints": obelisk.link} if obelisk else {}),
         }
         self.command = [binary, *(f"{flag}={value}" for flag, value in flags.items())]
-        self.process = None
+        # With None, the process inherits the environment.
+        self.environment: dict[str, str] | None = None
+        self.process: subprocess.Popen[bytes] | None = None
+
+    @property
+    def pid(self) -> int:
+        """Fails unless the process runs."""
+        if self.process is None or self.process.poll() is not None:
+            raise RuntimeError(f"{self.name} does not run")
+        return self.process.pid
 
     def spawn(self) -> None:
         with self.output.open("w") as output, self.log.open("a") as log:
-            self.process = subprocess.Popen(self.command, stdout=output, stderr=log)
+            self.process = subprocess.Popen(
+                self.command, stdout=output, stderr=log, env=self.environment
+            )
 
     def start(self):
         self.spawn()
@@ -88,11 +116,11 @@ class Node:
         return next(node["number"] for node in nodes if node["kafka"] == self.kafka)
 
     def processor_s(self):
-        fields = Path(f"/proc/{self.process.pid}/stat").read_text().rsplit(") ", 1)[1].split()
+        fields = Path(f"/proc/{self.pid}/stat").read_text().rsplit(") ", 1)[1].split()
         return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
     def peak_memory_mb(self):
-        status = Path(f"/proc/{self.process.pid}/status").read_text()
+        status = Path(f"/proc/{self.pid}/status").read_text()
         return int(status.split("VmHWM:")[1].split()[0]) * 1024 / 1e6
 
 

@@ -1,0 +1,31 @@
+"""Runs a process in namespaces of its own.
+
+Its network has only loopback, so no request can reach a cloud. When the process ends, the kernel
+ends all that it has started. Its environment has no keys and no proxy settings.
+"""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+INSIDE = "--inside-namespaces"
+
+
+def command(module: str, *arguments: str) -> list[str]:
+    """The command that runs a Python module in isolation, with the further flag `INSIDE`."""
+    target = os.environ.get("CARGO_TARGET_DIR", Path.home() / ".cache/pyralog-target")
+    return [
+        *["unshare", "--net", "--pid", "--kill-child", "--mount-proc"],
+        *([] if os.geteuid() == 0 else ["--map-root-user"]),
+        *["env", "-i", f"PATH={os.environ['PATH']}:/sbin:/usr/sbin", f"CARGO_TARGET_DIR={target}"],
+        f"PYTHONPATH={Path(__file__).resolve().parents[1]}",
+        *[sys.executable, "-u", "-m", module, *arguments, INSIDE],
+    ]
+
+
+def start_loopback() -> None:
+    """Refuses to go on in a network that has an interface up already."""
+    if subprocess.check_output(["ip", "link", "show", "up"]).strip():
+        raise SystemExit("this is not a new network namespace")
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)

@@ -1,0 +1,52 @@
+"""The scenarios by name. Slow ones come first, so that parallel runs end at about the same time."""
+
+from collections.abc import Callable
+from functools import partial
+
+from ..cluster import Site
+from ..servers import proxy
+from ..servers.azure import Azure
+from ..servers.folder import Folder
+from ..servers.gcs import Gcs
+from ..servers.s3 import S3
+from . import (
+    failovers,
+    flights,
+    memory,
+    outages,
+    repairs,
+    restore_cluster,
+    restore_log,
+    stores,
+)
+
+SCENARIOS: dict[str, Callable[[Site], None]] = {
+    "flights-year": partial(flights.compare, file="flights-2013.csv.zst"),
+    "flights-january": partial(flights.compare, file="flights-2013-01.csv.zst"),
+    "kill-before-steps": partial(failovers.kill_at_each_step, after=False),
+    "kill-after-steps": partial(failovers.kill_at_each_step, after=True),
+    "paused-leader": failovers.paused_leader,
+    "deleted-key": restore_log.deleted_key,
+    "restore-cluster": restore_cluster.all_disks_lost,
+    "bucket-hanging": partial(outages.outage, fault=proxy.hanging),
+    "bucket-down": partial(outages.outage, fault=proxy.down),
+    "bucket-throttled": partial(outages.outage, fault=proxy.throttled),
+    "store-s3": partial(stores.life_of_a_log, start_store=S3),
+    "store-azure": partial(stores.life_of_a_log, start_store=Azure),
+    "store-gcs": partial(stores.life_of_a_log, start_store=Gcs),
+    "store-folder": partial(stores.life_of_a_log, start_store=Folder),
+    "memory": memory.stays_flat,
+    "restore-until": restore_log.until,
+    "lost-answers": outages.lost_answers,
+    "wrong-key-gcs": outages.wrong_gcs_key,
+    "wrong-key-azure": outages.wrong_azure_key,
+    "missing-bucket": outages.missing_bucket,
+    "no-create-if-absent": outages.no_create_if_absent,
+    "damaged-object": repairs.damaged_object,
+    "damaged-backup": repairs.damaged_backup,
+    "diverged": repairs.diverged,
+    "reset": repairs.reset,
+}
+
+# The reasons why scenarios are not part of the usual run.
+LONG = {"flights-year": "writes 600 MB; flights-january has the same checks"}

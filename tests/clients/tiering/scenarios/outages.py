@@ -1,0 +1,149 @@
+"""Buckets that are down, slow or misconfigured."""
+
+import subprocess
+
+from nodes import TIMEOUT_S
+
+from .. import kafka
+from ..checks import equal, equal_lines, eventually
+from ..cluster import Cluster, Site, error_of
+from ..known_log import KnownLog
+from ..log import BACKED_UP, SEGMENT_BYTES, TIERED
+from ..servers import azure
+from ..servers.gcs import Gcs
+from ..servers.proxy import Fault, Proxy, answer_lost, healthy
+from ..servers.s3 import S3
+from ..servers.service_account import ServiceAccount
+from ..servers.store import PREFIX, Store, write_key
+
+
+def cold_log(cluster: Cluster) -> KnownLog:
+    log = KnownLog(cluster, "rides").create(TIERED)
+    log.write(400)
+    log.wait_cold()
+    return log
+
+
+def check_local_work(log: KnownLog) -> None:
+    """New records can be written and read, and stay on the disk although they are too many."""
+    first = log.end
+    log.write(400)
+    # The retention of another log shows that a cleanup pass has run.
+    control = KnownLog(log.cluster, f"control-{first}").create(BACKED_UP)
+    control.write(200)
+    log.wake_cleanup()
+    control.alter({"retention.bytes": str(SEGMENT_BYTES)})
+    eventually(control.partitions, lambda all_: all_[0]["start"], "a cleanup pass")
+    assert log.backup("local_start") <= first, "records that the bucket lacks have left the disk"
+    log.check_from(first)
+    equal(log.read(f"from={first}&limit=1")[0]["value"], log.records[first].value)
+    equal(log.value(f"key-{first}"), log.records[first].value)
+    eventually(lambda: log.cluster.metric("errors"), bool, "the metric of errors")
+
+
+def check_recovery(log: KnownLog) -> None:
+    log.wait_cold()
+    eventually(log.cluster.backup_errors, lambda errors: not errors, "the end of the errors")
+    for name in ["errors", "lag_seconds"]:
+        eventually(lambda: log.cluster.metric(name), lambda value: value == 0, name)
+    log.check()
+    log.verify()
+
+
+def outage(site: Site, fault: Fault) -> None:
+    proxy = Proxy(site.folder)
+    cluster = Cluster(site, proxy)
+    log = cold_log(cluster)
+    cluster.restart()
+    log.wait_uploaded()
+    proxy.fault = fault
+    command = kafka.kcat_command(cluster, log.name, "-o", "0", "-f", "%o\n")
+    consumer = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
+    check_local_work(log)
+    for path in ["records?from=0&limit=1", "keys/key-0"]:
+        error = error_of(cluster.request_once("GET", f"{log.path}/{path}"))
+        equal(error.get("code"), "tier-unavailable")
+    cluster.wait_for_error("tier-unavailable")
+    for name in ["lag_seconds", "failed_requests_total"]:
+        eventually(lambda: cluster.metric(name), bool, name)
+    assert consumer.poll() is None, "the consumer of cold records has not waited"
+    proxy.fault = healthy
+    offsets = consumer.communicate(timeout=TIMEOUT_S)[0].split()
+    equal_lines(offsets, [str(offset) for offset in range(log.end)])
+    check_recovery(log)
+
+
+def lost_answers(site: Site) -> None:
+    """The store executes a request, and the node cannot know that."""
+    proxy = Proxy(site.folder)
+    log = cold_log(Cluster(site, proxy, tier_delete_delay="1s"))
+    for verb, folder in [("PUT", "objects/"), ("PUT", "manifests/"), ("DELETE", "")]:
+        once = proxy.once(verb, log.prefix + folder, answer_lost)
+        log.write(200)
+        once.wait_ended()
+        log.wait_uploaded()
+    log.wait_swept()
+    check_recovery(log)
+
+
+def wrong_setting(site: Site, store: Store, key: str, value: str, causes: list[str]) -> None:
+    cluster = Cluster(site, store)
+    log = cold_log(cluster)
+    cluster.restart(**{key: value})
+    check_local_work(log)
+    cluster.wait_for_error("tier-unavailable", *causes)
+    error = error_of(cluster.request_once("GET", f"{log.path}/records?from=0&limit=1"))
+    equal(error.get("code"), "tier-unavailable")
+    del cluster.settings[key]
+    cluster.restart()
+    check_recovery(log)
+
+
+def wrong_gcs_key(site: Site) -> None:
+    file = write_key(site.folder / "other", ServiceAccount().key_text())
+    wrong_setting(site, Gcs(site.folder), "tier_key_file", file, ["key", "credentials"])
+
+
+def wrong_azure_key(site: Site) -> None:
+    file = write_key(site.folder / "other", azure.key_text(b"another made-up key"))
+    wrong_setting(site, azure.Azure(site.folder), "tier_key_file", file, ["key", "credentials"])
+
+
+def check_tiering_is_refused(cluster: Cluster, code: str, cause: str) -> KnownLog:
+    """A cluster whose bucket has never worked serves logs, but does not tier them."""
+    log = KnownLog(cluster, "rides").create(BACKED_UP)
+    error = error_of(cluster.request("PATCH", log.path, {"settings": TIERED}, accept=code))
+    assert cause in error.get("message", ""), error
+    check_local_work(log)
+    cluster.wait_for_error(code, cause)
+    return log
+
+
+def missing_bucket(site: Site) -> None:
+    store = S3(site.folder)
+    cluster = Cluster(site, store, tier_url=f"s3://later/{PREFIX}")
+    log = check_tiering_is_refused(cluster, "tier-unavailable", "does not exist")
+    store.client.create_bucket(Bucket="later")
+    log.wait_uploaded()
+    log.alter(TIERED)
+    check_recovery(log)
+
+
+def no_create_if_absent(site: Site) -> None:
+    """First in a new cluster, then in a cluster with a tiered log."""
+    store = Gcs(site.folder)
+    store.has_create_if_absent = False
+    cluster = Cluster(site, store)
+    log = check_tiering_is_refused(cluster, "tier-unsupported", "create if absent")
+    equal(cluster.objects(log.prefix), [])
+    store.has_create_if_absent = True
+    cluster.restart()
+    log.alter(TIERED)
+    check_recovery(log)
+
+    objects = cluster.objects(log.prefix)
+    store.has_create_if_absent = False
+    cluster.restart()
+    check_local_work(log)
+    cluster.wait_for_error("tier-unsupported", "create if absent")
+    equal(cluster.objects(log.prefix), objects)

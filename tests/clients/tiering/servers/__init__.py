@@ -1,0 +1,1 @@
+"""Object stores on loopback, with made-up keys."""

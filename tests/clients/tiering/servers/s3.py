@@ -1,0 +1,36 @@
+"""S3, served by moto. It does not check signatures."""
+
+import sys
+from pathlib import Path
+
+import boto3
+from ports import HOST, free_port
+
+from .store import BUCKET, PREFIX, start_server, write_key
+
+KEY = {"aws_access_key_id": "made-up-id", "aws_secret_access_key": "made-up-secret"}
+REGION = "us-east-1"
+
+
+class S3:
+    def __init__(self, folder: Path) -> None:
+        port = free_port()
+        command = [sys.executable, "-m", "moto.server", "-H", HOST, "-p", str(port)]
+        start_server(command, port, folder, {"AWS_EC2_METADATA_DISABLED": "true"})
+        self.endpoint = f"http://{HOST}:{port}"
+        lines = "".join(f"{name} = {value}\n" for name, value in KEY.items())
+        self.key_file = write_key(folder / "s3.key", lines)
+        self.client = boto3.client("s3", endpoint_url=self.endpoint, region_name=REGION, **KEY)
+        self.client.create_bucket(Bucket=BUCKET)
+
+    def settings(self, node: str) -> dict[str, str]:
+        return {
+            "tier_url": f"s3://{BUCKET}/{PREFIX}",
+            "tier_endpoint": self.endpoint,
+            "tier_region": REGION,
+            "tier_key_file": self.key_file,
+        }
+
+    def names(self) -> list[str]:
+        pages = self.client.get_paginator("list_objects_v2").paginate(Bucket=BUCKET)
+        return [one["Key"] for page in pages for one in page.get("Contents", [])]
