@@ -1,12 +1,13 @@
 //! The state of a run that faults, clients and checks share. They are tasks of one thread.
 
+use crate::bucket::SimBucket;
 use crate::model::{LogKind, PartitionModel, RETENTION};
 use crate::random::Random;
 use crate::report::{count, fail, note, require};
 use crate::workload::{self, ActorModel, GroupModel};
 use crate::world::{Network, Node, NodeProcess, ProcessPhase};
 use pyralog_directory::Directory;
-use pyralog_model::{NodeNumber, PartitionId};
+use pyralog_model::{LogNumber, NodeNumber, PartitionId};
 use pyralog_scheduler::elapsed;
 use pyralog_shen::{CreateLog, PartitionCopies};
 use std::cell::{Cell, RefCell};
@@ -31,6 +32,8 @@ pub struct RunShape {
     pub has_sql: bool,
     /// The cluster repairs and balances itself. Witnesses and drains do not depend on this.
     pub has_planner: bool,
+    /// All logs are backed up, and some are tiered.
+    pub has_bucket: bool,
 }
 
 pub struct Cluster {
@@ -44,10 +47,13 @@ pub struct Cluster {
     pub is_calm: Cell<bool>,
     /// The data of a node was destroyed, and the cluster has not been whole since.
     pub has_damage: Cell<bool>,
+    /// An operator has recovered a partition, so its backup may contradict it.
+    pub has_recovered: Cell<bool>,
     /// Clients begin nothing new.
     pub is_ending: Cell<bool>,
     /// Clients wait until this ends.
     pub is_idle: Cell<bool>,
+    bucket: Option<SimBucket>,
     /// Lost ones included.
     all_pyramids: RefCell<Vec<Rc<Node>>>,
     partitions: RefCell<Vec<Rc<PartitionModel>>>,
@@ -59,13 +65,15 @@ impl Cluster {
         let network = Network::start(random.seed());
         let cluster = Rc::new(Cluster {
             shape,
-            obelisk: Rc::new(Node::new(0, &network, random.seed(), false)),
+            obelisk: Rc::new(Node::new(0, &network, random.seed(), false, None)),
+            bucket: shape.has_bucket.then(|| SimBucket::new(&random)),
             random,
             network,
             group: GroupModel::default(),
             actors: ActorModel::default(),
             is_calm: Cell::new(false),
             has_damage: Cell::new(false),
+            has_recovered: Cell::new(false),
             is_ending: Cell::new(false),
             is_idle: Cell::new(false),
             all_pyramids: RefCell::default(),
@@ -77,8 +85,8 @@ impl Cluster {
 
     pub fn add_pyramid(self: &Rc<Self>) -> Rc<Node> {
         let host = self.all_pyramids.borrow().len() + 1;
-        let node =
-            Rc::new(Node::new(host, &self.network, self.random.seed(), self.shape.has_actors));
+        let (seed, bucket) = (self.random.seed(), self.bucket.as_ref().map(|it| it.client(host)));
+        let node = Rc::new(Node::new(host, &self.network, seed, self.shape.has_actors, bucket));
         self.all_pyramids.borrow_mut().push(node.clone());
         self.watch_deletions(&node);
         node
@@ -97,7 +105,7 @@ impl Cluster {
                 };
                 let needed = end.min(model.acknowledged.get());
                 let mut disks = cluster.pyramids();
-                disks.retain(|node| node.disk().stored_end(id) >= needed);
+                disks.retain(|node| cluster.stored_end(node, id) >= needed);
                 let is_safe =
                     disks.len() >= 2 || cluster.has_damage.get() || !model.kind.keeps_all();
                 require!(
@@ -127,6 +135,33 @@ impl Cluster {
 
     pub fn partitions(&self) -> Vec<Rc<PartitionModel>> {
         self.partitions.borrow().clone()
+    }
+
+    pub fn add_partition(&self, model: Rc<PartitionModel>) {
+        self.partitions.borrow_mut().push(model);
+    }
+
+    pub fn forget_log(&self, log: LogNumber) {
+        self.partitions.borrow_mut().retain(|model| model.id.log != log);
+    }
+
+    pub fn tiered_partitions(&self) -> Vec<Rc<PartitionModel>> {
+        self.partitions.borrow().iter().filter(|model| model.kind.is_tiered()).cloned().collect()
+    }
+
+    pub fn bucket(&self) -> &SimBucket {
+        self.bucket.as_ref().expect("the run has a bucket")
+    }
+
+    /// The records before this offset may leave the disks, because the bucket has them.
+    pub fn tiered_end(&self, id: PartitionId) -> u64 {
+        let manifest = self.bucket.as_ref().map(|bucket| bucket.contents.manifest(id));
+        manifest.filter(|manifest| manifest.is_tiered).map_or(0, |manifest| manifest.end.0)
+    }
+
+    /// The end of the records that a node has on its disk, or need not have there.
+    pub fn stored_end(&self, node: &Node, id: PartitionId) -> u64 {
+        node.disk().stored_end(id).max(self.tiered_end(id))
     }
 
     /// The number of nodes that have ever synced the records of a partition up to `end`.
@@ -224,7 +259,7 @@ impl Cluster {
         for partition in 0..partitions {
             let model =
                 Rc::new(PartitionModel::new(name, PartitionId::new(first.log.0, partition), kind));
-            self.partitions.borrow_mut().push(model.clone());
+            self.add_partition(model.clone());
             spawn_local(workload::produce(self.clone(), model));
         }
     }
@@ -269,10 +304,14 @@ impl Cluster {
 
 fn log_settings(kind: LogKind) -> Vec<(String, String)> {
     let retention_ms = RETENTION.as_millis().to_string();
+    let (tiered, local) = (("remote.storage.enable", "true"), ("local.retention.ms", "300"));
     let settings: &[(&str, &str)] = match kind {
         LogKind::Plain => &[],
         LogKind::Strict => &[("min.insync.replicas", "3")],
         LogKind::Expiring => &[("retention.ms", &retention_ms)],
+        LogKind::Tiered => &[tiered, local],
+        LogKind::TieredLater => &[("local.retention.bytes", "1024")],
+        LogKind::TieredExpiring => &[tiered, local, ("retention.ms", &retention_ms)],
         LogKind::Compacted => &[
             ("cleanup.policy", "compact"),
             ("delete.retention.ms", "300"),

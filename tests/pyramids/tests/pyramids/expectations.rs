@@ -7,6 +7,7 @@ use crate::workload::reads::{self, answered};
 use crate::world::{Node, NodeProcess};
 use pyralog_model::{NodeNumber, Offset, PartitionId};
 use pyralog_partition::{KeyLookup, StoreHandle};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -136,6 +137,8 @@ struct ReplicaContent {
     records: Vec<StoredRecord>,
     /// The newest record of each key, by the key index.
     newest: Vec<Option<StoredRecord>>,
+    /// Where the key index would search the bucket for each key.
+    cold_candidates: Vec<Vec<Range<Offset>>>,
     has_gaps: bool,
     epoch: u32,
 }
@@ -148,7 +151,7 @@ impl ReplicaContent {
         }
         // SQL counts the offsets of a replica that has no gaps.
         let is_dense = self.records.len() as u64 >= self.end - self.start;
-        let may_have_gaps = self.has_gaps || model.kind == LogKind::Expiring;
+        let may_have_gaps = self.has_gaps || model.kind.expires();
         require!(is_dense || may_have_gaps, "{reader} of {model} does not know that it has gaps");
     }
 }
@@ -189,11 +192,24 @@ async fn read_store(
     let found = store.find((0..KEYS).map(lookup).collect()).await?;
     let newest =
         found.into_iter().map(|found| found.into_iter().next().map(StoredRecord::from)).collect();
+    let mut cold_candidates = vec![Vec::new(); KEYS];
+    for (key, candidates) in cold_candidates.iter_mut().enumerate().filter(|_| log.is_tiered()) {
+        let lookup = KeyLookup { below: log.bounds().0, records_max: 100, ..lookup(key).1 };
+        *candidates = store.cold_candidates(id, lookup).await?;
+    }
     if log.is_deleted() || log.bounds().1 < end {
         return Err("it was removed during the reads".into());
     }
     let (has_gaps, epoch) = (log.has_gaps(), log.highest_epoch().0);
-    Ok(ReplicaContent { start: start.0, end: end.0, records, newest, has_gaps, epoch })
+    Ok(ReplicaContent {
+        start: start.0,
+        end: end.0,
+        records,
+        newest,
+        cold_candidates,
+        has_gaps,
+        epoch,
+    })
 }
 
 /// Stops the clients. Then checks every replica and every read path against the model.
@@ -205,10 +221,7 @@ pub async fn check_end_of_run(cluster: &Cluster) {
             false => Err(format!("{:?}", cluster.replicas(model.id).await)),
         };
         cluster.eventually(format_args!("all records of {model} are acknowledged"), attempt).await;
-        let attempt = async || check_replicas(cluster, &model).await;
-        cluster.eventually(format_args!("all replicas of {model} are complete"), attempt).await;
-        let attempt = async || check_all_reads(cluster, &model).await;
-        cluster.eventually(format_args!("{model} serves all reads"), attempt).await;
+        check_partition(cluster, &model).await;
     }
     let attempt = async || {
         let process = cluster.free_process().ok_or("no node runs")?;
@@ -234,6 +247,14 @@ pub async fn check_end_of_run(cluster: &Cluster) {
     cluster.eventually("groups, actors and the status are served", attempt).await;
 }
 
+/// Checks the replicas and the read paths of a partition whose producer has stopped.
+pub async fn check_partition(cluster: &Cluster, model: &PartitionModel) {
+    let attempt = async || check_replicas(cluster, model).await;
+    cluster.eventually(format_args!("all replicas of {model} are complete"), attempt).await;
+    let attempt = async || check_all_reads(cluster, model).await;
+    cluster.eventually(format_args!("{model} serves all reads"), attempt).await;
+}
+
 async fn check_replicas(cluster: &Cluster, model: &PartitionModel) -> Result<(), String> {
     let (mut epoch, mut start) = (0, 0);
     for node in nodes_of(cluster, model.id).await? {
@@ -246,18 +267,22 @@ async fn check_replicas(cluster: &Cluster, model: &PartitionModel) -> Result<(),
         model.check_whole(&reader, replica.start, &replica.records);
         for (key, newest) in replica.newest.iter().enumerate() {
             let reader = format!("the key index on {node}");
-            model.check_lookup(&reader, &key_name(key), model.sent(), newest.as_ref());
+            let is_cold =
+                |last| replica.cold_candidates[key].iter().any(|it| it.contains(&Offset(last)));
+            if newest.is_some() || !model.last_offset(&key_name(key)).is_some_and(is_cold) {
+                model.check_lookup(&reader, &key_name(key), model.sent(), newest.as_ref());
+            }
         }
         replica.check(&reader, model);
         (epoch, start) = (epoch.max(replica.epoch), start.max(replica.start));
     }
     // A recovery skips 100,000 epochs.
     add("epochs", (epoch % 100_000).into());
-    add("expired offsets", start);
+    add(if model.kind.is_tiered() { "cold offsets" } else { "expired offsets" }, start);
     Ok(())
 }
 
-async fn check_all_reads(cluster: &Cluster, model: &PartitionModel) -> Result<(), String> {
+pub async fn check_all_reads(cluster: &Cluster, model: &PartitionModel) -> Result<(), String> {
     check_reads(cluster, model).await?;
     let any = cluster.free_process().ok_or("no node runs")?;
     for key in 0..KEYS {
@@ -265,6 +290,10 @@ async fn check_all_reads(cluster: &Cluster, model: &PartitionModel) -> Result<()
     }
     let leader = leader_of(cluster, model).await?;
     let before = fetch_all(&leader, model).await?;
+    if cluster.shape.has_sql && model.kind.is_tiered() {
+        reads::query(&any, model, cluster.random.below(KEYS), true).await?;
+        reads::query(&any, model, 0, false).await?;
+    }
     if cluster.shape.has_sql && model.kind == LogKind::Compacted {
         reads::query(&any, model, cluster.random.below(KEYS), true).await?;
         let rows = reads::count_rows(&any, format!("SELECT count(*) FROM {}", model.log)).await?;
@@ -281,7 +310,7 @@ async fn check_all_reads(cluster: &Cluster, model: &PartitionModel) -> Result<()
 /// Returns the number of records.
 async fn fetch_all(leader: &NodeProcess, model: &PartitionModel) -> Result<u64, String> {
     let (mut next, mut records) = (model.log_start.get(), 0);
-    while next < model.sent() {
+    while next < model.acknowledged.get() {
         let (fetched, end) = reads::fetch(leader, model, next).await?;
         if end <= next {
             return Err(format!("a fetch at {next} gets nothing"));

@@ -6,8 +6,10 @@ mod machines;
 mod operations;
 mod planner;
 mod recovery;
+mod tier;
 
 pub use planner::configure_planner;
+pub use tier::{interrupt_request, run_tier_round};
 
 use crate::cluster::Cluster;
 use crate::expectations::{expect_service, wait_until_whole};
@@ -96,7 +98,7 @@ pub async fn overlap(cluster: &Rc<Cluster>) {
 }
 
 fn random_fault(cluster: &Rc<Cluster>) -> LocalBoxFuture<'_, ()> {
-    match cluster.random.below(24) {
+    match cluster.random.below(if cluster.shape.has_bucket { 34 } else { 24 }) {
         0..=10 => machines::short_outage(cluster).boxed_local(),
         11 => machines::cut_all_power(cluster).boxed_local(),
         12..=13 => machines::cut_one_way(cluster).boxed_local(),
@@ -106,7 +108,9 @@ fn random_fault(cluster: &Rc<Cluster>) -> LocalBoxFuture<'_, ()> {
         17 => machines::stop_obelisk(cluster).boxed_local(),
         18..=20 => operations::move_partition(cluster).boxed_local(),
         21..=22 => operations::resize(cluster).boxed_local(),
-        _ => operations::create_log(cluster).boxed_local(),
+        23 => operations::create_log(cluster).boxed_local(),
+        24..=27 => tier::stop_bucket(cluster).boxed_local(),
+        _ => tier::interrupt_request(cluster).boxed_local(),
     }
 }
 

@@ -4,11 +4,12 @@
 //!   seeds ── a child process for each seed ──▶ run
 //!                                               ├─ faults     kills, cuts, restores, moves …
 //!                                               ├─ workload   clients, which check every answer
+//!                                               ├─ bucket     the object store, and its checks
 //!                                               └─ world      nodes, their disks and their network
 //! ```
 //!
 //! `PYRALOG_SEED` sets the first seed and `PYRALOG_RUNS` the number of runs. `PYRALOG_FULL=1` runs
-//! 2,000 seeds.
+//! 2,500 seeds.
 
 #![allow(clippy::disallowed_macros, reason = "the runs print their reports")]
 #![allow(
@@ -16,6 +17,7 @@
     reason = "the runs start threads, and read the simulated time"
 )]
 
+mod bucket;
 mod cluster;
 mod expectations;
 mod faults;
@@ -24,5 +26,6 @@ mod random;
 mod report;
 mod run;
 mod seeds;
+mod series;
 mod workload;
 mod world;

@@ -5,7 +5,7 @@
 
 use crate::report::require;
 use bytes::Bytes;
-use pyralog_model::{PartitionId, decode_records, split_stored_batches};
+use pyralog_model::{LogNumber, PartitionId, decode_records, split_stored_batches};
 use pyralog_scheduler::elapsed;
 use pyralog_shen::FoundRecord;
 use std::cell::{Cell, RefCell};
@@ -14,7 +14,7 @@ use std::fmt;
 use std::time::Duration;
 
 pub const KEYS: usize = 6;
-/// How long a log of the kind `Expiring` keeps its records.
+/// How long an expiring log keeps its records.
 pub const RETENTION: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,11 +26,24 @@ pub enum LogKind {
     Expiring,
     /// Has tombstones.
     Compacted,
+    /// Keeps all records, and only the last ones on the disks.
+    Tiered,
+    /// Begins as `Plain`, and becomes `Tiered` during the run.
+    TieredLater,
+    TieredExpiring,
 }
 
 impl LogKind {
     pub fn keeps_all(self) -> bool {
-        matches!(self, LogKind::Plain | LogKind::Strict)
+        matches!(self, LogKind::Plain | LogKind::Strict | LogKind::Tiered | LogKind::TieredLater)
+    }
+
+    pub fn expires(self) -> bool {
+        matches!(self, LogKind::Expiring | LogKind::TieredExpiring)
+    }
+
+    pub fn is_tiered(self) -> bool {
+        matches!(self, LogKind::Tiered | LogKind::TieredLater | LogKind::TieredExpiring)
     }
 }
 
@@ -105,6 +118,20 @@ impl PartitionModel {
         }
     }
 
+    /// The model of the same partition in a restored log.
+    pub fn restored_as(&self, log: &str, number: LogNumber) -> PartitionModel {
+        PartitionModel {
+            acknowledged: self.acknowledged.clone(),
+            records: self.records.clone(),
+            ..PartitionModel::new(log, PartitionId { log: number, ..self.id }, self.kind)
+        }
+    }
+
+    /// The offset of the newest record of a key.
+    pub fn last_offset(&self, key: &Bytes) -> Option<u64> {
+        self.records.borrow().iter().rposition(|record| record.key == key).map(|it| it as u64)
+    }
+
     /// The offset after the records that may have been sent.
     pub fn sent(&self) -> u64 {
         self.records.borrow().len() as u64
@@ -150,7 +177,10 @@ impl PartitionModel {
 
     /// Checks all records of a partition whose producer has stopped.
     pub fn check_whole(&self, reader: &str, start: u64, answer: &[StoredRecord]) {
-        self.check_log_start(reader, start);
+        // The local start of a tiered log is compared with the bucket instead.
+        if !self.kind.is_tiered() {
+            self.check_log_start(reader, start);
+        }
         self.check_range(reader, start, self.sent(), answer);
         let last: BTreeMap<_, _> = answer.iter().map(|record| (&record.key, record)).collect();
         for (key, record) in last {
@@ -211,7 +241,7 @@ impl PartitionModel {
         // Timestamps are whole milliseconds.
         let now = elapsed() + Duration::from_millis(2);
         let is_old = |record: &ModelRecord| record.created + RETENTION <= now;
-        self.kind == LogKind::Expiring && records.get(offset as usize).is_some_and(is_old)
+        self.kind.expires() && records.get(offset as usize).is_some_and(is_old)
     }
 }
 

@@ -5,7 +5,8 @@ use crate::expectations::{check_end_of_run, wait_until_whole};
 use crate::model::LogKind;
 use crate::random::Random;
 use crate::report::{self, note};
-use crate::{faults, workload};
+use crate::series::Series;
+use crate::{bucket, faults, workload};
 use futures::future::join_all;
 use std::rc::Rc;
 use tokio::runtime::Builder;
@@ -18,23 +19,28 @@ pub fn run(seed: u64, processor: usize) -> ! {
     // This thread has seeded its hash maps before, so the run gets a new one.
     let thread = std::thread::Builder::new().stack_size(16 << 20).spawn(move || {
         let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
-        LocalSet::new().block_on(&runtime, Box::pin(run_cluster(Random::new(seed))));
+        LocalSet::new().block_on(&runtime, Box::pin(run_cluster(seed)));
         report::finish()
     });
     let _ = thread.expect("a thread").join();
     unreachable!("the run ends the process")
 }
 
-async fn run_cluster(random: Random) {
+async fn run_cluster(seed: u64) {
+    let random = Random::new(seed);
     let shape = RunShape {
         pyramids: [3, 3, 3, 4, 4, 4, 4, 5][random.below(8)],
         has_groups: random.chance(12),
         has_actors: random.chance(12),
         has_sql: random.chance(25),
         has_planner: random.chance(35),
+        has_bucket: Series::of(seed).has_bucket,
     };
     note(format_args!("{shape:?}"));
     let cluster = Cluster::new(shape, random);
+    if shape.has_bucket {
+        bucket::start(&cluster);
+    }
     start_nodes(&cluster).await;
     faults::configure_planner(&cluster).await;
     workload::start(&cluster);
@@ -42,12 +48,18 @@ async fn run_cluster(random: Random) {
         true => _ = tokio::join!(create_logs(&cluster), faults::overlap(&cluster)),
         false => create_logs(&cluster).await,
     }
-    for _ in 0..=cluster.random.below(3) {
+    if shape.has_bucket {
+        faults::run_tier_round(&cluster).await;
+    }
+    for _ in usize::from(shape.has_bucket)..=cluster.random.below(3) {
         cluster.random.sleep(0..1_000).await;
         faults::run_round(&cluster).await;
     }
     wait_until_whole(&cluster).await;
     check_end_of_run(&cluster).await;
+    if shape.has_bucket {
+        bucket::check_backups(&cluster).await;
+    }
     cluster
         .pyramids()
         .iter()
@@ -88,6 +100,11 @@ async fn create_logs(cluster: &Rc<Cluster>) {
     ];
     logs.extend(random.chance(25).then_some(("recent", LogKind::Expiring, 1)));
     logs.extend(random.chance(25).then_some(("strict", LogKind::Strict, 1)));
+    if cluster.shape.has_bucket {
+        let kind = if random.chance(30) { LogKind::TieredLater } else { LogKind::Tiered };
+        logs.push(("archive", kind, 1));
+        logs.extend(random.chance(30).then_some(("history", LogKind::TieredExpiring, 1)));
+    }
     join_all(
         logs.into_iter().map(|(name, kind, partitions)| cluster.create_log(name, kind, partitions)),
     )

@@ -1,7 +1,7 @@
 //! The tests. The scheduler takes over its process, so each run is a child process of this program.
 
-use crate::faults::FAULT_COUNTS;
 use crate::report::{COUNT_PREFIX, FAILURE_PREFIX};
+use crate::series::{SERIES, Series};
 use pyralog_model::ClusterBug;
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
@@ -9,74 +9,36 @@ use std::process::Command;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
-const RUNS: u64 = 50;
 const SPARE_RUNS: u64 = 100;
-const RUNS_FULL: u64 = 2_000;
 /// The search for a planted bug ends after this many runs.
 const RUNS_PER_BUG_MAX: u64 = 100;
-/// The other bugs need faults that seldom coincide. Which runs find a bug changes with the code.
-const BUGS_FOUND_MIN: usize = 12;
 /// A run that computes for this long is in an endless loop. Waiting for a processor does not count.
 const PROCESSOR_SECONDS_MAX: u32 = 120;
 /// Tells a child process its processor.
 const CHILD_VARIABLE: &str = "PYRALOG_RUN_ON";
 const MAIN_TEST: &str = "seeds::whole_pyramids_keep_their_promises";
 
-/// Besides the faults, a series of runs must have each of these.
-const EFFECT_COUNTS: [&str; 13] = [
-    "acknowledged records",
-    "checked actor states",
-    "checked fetches",
-    "checked group offsets",
-    "checked lists of offsets",
-    "checked lookups",
-    "checked queries",
-    "checks of service without a node",
-    "compactions",
-    "deleted replicas",
-    "epochs",
-    "expired offsets",
-    "truncations",
-];
-
-const BUGS: [ClusterBug; 20] = [
-    ClusterBug::OneDiskAcknowledges,
-    ClusterBug::ReadyBeforeInSync,
-    ClusterBug::RestoredStoreIsTrusted,
-    ClusterBug::RestoredStoreNeverRejoins,
-    ClusterBug::HungDiskStays,
-    ClusterBug::DeletedKeyReturns,
-    ClusterBug::MoveRefusesWrites,
-    ClusterBug::NewCircleWaitsForAll,
-    ClusterBug::MoveCannotBeCancelled,
-    ClusterBug::ReplicasFollowLiveNodes,
-    ClusterBug::OutOfRangeNeedsAllNodes,
-    ClusterBug::UnreadableBelowMinimum,
-    ClusterBug::DamagedReplicaStays,
-    ClusterBug::GapsAreForgotten,
-    ClusterBug::ShrinksEarly,
-    ClusterBug::AnyBatchBeginsSession,
-    ClusterBug::ReadsWithoutLease,
-    ClusterBug::CleanStopDropsRecords,
-    ClusterBug::IndexSkipsUncommitted,
-    ClusterBug::WitnessNeverVotes,
-];
-
 fn number(variable: &str) -> Option<u64> {
     let text = std::env::var(variable).ok()?;
     Some(text.parse().unwrap_or_else(|_| panic!("{variable} must be a number, not '{text}'")))
 }
 
-fn seeds(runs: u64) -> Range<u64> {
-    let first = number("PYRALOG_SEED").unwrap_or(1);
+/// The series of `PYRALOG_SEED`, or else both.
+fn chosen_series() -> Vec<&'static Series> {
+    number("PYRALOG_SEED").map_or(SERIES.iter().collect(), |seed| vec![Series::of(seed)])
+}
+
+fn seeds(series: &Series, runs: u64) -> Range<u64> {
+    let first = number("PYRALOG_SEED").unwrap_or(series.first_seed);
     first..first + number("PYRALOG_RUNS").unwrap_or(runs)
 }
 
 /// The bugs that `PYRALOG_BUG` names, separated by commas.
 fn chosen_bugs() -> Option<Vec<ClusterBug>> {
+    let all: Vec<_> = SERIES.iter().flat_map(|series| series.bugs).copied().collect();
     let named = |name: &str| {
-        let bug = BUGS.into_iter().find(|bug| format!("{bug:?}") == name);
-        bug.unwrap_or_else(|| panic!("PYRALOG_BUG names '{name}', which is none of {BUGS:?}"))
+        let bug = all.iter().copied().find(|bug| format!("{bug:?}") == name);
+        bug.unwrap_or_else(|| panic!("PYRALOG_BUG names '{name}', which is none of {all:?}"))
     };
     Some(std::env::var("PYRALOG_BUG").ok()?.split(',').map(named).collect())
 }
@@ -134,18 +96,23 @@ fn whole_pyramids_keep_their_promises() {
     let bug = chosen_bugs().map(|bugs| bugs[0]);
     if let Some(processor) = number(CHILD_VARIABLE) {
         bug.into_iter().for_each(ClusterBug::plant);
-        crate::run::run(seeds(1).start, processor as usize);
+        crate::run::run(number("PYRALOG_SEED").expect("a child has a seed"), processor as usize);
     }
-    let seeds = seeds(if number("PYRALOG_FULL") == Some(1) { RUNS_FULL } else { RUNS });
+    chosen_series().into_iter().for_each(|series| run_series(series, bug));
+}
+
+fn run_series(series: &Series, bug: Option<ClusterBug>) {
+    let is_full = number("PYRALOG_FULL") == Some(1);
+    let seeds = seeds(series, if is_full { series.runs_full } else { series.runs });
     let runs = seeds.end - seeds.start;
     let (mut counts, mut failures) = (BTreeMap::<String, u64>::new(), Vec::new());
     let lacking = |counts: &BTreeMap<String, u64>| {
-        let names = FAULT_COUNTS.into_iter().chain(EFFECT_COUNTS).filter(|_| runs >= RUNS);
+        let names = series.counts.concat().into_iter().filter(|_| runs >= series.runs);
         names.filter(|name| counts.get(*name).is_none_or(|count| *count == 0)).collect::<Vec<_>>()
     };
     let mut finished = 0;
     // By chance the first seeds may lack a rare fault. Then more of them run.
-    let spare = if runs >= RUNS { SPARE_RUNS } else { 0 };
+    let spare = if runs >= series.runs { SPARE_RUNS } else { 0 };
     run_seeds(seeds.start..seeds.end + spare, bug, |RunOutcome { seed, output, failure }| {
         finished += 1;
         if runs == 1 || failure.is_some() && failures.is_empty() {
@@ -179,25 +146,32 @@ fn whole_pyramids_keep_their_promises() {
 
 #[test]
 fn a_seed_repeats_its_run() {
-    let counts = |processor| {
-        let output = run_child(seeds(1).start, None, processor).output;
+    let counts = |series, processor| {
+        let output = run_child(seeds(series, 1).start, None, processor).output;
         output
             .lines()
             .filter(|line| line.starts_with(COUNT_PREFIX))
             .map(str::to_owned)
             .collect::<Vec<_>>()
     };
-    let first = counts(0);
-    assert!(!first.is_empty(), "the run has failed");
-    assert_eq!(first, counts(1));
+    for series in chosen_series() {
+        let first = counts(series, 0);
+        assert!(!first.is_empty(), "the run has failed");
+        assert_eq!(first, counts(series, 1));
+    }
 }
 
 /// A seed counts only if it passes without the bug.
 #[test]
 #[ignore = "it takes half an hour of processor time"]
 fn the_runs_find_the_planted_bugs() {
-    let (seeds, mut missed) = (seeds(RUNS_PER_BUG_MAX), Vec::new());
-    for bug in chosen_bugs().unwrap_or(BUGS.to_vec()) {
+    chosen_series().into_iter().for_each(find_planted_bugs);
+}
+
+fn find_planted_bugs(series: &Series) {
+    let (seeds, mut missed) = (seeds(series, RUNS_PER_BUG_MAX), Vec::new());
+    let is_chosen = |bug: &ClusterBug| chosen_bugs().is_none_or(|chosen| chosen.contains(bug));
+    for bug in series.bugs.iter().copied().filter(is_chosen) {
         let mut found = BTreeMap::new();
         run_seeds(seeds.clone(), Some(bug), |RunOutcome { seed, failure, .. }| {
             let failure =
@@ -216,7 +190,7 @@ fn the_runs_find_the_planted_bugs() {
         }
     }
     assert!(
-        missed.len() + BUGS_FOUND_MIN <= BUGS.len(),
+        missed.len() + series.bugs_found_min <= series.bugs.len(),
         "the seeds {seeds:?} do not find {missed:?}"
     );
 }

@@ -11,6 +11,7 @@ pub use groups::GroupModel;
 pub use producer::produce;
 
 use crate::cluster::Cluster;
+use crate::model::PartitionModel;
 use crate::world::NodeProcess;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -19,6 +20,9 @@ use tokio::task::spawn_local;
 /// Starts the clients other than the producers.
 pub fn start(cluster: &Rc<Cluster>) {
     spawn_local(read_randomly(cluster.clone()));
+    if cluster.shape.has_bucket {
+        spawn_local(read_tiered_logs(cluster.clone()));
+    }
     if cluster.shape.has_groups {
         spawn_local(groups::commit_offsets(cluster.clone()));
     }
@@ -36,10 +40,26 @@ async fn read_randomly(cluster: Rc<Cluster>) {
     }
 }
 
+/// Only leaders read from the bucket.
+async fn read_tiered_logs(cluster: Rc<Cluster>) {
+    while !cluster.is_ending.get() {
+        cluster.pause_client(20..300).await;
+        if let Some(model) = cluster.random.pick(&cluster.tiered_partitions())
+            && let Some(leader) = cluster.leader(model.id).await.and_then(|node| node.process())
+        {
+            start_read_of(cluster.clone(), leader, model);
+        }
+    }
+}
+
 /// Starts a random read at this process, whether it leads or not.
 pub fn start_read(cluster: &Rc<Cluster>, process: &Arc<NodeProcess>) {
-    let (cluster, process) = (cluster.clone(), process.clone());
-    let Some(model) = cluster.random.pick(&cluster.partitions()) else { return };
+    if let Some(model) = cluster.random.pick(&cluster.partitions()) {
+        start_read_of(cluster.clone(), process.clone(), model);
+    }
+}
+
+fn start_read_of(cluster: Rc<Cluster>, process: Arc<NodeProcess>, model: Rc<PartitionModel>) {
     spawn_local(async move {
         let (random, shape) = (&cluster.random, cluster.shape);
         let key = random.below(crate::model::KEYS);

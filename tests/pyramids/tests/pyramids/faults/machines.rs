@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum OutageKind {
+pub enum OutageKind {
     Kill,
     PowerCut,
     CleanStop,
@@ -42,10 +42,20 @@ impl Outage {
     /// The data directory of a node that has ended is sometimes backed up, if `may_back_up`.
     pub async fn begin(cluster: &Cluster, node: Rc<Node>, may_back_up: bool) -> Outage {
         use OutageKind::{CleanStop, HungDisk, Isolation, Kill, Pause, PowerCut};
-        node.is_claimed.set(true);
         let kinds =
             [Kill, Kill, PowerCut, PowerCut, CleanStop, Pause, Isolation, HungDisk, HungDisk];
-        let (kind, mut routes) = (kinds[cluster.random.below(kinds.len())], Vec::new());
+        let kind = kinds[cluster.random.below(kinds.len())];
+        let outage = Outage::begin_as(cluster, node, kind).await;
+        if may_back_up && kind == CleanStop && !cluster.has_damage.get() {
+            outage.node.back_up();
+        }
+        outage
+    }
+
+    pub async fn begin_as(cluster: &Cluster, node: Rc<Node>, kind: OutageKind) -> Outage {
+        use OutageKind::{CleanStop, HungDisk, Isolation, Kill, Pause, PowerCut};
+        node.is_claimed.set(true);
+        let mut routes = Vec::new();
         match kind {
             Kill => node.kill(),
             PowerCut => node.cut_power(),
@@ -69,9 +79,6 @@ impl Outage {
             Isolation => "faults: isolations",
             HungDisk => "faults: hung disks",
         });
-        if may_back_up && kind == CleanStop && !cluster.has_damage.get() {
-            node.back_up();
-        }
         Outage { node, kind, routes }
     }
 

@@ -26,6 +26,15 @@ async fn begin_move(cluster: &Cluster) -> Option<Rc<PartitionModel>> {
     if nodes.len() < 3 {
         return None;
     }
+    move_to(cluster, &model, nodes).await.map(|()| model)
+}
+
+/// `None` if the cluster has not accepted the move.
+pub async fn move_to(
+    cluster: &Cluster,
+    model: &PartitionModel,
+    nodes: Vec<NodeNumber>,
+) -> Option<()> {
     let (id, process) = (model.id, cluster.free_process()?);
     note(format_args!("{model} is to move to {nodes:?}"));
     let change = vec![(id.partition, nodes)];
@@ -38,7 +47,7 @@ async fn begin_move(cluster: &Cluster) -> Option<Rc<PartitionModel>> {
                 .await,
         );
     note(format_args!("the move of {model} gets {moved:?}"));
-    moved.ok().inspect(|()| count("operations: moves")).map(|()| model)
+    moved.ok().inspect(|()| count("operations: moves"))
 }
 
 pub async fn move_partition(cluster: &Cluster) {
@@ -184,7 +193,7 @@ pub async fn rolling_restart(cluster: &Rc<Cluster>) {
         };
         cluster.eventually(format_args!("{node} is ready"), ready).await;
         for (acknowledged, model) in expected {
-            let stored = node.disk().stored_end(model.id);
+            let stored = cluster.stored_end(&node, model.id);
             require!(
                 stored >= acknowledged || !has_own_replica(cluster, &node, model.id).await,
                 "{node} is ready with {stored} of {acknowledged} records of {model}"
@@ -249,7 +258,7 @@ pub async fn stop_leader_calmly(cluster: &Cluster) {
                 .map_err(kafka_error)?;
             require!(offset < end, "the clean stop of {leader} lost offset {offset} of log {log}");
             let (records, _) = decode_batches(
-                kafka::fetch(&process, partition, offset).await.map_err(kafka_error)?,
+                kafka::fetch(&process, partition, offset, 0).await.map_err(kafka_error)?,
             );
             Ok(records
                 .into_iter()

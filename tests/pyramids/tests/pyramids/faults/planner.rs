@@ -49,7 +49,7 @@ pub async fn configure_planner(cluster: &Cluster) {
     set_properties(cluster, &changes).await;
 }
 
-async fn start_node(cluster: &Rc<Cluster>) -> NodeNumber {
+pub async fn start_node(cluster: &Rc<Cluster>) -> NodeNumber {
     let node = cluster.add_pyramid();
     node.start();
     cluster

@@ -23,6 +23,7 @@ pub async fn recover_from_longest_replicas(cluster: &Cluster, lost: NodeNumber) 
     let logs: Vec<_> = longest.keys().map(|id| id.log).collect();
     for (id, (end, process, stuck)) in longest {
         note(format_args!("{id} is recovered from a replica that ends at {end}"));
+        cluster.has_recovered.set(true);
         count("operations: recoveries");
         let models = cluster.partitions().into_iter().filter(|model| model.id == id);
         models.for_each(|model| model.disks_min.set(1));

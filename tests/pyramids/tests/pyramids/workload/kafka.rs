@@ -134,12 +134,15 @@ pub async fn produce(
     offsets
 }
 
+/// Waits up to `wait_ms` for a record.
 pub async fn fetch(
     process: &NodeProcess,
     from: TopicPartition<'_>,
     offset: u64,
+    wait_ms: i32,
 ) -> KafkaResult<Bytes> {
-    let request = Request::new(1, 4).int(-1).int(0).int(0).int(1 << 20).bytes(&[0]).only(from);
+    let request = Request::new(1, 4).int(-1).int(wait_ms).int(wait_ms.min(1));
+    let request = request.int(1 << 20).bytes(&[0]).only(from);
     let mut response = request.long(offset as i64).int(2_000).send(process).await?;
     response.advance(4);
     skip_to_partition(&mut response);

@@ -31,7 +31,10 @@ pub async fn fetch(
     model: &PartitionModel,
     from: u64,
 ) -> Result<(Vec<StoredRecord>, u64), String> {
-    let batches = kafka::fetch(process, partition(model), from).await.map_err(|code| {
+    // A fetch that may not wait only starts the download of cold records.
+    let wait_ms = if model.kind.is_tiered() { 500 } else { 0 };
+    let local_start = process.local_start(model.id);
+    let batches = kafka::fetch(process, partition(model), from, wait_ms).await.map_err(|code| {
         let is_wrong = code == kafka::OFFSET_OUT_OF_RANGE && !model.may_have_expired(from);
         require!(!is_wrong, "offset {from} of {model} is out of range");
         kafka_error(code)
@@ -40,13 +43,16 @@ pub async fn fetch(
     let end = end.unwrap_or(from);
     model.check_range("a fetch", from, end, &records);
     count("checked fetches");
+    if from < end.min(local_start) {
+        count("checked cold fetches");
+    }
     records.retain(|record| record.offset >= from);
     Ok((records, end))
 }
 
 /// Fetches an offset that no record has.
 pub async fn fetch_beyond_end(process: &NodeProcess, model: &PartitionModel) -> Result<(), String> {
-    match kafka::fetch(process, partition(model), model.sent() + 1_000_000).await {
+    match kafka::fetch(process, partition(model), model.sent() + 1_000_000, 0).await {
         Err(kafka::OFFSET_OUT_OF_RANGE) => Ok(()),
         other => Err(format!("a fetch beyond the end gets {other:?}")),
     }
@@ -70,6 +76,7 @@ pub async fn list_offsets(process: &NodeProcess, model: &PartitionModel) -> Resu
 
 pub async fn get(process: &NodeProcess, model: &PartitionModel, key: usize) -> Result<(), String> {
     let (acknowledged, log, key) = (model.acknowledged.get(), model.log.clone(), key_name(key));
+    let local_start = process.local_start(model.id);
     let find = FindKey {
         key: key.clone(),
         partition: Some(model.id.partition.0),
@@ -84,6 +91,9 @@ pub async fn get(process: &NodeProcess, model: &PartitionModel, key: usize) -> R
     let found = answered(found.await)?.into_iter().next().map(StoredRecord::from);
     model.check_lookup("get", &key, acknowledged, found.as_ref());
     count("checked lookups");
+    if found.is_some_and(|found| model.kind.is_tiered() && found.offset < local_start) {
+        count("checked cold lookups");
+    }
     Ok(())
 }
 
@@ -107,7 +117,9 @@ pub async fn query(
         });
         model.check_lookup("SQL by key", &key_name(key), acknowledged, found.as_ref());
     } else if model.kind.keeps_all() {
-        let sql = format!("SELECT count(*) FROM {log} WHERE _partition = {number}");
+        // `count(*)` may need no record, and so no bucket.
+        let column = if model.kind.is_tiered() && key.is_multiple_of(2) { "_value" } else { "*" };
+        let sql = format!("SELECT count({column}) FROM {log} WHERE _partition = {number}");
         model.check_end("count(*)", acknowledged, count_rows(process, sql).await?);
     } else {
         return Ok(());

@@ -1,8 +1,8 @@
 //! A machine of the cluster: its disk, its backup, and the process that runs on it.
 
 use super::process::ProcessStart;
-use super::settings::{DATA_DIRECTORY, OBELISK_HOST};
-use super::{Network, NodeDisk, NodeProcess, ProcessPhase};
+use super::settings::{CLUSTER_ID, DATA_DIRECTORY, OBELISK_HOST};
+use super::{BucketClient, Network, NodeDisk, NodeProcess, ProcessPhase};
 use crate::random::Random;
 use crate::report::note;
 use pyralog_env::Disk;
@@ -47,6 +47,7 @@ pub struct Node {
     network: Network,
     random: Random,
     hosts_actors: bool,
+    bucket: Option<BucketClient>,
     /// The current disk is the last one.
     disks: RefCell<Vec<NodeDisk>>,
     file: Arc<Mutex<NodeFile>>,
@@ -55,7 +56,13 @@ pub struct Node {
 }
 
 impl Node {
-    pub fn new(host: usize, network: &Network, seed: u64, hosts_actors: bool) -> Node {
+    pub fn new(
+        host: usize,
+        network: &Network,
+        seed: u64,
+        hosts_actors: bool,
+        bucket: Option<BucketClient>,
+    ) -> Node {
         let random = Random::new(seed);
         let disk = NodeDisk::new(random.seed());
         for directory in [DATA_DIRECTORY, &format!("{DATA_DIRECTORY}/pyramid")].map(Path::new) {
@@ -70,7 +77,7 @@ impl Node {
                 (u128::from(random.seed()) << 64 | u128::from(random.seed())) << 8 | host as u128,
             ),
             boot: 0,
-            cluster: (host == OBELISK_HOST).then_some(ClusterId(1)),
+            cluster: (host == OBELISK_HOST).then_some(CLUSTER_ID),
             number: None,
             tokens: Vec::new(),
             is_restored: false,
@@ -82,6 +89,7 @@ impl Node {
             network: network.clone(),
             random,
             hosts_actors,
+            bucket,
             disks: RefCell::new(vec![disk]),
             file: Arc::new(Mutex::new(file)),
             backup: RefCell::default(),
@@ -130,6 +138,7 @@ impl Node {
             earlier_tokens,
             token: *file.tokens.last().expect("one was added"),
             hosts_actors: self.hosts_actors,
+            bucket: self.bucket.clone(),
         });
         self.process.replace(Some(process.clone()));
         process

@@ -1,15 +1,15 @@
 //! One process of a node: its threads, its runtime and its supervision tree. It starts, joins and stops
 //! in the same steps as `bin/pyralog`.
 
-use super::NodeDisk;
 use super::node::NodeFile;
 use super::settings::{DATA_DIRECTORY, SEGMENT_BYTES, client_listener, node_arguments};
+use super::{BucketClient, NodeDisk};
 use crate::report::{self, fail};
 use crate::workload::Account;
 use pyralog_cluster::SimulatedNetwork;
 use pyralog_counter::slots::BufferedSource;
 use pyralog_disk::DiskHealth;
-use pyralog_model::{ErrorCode, StartToken};
+use pyralog_model::{ErrorCode, PartitionId, StartToken};
 use pyralog_partition::{StoreHandle, groups_file, mark_restored};
 use pyralog_pharaoh::NodeStart;
 use pyralog_scheduler::SimProcess;
@@ -42,6 +42,7 @@ pub struct ProcessStart {
     pub earlier_tokens: Vec<StartToken>,
     pub token: StartToken,
     pub hosts_actors: bool,
+    pub bucket: Option<BucketClient>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -116,6 +117,14 @@ impl NodeProcess {
 
     pub fn store(&self) -> Option<StoreHandle> {
         self.store.borrow().clone()
+    }
+
+    /// The first offset on the disk, or 0 without a replica. This works during a pause too, because no
+    /// thread waits while it holds the locks that are needed.
+    pub fn local_start(&self, id: PartitionId) -> u64 {
+        let log = self.store.borrow().as_ref().and_then(|store| store.partition(id));
+        // A replica that is being deleted reports its end as its start.
+        log.filter(|log| !log.is_deleted()).map_or(0, |log| log.bounds().0.0)
     }
 
     /// Runs a request in this process. `None` if it gives no answer in time.

@@ -1,8 +1,10 @@
 //! The arguments of a node. Timeouts and replication have the product's defaults. Files are tiny and
 //! cleanup is frequent, so that a short run seals, compacts and removes many segments.
 
-use super::Network;
 use super::process::ProcessStart;
+use super::{BucketClient, Network, UploadShape};
+use pyralog_backup::TierOptions;
+use pyralog_bucket::Bucket;
 use pyralog_cluster::{Cookie, LinkIdentity, LinkSettings, Links};
 use pyralog_consensus::ElectionTiming;
 use pyralog_counter::ArenaOptions;
@@ -13,7 +15,7 @@ use pyralog_groups::GroupSettings;
 use pyralog_http::{NodeInfo, Readiness};
 use pyralog_kafka::KafkaSettings;
 use pyralog_log::LogOptions;
-use pyralog_model::{BootNumber, LogSettings, NodeName};
+use pyralog_model::{BootNumber, ClusterId, LogSettings, NodeName};
 use pyralog_partition::{CleanupOptions, KeyIndexSettings};
 use pyralog_pharaoh::NodeStart;
 use pyralog_query::QuerySettings;
@@ -25,6 +27,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
+pub const CLUSTER_ID: ClusterId = ClusterId(1);
 pub const DATA_DIRECTORY: &str = "/data";
 pub const OBELISK_HOST: usize = 0;
 pub const SEGMENT_BYTES: u64 = 1_024;
@@ -96,7 +99,7 @@ pub fn node_arguments(start: &ProcessStart, kafka: TcpListener) -> NodeArguments
             endpoint: address,
             timing: TIMING,
         }),
-        pyramid: (!is_obelisk).then(|| pyramid_arguments(&*entropy, kafka)),
+        pyramid: (!is_obelisk).then(|| pyramid_arguments(start, &*entropy, kafka)),
         node_info: NodeInfo {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             name: start.name.clone(),
@@ -118,7 +121,22 @@ pub fn node_arguments(start: &ProcessStart, kafka: TcpListener) -> NodeArguments
     }
 }
 
-fn pyramid_arguments(entropy: &dyn Entropy, kafka: TcpListener) -> PyramidArguments {
+fn tier_options(client: BucketClient) -> TierOptions {
+    let UploadShape { interval, delete_delay, object_bytes } = client.shape;
+    let bucket = Bucket::new(Arc::new(client), "sim://bucket").expect("threads start");
+    TierOptions {
+        object_bytes,
+        block_bytes: 600,
+        small_objects_max: 3,
+        ..TierOptions::new(bucket, interval, delete_delay, 64 << 20)
+    }
+}
+
+fn pyramid_arguments(
+    start: &ProcessStart,
+    entropy: &dyn Entropy,
+    kafka: TcpListener,
+) -> PyramidArguments {
     PyramidArguments {
         log_options: LogOptions {
             wal_file_bytes: 64 << 10,
@@ -152,6 +170,7 @@ fn pyramid_arguments(entropy: &dyn Entropy, kafka: TcpListener) -> PyramidArgume
         config: Arc::new([]),
         timing: TIMING,
         kafka_listeners: Arc::new([kafka]),
+        tier: start.bucket.clone().map(tier_options),
         kafka_settings: KafkaSettings { auto_create_logs: false, ..KafkaSettings::default() },
     }
 }

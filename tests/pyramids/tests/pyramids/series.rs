@@ -1,0 +1,111 @@
+//! The two series of seeds, without and with a bucket, and what each one must achieve.
+
+use crate::faults::FAULT_COUNTS;
+use pyralog_model::ClusterBug;
+
+pub struct Series {
+    pub first_seed: u64,
+    pub has_bucket: bool,
+    pub runs: u64,
+    pub runs_full: u64,
+    /// The runs must have each of these counts.
+    pub counts: &'static [&'static [&'static str]],
+    pub bugs: &'static [ClusterBug],
+    /// The other bugs need faults that seldom coincide. Which runs find a bug changes with the code.
+    pub bugs_found_min: usize,
+}
+
+pub static SERIES: [Series; 2] = [
+    Series {
+        first_seed: 1,
+        has_bucket: false,
+        runs: 50,
+        runs_full: 2_000,
+        counts: &[&FAULT_COUNTS, &EFFECT_COUNTS],
+        bugs: &BUGS,
+        bugs_found_min: 12,
+    },
+    Series {
+        first_seed: 1_000_001,
+        has_bucket: true,
+        runs: 16,
+        runs_full: 500,
+        counts: &[&BUCKET_COUNTS],
+        bugs: &BUCKET_BUGS,
+        bugs_found_min: 5,
+    },
+];
+
+impl Series {
+    pub fn of(seed: u64) -> &'static Series {
+        SERIES.iter().rfind(|series| series.first_seed <= seed).unwrap_or(&SERIES[0])
+    }
+}
+
+const EFFECT_COUNTS: [&str; 13] = [
+    "acknowledged records",
+    "checked actor states",
+    "checked fetches",
+    "checked group offsets",
+    "checked lists of offsets",
+    "checked lookups",
+    "checked queries",
+    "checks of service without a node",
+    "compactions",
+    "deleted replicas",
+    "epochs",
+    "expired offsets",
+    "truncations",
+];
+
+const BUGS: [ClusterBug; 20] = [
+    ClusterBug::OneDiskAcknowledges,
+    ClusterBug::ReadyBeforeInSync,
+    ClusterBug::RestoredStoreIsTrusted,
+    ClusterBug::RestoredStoreNeverRejoins,
+    ClusterBug::HungDiskStays,
+    ClusterBug::DeletedKeyReturns,
+    ClusterBug::MoveRefusesWrites,
+    ClusterBug::NewCircleWaitsForAll,
+    ClusterBug::MoveCannotBeCancelled,
+    ClusterBug::ReplicasFollowLiveNodes,
+    ClusterBug::OutOfRangeNeedsAllNodes,
+    ClusterBug::UnreadableBelowMinimum,
+    ClusterBug::DamagedReplicaStays,
+    ClusterBug::GapsAreForgotten,
+    ClusterBug::ShrinksEarly,
+    ClusterBug::AnyBatchBeginsSession,
+    ClusterBug::ReadsWithoutLease,
+    ClusterBug::CleanStopDropsRecords,
+    ClusterBug::IndexSkipsUncommitted,
+    ClusterBug::WitnessNeverVotes,
+];
+
+const BUCKET_COUNTS: [&str; 17] = [
+    "bucket faults: errors",
+    "bucket faults: hangs",
+    "bucket faults: interrupted requests",
+    "bucket faults: lost answers",
+    "bucket faults: outages",
+    "bucket: deleted objects",
+    "bucket: deleted orphans",
+    "bucket: merges",
+    "bucket: rewrites",
+    "bucket: uploaded objects",
+    "checked backups of compacted logs",
+    "checked cold fetches",
+    "checked cold lookups",
+    "checked restores",
+    "checks of new leaders of tiered logs",
+    "operations: deleted logs",
+    "operations: later tiering",
+];
+
+const BUCKET_BUGS: [ClusterBug; 6] = [
+    ClusterBug::RemovalBeforeCommit,
+    ClusterBug::RemovalBeforeUpload,
+    ClusterBug::FailedCommitCounts,
+    ClusterBug::SweepTakesNewObjects,
+    ClusterBug::ColdKeysAreSkipped,
+    ClusterBug::BackupMissesTombstone,
+];
