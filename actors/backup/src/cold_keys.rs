@@ -54,6 +54,8 @@ impl Backups {
         let start = log.visible_start();
         let keys = match from {
             _ if from < start => KeySection::until(start),
+            // If the manifest lacks cold records, the gap in the index must stay.
+            _ if from < log.bounds().0 => reader.keys(from).await?,
             _ if !reader.manifest.is_tiered
                 || !(reader.manifest.start..reader.end).contains(&from) =>
             {

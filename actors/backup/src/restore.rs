@@ -21,11 +21,12 @@ use pyralog_directory::{
     BackupCommand, Directory, FilledPartition, LogEntry, RestoreSource, RestoreStage,
 };
 use pyralog_groups::GROUPS_LOG;
-use pyralog_model::{ApiError, LogNumber, PartitionId};
+use pyralog_model::{ApiError, ErrorCode, LogNumber, PartitionId};
 use pyralog_shen::RestoreProgress;
 use ractor::ActorProcessingErr;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::sleep;
@@ -34,6 +35,8 @@ use tokio::time::sleep;
 const CONCURRENT_PARTITIONS: usize = 4;
 /// The partitions in one command of the directory.
 const PARTITIONS_PER_COMMAND: usize = 256;
+/// The pause after the bucket has failed.
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// A partition that this node restores.
 struct PartitionRestore<'a> {
@@ -90,7 +93,13 @@ impl Backups {
                 if !backoff.has_failed() {
                     tracing::warn!(log = %log.name, %error, "a restore has failed; retrying");
                 }
-                sleep(backoff.next_pause(AWAITED_PAUSE_MAX)).await;
+                // Each attempt continues the previous one, so a single failed request should cost little.
+                let pause_max = if error.code == ErrorCode::TierUnavailable {
+                    RETRY_PAUSE
+                } else {
+                    AWAITED_PAUSE_MAX
+                };
+                sleep(backoff.next_pause(pause_max)).await;
             }
         }
     }

@@ -48,6 +48,8 @@ struct Uploader {
     urgent_end: Offset,
     /// An operator has asked for a new backup of a log that is not tiered.
     must_rewrite: bool,
+    /// An operator has replaced the bucket. It may have objects of the manifests that were lost.
+    must_cut: bool,
     next_commit: Instant,
     next_merge: Instant,
     next_sweep: Instant,
@@ -73,6 +75,7 @@ pub(crate) async fn run_uploader(
         // These records may have waited under the previous leader.
         urgent_end: served.log.bounds().1,
         must_rewrite: false,
+        must_cut: false,
         next_commit: now,
         next_merge: now,
         next_sweep: now + backups.options.sweep_interval().min(FIRST_SWEEP_MAX) * share / 1_000,
@@ -146,9 +149,14 @@ impl Uploader {
         self.follow_settings()?;
         // A bucket that fails may turn out to be lost.
         let bucket = connection.inspect_err(|_| self.forget_check())?;
-        if self.bucket.replace(bucket) != Some(bucket) {
+        if self.bucket.replace(bucket).is_some_and(|earlier| earlier != bucket) {
+            self.must_cut = true;
             (self.manifest, self.sweep_error) = Default::default();
             self.forget_check();
+        }
+        if self.must_cut {
+            self.cut().await?;
+            self.must_cut = false;
         }
         if order == Some(UploadOrder::Cut) {
             return self.cut().await;

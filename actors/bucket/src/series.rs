@@ -7,6 +7,9 @@ use pyralog_model::{ApiError, ErrorCode};
 use pyralog_tier::{BucketDocument, DocumentVersion};
 use std::marker::PhantomData;
 
+#[cfg(test)]
+mod tests;
+
 /// The manifests of a partition, or the catalogs of a cluster.
 #[derive(Debug)]
 pub struct DocumentSeries<T> {

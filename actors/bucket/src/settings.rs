@@ -140,7 +140,8 @@ impl BucketSettings {
         let (name, prefix) = rest.split_once('/').unwrap_or((rest, ""));
         let cloud = match scheme.to_ascii_lowercase().as_str() {
             "file" if name.is_empty() => {
-                return self.folder(&percent_encoding::percent_decode_str(rest).decode_utf8_lossy());
+                return self
+                    .folder(&percent_encoding::percent_decode_str(rest).decode_utf8_lossy());
             }
             "file" => return Err(invalid("needs three slashes before a folder: file:///FOLDER")),
             "s3" => BucketSettings::s3,

@@ -9,7 +9,12 @@ fn batch(base: u64, timestamp: i64) -> ReplicaBatch {
     let mut builder = BatchBuilder::new();
     for index in 0..10 {
         let key = (base + index).to_string();
-        builder.push(timestamp, (index != 1).then_some(key.as_bytes()), (index != 2).then_some(b"v"), &[]);
+        builder.push(
+            timestamp,
+            (index != 1).then_some(key.as_bytes()),
+            (index != 2).then_some(b"v"),
+            &[],
+        );
     }
     ReplicaBatch::placed(&builder.finish().unwrap(), Offset(base), LeaderEpoch(3)).unwrap()
 }
@@ -30,7 +35,10 @@ fn manifest(timestamps: &[i64]) -> TierManifest {
     manifest
 }
 
-fn read(entry: &ObjectEntry, bytes: &[u8]) -> Result<(Vec<ReplicaBatch>, KeySection), TierFormatError> {
+fn read(
+    entry: &ObjectEntry,
+    bytes: &[u8],
+) -> Result<(Vec<ReplicaBatch>, KeySection), TierFormatError> {
     let stored = |part: ObjectPart| &bytes[part.range().start as usize..part.range().end as usize];
     let index = ObjectIndex::decode(entry, stored(entry.index))?;
     assert!(index.aborted.decompress(stored(index.aborted))?.is_empty());
@@ -48,10 +56,15 @@ fn an_object_returns_its_batches_and_keys_and_notices_any_changed_byte() {
     batches.extend(ReplicaBatch::covering(Offset(60)..Offset(1 << 32), LeaderEpoch(3)));
     let BuiltObject { entry, chunks, .. } = object(&batches, 1, 0);
     let mut bytes = chunks.concat();
-    assert_eq!((entry.bytes(), entry.max_timestamp, entry.has_gaps), (bytes.len() as u64, 49, true));
+    assert_eq!(
+        (entry.bytes(), entry.max_timestamp, entry.has_gaps),
+        (bytes.len() as u64, 49, true)
+    );
     let (found, keys) = read(&entry, &bytes).unwrap();
     assert_eq!(found, batches);
-    let expect = (10..60).filter(|at| at % 10 != 1).map(|at: u64| (at, at.to_string().into_bytes(), at % 10 == 2));
+    let expect = (10..60)
+        .filter(|at| at % 10 != 1)
+        .map(|at: u64| (at, at.to_string().into_bytes(), at % 10 == 2));
     assert!(keys.keys().map(|it| (it.offset.0, it.key.to_vec(), it.is_tombstone)).eq(expect));
     for position in 4..bytes.len() {
         bytes[position] ^= 1;
@@ -83,7 +96,10 @@ fn a_manifest_stays_consistent_for_any_start_and_end() {
         manifest.raise_start(Offset(start));
         assert!(manifest.is_consistent() && manifest.start == Offset(start));
         manifest.truncate(Offset(end));
-        assert!(manifest.is_consistent() && manifest.end == Offset(end.min(start.max(30))), "{start}..{end}");
+        assert!(
+            manifest.is_consistent() && manifest.end == Offset(end.min(start.max(30))),
+            "{start}..{end}"
+        );
     }
 }
 
@@ -108,8 +124,13 @@ fn retention_removes_whole_objects_by_age_and_by_size() {
         ([10, 30, 20], None, Some(2_001), 0),
         ([10, 30, 20], None, Some(2_000), 10),
     ] {
-        let settings = CleanupSettings { retention_ms, retention_bytes, ..CleanupSettings::default() };
-        assert_eq!(manifest(&timestamps).retained_start(&settings, 200), Offset(expect), "{settings:?}");
+        let settings =
+            CleanupSettings { retention_ms, retention_bytes, ..CleanupSettings::default() };
+        assert_eq!(
+            manifest(&timestamps).retained_start(&settings, 200),
+            Offset(expect),
+            "{settings:?}"
+        );
     }
 }
 
@@ -123,7 +144,10 @@ fn small_objects_are_merged_when_they_are_many_or_fill_one() {
         (9_000, 3, Some(2), Some(2..5)),
     ] {
         let settings = CleanupSettings { retention_ms, ..CleanupSettings::default() };
-        assert_eq!(manifest(&[1; 5]).objects_to_merge(MergeLimits { object_bytes, objects }, &settings), expect);
+        assert_eq!(
+            manifest(&[1; 5]).objects_to_merge(MergeLimits { object_bytes, objects }, &settings),
+            expect
+        );
     }
 }
 
@@ -133,5 +157,8 @@ fn garbage_is_what_no_later_manifest_can_name() {
     let (mut kept, orphan) = (manifest(&[1; 2]), ObjectName { random: 8, ..names[1] });
     kept.raise_start(Offset(10));
     assert_eq!(kept.garbage(names.iter().copied().chain([orphan])), [names[0], orphan]);
-    assert_eq!((ObjectName::parse(&orphan.to_string()), ObjectName::parse("1-2-3")), (Some(orphan), None));
+    assert_eq!(
+        (ObjectName::parse(&orphan.to_string()), ObjectName::parse("1-2-3")),
+        (Some(orphan), None)
+    );
 }

@@ -79,7 +79,9 @@ impl Backups {
             self.shen.admin().order_uploads(Some(entry.number), UploadOrder::Upload).await;
         }
         let mut entry = LogEntry { name: new_name, ..entry.clone() };
-        for key in ["retention.ms", "retention.bytes"] {
+        // Compaction may be the mistake that the restore is to undo.
+        let policy = until_ms.map(|_| "cleanup.policy");
+        for key in ["retention.ms", "retention.bytes"].into_iter().chain(policy) {
             entry.settings.reset(key, &LogSettings::default()).expect("the key is known");
         }
         self.shen.admin().add_restored_log(entry, source).await

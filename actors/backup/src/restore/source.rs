@@ -8,6 +8,8 @@ use pyralog_model::{ApiError, ErrorCode, Offset, PartitionId};
 use pyralog_tier::{ObjectEntry, ObjectName, TierManifest, newest_until};
 
 const CONCURRENT_COPIES: usize = 8;
+/// Stores round the times of objects down to seconds.
+const TIME_RESOLUTION_MS: i64 = 1_000;
 
 impl PartitionRestore<'_> {
     /// The first manifest of the new partition. Only reads the source.
@@ -86,7 +88,7 @@ impl PartitionRestore<'_> {
             .chunk_by(|one, next| one.number + 1 == next.number)
             .next_back()
             .unwrap_or_default();
-        let first = newest_until(series, until_ms)
+        let first = newest_until(series, until_ms.saturating_sub(TIME_RESOLUTION_MS))
             .or(series.first().map(|it| it.number))
             .ok_or_else(overtaken)?;
         let mut chosen = manifests.load(first).await?;
@@ -96,6 +98,10 @@ impl PartitionRestore<'_> {
                 break;
             }
             let mut later = manifests.load(number).await?;
+            if later.end == chosen.end {
+                // A rewrite without new records has nothing that is missing here.
+                chosen.rewrites = later.rewrites;
+            }
             if chosen.extend_from(&later) {
                 is_cut = self.cut(source, &mut chosen, until_ms).await?;
                 continue;

@@ -25,8 +25,9 @@ impl Uploader {
         }
         if let Some(why) = contradiction {
             let message = format!(
-                "the backup of {} contradicts the log: {why}. Save its records with `pyralog log restore {1} \
-                 --as NAME`, then run `pyralog log cut-backup {1}`",
+                "the backup of {} contradicts the log: {why}. If the bucket is an old copy, go back to the \
+                 right one. Otherwise save its records with `pyralog log restore {1} --as NAME`, \
+                 then run `pyralog log cut-backup {1}`",
                 self.name(),
                 self.served.log_name
             );
@@ -64,6 +65,11 @@ impl Uploader {
         })
     }
 
+    /// Checks that the bucket is still the one that the manifest is from.
+    pub(super) async fn check_bucket(&self) -> Result<(), ApiError> {
+        self.backups.folder().check_id(self.bucket.expect("each step sets it")).await
+    }
+
     /// The next manifest, without any change yet.
     pub(super) fn successor(&self) -> TierManifest {
         TierManifest {
@@ -75,13 +81,17 @@ impl Uploader {
     }
 
     pub(super) async fn commit(&mut self, next: TierManifest) -> Result<(), ApiError> {
+        // A deleted replica reports its end as its start.
+        if self.served.log.is_deleted() {
+            return Err(ApiError::unavailable("the partition"));
+        }
         let local_start = self.served.log.bounds().0;
         if ClusterBug::RemovalBeforeCommit.is_planted() && next.is_tiered {
             self.served.log.set_uploaded(next.end, true);
         }
         let committed = async {
             let _turn = self.backups.partition_turns.acquire().await;
-            self.backups.check_bucket().await?;
+            self.check_bucket().await?;
             self.folder.manifests().commit(&next).await?.then_some(()).ok_or_else(overtaken)
         };
         if let Err(error) = committed.await
@@ -124,6 +134,14 @@ impl Uploader {
         }
         self.backups.shen.records().confirm_leadership(self.served.log.id()).await?;
         let (readable, highest) = self.folder.manifests().newest_readable().await?;
+        if readable.is_none()
+            && highest > 0
+            && self.manifest.number == 0
+            && self.settings.is_tiered()
+        {
+            // A cut would give up all cold records, although their objects may be intact.
+            return self.load().await;
+        }
         if let Some(readable) = readable.filter(|readable| readable.number > self.manifest.number) {
             self.manifest = Arc::new(readable);
         }

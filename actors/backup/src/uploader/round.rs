@@ -87,8 +87,10 @@ impl Uploader {
         }
         let lacks_tombstones = tombstones_removed_below > manifest.end
             && !ClusterBug::BackupMissesTombstone.is_planted();
-        let replaces =
-            !manifest.is_tiered && (lacks_tombstones || is_oversized || self.must_rewrite);
+        // The backup still has what compaction has removed, and cold reads would return that.
+        let has_removed_records = begins_tiering && log.has_gaps();
+        let replaces = !manifest.is_tiered
+            && (lacks_tombstones || has_removed_records || is_oversized || self.must_rewrite);
         let mut next = self.successor();
         if replaces || !manifest.is_tiered && start > manifest.end {
             next.restart_at(start);

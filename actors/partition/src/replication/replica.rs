@@ -501,6 +501,11 @@ impl Replica {
             let records = log.end().0 - end.0;
             let truncate = CommitterRequest::Truncate { partition: log.id(), generation, end };
             match self.submit(truncate).await? {
+                CommitterResponse::Truncated(_)
+                    if end.plus(records) <= self.log_start.replicated.decided() =>
+                {
+                    tracing::info!(partition = %log.id(), %end, "truncated a copy: its last offsets lie before the log start");
+                }
                 CommitterResponse::Truncated(_) => tracing::warn!(
                     partition = %log.id(),
                     %end,

@@ -31,10 +31,8 @@ impl Records {
             let served = self.view.served(id)?;
             if has_cold_records(&served, Offset::ZERO) {
                 // The log start may have moved during the search of the disk.
-                let below = found
-                    .last()
-                    .map_or(lookup.below, |last| last.offset)
-                    .min(served.log.bounds().0);
+                let below = lookup.below.min(served.log.bounds().0);
+                found.retain(|record| record.offset >= below);
                 searches.push(self.find_cold(served, KeyLookup { below, ..lookup }, found));
             }
         }

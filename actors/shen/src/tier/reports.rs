@@ -81,7 +81,13 @@ impl ClusterView {
         let named = |error: ApiError| {
             ApiError::new(error.code, format!("node {}: {error}", self.node_name()))
         };
-        let errors = self.tier.iter().filter_map(Tier::node_error).map(named).collect();
+        let errors = self
+            .tier
+            .iter()
+            .filter_map(Tier::node_error)
+            .map(named)
+            .chain(tier.clone().err())
+            .collect();
         let without_bucket =
             PartitionBackup { error: tier.clone().err(), ..PartitionBackup::default() };
         let mut partitions = BTreeMap::new();
@@ -156,6 +162,9 @@ impl ClusterView {
                 || directory.log_by_number(log).is_some_and(|it| it.settings.is_tiered())
         };
         all.partitions.retain(|id, _| all.has_bucket || needs_bucket(id.log));
+        if !all.has_bucket && all.partitions.is_empty() {
+            all.errors.clear();
+        }
         all
     }
 

@@ -7,7 +7,8 @@ use crate::{BackupCommand, BucketId, FilledPartition, LogEntry, RestoreSource, R
 use DirectoryCommand::Backup;
 use pyralog_model::{CounterNumber, LeaderEpoch, Offset, PartitionNumber};
 
-const BEGIN: BackupCommand = BackupCommand::BeginClusterRestore { source: ClusterId(9), last_log: LogNumber(20) };
+const BEGIN: BackupCommand =
+    BackupCommand::BeginClusterRestore { source: ClusterId(9), last_log: LogNumber(20) };
 
 /// Applies commands, and checks the snapshot after each one.
 fn apply_all(directory: &mut Directory, commands: &[DirectoryCommand]) {
@@ -33,22 +34,39 @@ fn restore(name: &str, log: u64, is_whole_cluster: bool) -> DirectoryCommand {
         name: name.parse().unwrap(),
         partitions: 1,
         replication_factor: 3,
-        settings: LogSettings { segment_bytes: 65_536, max_message_bytes: 1, ..LogSettings::default() },
+        settings: LogSettings {
+            segment_bytes: 65_536,
+            max_message_bytes: 1,
+            ..LogSettings::default()
+        },
         internal: false,
         schema: None,
     };
-    let source = RestoreSource { cluster: ClusterId(9), log: LogNumber(log), until_ms: None, is_whole_cluster };
-    Backup(BackupCommand::RestoreLog { entry: entry.into(), assignment: spread_over(&[1, 2, 3]), source })
+    let source = RestoreSource {
+        cluster: ClusterId(9),
+        log: LogNumber(log),
+        until_ms: None,
+        is_whole_cluster,
+    };
+    Backup(BackupCommand::RestoreLog {
+        entry: entry.into(),
+        assignment: spread_over(&[1, 2, 3]),
+        source,
+    })
 }
 
 fn filled(log: u64) -> DirectoryCommand {
-    let partitions = vec![(PartitionNumber(0), FilledPartition { end: Offset(5), epoch: LeaderEpoch(70) })];
+    let partitions =
+        vec![(PartitionNumber(0), FilledPartition { end: Offset(5), epoch: LeaderEpoch(70) })];
     Backup(BackupCommand::PartitionsFilled { number: LogNumber(log), partitions })
 }
 
 fn counters() -> DirectoryCommand {
     let named = vec![("c".parse().unwrap(), CounterMode::Leased, 8)];
-    Backup(BackupCommand::RestoreCounters { named, internal: vec![(CounterNumber::PRODUCER_IDS, 6)] })
+    Backup(BackupCommand::RestoreCounters {
+        named,
+        internal: vec![(CounterNumber::PRODUCER_IDS, 6)],
+    })
 }
 
 #[test]
@@ -59,7 +77,10 @@ fn the_encodings_of_the_fourth_level_are_stable() {
     check(counters(), "0b19030101630108010706");
     check(Backup(BackupCommand::EndListing), "0b1904");
     check(filled(7), "0b19050701000546");
-    assert!(matches!(refused(&raised_cluster(3), set_bucket(None, 1)), DirectoryError::LevelTooLow { .. }));
+    assert!(matches!(
+        refused(&raised_cluster(3), set_bucket(None, 1)),
+        DirectoryError::LevelTooLow { .. }
+    ));
 }
 
 #[test]
@@ -79,14 +100,20 @@ fn a_restored_log_has_one_replica_and_cannot_change_until_it_is_filled() {
     apply_all(&mut directory, &[filled(1)]);
     let change = directory.partition_move(id).unwrap();
     assert_eq!((&change.from, change.to.len()), (&first, 3));
-    assert!(directory.placement(id).unwrap().generation >= 70 && directory.log_restore(id.log).is_none());
+    assert!(
+        directory.placement(id).unwrap().generation >= 70
+            && directory.log_restore(id.log).is_none()
+    );
     assert!(matches!(refused(&directory, Backup(BEGIN)), DirectoryError::Restore(_)));
 }
 
 #[test]
 fn the_logs_of_a_cluster_keep_their_numbers_and_are_served_together() {
     let mut directory = fourth_level();
-    apply_all(&mut directory, &[Backup(BEGIN), restore("a", 7, true), filled(7), restore("b", 3, true), counters()]);
+    apply_all(
+        &mut directory,
+        &[Backup(BEGIN), restore("a", 7, true), filled(7), restore("b", 3, true), counters()],
+    );
     apply_all(&mut directory, &[Backup(BackupCommand::EndListing)]);
     assert_eq!(directory.log_restores().map(|(log, _)| log.0).collect::<Vec<_>>(), [3, 7]);
     for command in [create("new", 1, 1), counter("d", CounterMode::Exact), restore("e", 4, false)] {
