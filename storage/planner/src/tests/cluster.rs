@@ -39,7 +39,7 @@ impl Cluster {
         };
         cluster.apply(DirectoryCommand::FoundCluster { cluster: ClusterId(1) });
         racks.iter().for_each(|rack| _ = cluster.add_node(rack));
-        cluster.apply(DirectoryCommand::RaiseLevel { level: FeatureLevel::LATEST });
+        cluster.apply(DirectoryCommand::RaiseLevel { level: FeatureLevel::PROPERTIES });
         cluster
     }
 
