@@ -196,7 +196,8 @@ impl Bucket {
         }
     }
 
-    /// All objects below a folder, or those whose names follow `after`.
+    /// Lists the objects below `folder`. If `after` is given, the list has only the objects whose
+    /// names sort after it.
     pub(crate) async fn list(
         &self,
         folder: &str,
