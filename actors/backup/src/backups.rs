@@ -1,11 +1,12 @@
 //! The handle of the backups of a node, and the supervisor of its tasks.
 
+use crate::known_manifests::UnknownManifests;
 use crate::options::{TierOptions, UPLOAD_BUFFERS};
 use pyralog_behaviour::{ChildSpec, SupervisorSpec};
 use pyralog_bucket::{ClusterFolder, ColdReader, PartitionFolder};
 use pyralog_directory::{Directory, DirectoryVersion, HistoryMatch};
 use pyralog_env::{Clock, Entropy};
-use pyralog_model::{ApiError, ErrorCode, NodeNumber};
+use pyralog_model::{ApiError, ErrorCode, NodeNumber, PartitionId};
 use pyralog_partition::{PartitionRegistry, StoreHandle};
 use pyralog_pharaoh::Pharaoh;
 use pyralog_shen::{Shen, Tier};
@@ -14,7 +15,7 @@ use ractor::ActorProcessingErr;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Mutex, Semaphore};
+use tokio::sync::{Mutex, Semaphore, watch};
 use tokio::time::Instant;
 
 /// The partitions that load, commit or sweep at the same time. A node may lead ten thousand.
@@ -54,6 +55,7 @@ pub struct Backups {
     /// The bytes of the objects that are being built.
     pub(crate) upload_memory: Semaphore,
     pub(crate) partition_turns: Semaphore,
+    pub(crate) unknown_manifests: watch::Sender<UnknownManifests>,
     /// Held while this node writes a catalog.
     pub(crate) catalog_turn: Mutex<()>,
     /// The last time that the bucket has told, and when.
@@ -79,6 +81,7 @@ impl Backups {
             tier: shen.view().tier().expect("the façade has a tier").clone(),
             upload_memory: Semaphore::new((UPLOAD_BUFFERS * options.object_bytes) as usize),
             partition_turns: Semaphore::new(CONCURRENT_PARTITIONS),
+            unknown_manifests: watch::Sender::default(),
             catalog_turn: Mutex::default(),
             bucket_time: Mutex::default(),
             confirmations: Mutex::default(),
@@ -96,9 +99,11 @@ impl Backups {
         let children = vec![
             self.task("connection", Backups::run_connection),
             self.task("uploads", Backups::run_uploads),
+            self.task("known-manifests", Backups::run_known_manifests),
             self.task("catalog", Backups::run_catalog),
             self.task("cold-keys", Backups::run_cold_keys),
             self.task("restores", Backups::run_restores),
+            self.task("restore-take-overs", Backups::run_take_overs),
         ];
         ChildSpec::supervisor("backup", move |_| SupervisorSpec::one_for_one(children.clone()))
     }
@@ -135,14 +140,22 @@ impl Backups {
         self.folder().check_id(self.tier.connection().await?).await
     }
 
-    /// The newest manifest in a folder.
-    pub(crate) async fn load_manifest(
+    /// The newest manifest of a partition of this cluster.
+    pub(crate) async fn load_manifest(&self, id: PartitionId) -> Result<TierManifest, ApiError> {
+        let number_min = self.directory().known_manifest(id).map_or(0, |known| known.number);
+        self.load_manifest_in(&self.folder().partition(id), number_min).await
+    }
+
+    /// The newest manifest in a folder. It must have at least the number `number_min`.
+    pub(crate) async fn load_manifest_in(
         &self,
         folder: &PartitionFolder,
+        number_min: u64,
     ) -> Result<TierManifest, ApiError> {
         self.tier.connection().await?;
-        let manifest = folder.manifest().await?;
-        self.check_bucket().await.map(|()| manifest)
+        let manifest = folder.manifest(number_min).await;
+        // A wrong bucket is the better explanation of a missing manifest.
+        self.check_bucket().await.and(manifest)
     }
 
     pub(crate) fn reader(&self, folder: &PartitionFolder, manifest: TierManifest) -> ColdReader {

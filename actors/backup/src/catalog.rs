@@ -56,7 +56,7 @@ impl Backups {
                 true => self.maintain(&mut saved, &mut swept_at).await,
                 false => Ok(()),
             };
-            self.tier.set_catalog_error(result.clone().err());
+            self.tier.set_task_result("catalog", &result);
             if let Err(error) = result {
                 if !backoff.has_failed() {
                     tracing::warn!(%error, "the list of logs and counters is not backed up; retrying");
@@ -122,7 +122,7 @@ impl Backups {
             let is_expired = |log| {
                 expired.is_some_and(|it| it.is_deleted(log)) && !is_restore_source(&directory, log)
             };
-            next.deleted.retain(|log| !is_expired(log.entry.number));
+            next.remove_deleted(is_expired);
             if next == newest && conflicts == CatalogConflicts::Refuse {
                 return Ok(());
             }
@@ -180,7 +180,9 @@ impl Backups {
 }
 
 fn has_same_logs(one: &Directory, other: &Directory) -> bool {
-    one.logs().eq(other.logs()) && one.log_restores().count() == other.log_restores().count()
+    one.logs().eq(other.logs())
+        && one.known_manifests() == other.known_manifests()
+        && one.log_restores().count() == other.log_restores().count()
 }
 
 fn is_restore_source(directory: &Directory, log: LogNumber) -> bool {

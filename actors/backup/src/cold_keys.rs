@@ -84,7 +84,7 @@ impl Backups {
 
     async fn load_start(&self, log: &PartitionLog) -> Result<TierManifest, ApiError> {
         let local_start = log.bounds().0;
-        let manifest = self.load_manifest(&self.folder().partition(log.id())).await?;
+        let manifest = self.load_manifest(log.id()).await?;
         log.raise_visible_start(manifest.visible_start(local_start));
         Ok(manifest)
     }

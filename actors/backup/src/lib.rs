@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `connection` | checks that the bucket works and is the cluster's |
 //! | `uploads` | runs an `uploader` for each partition that this node leads |
+//! | `known_manifests` | tells the directory which partitions have manifests |
 //! | `catalog` | saves the list of logs and counters, and removes deleted logs |
 //! | `cold_keys` | gives the key indexes what they need from the bucket |
 //! | `restore` | fills the partitions that are being restored |
@@ -17,6 +18,7 @@ mod options;
 mod catalog;
 mod cold_keys;
 mod connection;
+mod known_manifests;
 mod restore;
 mod uploader;
 mod uploads;

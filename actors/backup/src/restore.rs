@@ -5,11 +5,14 @@
 //!    manifest. From then on the source is not needed, and a restart finds the same records.
 //! 3. `fill` appends the records from the end of the replica on. A tiered log gets only empty batches.
 //! 4. The directory learns that the partition is filled, and later gives it its other replicas.
+//!
+//! `take_over` gives the partitions of a node that is down to other nodes.
 
 mod fill;
 mod group_offsets;
 mod requests;
 mod source;
+mod take_over;
 
 pub use requests::RestoreLog;
 
@@ -18,11 +21,12 @@ use crate::backups::Backups;
 use crate::uploads::first_panic;
 use futures::future::join_all;
 use pyralog_directory::{
-    BackupCommand, Directory, FilledPartition, LogEntry, RestoreSource, RestoreStage,
+    BackupCommand, Directory, FeatureLevel, FilledPartition, LogEntry, RestoreSource, RestoreStage,
 };
 use pyralog_groups::GROUPS_LOG;
-use pyralog_model::{ApiError, ErrorCode, LogNumber, PartitionId};
+use pyralog_model::{ApiError, ErrorCode, LogNumber, NodeNumber, PartitionId};
 use pyralog_shen::RestoreProgress;
+use pyralog_tier::BackupCatalog;
 use ractor::ActorProcessingErr;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -44,6 +48,10 @@ struct PartitionRestore<'a> {
     id: PartitionId,
     log: &'a LogEntry,
     source: RestoreSource,
+    /// The directory in which this node has the partition.
+    directory: &'a Directory,
+    /// The catalog of the source.
+    catalog: &'a BackupCatalog,
 }
 
 impl Backups {
@@ -57,8 +65,7 @@ impl Backups {
                 .extract_if(.., |log, _| directory.log_restore(*log).is_none())
                 .for_each(|(_, task)| task.abort());
             self.tier.change_restores(|all| all.retain(|id, _| running.contains_key(&id.log)));
-            for (log, _) in directory.log_restores().filter(|(log, _)| may_begin(&directory, *log))
-            {
+            for (log, _) in directory.log_restores() {
                 running.entry(log).or_insert_with(|| {
                     tasks.spawn(Arc::clone(&self).run_log_restore(log, Arc::clone(&turns)))
                 });
@@ -70,26 +77,20 @@ impl Backups {
         }
     }
 
+    /// Runs until it is cancelled, because this node may take over partitions at any time.
     async fn run_log_restore(self: Arc<Self>, number: LogNumber, turns: Arc<Semaphore>) {
         let (here, mut backoff) = (self.shen.view().node(), Backoff::default());
+        let mut directories = self.shen.view().watch_directory();
         loop {
-            let directory = self.directory();
-            let (Some(log), Some(restore)) =
-                (directory.log_by_number(number), directory.log_restore(number))
+            let has_work = |it: &Arc<Directory>| open_partitions(it, number, here).next().is_some();
+            let Ok(directory) = directories.wait_for(has_work).await.map(|it| Arc::clone(&it))
             else {
                 return;
             };
-            let ids = (0..log.partitions).map(|partition| PartitionId::new(number.0, partition));
-            let is_open = |id: &PartitionId| {
-                !restore.filled.contains_key(&id.partition)
-                    && directory.placement(*id).is_some_and(|it| it.replicas == [here])
-            };
-            let job = |id| PartitionRestore { backups: &self, id, log, source: restore.source };
-            let jobs: Vec<_> = ids.filter(is_open).take(PARTITIONS_PER_COMMAND).map(job).collect();
-            if jobs.is_empty() {
-                return;
-            }
-            if let Err(error) = self.restore_partitions(&jobs, &turns).await {
+            let log = directory.log_by_number(number).expect("the log has partitions");
+            let ids: Vec<_> =
+                open_partitions(&directory, number, here).take(PARTITIONS_PER_COMMAND).collect();
+            if let Err(error) = self.restore_partitions(&directory, log, &ids, &turns).await {
                 if !backoff.has_failed() {
                     tracing::warn!(log = %log.name, %error, "a restore has failed; retrying");
                 }
@@ -107,33 +108,66 @@ impl Backups {
     /// Restores partitions of one log, and reports those that are filled.
     async fn restore_partitions(
         &self,
-        jobs: &[PartitionRestore<'_>],
+        directory: &Directory,
+        log: &LogEntry,
+        ids: &[PartitionId],
         turns: &Semaphore,
     ) -> Result<(), ApiError> {
+        let source = directory.log_restore(log.number).expect("the log is being restored").source;
+        let catalog = self.catalog_of(source.cluster).await;
+        let catalog = &catalog.inspect_err(|error| self.show_restore_error(ids[0], error))?;
+        let job = |&id| PartitionRestore { backups: self, id, log, source, directory, catalog };
+        let jobs: Vec<_> = ids.iter().map(job).collect();
         let runs: Vec<_> = jobs.iter().map(|job| job.run(turns)).collect();
         let results = join_all(runs).await;
-        let filled = jobs
-            .iter()
-            .zip(&results)
-            .filter_map(|(job, result)| Some((job.id.partition, result.clone().ok()?)));
-        let partitions: Vec<_> = filled.collect();
-        if !partitions.is_empty() {
+        let filled = ids.iter().zip(&results).filter_map(|(id, it)| Some((*id, it.clone().ok()?)));
+        let filled: Vec<_> = filled.collect();
+        if !filled.is_empty() {
             let reported = async {
-                if partitions.iter().any(|(_, filled)| filled.end.0 == 0) {
+                if filled.iter().any(|(_, filled)| filled.end.0 == 0) {
                     jobs[0].check_source_exists().await?;
                 }
                 self.shen
                     .admin()
-                    .change_backup(BackupCommand::PartitionsFilled {
-                        number: jobs[0].id.log,
-                        partitions,
-                    })
+                    .change_backup(filled_command(directory, log.number, &filled))
                     .await
             };
-            reported.await.inspect_err(|error| jobs[0].show_error(error))?;
+            reported.await.inspect_err(|error| self.show_restore_error(ids[0], error))?;
         }
         results.into_iter().try_for_each(|result| result.map(drop))
     }
+
+    fn show_restore_error(&self, id: PartitionId, error: &ApiError) {
+        self.tier.change_restores(|all| all.entry(id).or_default().error = Some(error.clone()));
+    }
+}
+
+/// The partitions of a log that this node can fill now.
+fn open_partitions(
+    directory: &Directory,
+    log: LogNumber,
+    here: NodeNumber,
+) -> impl Iterator<Item = PartitionId> {
+    let restore = directory.log_restore(log).filter(|_| may_begin(directory, log));
+    let count = restore.and(directory.log_by_number(log)).map_or(0, |log| log.partitions);
+    (0..count).map(move |partition| PartitionId::new(log.0, partition)).filter(move |id| {
+        restore.is_some_and(|it| !it.filled.contains_key(&id.partition))
+            && directory.placement(*id).is_some_and(|it| it.replicas == [here])
+    })
+}
+
+fn filled_command(
+    directory: &Directory,
+    number: LogNumber,
+    filled: &[(PartitionId, FilledPartition)],
+) -> BackupCommand {
+    if directory.supported_level() < FeatureLevel::KNOWN_MANIFESTS {
+        let partitions = filled.iter().map(|(id, filled)| (id.partition, *filled)).collect();
+        return BackupCommand::PartitionsFilled { number, partitions };
+    }
+    let generation = |id| directory.placement(id).map_or(0, |it| it.generation);
+    let partitions = filled.iter().map(|&(id, it)| (id.partition, generation(id), it)).collect();
+    BackupCommand::ReplicasFilled { number, partitions }
 }
 
 /// `__groups` comes last, because its offsets are compared with the ends of the other logs.
@@ -152,7 +186,7 @@ impl PartitionRestore<'_> {
         Box::pin(filled)
             .await
             .inspect(|_| self.show_progress(100))
-            .inspect_err(|error| self.show_error(error))
+            .inspect_err(|error| self.backups.show_restore_error(self.id, error))
     }
 
     /// The share of the copy within the bucket in the whole work, in per cent.
@@ -163,11 +197,5 @@ impl PartitionRestore<'_> {
     fn show_progress(&self, percent: u64) {
         let progress = RestoreProgress { percent: percent as u8, error: None };
         self.backups.tier.change_restores(|all| _ = all.insert(self.id, progress));
-    }
-
-    fn show_error(&self, error: &ApiError) {
-        self.backups
-            .tier
-            .change_restores(|all| all.entry(self.id).or_default().error = Some(error.clone()));
     }
 }

@@ -10,6 +10,7 @@
 //! commit fails if another one came first.
 
 mod arrivals;
+mod cut;
 mod manifests;
 mod objects;
 mod round;

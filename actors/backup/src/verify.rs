@@ -38,7 +38,7 @@ impl Backups {
     /// Checks some objects of the newest manifest, from an offset on. Any node can do this.
     pub async fn verify(&self, id: PartitionId, from: Offset) -> Result<VerifiedObjects, ApiError> {
         let (folder, mut verified) = (self.folder().partition(id), VerifiedObjects::default());
-        let manifest = verified.note(self.load_manifest(&folder).await)?.unwrap_or_default();
+        let manifest = verified.note(self.load_manifest(id).await)?.unwrap_or_default();
         let began = Instant::now();
         for object in manifest.objects_in(&(from..manifest.end)) {
             verified.note(folder.verify(object).await)?;

@@ -9,8 +9,8 @@ use object_store::PutMode;
 use pyralog_log::ReplicaBatch;
 use pyralog_model::{ApiError, Offset};
 use pyralog_tier::{
-    BlockEntry, KeySection, ObjectEntry, ObjectIndex, ObjectName, ObjectPart, TierFormatError,
-    TierManifest,
+    BlockEntry, KeySection, ObjectEntry, ObjectIndex, ObjectName, ObjectPart, RECOVERY_TAIL_BYTES,
+    TierFormatError, TierManifest,
 };
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -38,20 +38,22 @@ impl PartitionFolder {
         DocumentSeries::new(&self.bucket, format!("{}/manifests", self.path))
     }
 
-    /// The newest manifest, or an empty one with the number 0.
+    /// The newest manifest, or an empty one with the number 0. The partition is known to have committed the
+    /// manifest `number_min`.
     ///
     /// # Errors
-    /// `storage-corrupt` also if the objects show that there has been a manifest.
-    pub async fn manifest(&self) -> Result<TierManifest, ApiError> {
-        if let Some(newest) = self.manifests().newest().await? {
-            return Ok(newest);
+    /// `storage-corrupt` also if that number or the objects show that a later manifest is missing.
+    pub async fn manifest(&self, mut number_min: u64) -> Result<TierManifest, ApiError> {
+        let mut newest = self.manifests().newest().await?;
+        if newest.is_none()
+            && let Some(last) = self.objects().await?.keys().next_back()
+            && last.manifest > 1
+        {
+            number_min = number_min.max(last.manifest - 1);
+            newest = self.manifests().newest().await?;
         }
-        match self.objects().await?.keys().next_back().map(|name| name.manifest) {
-            Some(number @ 2..) => {
-                self.manifests().newest().await?.ok_or_else(|| self.manifests().missing(number - 1))
-            }
-            _ => Ok(TierManifest::default()),
-        }
+        let newest = Some(newest.unwrap_or_default()).filter(|it| it.number >= number_min);
+        newest.ok_or_else(|| self.manifests().missing(number_min))
     }
 
     /// All objects, also those that no manifest names.
@@ -162,6 +164,22 @@ impl PartitionFolder {
             from = self.read_keys(object, &index, from).await?.end();
         }
         Ok(())
+    }
+
+    /// The entry of an object that no readable manifest names.
+    pub async fn recover(
+        &self,
+        name: ObjectName,
+        listed: &ListedObject,
+    ) -> Result<ObjectEntry, ApiError> {
+        let (path, tail) =
+            (self.object_path(name), listed.bytes.saturating_sub(RECOVERY_TAIL_BYTES));
+        let tail = match listed.bytes {
+            0 => None,
+            end => self.bucket.get(&path, Some(tail..end)).await?,
+        };
+        ObjectEntry::recover(name, listed.bytes, &tail.unwrap_or_default(), listed.written_ms)
+            .map_err(|error| self.bucket.unreadable(&path, error))
     }
 
     pub(crate) async fn read_index(&self, object: &ObjectEntry) -> Result<ObjectIndex, ApiError> {

@@ -89,12 +89,8 @@ async fn cut(
     let log = find_log(&context.shen, &name)?;
     context.shen.view().tier()?;
     check_accepted(&request, "the backup loses the records that the log lacks")?;
-    let mut response = describe(
-        &context.shen,
-        context.shen.admin().order_uploads(Some(log.number), UploadOrder::Cut).await,
-    );
-    response.partitions.retain(|partition| partition.log == name);
-    Ok(Json(response))
+    let report = context.shen.admin().order_uploads(Some(log.number), UploadOrder::Cut).await;
+    Ok(Json(describe_logs(&context.shen, report, |it| it.number == log.number)))
 }
 
 async fn verify(
@@ -161,9 +157,17 @@ fn check_accepted(request: &DiscardBackupRequest, loss: &str) -> Result<(), Http
     }
 }
 
-fn describe(shen: &Shen, mut report: BackupReport) -> BackupResponse {
+fn describe(shen: &Shen, report: BackupReport) -> BackupResponse {
+    describe_logs(shen, report, |_| true)
+}
+
+fn describe_logs(
+    shen: &Shen,
+    mut report: BackupReport,
+    is_wanted: impl Fn(&LogEntry) -> bool,
+) -> BackupResponse {
     let (directory, mut partitions) = (shen.view().directory(), Vec::new());
-    for log in directory.logs().filter(|log| log.settings.is_backed_up()) {
+    for log in directory.logs().filter(|log| log.settings.is_backed_up() && is_wanted(log)) {
         for id in (0..log.partitions).map(|partition| PartitionId::new(log.number.0, partition)) {
             let unanswered = || {
                 let error = ApiError::new(ErrorCode::Unavailable, "no leader has answered");

@@ -2,6 +2,7 @@
 
 use crate::offset_set::OffsetSet;
 use pyralog_shen::Watermarks;
+use std::collections::BTreeMap;
 
 /// A range of offsets in one partition, below its high watermark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,6 +53,26 @@ pub(crate) fn first_records(ranges: Vec<OffsetRange>, records: u64) -> Vec<Offse
         left -= taken;
     }
     kept
+}
+
+/// The parts of a group that are among the last `records` offsets of their partitions. The `later` groups
+/// continue it.
+pub(crate) fn last_of_partitions(
+    mut group: Vec<OffsetRange>,
+    later: &[Vec<OffsetRange>],
+    records: u64,
+) -> Vec<OffsetRange> {
+    let mut counts = BTreeMap::<u32, u64>::new();
+    for range in later.iter().flatten() {
+        *counts.entry(range.partition).or_default() += range.records();
+    }
+    for range in group.iter_mut().rev() {
+        let count = counts.entry(range.partition).or_default();
+        range.from = range.to - range.records().min(records.saturating_sub(*count));
+        *count += range.records();
+    }
+    group.retain(|range| range.records() > 0);
+    group
 }
 
 /// Divides the ranges into at most `groups` groups of similar size, which are read in parallel.

@@ -74,6 +74,13 @@ impl PartitionScanExec {
             self.groups.get(group).cloned().ok_or_else(|| {
                 DataFusionError::Internal(format!("the scan has no group {group}"))
             })?;
+        // The groups run in parallel. An early one would read old records in vain, perhaps from the bucket.
+        let ranges = match self.fetch {
+            Some(limit) if self.backward && self.work.time.is_none() && !self.work.has_gaps => {
+                crate::ranges::last_of_partitions(ranges, &self.groups[group + 1..], limit as u64)
+            }
+            _ => ranges,
+        };
         let baseline = BaselineMetrics::new(&self.metrics, group);
         let metrics = ScanMetrics::new(&self.metrics, &baseline, group, &self.work.counters);
         let scan = work::GroupScan::new(&self.work, ranges, self.fetch, metrics, context, group);

@@ -34,7 +34,7 @@ struct TierState {
     /// A slot for each leadership. One that has ended stays until the next call of `retain_slots`.
     slots: BTreeMap<PartitionId, Vec<Arc<UploadSlot>>>,
     restores: BTreeMap<PartitionId, RestoreProgress>,
-    catalog_error: Option<ApiError>,
+    task_errors: BTreeMap<&'static str, ApiError>,
 }
 
 /// How far this node has come with a partition that is being restored.
@@ -97,15 +97,20 @@ impl Tier {
         change(&mut self.state().restores);
     }
 
-    /// Publishes why this node could not maintain the catalog.
-    pub fn set_catalog_error(&self, error: Option<ApiError>) {
-        self.state().catalog_error = error;
+    /// Publishes the last result of a task that works for all partitions.
+    pub fn set_task_result(&self, task: &'static str, result: &Result<(), ApiError>) {
+        match result {
+            Ok(()) => self.state().task_errors.remove(task),
+            Err(error) => self.state().task_errors.insert(task, error.clone()),
+        };
     }
 
     /// An error that concerns no single partition.
     fn node_error(&self) -> Option<ApiError> {
         let connection = self.connection.borrow().clone();
-        connection.and_then(Result::err).or_else(|| self.state().catalog_error.clone())
+        connection
+            .and_then(Result::err)
+            .or_else(|| self.state().task_errors.values().next().cloned())
     }
 
     fn state(&self) -> MutexGuard<'_, TierState> {

@@ -9,10 +9,10 @@ use crate::status::whole_seconds;
 use clap::Subcommand;
 use pyralog_api::{
     BackupList, BackupResponse, BackupSummary, ClusterBackupDescription, DiscardBackupRequest,
-    PartitionBackupDescription,
+    LogDescription, PartitionBackupDescription,
 };
 use pyralog_text::failure::Failure;
-use pyralog_text::output::{escape_control, format_count, format_size, or_dash, table};
+use pyralog_text::output::{escape_control, format_count, format_size, or_dash, print_note, table};
 use std::collections::BTreeMap;
 use waiting::{Remaining, wait_for};
 
@@ -64,7 +64,8 @@ pub fn run(command: BackupCommand) -> Result<(), Failure> {
         BackupCommand::Reset { accept_data_loss, api } => {
             let request = DiscardBackupRequest { accept_data_loss };
             block_on(api.client()?.post::<BackupResponse>("/v1/backup/reset", &request))?;
-            upload(&api, None)
+            upload(&api, None)?;
+            note_tiered_logs(&api, None)
         }
     }
 }
@@ -76,7 +77,24 @@ pub(crate) fn cut(name: &str, accept_data_loss: bool, api: &ApiFlags) -> Result<
         name,
         client.post::<BackupResponse>(&path, &DiscardBackupRequest { accept_data_loss }),
     )?;
-    upload(api, Some(name))
+    upload(api, Some(name))?;
+    note_tiered_logs(api, Some(name))
+}
+
+/// Says where the tiered logs begin, after a command that may have given up their old records.
+fn note_tiered_logs(api: &ApiFlags, log: Option<&str>) -> Result<(), Failure> {
+    let client = api.client()?;
+    let status: BackupResponse = block_on(client.get("/v1/backup"))?;
+    let tiered = status.partitions.iter().filter(|it| it.tiered && it.partition == 0);
+    for name in tiered.map(|it| &it.log).filter(|name| log.is_none_or(|log| log == *name)) {
+        let partitions = client.get_one::<LogDescription>(Resource::Log, name)?.partitions;
+        let starts: Vec<String> = partitions.iter().map(|it| or_dash(it.start)).collect();
+        print_note(&format!(
+            "the partitions of {name} now begin at the offsets {}",
+            starts.join(", ")
+        ));
+    }
+    Ok(())
 }
 
 /// Waits until the bucket has what a log, or each log, has now.

@@ -45,7 +45,7 @@ impl Directory {
     /// The errors of `apply`, except `Index`.
     pub fn check(&self, command: &DirectoryCommand) -> Result<(), DirectoryError> {
         self.check_level(command)?;
-        self.check_beside_restores(command)?;
+        self.check_no_restore_conflict(command)?;
         match command {
             DirectoryCommand::FoundCluster { cluster } => self.check_found_cluster(*cluster),
             DirectoryCommand::RegisterNode { name, store, advertised } => {

@@ -1,4 +1,5 @@
-//! What the directory keeps from feature level 4 on: the id of the bucket, and the restores that run.
+//! What the directory keeps about backups: the id of the bucket, the manifests that it must have, and the
+//! restores that run.
 //!
 //! ```text
 //!  a log      RestoreLog ─▶ PartitionsFilled … ─▶ served, and moving to all of its replicas
@@ -10,16 +11,17 @@
 
 use crate::directory::Directory;
 use crate::entry::{LogEntry, PartitionAssignment};
+use crate::level::FeatureLevel;
 use pyralog_model::{
     ClusterId, CounterMode, CounterName, CounterNumber, LeaderEpoch, LogNumber, NodeNumber, Offset,
-    PartitionNumber,
+    PartitionId, PartitionNumber,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Random bits in the cluster's folder of the bucket. They show that all nodes use the same bucket.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct BucketId(pub u128);
 
 /// The content of [`DirectoryCommand::Backup`](crate::DirectoryCommand::Backup).
@@ -57,13 +59,63 @@ pub enum BackupCommand {
     },
     /// All logs and counters of the old cluster were added.
     EndListing,
-    /// These partitions have all of their records.
+    /// These partitions have all of their records. Level 5 uses `ReplicasFilled` instead.
     PartitionsFilled {
         /// The log.
         number: LogNumber,
         /// The partitions.
         partitions: Vec<(PartitionNumber, FilledPartition)>,
     },
+    /// As `PartitionsFilled`. A partition is ignored if it has another placement generation now.
+    ReplicasFilled {
+        /// The log.
+        number: LogNumber,
+        /// The partitions with the placement generations under which they were filled.
+        partitions: Vec<(PartitionNumber, u64, FilledPartition)>,
+    },
+    /// Other Pyramids restore the partitions of a Pyramid that is down, from their beginning.
+    MoveRestores {
+        /// The Pyramid that is down.
+        from: NodeNumber,
+        /// The Pyramids that may take over.
+        to: Vec<NodeNumber>,
+    },
+    /// The bucket has these manifests. Changes nothing if the cluster has another bucket now.
+    AddKnownManifests {
+        /// The bucket.
+        bucket: BucketId,
+        /// The manifests.
+        manifests: Vec<(PartitionId, KnownManifest)>,
+    },
+}
+
+impl BackupCommand {
+    pub(crate) fn required_level(&self) -> FeatureLevel {
+        use BackupCommand::*;
+        match self {
+            ReplicasFilled { .. } | MoveRestores { .. } | AddKnownManifests { .. } => {
+                FeatureLevel::KNOWN_MANIFESTS
+            }
+            SetBucket { .. }
+            | BeginClusterRestore { .. }
+            | RestoreLog { .. }
+            | RestoreCounters { .. }
+            | EndListing
+            | PartitionsFilled { .. } => FeatureLevel::BUCKET,
+        }
+    }
+}
+
+/// A manifest that a partition has committed. A bucket without it or a later one has lost records. Without
+/// this fact, a missing folder would look like a partition that was never uploaded.
+///
+/// The directory learns the first manifest of a partition, and its first tiered one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct KnownManifest {
+    /// Its number.
+    pub number: u64,
+    /// Records may have left the disks since.
+    pub is_tiered: bool,
 }
 
 /// The backup from which a log is restored.
@@ -122,12 +174,25 @@ pub(crate) struct BackupState {
     pub(crate) bucket: Option<BucketId>,
     pub(crate) cluster: Option<(ClusterId, RestoreStage)>,
     pub(crate) logs: BTreeMap<LogNumber, LogRestore>,
+    /// Snapshots have it from level 5 on, after the other fields.
+    #[serde(skip)]
+    pub(crate) manifests: BTreeMap<PartitionId, KnownManifest>,
 }
 
 impl Directory {
     /// The id of the cluster's bucket, if it has ever used one.
     pub fn bucket(&self) -> Option<BucketId> {
         self.backup.bucket
+    }
+
+    /// The oldest manifest with which the bucket has all records of a partition.
+    pub fn known_manifest(&self, partition: PartitionId) -> Option<KnownManifest> {
+        self.backup.manifests.get(&partition).copied()
+    }
+
+    /// The same for all partitions.
+    pub fn known_manifests(&self) -> &BTreeMap<PartitionId, KnownManifest> {
+        &self.backup.manifests
     }
 
     /// The cluster that is or was restored into this one.

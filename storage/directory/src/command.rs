@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 /// Maximum length of an encoded command in bytes.
 pub(crate) const COMMAND_BYTES_MAX: usize = 64 * 1024;
 /// The newest and the oldest supported version.
-const VERSION: u16 = 11;
+const VERSION: u16 = 12;
 const OLDEST_VERSION: u16 = 2;
 
 /// A change of the directory.
@@ -350,6 +350,11 @@ impl DirectoryCommand {
             | DirectoryCommand::RevertMoves { .. } => 9,
             DirectoryCommand::SetProperties { .. } | DirectoryCommand::ExchangeReplicas { .. } => {
                 10
+            }
+            DirectoryCommand::Backup(command)
+                if command.required_level() > FeatureLevel::BUCKET =>
+            {
+                12
             }
             DirectoryCommand::Backup(_) => 11,
             _ => 2,

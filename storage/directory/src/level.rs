@@ -10,6 +10,7 @@
 //! | 2 | the cancellation of moves; the settings of logs that [`LogSettings::fit_first_level`] rejects; `TIMESTAMPTZ` and widened columns; epochs in the states of triggers |
 //! | 3 | properties; the commands of the planner; repeated assignments; more than 16 shards; slow heartbeats |
 //! | 4 | the bucket, tiered logs and restores |
+//! | 5 | known manifests; restores that change their node |
 
 use crate::command::DirectoryCommand;
 use crate::directory::Directory;
@@ -29,13 +30,15 @@ impl FeatureLevel {
     /// The level of a new cluster, and of a node that advertises none.
     pub const FIRST: FeatureLevel = FeatureLevel(1);
     /// The highest level that this release supports.
-    pub const LATEST: FeatureLevel = FeatureLevel(4);
+    pub const LATEST: FeatureLevel = FeatureLevel(5);
     /// The level that adds the properties of the cluster, and the planner that needs them.
     pub const PROPERTIES: FeatureLevel = FeatureLevel(3);
     /// The level from which idle circles send fewer heartbeats.
     pub const SLOW_HEARTBEATS: FeatureLevel = FeatureLevel(3);
     /// The level that adds the bucket.
     pub const BUCKET: FeatureLevel = FeatureLevel(4);
+    /// The level from which the directory knows which partitions have manifests.
+    pub const KNOWN_MANIFESTS: FeatureLevel = FeatureLevel(5);
     /// The key under which a node advertises its level, beside its addresses.
     pub const KEY: &str = "level";
 
@@ -79,7 +82,7 @@ impl DirectoryCommand {
     /// The level that the cluster must have before this command is proposed.
     pub fn required_level(&self) -> FeatureLevel {
         match self {
-            DirectoryCommand::Backup(_) => FeatureLevel::BUCKET,
+            DirectoryCommand::Backup(command) => command.required_level(),
             _ if self.settings().is_some_and(LogSettings::is_tiered) => FeatureLevel::BUCKET,
             DirectoryCommand::SetProperties { .. }
             | DirectoryCommand::ExchangeReplicas { .. }

@@ -29,7 +29,8 @@ mod tests;
 
 pub use apply::TOKENS_MAX;
 pub use backup::{
-    BackupCommand, BucketId, FilledPartition, LogRestore, RestoreSource, RestoreStage,
+    BackupCommand, BucketId, FilledPartition, KnownManifest, LogRestore, RestoreSource,
+    RestoreStage,
 };
 pub use cluster_state::{ClusterCommand, ClusterOutcome, ClusterState};
 pub use command::{DirectoryCommand, DirectoryOutcome, ReplicaExchange};

@@ -29,8 +29,10 @@ const VERSION_WITH_MOVES: u16 = 4;
 const VERSION_WITH_LEVEL: u16 = 5;
 /// Version with the moves, the feature level and the properties, at the third level.
 const VERSION_WITH_PROPERTIES: u16 = 6;
-/// Version that also has the bucket and the restores, from the fourth level on.
+/// Version that also has the bucket and the restores, at the fourth level.
 const VERSION_WITH_BACKUP: u16 = 7;
+/// Version that also has the known manifests, from the fifth level on.
+const VERSION_WITH_MANIFESTS: u16 = 8;
 
 /// An encoded directory. Writing uses references to logs and counters, reading owns them.
 #[derive(Debug, Serialize, Deserialize)]
@@ -70,6 +72,10 @@ impl Directory {
         };
         if self.level >= FeatureLevel::PROPERTIES {
             let parts = (body, &*self.moves, self.level, &*self.properties);
+            if self.level >= FeatureLevel::KNOWN_MANIFESTS {
+                let parts = (parts, &*self.backup, &self.backup.manifests);
+                return codec::encode(VERSION_WITH_MANIFESTS, &parts);
+            }
             if self.level >= FeatureLevel::BUCKET {
                 return codec::encode(VERSION_WITH_BACKUP, &(parts, &*self.backup));
             }
@@ -90,7 +96,7 @@ impl Directory {
     /// # Errors
     /// `TooLong` if there are too many bytes; otherwise the first problem of the encoding.
     pub fn restore(bytes: &[u8]) -> Result<Directory, DecodeError> {
-        let version = codec::version(bytes, SNAPSHOT_BYTES_MAX, VERSION..=VERSION_WITH_BACKUP)?;
+        let version = codec::version(bytes, SNAPSHOT_BYTES_MAX, VERSION..=VERSION_WITH_MANIFESTS)?;
         let mut backup = BackupState::default();
         let (first, none) = (FeatureLevel::FIRST, ClusterProperties::default());
         let (body, moves, level, properties): (OwnedBody, Moves, _, _) = match version {
@@ -104,15 +110,21 @@ impl Directory {
                 (body, moves, level, none)
             }
             VERSION_WITH_PROPERTIES => codec::decode(bytes)?,
-            _ => {
+            VERSION_WITH_BACKUP => {
                 let parts;
                 (parts, backup) = codec::decode(bytes)?;
+                parts
+            }
+            _ => {
+                let (parts, state, manifests) = codec::decode(bytes)?;
+                backup = BackupState { manifests, ..state };
                 parts
             }
         };
         require(version != VERSION_WITH_MOVES || !moves.is_empty(), "moves without a partition")?;
         let levels = match version {
-            VERSION_WITH_BACKUP => FeatureLevel::BUCKET..=FeatureLevel::LATEST,
+            VERSION_WITH_MANIFESTS => FeatureLevel::KNOWN_MANIFESTS..=FeatureLevel::LATEST,
+            VERSION_WITH_BACKUP => FeatureLevel::BUCKET..=FeatureLevel::BUCKET,
             VERSION_WITH_PROPERTIES => FeatureLevel::PROPERTIES..=FeatureLevel::PROPERTIES,
             VERSION_WITH_LEVEL => FeatureLevel(2)..=FeatureLevel(2),
             _ => first..=first,

@@ -1,9 +1,10 @@
 //! The catalog of a cluster: what a restore needs of its directory and its counters.
 
-use crate::document::BucketDocument;
+use crate::document::{BucketDocument, TierFormatError, from_postcard};
 use pyralog_directory::{ClusterSettings, Directory, DirectoryVersion, LogEntry};
-use pyralog_model::{CounterMode, CounterName, CounterNumber, LogNumber};
+use pyralog_model::{CounterMode, CounterName, CounterNumber, LogNumber, PartitionId};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// The logs and counters of a cluster. `default()` is the state before the first catalog.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,6 +29,8 @@ pub struct BackupCatalog {
     pub counters: Vec<(CounterName, CounterMode, u64)>,
     /// The same for the cluster's own counters.
     pub internal_counters: Vec<(CounterNumber, u64)>,
+    /// The bucket must have these manifests, or later ones. Catalogs of feature level 4 end before this field.
+    pub manifests: BTreeMap<PartitionId, u64>,
 }
 
 /// A log that can still be restored.
@@ -56,7 +59,11 @@ impl BackupCatalog {
         let bound = |counter: Number| bounds[counter.0 as usize];
         let internal =
             [Number::EPOCHS, Number::PRODUCER_IDS, Number::TRANSACTION_IDS, Number::FENCING_TOKENS];
+        let mut manifests = self.manifests.clone();
+        manifests.retain(|id, _| directory.log_by_number(id.log).is_none());
+        manifests.extend(directory.known_manifests().iter().map(|(id, it)| (*id, it.number)));
         BackupCatalog {
+            manifests,
             next_log: directory.next_log_number(),
             settings: directory.settings(),
             logs,
@@ -68,6 +75,12 @@ impl BackupCatalog {
             internal_counters: internal.map(|counter| (counter, bound(counter))).to_vec(),
             ..*self
         }
+    }
+
+    /// Drops the deleted logs that can no longer be restored.
+    pub fn remove_deleted(&mut self, is_expired: impl Fn(LogNumber) -> bool) {
+        self.deleted.retain(|log| !is_expired(log.entry.number));
+        self.manifests.retain(|id, _| !is_expired(id.log));
     }
 
     /// True if the log had been deleted when this catalog was written.
@@ -101,6 +114,11 @@ impl BucketDocument for BackupCatalog {
 
     fn number(&self) -> u64 {
         self.number
+    }
+
+    fn decode_fields(body: &[u8]) -> Result<BackupCatalog, TierFormatError> {
+        // The zero is an empty `manifests` for a catalog that lacks the field. Otherwise it is ignored.
+        from_postcard(&[body, &[0]].concat())
     }
 
     fn is_consistent(&self) -> bool {

@@ -40,6 +40,11 @@ pub trait BucketDocument: Serialize + DeserializeOwned {
     /// True if its parts agree with each other.
     fn is_consistent(&self) -> bool;
 
+    /// Decodes the postcard part.
+    fn decode_fields(body: &[u8]) -> Result<Self, TierFormatError> {
+        from_postcard(body)
+    }
+
     /// Its bytes.
     fn encode(&self) -> Vec<u8> {
         let header = [&Self::MAGIC[..], &VERSION.to_le_bytes()].concat();
@@ -64,7 +69,7 @@ pub trait BucketDocument: Serialize + DeserializeOwned {
         if u16::from_le_bytes(*version) != VERSION {
             return Err(TierFormatError::Version(u16::from_le_bytes(*version)));
         }
-        let document: Self = from_postcard(body)?;
+        let document = Self::decode_fields(body)?;
         require(document.number() == number, "it was written under another name")?;
         require(document.is_consistent(), "its parts contradict each other")?;
         Ok(document)

@@ -18,6 +18,7 @@ mod document;
 mod keys;
 mod manifest;
 mod object;
+mod recovery;
 mod upkeep;
 
 #[cfg(test)]
@@ -29,4 +30,5 @@ pub use document::{BucketDocument, TierFormatError};
 pub use keys::{KeySection, StoredKey};
 pub use manifest::{OBJECTS_MAX, ObjectEntry, ObjectName, TierManifest};
 pub use object::{BlockEntry, ObjectIndex, ObjectPart, append_time_ms};
+pub use recovery::{RECOVERY_TAIL_BYTES, newest_cover};
 pub use upkeep::{DocumentVersion, MergeLimits, newest_until};

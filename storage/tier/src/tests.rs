@@ -162,3 +162,28 @@ fn garbage_is_what_no_later_manifest_can_name() {
         (Some(orphan), None)
     );
 }
+
+#[test]
+fn an_object_is_read_without_its_manifest() {
+    let batches: Vec<_> = (1..6).map(|at| batch(10 * at, at as i64)).collect();
+    let BuiltObject { entry, chunks, .. } = object(&batches, 1, 0);
+    let bytes = chunks.concat();
+    let recover = |tail| ObjectEntry::recover(entry.name, bytes.len() as u64, tail, 0);
+    let recovered = recover(&bytes[entry.index.position as usize - 9..]).unwrap();
+    assert_eq!((&recovered.offsets, recovered.index), (&entry.offsets, entry.index));
+    assert_eq!(read(&recovered, &bytes).unwrap().0, batches);
+    assert!((0..bytes.len()).all(|length| recover(&bytes[..length]).is_err()));
+}
+
+#[test]
+fn the_newest_object_counts_for_each_offset() {
+    let entry = |(manifest, start, end): (u64, u64, u64)| {
+        let batches: Vec<_> = (start..end).step_by(10).map(|base| batch(base, 0)).collect();
+        object(&batches, manifest, 0).entry
+    };
+    let objects = [(1, 0, 50), (3, 20, 30), (2, 20, 40), (4, 60, 90), (5, 80, 90)].map(entry);
+    let cover = newest_cover(objects.to_vec(), &(Offset(5)..Offset(70)));
+    let found: Vec<_> =
+        cover.iter().map(|it| (it.name.manifest, it.offsets.start.0, it.offsets.end.0)).collect();
+    assert_eq!(found, [(1, 5, 20), (3, 20, 30), (2, 30, 40), (1, 40, 50), (4, 60, 70)]);
+}

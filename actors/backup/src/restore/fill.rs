@@ -50,7 +50,7 @@ impl PartitionRestore<'_> {
             .remove_before(&log, if manifest.is_tiered { manifest.end } else { manifest.start })
             .await?;
         if self.log.name.as_str() == GROUPS_LOG {
-            writer.append(lowered_offsets(&store, &log, &self.backups.directory()).await?).await?;
+            writer.append(lowered_offsets(&store, &log, self.directory).await?).await?;
         }
         Ok(filled)
     }

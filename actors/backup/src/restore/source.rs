@@ -15,19 +15,17 @@ impl PartitionRestore<'_> {
     /// The first manifest of the new partition. Only reads the source.
     pub(super) async fn copy_backup(&self) -> Result<TierManifest, ApiError> {
         let (backups, target) = (self.backups, &self.backups.folder().partition(self.id));
-        let copied = backups.load_manifest(target).await?;
+        let copied = backups.load_manifest(self.id).await?;
         if copied.number > 0 {
             // Obelisks that have lost changes can give out the number of a log again.
             let is_own = copied.number == 1 && backups.follows_directory(&copied.directory).await?;
             let message = "the bucket has an older log with the number of this one; delete this log and restore it again";
             return is_own.then_some(copied).ok_or(ApiError::new(ErrorCode::TierDiverged, message));
         }
-        let source = &backups
-            .tier
-            .bucket
-            .cluster(self.source.cluster)
-            .partition(PartitionId { log: self.source.log, ..self.id });
-        let mut manifest = backups.load_manifest(source).await?;
+        let source_id = PartitionId { log: self.source.log, ..self.id };
+        let source = &backups.tier.bucket.cluster(self.source.cluster).partition(source_id);
+        let number_min = self.catalog.manifests.get(&source_id).copied().unwrap_or(0);
+        let mut manifest = backups.load_manifest_in(source, number_min).await?;
         if manifest.number == 0 {
             return Ok(manifest);
         }

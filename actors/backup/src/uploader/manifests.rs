@@ -12,7 +12,7 @@ impl Uploader {
         self.forget_check();
         let (backups, local_start) = (Arc::clone(&self.backups), self.served.log.bounds().0);
         let turn = backups.partition_turns.acquire().await;
-        let manifest = backups.load_manifest(&self.folder).await?;
+        let manifest = backups.load_manifest(self.served.log.id()).await?;
         drop(turn);
         if manifest.number < self.manifest.number {
             return Err(self.folder.manifests().missing(self.manifest.number));
@@ -87,7 +87,7 @@ impl Uploader {
         }
         let local_start = self.served.log.bounds().0;
         if ClusterBug::RemovalBeforeCommit.is_planted() && next.is_tiered {
-            self.served.log.set_uploaded(next.end, true);
+            self.served.log.set_uploaded(next.end);
         }
         let committed = async {
             let _turn = self.backups.partition_turns.acquire().await;
@@ -124,49 +124,17 @@ impl Uploader {
         self.remove_before(offset).await
     }
 
-    /// Makes the backup agree with the log again. A tiered log keeps its cold records.
-    pub(super) async fn cut(&mut self) -> Result<(), ApiError> {
-        self.sweep_error = None;
-        match self.load().await {
-            Err(error)
-                if matches!(error.code, ErrorCode::TierDiverged | ErrorCode::StorageCorrupt) => {}
-            loaded => return loaded.map(|()| self.must_rewrite = !self.manifest.is_tiered),
-        }
-        self.backups.shen.records().confirm_leadership(self.served.log.id()).await?;
-        let (readable, highest) = self.folder.manifests().newest_readable().await?;
-        if readable.is_none()
-            && highest > 0
-            && self.manifest.number == 0
-            && self.settings.is_tiered()
-        {
-            // A cut would give up all cold records, although their objects may be intact.
-            return self.load().await;
-        }
-        if let Some(readable) = readable.filter(|readable| readable.number > self.manifest.number) {
-            self.manifest = Arc::new(readable);
-        }
-        let (mut next, (start, committed)) = (self.successor(), self.served.log.bounds());
-        (next.number, next.rewrites) = (next.number.max(highest + 1), next.rewrites + 1);
-        next.is_tiered &= self.settings.is_tiered();
-        match next.is_tiered {
-            true => next.truncate(start),
-            false => next.restart_at(start),
-        }
-        self.cover_lost_offsets(&mut next, start).await?;
-        tracing::warn!(partition = self.name(), from = %start, "the backup is cut, and uploaded again");
-        self.urgent_end = committed;
-        self.commit(next).await
-    }
-
     /// The next step loads the manifest again. Until then, no record leaves the disks.
     pub(super) fn forget_check(&mut self) {
         self.is_checked = false;
-        self.served.log.set_uploaded(Offset::ZERO, true);
+        self.served.log.set_uploaded(Offset::ZERO);
     }
 
+    /// Waits for the directory, so that no later leader can take a missing manifest for an empty backup.
     fn allow_removal(&self) {
-        if self.manifest.is_tiered {
-            self.served.log.set_uploaded(self.manifest.end, self.manifest.has_gaps());
+        let (log, bucket) = (&self.served.log, self.bucket.expect("each step sets it"));
+        if self.backups.make_known(bucket, log.id(), &self.manifest) && self.manifest.is_tiered {
+            log.set_uploaded(self.manifest.end);
         }
     }
 
@@ -181,6 +149,8 @@ impl Uploader {
     /// `local_start` is the log start from before the manifest was loaded or committed.
     fn publish(&mut self, manifest: TierManifest, local_start: Offset) {
         self.served.log.raise_visible_start(manifest.visible_start(local_start));
+        let is_gapless = manifest.is_tiered && !manifest.has_gaps();
+        self.served.log.set_gapless_end(if is_gapless { manifest.end } else { Offset::ZERO });
         self.manifest = Arc::new(manifest);
         self.slot.state.send_modify(|state| {
             (state.manifest, state.knows_start) =

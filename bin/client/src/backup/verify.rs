@@ -2,7 +2,10 @@
 
 use crate::client::{ApiClient, Resource, block_on};
 use crate::flags::ApiFlags;
-use pyralog_api::{LogDescription, LogList, LogSummary, VerifyBackupRequest, VerifyBackupResponse};
+use pyralog_api::{
+    BackupResponse, LogDescription, LogList, LogSummary, VerifyBackupRequest, VerifyBackupResponse,
+};
+use pyralog_model::ErrorCode;
 use pyralog_text::failure::Failure;
 use pyralog_text::output::{escape_control, format_count, format_size, print_note};
 use std::time::Duration;
@@ -53,6 +56,12 @@ async fn verify(client: &ApiClient, logs: &[LogSummary]) -> Result<VerifyBackupR
                 }
             }
         }
+    }
+    // The objects of an old copy of the bucket are intact. Only the leaders see that records are missing.
+    for partition in client.get::<BackupResponse>("/v1/backup").await?.partitions {
+        let error = partition.error.filter(|error| error.code == ErrorCode::TierDiverged);
+        let error = error.filter(|_| logs.iter().any(|log| log.name == partition.log));
+        total.findings.extend(error.map(|error| error.message));
     }
     Ok(total)
 }

@@ -164,8 +164,15 @@ fn describe_backup(command: &BackupCommand) -> String {
         }
         BackupCommand::RestoreCounters { .. } => "restore counters".to_owned(),
         BackupCommand::EndListing => "the restore has added all logs and counters".to_owned(),
-        BackupCommand::PartitionsFilled { number, .. } => {
+        BackupCommand::PartitionsFilled { number, .. }
+        | BackupCommand::ReplicasFilled { number, .. } => {
             format!("partitions of log {} are restored", number.0)
+        }
+        BackupCommand::MoveRestores { from, .. } => {
+            format!("other nodes take over the restores of node {}", from.0)
+        }
+        BackupCommand::AddKnownManifests { manifests, .. } => {
+            format!("the bucket has {} further manifests", manifests.len())
         }
     }
 }

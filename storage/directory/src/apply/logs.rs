@@ -191,7 +191,7 @@ impl Directory {
     pub(super) fn delete_log(&mut self, number: LogNumber) {
         if let Some(log) = Arc::make_mut(&mut self.logs).remove(&number) {
             Arc::make_mut(&mut self.names).remove(&log.entry.name);
-            self.cancel_restore(number);
+            self.forget_backup_of(number);
             if self.moves.keys().any(|partition| partition.log == number) {
                 Arc::make_mut(&mut self.moves).retain(|partition, _| partition.log != number);
             }

@@ -1,12 +1,14 @@
 //! Checks and executes the commands of backups and restores.
 
-use crate::backup::{BackupCommand, LogRestore, RestoreSource, RestoreStage};
+use crate::backup::{BackupCommand, FilledPartition, LogRestore, RestoreSource, RestoreStage};
 use crate::command::{DirectoryCommand, DirectoryOutcome};
 use crate::directory::Directory;
 use crate::entry::{LogEntry, PartitionAssignment};
 use crate::error::DirectoryError;
 use crate::properties::PropertyChange::CounterFloor;
-use pyralog_model::{CounterNumber, LeaderEpoch, LogNumber, PartitionNumber, Schema};
+use pyralog_model::{
+    CounterNumber, LeaderEpoch, LogNumber, NodeNumber, PartitionId, PartitionNumber, Schema,
+};
 use std::collections::BTreeMap;
 
 fn require(holds: bool, why: &'static str) -> Result<(), DirectoryError> {
@@ -15,7 +17,7 @@ fn require(holds: bool, why: &'static str) -> Result<(), DirectoryError> {
 
 impl Directory {
     /// Refuses a command that would disturb a restore.
-    pub(super) fn check_beside_restores(
+    pub(super) fn check_no_restore_conflict(
         &self,
         command: &DirectoryCommand,
     ) -> Result<(), DirectoryError> {
@@ -58,7 +60,7 @@ impl Directory {
 
     pub(super) fn check_backup(&self, command: &BackupCommand) -> Result<(), DirectoryError> {
         match command {
-            BackupCommand::SetBucket { .. } => Ok(()),
+            BackupCommand::SetBucket { .. } | BackupCommand::AddKnownManifests { .. } => Ok(()),
             BackupCommand::BeginClusterRestore { last_log, .. } => {
                 require((1..u64::MAX / 2).contains(&last_log.0), "the log number is out of range")?;
                 require(
@@ -99,21 +101,36 @@ impl Directory {
                 named.iter().try_for_each(|(name, mode, _)| self.check_create_counter(name, *mode))
             }
             BackupCommand::EndListing => self.check_is_listing(),
-            BackupCommand::PartitionsFilled { number, partitions } => {
-                let count = self.log_restore(*number).map_or(0, |restore| restore.replicas.len());
-                let mut partitions = partitions.iter();
-                let are_valid = partitions
-                    .all(|(at, filled)| (at.0 as usize) < count && filled.epoch < LeaderEpoch::MAX);
-                require(are_valid, "the partition is not being restored")
+            BackupCommand::PartitionsFilled { number, partitions } => partitions
+                .iter()
+                .try_for_each(|(at, filled)| self.check_filled(*number, *at, filled)),
+            BackupCommand::ReplicasFilled { number, partitions } => partitions
+                .iter()
+                .try_for_each(|(at, _, filled)| self.check_filled(*number, *at, filled)),
+            BackupCommand::MoveRestores { from, to } => {
+                require(!to.is_empty() && !to.contains(from), "no other Pyramid is up")?;
+                to.iter().try_for_each(|node| self.check_pyramid(*node))
             }
         }
+    }
+
+    fn check_filled(
+        &self,
+        log: LogNumber,
+        partition: PartitionNumber,
+        filled: &FilledPartition,
+    ) -> Result<(), DirectoryError> {
+        let count = self.log_restore(log).map_or(0, |restore| restore.replicas.len());
+        let is_valid = (partition.0 as usize) < count && filled.epoch < LeaderEpoch::MAX;
+        require(is_valid, "the partition is not being restored")
     }
 
     pub(super) fn execute_backup(&mut self, command: &BackupCommand) -> DirectoryOutcome {
         match command {
             BackupCommand::SetBucket { before, after } => {
-                if self.bucket() == *before {
+                if self.bucket() == *before && *before != Some(*after) {
                     self.backup_mut().bucket = Some(*after);
+                    self.backup_mut().manifests.clear();
                 }
             }
             BackupCommand::BeginClusterRestore { source, last_log } => {
@@ -140,13 +157,35 @@ impl Directory {
                     restore.filled.extend(partitions.iter().copied());
                 }
             }
+            BackupCommand::ReplicasFilled { number, partitions } => {
+                for &(partition, generation, filled) in partitions {
+                    let placement = self.placement(PartitionId { log: *number, partition });
+                    if placement.is_some_and(|it| it.generation == generation)
+                        && let Some(restore) = self.backup_mut().logs.get_mut(number)
+                    {
+                        restore.filled.insert(partition, filled);
+                    }
+                }
+            }
+            BackupCommand::MoveRestores { from, to } => self.move_restores(*from, to),
+            BackupCommand::AddKnownManifests { bucket, manifests } => {
+                for &(id, manifest) in manifests {
+                    if self.bucket() == Some(*bucket) && self.placement(id).is_some() {
+                        let known = self.backup_mut().manifests.entry(id).or_insert(manifest);
+                        *known = manifest.max(*known);
+                    }
+                }
+            }
         }
         self.serve_filled_logs();
         DirectoryOutcome::PropertiesSet
     }
 
-    /// Ends the restore of a log that was deleted.
-    pub(super) fn cancel_restore(&mut self, number: LogNumber) {
+    /// Ends the restore of a log that was deleted, and forgets its manifests.
+    pub(super) fn forget_backup_of(&mut self, number: LogNumber) {
+        if self.backup.manifests.keys().any(|id| id.log == number) {
+            self.backup_mut().manifests.retain(|id, _| id.log != number);
+        }
         if self.log_restore(number).is_some() {
             self.backup_mut().logs.remove(&number);
             self.serve_filled_logs();
@@ -174,6 +213,37 @@ impl Directory {
             .logs
             .insert(number, LogRestore { source, filled: BTreeMap::new(), replicas });
         number
+    }
+
+    /// `from` stays among the final nodes of a partition only if no other Pyramid can replace it.
+    fn move_restores(&mut self, from: NodeNumber, to: &[NodeNumber]) {
+        let mut moved = BTreeMap::<LogNumber, Vec<(usize, NodeNumber)>>::new();
+        for (number, restore) in &mut self.backup_mut().logs {
+            for (at, nodes) in restore.replicas.iter_mut().enumerate() {
+                let Some(position) = nodes.iter().position(|node| *node == from) else { continue };
+                let mut in_turn = to.iter().cycle().skip(at % to.len()).take(to.len());
+                match in_turn.find(|node| !nodes.contains(node)) {
+                    Some(other) => nodes[position] = *other,
+                    None if position == 0 => {
+                        let up = nodes.iter().position(|node| to.contains(node));
+                        nodes.swap(0, up.expect("the partition has all nodes of `to`"));
+                    }
+                    None => {}
+                }
+                if position == 0 {
+                    restore.filled.remove(&PartitionNumber(at as u32));
+                    moved.entry(*number).or_default().push((at, nodes[0]));
+                }
+            }
+        }
+        for (number, partitions) in moved {
+            self.change_log(number, |log| {
+                for (at, node) in partitions {
+                    log.placements[at].replicas = vec![node];
+                    log.placements[at].generation += 1;
+                }
+            });
+        }
     }
 
     fn set_restore_stage(&mut self, stage: RestoreStage) {

@@ -1,9 +1,11 @@
-//! What feature level 4 adds: the bucket and restores.
+//! What feature levels 4 and 5 add: the bucket, its manifests, and restores.
 
 use super::golden::check;
 use super::levels::{raise, raised_cluster, upgrade};
 use super::*;
-use crate::{BackupCommand, BucketId, FilledPartition, LogEntry, RestoreSource, RestoreStage};
+use crate::{
+    BackupCommand, BucketId, FilledPartition, KnownManifest, LogEntry, RestoreSource, RestoreStage,
+};
 use DirectoryCommand::Backup;
 use pyralog_model::{CounterNumber, LeaderEpoch, Offset, PartitionNumber};
 
@@ -124,4 +126,65 @@ fn the_logs_of_a_cluster_keep_their_numbers_and_are_served_together() {
     assert_eq!(directory.logs().map(|log| log.number.0).collect::<Vec<_>>(), [7, 21]);
     assert_eq!(directory.counter_floor(CounterNumber::FIRST_USER_COUNTER), 8);
     assert_eq!(directory.log_restores().count(), 0);
+}
+
+fn fifth_level() -> Directory {
+    let mut directory = cluster(0);
+    apply_all(&mut directory, &[upgrade(1, 5), upgrade(2, 5), upgrade(3, 5), raise(5)]);
+    directory
+}
+
+fn add_manifest(bucket: u128, log: u64, number: u64) -> DirectoryCommand {
+    let manifests = vec![(PartitionId::new(log, 0), KnownManifest { number, is_tiered: true })];
+    Backup(BackupCommand::AddKnownManifests { bucket: BucketId(bucket), manifests })
+}
+
+fn replica_filled(generation: u64) -> DirectoryCommand {
+    let filled = FilledPartition { end: Offset(5), epoch: LeaderEpoch(70) };
+    let partitions = vec![(PartitionNumber(0), generation, filled)];
+    Backup(BackupCommand::ReplicasFilled { number: LogNumber(1), partitions })
+}
+
+fn move_restores(from: NodeNumber, to: &[NodeNumber]) -> DirectoryCommand {
+    Backup(BackupCommand::MoveRestores { from, to: to.to_vec() })
+}
+
+#[test]
+fn the_encodings_of_the_fifth_level_are_stable() {
+    check(replica_filled(2), "0c1906010100020546");
+    check(move_restores(NodeNumber(1), &[NodeNumber(2)]), "0c1907010102");
+    check(add_manifest(9, 1, 3), "0c1908090101000301");
+    let refusal = refused(&fourth_level(), add_manifest(9, 1, 3));
+    assert!(matches!(refusal, DirectoryError::LevelTooLow { .. }));
+}
+
+#[test]
+fn a_manifest_is_known_until_its_log_is_deleted_or_its_bucket_is_replaced() {
+    let mut directory = fifth_level();
+    let numbers = |directory: &Directory| -> Vec<u64> {
+        directory.known_manifests().values().map(|it| it.number).collect()
+    };
+    apply_all(&mut directory, &[create("a", 1, 1), create("b", 1, 1), set_bucket(None, 9)]);
+    let commands = [(9, 1, 3), (9, 1, 2), (8, 1, 4), (9, 2, 5), (9, 3, 6)];
+    apply_all(&mut directory, &commands.map(|(bucket, log, at)| add_manifest(bucket, log, at)));
+    assert_eq!(numbers(&directory), [3, 5]);
+    apply_all(&mut directory, &[delete(1), set_bucket(Some(9), 9)]);
+    assert_eq!(numbers(&directory), [5]);
+    apply_all(&mut directory, &[set_bucket(Some(9), 8)]);
+    assert!(numbers(&directory).is_empty());
+}
+
+#[test]
+fn a_restore_that_has_moved_ignores_the_report_of_its_earlier_node() {
+    let (mut directory, id) = (fifth_level(), PartitionId::new(1, 0));
+    apply_all(&mut directory, &[restore("a", 7, false)]);
+    let before = directory.placement(id).unwrap().clone();
+    let others: Vec<_> = (1..=3).map(NodeNumber).filter(|it| before.replicas != [*it]).collect();
+    let commands = [move_restores(before.replicas[0], &others), replica_filled(before.generation)];
+    apply_all(&mut directory, &commands);
+    let after = directory.placement(id).unwrap().clone();
+    assert!(others.contains(&after.replicas[0]) && directory.log_restore(id.log).is_some());
+    apply_all(&mut directory, &[replica_filled(after.generation)]);
+    let change = directory.partition_move(id).unwrap();
+    assert_eq!((&change.from, change.to.len()), (&after.replicas, 3));
 }

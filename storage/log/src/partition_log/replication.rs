@@ -143,7 +143,10 @@ impl PartitionLog {
     ) -> Result<(), LogError> {
         // The lock keeps the start of the log and the files of removed segments unchanged.
         let _file_writer = self.lock_file_writer();
-        let first = self.view(LogView::first_offset);
+        let (first, end, last_epoch) = self.view(|it| (it.first_offset(), it.end, it.last_epoch));
+        // If no record follows, the last empty batch has the epoch of the last removed one. The follower's
+        // log would otherwise count as older than this one, and could not lead.
+        let epoch_until = |until| (until == end && last_epoch.0 > 0).then_some(last_epoch);
         let mut next = from;
         for batch in self.files().sessions_before(first)?.recent_batches() {
             let offsets = batch.base_offset..batch.base_offset.plus(u64::from(batch.records));
@@ -154,9 +157,9 @@ impl PartitionLog {
                 return Ok(());
             }
             next = offsets.end;
-            read.push(ReplicaBatch::empty(&offsets, None, Some(&batch)));
+            read.push(ReplicaBatch::empty(&offsets, epoch_until(next), Some(&batch)));
         }
-        read.cover(next..first, None, bytes_max);
+        read.cover(next..first, epoch_until(first), bytes_max);
         Ok(())
     }
 

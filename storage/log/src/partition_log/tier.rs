@@ -16,13 +16,14 @@ pub(crate) struct TierOffsets {
     /// The bucket serves no earlier record. Zero until a manifest is loaded.
     start: Offset,
     uploaded_end: Offset,
-    has_gaps: bool,
+    /// Each offset from the start to this one has a record in the bucket.
+    gapless_end: Offset,
 }
 
 impl TierOffsets {
     /// True unless each offset from the visible start to the log start is known to have a record.
     pub(super) fn may_have_gaps(&self, log_start: Offset) -> bool {
-        self.is_tiered && self.start < log_start && (self.has_gaps || self.uploaded_end < log_start)
+        self.is_tiered && self.start < log_start && self.gapless_end < log_start
     }
 }
 
@@ -53,9 +54,14 @@ impl PartitionLog {
     }
 
     /// Allows retention to remove the records before `end`, because a committed manifest names them.
-    /// `has_gaps` is true if some of its offsets have no record.
-    pub fn set_uploaded(&self, end: Offset, has_gaps: bool) {
-        self.update_view(|view| (view.tier.uploaded_end, view.tier.has_gaps) = (end, has_gaps));
+    pub fn set_uploaded(&self, end: Offset) {
+        self.update_view(|view| view.tier.uploaded_end = end);
+    }
+
+    /// Tells the log that each offset from the visible start to `end` has a record in the bucket. SQL then
+    /// counts these records without a request.
+    pub fn set_gapless_end(&self, end: Offset) {
+        self.update_view(|view| view.tier.gapless_end = end);
     }
 
     /// Retention keeps the records from this offset on (invariant TIER).

@@ -12,7 +12,9 @@ from ..servers.s3 import S3
 from . import (
     failovers,
     flights,
+    lost_files,
     memory,
+    moves,
     outages,
     repairs,
     restore_cluster,
@@ -23,6 +25,7 @@ from . import (
 SCENARIOS: dict[str, Callable[[Site], None]] = {
     "flights-year": partial(flights.compare, file="flights-2013.csv.zst"),
     "flights-january": partial(flights.compare, file="flights-2013-01.csv.zst"),
+    "restore-without-node": moves.restore_without_node,
     "kill-before-steps": partial(failovers.kill_at_each_step, after=False),
     "kill-after-steps": partial(failovers.kill_at_each_step, after=True),
     "paused-leader": failovers.paused_leader,
@@ -46,6 +49,12 @@ SCENARIOS: dict[str, Callable[[Site], None]] = {
     "damaged-backup": repairs.damaged_backup,
     "diverged": repairs.diverged,
     "reset": repairs.reset,
+    "missing-folder": lost_files.missing_folder,
+    "older-bucket": lost_files.older_bucket,
+    "lost-manifests": lost_files.lost_manifests,
+    "missing-object": lost_files.missing_object,
+    "move-without-local-records": moves.without_local_records,
+    "sql-without-bucket": outages.sql_without_bucket,
 }
 
 # The reasons why scenarios are not part of the usual run.

@@ -11,7 +11,7 @@ from ..known_log import KnownLog
 from ..log import BACKED_UP, SEGMENT_BYTES, TIERED
 from ..servers import azure
 from ..servers.gcs import Gcs
-from ..servers.proxy import Fault, Proxy, answer_lost, healthy
+from ..servers.proxy import Fault, Proxy, answer_lost, down, healthy
 from ..servers.s3 import S3
 from ..servers.service_account import ServiceAccount
 from ..servers.store import PREFIX, Store, write_key
@@ -71,6 +71,25 @@ def outage(site: Site, fault: Fault) -> None:
     offsets = consumer.communicate(timeout=TIMEOUT_S)[0].split()
     equal_lines(offsets, [str(offset) for offset in range(log.end)])
     check_recovery(log)
+
+
+def sql_without_bucket(site: Site) -> None:
+    """Queries that need no old record do not ask for one."""
+    proxy = Proxy(site.folder)
+    cluster = Cluster(site, proxy)
+    log = KnownLog(cluster, "rides").create(TIERED)
+    # A scan divides this many records among its threads.
+    count = 10_000
+    kafka.produce(cluster, log.name, [kafka.Record("k", "v", 1)] * count)
+    log.records += [kafka.Record("k", "v", 1)] * count
+    log.write(400)
+    log.wait_cold()
+    proxy.fault = down
+    log.write(10)
+    cluster.wait_for_error("tier-unavailable")
+    equal(cluster.sql("SELECT count(*) FROM rides"), [str(log.end)])
+    newest = cluster.sql("SELECT _key FROM rides ORDER BY _offset DESC LIMIT 3")
+    equal(newest, [f"key-{log.end - back}" for back in [1, 2, 3]])
 
 
 def lost_answers(site: Site) -> None:

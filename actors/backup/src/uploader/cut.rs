@@ -1,0 +1,107 @@
+//! `log cut-backup`: makes a damaged or diverged backup agree with its log again.
+
+use super::Uploader;
+use futures::{StreamExt, TryStreamExt, stream};
+use pyralog_bucket::ListedObject;
+use pyralog_model::{ApiError, ErrorCode, Offset};
+use pyralog_tier::{ObjectEntry, ObjectName, TierManifest, newest_cover};
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+const CONCURRENT_READS: usize = 16;
+
+impl Uploader {
+    /// The local records are uploaded again. A tiered log keeps the cold records that the bucket still has.
+    pub(super) async fn cut(&mut self) -> Result<(), ApiError> {
+        self.sweep_error = None;
+        match self.load().await {
+            Err(error)
+                if matches!(error.code, ErrorCode::TierDiverged | ErrorCode::StorageCorrupt) => {}
+            Err(error) => return Err(error),
+            Ok(()) if self.manifest.is_tiered && self.lacks_objects().await? => {}
+            Ok(()) => {
+                self.must_rewrite = !self.manifest.is_tiered;
+                return Ok(());
+            }
+        }
+        let id = self.served.log.id();
+        self.backups.shen.records().confirm_leadership(id).await?;
+        let (readable, highest) = self.folder.manifests().newest_readable().await?;
+        if let Some(readable) = readable.filter(|readable| readable.number > self.manifest.number) {
+            self.manifest = Arc::new(readable);
+        }
+        let known = self.backups.directory().known_manifest(id);
+        let (mut next, (start, committed)) = (self.successor(), self.served.log.bounds());
+        next.number = next.number.max(highest.max(known.map_or(0, |it| it.number)) + 1);
+        next.rewrites += 1;
+        let was_tiered = known.map_or(self.manifest.number == 0, |it| it.is_tiered);
+        next.is_tiered = (next.is_tiered || was_tiered) && self.settings.is_tiered();
+        match next.is_tiered {
+            true => self.keep_cold_records(&mut next, start).await?,
+            false => next.restart_at(start),
+        }
+        tracing::warn!(partition = self.name(), from = %start, "the backup is cut, and uploaded again");
+        self.urgent_end = committed;
+        self.commit(next).await
+    }
+
+    async fn lacks_objects(&self) -> Result<bool, ApiError> {
+        let listed = self.folder.objects().await?;
+        Ok(self.manifest.objects.iter().any(|it| self.folder.check_listed(it, &listed).is_err()))
+    }
+
+    /// Makes the manifest end at the log start. It loses the objects that are missing, and gains those of
+    /// manifests that are lost.
+    async fn keep_cold_records(
+        &self,
+        next: &mut TierManifest,
+        end: Offset,
+    ) -> Result<(), ApiError> {
+        next.truncate(end);
+        next.raise_start(self.served.log.visible_start().min(end));
+        let (listed, mut objects) =
+            (self.folder.objects().await?, std::mem::take(&mut next.objects));
+        objects.retain(|object| self.folder.check_listed(object, &listed).is_ok());
+        objects.extend(self.recover_objects(listed, next.end..end).await?);
+        next.number = objects.iter().map(|it| it.name.manifest + 1).fold(next.number, u64::max);
+        next.end = next.start;
+        for object in objects {
+            self.give_up_until(next, object.offsets.start).await?;
+            next.push(object, next.writer_epoch);
+        }
+        self.give_up_until(next, end).await
+    }
+
+    async fn give_up_until(&self, next: &mut TierManifest, end: Offset) -> Result<(), ApiError> {
+        if next.end >= end {
+            return Ok(());
+        }
+        tracing::warn!(partition = self.name(), from = %next.end, before = %end, "no object has these offsets; they are given up");
+        if next.objects.is_empty() {
+            next.raise_start(end);
+        }
+        self.cover_lost_offsets(next, end).await
+    }
+
+    /// The intact objects that are newer than the last readable manifest and have any of these offsets.
+    async fn recover_objects(
+        &self,
+        mut listed: BTreeMap<ObjectName, ListedObject>,
+        offsets: Range<Offset>,
+    ) -> Result<Vec<ObjectEntry>, ApiError> {
+        if offsets.is_empty() {
+            return Ok(Vec::new());
+        }
+        listed.retain(|name, _| name.manifest > self.manifest.number && name.base < offsets.end);
+        let recover = |(name, object)| async move {
+            match self.folder.recover(name, &object).await {
+                Err(error) if error.code == ErrorCode::StorageCorrupt => Ok(None),
+                recovered => recovered.map(Some),
+            }
+        };
+        let recovered = stream::iter(listed).map(recover).buffered(CONCURRENT_READS).boxed();
+        let recovered: Vec<_> = recovered.try_collect().await?;
+        Ok(newest_cover(recovered.into_iter().flatten().collect(), &offsets))
+    }
+}

@@ -1,0 +1,112 @@
+"""Buckets that lack manifests or objects, as after an incomplete copy."""
+
+import subprocess
+
+from .. import kafka
+from ..checks import equal, equal_lines, eventually
+from ..cluster import Cluster, Site, error_of
+from ..known_log import KnownLog
+from ..log import BACKED_UP, TIERED, Log
+from ..servers.gcs import Blob, Gcs
+from .outages import check_local_work, check_recovery, cold_log
+
+
+def check_cold_reads_fail(log: KnownLog) -> None:
+    log.cluster.wait_for_error("storage-corrupt", "manifests/")
+    for path in ["records?from=start&limit=1", "records?from=0&limit=1", "keys/key-0"]:
+        error = error_of(log.cluster.request_once("GET", f"{log.path}/{path}"))
+        equal(error.get("code"), "storage-corrupt")
+    assert log.cluster.run_once("sql", f"SELECT count(*) FROM {log.name}").returncode != 0
+    log.cluster.run("backup", "verify", log.name, exit_codes=(1,))
+
+
+def missing_folder(site: Site) -> None:
+    """Neither the next leader nor a restore takes the partition for an empty one."""
+    store = Gcs(site.folder)
+    cluster = Cluster(site, store, 3)
+    log = cold_log(cluster)
+    cluster.run("backup", "now")
+    folder = store.below(log.prefix)
+    store.remove(log.prefix)
+    cluster.kill(killed := log.leader())
+    log.leader()
+    check_cold_reads_fail(log)
+    cluster.start(killed)
+    check_local_work(log)
+
+    command = cluster.command("log", "restore", log.name, "--as", "restored")
+    restore = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+    Log(cluster, "restored").wait_backup(
+        lambda one: (one["error"] or {}).get("code") == "storage-corrupt", "the error"
+    )
+    restore.kill()
+    Log(cluster, "restored").delete()
+
+    store.blobs.update(folder)
+    check_recovery(log)
+    store.remove(log.prefix)
+    log.start = log.backup("local_start")
+    cluster.run("log", "cut-backup", log.name, "--accept-data-loss")
+    check_recovery(log)
+
+
+def older_bucket(site: Site) -> None:
+    """The bucket returns to a time before the log was tiered."""
+    store = Gcs(site.folder)
+    cluster = Cluster(site, store)
+    log = KnownLog(cluster, "rides").create(BACKED_UP)
+    log.write(10)
+    log.wait_uploaded()
+    older = store.below(log.prefix)
+    log.alter(TIERED)
+    log.write(400)
+    log.wait_cold()
+    current = store.below(log.prefix)
+    store.remove(log.prefix)
+    store.blobs.update(older)
+    cluster.restart()
+    check_cold_reads_fail(log)
+    store.blobs.update(current)
+    check_recovery(log)
+
+
+def lost_manifests(site: Site) -> None:
+    """The objects are intact, so a cut finds all records."""
+    store = Gcs(site.folder)
+    cluster = Cluster(site, store)
+    log = cold_log(cluster)
+    for fault in ["newest is damaged", "all are damaged", "all are missing"]:
+        log.write(300)
+        log.wait_cold()
+        manifests = cluster.objects(log.prefix + "manifests/")
+        for name in manifests[-1:] if fault == "newest is damaged" else manifests:
+            store.blobs[name] = Blob(b"?" + store.blobs[name].content[1:])
+        if fault == "all are missing":
+            store.remove(log.prefix + "manifests/")
+        cluster.restart()
+        check_cold_reads_fail(log)
+        cluster.run("log", "cut-backup", log.name, "--accept-data-loss")
+        check_recovery(log)
+    log.restore_as("restored").check()
+
+
+def missing_object(site: Site) -> None:
+    """A cut gives up only the records of the object."""
+    store = Gcs(site.folder)
+    cluster = Cluster(site, store, tier_interval="1h")
+    log = KnownLog(cluster, "rides").create(TIERED)
+    for _ in range(4):
+        log.write(200)
+        cluster.run("backup", "now")
+    log.wait_cold()
+    bases = {int(name.split("-")[-2]): name for name in cluster.objects(log.prefix + "objects/")}
+    store.remove(bases[200])
+    cluster.run("log", "cut-backup", log.name, "--accept-data-loss")
+    cluster.restart()
+    eventually(cluster.backup_errors, lambda errors: not errors, "the end of the errors")
+    lost_end = min(base for base in bases if base > 200)
+    lines = log.lines(0)
+    equal_lines(kafka.kcat(cluster, log.name), lines[:200] + lines[lost_end:])
+    equal(cluster.sql("SELECT count(*) FROM rides"), [str(1000 - lost_end)])
+    equal([log.value("key-0"), log.value("key-200")], [log.records[0].value, None])
+    log.verify()
