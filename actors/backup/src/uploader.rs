@@ -162,6 +162,12 @@ impl Uploader {
         if order == Some(UploadOrder::Cut) {
             return self.cut().await;
         }
+        if order == Some(UploadOrder::Check) || order.is_some() && self.sweep_error.is_some() {
+            self.next_sweep = Instant::now();
+            self.sweep_if_due().await;
+        } else if order == Some(UploadOrder::Upload) {
+            self.check_manifest().await?;
+        }
         if !self.is_checked
             || self.manifest.is_tiered && self.served.log.bounds().0 > self.manifest.end
         {

@@ -45,10 +45,9 @@ impl PartitionFolder {
     /// `storage-corrupt` also if that number or the objects show that a later manifest is missing.
     pub async fn manifest(&self, mut number_min: u64) -> Result<TierManifest, ApiError> {
         let mut newest = self.manifests().newest().await?;
-        if newest.is_none()
-            && let Some(last) = self.objects().await?.keys().next_back()
-            && last.manifest > 1
-        {
+        // An interrupted upload can have left objects for the next manifest, but not for the one after it.
+        let after_next = format!("{:020}", newest.as_ref().map_or(0, |it| it.number) + 2);
+        if let Some(last) = self.objects_after(Some(&after_next)).await?.keys().next_back() {
             number_min = number_min.max(last.manifest - 1);
             newest = self.manifests().newest().await?;
         }
@@ -58,7 +57,14 @@ impl PartitionFolder {
 
     /// All objects, also those that no manifest names.
     pub async fn objects(&self) -> Result<BTreeMap<ObjectName, ListedObject>, ApiError> {
-        let listed = self.bucket.list(&self.objects_path(), None).await?.into_iter();
+        self.objects_after(None).await
+    }
+
+    async fn objects_after(
+        &self,
+        name: Option<&str>,
+    ) -> Result<BTreeMap<ObjectName, ListedObject>, ApiError> {
+        let listed = self.bucket.list(&self.objects_path(), name).await?.into_iter();
         Ok(listed.filter_map(|object| Some((ObjectName::parse(&object.name)?, object))).collect())
     }
 
@@ -84,6 +90,11 @@ impl PartitionFolder {
             bucket.put(&path, chunks.into_iter().collect(), PutMode::Overwrite).await
         };
         self.bucket.in_background(put).await.map(drop)
+    }
+
+    /// Writes an [end mark](ObjectName::end_mark).
+    pub async fn put_end_mark(&self, manifest: u64, end: Offset) -> Result<(), ApiError> {
+        self.put(ObjectName::end_mark(manifest, end), Vec::new()).await
     }
 
     /// Lets the store copy an object of another partition.

@@ -32,6 +32,12 @@ impl<T: BucketDocument> DocumentSeries<T> {
         self.versions_after(None).await
     }
 
+    /// The highest number, if there is a document with this number or a higher one.
+    pub async fn highest_from(&self, number: u64) -> Result<Option<u64>, ApiError> {
+        let later = self.versions_after(Some(&name_of(number.saturating_sub(1)))).await?;
+        Ok(later.last().map(|newest| newest.number))
+    }
+
     /// The document with this number, which must exist.
     pub async fn load(&self, number: u64) -> Result<T, ApiError> {
         let path = self.path(number);

@@ -88,6 +88,11 @@ async fn cut(
 ) -> StatusResult {
     let log = find_log(&context.shen, &name)?;
     context.shen.view().tier()?;
+    if context.shen.view().directory().log_restore(log.number).is_some() {
+        return Err(HttpError::invalid(format!(
+            "log '{name}' is being restored; put back what its backup lacks, or delete the log"
+        )));
+    }
     check_accepted(&request, "the backup loses the records that the log lacks")?;
     let report = context.shen.admin().order_uploads(Some(log.number), UploadOrder::Cut).await;
     Ok(Json(describe_logs(&context.shen, report, |it| it.number == log.number)))
@@ -103,6 +108,10 @@ async fn verify(
     let id = PartitionId::new(log.number.0, request.partition);
     let VerifiedObjects { objects, bytes, findings, next } =
         backups(&context)?.verify(id, Offset(request.from)).await?;
+    if next.is_none() && request.partition + 1 == log.partitions {
+        // Only a leader knows which manifest is the newest, and it must stop removing records after damage.
+        context.shen.admin().order_uploads(Some(log.number), UploadOrder::Check).await;
+    }
     Ok(Json(VerifyBackupResponse { objects, bytes, findings, next: next.map(|next| next.0) }))
 }
 

@@ -90,7 +90,8 @@ fn note_tiered_logs(api: &ApiFlags, log: Option<&str>) -> Result<(), Failure> {
         let partitions = client.get_one::<LogDescription>(Resource::Log, name)?.partitions;
         let starts: Vec<String> = partitions.iter().map(|it| or_dash(it.start)).collect();
         print_note(&format!(
-            "the partitions of {name} now begin at the offsets {}",
+            "the partitions of {name} now begin at the offsets {}; later offsets whose object was lost have no \
+             records, and the log of the leader names them",
             starts.join(", ")
         ));
     }

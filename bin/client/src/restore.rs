@@ -105,7 +105,7 @@ fn remaining(status: &BackupResponse) -> Option<Remaining> {
     } else {
         open().next()?;
         format!(
-            "the records are restored; making the copies of {}",
+            "the records are restored; making the copies of {}, which waits for nodes that are down",
             format_count(open().count() as u64, "partition")
         )
     };

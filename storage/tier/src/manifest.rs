@@ -79,6 +79,13 @@ impl TierManifest {
         if self.is_tiered { self.start } else { local_start }
     }
 
+    /// True if this is an end mark that hides the last records of one of the objects.
+    pub fn needs_end_mark(&self, name: &ObjectName) -> bool {
+        let is_ended =
+            |object: &ObjectEntry| object.offsets.end == name.base && object.name < *name;
+        name.is_end_mark() && self.objects.iter().any(is_ended)
+    }
+
     /// The size of all batches.
     pub fn batch_bytes(&self) -> u64 {
         self.objects.iter().map(|object| object.batch_bytes).sum()
@@ -167,6 +174,17 @@ impl ObjectEntry {
 }
 
 impl ObjectName {
+    /// The name of an *end mark*, an empty object. It says that the records from `base` on in all objects with
+    /// lower names were abandoned, by a cut or by a restore to a point in time. No manifest names it.
+    pub fn end_mark(manifest: u64, base: Offset) -> ObjectName {
+        ObjectName { manifest, base, random: 0 }
+    }
+
+    /// True for an [end mark](ObjectName::end_mark).
+    pub fn is_end_mark(&self) -> bool {
+        self.random == 0
+    }
+
     /// `None` for a name that Pyralog has not given.
     pub fn parse(text: &str) -> Option<ObjectName> {
         let (manifest, rest) = text.split_once('-')?;

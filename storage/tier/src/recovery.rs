@@ -52,12 +52,18 @@ impl ObjectEntry {
 }
 
 /// The parts of these objects that have the `wanted` offsets, in order. Offsets that no object has are left
-/// out. Where objects overlap, the newest one counts, because a cut may have replaced the records of the others.
-pub fn newest_cover(mut objects: Vec<ObjectEntry>, wanted: &Range<Offset>) -> Vec<ObjectEntry> {
+/// out, and so are those after an end mark. Where objects overlap, the newest one counts.
+pub fn newest_cover(
+    mut objects: Vec<ObjectEntry>,
+    end_marks: &[ObjectName],
+    wanted: &Range<Offset>,
+) -> Vec<ObjectEntry> {
     objects.sort_by_key(|object| Reverse(object.name));
     let mut cover = BTreeMap::<Offset, ObjectEntry>::new();
     for object in objects {
         let Range { mut start, end } = object.clamp(wanted);
+        let later_marks = end_marks.iter().filter(|mark| **mark > object.name);
+        let end = later_marks.map(|mark| mark.base).fold(end, Offset::min);
         while start < end {
             let before = cover.range(..=start).next_back().map(|(_, it)| it.offsets.end);
             start = before.unwrap_or(start).max(start);

@@ -182,8 +182,21 @@ fn the_newest_object_counts_for_each_offset() {
         object(&batches, manifest, 0).entry
     };
     let objects = [(1, 0, 50), (3, 20, 30), (2, 20, 40), (4, 60, 90), (5, 80, 90)].map(entry);
-    let cover = newest_cover(objects.to_vec(), &(Offset(5)..Offset(70)));
-    let found: Vec<_> =
-        cover.iter().map(|it| (it.name.manifest, it.offsets.start.0, it.offsets.end.0)).collect();
-    assert_eq!(found, [(1, 5, 20), (3, 20, 30), (2, 30, 40), (1, 40, 50), (4, 60, 70)]);
+    let cover = |end_marks: &[ObjectName]| -> Vec<_> {
+        let cover = newest_cover(objects.to_vec(), end_marks, &(Offset(5)..Offset(70)));
+        cover.iter().map(|it| (it.name.manifest, it.offsets.start.0, it.offsets.end.0)).collect()
+    };
+    assert_eq!(cover(&[]), [(1, 5, 20), (3, 20, 30), (2, 30, 40), (1, 40, 50), (4, 60, 70)]);
+    assert_eq!(
+        cover(&[ObjectName::end_mark(3, Offset(10))]),
+        [(1, 5, 10), (3, 20, 30), (4, 60, 70)]
+    );
+}
+
+#[test]
+fn an_end_mark_stays_as_long_as_the_object_that_it_ends() {
+    let (mut kept, mark) = (manifest(&[1; 2]), ObjectName::end_mark(1, Offset(10)));
+    assert_eq!(kept.garbage([mark]), []);
+    kept.raise_start(Offset(10));
+    assert_eq!(kept.garbage([mark]), [mark]);
 }

@@ -90,6 +90,7 @@ impl TierManifest {
         let is_decided = |name: &ObjectName| {
             name.manifest <= self.number || ClusterBug::SweepTakesNewObjects.is_planted()
         };
-        listed.into_iter().filter(|name| is_decided(name) && !named.contains(name)).collect()
+        let is_needed = |name: &ObjectName| named.contains(name) || self.needs_end_mark(name);
+        listed.into_iter().filter(|name| is_decided(name) && !is_needed(name)).collect()
     }
 }

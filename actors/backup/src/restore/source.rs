@@ -35,6 +35,10 @@ impl PartitionRestore<'_> {
                 ..self.manifest_until(source, until_ms).await?
             };
         }
+        let marks =
+            source.objects().await?.into_keys().filter(|name| manifest.needs_end_mark(name));
+        let ends: Vec<_> =
+            marks.map(|mark| mark.base).chain(self.source.until_ms.map(|_| manifest.end)).collect();
         let (present, objects) = (&target.objects().await?, std::mem::take(&mut manifest.objects));
         let count = objects.len() as u64;
         let copy = |object: ObjectEntry| async move {
@@ -56,6 +60,9 @@ impl PartitionRestore<'_> {
         // Azure may confirm a copy before it is complete.
         let listed = target.objects().await?;
         manifest.objects.iter().try_for_each(|object| target.check_listed(object, &listed))?;
+        for end in ends {
+            target.put_end_mark(1, end).await?;
+        }
         (manifest.number, manifest.directory) = (1, backups.directory().version());
         manifest.is_tiered = self.log.settings.is_tiered();
         target.manifests().commit(&manifest).await?.then_some(manifest).ok_or_else(overtaken)

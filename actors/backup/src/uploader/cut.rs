@@ -33,17 +33,21 @@ impl Uploader {
         }
         let known = self.backups.directory().known_manifest(id);
         let (mut next, (start, committed)) = (self.successor(), self.served.log.bounds());
+        let listed = self.folder.objects().await?;
+        // Later objects must have higher names than all that are given up.
+        let highest = highest.max(listed.keys().next_back().map_or(0, |name| name.manifest));
         next.number = next.number.max(highest.max(known.map_or(0, |it| it.number)) + 1);
         next.rewrites += 1;
         let was_tiered = known.map_or(self.manifest.number == 0, |it| it.is_tiered);
         next.is_tiered = (next.is_tiered || was_tiered) && self.settings.is_tiered();
         match next.is_tiered {
-            true => self.keep_cold_records(&mut next, start).await?,
+            true => self.keep_cold_records(&mut next, listed, start).await?,
             false => next.restart_at(start),
         }
         tracing::warn!(partition = self.name(), from = %start, "the backup is cut, and uploaded again");
         self.urgent_end = committed;
-        self.commit(next).await
+        self.commit(next).await?;
+        self.folder.put_end_mark(self.manifest.number, start).await
     }
 
     async fn lacks_objects(&self) -> Result<bool, ApiError> {
@@ -56,15 +60,14 @@ impl Uploader {
     async fn keep_cold_records(
         &self,
         next: &mut TierManifest,
+        listed: BTreeMap<ObjectName, ListedObject>,
         end: Offset,
     ) -> Result<(), ApiError> {
         next.truncate(end);
         next.raise_start(self.served.log.visible_start().min(end));
-        let (listed, mut objects) =
-            (self.folder.objects().await?, std::mem::take(&mut next.objects));
+        let mut objects = std::mem::take(&mut next.objects);
         objects.retain(|object| self.folder.check_listed(object, &listed).is_ok());
         objects.extend(self.recover_objects(listed, next.end..end).await?);
-        next.number = objects.iter().map(|it| it.name.manifest + 1).fold(next.number, u64::max);
         next.end = next.start;
         for object in objects {
             self.give_up_until(next, object.offsets.start).await?;
@@ -93,6 +96,7 @@ impl Uploader {
         if offsets.is_empty() {
             return Ok(Vec::new());
         }
+        let end_marks: Vec<_> = listed.keys().copied().filter(ObjectName::is_end_mark).collect();
         listed.retain(|name, _| name.manifest > self.manifest.number && name.base < offsets.end);
         let recover = |(name, object)| async move {
             match self.folder.recover(name, &object).await {
@@ -102,6 +106,6 @@ impl Uploader {
         };
         let recovered = stream::iter(listed).map(recover).buffered(CONCURRENT_READS).boxed();
         let recovered: Vec<_> = recovered.try_collect().await?;
-        Ok(newest_cover(recovered.into_iter().flatten().collect(), &offsets))
+        Ok(newest_cover(recovered.into_iter().flatten().collect(), &end_marks, &offsets))
     }
 }

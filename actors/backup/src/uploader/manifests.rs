@@ -70,6 +70,20 @@ impl Uploader {
         self.backups.folder().check_id(self.bucket.expect("each step sets it")).await
     }
 
+    /// Checks that the bucket still has the manifest, and no later one.
+    pub(super) async fn check_manifest(&mut self) -> Result<(), ApiError> {
+        let (manifests, number) = (self.folder.manifests(), self.manifest.number);
+        if !self.is_checked || number == 0 {
+            return Ok(());
+        }
+        let checked = match manifests.highest_from(number).await {
+            Ok(Some(highest)) => (highest == number).then_some(()).ok_or_else(overtaken),
+            Ok(None) => self.check_bucket().await.and(Err(manifests.missing(number))),
+            Err(error) => Err(error),
+        };
+        checked.inspect_err(|_| self.forget_check())
+    }
+
     /// The next manifest, without any change yet.
     pub(super) fn successor(&self) -> TierManifest {
         TierManifest {
@@ -89,8 +103,10 @@ impl Uploader {
         if ClusterBug::RemovalBeforeCommit.is_planted() && next.is_tiered {
             self.served.log.set_uploaded(next.end);
         }
+        let backups = Arc::clone(&self.backups);
         let committed = async {
-            let _turn = self.backups.partition_turns.acquire().await;
+            let _turn = backups.partition_turns.acquire().await;
+            self.check_manifest().await?;
             self.check_bucket().await?;
             self.folder.manifests().commit(&next).await?.then_some(()).ok_or_else(overtaken)
         };
@@ -131,10 +147,13 @@ impl Uploader {
     }
 
     /// Waits for the directory, so that no later leader can take a missing manifest for an empty backup.
-    fn allow_removal(&self) {
+    /// While the bucket lacks an object, the disks may have the only copy of its records.
+    pub(super) fn allow_removal(&self) {
         let (log, bucket) = (&self.served.log, self.bucket.expect("each step sets it"));
+        let is_damaged =
+            self.sweep_error.as_ref().is_some_and(|it| it.code == ErrorCode::StorageCorrupt);
         if self.backups.make_known(bucket, log.id(), &self.manifest) && self.manifest.is_tiered {
-            log.set_uploaded(self.manifest.end);
+            log.set_uploaded(if is_damaged { Offset::ZERO } else { self.manifest.end });
         }
     }
 

@@ -159,7 +159,7 @@ impl Uploader {
         builder: ObjectBuilder,
         next: &TierManifest,
     ) -> Result<(ObjectEntry, LeaderEpoch), ApiError> {
-        let (number, random) = (next.number, self.backups.entropy.next_u64());
+        let (number, random) = (next.number, self.backups.entropy.next_u64().max(1));
         let now_ms = self.served.store.retention_time().latest.0;
         let built = self
             .backups

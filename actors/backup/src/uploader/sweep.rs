@@ -24,7 +24,15 @@ impl Uploader {
         {
             tracing::error!(partition = self.name(), %error, "the backup is damaged");
         }
-        self.sweep_error = error;
+        // A failed request does not show that the damage has ended.
+        let is_damage = |error: &ApiError| error.code == ErrorCode::StorageCorrupt;
+        if error.as_ref().is_none_or(is_damage) || !self.sweep_error.as_ref().is_some_and(is_damage)
+        {
+            self.sweep_error = error;
+        }
+        if self.is_checked {
+            self.allow_removal();
+        }
     }
 
     async fn sweep(&mut self) -> Result<(), ApiError> {

@@ -52,6 +52,8 @@ pub enum UploadOrder {
     DeleteBefore(Offset),
     /// Give up what the backup has and the log lacks.
     Cut,
+    /// Check that the bucket has the manifest and its objects.
+    Check,
 }
 
 impl UploadSlot {

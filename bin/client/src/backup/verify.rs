@@ -59,9 +59,13 @@ async fn verify(client: &ApiClient, logs: &[LogSummary]) -> Result<VerifyBackupR
     }
     // The objects of an old copy of the bucket are intact. Only the leaders see that records are missing.
     for partition in client.get::<BackupResponse>("/v1/backup").await?.partitions {
-        let error = partition.error.filter(|error| error.code == ErrorCode::TierDiverged);
-        let error = error.filter(|_| logs.iter().any(|log| log.name == partition.log));
-        total.findings.extend(error.map(|error| error.message));
+        let place = format!("{}/{}: ", partition.log, partition.partition);
+        let is_new = logs.iter().any(|log| log.name == partition.log)
+            && !total.findings.iter().any(|finding| finding.starts_with(&place));
+        let error = partition.error.filter(|error| {
+            is_new && matches!(error.code, ErrorCode::TierDiverged | ErrorCode::StorageCorrupt)
+        });
+        total.findings.extend(error.map(|error| format!("{place}{}", error.message)));
     }
     Ok(total)
 }

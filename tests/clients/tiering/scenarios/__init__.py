@@ -53,6 +53,9 @@ SCENARIOS: dict[str, Callable[[Site], None]] = {
     "older-bucket": lost_files.older_bucket,
     "lost-manifests": lost_files.lost_manifests,
     "missing-object": lost_files.missing_object,
+    "newest-manifests": lost_files.newest_manifests,
+    "local-copy": lost_files.local_copy,
+    "abandoned-records": lost_files.abandoned_records,
     "move-without-local-records": moves.without_local_records,
     "sql-without-bucket": outages.sql_without_bucket,
 }

@@ -9,6 +9,7 @@ from ..known_log import KnownLog
 from ..log import BACKED_UP, TIERED, Log
 from ..servers.gcs import Blob, Gcs
 from .outages import check_local_work, check_recovery, cold_log
+from .restore_log import next_second
 
 
 def check_cold_reads_fail(log: KnownLog) -> None:
@@ -110,3 +111,64 @@ def missing_object(site: Site) -> None:
     equal(cluster.sql("SELECT count(*) FROM rides"), [str(1000 - lost_end)])
     equal([log.value("key-0"), log.value("key-200")], [log.records[0].value, None])
     log.verify()
+
+
+def newest_manifests(site: Site) -> None:
+    """A running leader notices the loss, and so does a restore."""
+    store = Gcs(site.folder)
+    cluster = Cluster(site, store, tier_interval="1h")
+    log = KnownLog(cluster, "rides").create(BACKED_UP)
+    for _ in range(4):
+        log.write(10)
+        cluster.run("backup", "now")
+    manifests = cluster.objects(log.prefix + "manifests/")
+    store.remove(manifests[-1])
+    cluster.run("backup", "verify", log.name, exit_codes=(1,))
+    store.remove(manifests[-2])
+    log.delete()
+    restore = cluster.run_once("log", "restore", log.name)
+    assert restore.returncode != 0 and "is missing" in restore.stderr, restore
+
+
+def local_copy(site: Site) -> None:
+    """The disks keep the records of an object that is known to be lost, and a cut uploads them again."""
+    store = Gcs(site.folder)
+    cluster = Cluster(site, store, tier_interval="1h")
+    log = KnownLog(cluster, "rides").create(TIERED | {"local.retention.bytes": "-1"})
+    log.write(300)
+    cluster.run("backup", "now")
+    store.remove(log.prefix + "objects/")
+    cluster.run("backup", "verify", log.name, exit_codes=(1,))
+    log.alter(TIERED)
+    # A healthy log shows when local retention has run.
+    healthy = KnownLog(cluster, "healthy").create(TIERED)
+    healthy.write(300)
+    cluster.run("backup", "now", exit_codes=(0, 1))
+    healthy.wait_cold()
+    equal(log.backup("local_start"), 0)
+    cluster.run("log", "cut-backup", log.name, "--accept-data-loss")
+    log.wait_cold()
+    log.check()
+
+
+def abandoned_records(site: Site) -> None:
+    """A rebuild does not fill a gap with records that a restore has left out."""
+    store = Gcs(site.folder)
+    cluster = Cluster(site, store, tier_interval="1h")
+    source = KnownLog(cluster, "source").create(TIERED)
+    source.write(100)
+    moment, log = next_second(cluster), source.expect_as("rides")
+    source.write(300)
+    source.restore_as(log.name, "--until", moment)
+    for _ in range(3):
+        log.write(150)
+        cluster.run("backup", "now")
+    log.wait_cold()
+    names = [name for name in cluster.objects(log.prefix + "objects/") if store.blobs[name].content]
+    bases = {int(name.split("-")[-2]): name for name in names}
+    store.remove(bases[100])
+    store.remove(log.prefix + "manifests/")
+    cluster.restart()
+    cluster.run("log", "cut-backup", log.name, "--accept-data-loss")
+    lines, lost_end = log.lines(0), min(base for base in bases if base > 100)
+    equal_lines(kafka.kcat(cluster, log.name), lines[:100] + lines[lost_end:])
