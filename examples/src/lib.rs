@@ -10,3 +10,8 @@ struct ActorsGuide;
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/durable-actors.md")]
 struct DurableActorsGuide;
+
+/// Compiles the code in the guide to workflows.
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/workflows.md")]
+struct WorkflowsGuide;

@@ -8,6 +8,8 @@
 
 #[path = "main/bank.rs"]
 mod bank;
+#[path = "main/count.rs"]
+mod count;
 #[path = "main/embedded.rs"]
 mod embedded;
 #[path = "main/flocks.rs"]

@@ -19,7 +19,7 @@
 //! - [`timing`]: time limits that a busy machine can miss.
 //! - [`process`]: processor time and memory of a process.
 //! - [`actors`]: the supervision tree.
-//! - [`programs`]: a client for Batuta programs.
+//! - [`programs`]: a client for Batuta programs. [`service`]: an HTTP service for their requests.
 //! - [`volume`]: file systems that can lose their power or fill up.
 //! - [`flights`]: the example data.
 //! - [`recordings`], [`mutation`]: recorded requests of Kafka clients, and mutations of them.
@@ -57,6 +57,7 @@ pub mod pyramids;
 pub mod recordings;
 pub mod replicated_log;
 pub mod rng;
+pub mod service;
 pub mod sql;
 pub mod tiers;
 pub mod timing;

@@ -1,12 +1,16 @@
 //! Batuta programs in real nodes.
 
 mod actors;
+mod bank;
 mod cluster;
 mod deployment;
 mod durable;
 mod kills;
+mod messages;
+mod requests;
 mod runaways;
 mod sql;
+mod trigger_control;
 mod triggers;
 mod upgrades;
 
@@ -23,8 +27,16 @@ struct DevNode {
 
 impl DevNode {
     fn start() -> DevNode {
+        DevNode::start_with(&[])
+    }
+
+    /// `settings` are the ends of the names of variables, and their values.
+    fn start_with(settings: &[(&str, &str)]) -> DevNode {
         let folder = tempfile::tempdir().unwrap();
         let plan = NodePlan::new(&folder.path().join("data"), folder.path());
+        let plan = settings.iter().fold(plan, |plan, (key, value)| {
+            plan.variable(&format!("PYRALOG_PYRAMID_{key}"), *value)
+        });
         let process = plan.argument("--debug-faults").start().unwrap();
         DevNode { client: ProgramClient(process.plan.http()), process, folder }
     }

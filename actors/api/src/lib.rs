@@ -19,6 +19,7 @@ mod readiness;
 mod record;
 mod sql;
 mod status;
+mod trigger;
 
 pub use actor::{NamedActorList, NamedActorSummary};
 pub use backup::{
@@ -104,3 +105,4 @@ pub struct KillRequest {
     /// The path of the actor in the supervision tree, as in `GET /v1/actors`.
     pub path: String,
 }
+pub use trigger::{TriggerList, TriggerPosition, TriggerRequest};

@@ -38,10 +38,10 @@ pub struct ProgramStatus {
     pub triggers: Vec<TriggerStatus>,
 }
 
-/// A trigger in one partition of its log.
+/// A trigger or a subscription in one partition of its log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TriggerStatus {
-    /// The program.
+    /// The program. It is empty for a subscription.
     pub program: String,
     /// The trigger.
     pub name: String,
@@ -51,7 +51,7 @@ pub struct TriggerStatus {
     pub partition: u32,
     /// The node that runs it.
     pub node: String,
-    /// `running`, `waiting` for something that it needs, or `stopped` at a record.
+    /// `running`, `paused`, `waiting` for something that it needs, or `stopped` at a record.
     pub state: String,
     /// The first record that it has not processed, if that is known.
     pub next_offset: Option<u64>,
@@ -59,6 +59,18 @@ pub struct TriggerStatus {
     pub lag: Option<u64>,
     /// Why it waits or has stopped.
     pub error: Option<String>,
+}
+
+impl TriggerStatus {
+    /// `PROGRAM/TRIGGER`, or the name of a subscription.
+    pub fn full_name(&self) -> String {
+        TriggerStatus::name_of(&self.program, &self.name)
+    }
+
+    /// The same from its parts.
+    pub fn name_of(program: &str, name: &str) -> String {
+        if program.is_empty() { name.to_owned() } else { format!("{program}/{name}") }
+    }
 }
 
 /// A process of a program.

@@ -182,6 +182,23 @@ pub struct TriggerDeclaration {
     pub skip_faults: bool,
     /// Takes a record. With a state, it takes the state and a record, and returns the new state.
     pub function: Value,
+    /// `:from`.
+    pub start: TriggerStart,
+    /// The milliseconds of `:every`, and the function of `:on-tick`. It is like `function` without the record.
+    pub tick: Option<(u64, Value)>,
+    /// The text of `:upgrade` without comments and layout, and its function from an old state to a new one.
+    pub upgrade: Option<(String, Value)>,
+}
+
+/// Where a new trigger begins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TriggerStart {
+    /// At the oldest record.
+    Start,
+    /// After the newest record.
+    End,
+    /// At this time, in milliseconds since 1970.
+    Time(i64),
 }
 
 /// A `defproc`, a `defquery` or a `deftest`.

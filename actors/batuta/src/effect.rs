@@ -14,6 +14,21 @@ pub enum ActorTarget {
     Name(String),
 }
 
+/// A request to an outside HTTP service.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ServiceRequest {
+    /// In upper case.
+    pub method: String,
+    /// The URL.
+    pub url: String,
+    /// Names and values.
+    pub headers: Vec<(String, String)>,
+    /// The body.
+    pub body: Vec<u8>,
+    /// For how long it is repeated.
+    pub retry_for_ms: Option<u64>,
+}
+
 /// A request to the host. The comment of each variant ends with the result that the machine
 /// expects.
 #[derive(Clone, Debug, PartialEq)]
@@ -38,6 +53,13 @@ pub enum ProgramEffect {
     Send { to: ActorTarget, message: Value },
     /// Sends a message later. `:ok`.
     SendAfter { delay_ms: u64, to: ActorTarget, message: Value },
+    /// Sends a message to the running durable actor later. It replaces a timer with the same name. `:ok`.
+    StartTimer { name: String, delay_ms: u64, message: Value },
+    /// Cancels the timer of the running durable actor with this name. `:ok`.
+    CancelTimer(String),
+    /// Sends a request after the commit. A durable actor, or the running one, then gets the message with
+    /// the result as its last item. `:ok`.
+    Request { request: Box<ServiceRequest>, to: Option<ActorTarget>, message: Value },
     /// Sends a message and waits for the reply. `{:ok reply}` or `{:error reason}`.
     Call { to: ActorTarget, message: Value, timeout_ms: u64 },
     /// Answers the current call, or the call whose address `Caller` gave. `nil`.
@@ -117,6 +139,9 @@ impl ProgramEffect {
             KeyedActor { .. } => "actor",
             Send { .. } => "send",
             SendAfter { .. } => "send-after",
+            StartTimer { .. } => "start-timer",
+            CancelTimer(_) => "cancel-timer",
+            Request { .. } => "http/request",
             Call { .. } => "call",
             Reply { .. } => "reply",
             Caller => "caller",

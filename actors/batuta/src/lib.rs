@@ -25,9 +25,9 @@ mod value;
 pub use declarations::{
     ActorDeclaration, ActorOutcome, ChildDeclaration, ChildRestart, Declarations, FlockDeclaration,
     FunctionDeclaration, SqlFunctionDeclaration, SqlFunctionType, SupervisorDeclaration,
-    SupervisorStrategy, TriggerDeclaration,
+    SupervisorStrategy, TriggerDeclaration, TriggerStart,
 };
-pub use effect::{ActorTarget, ProgramEffect};
+pub use effect::{ActorTarget, ProgramEffect, ServiceRequest};
 pub use fault::{FaultCall, FaultKind, ProgramFault};
 pub use loader::required_files;
 pub use machine::meter::MachineLimits;

@@ -32,9 +32,10 @@ const REQUIRE_DEPTH_MAX: usize = 64;
 const EXTENDED_BYTES_MAX: u32 = 64 << 20;
 const BUILT_IN_NAMESPACES: [&str; 6] = ["core", "str", "math", "json", "time", "pyralog"];
 /// Further names for built-in namespaces. A file of the program with such a name takes precedence.
-const OTHER_NAMESPACES: [(&str, &str); 7] = [
+const OTHER_NAMESPACES: [(&str, &str); 8] = [
     ("set", "set"),
     ("base64", "base64"),
+    ("http", "http"),
     ("clojure.core", "core"),
     ("clojure.math", "math"),
     ("clojure.set", "set"),

@@ -52,6 +52,8 @@ pub struct LocalScheduler<W> {
     timers: BTreeMap<(i64, u64), LocalTimer>,
     /// The number of timers from `send-after`.
     delayed_messages: usize,
+    /// The keys in `timers` of those from `start-timer`, by their actors and names.
+    named_timers: BTreeMap<(ProcessId, String), (i64, u64)>,
     names: BTreeMap<String, ProcessId>,
     /// The single instances of definitions, and the instances of durable actors, by name and key.
     instances: BTreeMap<(String, Value), ProcessId>,
@@ -83,6 +85,7 @@ impl<W: LocalWorld> LocalScheduler<W> {
             ready: VecDeque::new(),
             timers: BTreeMap::new(),
             delayed_messages: 0,
+            named_timers: BTreeMap::new(),
             names: BTreeMap::new(),
             instances: BTreeMap::new(),
             last_number: 0,

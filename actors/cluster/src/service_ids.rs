@@ -30,6 +30,8 @@ pub enum CallServiceId {
     PlannerStatus = 16,
     /// The uploads of a Pyramid, and orders for them: `pyralog_shen`.
     Backup = 17,
+    /// The kinds, triggers and waiting messages of a Pyramid: `pyralog_durable`.
+    DurableReport = 18,
 }
 
 /// A service that has connections of its own, so that its data does not delay other calls.

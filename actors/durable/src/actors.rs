@@ -1,12 +1,18 @@
 //! The handle of a node's keyed and durable actors: the kinds that it hosts, and the log `__actors`.
 
+use crate::feed::FeedRegistry;
 use crate::identity::check_kind;
 use crate::keyed::KeyedKind;
+use crate::kind::check_size;
 use crate::lanes::CommandLanes;
+use crate::message::{EFFECT_BYTES_MAX, RESPONSE_BYTES_MAX};
 use crate::metrics::ShardCounters;
 use crate::mutation::ActiveMutation;
 use crate::protocol::signature_hash;
-use crate::{ActorIdentity, ActorOutput, DurableKind, DurableMetrics};
+use crate::report::ShardProblems;
+use crate::subscription::Subscriptions;
+use crate::{ActorEffect, ActorIdentity, ActorOutput, DurableKind, DurableMetrics, OutboundClient};
+use pyralog_directory::FeatureLevel;
 use pyralog_env::{Clock, Entropy};
 use pyralog_messaging::Messaging;
 use pyralog_model::{
@@ -27,6 +33,8 @@ pub const ACTORS_CAPABILITY: (&str, &str) = ("actors", "1");
 
 /// The largest batch of `__actors`.
 pub(crate) const BATCH_BYTES_MAX: usize = 8 << 20;
+const TIMER_NAME_BYTES_MAX: usize = 255;
+pub(crate) const DELAY_MAX: Duration = Duration::from_hours(3_650 * 24);
 
 /// Limits of the actors of a node.
 #[derive(Debug, Clone, Copy)]
@@ -41,6 +49,26 @@ pub struct DurableSettings {
     pub producer_id_expiration: Duration,
     /// The size of the segments of `__actors`, if this node creates it.
     pub segment_bytes: u64,
+    /// How long a deleted actor keeps its replies for repeated commands.
+    pub deleted_retention: Duration,
+}
+
+/// The parts of a node that its actors use.
+pub struct DurableArguments {
+    /// The façade.
+    pub shen: Shen,
+    /// The client of the Obelisks.
+    pub pharaoh: Pharaoh,
+    /// Reaches the shards of other nodes.
+    pub messaging: Messaging,
+    /// Reaches outside services.
+    pub outbound: Arc<dyn OutboundClient>,
+    /// The clock.
+    pub clock: Arc<dyn Clock>,
+    /// Random bits for ids.
+    pub entropy: Arc<dyn Entropy>,
+    /// The limits.
+    pub settings: DurableSettings,
 }
 
 impl Default for DurableSettings {
@@ -51,6 +79,7 @@ impl Default for DurableSettings {
             idle_bytes_max: 16 << 20,
             producer_id_expiration: Duration::from_secs(24 * 60 * 60),
             segment_bytes: 16 << 20,
+            deleted_retention: Duration::from_hours(24),
         }
     }
 }
@@ -66,11 +95,16 @@ pub(crate) struct DurableNode {
     pub(crate) log: InternalLog,
     pub(crate) pharaoh: Pharaoh,
     pub(crate) messaging: Messaging,
+    pub(crate) outbound: Arc<dyn OutboundClient>,
     pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) entropy: Arc<dyn Entropy>,
     pub(crate) settings: DurableSettings,
     pub(crate) lanes: CommandLanes,
     pub(crate) counters: Vec<ShardCounters>,
     pub(crate) mutation: ActiveMutation,
+    pub(crate) problems: ShardProblems,
+    pub(crate) feeds: FeedRegistry,
+    pub(crate) subscriptions: Subscriptions,
     kinds: RwLock<HashMap<String, HostedKind>>,
     /// The node has just started, and does not know all of its kinds yet.
     pub(crate) is_loading_kinds: AtomicBool,
@@ -91,23 +125,23 @@ pub(crate) enum KindCode {
 }
 
 impl DurableActors {
-    /// The actors of the node with this façade.
-    pub fn new(
-        shen: &Shen,
-        pharaoh: Pharaoh,
-        messaging: Messaging,
-        clock: Arc<dyn Clock>,
-        entropy: &dyn Entropy,
-        settings: DurableSettings,
-    ) -> DurableActors {
+    /// The actors of a node.
+    pub fn new(arguments: DurableArguments) -> DurableActors {
+        let DurableArguments { shen, pharaoh, messaging, outbound, clock, entropy, settings } =
+            arguments;
         DurableActors(Arc::new(DurableNode {
             shen: shen.for_all_nodes(),
             log: InternalLog::new(&shen.for_all_nodes(), ACTORS_LOG, check_log),
             pharaoh,
             messaging,
+            outbound,
             clock,
             settings,
             lanes: CommandLanes::new(entropy.next_u64()),
+            entropy,
+            problems: ShardProblems::default(),
+            feeds: FeedRegistry::default(),
+            subscriptions: Subscriptions::default(),
             counters: (0..SHARDS_MAX).map(|_| ShardCounters::default()).collect(),
             mutation: ActiveMutation::default(),
             kinds: RwLock::default(),
@@ -193,6 +227,42 @@ impl DurableActors {
         output.check(&self.0.shen).map(|_| ())
     }
 
+    /// Checks whether a commit could have this effect.
+    ///
+    /// # Errors
+    /// `record-too-large`; `request-invalid` for a name, a delay or an HTTP request.
+    pub fn check_effect(&self, effect: &ActorEffect) -> Result<(), ApiError> {
+        check_size("a message, a timer or a request", effect.bytes(), EFFECT_BYTES_MAX)?;
+        let message = match effect {
+            ActorEffect::StartTimer { name: Some(name), .. }
+                if name.len() > TIMER_NAME_BYTES_MAX =>
+            {
+                format!("the name of a timer has at most {TIMER_NAME_BYTES_MAX} bytes")
+            }
+            ActorEffect::Request { request, command, .. } => {
+                let bytes_max = EFFECT_BYTES_MAX - RESPONSE_BYTES_MAX;
+                check_size("the message for a response", command.body.len(), bytes_max)?;
+                return self.0.outbound.check(request).map(drop);
+            }
+            _ => return Ok(()),
+        };
+        Err(ApiError::new(ErrorCode::RequestInvalid, message))
+    }
+
+    /// True if the cluster has the feature level for messages, timers, requests and the control of triggers.
+    pub fn has_messages(&self) -> bool {
+        self.0.shen.view().directory().level() >= FeatureLevel::DURABLE_MESSAGES
+    }
+
+    /// Raises the feature level for them, if it is lower.
+    ///
+    /// # Errors
+    /// `not-supported` names a node that prevents it; `obelisk-away`.
+    pub async fn require_messages(&self) -> Result<(), ApiError> {
+        let feature = "this feature of durable actors and triggers";
+        self.0.shen.admin().require_level(FeatureLevel::DURABLE_MESSAGES, feature).await
+    }
+
     /// The shard of an actor. `None` while `__actors` does not exist.
     pub fn shard_of(&self, actor: &ActorIdentity) -> Option<u32> {
         self.0.log.shards().map(|shards| actor.shard(shards))
@@ -229,6 +299,20 @@ impl fmt::Debug for DurableActors {
 impl DurableNode {
     pub(crate) fn kind(&self, kind: &str) -> Option<HostedKind> {
         self.kinds.read().expect("no one panics with the kinds").get(kind).cloned()
+    }
+
+    pub(crate) fn kind_names(&self) -> Vec<String> {
+        self.kinds.read().expect("no one panics with the kinds").keys().cloned().collect()
+    }
+
+    /// The code of a durable kind that this node hosts.
+    pub(crate) fn durable_kind(&self, kind: &str) -> Option<Arc<dyn DurableKind>> {
+        if let KindCode::Durable(code) = self.kind(kind)?.code { Some(code) } else { None }
+    }
+
+    /// The cluster's time in milliseconds since 1970, or this node's until an Obelisk has told it.
+    pub(crate) fn cluster_time_ms(&self) -> i64 {
+        self.pharaoh.lane().time().map_or_else(|| self.clock.wall().0, |time| time.unix_ms() as i64)
     }
 
     /// True if the log of this partition existed and was deleted. A log that this node does not

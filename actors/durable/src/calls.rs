@@ -9,15 +9,17 @@ use crate::digest::command_digest;
 use crate::identity::check_kind_of_application;
 use crate::lanes::CommandLane;
 use crate::protocol::{
-    ShardCommand, ShardOperation, ShardRequest, ShardResponse, shard_name, signature_hash,
+    MessageBatch, ShardCommand, ShardOperation, ShardRequest, ShardResponse, shard_name,
+    signature_hash,
 };
 use crate::reply_cache::CommandId;
-use crate::{ActorIdentity, DurableActors};
+use crate::{ActorIdentity, DurableActors, RecordCall};
 use bytes::Bytes;
 use pyralog_messaging::{ActorAddress, BodyFormat, Envelope, signature};
 use pyralog_model::{ApiError, ErrorCode, NodeNumber};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use std::fmt;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -30,6 +32,8 @@ const RETRY_PAUSES: (Duration, Duration) = (Duration::from_millis(2), Duration::
 const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a node that has just started may take to host a kind that the caller does not host.
 const HOSTING_GRACE: Duration = Duration::from_secs(1);
+/// The outbox repeats a delivery that has no response within this time.
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longer timeouts would overflow the clock.
 const TIMEOUT_MAX: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
@@ -89,6 +93,45 @@ impl DurableActors {
     ) -> Result<(), ApiError> {
         let mode = if self.is_keyed(actor) { CallMode::KeyedSend } else { CallMode::Durable };
         self.command(actor, command, None, &options, mode).await.map(|_| ())
+    }
+
+    /// Like `call`, for a trigger. If it processes the record again, the call gets the first reply.
+    ///
+    /// # Errors
+    /// As [`call`](DurableActors::call).
+    pub async fn call_for_record(
+        &self,
+        actor: &ActorIdentity,
+        body: Envelope,
+        call: RecordCall,
+        timeout: Duration,
+    ) -> Result<Envelope, ApiError> {
+        let command = ShardCommand {
+            body,
+            signature: None,
+            id: Some(CommandId::Record(call)),
+            first_sent: None,
+            latest: false,
+            awaits_reply: true,
+        };
+        reply_of(
+            self.request(actor, ShardOperation::Command(command), deadline_after(timeout)).await?,
+        )
+    }
+
+    /// Makes one attempt to store messages in a shard.
+    pub(crate) async fn deliver(&self, shard: u32, batch: MessageBatch) -> Result<(), ApiError> {
+        let (kind, key, operation) = (String::new(), String::new(), ShardOperation::Deliver(batch));
+        let message =
+            Envelope::encode(BodyFormat::Postcard, &ShardRequest { kind, key, operation })?;
+        match self
+            .attempt_at(shard, &"the receivers", message, deadline_after(DELIVERY_TIMEOUT))
+            .await?
+        {
+            ShardResponse::Accepted => Ok(()),
+            ShardResponse::Failed(error) | ShardResponse::Refused(error) => Err(error),
+            _ => Err(unexpected_response()),
+        }
     }
 
     /// The actor of an address `kind/key` from outside the cluster. `None` if it cannot be a keyed or
@@ -244,8 +287,19 @@ impl DurableActors {
                 false => Ok(ShardResponse::NotHosted),
             };
         };
+        self.attempt_at(shard, &QuotedActor(actor), message, deadline).await
+    }
+
+    /// `subject` names the actors in errors.
+    async fn attempt_at(
+        &self,
+        shard: u32,
+        subject: &(dyn fmt::Display + Sync),
+        message: Envelope,
+        deadline: Instant,
+    ) -> Result<ShardResponse, ApiError> {
         let Some(leader) = self.leader(shard) else {
-            let message = format!("a node is being chosen for actor '{actor}'; try again");
+            let message = format!("a node is being chosen for {subject}; try again");
             return Err(ApiError::new(ErrorCode::Unavailable, message));
         };
         let messaging = &self.0.messaging;
@@ -256,7 +310,7 @@ impl DurableActors {
         let served = deadline.min(Instant::now() + LEADER_CHECK_INTERVAL);
         if timeout_at(served, messaging.wait_until_served(&address)).await.is_err() {
             let message = format!(
-                "the shard of actor '{actor}' does not answer on node {}; see `pyralog status`",
+                "the shard of {subject} does not answer on node {}; see `pyralog status`",
                 leader.0
             );
             return Err(ApiError::new(ErrorCode::Unavailable, message));
@@ -292,6 +346,14 @@ impl DurableActors {
             None => format!("no node hosts actors of the kind '{kind}'; check the name"),
         };
         ApiError::new(ErrorCode::ActorNotFound, message)
+    }
+}
+
+struct QuotedActor<'a>(&'a ActorIdentity);
+
+impl fmt::Display for QuotedActor<'_> {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "actor '{}'", self.0)
     }
 }
 

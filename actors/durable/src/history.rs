@@ -3,9 +3,11 @@
 use crate::kind::{DurableKind, STATE_BYTES_MAX, StateChange, check_size};
 use crate::mutation::{ActiveMutation, DurableMutation};
 use crate::record::{Blob, ShardRecord, malformed};
+use crate::record_calls::RecordReplies;
 use crate::reply_cache::{CachedReply, ReplyCache};
 use bytes::Bytes;
 use pyralog_model::ApiError;
+use serde::{Deserialize, Serialize};
 
 /// After this many deltas, the next commit writes a snapshot.
 pub(crate) const DELTAS_MAX: usize = 32;
@@ -15,18 +17,43 @@ const DELTA_BYTES_MAX: usize = 64 << 10;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ActorHistory {
     /// The number of commits.
-    revision: u64,
+    pub(crate) revision: u64,
     pub(crate) state: Option<Bytes>,
     pub(crate) replies: ReplyCache,
+    extras: ActorExtras,
     /// The deltas since the last snapshot, and their encoded size.
     deltas: usize,
     delta_bytes: usize,
 }
 
+/// What only a snapshot of feature level 5 has.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ActorExtras {
+    /// The timers that have neither fired nor been cancelled. The buckets of the shard have their commands.
+    pub(crate) timers: Vec<ActorTimer>,
+    pub(crate) record_replies: RecordReplies,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ActorTimer {
+    /// A random number. A counter would begin again after the actor was deleted.
+    pub(crate) id: u64,
+    pub(crate) name: Option<String>,
+    pub(crate) due_ms: i64,
+}
+
+impl ActorExtras {
+    /// An upper limit for the encoded size of the timers.
+    pub(crate) fn timer_bytes(&self) -> usize {
+        self.timers.iter().map(|timer| 22 + timer.name.as_ref().map_or(0, String::len)).sum()
+    }
+}
+
 /// The value of an actor's next record.
 #[derive(Debug)]
 pub(crate) struct ActorRecord {
-    pub(crate) value: Vec<u8>,
+    /// `None` for a tombstone.
+    pub(crate) value: Option<Vec<u8>>,
     pub(crate) is_delta: bool,
 }
 
@@ -35,10 +62,10 @@ pub(crate) struct ActorRecord {
 pub(crate) struct RecentRecords(Vec<(ShardRecord, usize)>);
 
 impl RecentRecords {
-    /// Decodes values, newest first, up to the first snapshot.
+    /// Decodes values, newest first, up to the first snapshot. An empty value is a tombstone.
     pub(crate) fn decode(values: &[Bytes]) -> Result<RecentRecords, ApiError> {
         let mut records = Vec::new();
-        for value in values {
+        for value in values.iter().take_while(|value| !value.is_empty()) {
             let record = ShardRecord::decode(value)?;
             let is_delta = matches!(record, ShardRecord::Delta { .. });
             records.push((record, value.len()));
@@ -48,6 +75,12 @@ impl RecentRecords {
         }
         records.reverse();
         Ok(RecentRecords(records))
+    }
+
+    /// When the first timer of the actor is due.
+    pub(crate) fn next_timer_ms(&self) -> Option<i64> {
+        let (ShardRecord::FullSnapshot { extras, .. }, _) = self.0.first()? else { return None };
+        extras.timers.iter().map(|timer| timer.due_ms).min()
     }
 
     /// True if older records are needed.
@@ -66,8 +99,10 @@ impl ActorHistory {
         let mut history = match records.next() {
             None => return Ok(ActorHistory::default()),
             Some((ShardRecord::Snapshot { revision, state, replies }, _)) => {
-                let state = state.map(|state| state.0);
-                ActorHistory { revision, state, replies, deltas: 0, delta_bytes: 0 }
+                ActorHistory::of_snapshot(revision, state, replies, ActorExtras::default())
+            }
+            Some((ShardRecord::FullSnapshot { revision, state, replies, extras }, _)) => {
+                ActorHistory::of_snapshot(revision, state, replies, extras)
             }
             Some(_) => return Err(malformed("the snapshot of the actor is missing")),
         };
@@ -89,6 +124,36 @@ impl ActorHistory {
             history.state = Some(kind.apply(history.state.as_deref(), &all_events)?);
         }
         Ok(history)
+    }
+
+    fn of_snapshot(
+        revision: u64,
+        state: Option<Blob>,
+        replies: ReplyCache,
+        extras: ActorExtras,
+    ) -> ActorHistory {
+        let state = state.map(|state| state.0);
+        ActorHistory { revision, state, replies, extras, deltas: 0, delta_bytes: 0 }
+    }
+
+    pub(crate) fn extras(&self) -> &ActorExtras {
+        &self.extras
+    }
+
+    /// The next record is then a snapshot.
+    pub(crate) fn extras_mut(&mut self) -> &mut ActorExtras {
+        self.deltas = DELTAS_MAX;
+        &mut self.extras
+    }
+
+    /// True if the actor has a state or a timer.
+    pub(crate) fn exists(&self) -> bool {
+        self.state.is_some() || !self.extras.timers.is_empty()
+    }
+
+    /// True if a caller may repeat a command that this actor has executed.
+    pub(crate) fn has_replies(&self) -> bool {
+        self.replies != ReplyCache::default() || self.extras.record_replies.bytes() > 0
     }
 
     /// The record of a decision, and the history once that record is committed.
@@ -114,27 +179,32 @@ impl ActorHistory {
         )?;
         let (revision, mut replies) = (self.revision + 1, self.replies.clone());
         reply.iter().for_each(|reply| replies.insert(reply.clone()));
-        let mut next = ActorHistory { revision, state, replies, deltas: 0, delta_bytes: 0 };
+        let mut next =
+            ActorHistory::of_snapshot(revision, state.map(Blob), replies, self.extras.clone());
         if let Some(events) = events.filter(|_| self.revision > 0 && self.deltas < DELTAS_MAX) {
             let events = events.into_iter().map(Blob).collect();
             let value = ShardRecord::Delta { revision, events, reply }.encode();
             if self.delta_bytes + value.len() <= DELTA_BYTES_MAX {
                 (next.deltas, next.delta_bytes) = (self.deltas + 1, self.delta_bytes + value.len());
-                return Ok((ActorRecord { value, is_delta: true }, next));
+                return Ok((ActorRecord { value: Some(value), is_delta: true }, next));
             }
         }
         let replies = match mutation.is(DurableMutation::SnapshotLosesReplies) {
             true => ReplyCache::default(),
             false => next.replies.clone(),
         };
-        let value =
-            ShardRecord::Snapshot { revision, state: next.state.clone().map(Blob), replies };
-        Ok((ActorRecord { value: value.encode(), is_delta: false }, next))
+        let (state, extras) = (next.state.clone().map(Blob), next.extras.clone());
+        let snapshot = match extras == ActorExtras::default() {
+            true => ShardRecord::Snapshot { revision, state, replies },
+            false => ShardRecord::FullSnapshot { revision, state, replies, extras },
+        };
+        Ok((ActorRecord { value: Some(snapshot.encode()), is_delta: false }, next))
     }
 
-    /// The memory of the state and the cached replies, in bytes.
+    /// The memory of the state, the cached replies and the timers, in bytes.
     pub(crate) fn bytes(&self) -> usize {
-        self.state.as_ref().map_or(0, Bytes::len) + self.replies.bytes()
+        let extras = self.extras.timer_bytes() + self.extras.record_replies.bytes();
+        self.state.as_ref().map_or(0, Bytes::len) + self.replies.bytes() + extras
     }
 }
 
@@ -185,7 +255,7 @@ mod tests {
                 let none = ActiveMutation::default();
                 let (record, next) = history.next(change, Some(reply), &FirstBytes, none).unwrap();
                 history = next;
-                values.insert(0, Bytes::from(record.value));
+                values.insert(0, Bytes::from(record.value.unwrap()));
                 values.truncate(DELTAS_MAX + 1);
                 assert_eq!(fold(&values).unwrap(), history, "seed {seed}, command {sequence}");
             }
@@ -198,7 +268,7 @@ mod tests {
         for _ in 0..3 {
             let change = StateChange::Events(vec![Bytes::from_static(b"e")]);
             let next = history.next(change, None, &FirstBytes, ActiveMutation::default()).unwrap();
-            values.insert(0, Bytes::from(next.0.value));
+            values.insert(0, Bytes::from(next.0.value.unwrap()));
             history = next.1;
         }
         assert!(

@@ -8,8 +8,9 @@ const KIND_BYTES_MAX: usize = 128;
 const KEY_BYTES_MAX: usize = 1_024;
 /// The record keys of a shard's own records begin with these kinds.
 const KINDS_OF_SHARDS: [&str; 2] = ["shard", "outbox"];
-/// Batuta programs and the addresses of partitions use these kinds.
-const KINDS_OF_PYRALOG: [&str; 4] = ["program", "trigger", "procedure", "partitions"];
+/// Batuta programs, subscriptions and the addresses of partitions use these kinds.
+const KINDS_OF_PYRALOG: [&str; 5] =
+    ["program", "trigger", "procedure", "partitions", crate::subscription::KIND];
 
 /// A keyed or durable actor. It is displayed as `kind/key`, which is also the key of its records.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -35,6 +36,12 @@ impl ActorIdentity {
             return Err(invalid(format!("{control:?} is not allowed in the key of an actor")));
         }
         Ok(ActorIdentity { text: format!("{kind}/{key}").into(), kind_bytes: kind.len() })
+    }
+
+    /// The actor that is displayed as this text.
+    pub(crate) fn parse(text: &str) -> Result<ActorIdentity, ApiError> {
+        let (kind, key) = text.split_once('/').unwrap_or((text, ""));
+        ActorIdentity::new(kind, key)
     }
 
     /// The kind.
@@ -86,6 +93,11 @@ pub(crate) fn check_kind(kind: &str) -> Result<(), ApiError> {
 pub(crate) fn check_kind_of_application(kind: &str) -> Result<(), ApiError> {
     check_kind(kind)?;
     check_not_among(kind, &KINDS_OF_PYRALOG)
+}
+
+/// False for the kinds of a shard's own records, and for those that other parts of Pyralog host.
+pub(crate) fn is_kind_of_application(kind: &str) -> bool {
+    !KINDS_OF_SHARDS.contains(&kind) && !KINDS_OF_PYRALOG.contains(&kind)
 }
 
 fn check_not_among(kind: &str, reserved: &[&str]) -> Result<(), ApiError> {

@@ -6,7 +6,7 @@ use crate::identity::check_kind_of_application;
 use crate::{ActorIdentity, CommandOptions, DurableActors};
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use pyralog_messaging::{ActorRequest, BodyFormat, Delivery, signature};
+use pyralog_messaging::{ActorRequest, BodyFormat, Delivery, ProxyTarget, signature, spawn_proxy};
 use pyralog_model::ApiError;
 use ractor::concurrency::JoinHandle;
 use ractor::{ActorCell, ActorRef, SpawnErr};
@@ -63,7 +63,7 @@ impl DurableActors {
     /// actor linked to `context.supervisor()` and return what ractor returns.
     ///
     /// # Errors
-    /// As [`host_kind`](DurableActors::host_kind).
+    /// As [`host`](DurableActors::host).
     pub async fn serve_keyed<Q, A, F, Fut>(&self, kind: &str, start: F) -> Result<(), ApiError>
     where
         Q: DeserializeOwned + Send + 'static,
@@ -82,7 +82,8 @@ impl DurableActors {
             }),
         };
         let start = move |context| start(context).map(move |pair| pair.map(started)).boxed();
-        self.register(kind, KindCode::Keyed(Arc::new(start)), Some(signature::<Q, A>())).await
+        self.register(kind, KindCode::Keyed(Arc::new(start)), Some(signature::<Q, A>())).await?;
+        self.check_kind_can_run(kind).await
     }
 
     /// The keyed actor of this kind with this key.
@@ -140,6 +141,31 @@ impl<Q: Serialize, A: DeserializeOwned> KeyedHandle<Q, A> {
             CallMode::KeyedCall,
         );
         decode_reply(actor, sent.await?)
+    }
+}
+
+impl<Q, A> KeyedHandle<Q, A>
+where
+    Q: Serialize + Send + 'static,
+    A: Serialize + DeserializeOwned + Send + 'static,
+{
+    /// Starts a ractor actor on this node that passes its messages on to the keyed actor.
+    pub async fn actor_ref(&self) -> ActorRef<ActorRequest<Q, A>> {
+        spawn_proxy(self.clone()).await
+    }
+}
+
+impl<Q, A> ProxyTarget<Q, A> for KeyedHandle<Q, A>
+where
+    Q: Serialize + Send + 'static,
+    A: DeserializeOwned + Send + 'static,
+{
+    async fn send(&self, message: Q, _: Duration) -> Result<(), ApiError> {
+        KeyedHandle::send(self, message).await
+    }
+
+    async fn call(&self, message: Q, timeout: Duration) -> Result<A, ApiError> {
+        KeyedHandle::call(self, message, timeout).await
     }
 }
 

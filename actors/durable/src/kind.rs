@@ -1,11 +1,13 @@
 //! A kind of durable actor, with states, commands and replies as bytes. `typed` builds on it.
 
-use crate::{ActorIdentity, TimedOutput};
+use crate::{ActorEffect, ActorIdentity, HttpResult, TimedOutput};
 use bytes::Bytes;
-use futures::future::BoxFuture;
+use futures::FutureExt;
+use futures::future::{BoxFuture, ready};
 use pyralog_messaging::Envelope;
-use pyralog_model::{ApiError, ErrorCode};
+use pyralog_model::{ApiError, ErrorCode, LeaderEpoch};
 use std::any::Any;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// The largest encoded state of an actor.
 pub const STATE_BYTES_MAX: usize = 512 << 10;
@@ -15,7 +17,8 @@ pub const REPLY_BYTES_MAX: usize = 256 << 10;
 /// The code of all durable actors of one kind.
 pub trait DurableKind: Send + Sync + 'static {
     /// Decides about one command. An actor has one command at a time; other actors run meanwhile.
-    /// After an error, a panic or 60 s, nothing is committed and the caller gets the error.
+    /// After an error, a panic or 60 s, nothing is committed and the caller gets the error. A message becomes
+    /// a dead letter if the code of the error blames it, and is tried again otherwise.
     ///
     /// The future runs on the node's main runtime. It is dropped if the shard ends.
     fn decide(&self, turn: DurableTurn) -> BoxFuture<'static, Result<DurableDecision, ApiError>>;
@@ -41,6 +44,16 @@ pub trait DurableKind: Send + Sync + 'static {
     fn signature(&self) -> Option<String> {
         None
     }
+
+    /// A state as JSON, for SQL. `None` if it has no such form.
+    fn state_json(&self, _state: Bytes) -> BoxFuture<'static, Option<String>> {
+        ready(None).boxed()
+    }
+
+    /// A command that is not JSON as JSON, for a dead letter. `None` if it has no such form.
+    fn command_json(&self, _command: Envelope) -> BoxFuture<'static, Option<String>> {
+        ready(None).boxed()
+    }
 }
 
 /// A command and the committed state of its actor.
@@ -52,6 +65,14 @@ pub struct DurableTurn {
     pub state: Option<Bytes>,
     /// The command.
     pub command: Envelope,
+    /// The result of the HTTP request that had this command.
+    pub response: Option<HttpResult>,
+    /// True if the command comes from the inbox, so that nobody waits for the reply.
+    pub is_message: bool,
+    /// The cluster's time, in milliseconds since 1970. Delays count from it.
+    pub now_ms: i64,
+    /// The leader epoch of the shard.
+    pub epoch: LeaderEpoch,
 }
 
 /// The result of a command. All of it is committed, or nothing.
@@ -62,6 +83,8 @@ pub struct DurableDecision {
     pub reply: Envelope,
     /// Appended exactly once after the commit, in this order within each partition.
     pub outputs: Vec<TimedOutput>,
+    /// Messages, timers and requests. They need feature level 5.
+    pub effects: Vec<ActorEffect>,
     /// Runs at most once, after the commit and before the reply is sent. It also runs if there is
     /// nothing to commit. It must not block.
     pub after_commit: Option<Box<dyn FnOnce() + Send>>,
@@ -71,7 +94,13 @@ impl DurableDecision {
     /// A decision that only replies.
     pub fn reply(reply: Envelope) -> DurableDecision {
         let change = StateChange::Unchanged;
-        DurableDecision { change, reply, outputs: Vec::new(), after_commit: None }
+        DurableDecision {
+            change,
+            reply,
+            outputs: Vec::new(),
+            effects: Vec::new(),
+            after_commit: None,
+        }
     }
 }
 
@@ -84,7 +113,7 @@ pub enum StateChange {
     Replace(Bytes),
     /// [`DurableKind::apply`] computes the new state from these events.
     Events(Vec<Bytes>),
-    /// The actor has no state any more.
+    /// The actor is deleted, with its timers.
     Clear,
 }
 
@@ -99,6 +128,14 @@ pub(crate) fn check_size(what: &str, bytes: usize, bytes_max: usize) -> Result<(
     Err(ApiError::new(ErrorCode::RecordTooLarge, message))
 }
 
+/// Runs code that calls a kind, and turns its panic into an error.
+pub(crate) fn guarded<T>(
+    actor: &ActorIdentity,
+    call: impl FnOnce() -> Result<T, ApiError>,
+) -> Result<T, ApiError> {
+    catch_unwind(AssertUnwindSafe(call)).unwrap_or_else(|panic| Err(panic_error(actor, &*panic)))
+}
+
 /// The error for a panic in the code of a kind.
 pub(crate) fn panic_error(actor: &ActorIdentity, panic: &(dyn Any + Send)) -> ApiError {
     let text = panic.downcast_ref::<&str>().copied();
@@ -106,4 +143,30 @@ pub(crate) fn panic_error(actor: &ActorIdentity, panic: &(dyn Any + Send)) -> Ap
     let text = text.unwrap_or("no message");
     let message = format!("actor '{actor}' panicked ({text}); nothing was committed");
     ApiError::new(ErrorCode::ActorFailed, message)
+}
+
+/// True if the same message would fail again, whatever else changes.
+pub(crate) fn blames_message(error: &ApiError) -> bool {
+    use ErrorCode::*;
+    matches!(
+        error.code,
+        ActorFailed
+            | ProgramFault
+            | MessageInvalid
+            | RequestInvalid
+            | RecordTooLarge
+            | KeyMissing
+            | LogNameInvalid
+            | PartitionNotFound
+            | TimestampInvalid
+    )
+}
+
+/// Stands for a kind that this node does not host. Snapshots can be read without it.
+pub(crate) struct NotHosted;
+
+impl DurableKind for NotHosted {
+    fn decide(&self, _: DurableTurn) -> BoxFuture<'static, Result<DurableDecision, ApiError>> {
+        unreachable!("the dispatcher refuses commands for kinds that are not hosted")
+    }
 }

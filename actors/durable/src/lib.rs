@@ -8,7 +8,7 @@
 //!                                      keyed ractor actor ◀   committer ─▶ __actors
 //!                                                                   │ outbox
 //!                                                                   ▼
-//!                                                              other logs
+//!                                            other logs, and the inboxes and timers of shards
 //! ```
 //!
 //! A *keyed* actor is a ractor actor with its state in memory. A *durable* actor is a
@@ -16,40 +16,72 @@
 //! `__actors` before it is answered. Only the leader of a partition can append to it, so the log
 //! fences a node that was deposed.
 //!
-//! `history`, `reply_cache`, `outbox` and `instances` are state machines without I/O. `shard` runs
-//! them. `record` has the format on disk.
+//! Messages, timers and HTTP requests are outputs too. The outbox delivers them to a shard, which stores
+//! them, and marks each one as handled in the commit of its receiver (invariant MESSAGE).
+//!
+//! `history`, `reply_cache`, `record_calls`, `outbox`, `inbox`, `timers` and `instances` are state machines
+//! without I/O. `shard` runs them. `record` and `message` have the formats on disk. `feed` has what triggers
+//! and subscriptions share.
 
 mod actors;
 mod calls;
+mod dead_letters;
 mod digest;
+mod effects;
+mod feed;
 mod history;
 mod identity;
+mod inbox;
 mod instances;
 mod keyed;
 mod kind;
 mod lanes;
+mod listing;
+mod message;
 mod metrics;
 mod mutation;
 mod outbox;
 mod output;
 mod protocol;
 mod record;
+mod record_calls;
 mod reply_cache;
+mod report;
 mod shard;
+mod subscription;
 #[cfg(test)]
 mod tests;
+mod timers;
 mod typed;
 
-pub use actors::{ACTORS_CAPABILITY, DurableActors, DurableSettings};
+pub use actors::{ACTORS_CAPABILITY, DurableActors, DurableArguments, DurableSettings};
 pub use calls::CommandOptions;
+pub use dead_letters::shortened;
+pub use effects::CommandEffects;
+pub use feed::{
+    FEED_STATE_BYTES_MAX, FeedControl, FeedFault, FeedGap, FeedMetrics, FeedOutcome, FeedReader,
+    FeedRecord, FeedSettings, FeedSpec, FeedStep, FeedTurn, StartPosition, feeds_child,
+};
 pub use identity::ActorIdentity;
 pub use keyed::{KeyedContext, KeyedHandle};
 pub use kind::{
     DurableDecision, DurableKind, DurableTurn, REPLY_BYTES_MAX, STATE_BYTES_MAX, StateChange,
 };
+pub use listing::ListedActor;
+pub use message::{ActorEffect, EFFECTS_BYTES_MAX};
 pub use metrics::DurableMetrics;
 pub use mutation::DurableMutation;
 pub use output::{ActorOutput, OUTPUTS_BYTES_MAX, TimedOutput};
 pub use pyralog_model::ACTORS_LOG;
+pub use pyralog_outbound::{
+    AttemptError, HttpClient, HttpFailure, HttpRequest, HttpResponse, HttpResult, OutboundClient,
+    OutboundHosts,
+};
+pub use record_calls::RecordCall;
 pub use shard::durable_child;
-pub use typed::{CommandEffects, DurableActor, DurableHandle};
+pub use typed::{DurableActor, DurableHandle};
+
+/// Locks a mutex and ignores poisoning. No code of this crate panics between two related changes.
+fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+}

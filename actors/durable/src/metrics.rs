@@ -21,6 +21,16 @@ pub struct DurableMetrics {
     pub outputs_delivered: u64,
     /// Outputs whose log was deleted before they reached it.
     pub outputs_dropped: u64,
+    /// Messages and HTTP requests in the inboxes of this node's shards.
+    pub messages_waiting: u64,
+    /// Messages, timers and HTTP requests that were handled.
+    pub messages_handled: u64,
+    /// Messages that were copied to the dead-letter log.
+    pub dead_letters: u64,
+    /// Timers that are not due yet. A cancelled timer counts until it is due.
+    pub timers_waiting: u64,
+    /// Attempts of HTTP requests that have failed.
+    pub request_failures: u64,
 }
 
 #[derive(Debug, Default)]
@@ -33,6 +43,11 @@ pub(crate) struct ShardCounters {
     pub(crate) outputs_waiting: MetricCell,
     pub(crate) outputs_delivered: MetricCell,
     pub(crate) outputs_dropped: MetricCell,
+    pub(crate) messages_waiting: MetricCell,
+    pub(crate) messages_handled: MetricCell,
+    pub(crate) dead_letters: MetricCell,
+    pub(crate) timers_waiting: MetricCell,
+    pub(crate) request_failures: MetricCell,
 }
 
 #[derive(Debug, Default)]
@@ -66,6 +81,11 @@ impl DurableMetrics {
             outputs_waiting: sum(|shard| &shard.outputs_waiting),
             outputs_delivered: sum(|shard| &shard.outputs_delivered),
             outputs_dropped: sum(|shard| &shard.outputs_dropped),
+            messages_waiting: sum(|shard| &shard.messages_waiting),
+            messages_handled: sum(|shard| &shard.messages_handled),
+            dead_letters: sum(|shard| &shard.dead_letters),
+            timers_waiting: sum(|shard| &shard.timers_waiting),
+            request_failures: sum(|shard| &shard.request_failures),
         }
     }
 }

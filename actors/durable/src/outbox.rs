@@ -9,6 +9,8 @@
 //! the target refuses even a single output, it has lost records, which can happen without fsync.
 //! The shard then searches the target for its outputs, and sends the rest under a new session.
 //!
+//! A target can also be a shard. Its outputs are then encoded messages, and `inbox` recognises repeats.
+//!
 //! The shard's own log can lose records too, by a restore or an unclean recovery. A target may then
 //! know the next numbers already, and would drop new outputs as repeats. So new outputs get a new
 //! session.

@@ -23,6 +23,20 @@ pub(crate) struct ShardRequest {
 pub(crate) enum ShardOperation {
     Command(ShardCommand),
     ReadState,
+    /// This request is for the shard itself, so its kind and key are empty.
+    Deliver(MessageBatch),
+}
+
+/// Messages from the outbox of a shard. A repeated batch may have more or fewer of them.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct MessageBatch {
+    /// The shard that sends them.
+    pub(crate) source: u32,
+    /// A later session of the source has a higher number.
+    pub(crate) session: u64,
+    /// The number of the first message among all from the source to this shard.
+    pub(crate) first: u64,
+    pub(crate) messages: Vec<Blob>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -45,7 +59,7 @@ pub(crate) struct ShardCommand {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum ShardResponse {
     Reply(Envelope),
-    /// The message is in the mailbox of a keyed actor.
+    /// The message is in the mailbox of a keyed actor, or the batch is committed.
     Accepted,
     State(Option<Blob>),
     /// The final result of the request.

@@ -8,6 +8,13 @@
 //!  outbox/<slot>   2 Outputs   slot, time, for each target: first number, records
 //!  shard/progress  3 Progress  offset, for each target: delivered outputs, producer session
 //!  shard/start     4 Start     nothing: the barrier of a starting shard
+//!
+//!  from feature level 5 on:
+//!  <kind>/<key>               5 FullSnapshot  a snapshot with timers and the replies to triggers
+//!  shard/inbox                6 Inbox         which messages have arrived, and which of them wait
+//!  shard/timers               7 Timers        the buckets of timers
+//!  shard/inbox/<queue>/<n>    8 Messages      messages of chunk n           (attribute bit 0)
+//!  shard/timers/<slot>        9 TimedMessages timers of a bucket            (attribute bit 0)
 //! ```
 //!
 //! A group commit is one batch, which is stored entirely or not at all. It has the snapshots and
@@ -17,9 +24,14 @@
 //! record is used again only after a `Progress` record says that its outputs are delivered. So
 //! compaction never removes an output that is not delivered.
 //!
-//! Version 1 is the only one. `fixtures/v1.records` has a record of each type.
+//! A tombstone removes a deleted actor, a chunk whose messages are handled, or an empty bucket.
+//!
+//! Version 1 is the only one. `fixtures/v1.records` and `level-5.records` have a record of each type.
 
+use crate::history::ActorExtras;
+use crate::inbox::InboxIndex;
 use crate::reply_cache::{CachedReply, ReplyCache};
+use crate::timers::{TimerIndex, TimerKey};
 use bytes::Bytes;
 use pyralog_model::{ApiError, ErrorCode, Offset, PartitionId};
 use serde::de::Visitor;
@@ -35,6 +47,8 @@ const VERSION: u8 = 1;
 pub(crate) const OUTBOX_KEY_PREFIX: &str = "outbox/";
 pub(crate) const PROGRESS_KEY: &str = "shard/progress";
 pub(crate) const START_KEY: &str = "shard/start";
+pub(crate) const INBOX_KEY: &str = "shard/inbox";
+pub(crate) const TIMERS_KEY: &str = "shard/timers";
 /// The header of an `Outputs` record with an optional timestamp for each output, in postcard. Earlier
 /// releases ignore it, and deliver the outputs with the time of their commit.
 pub(crate) const TIMESTAMPS_HEADER: &str = "timestamps";
@@ -56,6 +70,27 @@ pub(crate) enum ShardRecord {
     Outputs(OutputsRecord),
     Progress(OutboxProgress),
     Start,
+    FullSnapshot {
+        revision: u64,
+        state: Option<Blob>,
+        replies: ReplyCache,
+        extras: ActorExtras,
+    },
+    Inbox(InboxIndex),
+    Timers(TimerIndex),
+    /// Encoded [`StoredMessage`](crate::message::StoredMessage)s with their numbers.
+    Messages(Vec<(u64, Blob)>),
+    TimedMessages(Vec<(TimerKey, Blob)>),
+}
+
+/// The key of the messages of a chunk.
+pub(crate) fn chunk_key(queue: &str, chunk: u64) -> String {
+    format!("{INBOX_KEY}/{queue}/{chunk}")
+}
+
+/// The key of the timers of a bucket.
+pub(crate) fn bucket_key(slot: u32) -> String {
+    format!("{TIMERS_KEY}/{slot}")
 }
 
 /// The outputs of one group commit.

@@ -1,6 +1,7 @@
 //! The last replies of an actor. They answer commands that are repeated, so that each command runs
 //! once. The cache is a part of the actor's records.
 
+use crate::RecordCall;
 use crate::kind::REPLY_BYTES_MAX;
 use crate::record::Blob;
 use pyralog_messaging::{BodyFormat, Envelope};
@@ -25,6 +26,8 @@ pub(crate) enum CommandId {
     Lane { session: u64, lane: u8, sequence: u64 },
     /// The caller chose the key. `digest` is the hash of the command.
     Key { key: String, digest: u64 },
+    /// A trigger makes the call for a record. `record_calls` keeps these replies.
+    Record(RecordCall),
 }
 
 impl CommandId {
@@ -55,14 +58,18 @@ impl CachedReply {
         CachedReply { id, timestamp, is_json, body: Blob(reply.body.clone().into()) }
     }
 
-    fn envelope(&self) -> Envelope {
+    pub(crate) fn id(&self) -> &CommandId {
+        &self.id
+    }
+
+    pub(crate) fn envelope(&self) -> Envelope {
         let format = if self.is_json { BodyFormat::Json } else { BodyFormat::Postcard };
         Envelope { format, body: self.body.to_vec() }
     }
 
-    fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         let key_bytes = match &self.id {
-            CommandId::Lane { .. } => 0,
+            CommandId::Lane { .. } | CommandId::Record(_) => 0,
             CommandId::Key { key, .. } => key.len(),
         };
         size_of::<CachedReply>() + key_bytes + self.body.len()
@@ -97,7 +104,9 @@ impl ReplyCache {
         let last = self.replies.iter().find(|reply| reply.id.has_same_caller(id));
         match (last, id) {
             (Some(last), _) if last.id == *id => return CacheLookup::Replied(last.envelope()),
-            (Some(_), CommandId::Key { .. }) => return CacheLookup::KeyReused,
+            (Some(_), CommandId::Key { .. } | CommandId::Record(_)) => {
+                return CacheLookup::KeyReused;
+            }
             (Some(last), CommandId::Lane { sequence, .. }) => {
                 let is_later =
                     matches!(last.id, CommandId::Lane { sequence: it, .. } if it > *sequence);

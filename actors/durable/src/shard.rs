@@ -1,13 +1,14 @@
-//! A shard: the actors of one partition of `__actors`, while this node leads it.
+//! A shard: the ractor actor that serves one partition of `__actors` while this node leads it.
 //!
 //! ```text
-//!  mailbox ─▶ dispatcher ─▶ a task for each turn ─▶ committer ─▶ __actors
-//!                                                       └─▶ a task for each delivery ─▶ other logs
+//!  callers ─▶ shard actor (dispatcher) ─▶ a task for each turn ─▶ committer ─▶ __actors
+//!                  ▲                                                │ │
+//!                  └──────────── messages of the inbox ─────────────┘ └─▶ deliveries ─▶ logs, shards
 //! ```
 //!
-//! A run begins with a *barrier*: it appends a record and waits for its commit. All appends of
-//! earlier runs are decided by then, so the run reads everything that they stored. After an append
-//! with an unknown outcome the run ends, and its callers repeat their commands.
+//! A *run* lasts for one leadership. It begins with a *barrier*: it appends a record and waits for its commit.
+//! All appends of earlier runs are decided by then, so the run reads everything that they stored. After an
+//! append with an unknown outcome the run ends, and its callers repeat their commands.
 
 mod committer;
 mod delivery;
@@ -15,23 +16,31 @@ mod dispatcher;
 mod durable_turn;
 mod keyed_turn;
 mod log;
+mod mail;
+mod mailboxes;
+mod message_turn;
+mod pending_commit;
+mod requests;
 
-use crate::DurableActors;
 use crate::actors::DurableNode;
 use crate::metrics::ShardCounters;
 use crate::protocol::{ShardResponse, shard_name};
-use committer::ShardCommitter;
+use crate::{DurableActors, subscription};
+use committer::{CommitSender, ShardCommitter};
+use dispatcher::{Dispatcher, DispatcherEvent};
+use futures::FutureExt;
 use log::ShardLog;
-use pyralog_behaviour::{Backoff, ChildSpec, RestartIntensity, Vitals};
+use pyralog_behaviour::{ActorSnapshot, Backoff, ChildSpec, Observe, RestartIntensity, Vitals};
 use pyralog_messaging::{
-    ActorListing, BodyFormat, Delivery, EncodedReply, Envelope, Inbox, MailboxLimits,
+    ActorListing, ActorSlot, BodyFormat, Delivery, EncodedReply, Envelope, Inbox, MailboxLimits,
 };
-use pyralog_model::ApiError;
-use std::convert::Infallible;
+use pyralog_model::{ApiError, ErrorCode};
+use ractor::{Actor, ActorProcessingErr, ActorRef, ActorStatus, RpcReplyPort, SupervisionEvent};
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::mpsc;
-use tokio::time::timeout;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
 
 /// Limits the messages that a shard has accepted and not yet answered.
 const MAILBOX: MailboxLimits = MailboxLimits { messages_max: 2_048, bytes_max: 16 << 20 };
@@ -42,32 +51,89 @@ const START_FAILURE_TIME: Duration = Duration::from_secs(1);
 const DEPOSITION_TIMEOUT: Duration = Duration::from_millis(100);
 const BACKOFF: Backoff = Backoff { first: Duration::from_millis(10), max: Duration::from_secs(1) };
 
-/// The supervisor `actors`, with one child for each shard. A shard is idle until `__actors` exists
-/// and this node leads its partition.
+/// The supervisor `actors`, with one child for each shard, and the supervisor of subscriptions. A shard is
+/// idle until `__actors` exists and this node leads its partition.
 pub fn durable_child(actors: &DurableActors) -> ChildSpec {
     let actors = actors.clone();
+    actors.offer_report_service();
     ChildSpec::supervisor("actors", move |_| {
         let for_children = actors.clone();
-        let shards =
+        let mut shards =
             actors.0.log.shard_supervisor(move |number| shard_child(for_children.clone(), number));
+        shards.children.push(subscription::child(&actors));
         // A shard that keeps failing, for example on a full disk, must not end the node.
         shards.intensity(RestartIntensity::unlimited())
     })
 }
 
 fn shard_child(actors: DurableActors, number: u32) -> ChildSpec {
-    ChildSpec::task(number.to_string(), "shard", move |context| {
-        let (node, vitals) = (Arc::clone(&actors.0), context.vitals());
-        vitals.set_state("idle");
-        Ok(async move {
-            let count = node.log.wait_for_shards().await;
-            Err(Shard { node, number, count, vitals }.run().await.into())
-        })
+    ChildSpec::new(number.to_string(), "shard", move |context| {
+        let arguments =
+            ShardArguments { node: Arc::clone(&actors.0), number, vitals: context.vitals() };
+        Actor::spawn_linked(None, ShardActor, arguments, context.supervisor())
     })
     .backoff(BACKOFF)
 }
 
-/// What the parts of a shard share.
+enum ShardMessage {
+    Observe(RpcReplyPort<ActorSnapshot>),
+    /// This node leads the partition, of which there are this many.
+    Led(ShardLog, u32),
+    /// An event of the run with this number. It is dropped if that run has ended.
+    Run(u64, RunEvent),
+}
+
+enum RunEvent {
+    Request(Delivery),
+    Started(CommitSender),
+    StartFailed(ApiError),
+    Dispatcher(DispatcherEvent),
+    /// The committer has failed, so the states in memory may be outdated.
+    Stopped,
+    Deposed,
+    Failed(ApiError),
+}
+
+impl ractor::Message for ShardMessage {}
+
+impl From<Observe> for ShardMessage {
+    fn from(Observe(reply): Observe) -> ShardMessage {
+        ShardMessage::Observe(reply)
+    }
+}
+
+struct ShardArguments {
+    node: Arc<DurableNode>,
+    number: u32,
+    vitals: Vitals,
+}
+
+struct ShardActor;
+
+struct ShardState {
+    arguments: ShardArguments,
+    runs: u64,
+    run: Option<ShardRun>,
+    /// Has one task: it waits for the leadership, or runs the committer.
+    task: JoinSet<()>,
+}
+
+struct ShardRun {
+    shard: Shard,
+    log: ShardLog,
+    phase: RunPhase,
+    _slot: ActorSlot,
+}
+
+enum RunPhase {
+    /// The requests wait for the barrier. The slot limits them.
+    Loading(Vec<Delivery>),
+    Refusing(ApiError),
+    Running(Box<Dispatcher>),
+    Stopped,
+}
+
+/// What the parts of a run share.
 #[derive(Clone)]
 struct Shard {
     node: Arc<DurableNode>,
@@ -75,51 +141,195 @@ struct Shard {
     /// The number of all shards.
     count: u32,
     vitals: Vitals,
+    actor: ActorRef<ShardMessage>,
+    run: u64,
 }
 
-impl Shard {
-    /// Serves the shard whenever this node leads it. Returns the error that ends it.
-    async fn run(self) -> ApiError {
-        loop {
-            let log = ShardLog { partition: self.node.log.wait_until_led(self.number).await };
-            let _gauges = GaugeReset(&self);
-            tokio::select! {
-                () = log.partition.leadership().ended() => {}
-                Err(error) = self.serve(&log) => {
-                    if timeout(DEPOSITION_TIMEOUT, log.partition.leadership().ended()).await.is_err() {
-                        return error;
-                    }
+impl Actor for ShardActor {
+    type Msg = ShardMessage;
+    type State = ShardState;
+    type Arguments = ShardArguments;
+
+    async fn pre_start(
+        &self,
+        myself: ActorRef<ShardMessage>,
+        arguments: ShardArguments,
+    ) -> Result<ShardState, ActorProcessingErr> {
+        let mut state = ShardState { arguments, runs: 0, run: None, task: JoinSet::new() };
+        state.wait_until_led(myself);
+        Ok(state)
+    }
+
+    async fn handle(
+        &self,
+        myself: ActorRef<ShardMessage>,
+        message: ShardMessage,
+        state: &mut ShardState,
+    ) -> Result<(), ActorProcessingErr> {
+        match message {
+            // The caller may have stopped waiting.
+            ShardMessage::Observe(reply) => drop(reply.send(state.arguments.vitals.snapshot())),
+            ShardMessage::Led(log, count) => state.begin_run(myself, log, count)?,
+            ShardMessage::Run(run, event) => state.continue_run(myself, run, event).await?,
+        }
+        Ok(())
+    }
+
+    /// The only child is the supervisor of keyed actors, which ends with each run.
+    async fn handle_supervisor_evt(
+        &self,
+        _: ActorRef<ShardMessage>,
+        _: SupervisionEvent,
+        _: &mut ShardState,
+    ) -> Result<(), ActorProcessingErr> {
+        Ok(())
+    }
+}
+
+impl ShardState {
+    fn wait_until_led(&mut self, myself: ActorRef<ShardMessage>) {
+        let (node, number) = (Arc::clone(&self.arguments.node), self.arguments.number);
+        self.arguments.vitals.set_state("idle");
+        (self.run, self.task) = (None, JoinSet::new());
+        self.task.spawn(async move {
+            let count = node.log.wait_for_shards().await;
+            let log = ShardLog { partition: node.log.wait_until_led(number).await };
+            // An error means that the actor has ended.
+            let _ = myself.cast(ShardMessage::Led(log, count));
+        });
+    }
+
+    fn begin_run(
+        &mut self,
+        actor: ActorRef<ShardMessage>,
+        log: ShardLog,
+        count: u32,
+    ) -> Result<(), ApiError> {
+        let ShardArguments { node, number, vitals } = &self.arguments;
+        self.runs += 1;
+        let (node, vitals) = (Arc::clone(node), vitals.clone());
+        let shard = Shard { node, number: *number, count, vitals, actor, run: self.runs };
+        shard.vitals.set_state("loading");
+        let listing =
+            ActorListing { name: shard_name(*number), kind: "shard".to_owned(), signature: None };
+        let slot = shard.node.messaging.register(listing, MAILBOX)?;
+        slot.occupy(Arc::new(ShardInbox(shard.actor.clone(), shard.run)));
+        self.task = JoinSet::new();
+        self.task.spawn(shard.clone().reporting(shard.clone().commit_while_led(log.clone())));
+        self.run = Some(ShardRun { shard, log, phase: RunPhase::Loading(Vec::new()), _slot: slot });
+        Ok(())
+    }
+
+    async fn continue_run(
+        &mut self,
+        myself: ActorRef<ShardMessage>,
+        number: u64,
+        event: RunEvent,
+    ) -> Result<(), ApiError> {
+        let Some(run) = self.run.as_mut().filter(|run| run.shard.run == number) else {
+            return Ok(());
+        };
+        match event {
+            RunEvent::Request(delivery) => run.receive(delivery),
+            RunEvent::Started(commits) => {
+                let dispatcher = Dispatcher::start(&run.shard, &run.log, commits).await?;
+                run.shard.vitals.set_state("running");
+                run.enter(RunPhase::Running(Box::new(dispatcher)));
+            }
+            RunEvent::StartFailed(error) => run.enter(RunPhase::Refusing(error)),
+            RunEvent::Dispatcher(event) => {
+                if let RunPhase::Running(dispatcher) = &mut run.phase {
+                    dispatcher.handle(event);
                 }
             }
-            self.vitals.set_state("idle");
+            RunEvent::Stopped => run.enter(RunPhase::Stopped),
+            RunEvent::Deposed => self.wait_until_led(myself),
+            RunEvent::Failed(error) => return Err(error),
+        }
+        Ok(())
+    }
+}
+
+impl ShardRun {
+    fn enter(&mut self, phase: RunPhase) {
+        if let RunPhase::Loading(waiting) = std::mem::replace(&mut self.phase, phase) {
+            waiting.into_iter().for_each(|delivery| self.receive(delivery));
         }
     }
 
-    async fn serve(&self, log: &ShardLog) -> Result<Infallible, ApiError> {
-        self.vitals.set_state("loading");
-        let name = shard_name(self.number);
-        let listing = ActorListing { name, kind: "shard".to_owned(), signature: None };
-        let slot = self.node.messaging.register(listing, MAILBOX)?;
-        // This channel can be unbounded, because the slot already limits the messages.
-        let (inbox, mut mailbox) = mpsc::unbounded_channel();
-        slot.occupy(Arc::new(ShardInbox(inbox)));
-        let (committer, commits) = match ShardCommitter::start(self, log).await {
-            Ok(started) => started,
-            Err(error) => {
-                let refuse = async {
-                    while let Some(Delivery { reply, .. }) = mailbox.recv().await {
-                        respond(reply, &ShardResponse::Refused(error.clone()));
-                    }
-                };
-                let _ = timeout(START_FAILURE_TIME, refuse).await;
-                return Err(error);
+    fn receive(&mut self, delivery: Delivery) {
+        match &mut self.phase {
+            RunPhase::Loading(waiting) => waiting.push(delivery),
+            RunPhase::Refusing(error) => {
+                respond(delivery.reply, &ShardResponse::Refused(error.clone()))
             }
-        };
-        self.vitals.set_state("running");
-        tokio::select! {
-            failed = committer.run() => failed,
-            failed = dispatcher::run(self, log, commits, mailbox) => failed,
+            RunPhase::Running(dispatcher) => dispatcher.handle(DispatcherEvent::Request(delivery)),
+            RunPhase::Stopped => {
+                respond(
+                    delivery.reply,
+                    &ShardResponse::Refused(ApiError::unavailable("the shard")),
+                );
+            }
         }
+    }
+}
+
+impl Drop for ShardRun {
+    fn drop(&mut self) {
+        let ShardCounters { active, outputs_waiting, messages_waiting, timers_waiting, .. } =
+            self.shard.counters();
+        [active, outputs_waiting, messages_waiting, timers_waiting]
+            .iter()
+            .for_each(|gauge| gauge.set(0));
+    }
+}
+
+impl Shard {
+    /// Returns the event that ends the run.
+    async fn commit_while_led(self, log: ShardLog) -> RunEvent {
+        let leadership = log.partition.leadership();
+        let error = tokio::select! {
+            () = leadership.ended() => return RunEvent::Deposed,
+            error = self.commit(&log) => error,
+        };
+        self.notify(RunEvent::Stopped);
+        match timeout(DEPOSITION_TIMEOUT, leadership.ended()).await {
+            Ok(()) => RunEvent::Deposed,
+            Err(_) => RunEvent::Failed(error),
+        }
+    }
+
+    async fn commit(&self, log: &ShardLog) -> ApiError {
+        match ShardCommitter::start(self, log).await {
+            Ok((committer, commits)) => {
+                self.notify(RunEvent::Started(commits));
+                let Err(error) = committer.run().await;
+                error
+            }
+            Err(error) => {
+                self.notify(RunEvent::StartFailed(error.clone()));
+                sleep(START_FAILURE_TIME).await;
+                error
+            }
+        }
+    }
+
+    /// Sends the result of a task to the actor. A panic of the task fails the actor.
+    async fn reporting(self, task: impl Future<Output = RunEvent>) {
+        let panicked = || {
+            ApiError::new(ErrorCode::Internal, "a task of the shard has panicked; please report it")
+        };
+        let event = AssertUnwindSafe(task).catch_unwind().await;
+        self.notify(event.unwrap_or_else(|_| RunEvent::Failed(panicked())));
+    }
+
+    fn notify(&self, event: RunEvent) {
+        // An error means that the actor has ended.
+        let _ = self.actor.cast(ShardMessage::Run(self.run, event));
+    }
+
+    fn actors(&self) -> DurableActors {
+        DurableActors(Arc::clone(&self.node))
     }
 
     fn counters(&self) -> &ShardCounters {
@@ -132,26 +342,17 @@ impl Shard {
     }
 }
 
-/// Sets the gauges of a shard to 0 when its run ends.
-struct GaugeReset<'a>(&'a Shard);
-
-impl Drop for GaugeReset<'_> {
-    fn drop(&mut self) {
-        self.0.counters().active.set(0);
-        self.0.counters().outputs_waiting.set(0);
-    }
-}
-
-struct ShardInbox(mpsc::UnboundedSender<Delivery>);
+/// The actor, and the number of its run.
+struct ShardInbox(ActorRef<ShardMessage>, u64);
 
 impl Inbox for ShardInbox {
     fn is_running(&self) -> bool {
-        !self.0.is_closed()
+        self.0.get_status() < ActorStatus::Draining
     }
 
     fn deliver(&self, delivery: Delivery) {
         // If the run has ended, the reply is dropped, and the caller repeats its request.
-        let _ = self.0.send(delivery);
+        let _ = self.0.cast(ShardMessage::Run(self.1, RunEvent::Request(delivery)));
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod commands;
 mod keyed;
+mod messages;
 mod node;
 mod outputs;
 mod power_cuts;

@@ -6,14 +6,15 @@
 use crate::calls::{CallMode, decode_reply};
 use crate::identity::check_kind_of_application;
 use crate::{
-    ActorIdentity, ActorOutput, CommandOptions, DurableActors, DurableDecision, DurableKind,
-    DurableTurn, StateChange,
+    ActorEffect, ActorIdentity, CommandEffects, CommandOptions, DurableActors, DurableDecision,
+    DurableKind, DurableTurn, HttpResult, StateChange,
 };
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
-use pyralog_messaging::{BodyFormat, Envelope, signature};
+use pyralog_messaging::{ActorRequest, BodyFormat, Envelope, ProxyTarget, signature, spawn_proxy};
 use pyralog_model::{ApiError, ErrorCode};
+use ractor::ActorRef;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::any::type_name;
@@ -24,7 +25,7 @@ use std::time::Duration;
 
 /// A kind of actor whose state survives the end of its process and of its node.
 ///
-/// Both functions must be pure and quick: no clock, no I/O, no waiting. A panic fails the command
+/// Its functions must be pure and quick: no clock, no I/O, no waiting. A panic fails the command
 /// and changes nothing.
 pub trait DurableActor: 'static {
     /// The name of the kind, the first part of an actor's address.
@@ -48,50 +49,17 @@ pub trait DurableActor: 'static {
 
     /// Changes the state. It runs again for stored events when the actor is activated.
     fn apply(state: &mut Self::State, event: &Self::Event);
-}
 
-/// Collects the events and outputs of one command.
-#[derive(Debug)]
-pub struct CommandEffects<E> {
-    key: String,
-    events: Vec<E>,
-    outputs: Vec<ActorOutput>,
-}
-
-impl<E> CommandEffects<E> {
-    /// Creates empty effects for the actor with this key. A unit test can pass them to `decide`.
-    pub fn new(key: impl Into<String>) -> CommandEffects<E> {
-        CommandEffects { key: key.into(), events: Vec::new(), outputs: Vec::new() }
-    }
-
-    /// The key of the actor.
-    pub fn key(&self) -> &str {
-        &self.key
-    }
-
-    /// Changes the state by this event.
-    pub fn event(&mut self, event: E) {
-        self.events.push(event);
-    }
-
-    /// Appends a record to a log, exactly once, after the commit.
-    pub fn append(&mut self, log: &str, key: Option<&[u8]>, value: impl AsRef<[u8]>) {
-        self.output(ActorOutput::new(log, key, value));
-    }
-
-    /// Like `append`, for a record with headers, a chosen partition or no value.
-    pub fn output(&mut self, output: ActorOutput) {
-        self.outputs.push(output);
-    }
-
-    /// The events so far.
-    pub fn events(&self) -> &[E] {
-        &self.events
-    }
-
-    /// The outputs so far.
-    pub fn outputs(&self) -> &[ActorOutput] {
-        &self.outputs
+    /// Decides about the result of [`CommandEffects::request`], exactly once. `name` is that of the request.
+    #[allow(unused_variables, reason = "the names document the parameters")]
+    fn on_response(
+        state: &Self::State,
+        name: &str,
+        result: HttpResult,
+        effects: &mut CommandEffects<Self::Event>,
+    ) {
+        effects
+            .fail(format!("the kind '{}' sends requests, so it needs `on_response`", Self::KIND));
     }
 }
 
@@ -107,10 +75,12 @@ impl DurableActors {
     /// Hosts the actors of this kind on this node. Every Pyramid must do so.
     ///
     /// # Errors
-    /// As [`host_kind`](DurableActors::host_kind).
+    /// As [`host_kind`](DurableActors::host_kind); `not-supported` if no shard can come to a node that hosts
+    /// the kind.
     pub async fn host<K: DurableActor>(&self) -> Result<(), ApiError> {
         check_kind_of_application(K::KIND)?;
-        self.host_kind(K::KIND, Arc::new(TypedKind::<K>(PhantomData))).await
+        self.host_kind(K::KIND, Arc::new(TypedKind::<K>(PhantomData))).await?;
+        self.check_kind_can_run(K::KIND).await
     }
 
     /// The actor of this kind with this key.
@@ -180,6 +150,14 @@ impl<K: DurableActor> DurableHandle<K> {
         decode_state::<K>(state.as_deref())
     }
 
+    /// Starts a ractor actor on this node that passes its messages on to the durable actor.
+    pub async fn actor_ref(&self) -> ActorRef<ActorRequest<K::Command, K::Reply>>
+    where
+        K::Reply: Send,
+    {
+        spawn_proxy(self.clone()).await
+    }
+
     async fn call_with(
         &self,
         command: K::Command,
@@ -194,6 +172,16 @@ impl<K: DurableActor> DurableHandle<K> {
             CallMode::Durable,
         );
         decode_reply(actor, response.await?)
+    }
+}
+
+impl<K: DurableActor<Reply: Send>> ProxyTarget<K::Command, K::Reply> for DurableHandle<K> {
+    async fn send(&self, command: K::Command, timeout: Duration) -> Result<(), ApiError> {
+        DurableHandle::call(self, command, timeout).await.map(drop)
+    }
+
+    async fn call(&self, command: K::Command, timeout: Duration) -> Result<K::Reply, ApiError> {
+        DurableHandle::call(self, command, timeout).await
     }
 }
 
@@ -213,7 +201,7 @@ struct TypedKind<K>(PhantomData<fn() -> K>);
 
 impl<K: DurableActor> DurableKind for TypedKind<K> {
     fn decide(&self, turn: DurableTurn) -> BoxFuture<'static, Result<DurableDecision, ApiError>> {
-        ready(decide::<K>(&turn)).boxed()
+        ready(decide::<K>(turn)).boxed()
     }
 
     fn apply(&self, state: Option<&[u8]>, events: &[Bytes]) -> Result<Bytes, ApiError> {
@@ -234,24 +222,54 @@ impl<K: DurableActor> DurableKind for TypedKind<K> {
     fn signature(&self) -> Option<String> {
         Some(signature::<K::Command, K::Reply>())
     }
+
+    fn state_json(&self, state: Bytes) -> BoxFuture<'static, Option<String>> {
+        let state = decode_state::<K>(Some(&state)).ok();
+        ready(state.and_then(|state| serde_json::to_string(&state).ok())).boxed()
+    }
 }
 
-fn decide<K: DurableActor>(turn: &DurableTurn) -> Result<DurableDecision, ApiError> {
-    let command = turn.command.decode()?;
-    let mut effects = CommandEffects::new(turn.actor.key());
-    let reply = K::decide(&decode_state::<K>(turn.state.as_deref())?, command, &mut effects);
-    let events = effects.events.iter().map(|event| encode("event", event));
-    let events = events.collect::<Result<Vec<_>, _>>()?;
-    Ok(DurableDecision {
-        change: if events.is_empty() {
-            StateChange::Unchanged
-        } else {
-            StateChange::Events(events)
-        },
-        reply: encode_reply(turn.command.format, &reply)?,
-        outputs: effects.outputs.into_iter().map(Into::into).collect(),
-        after_commit: None,
-    })
+fn decide<K: DurableActor>(turn: DurableTurn) -> Result<DurableDecision, ApiError> {
+    let state = || {
+        decode_state::<K>(turn.state.as_deref()).map_err(|error| match turn.is_message {
+            // The message is not at fault. It waits for a program that can read the state.
+            true => ApiError { code: ErrorCode::Unavailable, ..error },
+            false => error,
+        })
+    };
+    let mut effects = CommandEffects::of_actor(&turn.actor).at(turn.now_ms);
+    let mut reply = Envelope { format: BodyFormat::Postcard, body: Vec::new() };
+    if let Some(result) = turn.response {
+        K::on_response(&state()?, &turn.command.decode::<String>()?, result, &mut effects);
+    } else {
+        let command = turn.command.decode()?;
+        let answer = K::decide(&state()?, command, &mut effects);
+        if !turn.is_message {
+            reply = encode_reply(turn.command.format, &answer)?;
+        }
+    }
+    let CommandEffects { events, outputs, effects, is_deleted, failure, .. } = effects;
+    let own_commands = effects.iter().filter_map(|effect| match effect {
+        ActorEffect::StartTimer { command, .. } => Some(command),
+        _ => None,
+    });
+    let unreadable = own_commands.filter_map(|command| command.decode::<K::Command>().err()).next();
+    let unreadable =
+        unreadable.map(|error| format!("a timer has no command of its actor: {}", error.message));
+    if let Some(cause) = failure.or(unreadable) {
+        return Err(ApiError::new(
+            ErrorCode::ActorFailed,
+            format!("{cause}; nothing was committed"),
+        ));
+    }
+    let events = events.iter().map(|event| encode("event", event));
+    let change = match events.collect::<Result<Vec<_>, _>>()? {
+        _ if is_deleted => StateChange::Clear,
+        events if events.is_empty() => StateChange::Unchanged,
+        events => StateChange::Events(events),
+    };
+    let outputs = outputs.into_iter().map(Into::into).collect();
+    Ok(DurableDecision { change, reply, outputs, effects, after_commit: None })
 }
 
 /// A reply that cannot be read again must not be committed. JSON replaces postcard for types that

@@ -10,31 +10,35 @@ use crate::request::JsonBody;
 use crate::routes::{HttpContext, WithLogs};
 use axum::Json;
 use axum::extract::State;
+use futures::future::OptionFuture;
 use pyralog_api::{
     ChangeClusterSettingsRequest, ClusterResponse, ClusterSettingsResponse, LevelResponse,
     NodeDescription, PlannerDescription,
 };
 use pyralog_directory::{NodeEntry, PropertyChange, Roles};
+use pyralog_durable::DurableActors;
 use pyralog_shen::Shen;
 use std::time::Duration;
 
 /// `GET /v1/cluster`.
 pub async fn describe(State(context): State<HttpContext>) -> Json<ClusterResponse> {
-    let (partitions, planner, backup) = match &context.shen {
+    let actor_warnings = OptionFuture::from(context.durable.as_ref().map(DurableActors::warnings));
+    let (partitions, planner, backup, actor_warnings) = match &context.shen {
         // The replicas are missing only while the node stops.
         Some(shen) => {
             tokio::join!(
                 async { shen.view().replicas(None).await.ok() },
                 describe_planner(shen),
-                backups::summary(shen)
+                backups::summary(shen),
+                actor_warnings
             )
         }
-        None => (None, None, None),
+        None => (None, None, None, None),
     };
     let warnings =
         |shen: &Shen| warnings::of(&shen.view().directory(), &shen.view().pyramids_down());
     Json(ClusterResponse {
-        warnings: context.shen.as_ref().map(warnings).unwrap_or_default(),
+        warnings: context.shen.iter().map(warnings).chain(actor_warnings).flatten().collect(),
         cluster: context.pharaoh.hub().directory().cluster().map(|cluster| cluster.to_string()),
         nodes: describe_nodes(&context),
         partitions: partitions.map(|all| all.iter().map(describe_partition).collect()),

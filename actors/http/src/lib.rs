@@ -32,6 +32,7 @@ mod records;
 mod replicas;
 mod sql;
 mod status;
+mod triggers;
 
 #[cfg(test)]
 mod tests;

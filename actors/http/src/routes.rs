@@ -5,7 +5,7 @@ use crate::limits::{RequestSlots, hold_slot};
 use crate::server::HttpArguments;
 use crate::{
     actors, backups, cluster, counters, groups, health, ids, leases, logs, metrics, nodes,
-    obelisks, programs, records, sql, status, web_origin,
+    obelisks, programs, records, sql, status, triggers, web_origin,
 };
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, FromRequestParts, Request, State};
@@ -151,6 +151,7 @@ pub fn router(context: HttpContext) -> Router {
         .route("/v1/actors/{*name}", get(actors::messages::list).post(actors::messages::send))
         .merge(programs::routes())
         .merge(backups::routes())
+        .merge(triggers::routes())
         .route("/v1/debug/kill", post(actors::kill))
         .method_not_allowed_fallback(method_not_allowed)
         .fallback(not_found)
@@ -205,7 +206,7 @@ async fn not_found(uri: Uri) -> HttpError {
          /v1/leases/{{name}}/release, /v1/obelisks, /v1/obelisks/{{name}}, /v1/counters, \
          /v1/counters/{{name}}, /v1/groups, /v1/groups/{{name}}, /v1/groups/{{name}}/offsets, \
          /v1/sql, /v1/actors, /v1/actors/{{name}}, /v1/programs, /v1/programs/{{name}}, \
-         /v1/backup, /v1/debug/kill, /livez, /readyz, /startupz and /metrics",
+         /v1/triggers, /v1/backup, /v1/debug/kill, /livez, /readyz, /startupz and /metrics",
         uri.path()
     );
     HttpError::invalid(message).with_status(StatusCode::NOT_FOUND)

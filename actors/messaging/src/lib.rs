@@ -34,6 +34,7 @@ mod calls;
 mod children;
 mod peer;
 mod protocol;
+mod proxy;
 mod send_queue;
 mod service;
 
@@ -49,6 +50,7 @@ pub use mailbox::MailboxLimits;
 pub use messaging::{Messaging, MessagingMetrics};
 pub use named_actor::NamedActor;
 pub use partitions::{PartitionActors, PartitionStatus};
+pub use proxy::{ProxyTarget, spawn_proxy};
 pub use registry::{ActorAddress, ActorListing, FlockEvent, FlockMember, check_public_name};
 pub use request::{ActorRequest, Delivery, EncodedReply, ReplySender};
 pub use slot::{ActorSlot, Inbox};

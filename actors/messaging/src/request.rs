@@ -4,6 +4,7 @@ use crate::envelope::{BodyFormat, Envelope};
 use crate::mailbox::MailboxPermit;
 use crate::peer::PeerSender;
 use pyralog_model::{ApiError, ErrorCode};
+use ractor::RpcReplyPort;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt;
@@ -22,6 +23,19 @@ pub struct ActorRequest<Q, A> {
 
 /// Not serializable, so ractor_cluster does not mirror the actor on other nodes.
 impl<Q: Send + 'static, A: Send + 'static> ractor::Message for ActorRequest<Q, A> {}
+
+impl<Q, A> ActorRequest<Q, A> {
+    /// A message that takes no reply, for ractor's `cast`.
+    pub fn cast(body: Q) -> ActorRequest<Q, A> {
+        ActorRequest { body, reply: ReplySender(ReplyRoute::Port(None)) }
+    }
+
+    /// A message for ractor's `call!(actor, ActorRequest::call, body)`. If the call fails, the port is dropped
+    /// and the node logs the cause.
+    pub fn call(body: Q, port: RpcReplyPort<A>) -> ActorRequest<Q, A> {
+        ActorRequest { body, reply: ReplySender(ReplyRoute::Port(Some(port))) }
+    }
+}
 
 impl<Q: DeserializeOwned, A> ActorRequest<Q, A> {
     /// Decodes a message. If it is not a `Q`, the caller gets `message-invalid` and this returns
@@ -54,6 +68,8 @@ enum ReplyRoute<A> {
         _permit: MailboxPermit,
     },
     Encoded(BodyFormat, EncodedReply),
+    /// The sender has used an `ActorRef`.
+    Port(Option<RpcReplyPort<A>>),
 }
 
 impl<A> ReplySender<A> {
@@ -68,7 +84,7 @@ impl<A> ReplySender<A> {
     pub(crate) fn into_typed_caller(self) -> Option<oneshot::Sender<Result<A, ApiError>>> {
         match self.0 {
             ReplyRoute::Typed { caller, .. } => caller,
-            ReplyRoute::Encoded(..) => None,
+            ReplyRoute::Encoded(..) | ReplyRoute::Port(_) => None,
         }
     }
 
@@ -77,6 +93,7 @@ impl<A> ReplySender<A> {
         match &self.0 {
             ReplyRoute::Typed { caller, .. } => caller.is_some(),
             ReplyRoute::Encoded(_, reply) => reply.is_awaited(),
+            ReplyRoute::Port(port) => port.is_some(),
         }
     }
 }
@@ -99,6 +116,10 @@ impl<A: Serialize> ReplySender<A> {
             ReplyRoute::Encoded(format, reply) if reply.is_awaited() => {
                 reply.send(result.and_then(|value| Envelope::encode(format, &value)));
             }
+            ReplyRoute::Port(Some(port)) => match result {
+                Ok(reply) => drop(port.send(reply)),
+                Err(error) => tracing::warn!(%error, "a call of an ActorRef has failed"),
+            },
             _ => {}
         }
     }

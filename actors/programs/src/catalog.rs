@@ -7,8 +7,8 @@ mod record;
 pub use log::{CatalogLog, PROGRAMS_LOG};
 pub use record::CatalogRecord;
 
-use crate::output::shortened;
 use pyralog_batuta::ProgramSource;
+use pyralog_durable::shortened;
 use pyralog_model::{ApiError, ErrorCode};
 use serde::{Deserialize, Serialize};
 

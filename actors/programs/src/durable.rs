@@ -1,22 +1,26 @@
 //! Durable actors and procedures, and what they share with triggers: one decision is one record of
-//! `__actors`, with the new state, the reply and the appends. Messages are sent after the commit.
+//! `__actors`, with the new state, the reply, the appends, and the effects on durable actors and outside
+//! services. Messages to actors in memory are sent after the commit.
 //!
 //! The stored state of a durable actor is the vector of its variables in Batuta's encoding.
 
 use crate::address;
 use crate::effects::EffectFailure;
-use crate::execution::{CodePlace, Execution, FaultCause, Halt};
+use crate::effects::committed::with_result;
+use crate::execution::{CodePlace, Execution, FaultCause, Halt, is_caused_by_message};
 use crate::limits::{MemoryCharge, SEND_TIMEOUT};
 use crate::other_versions::variables_for;
 use crate::process::unmatched;
 use crate::programs::{FunctionCall, SharedPrograms, parse_arguments};
 use crate::running::{ProgramCode, RunningProgram};
 use crate::services::run_on;
+use bytes::Bytes;
+use futures::FutureExt;
 use futures::future::BoxFuture;
-use pyralog_batuta::{ActorOutcome, ActorTarget, ProgramFault, Value};
+use pyralog_batuta::{ActorOutcome, ActorTarget, Program, ProgramFault, Value};
 use pyralog_durable::{
-    ActorIdentity, CommandOptions, DurableDecision, DurableKind, DurableTurn, OUTPUTS_BYTES_MAX,
-    StateChange, TimedOutput,
+    ActorEffect, ActorIdentity, CommandOptions, DurableDecision, DurableKind, DurableTurn,
+    EFFECTS_BYTES_MAX, OUTPUTS_BYTES_MAX, RecordCall, StateChange, TimedOutput,
 };
 use pyralog_messaging::{BodyFormat, Envelope};
 use pyralog_model::{ApiError, ErrorCode, partition_of};
@@ -28,6 +32,8 @@ pub const PROCEDURE_KIND: &str = "procedure";
 /// The number of actors over which the procedure calls of a program are spread. Each actor caches
 /// the replies to its last 100 callers.
 const PROCEDURE_ACTORS: u32 = 65_536;
+/// A trigger commits after this many calls, because durable actors keep their replies until then.
+const CALLS_PER_COMMIT: usize = 8;
 
 /// The kind of a durable `defactor`, such as `shop.account`.
 pub fn kind_name(program: &str, definition: &str) -> String {
@@ -44,9 +50,14 @@ pub struct DelayedSend {
 /// The effects that durable code has collected for its commit.
 pub struct PendingCommit {
     pub origin: String,
-    /// The address of a durable actor.
-    pub actor: Option<Value>,
+    /// The durable actor that runs.
+    pub actor: Option<ActorIdentity>,
     pub reply: Option<Value>,
+    /// In a trigger: identifies its next call of a durable actor.
+    pub next_call: Option<RecordCall>,
+    calls: usize,
+    effects: Vec<ActorEffect>,
+    effect_bytes: usize,
     outputs: Vec<TimedOutput>,
     output_bytes: usize,
     sends: Vec<DelayedSend>,
@@ -57,7 +68,9 @@ pub struct PendingCommit {
 #[derive(Clone, Copy)]
 pub struct CommitMark {
     outputs: usize,
-    pub output_bytes: usize,
+    output_bytes: usize,
+    effects: usize,
+    effect_bytes: usize,
     sends: usize,
 }
 
@@ -86,21 +99,59 @@ impl PendingCommit {
         Ok(())
     }
 
+    pub fn add_effect(&mut self, effect: ActorEffect) -> Result<(), EffectFailure> {
+        if self.effect_bytes + effect.bytes() > EFFECTS_BYTES_MAX {
+            let limit = EFFECTS_BYTES_MAX >> 20;
+            return Err(format!(
+                "one commit may have at most {limit} MiB of messages, timers and requests"
+            )
+            .into());
+        }
+        self.effect_bytes += effect.bytes();
+        self.effects.push(effect);
+        Ok(())
+    }
+
+    /// The identity of a trigger's call. `None` in other code.
+    pub fn take_call(&mut self) -> Option<RecordCall> {
+        let call = self.next_call?;
+        (self.next_call, self.calls) = (Some(call.next()), self.calls + 1);
+        Some(call)
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.outputs.is_empty() && self.effects.is_empty()
+    }
+
+    /// True if a trigger should commit before its next record.
+    pub fn is_half_full(&self) -> bool {
+        self.output_bytes > OUTPUTS_BYTES_MAX / 2
+            || self.effect_bytes > EFFECTS_BYTES_MAX / 4
+            || self.calls >= CALLS_PER_COMMIT
+    }
+
     /// True if the commit has a record for this log.
     pub fn appends_to(&self, log: &str) -> bool {
         self.outputs.iter().any(|timed| timed.output.log == log)
     }
 
     pub fn mark(&self) -> CommitMark {
-        let (outputs, sends) = (self.outputs.len(), self.sends.len());
-        CommitMark { outputs, output_bytes: self.output_bytes, sends }
+        let (outputs, effects, sends) = (self.outputs.len(), self.effects.len(), self.sends.len());
+        CommitMark {
+            outputs,
+            output_bytes: self.output_bytes,
+            effects,
+            effect_bytes: self.effect_bytes,
+            sends,
+        }
     }
 
     /// Discards all effects that were collected after `mark`.
     pub fn truncate(&mut self, mark: CommitMark) {
         self.outputs.truncate(mark.outputs);
         self.sends.truncate(mark.sends);
-        self.output_bytes = mark.output_bytes;
+        self.effects.truncate(mark.effects);
+        (self.output_bytes, self.effect_bytes) = (mark.output_bytes, mark.effect_bytes);
     }
 }
 
@@ -114,6 +165,10 @@ impl Execution {
             origin,
             actor: None,
             reply: None,
+            next_call: None,
+            calls: 0,
+            effects: Vec::new(),
+            effect_bytes: 0,
             outputs: Vec::new(),
             output_bytes: 0,
             sends: Vec::new(),
@@ -150,7 +205,8 @@ impl Execution {
         let commit = self.commit();
         let (outputs, sends) =
             (std::mem::take(&mut commit.outputs), std::mem::take(&mut commit.sends));
-        let mut decision = DurableDecision { change, reply, outputs, after_commit: None };
+        let effects = std::mem::take(&mut commit.effects);
+        let mut decision = DurableDecision { change, reply, outputs, effects, after_commit: None };
         if !sends.is_empty() {
             let room = timeout(SEND_TIMEOUT, program.outbox.clone().reserve_owned()).await;
             let room = room.ok().and_then(Result::ok).ok_or_else(|| {
@@ -188,13 +244,13 @@ pub async fn send_committed(program: Arc<RunningProgram>) -> Result<(), ActorPro
 }
 
 /// Runs a decision on the threads of programs, as soon as the program is ready.
-pub fn decide_in<F>(
+pub fn decide_in<T: Send + 'static, F>(
     shared: &Weak<SharedPrograms>,
     name: &str,
     decide: impl FnOnce(Arc<RunningProgram>, Arc<ProgramCode>) -> F + Send + 'static,
-) -> BoxFuture<'static, Result<DurableDecision, ApiError>>
+) -> BoxFuture<'static, Result<T, ApiError>>
 where
-    F: Future<Output = Result<DurableDecision, ApiError>> + Send + 'static,
+    F: Future<Output = Result<T, ApiError>> + Send + 'static,
 {
     let (shared, name) = (shared.upgrade(), name.to_owned());
     Box::pin(async move {
@@ -214,22 +270,77 @@ pub struct BatutaKind {
 
 impl DurableKind for BatutaKind {
     fn decide(&self, turn: DurableTurn) -> BoxFuture<'static, Result<DurableDecision, ApiError>> {
-        let (shared, definition) = (self.shared.clone(), self.definition.clone());
-        decide_in(&self.shared, &self.program, |program, code| async move {
-            let Some(stored) = &turn.state else {
-                return receive(program, code, definition, turn, None).await;
+        let (shared, definition, is_message) =
+            (self.shared.clone(), self.definition.clone(), turn.is_message);
+        let decided = decide_in(&self.shared, &self.program, |program, code| async move {
+            Ok(receive_with_version(shared, program, code, definition, turn).await)
+        });
+        // A message waits while its program has failed, and after a fault that it has not caused.
+        let waiting =
+            move |error: ApiError| match is_message && error.code == ErrorCode::ProgramFault {
+                true => ApiError { code: ErrorCode::Unavailable, ..error },
+                false => error,
             };
-            let mut state =
-                variables_for(&code, &definition, stored, true).map(|it| (Arc::clone(&code), it));
-            if state.is_none()
-                && let Some(shared) = shared.upgrade()
-            {
-                state = shared.version_for_state(&program, &code, &definition, stored).await?;
-            }
-            let (code, variables) = state.map_or((code, None), |(code, state)| (code, Some(state)));
-            receive(program, code, definition, turn, variables).await
+        let blamed = move |error| if is_caused_by_message(&error) { error } else { waiting(error) };
+        decided.map(move |decided| decided.map_err(waiting)?.map_err(blamed)).boxed()
+    }
+
+    fn state_json(&self, state: Bytes) -> BoxFuture<'static, Option<String>> {
+        let definition = self.definition.clone();
+        self.to_json(move |program| {
+            let variables = Value::decode(&state, program).ok()?;
+            let names = program.declarations().actor(&definition).map(|actor| &actor.state);
+            let values: Vec<Value> = variables.items()?.cloned().collect();
+            let names = names.filter(|names| names.len() == values.len());
+            Some(names.map_or(variables, |names| {
+                Value::record(names.iter().map(String::as_str).zip(values))
+            }))
         })
     }
+
+    fn command_json(&self, command: Envelope) -> BoxFuture<'static, Option<String>> {
+        self.to_json(move |program| address::decode(&command, program).ok())
+    }
+}
+
+impl BatutaKind {
+    /// Decodes a value on the threads of programs, whose stacks have room for it. `None` unless the program runs.
+    fn to_json(
+        &self,
+        decode: impl FnOnce(&Program) -> Option<Value> + Send + 'static,
+    ) -> BoxFuture<'static, Option<String>> {
+        let running =
+            self.shared.upgrade().and_then(|shared| shared.known(&self.program).ok()?.running);
+        Box::pin(async move {
+            let (code, runtime) =
+                running.map(|program| (program.code(), program.runtime.clone()))?;
+            let encode =
+                async move { Ok(decode(&code.program).and_then(|value| value.to_json().ok())) };
+            run_on(&runtime, encode).await.ok()?
+        })
+    }
+}
+
+/// Runs the newest version that can take the stored state.
+async fn receive_with_version(
+    shared: Weak<SharedPrograms>,
+    program: Arc<RunningProgram>,
+    code: Arc<ProgramCode>,
+    definition: String,
+    turn: DurableTurn,
+) -> Result<DurableDecision, ApiError> {
+    let Some(stored) = &turn.state else {
+        return receive(program, code, definition, turn, None).await;
+    };
+    let mut state =
+        variables_for(&code, &definition, stored, true).map(|it| (Arc::clone(&code), it));
+    if state.is_none()
+        && let Some(shared) = shared.upgrade()
+    {
+        state = shared.version_for_state(&program, &code, &definition, stored).await?;
+    }
+    let (code, variables) = state.map_or((code, None), |(code, state)| (code, Some(state)));
+    receive(program, code, definition, turn, variables).await
 }
 
 /// A fault leaves the state as it was. `:terminate` deletes it. `variables` is the stored state, if
@@ -247,9 +358,10 @@ async fn receive(
         ApiError::new(ErrorCode::ActorNotFound, message)
     })?;
     let (message, format) = (address::decode(&turn.command, &code.program)?, turn.command.format);
+    let message = turn.response.iter().fold(message, with_result);
     let origin = format!("{definition}/{}", turn.actor.key());
     let mut execution = Execution::durable(&program, Arc::clone(&code), origin);
-    execution.commit().actor = Some(address::of_durable(&turn.actor));
+    execution.commit().actor = Some(turn.actor.clone());
     let handled = async {
         let unset = vec![Value::Nil; declaration.state.len()];
         let state = match (&turn.state, &declaration.init) {
@@ -294,8 +406,12 @@ async fn receive(
     };
     let change: Result<Option<StateChange>, Halt> = handled.await;
     let change = change.map_err(|halt| execution.failure(&halt))?;
-    let change = change.ok_or_else(|| unmatched(&definition, &message))?;
-    let reply = execution.commit().reply.take().unwrap_or_default();
+    let change = change.ok_or_else(|| unmatched(&definition, &message)).inspect_err(|error| {
+        if turn.is_message {
+            program.output.fault(&execution.commit().origin, &error.message);
+        }
+    })?;
+    let reply = execution.commit().reply.take().filter(|_| !turn.is_message).unwrap_or_default();
     execution.decide(change, address::encode(&reply, format, &code.program)?).await
 }
 

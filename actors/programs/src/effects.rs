@@ -1,5 +1,6 @@
 //! What a node does for each effect of a program.
 
+pub mod committed;
 pub mod flocks;
 pub mod messages;
 mod processes;
@@ -60,6 +61,13 @@ impl EffectHost {
             ProgramEffect::Send { to, message } => self.send(to, message, None).await,
             ProgramEffect::SendAfter { delay_ms, to, message } => {
                 self.send(to, message, Some(delay_ms)).await
+            }
+            ProgramEffect::StartTimer { name, delay_ms, message } => {
+                Box::pin(self.start_timer(name, delay_ms, &message)).await
+            }
+            ProgramEffect::CancelTimer(name) => Box::pin(self.cancel_timer(name)).await,
+            ProgramEffect::Request { request, to, message } => {
+                Box::pin(self.request(*request, to, &message)).await
             }
             ProgramEffect::Call { to, message, timeout_ms } => {
                 self.call(&to, message, timeout_ms).await

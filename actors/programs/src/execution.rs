@@ -4,7 +4,6 @@
 use crate::durable::PendingCommit;
 use crate::effects::EffectFailure;
 use crate::limits::{MemoryCharge, MemoryExceeded};
-use crate::output::shortened;
 use crate::process::{ActorProcess, Caller, ProcessGuard, ProcessHandle, is_normal};
 use crate::running::{ProgramCode, RunningProgram};
 use crate::services::{TaskGuard, is_transient};
@@ -12,6 +11,7 @@ use pyralog_batuta::{
     FUEL_SLICE, FaultKind, Machine, MachineLimits, Program, ProgramEffect, ProgramFault, RunResult,
     Value,
 };
+use pyralog_durable::shortened;
 use pyralog_model::{ApiError, ErrorCode};
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};

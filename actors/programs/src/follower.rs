@@ -1,7 +1,6 @@
 //! Follows `__programs`, and starts, upgrades and stops the programs of this node accordingly.
 
 use crate::catalog::{CatalogLog, ProgramEntry};
-use crate::effects::records::wait_for_record;
 use crate::output::ProgramOutput;
 use crate::programs::{KnownProgram, SharedPrograms, service};
 use crate::running::{RunningProgram, WantedVersion, program_child};
@@ -9,7 +8,7 @@ use crate::services::is_transient;
 use crate::{durable, lock, triggers};
 use pyralog_batuta::Program;
 use pyralog_behaviour::{ChildContext, SupervisorMessage};
-use pyralog_model::{ApiError, ErrorCode};
+use pyralog_model::{ApiError, ErrorCode, Offset};
 use ractor::{ActorProcessingErr, ActorRef};
 use std::sync::Arc;
 use std::time::Duration;
@@ -57,7 +56,7 @@ pub async fn follow(
                 vitals.set_state("running");
                 vitals.handled();
                 follower.shared.position.send_replace(Some(end));
-                wait_for_record(&shen, follower.log.partition.id(), end).await;
+                shen.records().wait_for_record(follower.log.partition.id(), Offset(end)).await;
             }
             // An unclean recovery has removed records that this node has applied.
             Err(error) if error.code == ErrorCode::OffsetOutOfRange && position > 0 => {

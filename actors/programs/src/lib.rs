@@ -7,8 +7,8 @@
 //!  ├─ _catalog          starts, upgrades and stops programs ◀───────────┘
 //!  └─ NAME              dynamic, on threads of low priority
 //!     ├─ _main          runs the top level on one node; the other nodes copy its definitions
-//!     ├─ _triggers      advances each trigger whose shard this node leads
-//!     ├─ _outbox        sends the messages of durable code after its commit
+//!     ├─ _triggers      a driver for each partition of each trigger
+//!     ├─ _outbox        sends the messages of durable code to actors in memory, after its commit
 //!     └─ …              one child for each process and for each root `defsupervisor`
 //! ```
 //!

@@ -1,6 +1,7 @@
 //! The recent lines of one program on this node. They are in memory only, and outlive its versions.
 
 use crate::{ProgramLogLine, lock};
+use pyralog_durable::shortened;
 use pyralog_env::Clock;
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
@@ -79,14 +80,6 @@ impl ProgramOutput {
             let oldest = recent.lines.pop_front();
             recent.bytes -= oldest.map_or(0, |(_, line)| line.text.len());
         }
-    }
-}
-
-/// Cuts a text after about `bytes_max` bytes.
-pub fn shortened(text: &str, bytes_max: usize) -> String {
-    match text.len() > bytes_max {
-        true => format!("{}…", &text[..text.floor_char_boundary(bytes_max)]),
-        false => text.to_owned(),
     }
 }
 

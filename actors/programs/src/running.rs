@@ -12,7 +12,7 @@ use crate::process::ProcessTable;
 use crate::programs::reject_version;
 use crate::services::NodeServices;
 use crate::supervisors::RootSupervisor;
-use crate::{TriggerStatus, lock, root, triggers};
+use crate::{lock, root, triggers};
 use pyralog_batuta::{Program, Value};
 use pyralog_behaviour::{ChildSpec, RestartIntensity, SupervisorMessage, SupervisorSpec};
 use pyralog_model::{ApiError, ErrorCode};
@@ -57,7 +57,6 @@ pub struct RunningProgram {
     pub is_start_delayed: AtomicBool,
     pub callers: Mutex<HashMap<u64, DeferredCaller>>,
     pub views: Mutex<HashMap<u64, Arc<FlockView>>>,
-    pub triggers: Mutex<BTreeMap<u64, TriggerStatus>>,
     /// The triggers that were already reported for appending to their own input.
     pub feeding_triggers: Mutex<BTreeSet<String>>,
     pub other_versions: tokio::sync::Mutex<OtherVersions>,
@@ -166,7 +165,7 @@ impl ProgramCode {
 
 /// The supervisor of a program. Its processes are added while it runs.
 pub fn program_child(program: &Arc<RunningProgram>) -> ChildSpec {
-    let (main, advancing, sending) = (program.clone(), program.clone(), program.clone());
+    let (main, sending) = (program.clone(), program.clone());
     let children = vec![
         ChildSpec::task("_main", "program", move |context| {
             *lock(&main.supervisor) = Some(context.supervisor().into());
@@ -175,9 +174,7 @@ pub fn program_child(program: &Arc<RunningProgram>) -> ChildSpec {
         ChildSpec::task("_outbox", "program-outbox", move |_| {
             Ok(durable::send_committed(Arc::clone(&sending)))
         }),
-        ChildSpec::task("_triggers", "program-triggers", move |_| {
-            Ok(triggers::run_all(Arc::clone(&advancing)))
-        }),
+        triggers::child(program),
     ];
     let child = ChildSpec::supervisor(&program.name, move |_| {
         let spec = SupervisorSpec { children: children.clone(), ..SupervisorSpec::dynamic() };
@@ -216,7 +213,6 @@ impl RunningProgram {
             is_start_delayed: AtomicBool::new(false),
             callers: Mutex::default(),
             views: Mutex::default(),
-            triggers: Mutex::default(),
             feeding_triggers: Mutex::default(),
             other_versions: tokio::sync::Mutex::default(),
             outbox,

@@ -13,7 +13,8 @@
 //! | `sys.actors` | a supervisor or a worker of this node |
 //! | `sys.programs` | a Batuta program |
 //! | `sys.processes` | a process of a program |
-//! | `sys.triggers` | a trigger in one partition of its log |
+//! | `sys.triggers` | a trigger or a subscription in one partition of its log |
+//! | `sys.durable_actors` | a durable actor |
 //! | `sys.counters` | a counter |
 //! | `sys.config` | a key of this node's configuration |
 //! | `sys.tables` | a table of this schema |
@@ -28,6 +29,7 @@ mod table;
 mod actors;
 mod config;
 mod counters;
+mod durable_actors;
 mod group_offsets;
 mod groups;
 mod help;
@@ -47,6 +49,7 @@ use async_trait::async_trait;
 use datafusion::catalog::{SchemaProvider, TableProvider};
 use datafusion::error::Result;
 use pyralog_behaviour::SupervisionTree;
+use pyralog_durable::DurableActors;
 use pyralog_groups::{ClusterGroups, Groups};
 use pyralog_pharaoh::Pharaoh;
 use pyralog_shen::Shen;
@@ -67,6 +70,8 @@ pub struct SystemSources {
     pub tree: Arc<OnceLock<SupervisionTree>>,
     /// The programs of the cluster.
     pub programs: Option<Arc<dyn ProgramFunctions>>,
+    /// The durable actors and the subscriptions of all nodes.
+    pub durable: Option<DurableActors>,
     /// The node's configuration.
     pub config: Arc<[ConfigRow]>,
 }
@@ -84,7 +89,7 @@ pub struct SystemSchema {
 }
 
 /// All tables, in the order in which they are listed.
-static TABLES: [&SystemTableDefinition; 16] = [
+static TABLES: [&SystemTableDefinition; 17] = [
     &nodes::NODES,
     &logs::LOGS,
     &logs::LOG_SETTINGS,
@@ -97,6 +102,7 @@ static TABLES: [&SystemTableDefinition; 16] = [
     &programs::PROGRAMS,
     &programs::PROCESSES,
     &programs::TRIGGERS,
+    &durable_actors::DURABLE_ACTORS,
     &counters::COUNTERS,
     &config::CONFIG,
     &help::TABLES,

@@ -163,10 +163,23 @@ impl InternalPartition {
     /// # Errors
     /// The partition is not served, or the log is not compacted.
     pub async fn find(&self, key: &str, records_max: usize) -> Result<Vec<FoundRecord>, ApiError> {
+        self.find_before(key, None, records_max).await
+    }
+
+    /// Like `find`, among the records before an offset.
+    ///
+    /// # Errors
+    /// As `find`.
+    pub async fn find_before(
+        &self,
+        key: &str,
+        before: Option<Offset>,
+        records_max: usize,
+    ) -> Result<Vec<FoundRecord>, ApiError> {
         let find = FindKey {
             key: Bytes::copy_from_slice(key.as_bytes()),
             partition: Some(self.id.partition.0),
-            before: None,
+            before,
             records_max,
             timeout: LOOKUP_TIMEOUT,
         };

@@ -31,3 +31,4 @@ pub mod produce;
 pub mod restore;
 pub mod sql;
 pub mod status;
+pub mod trigger;

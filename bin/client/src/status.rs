@@ -49,7 +49,10 @@ pub fn run(api: &ApiFlags) -> Result<(), Failure> {
                 format!("{}\n\n", tiers::node_table(&report.nodes, partitions))
             }
         };
-        let warnings = report.warnings.iter().map(|text| format!("\nwarning: {text}"));
+        let warnings = report
+            .warnings
+            .iter()
+            .map(|text| format!("\nwarning: {}", output::escape_control(text)));
         let notes = report.planner.iter().flat_map(|planner| &planner.notes);
         let notes = notes.map(|note| format!("\nplanner: {}", output::escape_control(note)));
         let backup = report

@@ -27,6 +27,7 @@ use pyralog_client::obelisk::ObeliskCommand;
 use pyralog_client::produce::ProduceArguments;
 use pyralog_client::restore::RestoreClusterArguments;
 use pyralog_client::sql::SqlArguments;
+use pyralog_client::trigger::TriggerCommand;
 use pyralog_inspect::inspect::InspectArguments;
 use pyralog_inspect::verify::VerifyArguments;
 use pyralog_text::failure::{Failure, FailureStatus};
@@ -108,6 +109,11 @@ pub enum CliCommand {
     Cluster {
         #[command(subcommand)]
         command: ClusterCommand,
+    },
+    /// List, pause, reset and replay triggers and subscriptions
+    Trigger {
+        #[command(subcommand)]
+        command: TriggerCommand,
     },
     /// Show, complete and check the backup in the bucket
     Backup {
@@ -271,6 +277,7 @@ fn dispatch(cli: Cli) -> Result<(), Failure> {
         CliCommand::Counter { command } => pyralog_client::counter::run(command),
         CliCommand::Lease { command } => pyralog_client::lease::run(command),
         CliCommand::Cluster { command } => pyralog_client::cluster::run(command),
+        CliCommand::Trigger { command } => pyralog_client::trigger::run(command),
         CliCommand::Backup { command } => pyralog_client::backup::run(command),
         CliCommand::Restore(arguments) => pyralog_client::restore::cluster(arguments),
         CliCommand::Node { command } => pyralog_client::node::run(command),

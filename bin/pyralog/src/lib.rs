@@ -57,8 +57,8 @@ pub use pyralog_behaviour::{
     SupervisorSpec, TreeNode, Vitals,
 };
 pub use pyralog_durable::{
-    ActorOutput, CommandEffects, DurableActor, DurableHandle, DurableMetrics, KeyedContext,
-    KeyedHandle,
+    ActorOutput, CommandEffects, DurableActor, DurableHandle, DurableMetrics, HttpFailure,
+    HttpRequest, HttpResponse, HttpResult, KeyedContext, KeyedHandle, StartPosition,
 };
 pub use pyralog_messaging::{
     ActorRequest, Flock, FlockActor, FlockEvent, FlockEvents, FlockMember, NamedActor,

@@ -401,6 +401,7 @@ fn pyramid_arguments(
         },
         producer_id_expiration: pyramid.producer_id_expiration,
         actor_idle_timeout: pyramid.actor_idle_timeout,
+        outbound: Arc::new(pyralog_durable::HttpClient::new(pyramid.outbound_hosts.clone())),
         group_settings: GroupSettings {
             initial_rebalance_delay: pyramid.group_rebalance_delay,
             offsets_retention: pyramid.group_offsets_retention,

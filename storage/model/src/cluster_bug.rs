@@ -65,6 +65,14 @@ pub enum ClusterBug {
     ColdKeysAreSkipped,
     /// The backup of a compacted log continues although a tombstone was removed before its upload.
     BackupMissesTombstone,
+    /// A shard stores a repeated delivery of messages again.
+    RepeatedDeliveryIsStored,
+    /// A message is marked as handled in a commit after that of its receiver.
+    HandledAfterCommit,
+    /// A timer that has fired is not remembered when its bucket is loaded again.
+    FiredTimersReturn,
+    /// A shard that starts does not load the timers of earlier runs.
+    TimersAreForgotten,
 }
 
 impl ClusterBug {

@@ -1,6 +1,6 @@
 //! The metrics of a Pyramid, and those of the cluster. The HTTP server adds them to its own.
 
-use pyralog_durable::{DurableActors, DurableMetrics};
+use pyralog_durable::{DurableActors, DurableMetrics, FeedMetrics};
 use pyralog_http::{AdditionalMetrics, PrometheusPage, RequestSeries};
 use pyralog_kafka::KafkaMetrics;
 use pyralog_messaging::{Messaging, MessagingMetrics};
@@ -28,6 +28,7 @@ pub(crate) fn node_metrics(
         }
         if let Some(durable) = &durable {
             write_durable(&durable.metrics(), page);
+            write_triggers(durable, page);
         }
         if let Some(kafka) = &kafka {
             write_kafka_requests(kafka, page);
@@ -81,7 +82,24 @@ fn write_durable(durable: &DurableMetrics, page: &mut PrometheusPage) {
         ("pyralog_actor_outputs_waiting", "gauge", "Committed outputs of durable actors that are not in their logs yet.", &durable.outputs_waiting),
         ("pyralog_actor_outputs_delivered_total", "counter", "Outputs of durable actors that reached their logs.", &durable.outputs_delivered),
         ("pyralog_actor_outputs_dropped_total", "counter", "Outputs of durable actors whose log was deleted before they reached it.", &durable.outputs_dropped),
+        ("pyralog_actor_inbox_waiting", "gauge", "Messages and HTTP requests of durable actors that are not handled yet.", &durable.messages_waiting),
+        ("pyralog_actor_inbox_handled_total", "counter", "Messages, timers and HTTP requests of durable actors that were handled.", &durable.messages_handled),
+        ("pyralog_actor_dead_letters_total", "counter", "Messages that were copied to the log actors.dead.", &durable.dead_letters),
+        ("pyralog_actor_timers_waiting", "gauge", "Timers of durable actors that are not due yet, with those that were cancelled.", &durable.timers_waiting),
+        ("pyralog_actor_request_failures_total", "counter", "Attempts of HTTP requests of durable actors that have failed.", &durable.request_failures),
     ]);
+}
+
+#[rustfmt::skip]
+fn write_triggers(durable: &DurableActors, page: &mut PrometheusPage) {
+    let triggers = durable.feed_metrics();
+    let mut write = |family, kind, help, value: fn(&FeedMetrics) -> u64| {
+        page.family(family, kind, help);
+        triggers.iter().for_each(|(name, metrics)| page.value(family, &[("trigger", name)], value(metrics)));
+    };
+    write("pyralog_trigger_lag", "gauge", "Offsets that a trigger or subscription has not processed, in the partitions that this node runs.", |it| it.lag);
+    write("pyralog_trigger_stopped", "gauge", "Partitions in which it has stopped at a record.", |it| it.stopped);
+    write("pyralog_trigger_skipped_total", "counter", "Records that it has copied to its dead-letter log.", |it| it.skipped);
 }
 
 #[rustfmt::skip]

@@ -10,7 +10,9 @@ use pyralog_behaviour::{
 use pyralog_cluster::Links;
 use pyralog_consensus::ElectionTiming;
 use pyralog_disk::HealthLatch;
-use pyralog_durable::{DurableActors, DurableSettings, durable_child};
+use pyralog_durable::{
+    DurableActors, DurableArguments, DurableSettings, OutboundClient, durable_child,
+};
 use pyralog_env::{Clock, Disk, Entropy};
 use pyralog_groups::{ClusterGroups, GroupSettings, Groups, groups_child};
 use pyralog_kafka::{KafkaArguments, KafkaMetrics, KafkaSettings, kafka_children};
@@ -59,6 +61,8 @@ pub struct PyramidArguments {
     pub producer_id_expiration: Duration,
     /// How long a keyed or durable actor stays in memory without a message.
     pub actor_idle_timeout: Duration,
+    /// Sends the HTTP requests of durable actors.
+    pub outbound: Arc<dyn OutboundClient>,
     /// Consumer groups.
     pub group_settings: GroupSettings,
     /// The limits of queries.
@@ -143,15 +147,15 @@ pub(crate) fn pyramid_child(
         segment_bytes: node.actors_segment_bytes,
         ..DurableSettings::default()
     };
-    let (messaging, clock) = (node.messaging.clone(), Arc::clone(&node.clock));
-    let durable = DurableActors::new(
-        &shen,
-        pharaoh.clone(),
-        messaging,
-        clock,
-        &*node.entropy,
-        durable_settings,
-    );
+    let durable = DurableActors::new(DurableArguments {
+        shen: shen.clone(),
+        pharaoh: pharaoh.clone(),
+        messaging: node.messaging.clone(),
+        outbound: arguments.outbound,
+        clock: Arc::clone(&node.clock),
+        entropy: Arc::clone(&node.entropy),
+        settings: durable_settings,
+    });
     let queries = Queries::default();
     let programs = Programs::new(ProgramsArguments {
         shen: shen.clone(),
@@ -178,6 +182,7 @@ pub(crate) fn pyramid_child(
         groups: groups.clone(),
         tree: Arc::clone(&node.tree),
         programs: Some(Arc::clone(&programs_in_sql)),
+        durable: Some(durable.clone()),
         config: arguments.config,
     });
     let queries_arguments = QueryEngineArguments {

@@ -102,9 +102,14 @@ fn a_new_cluster_raises_the_level_with_its_first_log() {
 
 #[test]
 fn the_data_directory_of_each_format_opens_and_keeps_its_level() {
-    for (fixture, expect) in
-        [("first-release", 1), ("format-5", 1), ("format-6", 2), ("format-7", 3), ("format-8", 4)]
-    {
+    for (fixture, expect) in [
+        ("first-release", 1),
+        ("format-5", 1),
+        ("format-6", 2),
+        ("format-7", 3),
+        ("format-8", 4),
+        ("format-9", 5),
+    ] {
         let folder = tempfile::tempdir().unwrap();
         let plan = NodePlan::new(&folder.path().join("data"), &folder.path().join("output"));
         let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures");
@@ -119,6 +124,25 @@ fn the_data_directory_of_each_format_opens_and_keeps_its_level() {
         run(node.plan.http(), &["node", "raise-level"]);
         wait_for_format(&node, 9);
     }
+}
+
+/// The fixture has a timer that was due when its program was stopped.
+#[test]
+fn stored_messages_and_timers_of_format_9_are_read() {
+    let folder = tempfile::tempdir().unwrap();
+    let plan = NodePlan::new(&folder.path().join("data"), &folder.path().join("output"));
+    unpack_fixture(
+        &Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/format-9"),
+        &plan.data_dir,
+    );
+    let node = NodePlan { role: Role::Both, ..plan }.start().unwrap();
+    let client = ProgramClient(node.plan.http());
+    client.deploy(
+        "t",
+        "(defactor alarm [rings] :durable true (receive :ring -> (recur (inc rings))))",
+    );
+    let actors = "SELECT state FROM sys.durable_actors";
+    client.wait_for_rows(actors, &json!([[r#"{"rings":1}"#]]));
 }
 
 #[test]

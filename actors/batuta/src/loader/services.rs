@@ -7,13 +7,16 @@ use crate::compiler::patterns::ReceiveClauses;
 use crate::compiler::{Compiled, Compiler};
 use crate::declarations::{
     ActorDeclaration, ChildDeclaration, ChildRestart, FlockDeclaration, SupervisorDeclaration,
-    SupervisorStrategy, TriggerDeclaration,
+    SupervisorStrategy, TriggerDeclaration, TriggerStart,
 };
 use crate::source::{SourceError, Span};
 use crate::value::Value;
 use crate::value::text::LongText;
 use std::collections::{BTreeMap, BTreeSet};
 use std::slice;
+
+/// Each tick of a trigger is a commit.
+const TICK_MS_MIN: u64 = 10;
 
 /// The keywords and forms at the start of a declaration.
 struct DeclarationOptions<'a> {
@@ -87,6 +90,34 @@ impl<'a> DeclarationOptions<'a> {
                 .map(|(_, choice)| *choice)
         };
         Ok(self.value(loader, name, &expected, find)?.unwrap_or(choices[0].1))
+    }
+
+    /// Compiles a call of the function in an option, so that the compiler checks the number of its parameters.
+    fn function(
+        &self,
+        loader: &mut Loader,
+        option: &str,
+        owner: &str,
+        arity: usize,
+    ) -> Compiled<Option<Value>> {
+        let Some(form) = self.forms.get(option).copied() else { return Ok(None) };
+        let span = loader.span_of(form, self.span);
+        let declared = form
+            .as_sequence()
+            .filter(|_| form.operator() == Some("fn"))
+            .and_then(|it| it.get(1).cloned());
+        let is_wrong = matches!(declared, Some(Value::Vector(names)) if names.len() != arity);
+        if is_wrong || form.operator().is_none() && form.as_symbol().is_none() {
+            let example = if arity == 0 { "(fn [] …)" } else { "(fn [state] …)" };
+            return Err(SourceError::new(
+                format!(":{option} needs a function such as {example}"),
+                span,
+            ));
+        }
+        let parameters = vec![Value::symbol("#argument"); arity];
+        let call = [Value::list([form.clone()].into_iter().chain(parameters.clone()))];
+        let arities = [Arity { parameters, body: FunctionBody::Script(&call) }];
+        Compiler::new(loader, span).top_function(owner, &arities).map(Some)
     }
 
     fn name(&self, loader: &mut Loader, option: &str) -> Compiled<String> {
@@ -313,8 +344,11 @@ impl Loader {
 
     pub(super) fn trigger(&mut self, new: &NewDefinition, forms: &[Value]) -> Compiled {
         let (annotations, forms) = Annotations::parse(forms);
-        let (options, forms) =
-            DeclarationOptions::parse(forms, &["on", "state", "on-fault"], new.span)?;
+        let (options, forms) = DeclarationOptions::parse(
+            forms,
+            &["on", "state", "on-fault", "from", "every", "on-tick", "upgrade"],
+            new.span,
+        )?;
         let arities = Arity::parse(forms).ok_or_else(|| new.malformed())?;
         let state = options.value(self, "state", "a value", |value| Some(value.clone()))?;
         if !matches!(&arities[..], [arity] if !arity.has_rest() && arity.parameters.len() == 1 + usize::from(state.is_some()))
@@ -326,7 +360,38 @@ impl Loader {
             return Err(SourceError::new(message, self.span_of(&forms[0], new.span)));
         }
         self.appended_logs.clear();
+        let start = |value: &Value| match value.as_keyword() {
+            Some("start") => Some(TriggerStart::Start),
+            Some("end") => Some(TriggerStart::End),
+            _ => value.as_int().map(TriggerStart::Time),
+        };
+        let start =
+            options.value(self, "from", ":start, :end or milliseconds since 1970", start)?;
+        let interval = |value: &Value| natural(value).filter(|ms| *ms >= TICK_MS_MIN);
+        let every = options.value(
+            self,
+            "every",
+            &format!("at least {TICK_MS_MIN} milliseconds"),
+            interval,
+        )?;
+        let on_tick = options.function(self, "on-tick", &new.name, usize::from(state.is_some()))?;
+        if every.is_some() != on_tick.is_some() {
+            return Err(SourceError::new(":every and :on-tick belong together", new.span)
+                .help("write :every 1000 :on-tick (fn [state] …)"));
+        }
+        let upgrade = options.function(self, "upgrade", &new.name, 1)?;
+        if upgrade.is_some() && state.is_none() {
+            return Err(SourceError::new(
+                "a trigger without :state has nothing to :upgrade",
+                new.span,
+            ));
+        }
+        let upgrade_form =
+            options.forms.get("upgrade").map(|form| form.brief(4 * crate::SOURCE_BYTES_MAX));
         let trigger = TriggerDeclaration {
+            start: start.unwrap_or(TriggerStart::Start),
+            tick: every.zip(on_tick),
+            upgrade: upgrade_form.zip(upgrade),
             name: new.name.clone(),
             log: options.name(self, "on")?,
             state,

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 type Header = (String, Option<Vec<u8>>);
 
-fn payload(value: &Value, meter: &mut Meter) -> Outcome<Vec<u8>> {
+pub(super) fn payload(value: &Value, meter: &mut Meter) -> Outcome<Vec<u8>> {
     match value.as_str().map(str::as_bytes).or(value.as_bytes()) {
         Some(bytes) => meter.charge_text(bytes.len()).map(|()| bytes.to_vec()),
         None => {

@@ -60,6 +60,10 @@ impl<W: LocalWorld> LocalScheduler<W> {
             ProgramEffect::SendAfter { delay_ms, to, message } => {
                 return self.send_after(delay_ms, &to, message);
             }
+            ProgramEffect::StartTimer { name, delay_ms, message } => {
+                return self.set_timer(id, name, Some((delay_ms, message)));
+            }
+            ProgramEffect::CancelTimer(name) => return self.set_timer(id, name, None),
             ProgramEffect::Call { to, message, timeout_ms } => {
                 return self.call_actor(id, &to, message, timeout_ms);
             }
@@ -245,6 +249,35 @@ impl<W: LocalWorld> LocalScheduler<W> {
         } else {
             self.find(target)
         }
+    }
+
+    /// Cancels the timer with this name, and starts another one if there is a message.
+    fn set_timer(&mut self, id: ProcessId, name: String, timer: Option<(u64, Value)>) -> Performed {
+        let actor = self.processes[&id].instance.as_ref();
+        if !actor
+            .and_then(|(name, _)| self.program.declarations.actor(name))
+            .is_some_and(|it| it.durable)
+        {
+            return Err("only a durable actor has timers with names; use `send-after`".to_owned());
+        }
+        let key = (id, name);
+        if self.named_timers.remove(&key).is_some_and(|old| self.timers.remove(&old).is_some()) {
+            self.delayed_messages -= 1;
+        }
+        let Some((delay_ms, message)) = timer else { return done() };
+        check_size(&message)?;
+        if self.named_timers.len() >= DELAYED_MESSAGES_MAX {
+            self.named_timers.retain(|_, timer| self.timers.contains_key(timer));
+        }
+        if self.delayed_messages >= DELAYED_MESSAGES_MAX || key.1.len() > NAME_BYTES_MAX {
+            return Err(format!(
+                "a program may have {DELAYED_MESSAGES_MAX} timers with names of {NAME_BYTES_MAX} bytes"
+            ));
+        }
+        self.delayed_messages += 1;
+        let timer = self.add_timer(delay_ms, LocalTimer::Message(id, message));
+        self.named_timers.insert(key, timer);
+        done()
     }
 
     fn send(&mut self, id: ProcessId, target: &ActorTarget, message: Value) -> Performed {

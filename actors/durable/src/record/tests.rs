@@ -1,7 +1,10 @@
 //! Holds the format of the records. `PYRALOG_WRITE_FIXTURES=1` creates a missing fixture.
 
 use super::*;
+use crate::history::ActorTimer;
+use crate::message::{MessageContent, StoredMessage, StoredRequest};
 use crate::reply_cache::CommandId;
+use crate::{HttpFailure, HttpRequest, HttpResponse, RecordCall};
 use pyralog_messaging::{BodyFormat, Envelope};
 use std::path::Path;
 
@@ -38,29 +41,82 @@ fn records() -> Vec<ShardRecord> {
     ]
 }
 
-/// The fixture has one value in each line, in hexadecimal.
+fn records_of_level_5() -> Vec<ShardRecord> {
+    let command = || Envelope { format: BodyFormat::Json, body: b"70".to_vec() };
+    let call = RecordCall { source: 1 << 50, epoch: 2, committed: 7, position: 9, number: 1 };
+    let mut extras = ActorExtras::default();
+    extras.timers.push(ActorTimer {
+        id: 1 << 40,
+        name: Some("due".to_owned()),
+        due_ms: 1_750_000_060_000,
+    });
+    extras
+        .record_replies
+        .insert(&call, CachedReply::new(CommandId::Record(call), 1_750_000_000_000, &command()));
+    let (mut inbox, mut timers) = (InboxIndex::default(), TimerIndex::default());
+    inbox.accept(3, 8, 0..2);
+    inbox.push("account");
+    let (key, _) = timers.add(1_750_000_060_000, 1_750_000_000_000);
+    let request = HttpRequest::post("http://pay.example.com/", "5").header("idempotency-key", "k");
+    let response =
+        HttpResponse { status: 200, headers: vec![("a".into(), "b".into())], body: b"ok".to_vec() };
+    let contents = [
+        MessageContent::Command(command()),
+        MessageContent::Timer { id: 1 << 40, command: command() },
+        MessageContent::Request(StoredRequest {
+            service: "pay.example.com:80".to_owned(),
+            request,
+            deadline_ms: 5,
+            command: command(),
+        }),
+        MessageContent::Response { command: command(), result: Ok(response) },
+        MessageContent::Response {
+            command: command(),
+            result: Err(HttpFailure("late".to_owned())),
+        },
+        MessageContent::Purge { revision: 35 },
+    ];
+    let encode =
+        |content, due_ms| StoredMessage { to: "account/ada".to_owned(), due_ms, content }.encode();
+    vec![
+        ShardRecord::FullSnapshot {
+            revision: 35,
+            state: Some(blob("state")),
+            replies: ReplyCache::default(),
+            extras,
+        },
+        ShardRecord::Inbox(inbox),
+        ShardRecord::Timers(timers),
+        ShardRecord::TimedMessages(vec![(key, encode(contents[1].clone(), Some(key.due_ms)))]),
+        ShardRecord::Messages((0..).zip(contents.map(|content| encode(content, None))).collect()),
+    ]
+}
+
+/// A fixture has one value in each line, in hexadecimal.
 #[test]
 fn records_of_version_1_keep_their_bytes() {
     let hex = |record: &ShardRecord| {
         record.encode().iter().map(|byte| format!("{byte:02x}")).collect::<String>() + "\n"
     };
-    let written: String = records().iter().map(hex).collect();
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/v1.records");
-    if !path.exists() && std::env::var_os("PYRALOG_WRITE_FIXTURES").is_some() {
-        std::fs::write(&path, &written).unwrap();
-    }
-    let fixture = std::fs::read_to_string(path).unwrap();
-    assert_eq!(written, fixture);
     let decode = |line: &str| {
         let byte = |at| u8::from_str_radix(&line[at..at + 2], 16).unwrap();
         ShardRecord::decode(&(0..line.len()).step_by(2).map(byte).collect::<Vec<_>>()).unwrap()
     };
-    assert_eq!(fixture.lines().map(decode).collect::<Vec<_>>(), records());
+    for (name, records) in [("v1.records", records()), ("level-5.records", records_of_level_5())] {
+        let written: String = records.iter().map(hex).collect();
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures").join(name);
+        if !path.exists() && std::env::var_os("PYRALOG_WRITE_FIXTURES").is_some() {
+            std::fs::write(&path, &written).unwrap();
+        }
+        let fixture = std::fs::read_to_string(path).unwrap();
+        assert_eq!(written, fixture);
+        assert_eq!(fixture.lines().map(decode).collect::<Vec<_>>(), records);
+    }
 }
 
 #[test]
 fn cut_extended_and_newer_records_are_refused() {
-    for record in records() {
+    for record in records().into_iter().chain(records_of_level_5()) {
         let mut value = record.encode();
         for length in 0..value.len() {
             let error = ShardRecord::decode(&value[..length]).unwrap_err();

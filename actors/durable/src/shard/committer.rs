@@ -1,19 +1,22 @@
-//! Group commit and the outbox of a shard. One append is in flight; the decisions that arrive
+//! Group commit, and the outbox and the inbox of a shard. One append is in flight; the decisions that arrive
 //! meanwhile go into the next batch.
 
 use super::Shard;
 use super::delivery::{FinishedDelivery, deliver};
 use super::log::ShardLog;
+use super::mail::{MailChange, MessageId, ShardMail};
+use super::pending_commit::COMMIT_BYTES_MAX;
+use crate::ActorIdentity;
 use crate::actors::BATCH_BYTES_MAX;
 use crate::history::ActorRecord;
 use crate::mutation::DurableMutation;
 use crate::outbox::{DeliveryResult, Outbox, PendingProgress};
 use crate::output::{RoutedOutput, batch_bytes_max};
+use crate::protocol::MessageBatch;
 use crate::record::{
     OUTBOX_KEY_PREFIX, OutboxProgress, OutputsRecord, PROGRESS_KEY, START_KEY, ShardRecord,
     TIMESTAMPS_HEADER, malformed,
 };
-use crate::{ActorIdentity, OUTPUTS_BYTES_MAX, STATE_BYTES_MAX};
 use futures::FutureExt;
 use futures::future::{BoxFuture, OptionFuture};
 use pyralog_model::{ApiError, BatchBuilder, ErrorCode, Offset, PartitionId};
@@ -27,9 +30,8 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 /// A batch takes no further decision once it has this size.
 const GROUP_BYTES: usize = 1 << 20;
-// The last decision has a state, a reply cache and outputs. The progress takes less than 2 MiB.
-const _: () =
-    assert!(GROUP_BYTES + 2 * STATE_BYTES_MAX + OUTPUTS_BYTES_MAX + (2 << 20) <= BATCH_BYTES_MAX);
+// The progress and the indexes of the inbox and of the timers take less than 1 MiB.
+const _: () = assert!(GROUP_BYTES + COMMIT_BYTES_MAX + (1 << 20) <= BATCH_BYTES_MAX);
 /// The progress is saved after this many bytes of commits. A start reads at most that much.
 const PROGRESS_BYTES: usize = 1 << 20;
 /// The progress is also saved this long after a delivery.
@@ -38,27 +40,49 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 const DELIVERIES_MAX: usize = 256;
 /// The largest batch of outputs.
 const DELIVERY_BYTES_MAX: usize = 1 << 20;
+/// The largest batch of messages, unless it has only one.
+const MESSAGES_BYTES_MAX: usize = 512 << 10;
+/// The pause before timers fire again after their commit was refused.
+const REFUSAL_PAUSE: Duration = Duration::from_millis(100);
 /// A delivery is reported after this many failures in a row. They take longer than a failover.
 const FAILURES_BEFORE_REPORT: u32 = 12;
 /// Further reports follow about once a minute.
 const FAILURES_BETWEEN_REPORTS: u32 = 120;
 
-/// A decision that waits for its commit.
+/// What is committed together or not at all.
+#[derive(Default)]
 pub(super) struct Commit {
-    pub(super) actor: ActorIdentity,
-    pub(super) record: ActorRecord,
+    /// The records of an actor.
+    pub(super) records: Option<(ActorIdentity, Vec<ActorRecord>)>,
     pub(super) outputs: Vec<RoutedOutput>,
-    /// After an error nothing was stored. It is dropped if the outcome is unknown.
-    pub(super) done: oneshot::Sender<Result<(), ApiError>>,
+    /// The messages of the inbox that this commit has handled.
+    pub(super) handled: Vec<MessageId>,
+    /// Messages for the inbox.
+    pub(super) received: Option<MessageBatch>,
 }
 
-/// Each turn has at most one commit in this channel, and the mailbox bounds the turns.
-pub(super) type CommitSender = mpsc::UnboundedSender<Commit>;
+type CommitReply = oneshot::Sender<Result<(), ApiError>>;
+
+/// Each task has at most one commit in this channel. The mailbox and the windows of the inbox bound the tasks.
+#[derive(Clone)]
+pub(super) struct CommitSender(mpsc::UnboundedSender<(Commit, CommitReply)>);
+
+impl CommitSender {
+    /// `None` if the outcome is unknown, because the run has ended. After an error nothing was stored.
+    pub(super) async fn commit(&self, commit: Commit) -> Option<Result<(), ApiError>> {
+        let (done, committed) = oneshot::channel();
+        self.0.send((commit, done)).ok()?;
+        committed.await.ok()
+    }
+}
 
 pub(super) struct ShardCommitter<'a> {
     shard: &'a Shard,
     log: &'a ShardLog,
-    commits: mpsc::UnboundedReceiver<Commit>,
+    commits: mpsc::UnboundedReceiver<(Commit, CommitReply)>,
+    mail: ShardMail<'a>,
+    /// No timer fires before this time.
+    timers_paused_until: Instant,
     outbox: Outbox,
     deliveries: JoinSet<FinishedDelivery>,
     /// The targets whose last deliveries failed: how many, and the last error.
@@ -72,7 +96,10 @@ pub(super) struct ShardCommitter<'a> {
 /// The contents of the append in flight.
 #[derive(Default)]
 struct CommitGroup {
-    waiting: Vec<oneshot::Sender<Result<(), ApiError>>>,
+    waiting: Vec<CommitReply>,
+    /// The number of those commits that have records of an actor.
+    decisions: usize,
+    mail: MailChange,
     outputs: Option<OutputsRecord>,
     progress: Option<PendingProgress>,
 }
@@ -94,13 +121,11 @@ impl<'a> ShardCommitter<'a> {
             appended
                 .map_err(|(FencedAppendError::Refused(it) | FencedAppendError::Unknown(it))| it)?;
         }
-        let saved = log.find(PROGRESS_KEY, 1).await?;
-        let mut progress =
-            match saved.first().map(|value| ShardRecord::decode(value)).transpose()? {
-                Some(ShardRecord::Progress(progress)) => progress,
-                Some(_) => return Err(malformed("the progress of the outbox has another type")),
-                None => OutboxProgress::default(),
-            };
+        let mut progress = match log.last(PROGRESS_KEY).await? {
+            Some(ShardRecord::Progress(progress)) => progress,
+            Some(_) => return Err(malformed("the progress of the outbox has another type")),
+            None => OutboxProgress::default(),
+        };
         if mutation.is(DurableMutation::SessionForgotten) {
             progress.targets.iter_mut().for_each(|target| target.session = None);
         }
@@ -115,6 +140,8 @@ impl<'a> ShardCommitter<'a> {
             shard,
             log,
             commits,
+            mail: ShardMail::start(shard, log).await?,
+            timers_paused_until: Instant::now(),
             outbox,
             deliveries: JoinSet::new(),
             failures: HashMap::new(),
@@ -123,7 +150,7 @@ impl<'a> ShardCommitter<'a> {
             bytes_since_progress: PROGRESS_BYTES,
             progress_due: Instant::now() + PROGRESS_INTERVAL,
         };
-        Ok((committer, sender))
+        Ok((committer, CommitSender(sender)))
     }
 
     /// Runs until an append has an unknown outcome.
@@ -131,7 +158,11 @@ impl<'a> ShardCommitter<'a> {
         let mut appending: Option<BoxFuture<'a, GroupResult>> = None;
         loop {
             self.start_deliveries();
+            self.mail.start_loads();
             let is_free = appending.is_none();
+            let timer_pause = is_free.then(|| self.mail.timer_pause()).flatten();
+            let timers_due =
+                timer_pause.map(|pause| self.timers_paused_until.max(Instant::now() + pause));
             let progress_due = match self.outbox.has_new_session() {
                 true => Instant::now(),
                 false => self.progress_due,
@@ -145,37 +176,54 @@ impl<'a> ShardCommitter<'a> {
                     self.finish_delivery(finished.map_err(|_| ApiError::unavailable("the outbox"))?);
                 }
                 Some(commit) = self.commits.recv(), if is_free => {
-                    appending = self.start_group(Some(commit));
+                    appending = self.start_group(Some(commit))?;
+                }
+                Some(loaded) = self.mail.loads.join_next() => {
+                    self.mail.finish_load(loaded.map_err(|_| ApiError::unavailable("the inbox"))??)?;
+                }
+                Some(()) = OptionFuture::from(timers_due.map(sleep_until)) => {
+                    appending = self.start_group(None)?;
                 }
                 () = sleep_until(progress_due), if is_free && self.outbox.is_changed() => {
-                    appending = self.start_group(None);
+                    appending = self.start_group(None)?;
                 }
                 else => return Err(ApiError::unavailable("the shard")),
             }
         }
     }
 
-    /// Appends `first` and the commits behind it, and the progress if that is due.
-    fn start_group(&mut self, first: Option<Commit>) -> Option<BoxFuture<'a, GroupResult>> {
+    /// Appends the timers that are due, `first` and the commits behind it, and the progress if that is due.
+    fn start_group(
+        &mut self,
+        first: Option<(Commit, CommitReply)>,
+    ) -> Result<Option<BoxFuture<'a, GroupResult>>, ApiError> {
         let (now, mutation) = (self.shard.now(), self.shard.node.mutation);
-        let (mut batch, mut group) = (BatchBuilder::new(), CommitGroup::default());
-        let (mut all_outputs, mut output_bytes, mut next) = (Vec::new(), 0, first);
-        while let Some(Commit { actor, record, outputs, done }) = next {
-            if let Err(error) = self.check_room(&outputs) {
+        let mut group = CommitGroup { mail: self.mail.begin_change()?, ..CommitGroup::default() };
+        let (mut batch, mut all_outputs, mut output_bytes, mut next) =
+            (BatchBuilder::new(), Vec::new(), 0, first);
+        while let Some((Commit { records, outputs, handled, received }, done)) = next {
+            let accepted = self.check_room(&outputs).and_then(|()| {
+                received.map_or(Ok(()), |batch| self.mail.receive(&mut group.mail, batch))
+            });
+            if let Err(error) = accepted {
                 let _ = done.send(Err(error));
             } else {
-                let key = actor.as_str().as_bytes();
-                match record.is_delta && !mutation.is(DurableMutation::DeltasSupersede) {
-                    true => batch.push_delta(now, key, &record.value),
-                    false => batch.push(now, Some(key), Some(&record.value), &[]),
+                if let Some((actor, records)) = records {
+                    group.decisions += 1;
+                    let keeps_deltas = !mutation.is(DurableMutation::DeltasSupersede);
+                    records.iter().for_each(|it| {
+                        push_actor_record(&mut batch, now, &actor, it, keeps_deltas)
+                    });
                 }
+                self.mail.mark_handled(&mut group.mail, handled);
                 output_bytes += outputs.iter().map(|(_, output)| output.bytes()).sum::<usize>();
                 all_outputs.extend(outputs);
                 group.waiting.push(done);
             }
-            let has_room = batch.bytes() + output_bytes < GROUP_BYTES;
+            let has_room = batch.bytes() + output_bytes + group.mail.bytes < GROUP_BYTES;
             next = has_room.then(|| self.commits.try_recv().ok()).flatten();
         }
+        group.mail.write(&mut batch, now);
         if self.is_progress_due() {
             self.outbox.forget_targets(|target| self.shard.node.is_deleted(target));
             let pending = self.outbox.progress(self.end);
@@ -197,7 +245,7 @@ impl<'a> ShardCommitter<'a> {
         if let Some(outputs) = group.outputs.take_if(|_| is_late) {
             self.outbox.add(self.end, outputs);
         }
-        let (batch, log) = (batch.finish()?, self.log);
+        let (Some(batch), log) = (batch.finish(), self.log) else { return Ok(None) };
         self.bytes_since_progress += batch.len();
         let append = async move {
             if is_late {
@@ -208,7 +256,7 @@ impl<'a> ShardCommitter<'a> {
                 log.partition.append(vec![batch]).await.map(|offsets| (offsets.start, offsets.end)),
             )
         };
-        Some(append.boxed())
+        Ok(Some(append.boxed()))
     }
 
     fn is_progress_due(&self) -> bool {
@@ -240,12 +288,14 @@ impl<'a> ShardCommitter<'a> {
                 self.end = end;
                 group.outputs.into_iter().for_each(|outputs| self.outbox.add(base, outputs));
                 group.progress.into_iter().for_each(|saved| self.outbox.progress_saved(saved));
-                self.shard.counters().commits.add(group.waiting.len());
+                self.mail.apply(group.mail)?;
+                self.shard.counters().commits.add(group.decisions);
                 self.shard.counters().outputs_waiting.set(self.outbox.len());
                 Ok(())
             }
             Err(FencedAppendError::Refused(error)) => {
                 group.progress.into_iter().for_each(|_| self.outbox.progress_refused());
+                self.timers_paused_until = Instant::now() + REFUSAL_PAUSE;
                 Err(error)
             }
             Err(FencedAppendError::Unknown(error)) => return Err(error),
@@ -262,7 +312,11 @@ impl<'a> ShardCommitter<'a> {
         // Half of the time leaves room for the clocks and settings of other nodes.
         let lifetime_ms = i64::try_from(node.settings.producer_id_expiration.as_millis() / 2);
         let expired_before = self.shard.now().saturating_sub(lifetime_ms.unwrap_or(i64::MAX));
+        let own_log = self.log.partition.id().log;
         let bytes_max = |target: PartitionId| {
+            if target.log == own_log {
+                return MESSAGES_BYTES_MAX;
+            }
             let directory = node.shen.view().directory();
             let log = directory.log_by_number(target.log);
             log.map_or(0, |log| batch_bytes_max(&log.settings)).min(DELIVERY_BYTES_MAX)
@@ -271,7 +325,13 @@ impl<'a> ShardCommitter<'a> {
             && let Some((target, job)) = self.outbox.next_job(expired_before, bytes_max)
         {
             let failures = self.failures.get(&target).map_or(0, |(count, _)| *count);
-            self.deliveries.spawn(deliver(node.clone(), target, job, failures));
+            self.deliveries.spawn(deliver(
+                self.shard.actors(),
+                self.log.clone(),
+                target,
+                job,
+                failures,
+            ));
         }
         self.shard.counters().outputs_waiting.set(self.outbox.len());
     }
@@ -304,6 +364,20 @@ impl<'a> ShardCommitter<'a> {
             Some(log) => format!("partition {} of log '{}'", target.partition.0, log.name),
             None => format!("partition {} of log {}", target.partition.0, target.log.0),
         }
+    }
+}
+
+fn push_actor_record(
+    batch: &mut BatchBuilder,
+    now: i64,
+    actor: &ActorIdentity,
+    record: &ActorRecord,
+    keeps_deltas: bool,
+) {
+    let key = actor.as_str().as_bytes();
+    match record.value.as_deref() {
+        Some(value) if record.is_delta && keeps_deltas => batch.push_delta(now, key, value),
+        value => batch.push(now, Some(key), value, &[]),
     }
 }
 

@@ -1,11 +1,12 @@
-//! Carries out the jobs of the outbox, on the partitions of any node.
+//! Carries out the jobs of the outbox, on the partitions and shards of any node.
 
-use crate::actors::DurableNode;
+use super::log::ShardLog;
+use crate::DurableActors;
 use crate::outbox::{DeliveryJob, DeliveryResult};
+use crate::protocol::MessageBatch;
 use crate::record::StoredOutput;
 use pyralog_model::{ApiError, BatchBuilder, BatchHeader, ErrorCode, Offset, PartitionId};
 use pyralog_shen::Shen;
-use std::sync::Arc;
 use std::time::Duration;
 
 /// The bytes of one read of a search.
@@ -21,7 +22,8 @@ pub(super) type FinishedDelivery = (PartitionId, Result<DeliveryResult, ApiError
 
 /// Runs a delivery. The backoff grows with `failures`.
 pub(super) async fn deliver(
-    node: Arc<DurableNode>,
+    actors: DurableActors,
+    source: ShardLog,
     target: PartitionId,
     job: DeliveryJob,
     failures: u32,
@@ -29,8 +31,11 @@ pub(super) async fn deliver(
     if failures > 0 {
         tokio::time::sleep((PAUSES.0 * (1 << failures.min(16))).min(PAUSES.1)).await;
     }
-    let shen = &node.shen;
+    let (node, shen) = (&actors.0, &actors.0.shen);
     let result = match job {
+        job if target.log == source.partition.id().log => {
+            send_messages(&actors, &source, target, job).await
+        }
         _ if node.is_deleted(target) => Ok(DeliveryResult::LogDeleted),
         DeliveryJob::NewSession => {
             node.pharaoh.new_producer_id().await.map(|id| DeliveryResult::Session(id.0))
@@ -43,6 +48,29 @@ pub(super) async fn deliver(
         }
     };
     (target, result)
+}
+
+/// A shard remembers the numbers of the messages that it has received, so a repeat needs no producer session.
+async fn send_messages(
+    actors: &DurableActors,
+    source: &ShardLog,
+    target: PartitionId,
+    job: DeliveryJob,
+) -> Result<DeliveryResult, ApiError> {
+    match job {
+        // The source begins a new session only after it has lost commits, and it then has a higher epoch.
+        DeliveryJob::NewSession => Ok(DeliveryResult::Session(source.epoch()?.0.into())),
+        DeliveryJob::Search { .. } => Ok(DeliveryResult::Found(0)),
+        DeliveryJob::Append { session, first, outputs } => {
+            let (source, count) = (source.partition.id().partition.0, outputs.len());
+            let messages =
+                outputs.into_iter().map(|(_, it)| it.value.unwrap_or_default()).collect();
+            actors
+                .deliver(target.partition.0, MessageBatch { source, session, first, messages })
+                .await?;
+            Ok(DeliveryResult::Appended(count))
+        }
+    }
 }
 
 async fn append(

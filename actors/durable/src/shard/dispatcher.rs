@@ -1,128 +1,246 @@
 //! Gives each message of a shard to its actor, one *turn* at a time, and stops idle actors. An idle
 //! durable actor is an entry in a table, without a task.
 
-use super::committer::CommitSender;
+use super::committer::{Commit, CommitSender};
 use super::keyed_turn::{KeyedInstance, KeyedSupervision};
 use super::log::ShardLog;
-use super::{Shard, durable_turn, keyed_turn, respond};
+use super::mail::InboxMessage;
+use super::mailboxes::Mailboxes;
+use super::message_turn::{self, HandledMessages};
+use super::{RunEvent, Shard, durable_turn, keyed_turn, requests, respond};
 use crate::ActorIdentity;
 use crate::actors::KindCode;
 use crate::calls::overloaded;
 use crate::history::ActorHistory;
 use crate::instances::{Admission, IdleLimits, InstanceTable};
-use crate::protocol::{ShardOperation, ShardRequest, ShardResponse};
+use crate::message::{MessageContent, StoredMessage};
+use crate::protocol::{MessageBatch, ShardOperation, ShardRequest, ShardResponse};
+use futures::FutureExt;
 use pyralog_messaging::{Delivery, EncodedReply};
-use pyralog_model::{ApiError, ErrorCode};
-use std::convert::Infallible;
+use pyralog_model::{ApiError, ErrorCode, LeaderEpoch};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::sync::mpsc;
+use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 /// The timer for idle actors fires at most this often.
 const EVICTION_INTERVAL_MIN: Duration = Duration::from_millis(10);
+/// The pause before messages ask for a turn again, if too many commands wait for their actor.
+const ADMISSION_PAUSE: Duration = Duration::from_millis(1);
 
 /// What the turns of one run of a shard share.
 pub(super) struct TurnContext {
     pub(super) shard: Shard,
     pub(super) log: ShardLog,
+    pub(super) epoch: LeaderEpoch,
     pub(super) commits: CommitSender,
     pub(super) keyed: KeyedSupervision,
 }
 
+pub(super) enum DispatcherEvent {
+    Request(Delivery),
+    /// Messages of the inbox, in their order.
+    Messages(Vec<InboxMessage>),
+    /// The state is `None` if the actor is not active any more.
+    TurnEnded(ActorIdentity, Option<InstanceState>, Option<HandledMessages>),
+    /// The pause of the messages of an actor is over.
+    MessagesDue(ActorIdentity),
+    EvictionDue,
+    /// A task has ended that reports nothing.
+    TaskEnded,
+}
+
 type TurnMessage = (ShardOperation, EncodedReply);
 
-enum InstanceState {
+/// What a turn handles.
+enum TurnWork {
+    Request(TurnMessage),
+    /// The messages that are in the mailbox of the actor when the turn begins.
+    Messages,
+}
+
+pub(super) enum InstanceState {
     Durable(ActorHistory),
     Keyed(KeyedInstance),
 }
 
-struct Dispatcher {
+/// Dropping it cancels all turns.
+pub(super) struct Dispatcher {
     context: Arc<TurnContext>,
-    instances: InstanceTable<TurnMessage, InstanceState>,
-    turns: JoinSet<(ActorIdentity, Option<InstanceState>)>,
-}
-
-pub(super) async fn run(
-    shard: &Shard,
-    log: &ShardLog,
-    commits: CommitSender,
-    mut mailbox: mpsc::UnboundedReceiver<Delivery>,
-) -> Result<Infallible, ApiError> {
-    let (keyed, settings) = (KeyedSupervision::start().await?, shard.node.settings);
-    let mut dispatcher = Dispatcher {
-        context: Arc::new(TurnContext { shard: shard.clone(), log: log.clone(), commits, keyed }),
-        instances: InstanceTable::new(IdleLimits {
-            timeout: settings.idle_timeout,
-            actors_max: settings.idle_actors_max,
-            bytes_max: settings.idle_bytes_max,
-        }),
-        turns: JoinSet::new(),
-    };
-    // The timer is only set when it has expired. It may fire before an actor is due.
-    let timer = sleep(Duration::ZERO);
-    tokio::pin!(timer);
-    let mut is_timer_set = false;
-    loop {
-        tokio::select! {
-            Some(delivery) = mailbox.recv() => dispatcher.receive(delivery),
-            Some(finished) = dispatcher.turns.join_next() => {
-                let (actor, state) = finished.map_err(|error| {
-                    ApiError::new(ErrorCode::Internal, format!("a turn of an actor ended: {error}"))
-                })?;
-                dispatcher.finish(actor, state);
-            }
-            () = &mut timer, if is_timer_set => is_timer_set = false,
-            else => return Err(ApiError::unavailable("the shard")),
-        }
-        let wait = dispatcher.evict();
-        if let Some(wait) = wait.filter(|_| !is_timer_set) {
-            timer.as_mut().reset(Instant::now() + wait);
-            is_timer_set = true;
-        }
-        shard.counters().active.set(dispatcher.instances.len());
-    }
+    instances: InstanceTable<TurnWork, InstanceState>,
+    mailboxes: Mailboxes,
+    /// Limits the attempts of HTTP requests, for each queue.
+    attempts: HashMap<Arc<str>, Arc<Semaphore>>,
+    tasks: JoinSet<()>,
+    /// The timer is only set when it has expired. It may fire before an actor is due.
+    is_eviction_timer_set: bool,
 }
 
 impl Dispatcher {
+    pub(super) async fn start(
+        shard: &Shard,
+        log: &ShardLog,
+        commits: CommitSender,
+    ) -> Result<Dispatcher, ApiError> {
+        let (keyed, settings) =
+            (KeyedSupervision::start(shard.actor.get_cell()).await?, shard.node.settings);
+        // Without the leadership, the run is about to end.
+        let epoch = log.epoch().unwrap_or_default();
+        Ok(Dispatcher {
+            context: Arc::new(TurnContext {
+                shard: shard.clone(),
+                log: log.clone(),
+                epoch,
+                commits,
+                keyed,
+            }),
+            instances: InstanceTable::new(IdleLimits {
+                timeout: settings.idle_timeout,
+                actors_max: settings.idle_actors_max,
+                bytes_max: settings.idle_bytes_max,
+            }),
+            mailboxes: Mailboxes::default(),
+            attempts: HashMap::new(),
+            tasks: JoinSet::new(),
+            is_eviction_timer_set: false,
+        })
+    }
+
+    pub(super) fn handle(&mut self, event: DispatcherEvent) {
+        match event {
+            DispatcherEvent::Request(delivery) => self.receive(delivery),
+            DispatcherEvent::Messages(messages) => {
+                messages.into_iter().for_each(|it| self.receive_message(it))
+            }
+            DispatcherEvent::TurnEnded(actor, state, handled) => {
+                self.end_turn(actor, state, handled)
+            }
+            DispatcherEvent::MessagesDue(actor) => self.admit(actor, TurnWork::Messages),
+            DispatcherEvent::EvictionDue => self.is_eviction_timer_set = false,
+            DispatcherEvent::TaskEnded => {}
+        }
+        while self.tasks.try_join_next().is_some() {}
+        if let Some(wait) = self.evict().filter(|_| !self.is_eviction_timer_set) {
+            self.is_eviction_timer_set = true;
+            self.after(wait, DispatcherEvent::EvictionDue);
+        }
+        self.context.shard.counters().active.set(self.instances.len());
+    }
+
     fn receive(&mut self, Delivery { envelope, reply }: Delivery) {
         let shard = &self.context.shard;
         shard.vitals.handled();
-        let request = envelope.decode().and_then(|ShardRequest { kind, key, operation }| {
-            let actor = ActorIdentity::new(&kind, &key)?;
-            match actor.shard(shard.count) == shard.number {
-                true => Ok((actor, operation)),
-                false => {
-                    Err(ApiError::new(ErrorCode::MessageInvalid, "another shard has the actor"))
-                }
+        let (kind, key, operation) = match envelope.decode() {
+            Ok(ShardRequest { operation: ShardOperation::Deliver(batch), .. }) => {
+                return self.store(batch, reply);
             }
-        });
-        let (actor, operation) = match request {
-            Ok(request) => request,
+            Ok(ShardRequest { kind, key, operation }) => (kind, key, operation),
             Err(error) => return respond(reply, &ShardResponse::Failed(error)),
         };
-        match self.instances.admit(&actor, (operation, reply)) {
-            Admission::Run(message, state) => self.start_turn(actor, message, state),
+        match ActorIdentity::new(&kind, &key) {
+            Ok(actor) if actor.shard(shard.count) == shard.number => {
+                self.admit(actor, TurnWork::Request((operation, reply)));
+            }
+            Ok(_) => {
+                let error = ApiError::new(ErrorCode::MessageInvalid, "another shard has the actor");
+                respond(reply, &ShardResponse::Failed(error));
+            }
+            Err(error) => respond(reply, &ShardResponse::Failed(error)),
+        }
+    }
+
+    /// Commits the messages of another shard.
+    fn store(&mut self, batch: MessageBatch, reply: EncodedReply) {
+        let commits = self.context.commits.clone();
+        self.spawn(async move {
+            match commits.commit(Commit { received: Some(batch), ..Commit::default() }).await {
+                Some(Ok(())) => respond(reply, &ShardResponse::Accepted),
+                Some(Err(error)) => respond(reply, &ShardResponse::Refused(error)),
+                None => {}
+            }
+            DispatcherEvent::TaskEnded
+        });
+    }
+
+    fn receive_message(&mut self, InboxMessage { id, message }: InboxMessage) {
+        self.context.shard.vitals.handled();
+        if let StoredMessage { to, content: MessageContent::Request(request), .. } = message {
+            let new = || Arc::new(Semaphore::new(requests::ATTEMPTS_MAX));
+            let attempts =
+                Arc::clone(self.attempts.entry(Arc::clone(&id.queue)).or_insert_with(new));
+            let context = Arc::clone(&self.context);
+            return self.spawn(async move {
+                requests::run(&context, &attempts, id, to, request).await;
+                DispatcherEvent::TaskEnded
+            });
+        }
+        let actor = ActorIdentity::parse(&message.to).expect("the sender has checked the address");
+        if self.mailboxes.push(&actor, InboxMessage { id, message }) {
+            // The other messages of the same commit arrive before the turn begins.
+            self.context.shard.notify(RunEvent::Dispatcher(DispatcherEvent::MessagesDue(actor)));
+        }
+    }
+
+    fn admit(&mut self, actor: ActorIdentity, work: TurnWork) {
+        match self.instances.admit(&actor, work) {
+            Admission::Run(work, state) => self.start_turn(actor, work, state),
             Admission::Queued => {}
-            Admission::Full((_, reply)) => {
+            Admission::Full(TurnWork::Request((_, reply))) => {
                 respond(reply, &ShardResponse::Refused(overloaded(&actor)));
+            }
+            Admission::Full(TurnWork::Messages) => {
+                self.after(ADMISSION_PAUSE, DispatcherEvent::MessagesDue(actor))
             }
         }
     }
 
-    fn start_turn(
+    fn start_turn(&mut self, actor: ActorIdentity, work: TurnWork, state: Option<InstanceState>) {
+        let context = Arc::clone(&self.context);
+        match work {
+            TurnWork::Request(message) => self.spawn(async move {
+                let state = turn(&context, &actor, message, state).await;
+                DispatcherEvent::TurnEnded(actor, state, None)
+            }),
+            TurnWork::Messages => {
+                let messages = self.mailboxes.take(&actor);
+                self.spawn(async move {
+                    let (mut history, keyed) = match state {
+                        Some(InstanceState::Durable(history)) => (Some(history), None),
+                        other => (None, other),
+                    };
+                    let handled = message_turn::run(&context, &actor, messages, &mut history).await;
+                    DispatcherEvent::TurnEnded(
+                        actor,
+                        history.map(InstanceState::Durable).or(keyed),
+                        Some(handled),
+                    )
+                });
+            }
+        }
+    }
+
+    fn end_turn(
         &mut self,
         actor: ActorIdentity,
-        message: TurnMessage,
         state: Option<InstanceState>,
+        handled: Option<HandledMessages>,
     ) {
-        let context = Arc::clone(&self.context);
-        self.turns.spawn(async move {
-            let state = turn(&context, &actor, message, state).await;
-            (actor, state)
+        let pause = handled.and_then(|HandledMessages { rest, problem }| {
+            let problems = &self.context.shard.node.problems;
+            let problem = problem.map(|error| {
+                problems.report(actor.kind(), format!("actor '{actor}': {}", error.message))
+            });
+            self.mailboxes.put_back(&actor, rest, problem)
         });
+        self.finish(actor.clone(), state);
+        match pause {
+            Some(Duration::ZERO) => self.admit(actor, TurnWork::Messages),
+            Some(pause) => self.after(pause, DispatcherEvent::MessagesDue(actor)),
+            None => {}
+        }
     }
 
     fn finish(&mut self, actor: ActorIdentity, state: Option<InstanceState>) {
@@ -134,8 +252,8 @@ impl Dispatcher {
             (state, bytes)
         });
         let now = self.context.shard.node.clock.monotonic();
-        if let Some((message, state)) = self.instances.finish(&actor, state, now) {
-            self.start_turn(actor, message, state);
+        if let Some((work, state)) = self.instances.finish(&actor, state, now) {
+            self.start_turn(actor, work, state);
         }
     }
 
@@ -149,16 +267,26 @@ impl Dispatcher {
                     kept.push((actor, state));
                 }
                 InstanceState::Durable(_) => self.finish(actor, None),
-                InstanceState::Keyed(instance) => {
-                    self.turns.spawn(async move {
-                        instance.stop().await;
-                        (actor, None)
-                    });
-                }
+                InstanceState::Keyed(instance) => self.spawn(async move {
+                    instance.stop().await;
+                    DispatcherEvent::TurnEnded(actor, None, None)
+                }),
             }
         }
         kept.into_iter().for_each(|(actor, state)| self.finish(actor, Some(state)));
         self.instances.next_eviction(now).map(|wait| wait.max(EVICTION_INTERVAL_MIN))
+    }
+
+    fn after(&mut self, pause: Duration, event: DispatcherEvent) {
+        self.spawn(async move {
+            sleep(pause).await;
+            event
+        });
+    }
+
+    /// The result of the task returns as an event.
+    fn spawn(&mut self, task: impl Future<Output = DispatcherEvent> + Send + 'static) {
+        self.tasks.spawn(self.context.shard.clone().reporting(task.map(RunEvent::Dispatcher)));
     }
 }
 

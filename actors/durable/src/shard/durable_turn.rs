@@ -1,23 +1,22 @@
-//! One message of a durable actor: activate, look into the reply cache, decide, commit.
+//! One command of a durable actor: activate, look into the reply cache, decide, commit.
 
-use super::committer::Commit;
 use super::dispatcher::TurnContext;
+use super::pending_commit::{PendingCommit, StoredDecision};
 use crate::calls::unknown_outcome;
 use crate::history::{ActorHistory, DELTAS_MAX, RecentRecords};
-use crate::kind::{check_size, panic_error};
-use crate::output::route;
+use crate::kind::{NotHosted, check_size, guarded, panic_error};
 use crate::protocol::{ShardCommand, ShardOperation, ShardResponse};
 use crate::record::Blob;
 use crate::reply_cache::{CacheLookup, CachedReply, CommandId};
 use crate::{
-    ActorIdentity, DurableDecision, DurableKind, DurableTurn, REPLY_BYTES_MAX, StateChange,
+    ActorIdentity, DurableDecision, DurableKind, DurableTurn, HttpResult, REPLY_BYTES_MAX,
+    StateChange,
 };
 use futures::FutureExt;
-use futures::future::BoxFuture;
+use pyralog_messaging::Envelope;
 use pyralog_model::{ApiError, ErrorCode, Remedy};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
-use tokio::sync::oneshot;
 
 /// How long a decision may wait. Two actors that call each other would wait for ever.
 const DECISION_TIMEOUT: Duration = Duration::from_secs(60);
@@ -70,10 +69,10 @@ pub(super) async fn run(
     }
 }
 
-struct ActorTurn<'a> {
-    context: &'a TurnContext,
-    actor: &'a ActorIdentity,
-    kind: &'a dyn DurableKind,
+pub(super) struct ActorTurn<'a> {
+    pub(super) context: &'a TurnContext,
+    pub(super) actor: &'a ActorIdentity,
+    pub(super) kind: &'a dyn DurableKind,
 }
 
 impl ActorTurn<'_> {
@@ -86,7 +85,7 @@ impl ActorTurn<'_> {
         self.context.log.partition.confirm().await.map_err(TurnError::of_log)?;
         let history = match history {
             Some(history) => history,
-            None => history.insert(self.activate().await?),
+            None => history.insert(self.fold(self.read().await.map_err(TurnError::of_log)?)?),
         };
         match operation {
             ShardOperation::ReadState => Ok(ShardResponse::State(history.state.clone().map(Blob))),
@@ -94,25 +93,29 @@ impl ActorTurn<'_> {
                 Some(response) => Ok(response),
                 None => self.execute(command, history).await,
             },
+            ShardOperation::Deliver(_) => unreachable!("the dispatcher commits deliveries"),
         }
     }
 
     /// Reads the last snapshot and the deltas after it.
-    async fn activate(&self) -> Result<ActorHistory, TurnError> {
-        let counters = self.context.shard.counters();
+    pub(super) async fn read(&self) -> Result<RecentRecords, ApiError> {
         let mut records_max = if self.kind.has_events() { DELTAS_MAX + 1 } else { 1 };
         loop {
-            counters.lookups.add(1);
-            let found = self.context.log.find(self.actor.as_str(), records_max).await;
-            let records = RecentRecords::decode(&found.map_err(TurnError::of_log)?)?;
-            if records_max == 1 && records.lacks_snapshot() {
-                records_max = DELTAS_MAX + 1;
-                continue;
+            self.context.shard.counters().lookups.add(1);
+            let records = RecentRecords::decode(
+                &self.context.log.find(self.actor.as_str(), records_max).await?,
+            )?;
+            if records_max > 1 || !records.lacks_snapshot() {
+                return Ok(records);
             }
-            let history = self.guarded(|| ActorHistory::fold(records, self.kind))?;
-            counters.activations.add(1);
-            return Ok(history);
+            records_max = DELTAS_MAX + 1;
         }
+    }
+
+    pub(super) fn fold(&self, records: RecentRecords) -> Result<ActorHistory, ApiError> {
+        let history = guarded(self.actor, || ActorHistory::fold(records, self.kind))?;
+        self.context.shard.counters().activations.add(1);
+        Ok(history)
     }
 
     /// The response to a command that was executed before. `None` if it is new.
@@ -122,7 +125,13 @@ impl ActorTurn<'_> {
         history: &ActorHistory,
     ) -> Result<Option<ShardResponse>, ApiError> {
         let (shard, actor) = (&self.context.shard, self.actor);
+        let purged_before =
+            shard.now().saturating_sub(shard.node.settings.deleted_retention.as_millis() as i64);
+        let may_be_purged =
+            history.revision == 0 && command.first_sent.is_some_and(|it| it < purged_before);
         let lookup = match &command.id {
+            _ if may_be_purged => CacheLookup::Forgotten,
+            Some(CommandId::Record(call)) => history.extras().record_replies.lookup(call),
             Some(id) => history.replies.lookup(id, command.first_sent),
             None if command.first_sent.is_some() => CacheLookup::Forgotten,
             None => CacheLookup::New,
@@ -150,40 +159,66 @@ impl ActorTurn<'_> {
         history: &mut ActorHistory,
     ) -> Result<ShardResponse, TurnError> {
         let ShardCommand { body, id, first_sent, latest, .. } = command;
-        let turn =
-            DurableTurn { actor: self.actor.clone(), state: history.state.clone(), command: body };
-        let DurableDecision { change, reply, outputs, after_commit } = self.decide(turn).await?;
+        let (shard, log) = (&self.context.shard, &self.context.log);
+        let turn = self.input(history, body, None, false);
+        let now_ms = turn.now_ms;
+        let DurableDecision { change, reply, outputs, effects, after_commit } =
+            self.decide(turn).await?;
         check_size("the reply", reply.body.len(), REPLY_BYTES_MAX)?;
         // The reply to a repeat is committed, too. Another node may have executed the first
         // attempt, or that attempt may still arrive.
-        let must_commit =
-            latest || first_sent.is_some() || matches!(id, Some(CommandId::Key { .. }));
-        if must_commit || change != StateChange::Unchanged || !outputs.is_empty() {
-            let shard = &self.context.shard;
-            let outputs = route(&shard.node.shen, self.actor, outputs)?;
-            let cached = id.map(|id| CachedReply::new(id, shard.now(), &reply));
-            let (record, next) =
-                self.guarded(|| history.next(change, cached, self.kind, shard.node.mutation))?;
-            let (done, committed) = oneshot::channel();
-            let commit = Commit { actor: self.actor.clone(), record, outputs, done };
-            self.context.commits.send(commit).map_err(|_| TurnError::Unknown)?;
-            committed.await.map_err(|_| TurnError::Unknown)?.map_err(TurnError::of_log)?;
+        let must_commit = latest
+            || first_sent.is_some()
+            || matches!(id, Some(CommandId::Key { .. } | CommandId::Record(_)));
+        if must_commit
+            || change != StateChange::Unchanged
+            || !outputs.is_empty()
+            || !effects.is_empty()
+        {
+            if !effects.is_empty() {
+                shard.actors().require_messages().await.map_err(TurnError::of_log)?;
+            }
+            let reply = id.map(|id| CachedReply::new(id, shard.now(), &reply));
+            let mut pending = PendingCommit::new(shard, log, self.actor, history.clone());
+            pending.add(
+                StoredDecision { change, reply, outputs, effects, fired: None, now_ms },
+                self.kind,
+            )?;
+            let (commit, next) = pending.finish();
+            self.context
+                .commits
+                .commit(commit)
+                .await
+                .ok_or(TurnError::Unknown)?
+                .map_err(TurnError::of_log)?;
             *history = next;
         }
-        if let Some(after_commit) = after_commit {
-            // The decision stands, whatever happens here.
-            let _ = catch_unwind(AssertUnwindSafe(after_commit));
-        }
+        run_after_commit(after_commit);
         Ok(ShardResponse::Reply(reply))
     }
 
-    async fn decide(&self, turn: DurableTurn) -> Result<DurableDecision, ApiError> {
+    /// What the kind gets for a command.
+    pub(super) fn input(
+        &self,
+        history: &ActorHistory,
+        command: Envelope,
+        response: Option<HttpResult>,
+        is_message: bool,
+    ) -> DurableTurn {
+        let (now_ms, epoch) = (self.context.shard.node.cluster_time_ms(), self.context.epoch);
+        let (actor, state) = (self.actor.clone(), history.state.clone());
+        DurableTurn { actor, state, command, response, is_message, now_ms, epoch }
+    }
+
+    pub(super) async fn decide(&self, turn: DurableTurn) -> Result<DurableDecision, ApiError> {
+        // A message is not blamed for a timeout, because a pause of the node also causes one.
+        let late = if turn.is_message { ErrorCode::Unavailable } else { ErrorCode::ActorFailed };
         let decision = AssertUnwindSafe(async { self.kind.decide(turn).await }).catch_unwind();
         match tokio::time::timeout(DECISION_TIMEOUT, decision).await {
             Ok(Ok(decision)) => decision,
             Ok(Err(panic)) => Err(panic_error(self.actor, &*panic)),
             Err(_) => Err(ApiError::new(
-                ErrorCode::ActorFailed,
+                late,
                 format!(
                     "actor '{}' did not decide within {} s; nothing was committed",
                     self.actor,
@@ -192,19 +227,9 @@ impl ActorTurn<'_> {
             )),
         }
     }
-
-    /// Runs code that calls the kind, and turns its panic into an error.
-    fn guarded<T>(&self, call: impl FnOnce() -> Result<T, ApiError>) -> Result<T, ApiError> {
-        let result = catch_unwind(AssertUnwindSafe(call));
-        result.unwrap_or_else(|panic| Err(panic_error(self.actor, &*panic)))
-    }
 }
 
-/// Stands for a kind that this node does not host. Snapshots can be read without it.
-struct NotHosted;
-
-impl DurableKind for NotHosted {
-    fn decide(&self, _: DurableTurn) -> BoxFuture<'static, Result<DurableDecision, ApiError>> {
-        unreachable!("the dispatcher refuses commands for kinds that are not hosted")
-    }
+pub(super) fn run_after_commit(after_commit: Option<Box<dyn FnOnce() + Send>>) {
+    // The decision stands, whatever happens here.
+    after_commit.into_iter().for_each(|run| drop(catch_unwind(AssertUnwindSafe(run))));
 }

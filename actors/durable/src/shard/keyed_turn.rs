@@ -76,9 +76,11 @@ fn check(actor: &ActorIdentity, operation: ShardOperation) -> Result<ShardComman
     };
     match operation {
         ShardOperation::ReadState => not_durable("stored state"),
-        ShardOperation::Command(ShardCommand { id: Some(CommandId::Key { .. }), .. }) => {
-            not_durable("idempotency keys")
-        }
+        ShardOperation::Deliver(_) => not_durable("inbox"),
+        ShardOperation::Command(ShardCommand {
+            id: Some(CommandId::Key { .. } | CommandId::Record(_)),
+            ..
+        }) => not_durable("idempotency keys"),
         ShardOperation::Command(ShardCommand { first_sent: Some(_), .. }) => {
             Err(unknown_outcome(actor, "its shard ended before it answered"))
         }
@@ -168,8 +170,9 @@ impl Drop for KeyedInstance {
 }
 
 impl KeyedSupervision {
-    pub(super) async fn start() -> Result<KeyedSupervision, ApiError> {
-        let spawned = Actor::spawn(None, KeyedSupervisor, ()).await;
+    /// Starts it as a child of the shard, so that it ends with the node's tree.
+    pub(super) async fn start(shard: ActorCell) -> Result<KeyedSupervision, ApiError> {
+        let spawned = Actor::spawn_linked(None, KeyedSupervisor, (), shard).await;
         let (supervisor, _) = spawned.map_err(|_| ApiError::unavailable("the shard"))?;
         let mailbox_bytes = Arc::new(Semaphore::new(MAILBOX_BYTES_MAX));
         Ok(KeyedSupervision { supervisor: supervisor.get_cell(), mailbox_bytes })

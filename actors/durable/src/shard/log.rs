@@ -2,8 +2,14 @@
 
 use crate::record::{OUTBOX_KEY_PREFIX, OutputsRecord, ShardRecord, TIMESTAMPS_HEADER, malformed};
 use bytes::Bytes;
-use pyralog_model::{ApiError, ErrorCode, Offset};
+use pyralog_model::{ApiError, ErrorCode, LeaderEpoch, Offset, Remedy};
 use pyralog_shen::{LedPartition, VisibleRecord};
+use std::time::Duration;
+
+/// The records of one lookup of deltas.
+const DELTAS_PER_LOOKUP: usize = 256;
+/// The pause after a lookup has failed, for example while the key index is being built.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 #[derive(Clone)]
 pub(super) struct ShardLog {
@@ -15,6 +21,38 @@ impl ShardLog {
     pub(super) async fn find(&self, key: &str, records_max: usize) -> Result<Vec<Bytes>, ApiError> {
         let found = self.partition.find(key, records_max).await?;
         Ok(found.into_iter().map(|found| found.record.value.unwrap_or_default()).collect())
+    }
+
+    /// The last record with this key.
+    pub(super) async fn last(&self, key: &str) -> Result<Option<ShardRecord>, ApiError> {
+        self.find(key, 1).await?.first().map(|value| ShardRecord::decode(value)).transpose()
+    }
+
+    /// Some deltas of a key before an offset, back to its last tombstone. Also returns where to continue, if
+    /// there may be earlier ones.
+    pub(super) async fn deltas(
+        &self,
+        key: &str,
+        before: Option<Offset>,
+    ) -> Result<(Vec<ShardRecord>, Option<Offset>), ApiError> {
+        let found = loop {
+            match self.partition.find_before(key, before, DELTAS_PER_LOOKUP).await {
+                Err(error)
+                    if error.code.remedy() == Remedy::Retry || error.code == ErrorCode::Timeout =>
+                {
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                }
+                found => break found?,
+            }
+        };
+        let values = found.iter().map_while(|found| found.record.value.as_deref());
+        let deltas = values.map(ShardRecord::decode).collect::<Result<Vec<_>, _>>()?;
+        let next = found.last().filter(|_| deltas.len() == found.len()).map(|last| last.offset);
+        Ok((deltas, next))
+    }
+
+    pub(super) fn epoch(&self) -> Result<LeaderEpoch, ApiError> {
+        Ok(self.partition.watermarks()?.epoch)
     }
 
     /// True if the log may have lost committed records after the last record with this key.

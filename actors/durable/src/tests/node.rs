@@ -1,7 +1,9 @@
 //! A node with a store, partitions, the directory and the shards.
 
 use super::{Account, eventually};
-use crate::{DurableActors, DurableMutation, DurableSettings, durable_child};
+use crate::{
+    DurableActors, DurableArguments, DurableMutation, DurableSettings, HttpClient, durable_child,
+};
 use pyralog_behaviour::{
     ChildSpec, SupervisionTree, Supervisor, SupervisorMessage, SupervisorSpec, Vitals,
 };
@@ -105,8 +107,15 @@ impl Machine {
         let entropy = SimEntropy::new(self.starts.fetch_add(1, Ordering::Relaxed));
         let messaging = Messaging::new(&entropy);
         let actor_clock = self.actor_clock.clone().map_or(Arc::clone(&clock), |it| it as _);
-        let actors =
-            DurableActors::new(&shen, pharaoh, messaging, actor_clock, &entropy, self.settings);
+        let actors = DurableActors::new(DurableArguments {
+            shen: shen.clone(),
+            pharaoh,
+            messaging,
+            outbound: Arc::new(HttpClient::default()),
+            clock: actor_clock,
+            entropy: Arc::new(entropy),
+            settings: self.settings,
+        });
         let actors = actors.with_mutation(self.mutation);
         let (root, root_join) = start("node", with(durable_child(&actors))).await.unwrap();
         let running = vec![

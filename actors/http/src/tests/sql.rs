@@ -37,6 +37,7 @@ async fn server() -> TestServer {
     let tree = Arc::default();
     let config = Arc::new([]);
     let system = SystemSources {
+        durable: None,
         shen: shen.clone(),
         pharaoh: pharaoh.clone(),
         groups,

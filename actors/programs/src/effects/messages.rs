@@ -1,5 +1,6 @@
 //! `send`, `call`, `reply` and `receive`.
 
+use super::committed::durable_actor;
 use super::{EffectFailure, EffectResult, not_supported, ok};
 use crate::address::{self, BATUTA_KIND, ParsedAddress};
 use crate::durable::DelayedSend;
@@ -10,7 +11,7 @@ use crate::process::{Caller, Mail, NameTenure, ProcessHandle, SendFailure};
 use crate::running::{ProgramCode, RunningProgram};
 use crate::services::{TaskGuard, run_on};
 use pyralog_batuta::{ActorTarget, Value};
-use pyralog_durable::{ActorIdentity, CommandOptions};
+use pyralog_durable::{ActorIdentity, CommandOptions, RecordCall};
 use pyralog_messaging::{ActorAddress, BodyFormat};
 use pyralog_model::{ApiError, ErrorCode};
 use std::sync::Arc;
@@ -217,6 +218,12 @@ impl EffectHost {
         message: Value,
         delay_ms: Option<u64>,
     ) -> EffectResult {
+        if self.process().is_none()
+            && let Some(actor) = durable_actor(&to)
+            && Box::pin(self.has_durable_messages()).await?
+        {
+            return self.send_at_commit(actor, &message, delay_ms);
+        }
         let (program, code) = (&self.program, &self.code);
         match (&mut self.place, delay_ms) {
             (CodePlace::Durable(commit), _) => {
@@ -245,6 +252,13 @@ impl EffectHost {
                 }
                 call_local(&process, Mail::new(&self.program, message)?, time_max).await
             }
+            Receiver::Durable(actor) if self.own_actor() == Some(&actor) => {
+                let message = "a durable actor cannot call itself, because it handles one message at a time; use `send`";
+                return Err(message.to_owned().into());
+            }
+            Receiver::Durable(actor) if let Some(call) = Box::pin(self.next_call()).await? => {
+                Box::pin(self.call_for_record(actor, &message, call, time_max)).await
+            }
             other => {
                 Box::pin(self.program.exchange(other, message, &self.code, Some(time_max))).await
             }
@@ -255,6 +269,27 @@ impl EffectHost {
             _ => FaultCause::Actor,
         });
         Ok(reply.map_or_else(|error| Value::error(reason_of(&error)), Value::ok))
+    }
+
+    /// Identifies the next call of a trigger. `None` in other code.
+    async fn next_call(&mut self) -> Result<Option<RecordCall>, ApiError> {
+        let CodePlace::Durable(commit) = &mut self.place else { return Ok(None) };
+        let Some(call) = commit.take_call() else { return Ok(None) };
+        Ok(self.has_durable_messages().await?.then_some(call))
+    }
+
+    async fn call_for_record(
+        &self,
+        actor: ActorIdentity,
+        message: &Value,
+        call: RecordCall,
+        time_max: Duration,
+    ) -> Result<Value, ApiError> {
+        let (services, program) = (&self.program.services, &self.code.program);
+        let (actors, command) =
+            (services.durable.clone(), address::encode(message, BodyFormat::Postcard, program)?);
+        let call = async move { actors.call_for_record(&actor, command, call, time_max).await };
+        address::decode(&run_on(&services.main, call).await?, program)
     }
 
     pub(super) fn reply(&mut self, to: Option<&str>, value: Value) -> EffectResult {

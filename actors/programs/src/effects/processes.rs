@@ -19,8 +19,8 @@ const KEY_BYTES_SHOWN: usize = 60;
 impl EffectHost {
     pub(super) fn own_address(&self) -> EffectResult {
         match &self.place {
-            CodePlace::Durable(commit) if commit.actor.is_some() => {
-                Ok(commit.actor.clone().unwrap_or_default())
+            CodePlace::Durable(durable::PendingCommit { actor: Some(actor), .. }) => {
+                Ok(address::of_durable(actor))
             }
             _ => Ok(self.own_process("self")?.actor.clone()),
         }

@@ -16,25 +16,10 @@ use pyralog_model::{
 use pyralog_shen::{FindKey, LogMetadata, Shen};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::sleep;
 
 /// The bytes of one read, unless its first batch is larger.
 pub const READ_BYTES: usize = 1 << 20;
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
-const RETRY_INTERVAL: Duration = Duration::from_millis(100);
-
-/// Waits until a partition has a record at `offset`. After a failure it returns a little later.
-pub async fn wait_for_record(shen: &Shen, partition: PartitionId, offset: u64) {
-    let receiver =
-        shen.records().watch_all(&[(partition, Offset(offset))]).ok().and_then(|mut all| all.pop());
-    let has_record = match receiver {
-        Some(mut high) => high.wait_for(|high| high.0 > offset).await.is_ok(),
-        None => false,
-    };
-    if !has_record {
-        sleep(RETRY_INTERVAL).await;
-    }
-}
 
 /// The map that programs see as a record.
 pub fn record_map(partition: u32, offset: u64, record: &Record) -> Value {

@@ -59,6 +59,9 @@ impl Programs {
         Ok(match self.change(name, ProgramChange::Deploy(sources)).await? {
             StoredChange::Invalid(diagnostics) => DeployOutcome::Invalid(diagnostics),
             StoredChange::Stored { is_new_version, .. } => {
+                if let Ok(program) = self.0.running(name).await {
+                    crate::triggers::begin_at_end(&program).await?;
+                }
                 let status = Box::new(self.describe(name).await?);
                 DeployOutcome::Deployed { status, is_new_version }
             }

@@ -155,7 +155,8 @@ impl SharedPrograms {
             durable_actors.map(|actor| durable::kind_name(name, &actor.name)).collect();
         status.procedures = declarations.procedures.iter().map(|it| it.name.clone()).collect();
         status.sql_functions = sql_functions.map(|it| sql_name(name, &it.name)).collect();
-        status.triggers = lock(&running.triggers).values().cloned().collect();
+        status.triggers = self.services.durable.own_feed_statuses();
+        status.triggers.retain(|trigger| trigger.program == name);
         Ok(status)
     }
 

@@ -46,14 +46,14 @@ pub static PROCESSES: SystemTableDefinition = SystemTableDefinition {
 
 pub static TRIGGERS: SystemTableDefinition = SystemTableDefinition {
     name: "triggers",
-    meaning: "the position of each trigger in each partition of its log",
+    meaning: "the position of each trigger and subscription in each partition of its log",
     columns: &[
-        ("program", Text, "the program"),
-        ("name", Text, "the trigger"),
+        ("program", Text, "the program; empty for a subscription"),
+        ("name", Text, "the trigger or the subscription"),
         ("log", Text, "the log that it reads"),
         ("partition", Number, "the partition"),
         ("node", Text, "the node that runs it"),
-        ("state", Text, "running, waiting or stopped"),
+        ("state", Text, "running, paused, waiting or stopped"),
         ("next_offset", Number, "the first record that it has not processed"),
         ("lag", Number, "the offsets between this record and the end, at its last read"),
         ("error", Text, "why it waits or has stopped"),
@@ -66,9 +66,16 @@ fn read(
     table: ProgramTable,
     columns: &'static [ColumnDefinition],
 ) -> RowStream {
-    let Some(programs) = sources.programs else { return stream::empty().boxed() };
     let rows = async move {
-        let objects = programs.rows(table).await?;
+        let mut objects = match &sources.programs {
+            Some(programs) => programs.rows(table).await?,
+            None => Vec::new(),
+        };
+        if let (ProgramTable::Triggers, Some(durable)) = (table, &sources.durable) {
+            let subscriptions =
+                durable.feed_statuses().await.into_iter().filter(|it| it.program.is_empty());
+            objects.extend(subscriptions.map(|status| serde_json::json!(status)));
+        }
         Ok::<_, ApiError>(stream::iter(objects).map(move |object| Ok(row(columns, &object))))
     };
     stream::once(rows).try_flatten().boxed()

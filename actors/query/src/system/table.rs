@@ -4,7 +4,7 @@
 use super::SystemSources;
 use async_trait::async_trait;
 use datafusion::arrow::array::RecordBatch;
-use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit};
 use datafusion::catalog::{Session, TableProvider};
 use datafusion::common::ScalarValue;
 use datafusion::error::{DataFusionError, Result};
@@ -173,6 +173,8 @@ pub enum SystemColumnType {
     /// `BIGINT UNSIGNED`, for numbers of 64 bits.
     Unsigned,
     Text,
+    /// `TIMESTAMP`, in milliseconds and in UTC.
+    Timestamp,
 }
 
 impl SystemColumnType {
@@ -182,6 +184,7 @@ impl SystemColumnType {
             SystemColumnType::Number => DataType::Int64,
             SystemColumnType::Unsigned => DataType::UInt64,
             SystemColumnType::Text => DataType::Utf8,
+            SystemColumnType::Timestamp => DataType::Timestamp(TimeUnit::Millisecond, None),
         }
     }
 
@@ -192,6 +195,7 @@ impl SystemColumnType {
             SystemColumnType::Number => "BIGINT",
             SystemColumnType::Unsigned => "BIGINT UNSIGNED",
             SystemColumnType::Text => "TEXT",
+            SystemColumnType::Timestamp => "TIMESTAMP",
         }
     }
 }

@@ -52,6 +52,7 @@ impl Fixture {
             source: "default".into(),
         };
         let sources = SystemSources {
+            durable: None,
             programs: None,
             shen,
             pharaoh: pharaoh.clone(),

@@ -21,8 +21,9 @@ impl Administration {
         validate_only: bool,
     ) -> Result<LogSettings, ApiError> {
         let _one_at_a_time = self.altering.lock().await;
+        let is_free = |change: &Change| is_min_in_sync(change) || change.0 == "segment.bytes";
         // The other settings of internal logs are part of their formats.
-        let log = match !changes.is_empty() && changes.iter().all(is_min_in_sync) {
+        let log = match !changes.is_empty() && changes.iter().all(is_free) {
             true => self.view.log_by_number(number)?,
             false => self.changeable(number)?,
         };

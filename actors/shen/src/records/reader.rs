@@ -15,6 +15,9 @@ use pyralog_model::{
 };
 use pyralog_partition::Watermarks;
 use std::collections::VecDeque;
+use std::time::Duration;
+
+const FAILURE_PAUSE: Duration = Duration::from_millis(100);
 
 /// The records of one read, in the order of their offsets. After an error, each call returns it again.
 #[derive(Debug)]
@@ -101,6 +104,38 @@ impl Records {
                 self.reader(partition, log_start, bytes_max).await
             }
             reader => reader,
+        }
+    }
+
+    /// The offset of the first record with this timestamp or a later one.
+    ///
+    /// # Errors
+    /// As [`read`](Records::read).
+    pub async fn offset_at_time(
+        &self,
+        partition: PartitionId,
+        time_ms: i64,
+    ) -> Result<Option<Offset>, ApiError> {
+        let Some(batch) = self.batch_at_time(partition, time_ms).await? else { return Ok(None) };
+        let base = BatchHeader::parse(&batch).map_err(corrupt)?.base_offset.unsigned_abs();
+        let mut reader = self.reader_of_remaining(partition, Offset(base), 1).await?;
+        while let Some(VisibleRecord { offset, record, .. }) = reader.next_record()? {
+            if record.timestamp >= time_ms {
+                return Ok(Some(offset));
+            }
+        }
+        Ok(Some(reader.position()))
+    }
+
+    /// Waits until a partition has a record at this offset. After a failure it returns a little later.
+    pub async fn wait_for_record(&self, partition: PartitionId, offset: Offset) {
+        let has_record =
+            match self.watch_all(&[(partition, offset)]).ok().and_then(|mut all| all.pop()) {
+                Some(mut high) => high.wait_for(|high| *high > offset).await.is_ok(),
+                None => false,
+            };
+        if !has_record {
+            tokio::time::sleep(FAILURE_PAUSE).await;
         }
     }
 

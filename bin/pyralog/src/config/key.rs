@@ -44,6 +44,8 @@ pub enum ValueKind {
     Host,
     /// A list of host names without ports; comma-separated outside a file.
     Hosts,
+    /// A list of `HOST` or `HOST:PORT`; comma-separated outside a file.
+    Services,
     /// A list of `NAME=LISTEN/ADVERTISED`; comma-separated outside a file.
     Listeners,
     /// A path.
@@ -69,6 +71,9 @@ impl ValueKind {
             ValueKind::Addresses => "a list of addresses like [\"obelisk-1:7070\"]".into(),
             ValueKind::Host => "a host name like \"node-1.example.com\", or an IP address".into(),
             ValueKind::Hosts => "a list of host names like [\"logs.example.com\"]".into(),
+            ValueKind::Services => {
+                "a list of hosts like [\"api.example.com\", \"10.0.0.7:8000\"]".into()
+            }
             ValueKind::Listeners => "a list like [\"host=0.0.0.0:19092/localhost:19092\"]".into(),
             ValueKind::Path => "a path".into(),
             ValueKind::Bytes => "a size like \"1GB\" (10^9 bytes) or \"1GiB\" (2^30)".into(),
@@ -182,6 +187,7 @@ pub static KEYS: &[ConfigKey] = &[
     pyramid("kafka_connections_per_address_max", ValueKind::Count(1, 1_000_000), "5000", KeyEffect::Now, "Maximum number of connections from Kafka clients with the same IP address. All clients behind a NAT gateway share one address."),
     pyramid("producer_id_expiration", ValueKind::Duration, "24h", KeyEffect::Now, "Time after which an idle producer id expires."),
     pyramid("actor_idle_timeout", ValueKind::Duration, "60s", KeyEffect::Now, "How long a keyed or durable actor stays in memory without a message."),
+    pyramid("outbound_hosts", ValueKind::Services, "", KeyEffect::Now, "Hosts to which durable actors may send HTTP requests, each as `HOST` or `HOST:PORT`. Without a port, 80 and 443 are allowed."),
     pyramid("group_rebalance_delay", ValueKind::Duration, "500ms", KeyEffect::Now, "How long the first member of an empty consumer group waits for more members before the first rebalance."),
     pyramid("group_offsets_retention", ValueKind::Duration, "168h", KeyEffect::Now, "How long committed offsets are kept after a consumer group has lost its last member."),
     pyramid("query_memory", ValueKind::Bytes, "512MiB", KeyEffect::Now, "Maximum memory of all SQL queries together. A single query may use half of it."),

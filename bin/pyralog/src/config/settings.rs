@@ -13,6 +13,7 @@ use super::{
     ConfigError, ConfigLayers, ConfigSection, ConfigSettingRow, ConfigValue, MergedConfig,
 };
 use pyralog_directory::{FeatureLevel, Roles};
+use pyralog_durable::OutboundHosts;
 use pyralog_model::ClusterId;
 use pyralog_query::ConfigRow;
 use std::path::PathBuf;
@@ -72,6 +73,7 @@ pub struct PyramidSettings {
     pub kafka_connections_per_address_max: u64,
     pub producer_id_expiration: Duration,
     pub actor_idle_timeout: Duration,
+    pub outbound_hosts: OutboundHosts,
     pub group_rebalance_delay: Duration,
     pub group_offsets_retention: Duration,
     pub query_memory_bytes: u64,
@@ -178,6 +180,10 @@ impl PyramidSettings {
             kafka_connections_per_address_max: keys.number("kafka_connections_per_address_max"),
             producer_id_expiration: keys.duration("producer_id_expiration"),
             actor_idle_timeout: keys.duration("actor_idle_timeout"),
+            outbound_hosts: OutboundHosts::parse(
+                keys.list("outbound_hosts").iter().map(String::as_str),
+            )
+            .expect("the value was checked"),
             group_rebalance_delay: keys.duration("group_rebalance_delay"),
             group_offsets_retention: keys.duration("group_offsets_retention"),
             query_memory_bytes: keys.number("query_memory"),

@@ -1,6 +1,7 @@
 //! Parses setting values. The conversion is the same for all sources.
 
 use super::{KafkaListener, ValueKind};
+use pyralog_durable::OutboundHosts;
 use pyralog_text::size::parse_bytes;
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -44,6 +45,9 @@ impl ConfigValue {
             (ValueKind::Hosts, RawConfigValue::List(items)) => {
                 return hosts(items.iter().map(String::as_str));
             }
+            (ValueKind::Services, RawConfigValue::List(items)) => {
+                return services(items.iter().map(String::as_str));
+            }
             (ValueKind::Listeners, RawConfigValue::List(items)) => {
                 return listeners(items.iter().map(String::as_str));
             }
@@ -55,6 +59,7 @@ impl ConfigValue {
                 | ValueKind::Addresses
                 | ValueKind::Host
                 | ValueKind::Hosts
+                | ValueKind::Services
                 | ValueKind::Listeners
                 | ValueKind::Identity
                 | ValueKind::Duration,
@@ -68,6 +73,7 @@ impl ConfigValue {
         match kind {
             ValueKind::Addresses => addresses(items()),
             ValueKind::Hosts => hosts(items()),
+            ValueKind::Services => services(items()),
             ValueKind::Listeners => listeners(items()),
             _ if text.is_empty() => Ok(ConfigValue::Unset),
             ValueKind::Text => Ok(ConfigValue::Text(text.to_owned())),
@@ -114,6 +120,15 @@ fn hosts<'a>(items: impl Iterator<Item = &'a str>) -> Result<ConfigValue, String
     match items.iter().find(|item| !is_host(item)) {
         Some(item) => Err(format!("'{item}' is not a host name; write it without scheme and port")),
         None => Ok(ConfigValue::List(items)),
+    }
+}
+
+fn services<'a>(items: impl Iterator<Item = &'a str> + Clone) -> Result<ConfigValue, String> {
+    match OutboundHosts::parse(items.clone()) {
+        Ok(_) => Ok(ConfigValue::List(items.map(str::to_owned).collect())),
+        Err(item) => {
+            Err(format!("'{item}' is not HOST or HOST:PORT; write it without scheme, path and '*'"))
+        }
     }
 }
 

@@ -1,9 +1,11 @@
 //! Keyed and durable actors: the kinds that this node hosts, and handles on the actors of all nodes.
 
-use super::{Pyralog, of_pyramid};
-use pyralog_durable::{DurableActor, DurableHandle, DurableMetrics, KeyedContext, KeyedHandle};
+use super::{LogRecord, Pyralog, of_pyramid};
+use pyralog_durable::{
+    DurableActor, DurableHandle, DurableMetrics, KeyedContext, KeyedHandle, StartPosition,
+};
 use pyralog_messaging::ActorRequest;
-use pyralog_model::ApiError;
+use pyralog_model::{ApiError, Offset, PartitionId};
 use ractor::concurrency::JoinHandle;
 use ractor::{ActorRef, SpawnErr};
 use serde::Serialize;
@@ -14,7 +16,8 @@ impl Pyralog {
     /// right after its start. The first call in a cluster creates the log `__actors`.
     ///
     /// # Errors
-    /// `request-invalid` for the name of the kind; `obelisk-away` if the log cannot be created.
+    /// `request-invalid` for the name of the kind; `obelisk-away` if the log cannot be created;
+    /// `not-supported` if no node with a shard hosts the kind, and no shard can come to this node.
     pub async fn host<K: DurableActor>(&self) -> Result<(), ApiError> {
         of_pyramid(&self.parts().durable)?.host::<K>().await
     }
@@ -25,6 +28,39 @@ impl Pyralog {
             Ok(actors) => actors.durable(key),
             Err(error) => DurableHandle::failing(error),
         }
+    }
+
+    /// Sends a command to a durable actor for each record of a log, exactly once, from the first record on.
+    /// `route` returns the key and the command, or `None` to leave the record out. It must be pure and quick.
+    ///
+    /// Every Pyramid must call this after each start. The cluster stores the position under `name`.
+    ///
+    /// # Errors
+    /// `request-invalid` for the name; `log-name-invalid`; as `host`.
+    pub async fn subscribe<K: DurableActor>(
+        &self,
+        name: &str,
+        log: &str,
+        route: impl Fn(LogRecord) -> Option<(String, K::Command)> + Send + Sync + 'static,
+    ) -> Result<(), ApiError> {
+        self.subscribe_from::<K>(name, log, StartPosition::Start, route).await
+    }
+
+    /// Like [`subscribe`](Pyralog::subscribe). A subscription without a stored position begins at `start`.
+    ///
+    /// # Errors
+    /// As `subscribe`.
+    pub async fn subscribe_from<K: DurableActor>(
+        &self,
+        name: &str,
+        log: &str,
+        start: StartPosition,
+        route: impl Fn(LogRecord) -> Option<(String, K::Command)> + Send + Sync + 'static,
+    ) -> Result<(), ApiError> {
+        let route = move |partition, offset, record| {
+            route(LogRecord::new(PartitionId::new(0, partition), Offset(offset), record))
+        };
+        of_pyramid(&self.parts().durable)?.subscribe::<K>(name, log, start, route).await
     }
 
     /// Like [`host`](Pyralog::host), for ractor actors with their state in memory. `start` is called

@@ -53,6 +53,11 @@ impl LogRecord {
         LogRecord { partition, offset, timestamp, key, value, headers }
     }
 
+    /// The key as text. Bytes that are not UTF-8 become U+FFFD.
+    pub fn key_text(&self) -> Option<String> {
+        self.key.as_deref().map(|key| String::from_utf8_lossy(key).into_owned())
+    }
+
     /// The value as text. Bytes that are not UTF-8 become U+FFFD, and no value is the empty text.
     pub fn text(&self) -> String {
         String::from_utf8_lossy(self.value.as_deref().unwrap_or_default()).into_owned()

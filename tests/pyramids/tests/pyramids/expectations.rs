@@ -230,8 +230,8 @@ pub async fn check_end_of_run(cluster: &Cluster) {
                 cluster.group.coordinator(cluster).await.and_then(|node| node.process());
             cluster.group.read(cluster, &*coordinator.ok_or("there is no coordinator")?).await?;
         }
-        for account in (0..2).filter(|_| cluster.shape.has_actors) {
-            cluster.actors.read(&process, account).await?;
+        if cluster.shape.has_actors {
+            cluster.actors.check_arrivals(cluster, &process).await?;
         }
         // This is what `pyralog status` shows. It includes the internal logs.
         let partitions =

@@ -23,7 +23,7 @@ fn number(variable: &str) -> Option<u64> {
     Some(text.parse().unwrap_or_else(|_| panic!("{variable} must be a number, not '{text}'")))
 }
 
-/// The series of `PYRALOG_SEED`, or else both.
+/// The series of `PYRALOG_SEED`, or else all.
 fn chosen_series() -> Vec<&'static Series> {
     number("PYRALOG_SEED").map_or(SERIES.iter().collect(), |seed| vec![Series::of(seed)])
 }

@@ -1,4 +1,4 @@
-//! The two series of seeds, without and with a bucket, and what each one must achieve.
+//! The series of seeds, and what each one must achieve: the general one, one with a bucket, and one with actors.
 
 use crate::faults::FAULT_COUNTS;
 use pyralog_model::ClusterBug;
@@ -6,6 +6,8 @@ use pyralog_model::ClusterBug;
 pub struct Series {
     pub first_seed: u64,
     pub has_bucket: bool,
+    /// The share of the runs that have durable actors.
+    pub actors_percent: u64,
     pub runs: u64,
     pub runs_full: u64,
     /// The runs must have each of these counts.
@@ -15,10 +17,11 @@ pub struct Series {
     pub bugs_found_min: usize,
 }
 
-pub static SERIES: [Series; 2] = [
+pub static SERIES: [Series; 3] = [
     Series {
         first_seed: 1,
         has_bucket: false,
+        actors_percent: 6,
         runs: 50,
         runs_full: 2_000,
         counts: &[&FAULT_COUNTS, &EFFECT_COUNTS],
@@ -28,11 +31,22 @@ pub static SERIES: [Series; 2] = [
     Series {
         first_seed: 1_000_001,
         has_bucket: true,
+        actors_percent: 12,
         runs: 16,
         runs_full: 500,
         counts: &[&BUCKET_COUNTS],
         bugs: &BUCKET_BUGS,
         bugs_found_min: 5,
+    },
+    Series {
+        first_seed: 2_000_001,
+        has_bucket: false,
+        actors_percent: 100,
+        runs: 4,
+        runs_full: 200,
+        counts: &[&["checked auditors", "compactions"]],
+        bugs: &MESSAGE_BUGS,
+        bugs_found_min: 4,
     },
 ];
 
@@ -108,4 +122,11 @@ const BUCKET_BUGS: [ClusterBug; 6] = [
     ClusterBug::SweepTakesNewObjects,
     ClusterBug::ColdKeysAreSkipped,
     ClusterBug::BackupMissesTombstone,
+];
+
+const MESSAGE_BUGS: [ClusterBug; 4] = [
+    ClusterBug::RepeatedDeliveryIsStored,
+    ClusterBug::HandledAfterCommit,
+    ClusterBug::FiredTimersReturn,
+    ClusterBug::TimersAreForgotten,
 ];

@@ -3,6 +3,7 @@
 mod actors;
 mod groups;
 pub mod kafka;
+pub mod messages;
 mod producer;
 pub mod reads;
 

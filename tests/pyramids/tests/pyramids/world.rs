@@ -5,6 +5,7 @@ mod disk;
 mod network;
 mod node;
 mod process;
+mod service;
 mod settings;
 
 pub use bucket_client::{BucketClient, BucketRequest, BucketVerb, UploadShape};

@@ -54,11 +54,7 @@ impl Administration {
     ///
     /// # Errors
     /// `not-supported` names the feature, and a node that prevents it.
-    pub(crate) async fn require_level(
-        &self,
-        level: FeatureLevel,
-        feature: &str,
-    ) -> Result<(), ApiError> {
+    pub async fn require_level(&self, level: FeatureLevel, feature: &str) -> Result<(), ApiError> {
         if self.view.hub.directory().level() >= level {
             return Ok(());
         }

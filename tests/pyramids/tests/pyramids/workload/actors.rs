@@ -1,6 +1,7 @@
 //! Durable actors that count their deposits. Each deposit is repeated until it is acknowledged, and must
 //! count once.
 
+use super::messages::{Arrival, Audit, Auditor, SUBSCRIBED_LOG};
 use super::reads::answered;
 use crate::cluster::Cluster;
 use crate::report::{count, require};
@@ -11,7 +12,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
-pub const ACCOUNTS: usize = 2;
+const ACCOUNTS: usize = 2;
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 pub struct Account;
@@ -24,7 +25,9 @@ impl DurableActor for Account {
     type Reply = u64;
 
     fn decide(balance: &u64, amount: u64, effects: &mut CommandEffects<u64>) -> u64 {
+        let key = effects.key().to_owned();
         effects.event(amount);
+        effects.send::<Auditor>(&key, Arrival::Deposit(balance + amount));
         balance + amount
     }
 
@@ -55,7 +58,29 @@ impl ActorModel {
         let possible = acknowledged..=self.0[number].get() + 1;
         require!(possible.contains(&balance), "account {number} has {balance}, not {possible:?}");
         count("checked actor states");
-        Ok(())
+        Audit::read(process, &format!("a{number}")).await.map(drop)
+    }
+
+    /// Fails until all messages, timers and results have arrived.
+    pub async fn check_arrivals(
+        &self,
+        cluster: &Cluster,
+        process: &NodeProcess,
+    ) -> Result<(), String> {
+        for (number, acknowledged) in self.0.iter().map(Cell::get).enumerate() {
+            self.read(process, number).await?;
+            Audit::read(process, &format!("a{number}"))
+                .await?
+                .has_deposits(acknowledged..=acknowledged + 1)?;
+        }
+        let subscribed = cluster
+            .partitions()
+            .into_iter()
+            .find(|model| model.log == SUBSCRIBED_LOG && model.id.partition.0 == 0);
+        match subscribed {
+            Some(model) => Audit::read(process, SUBSCRIBED_LOG).await?.has_records(model.sent()),
+            None => Ok(()),
+        }
     }
 }
 

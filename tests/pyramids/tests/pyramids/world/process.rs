@@ -6,6 +6,7 @@ use super::settings::{DATA_DIRECTORY, SEGMENT_BYTES, client_listener, node_argum
 use super::{BucketClient, NodeDisk};
 use crate::report::{self, fail};
 use crate::workload::Account;
+use crate::workload::messages::host_auditors;
 use pyralog_cluster::SimulatedNetwork;
 use pyralog_counter::slots::BufferedSource;
 use pyralog_disk::DiskHealth;
@@ -257,7 +258,7 @@ async fn host_actors(tree: &NodeTree, start: &ProcessStart) {
     // Hosting creates `__actors`. With fewer Pyramids it would begin with one replica.
     let _ =
         shen.view().watch_directory().wait_for(|directory| directory.pyramids().count() >= 3).await;
-    while durable.host::<Account>().await.is_err() {
+    while durable.host::<Account>().await.is_err() || host_auditors(durable).await.is_err() {
         sleep(Duration::from_millis(200)).await;
     }
 }

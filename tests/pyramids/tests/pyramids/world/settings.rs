@@ -2,6 +2,7 @@
 //! cleanup is frequent, so that a short run seals, compacts and removes many segments.
 
 use super::process::ProcessStart;
+use super::service::EchoService;
 use super::{BucketClient, Network, UploadShape};
 use pyralog_backup::TierOptions;
 use pyralog_bucket::Bucket;
@@ -165,6 +166,7 @@ fn pyramid_arguments(
         producer_id_expiration: Duration::from_secs(24 * 3_600),
         // An idle actor is loaded from its log again.
         actor_idle_timeout: Duration::from_millis(700),
+        outbound: Arc::new(EchoService(SimEntropy::new(entropy.next_u64()))),
         group_settings: GroupSettings::default(),
         query_settings: QuerySettings { threads: Some(1), ..QuerySettings::default() },
         config: Arc::new([]),

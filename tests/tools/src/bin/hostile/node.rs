@@ -100,6 +100,7 @@ pub async fn start(folder: &Path, sockets: &Sockets) -> Result<NodeTree> {
             },
             producer_id_expiration: Duration::from_secs(3600),
             actor_idle_timeout: Duration::from_secs(60),
+            outbound: Arc::new(pyralog_durable::HttpClient::default()),
             // Mutated requests can make a group wait for members, so these times are short.
             group_settings: GroupSettings {
                 initial_rebalance_delay: Duration::ZERO,

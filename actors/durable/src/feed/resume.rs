@@ -1,13 +1,13 @@
-//! Finds the offset at which a trigger continues. That is its stored position, unless the partition has
+//! Finds the offset at which a feed continues. That is its stored position, unless the partition has
 //! lost records and has given their offsets to new ones.
 
-use crate::effects::records::READ_BYTES;
+use super::READ_BYTES;
 use pyralog_model::{ApiError, ErrorCode, LeaderEpoch, Offset, PartitionId};
 use pyralog_shen::{RecordReader, Records};
 
-/// The reader for a trigger that has processed all records before `from`. `epoch` is the epoch of the
+/// The reader for a feed that has processed all records before `from`. `epoch` is the epoch of the
 /// partition at its last read, if it is known. After a loss the reader begins earlier: a loss begins a
-/// new epoch, and the trigger has seen no record of that epoch.
+/// new epoch, and the feed has seen no record of that epoch.
 pub(super) async fn resume(
     records: &Records,
     partition: PartitionId,

@@ -1,0 +1,210 @@
+//! What an operator can tell a feed, and the status of the feeds of all nodes.
+
+use super::{FeedCommand, FeedListing, FeedProgress, FeedSpec, FeedTurn, StartPosition};
+use crate::dead_letters::dead_log_of;
+use crate::{ActorIdentity, CommandOptions, DurableActors, DurableDecision};
+use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt, stream};
+use pyralog_api::TriggerStatus;
+use pyralog_messaging::{BodyFormat, Envelope};
+use pyralog_model::{ApiError, ErrorCode, PartitionId};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// A command waits for the running decision of its partition.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(25);
+const CONCURRENT_COMMANDS: usize = 16;
+
+/// An order for a trigger or a subscription. Each partition commits it between two records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum FeedControl {
+    /// Processes no further record until `Resume`.
+    Pause,
+    /// Ends a pause.
+    Resume,
+    /// Continues elsewhere, or with the declared state.
+    Reset {
+        /// `None` keeps the position.
+        to: Option<StartPosition>,
+        /// Drops the stored state.
+        clears_state: bool,
+    },
+    /// Processes its dead letters again, except those of earlier replays.
+    Replay,
+}
+
+impl FeedTurn {
+    pub(super) async fn control(
+        mut self,
+        control: FeedControl,
+    ) -> Result<DurableDecision, ApiError> {
+        match control {
+            FeedControl::Pause => self.feed.extras.is_paused = true,
+            FeedControl::Resume => self.feed.extras.is_paused = false,
+            FeedControl::Reset { to, clears_state } => {
+                if let Some(to) = to {
+                    self.move_to(to).await?;
+                    self.feed.extras.generation += 1;
+                    self.feed
+                        .extras
+                        .replays
+                        .iter_mut()
+                        .for_each(|offsets| offsets.end = offsets.start);
+                }
+                if clears_state {
+                    self.feed.state = Bytes::new();
+                }
+            }
+            FeedControl::Replay => self.begin_replay().await?,
+        }
+        let (actors, actor) = (self.actors.clone(), self.actor.clone());
+        let mut decision = self.decide_without_records().await?;
+        decision.after_commit = Some(Box::new(move || actors.0.feeds.wake(&actor)));
+        Ok(decision)
+    }
+
+    async fn begin_replay(&mut self) -> Result<(), ApiError> {
+        let (shen, name) = (&self.actors.0.shen, dead_log_of(self.log.name.as_str()));
+        let log = shen.view().log(&name).ok_or_else(|| {
+            ApiError::new(
+                ErrorCode::LogNotFound,
+                format!("there is no log '{name}', so no record was skipped"),
+            )
+        })?;
+        let ids: Vec<_> =
+            (0..log.partitions).map(|number| PartitionId::new(log.number.0, number)).collect();
+        let extras = &mut self.feed.extras;
+        if std::mem::replace(&mut extras.dead_log, log.number.0) != log.number.0 {
+            extras.replays.clear();
+        }
+        extras.replays.resize(ids.len(), 0..0);
+        for (replay, offsets) in extras.replays.iter_mut().zip(shen.records().offsets(&ids).await) {
+            replay.end = offsets?.high.0;
+        }
+        Ok(())
+    }
+}
+
+impl DurableActors {
+    /// Gives an order to a trigger or a subscription, in one partition or in all. Returns the status
+    /// of these partitions right after the order.
+    ///
+    /// # Errors
+    /// `actor-not-found` if no node runs it. After any error, some partitions may have followed the order.
+    pub async fn control_feed(
+        &self,
+        name: &str,
+        partition: Option<u32>,
+        control: FeedControl,
+    ) -> Result<Vec<TriggerStatus>, ApiError> {
+        let mut feeds = self.reports().await.into_values().flat_map(|report| report.feeds);
+        let feed = feeds.find(|feed| feed.full_name() == name).ok_or_else(|| {
+            let message = format!(
+                "no trigger or subscription '{name}' is running; `pyralog trigger list` shows them"
+            );
+            ApiError::new(ErrorCode::ActorNotFound, message)
+        })?;
+        let count = self.partition_count(&feed).ok_or_else(|| {
+            ApiError::new(
+                ErrorCode::LogNotFound,
+                format!("there is no log '{}' for '{name}' to read", feed.log),
+            )
+        })?;
+        if let Some(partition) = partition.filter(|partition| *partition >= count) {
+            let message = format!("log '{}' has no partition {partition}", feed.log);
+            return Err(ApiError::new(ErrorCode::PartitionNotFound, message));
+        }
+        let partitions = partition.map_or(0..count, |partition| partition..partition + 1);
+        self.command_partitions(&feed, partitions, FeedCommand::Control(control)).await
+    }
+
+    /// Stores the first position of a feed, so that it gets all records that are appended from now on.
+    ///
+    /// # Errors
+    /// A partition cannot be reached.
+    pub async fn begin_feed(&self, spec: &FeedSpec) -> Result<(), ApiError> {
+        let feed = FeedListing::of(spec);
+        self.command_partitions(
+            &feed,
+            0..self.partition_count(&feed).unwrap_or(0),
+            FeedCommand::Begin,
+        )
+        .await
+        .map(drop)
+    }
+
+    /// The partitions of all triggers and subscriptions, by name and number.
+    pub async fn feed_statuses(&self) -> Vec<TriggerStatus> {
+        let (reports, mut statuses) = (self.reports().await, BTreeMap::new());
+        for feed in reports.values().flat_map(|report| &report.feeds) {
+            for partition in 0..self.partition_count(feed).unwrap_or(1) {
+                statuses.insert(
+                    (feed.full_name(), partition),
+                    self.status_without_driver(feed, partition),
+                );
+            }
+        }
+        let reported = reports.into_values().flat_map(|report| report.partitions);
+        statuses.extend(reported.map(|status| ((status.full_name(), status.partition), status)));
+        statuses.into_values().collect()
+    }
+
+    fn leader_name(&self, feed: &FeedListing, partition: u32) -> Option<String> {
+        let leader = self.leader(self.shard_of(&feed.actor(partition).ok()?)?)?;
+        Some(self.0.shen.view().directory().node(leader)?.name.0.clone())
+    }
+
+    fn status_without_driver(&self, feed: &FeedListing, partition: u32) -> TriggerStatus {
+        let node = self.leader_name(feed, partition);
+        let error = match &node {
+            Some(node) => {
+                format!("node '{node}' leads its shard, and does not run it or does not answer")
+            }
+            None => "its shard has no leader".to_owned(),
+        };
+        TriggerStatus {
+            error: Some(error),
+            ..feed.status(partition, node.unwrap_or_default(), "waiting")
+        }
+    }
+
+    fn partition_count(&self, feed: &FeedListing) -> Option<u32> {
+        self.0.shen.view().log(&feed.log).map(|log| log.partitions)
+    }
+
+    async fn command_partitions(
+        &self,
+        feed: &FeedListing,
+        partitions: std::ops::Range<u32>,
+        command: FeedCommand,
+    ) -> Result<Vec<TriggerStatus>, ApiError> {
+        let send = |partition| async move {
+            let reply =
+                self.command_feed(&feed.actor(partition)?, command, COMMAND_TIMEOUT).await?;
+            let FeedProgress { next, end, is_paused, .. } = reply.decode()?;
+            let node = self.leader_name(feed, partition).unwrap_or_default();
+            let status = feed.status(partition, node, if is_paused { "paused" } else { "running" });
+            Ok(TriggerStatus {
+                next_offset: Some(next),
+                lag: Some(end.saturating_sub(next)),
+                ..status
+            })
+        };
+        stream::iter(partitions).map(send).buffered(CONCURRENT_COMMANDS).boxed().try_collect().await
+    }
+
+    pub(super) async fn command_feed(
+        &self,
+        actor: &ActorIdentity,
+        command: FeedCommand,
+        timeout: Duration,
+    ) -> Result<Envelope, ApiError> {
+        self.call(
+            actor,
+            Envelope::encode(BodyFormat::Postcard, &command)?,
+            CommandOptions::within(timeout),
+        )
+        .await
+    }
+}

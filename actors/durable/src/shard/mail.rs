@@ -1,0 +1,345 @@
+//! The inbox and the timers of a shard, as its committer keeps them.
+//!
+//! A group commit changes copies of the two indexes, in a [`MailChange`]. They replace the originals when the
+//! commit has succeeded, so a refused append changes nothing.
+
+use super::dispatcher::DispatcherEvent;
+use super::log::ShardLog;
+use super::{RunEvent, Shard};
+use crate::inbox::{InboxIndex, InboxWindow, chunk_of};
+use crate::message::StoredMessage;
+use crate::protocol::MessageBatch;
+use crate::record::{Blob, INBOX_KEY, ShardRecord, TIMERS_KEY, bucket_key, chunk_key, malformed};
+use crate::timers::{TimerIndex, TimerKey, TimerWindow, WINDOW_BYTES};
+use pyralog_model::{ApiError, BatchBuilder, ClusterBug, Offset};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::JoinSet;
+
+/// The timers that fire in one commit, and their size.
+const FIRED_MAX: usize = 1_024;
+const FIRED_BYTES_MAX: usize = 256 << 10;
+/// A load keeps this many bytes of the first messages of a chunk.
+const LOAD_BYTES_MAX: usize = 1 << 20;
+/// The committer looks at the cluster's time at least this often while timers wait, because it can jump.
+const TIMER_PAUSE_MAX: Duration = Duration::from_secs(5);
+
+/// A message of the inbox that is in memory.
+#[derive(Debug)]
+pub(super) struct InboxMessage {
+    pub(super) id: MessageId,
+    pub(super) message: StoredMessage,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct MessageId {
+    pub(super) queue: Arc<str>,
+    pub(super) number: u64,
+    /// Its share of the window.
+    bytes: usize,
+}
+
+/// What a task has read from the disk.
+pub(super) enum LoadedMail {
+    Chunk {
+        queue: Arc<str>,
+        messages: BTreeMap<u64, Blob>,
+    },
+    /// `next` is where the load continues.
+    Bucket {
+        slot: u32,
+        timers: Vec<(TimerKey, Blob)>,
+        next: Option<Offset>,
+    },
+}
+
+pub(super) struct ShardMail<'a> {
+    shard: &'a Shard,
+    log: &'a ShardLog,
+    inbox: InboxIndex,
+    windows: HashMap<Arc<str>, InboxWindow>,
+    timers: TimerIndex,
+    timer_window: TimerWindow,
+    pub(super) loads: JoinSet<Result<LoadedMail, ApiError>>,
+}
+
+/// What one group commit changes.
+#[derive(Default)]
+pub(super) struct MailChange {
+    inbox: Option<InboxIndex>,
+    timers: Option<TimerIndex>,
+    /// By queue and chunk.
+    added: BTreeMap<(String, u64), Vec<(u64, Blob)>>,
+    handled: Vec<MessageId>,
+    /// By slot.
+    scheduled: BTreeMap<u32, Vec<(TimerKey, Blob)>>,
+    fired: Vec<TimerKey>,
+    ended_buckets: Vec<u32>,
+    /// The size of the messages that it stores.
+    pub(super) bytes: usize,
+}
+
+impl<'a> ShardMail<'a> {
+    /// Reads the indexes.
+    pub(super) async fn start(
+        shard: &'a Shard,
+        log: &'a ShardLog,
+    ) -> Result<ShardMail<'a>, ApiError> {
+        let inbox = match log.last(INBOX_KEY).await? {
+            Some(ShardRecord::Inbox(index)) => index,
+            Some(_) => return Err(malformed("the index of the inbox has another type")),
+            None => InboxIndex::default(),
+        };
+        let timers = match log.last(TIMERS_KEY).await? {
+            Some(_) if ClusterBug::TimersAreForgotten.is_planted() => TimerIndex::default(),
+            Some(ShardRecord::Timers(index)) => index,
+            Some(_) => return Err(malformed("the index of the timers has another type")),
+            None => TimerIndex::default(),
+        };
+        let (windows, timer_window) = (HashMap::new(), TimerWindow::new(WINDOW_BYTES));
+        let mut mail =
+            ShardMail { shard, log, inbox, windows, timers, timer_window, loads: JoinSet::new() };
+        mail.follow_indexes();
+        Ok(mail)
+    }
+
+    /// Begins a group commit with the timers that are due.
+    pub(super) fn begin_change(&self) -> Result<MailChange, ApiError> {
+        let mut change = MailChange::default();
+        if self.timers.len() == 0 {
+            return Ok(change);
+        }
+        let due = self.timer_window.due(&self.timers, self.shard.node.cluster_time_ms());
+        for (key, slot, message) in due.take(FIRED_MAX) {
+            if change.timers.get_or_insert_with(|| self.timers.clone()).fire(key, slot) {
+                change.ended_buckets.push(slot);
+            }
+            change.fired.push(key);
+            self.enqueue(&mut change, StoredMessage::decode(message)?.queue(), message.clone());
+            if change.bytes >= FIRED_BYTES_MAX {
+                break;
+            }
+        }
+        Ok(change)
+    }
+
+    /// Adds those messages of a batch that are new.
+    pub(super) fn receive(
+        &self,
+        change: &mut MailChange,
+        batch: MessageBatch,
+    ) -> Result<(), ApiError> {
+        let MessageBatch { source, session, first, messages } = batch;
+        let decoded = messages.iter().map(|message| StoredMessage::decode(message));
+        let decoded = decoded.collect::<Result<Vec<_>, _>>()?;
+        let numbers = first..first.saturating_add(messages.len() as u64);
+        let mut repeats =
+            change.inbox.get_or_insert_with(|| self.inbox.clone()).accept(source, session, numbers);
+        if ClusterBug::RepeatedDeliveryIsStored.is_planted() {
+            repeats = 0;
+        }
+        let now_ms = self.shard.node.cluster_time_ms();
+        for (encoded, message) in messages.into_iter().zip(decoded).skip(repeats) {
+            let Some(due_ms) = message.due_ms else {
+                self.enqueue(change, message.queue(), encoded);
+                continue;
+            };
+            let (key, slot) =
+                change.timers.get_or_insert_with(|| self.timers.clone()).add(due_ms, now_ms);
+            change.bytes += encoded.len();
+            change.scheduled.entry(slot).or_default().push((key, encoded));
+        }
+        Ok(())
+    }
+
+    pub(super) fn mark_handled(&self, change: &mut MailChange, messages: Vec<MessageId>) {
+        for id in messages {
+            change.inbox.get_or_insert_with(|| self.inbox.clone()).remove(&id.queue, id.number);
+            change.handled.push(id);
+        }
+    }
+
+    fn enqueue(&self, change: &mut MailChange, queue: String, message: Blob) {
+        let number = change.inbox.get_or_insert_with(|| self.inbox.clone()).push(&queue);
+        change.bytes += message.len();
+        change.added.entry((queue, chunk_of(number))).or_default().push((number, message));
+    }
+
+    /// Applies a change that is committed.
+    pub(super) fn apply(&mut self, change: MailChange) -> Result<(), ApiError> {
+        let MailChange { inbox, timers, added, handled, scheduled, fired, ended_buckets, .. } =
+            change;
+        if inbox.is_none() && timers.is_none() {
+            return Ok(());
+        }
+        inbox.into_iter().for_each(|index| self.inbox = index);
+        timers.into_iter().for_each(|index| self.timers = index);
+        self.shard.counters().messages_handled.add(handled.len());
+        for id in handled {
+            self.windows.get_mut(&id.queue).expect("a message has a window").release(id.bytes);
+        }
+        fired.into_iter().for_each(|key| self.timer_window.remove(key));
+        ended_buckets.into_iter().for_each(|slot| self.timer_window.end_bucket(slot));
+        for (slot, timers) in scheduled {
+            timers
+                .into_iter()
+                .for_each(|(key, message)| self.timer_window.insert(key, slot, message));
+        }
+        self.follow_indexes();
+        added.into_iter().try_for_each(|((queue, _), messages)| self.dispatch(&queue, messages))
+    }
+
+    /// Keeps a window for each queue, and updates the gauges.
+    fn follow_indexes(&mut self) {
+        self.windows.retain(|queue, _| self.inbox.first_waiting(queue, 0).is_some());
+        let mut waiting = 0;
+        for (queue, length) in self.inbox.lengths() {
+            waiting += length;
+            if !self.windows.contains_key(queue) {
+                self.windows.insert(queue.into(), InboxWindow::default());
+            }
+        }
+        self.shard.counters().messages_waiting.set(waiting as usize);
+        self.shard.counters().timers_waiting.set(self.timers.len() as usize);
+    }
+
+    /// Passes those of these messages to the dispatcher that fit into the window of their queue.
+    fn dispatch(
+        &mut self,
+        queue: &str,
+        messages: impl IntoIterator<Item = (u64, Blob)>,
+    ) -> Result<(), ApiError> {
+        let Some(window) = self.windows.get_mut(queue) else { return Ok(()) };
+        let (queue, mut admitted) = (Arc::<str>::from(queue), Vec::new());
+        for (number, message) in messages {
+            if window.admit(&self.inbox, &queue, number, message.len()) {
+                let id = MessageId { queue: Arc::clone(&queue), number, bytes: message.len() };
+                admitted.push(InboxMessage { id, message: StoredMessage::decode(&message)? });
+            }
+        }
+        if !admitted.is_empty() {
+            self.shard.notify(RunEvent::Dispatcher(DispatcherEvent::Messages(admitted)));
+        }
+        Ok(())
+    }
+
+    /// Starts to read the messages and timers that are needed next.
+    pub(super) fn start_loads(&mut self) {
+        for (queue, window) in &mut self.windows {
+            if let Some(first) = window.next_to_load(&self.inbox, queue) {
+                window.is_loading = true;
+                self.loads.spawn(load_chunk(self.log.clone(), Arc::clone(queue), first));
+            }
+        }
+        if self.timers.len() > 0
+            && let Some(slot) =
+                self.timer_window.begin_load(&self.timers, self.shard.node.cluster_time_ms())
+        {
+            self.loads.spawn(load_bucket(self.log.clone(), slot, None));
+        }
+    }
+
+    pub(super) fn finish_load(&mut self, loaded: LoadedMail) -> Result<(), ApiError> {
+        match loaded {
+            LoadedMail::Chunk { queue, messages } => {
+                self.windows.get_mut(&queue).expect("its messages wait").is_loading = false;
+                self.dispatch(&queue, messages)?;
+            }
+            LoadedMail::Bucket { slot, timers, next } => {
+                let returns_fired = ClusterBug::FiredTimersReturn.is_planted();
+                for (key, message) in timers {
+                    if self.timers.is_waiting(key, slot) || returns_fired {
+                        self.timer_window.insert(key, slot, message);
+                    }
+                }
+                match next {
+                    Some(_) => drop(self.loads.spawn(load_bucket(self.log.clone(), slot, next))),
+                    None => self.timer_window.end_load(),
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The time until the committer must look at the timers again.
+    pub(super) fn timer_pause(&self) -> Option<Duration> {
+        let time_ms = self.timer_window.next_time_ms(&self.timers)?;
+        let pause_ms = time_ms.saturating_sub(self.shard.node.cluster_time_ms()).max(0);
+        Some(Duration::from_millis(pause_ms as u64).min(TIMER_PAUSE_MAX))
+    }
+}
+
+impl MailChange {
+    /// Adds its records to the batch of the commit.
+    pub(super) fn write(&mut self, batch: &mut BatchBuilder, now: i64) {
+        // A slot can end and begin again in one commit, so the tombstones come first.
+        for slot in &self.ended_buckets {
+            batch.push(now, Some(bucket_key(*slot).as_bytes()), None, &[]);
+        }
+        for (slot, timers) in &self.scheduled {
+            let record = ShardRecord::TimedMessages(timers.clone());
+            batch.push_delta(now, bucket_key(*slot).as_bytes(), &record.encode());
+        }
+        if let Some(index) = &self.timers {
+            let record = ShardRecord::Timers(index.clone());
+            batch.push(now, Some(TIMERS_KEY.as_bytes()), Some(&record.encode()), &[]);
+        }
+        let Some(index) = &mut self.inbox else { return };
+        index.drop_empty_queues();
+        let chunks: BTreeSet<_> =
+            self.handled.iter().map(|id| (&*id.queue, chunk_of(id.number))).collect();
+        for (queue, chunk) in
+            chunks.into_iter().filter(|(queue, chunk)| !index.has_chunk(queue, *chunk))
+        {
+            batch.push(now, Some(chunk_key(queue, chunk).as_bytes()), None, &[]);
+        }
+        for ((queue, chunk), messages) in &self.added {
+            let record = ShardRecord::Messages(messages.clone());
+            batch.push_delta(now, chunk_key(queue, *chunk).as_bytes(), &record.encode());
+        }
+        let record = ShardRecord::Inbox(index.clone());
+        batch.push(now, Some(INBOX_KEY.as_bytes()), Some(&record.encode()), &[]);
+    }
+}
+
+/// Reads the messages of a chunk from the number `first` on.
+async fn load_chunk(log: ShardLog, queue: Arc<str>, first: u64) -> Result<LoadedMail, ApiError> {
+    let key = chunk_key(&queue, chunk_of(first));
+    let (mut messages, mut bytes, mut before) = (BTreeMap::new(), 0, None);
+    while !messages.contains_key(&first) {
+        let (records, next) = log.deltas(&key, before).await?;
+        for record in records {
+            let ShardRecord::Messages(found) = record else {
+                return Err(malformed("a record of the inbox has another type"));
+            };
+            for (number, message) in found.into_iter().filter(|(number, _)| *number >= first) {
+                bytes += message.len();
+                messages.insert(number, message);
+            }
+        }
+        while bytes > LOAD_BYTES_MAX && messages.len() > 1 {
+            bytes -= messages.pop_last().map_or(0, |(_, last): (_, Blob)| last.len());
+        }
+        before = next;
+        if next.is_none() && !messages.contains_key(&first) {
+            return Err(malformed(format!("message {first} of the queue '{queue}' is missing")));
+        }
+    }
+    Ok(LoadedMail::Chunk { queue, messages })
+}
+
+async fn load_bucket(
+    log: ShardLog,
+    slot: u32,
+    before: Option<Offset>,
+) -> Result<LoadedMail, ApiError> {
+    let ((records, next), mut timers) = (log.deltas(&bucket_key(slot), before).await?, Vec::new());
+    for record in records {
+        let ShardRecord::TimedMessages(found) = record else {
+            return Err(malformed("a record of the timers has another type"));
+        };
+        timers.extend(found);
+    }
+    Ok(LoadedMail::Bucket { slot, timers, next })
+}

@@ -1,0 +1,182 @@
+//! The messages of the inbox for one durable actor. Several of them share a commit, so that an actor with many
+//! messages is not limited by the syncs of the disk.
+
+use super::committer::Commit;
+use super::dispatcher::TurnContext;
+use super::durable_turn::{ActorTurn, run_after_commit};
+use super::mail::InboxMessage;
+use super::pending_commit::{PendingCommit, StoredDecision};
+use crate::history::ActorHistory;
+use crate::kind::blames_message;
+use crate::message::MessageContent;
+use crate::{ActorIdentity, ActorOutput, DurableDecision, HttpResult, StateChange, dead_letters};
+use pyralog_messaging::{BodyFormat, Envelope};
+use pyralog_model::{ApiError, ClusterBug, ErrorCode};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// A commit takes no further message after this time, because commands wait for the actor meanwhile.
+const TURN_TIME: Duration = Duration::from_millis(20);
+
+/// The result of a turn.
+pub(super) struct HandledMessages {
+    /// The messages that are not committed, in their order.
+    pub(super) rest: Vec<InboxMessage>,
+    /// Why the first of them must wait.
+    pub(super) problem: Option<ApiError>,
+}
+
+/// What must happen after the commit.
+#[derive(Default)]
+struct Aftermath {
+    actions: Vec<Box<dyn FnOnce() + Send>>,
+    dead_letters: Vec<ApiError>,
+}
+
+/// `history` is `None` while the actor is not active.
+pub(super) async fn run(
+    context: &TurnContext,
+    actor: &ActorIdentity,
+    mut messages: Vec<InboxMessage>,
+    history: &mut Option<ActorHistory>,
+) -> HandledMessages {
+    let Some(kind) = context.shard.node.durable_kind(actor.kind()) else {
+        let node = context.shard.node.shen.view().node_name();
+        let message = format!(
+            "node '{node}' does not host this durable kind; host it on every Pyramid, or deploy its program"
+        );
+        return HandledMessages {
+            rest: messages,
+            problem: Some(ApiError::new(ErrorCode::ActorNotFound, message)),
+        };
+    };
+    let turn = ActorTurn { context, actor, kind: &*kind };
+    let problem = turn.handle_messages(&mut messages, history).await.err();
+    HandledMessages { rest: messages, problem }
+}
+
+impl ActorTurn<'_> {
+    /// Commits the first messages, and removes them from the list.
+    async fn handle_messages(
+        &self,
+        messages: &mut Vec<InboxMessage>,
+        history: &mut Option<ActorHistory>,
+    ) -> Result<(), ApiError> {
+        let TurnContext { shard, log, commits, .. } = self.context;
+        let committed = match history {
+            Some(history) => history,
+            None => history.insert(self.fold(self.read().await?)?),
+        };
+        let mut pending = PendingCommit::new(shard, log, self.actor, committed.clone());
+        let (deadline, mut handled, mut aftermath) =
+            (Instant::now() + TURN_TIME, Vec::new(), Aftermath::default());
+        for InboxMessage { id, message } in messages.iter() {
+            match self.handle_message(&message.content, &mut pending, &mut aftermath).await {
+                Ok(()) => handled.push(id.clone()),
+                Err(error) if handled.is_empty() => return Err(error),
+                Err(_) => break,
+            }
+            if pending.is_full() || Instant::now() >= deadline {
+                break;
+            }
+        }
+        let ((commit, next), count) = (pending.finish(), handled.len());
+        let result = match ClusterBug::HandledAfterCommit.is_planted() && commit.records.is_some() {
+            true => commits
+                .commit(commit)
+                .await
+                .and(commits.commit(Commit { handled, ..Commit::default() }).await),
+            false => commits.commit(Commit { handled, ..commit }).await,
+        };
+        let Some(result) = result else {
+            *history = None;
+            return Err(ApiError::unavailable("the shard"));
+        };
+        result?;
+        *history = Some(next);
+        messages.drain(..count);
+        aftermath.actions.into_iter().for_each(|action| run_after_commit(Some(action)));
+        shard.counters().dead_letters.add(aftermath.dead_letters.len());
+        if let Some(error) = aftermath.dead_letters.last() {
+            let problem = format!(
+                "a message for actor '{}' is in {}: {error}",
+                self.actor,
+                dead_letters::ACTORS_DEAD_LOG
+            );
+            tracing::warn!("{}", problem.escape_debug());
+            shard.vitals.set_last_error(&problem);
+        }
+        Ok(())
+    }
+
+    /// After an error, the message must wait.
+    async fn handle_message(
+        &self,
+        content: &MessageContent,
+        pending: &mut PendingCommit<'_>,
+        aftermath: &mut Aftermath,
+    ) -> Result<(), ApiError> {
+        let (command, response, fired) = match content {
+            MessageContent::Command(command) => (command, None, None),
+            MessageContent::Response { command, result } => (command, Some(result), None),
+            MessageContent::Timer { id, command } => {
+                if pending.history.extras().timers.iter().all(|timer| timer.id != *id) {
+                    return Ok(());
+                }
+                (command, None, Some(*id))
+            }
+            MessageContent::Purge { revision } => {
+                pending.purge(*revision, self.context.shard.node.cluster_time_ms());
+                return Ok(());
+            }
+            MessageContent::Request(_) => unreachable!("the dispatcher sends requests"),
+        };
+        let turn = self.input(&pending.history, command.clone(), response.cloned(), true);
+        let now_ms = turn.now_ms;
+        let stored = |change, outputs, effects| StoredDecision {
+            change,
+            reply: None,
+            outputs,
+            effects,
+            fired,
+            now_ms,
+        };
+        let added = self.decide(turn).await.and_then(|decision| {
+            let DurableDecision { change, outputs, effects, after_commit, .. } = decision;
+            let is_empty =
+                change == StateChange::Unchanged && outputs.is_empty() && effects.is_empty();
+            if !is_empty || fired.is_some() {
+                pending.add(stored(change, outputs, effects), self.kind)?;
+            }
+            aftermath.actions.extend(after_commit);
+            Ok(())
+        });
+        let fault = match added {
+            Err(error) if blames_message(&error) => error,
+            added => return added,
+        };
+        let letter = self.dead_letter(command, response, &fault).await?;
+        pending.add(stored(StateChange::Unchanged, vec![letter.into()], Vec::new()), self.kind)?;
+        aftermath.dead_letters.push(fault);
+        Ok(())
+    }
+
+    async fn dead_letter(
+        &self,
+        command: &Envelope,
+        response: Option<&HttpResult>,
+        fault: &ApiError,
+    ) -> Result<ActorOutput, ApiError> {
+        let json = match command.format {
+            BodyFormat::Json => None,
+            BodyFormat::Postcard => self.kind.command_json(command.clone()).await,
+        };
+        let json = json.filter(|json| json.len() <= command.body.len().max(1 << 19));
+        let command = json.map_or_else(|| command.body.clone(), String::into_bytes);
+        self.context
+            .shard
+            .actors()
+            .dead_message(self.actor, command, response, &fault.message)
+            .await
+    }
+}

@@ -1,0 +1,295 @@
+//! Messages, timers, subscriptions, deletion and the list of actors, on one node. `tests/pyramids` has them
+//! under faults.
+
+use super::commands::assert_error;
+use super::node::{Machine, TestNode};
+use super::{TIMEOUT, eventually};
+use crate::{ACTORS_LOG, CommandEffects, DurableActor, FeedControl, HttpRequest, StartPosition};
+use futures::TryStreamExt;
+use pyralog_messaging::ActorRequest;
+use pyralog_model::ErrorCode;
+use serde::{Deserialize, Serialize};
+use std::ops::Range;
+use std::time::Duration;
+
+/// Does what it is told, and remembers its notes.
+struct Clerk;
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+enum Order {
+    Note(u32),
+    /// Sends these notes to a clerk.
+    Tell(String, Range<u32>),
+    /// Sends these numbers to the only `Sequence`.
+    Count(Range<u32>),
+    Write(Range<u32>),
+    Remind {
+        name: String,
+        delay_ms: u64,
+        note: u32,
+    },
+    Cancel(String),
+    Fetch,
+    Delete,
+    All(Vec<Order>),
+}
+
+impl DurableActor for Clerk {
+    const KIND: &'static str = "clerk";
+    type State = Vec<u32>;
+    type Command = Order;
+    type Event = u32;
+    type Reply = usize;
+
+    fn decide(notes: &Vec<u32>, order: Order, effects: &mut CommandEffects<u32>) -> usize {
+        match order {
+            Order::Note(note) => {
+                assert_ne!(note, 13, "the clerk dislikes it");
+                effects.event(note);
+            }
+            Order::Tell(key, notes) => {
+                notes.for_each(|it| effects.send::<Clerk>(&key, Order::Note(it)))
+            }
+            Order::Count(numbers) => numbers.for_each(|it| effects.send::<Sequence>("only", it)),
+            Order::Write(numbers) => {
+                numbers.for_each(|it| effects.append("in", None, it.to_string()))
+            }
+            Order::Remind { name, delay_ms, note } => {
+                effects.send_after(&name, Duration::from_millis(delay_ms), Order::Note(note));
+            }
+            Order::Cancel(name) => effects.cancel(&name),
+            Order::Fetch => effects.request("page", HttpRequest::get("http://not-listed.invalid/")),
+            Order::Delete => effects.delete(),
+            Order::All(orders) => {
+                orders.into_iter().for_each(|it| _ = Clerk::decide(notes, it, effects))
+            }
+        }
+        notes.len()
+    }
+
+    fn apply(notes: &mut Vec<u32>, note: &u32) {
+        notes.push(*note);
+    }
+}
+
+/// Counts the numbers that arrive, and those that arrive in their turn.
+struct Sequence;
+
+impl DurableActor for Sequence {
+    const KIND: &'static str = "sequence";
+    type State = (u32, u32);
+    type Command = u32;
+    type Event = u32;
+    type Reply = ();
+
+    fn decide(_: &(u32, u32), number: u32, effects: &mut CommandEffects<u32>) {
+        effects.event(number);
+    }
+
+    fn apply((all, in_turn): &mut (u32, u32), number: &u32) {
+        (*all, *in_turn) = (*all + 1, *in_turn + u32::from(number == all));
+    }
+}
+
+async fn start(machine: &Machine) -> TestNode {
+    let node = machine.start_bank().await;
+    node.actors.host::<Clerk>().await.unwrap();
+    node
+}
+
+fn remind(name: &str, delay_ms: u64, note: u32) -> Order {
+    Order::Remind { name: name.to_owned(), delay_ms, note }
+}
+
+impl TestNode {
+    async fn order(&self, key: &str, order: Order) {
+        self.actors.durable::<Clerk>(key).call(order, TIMEOUT).await.unwrap();
+    }
+
+    async fn notes(&self, key: &str, count: usize) -> Vec<u32> {
+        let clerk = self.actors.durable::<Clerk>(key);
+        eventually("the notes", async || clerk.state(TIMEOUT).await.unwrap().len() >= count).await;
+        clerk.state(TIMEOUT).await.unwrap()
+    }
+
+    async fn listed(&self) -> Vec<(String, Option<String>, bool)> {
+        let rows = self
+            .actors
+            .list(true)
+            .map_ok(|it| (it.actor.to_string(), it.state, it.next_timer_ms.is_some()));
+        let mut rows: Vec<_> = rows.try_collect().await.unwrap();
+        rows.sort();
+        rows
+    }
+}
+
+#[test]
+fn a_unit_test_sees_the_effects() {
+    let mut effects = CommandEffects::new("ada").at(7);
+    let orders = vec![
+        Order::Tell("bob".into(), 1..2),
+        remind("a", 5, 0),
+        remind("b", 5, 0),
+        Order::Cancel("b".into()),
+        Order::Fetch,
+    ];
+    Clerk::decide(&Vec::new(), Order::All(orders), &mut effects);
+    assert_eq!(effects.sent::<Clerk>(), [("bob", Order::Note(1))]);
+    assert_eq!([effects.timer("a"), effects.timer("b")], [Some(Duration::from_millis(5)), None]);
+    assert_eq!((effects.now(), effects.requests().len(), effects.is_deleted()), (7, 1, false));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_faulty_message_becomes_a_dead_letter_and_a_failed_command_sends_nothing() {
+    let node = start(&Machine::new(1)).await;
+    let ada = node.actors.durable::<Clerk>("ada");
+    let failing = |last| Order::All(vec![Order::Tell("bob".into(), 0..1), last]);
+    assert_error(
+        ada.call(failing(Order::Note(13)), TIMEOUT).await,
+        ErrorCode::ActorFailed,
+        "dislikes",
+    );
+    assert_error(
+        ada.call(failing(Order::Fetch), TIMEOUT).await,
+        ErrorCode::RequestInvalid,
+        "outbound_hosts",
+    );
+    let nobody = Order::Tell(String::new(), 0..1);
+    assert_error(
+        ada.call(failing(nobody), TIMEOUT).await,
+        ErrorCode::ActorFailed,
+        "cannot be sent",
+    );
+    node.order("ada", Order::Tell("bob".into(), 11..16)).await;
+    assert_eq!(node.notes("bob", 4).await, [11, 12, 14, 15]);
+    assert_eq!(node.delivered("actors.dead").await, [r#"{"Note":13}"#]);
+    let letter = node.records("actors.dead").await.remove(0);
+    assert_eq!(letter.key.unwrap(), "clerk/bob");
+    assert!(
+        str::from_utf8(letter.headers[0].value.as_ref().unwrap()).unwrap().contains("dislikes")
+    );
+    node.kill().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn messages_for_a_kind_that_is_not_hosted_wait_on_the_disk_and_delay_no_others() {
+    let machine = Machine::new(2);
+    let node = start(&machine).await;
+    for first in (0..3_000).step_by(100) {
+        node.order("ada", Order::Count(first..first + 100)).await;
+    }
+    node.order("ada", Order::Tell("bob".into(), 0..2)).await;
+    assert_eq!(node.notes("bob", 2).await, [0, 1]);
+    let is_reported =
+        async || node.actors.warnings().await.concat().contains("the kind 'sequence' wait");
+    eventually("the warning", is_reported).await;
+    assert_eq!(node.actors.metrics().messages_waiting, 3_000);
+    node.store.run_cleanup().await.unwrap();
+    node.kill().await;
+    machine.disk.crash(1);
+
+    let node = start(&machine).await;
+    node.actors.host::<Sequence>().await.unwrap();
+    let state = async || node.actors.durable::<Sequence>("only").state(TIMEOUT).await.unwrap();
+    eventually("some messages", async || state().await.0 > 0).await;
+    node.kill_shards().await;
+    node.order("ada", Order::Count(3_000..3_001)).await;
+    eventually("all messages", async || state().await.0 > 3_000).await;
+    assert_eq!((state().await, node.actors.warnings().await), ((3_001, 3_001), Vec::new()));
+    node.kill().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn timers_survive_a_power_cut_and_fire_in_order_unless_replaced_or_cancelled() {
+    let machine = Machine::new(3);
+    let node = start(&machine).await;
+    let timers = vec![
+        remind("last", 900, 3),
+        remind("replaced", 100, 98),
+        remind("cancelled", 100, 99),
+        remind("first", 300, 1),
+        remind("replaced", 600, 2),
+        Order::Cancel("cancelled".into()),
+        remind("next week", 604_800_000, 4),
+    ];
+    node.order("ada", Order::All(timers)).await;
+    node.kill().await;
+    machine.disk.crash(1);
+    let node = start(&machine).await;
+    assert_eq!(node.notes("ada", 3).await, [1, 2, 3]);
+    assert_eq!(node.listed().await, [("clerk/ada".to_owned(), Some("[1,2,3]".to_owned()), true)]);
+    node.kill().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deleted_actor_loses_its_timers_and_then_its_records() {
+    let mut machine = Machine::new(4);
+    machine.settings.deleted_retention = Duration::from_secs(2);
+    let node = start(&machine).await;
+    node.order("ada", Order::All(vec![Order::Note(1), remind("a", 1_500, 2)])).await;
+    node.order("ada", Order::All(vec![Order::Delete, Order::Tell("bob".into(), 5..6)])).await;
+    assert_eq!(node.notes("bob", 1).await, [5]);
+    let only_bob = [("clerk/bob".to_owned(), Some("[5]".to_owned()), false)];
+    assert_eq!(node.listed().await, only_bob);
+    let has_tombstone = async || {
+        let records = node.records(ACTORS_LOG).await;
+        let last = records.iter().rfind(|it| it.key.as_deref() == Some(b"clerk/ada"));
+        last.is_none_or(|last| last.value.is_none())
+    };
+    eventually("the tombstone", has_tombstone).await;
+    assert_eq!(node.listed().await, only_bob);
+    node.kill_shards().await;
+    node.order("ada", Order::Note(7)).await;
+    assert_eq!(node.notes("ada", 1).await, [7]);
+    node.kill().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_subscription_keeps_its_position_and_follows_orders() {
+    let machine = Machine::new(5);
+    let subscribe = async |node: &TestNode, name: &'static str, start| {
+        let route = move |_, _, record: pyralog_model::Record| {
+            let note = str::from_utf8(&record.value?).unwrap().parse().unwrap();
+            assert_ne!(note, 3, "the route dislikes it");
+            Some((name.to_owned(), Order::Note(note)))
+        };
+        node.actors.subscribe::<Clerk>(name, "in", start, route).await.unwrap();
+    };
+    let node = start(&machine).await;
+    node.create_log("in", 1, &[]).await;
+    node.order("writer", Order::Write(1..5)).await;
+    node.delivered("in").await;
+    subscribe(&node, "all", StartPosition::Start).await;
+    subscribe(&node, "new", StartPosition::End).await;
+    assert_eq!(node.notes("all", 3).await, [1, 2, 4]);
+    assert_eq!(node.delivered("in.dead").await, ["3"]);
+    node.actors.control_feed("all", None, FeedControl::Pause).await.unwrap();
+    node.order("writer", Order::Write(5..6)).await;
+    node.kill().await;
+    machine.disk.crash(1);
+
+    let node = start(&machine).await;
+    subscribe(&node, "all", StartPosition::Start).await;
+    subscribe(&node, "new", StartPosition::End).await;
+    assert_eq!(node.notes("new", 1).await, [5]);
+    let is_paused = async || node.actors.feed_statuses().await[0].state == "paused";
+    eventually("the status", is_paused).await;
+    assert_eq!(node.notes("all", 0).await, [1, 2, 4]);
+    let reset = FeedControl::Reset { to: Some(StartPosition::Offset(3)), clears_state: false };
+    for order in [reset, FeedControl::Resume] {
+        node.actors.control_feed("all", Some(0), order).await.unwrap();
+    }
+    assert_eq!(node.notes("all", 5).await, [1, 2, 4, 4, 5]);
+    node.kill().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_actor_ref_reaches_a_durable_actor() {
+    let node = start(&Machine::new(6)).await;
+    let clerk = node.actors.durable::<Clerk>("ada").actor_ref().await;
+    clerk.cast(ActorRequest::cast(Order::Note(1))).unwrap();
+    let reply = clerk.call(|port| ActorRequest::call(Order::Note(2), port), Some(TIMEOUT)).await;
+    assert_eq!(reply.unwrap().unwrap(), 1);
+    assert_eq!(node.notes("ada", 2).await, [1, 2]);
+    node.kill().await;
+}

@@ -1,0 +1,189 @@
+//! One attempt of a request.
+
+use crate::{HttpRequest, HttpResponse, OutboundHosts};
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use pyralog_model::{ApiError, ErrorCode};
+use reqwest::dns::{Addrs, Name, Resolve, Resolving};
+use reqwest::header::{HeaderName, HeaderValue};
+use reqwest::redirect::Policy;
+use reqwest::{Client, Method, Request};
+use std::error::Error;
+use std::fmt::Debug;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use url::Url;
+
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The largest response, with its headers.
+const RESPONSE_BYTES_MAX: usize = 256 << 10;
+/// The client sets these headers. Another `Host` could reach a service that is not allowed.
+const OWN_HEADERS: [&str; 5] =
+    ["host", "content-length", "transfer-encoding", "connection", "upgrade"];
+
+/// Reaches outside services. Simulations have a client of their own.
+pub trait OutboundClient: Debug + Send + Sync {
+    /// Checks a request without sending it. Returns its service as `host:port`.
+    ///
+    /// # Errors
+    /// `request-invalid` names what is wrong or not allowed.
+    fn check(&self, request: &HttpRequest) -> Result<String, ApiError>;
+
+    /// Sends a request once.
+    fn send<'a>(
+        &'a self,
+        request: &'a HttpRequest,
+    ) -> BoxFuture<'a, Result<HttpResponse, AttemptError>>;
+}
+
+/// Why an attempt has no response. The text has no URL, which may contain a secret.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum AttemptError {
+    /// A later attempt may succeed.
+    Transient(String),
+    /// A later attempt would have the same result.
+    Final(String),
+}
+
+/// The client for real services.
+#[derive(Debug, Default)]
+pub struct HttpClient {
+    hosts: Arc<OutboundHosts>,
+    /// It is built for the first request, because that reads the system's certificates.
+    client: OnceLock<Client>,
+}
+
+impl HttpClient {
+    /// A client for these hosts.
+    pub fn new(hosts: OutboundHosts) -> HttpClient {
+        HttpClient { hosts: Arc::new(hosts), client: OnceLock::new() }
+    }
+
+    fn build(&self, given: &HttpRequest) -> Result<Request, String> {
+        let url =
+            Url::parse(&given.url).map_err(|error| format!("its URL is not valid: {error}"))?;
+        if !matches!(url.scheme(), "http" | "https") {
+            return Err("its URL must begin with http:// or https://".to_owned());
+        } else if !url.username().is_empty() || url.password().is_some() {
+            return Err("its URL has a user; use the header Authorization".to_owned());
+        } else if !self.hosts.allows(&url) {
+            let service = service_of(&url);
+            return Err(format!("{service} is not in outbound_hosts; add it on every Pyramid"));
+        }
+        let method = Method::from_bytes(given.method.as_bytes()).ok();
+        let method = method.filter(|it| it != Method::CONNECT).ok_or("its method is not valid")?;
+        let mut request = Request::new(method, url);
+        for (name, value) in &given.headers {
+            let header = HeaderName::try_from(name).ok().zip(HeaderValue::try_from(value).ok());
+            let header = header.filter(|(name, _)| !OWN_HEADERS.contains(&name.as_str()));
+            let (name, value) =
+                header.ok_or_else(|| format!("it cannot have this header {name:?}"))?;
+            request.headers_mut().append(name, value);
+        }
+        *request.body_mut() = Some(given.body.clone().into());
+        Ok(request)
+    }
+
+    fn client(&self) -> Result<&Client, reqwest::Error> {
+        if let Some(client) = self.client.get() {
+            return Ok(client);
+        }
+        let builder = || {
+            Client::builder()
+                .no_proxy()
+                .redirect(Policy::none())
+                .dns_resolver(CheckedResolver(Arc::clone(&self.hosts)))
+                .connect_timeout(CONNECT_TIMEOUT)
+                .timeout(ATTEMPT_TIMEOUT)
+                .user_agent("pyralog")
+        };
+        // A system without certificates can still use plain HTTP.
+        let client = builder().build().or_else(|_| builder().tls_certs_only([]).build())?;
+        Ok(self.client.get_or_init(|| client))
+    }
+
+    async fn attempt(&self, request: &HttpRequest) -> Result<HttpResponse, AttemptError> {
+        let request = self.build(request).map_err(AttemptError::Transient)?;
+        let mut response =
+            self.client().map_err(transient)?.execute(request).await.map_err(transient)?;
+        let text = |value: &HeaderValue| String::from_utf8_lossy(value.as_bytes()).into_owned();
+        let headers: Vec<_> = response
+            .headers()
+            .iter()
+            .map(|(name, value)| (name.to_string(), text(value)))
+            .collect();
+        let header_bytes: usize =
+            headers.iter().map(|(name, value)| name.len() + value.len()).sum();
+        let (status, mut body) = (response.status(), Vec::new());
+        // The body of a response that is repeated is of no use.
+        let is_final = !status.is_server_error() && status.as_u16() != 429;
+        while is_final && header_bytes + body.len() <= RESPONSE_BYTES_MAX {
+            let Some(chunk) = response.chunk().await.map_err(transient)? else {
+                return Ok(HttpResponse { status: status.as_u16(), headers, body });
+            };
+            body.extend_from_slice(&chunk);
+        }
+        Err(match is_final {
+            true => AttemptError::Final(format!(
+                "the response with the status {status} has more than {} KiB",
+                RESPONSE_BYTES_MAX >> 10
+            )),
+            false => AttemptError::Transient(format!("the service has answered {status}")),
+        })
+    }
+}
+
+impl OutboundClient for HttpClient {
+    fn check(&self, request: &HttpRequest) -> Result<String, ApiError> {
+        self.build(request).map(|request| service_of(request.url())).map_err(|cause| {
+            ApiError::new(
+                ErrorCode::RequestInvalid,
+                format!("an HTTP request cannot be sent: {cause}"),
+            )
+        })
+    }
+
+    fn send<'a>(
+        &'a self,
+        request: &'a HttpRequest,
+    ) -> BoxFuture<'a, Result<HttpResponse, AttemptError>> {
+        self.attempt(request).boxed()
+    }
+}
+
+fn service_of(url: &Url) -> String {
+    format!("{}:{}", url.host_str().unwrap_or_default(), url.port_or_known_default().unwrap_or(0))
+}
+
+/// The innermost error has the cause.
+fn transient(error: reqwest::Error) -> AttemptError {
+    let error = error.without_url();
+    let causes = std::iter::successors(Some(&error as &dyn Error), |error| (*error).source());
+    AttemptError::Transient(causes.last().map(ToString::to_string).unwrap_or_default())
+}
+
+/// Checks the addresses that the client then connects to, so a name cannot change in between.
+struct CheckedResolver(Arc<OutboundHosts>);
+
+impl Resolve for CheckedResolver {
+    fn resolve(&self, name: Name) -> Resolving {
+        let hosts = Arc::clone(&self.0);
+        Box::pin(async move {
+            let name = name.as_str();
+            let found = tokio::net::lookup_host((name, 0)).await?;
+            let (allowed, refused): (Vec<_>, Vec<_>) =
+                found.partition(|address| hosts.allows_address(name, address.ip()));
+            match refused.first().filter(|_| allowed.is_empty()) {
+                Some(local) => {
+                    let local = local.ip();
+                    Err(format!(
+                        "{name} has the local address {local}, which is not in outbound_hosts"
+                    )
+                    .into())
+                }
+                None => Ok(Box::new(allowed.into_iter()) as Addrs),
+            }
+        })
+    }
+}

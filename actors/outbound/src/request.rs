@@ -1,0 +1,92 @@
+//! Requests and responses. `__actors` stores them in postcard, so their fields must not change.
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+use thiserror::Error;
+
+/// A request to an outside service.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct HttpRequest {
+    /// Such as `POST`.
+    pub method: String,
+    /// An `http` or `https` URL.
+    pub url: String,
+    /// Names and values. The node adds `Idempotency-Key` unless it is among them.
+    pub headers: Vec<(String, String)>,
+    /// The body.
+    pub body: Vec<u8>,
+    /// No further attempt begins after this time. The default is 24 hours.
+    pub retry_for: Duration,
+}
+
+/// The final response of a service. Its status is neither 429 nor 5xx, because those are repeated.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HttpResponse {
+    /// Such as 200.
+    pub status: u16,
+    /// Names in lower case, and values.
+    pub headers: Vec<(String, String)>,
+    /// The body.
+    pub body: Vec<u8>,
+}
+
+/// Why a request has no final response. The service may have executed it.
+#[derive(Debug, Clone, PartialEq, Eq, Error, Serialize, Deserialize)]
+#[error("{0}")]
+pub struct HttpFailure(pub String);
+
+/// The result of a request.
+pub type HttpResult = Result<HttpResponse, HttpFailure>;
+
+impl HttpRequest {
+    /// A request without headers and without a body.
+    pub fn new(method: impl Into<String>, url: impl Into<String>) -> HttpRequest {
+        let (method, url, retry_for) = (method.into(), url.into(), Duration::from_hours(24));
+        HttpRequest { method, url, headers: Vec::new(), body: Vec::new(), retry_for }
+    }
+
+    /// A `GET`.
+    pub fn get(url: impl Into<String>) -> HttpRequest {
+        HttpRequest::new("GET", url)
+    }
+
+    /// A `POST` with this body.
+    pub fn post(url: impl Into<String>, body: impl Into<Vec<u8>>) -> HttpRequest {
+        HttpRequest { body: body.into(), ..HttpRequest::new("POST", url) }
+    }
+
+    /// Adds a header.
+    pub fn header(mut self, name: impl Into<String>, value: impl Into<String>) -> HttpRequest {
+        self.headers.push((name.into(), value.into()));
+        self
+    }
+
+    /// Sets for how long the request is repeated.
+    pub fn retry_for(self, retry_for: Duration) -> HttpRequest {
+        HttpRequest { retry_for, ..self }
+    }
+
+    /// True if it has a header with this name, in any case.
+    pub fn has_header(&self, name: &str) -> bool {
+        self.headers.iter().any(|(other, _)| other.eq_ignore_ascii_case(name))
+    }
+}
+
+impl HttpResponse {
+    /// True for a status of 2xx.
+    pub fn is_success(&self) -> bool {
+        (200..300).contains(&self.status)
+    }
+
+    /// The body as text. Bytes that are not UTF-8 become U+FFFD.
+    pub fn text(&self) -> String {
+        String::from_utf8_lossy(&self.body).into_owned()
+    }
+
+    /// Decodes the body as JSON.
+    pub fn json<T: DeserializeOwned>(&self) -> Result<T, serde_json::Error> {
+        serde_json::from_slice(&self.body)
+    }
+}

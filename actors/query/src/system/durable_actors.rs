@@ -1,0 +1,36 @@
+//! `sys.durable_actors`: the durable actors of all nodes.
+
+use super::SystemSources;
+use super::table::SystemColumnType::{Text, Timestamp};
+use super::table::{RequestedColumns, RowStream, SystemTableDefinition};
+use datafusion::common::ScalarValue;
+use futures::{StreamExt, TryStreamExt, stream};
+use pyralog_durable::ListedActor;
+
+pub static DURABLE_ACTORS: SystemTableDefinition = SystemTableDefinition {
+    name: "durable_actors",
+    meaning: "the durable actors that have a state or a timer",
+    columns: &[
+        ("kind", Text, "the kind"),
+        ("key", Text, "the key"),
+        ("state", Text, "the state as JSON; NULL if this node does not run the kind"),
+        ("changed", Timestamp, "the time of its last commit"),
+        ("next_timer", Timestamp, "when its next timer is due"),
+    ],
+    read,
+};
+
+fn read(sources: SystemSources, wanted: RequestedColumns) -> RowStream {
+    let Some(actors) = sources.durable else { return stream::empty().boxed() };
+    let time = |time_ms| ScalarValue::TimestampMillisecond(time_ms, None);
+    let row = move |ListedActor { actor, state, changed_ms, next_timer_ms }| {
+        vec![
+            actor.kind().into(),
+            actor.key().into(),
+            ScalarValue::Utf8(state),
+            time(Some(changed_ms)),
+            time(next_timer_ms),
+        ]
+    };
+    actors.list(wanted.has("state") || wanted.has("next_timer")).map_ok(row).boxed()
+}

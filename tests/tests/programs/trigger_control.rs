@@ -1,0 +1,127 @@
+//! Where triggers begin, their ticks and upgrades, and `pyralog trigger`.
+
+use super::DevNode;
+use crate::replica_changes::run;
+use pyralog_tests::http;
+use pyralog_tests::programs::{ProgramClient, assert_refused};
+use serde_json::{Value, json};
+
+fn produce(client: ProgramClient, values: &[&str]) {
+    client.produce("in", values.iter().map(|value| json!({ "value": value }))).unwrap();
+}
+
+#[track_caller]
+fn expect(client: ProgramClient, key: &str, values: &[&str]) {
+    let rows: Vec<_> = values.iter().map(|value| [value]).collect();
+    client.wait_for_rows(
+        &format!("SELECT text(_value) FROM out WHERE text(_key) = '{key}' ORDER BY _offset"),
+        &json!(rows),
+    );
+}
+
+fn start() -> DevNode {
+    let node = DevNode::start();
+    ["in", "out"].iter().for_each(|log| node.client.create_log(log, 1));
+    node
+}
+
+#[test]
+fn a_trigger_begins_where_it_is_told_and_ticks_with_its_state() {
+    let node = start();
+    let client = node.client;
+    for (value, timestamp) in [("a", 1_700_000_000_000_i64), ("b", 1_700_000_002_000)] {
+        client.produce("in", [json!({ "value": value, "timestamp": timestamp })]).unwrap();
+    }
+    client.deploy(
+        "t",
+        r#"(deftrigger new :on :in :from :end [r] (append-record :out {:key "new" :value (:value r)}))
+           (deftrigger since :on :in :from 1700000001000 [r] (append-record :out {:key "since" :value (:value r)}))
+           (deftrigger batches :on :in :state [] :every 200
+             :on-tick (fn [all] (doseq [one all] (append-record :out {:key "ticks" :value one})) [])
+             [all r] (conj all (:value r)))"#,
+    );
+    produce(client, &["c"]);
+    let node = node.kill_and_restart();
+    expect(client, "new", &["c"]);
+    expect(client, "since", &["b", "c"]);
+    expect(client, "ticks", &["a", "b", "c"]);
+    node.stop();
+}
+
+#[test]
+fn a_state_is_upgraded_once_and_can_be_cleared() {
+    let node = start();
+    let client = node.client;
+    let program = |options: &str, next: &str| {
+        format!(
+            "(deftrigger tally :on :in {options} [state r] (append-record :out {{:key \"s\" :value {next}}}) {next})"
+        )
+    };
+    client.deploy("t", &program(":state 0", "(inc state)"));
+    produce(client, &["a"]);
+    expect(client, "s", &["1"]);
+    let upgraded = program(":state [] :upgrade (fn [n] [n])", "(conj state (:value r))");
+    for (value, count) in [("b", 2), ("c", 3)] {
+        client.deploy("t", &format!("{upgraded} ; {value}"));
+        produce(client, &[value]);
+        client.wait_for_rows("SELECT count(*) FROM out", &json!([[count]]));
+    }
+    run(client.0, &["trigger", "reset", "t/tally", "--clear-state"]);
+    produce(client, &["d", "e"]);
+    expect(client, "s", &["1", r#"[1,"b"]"#, r#"[1,"b","c"]"#, r#"["d"]"#, r#"["d","e"]"#]);
+    node.stop();
+}
+
+#[test]
+fn a_trigger_is_paused_reset_and_fed_with_its_dead_letters() {
+    let node = start();
+    let client = node.client;
+    let program = |value: &str| {
+        format!(
+            "(deftrigger copy :on :in :on-fault :skip [r] (append-record :out {{:key \"k\" :value {value}}}))"
+        )
+    };
+    client.deploy("t", &program("(! (parse-int (:value r)))"));
+    produce(client, &["1", "x", "2"]);
+    expect(client, "k", &["1", "2"]);
+    let metric = |name: &str| {
+        http::get(client.0, "/metrics")
+            .unwrap()
+            .metric(&format!("pyralog_trigger_{name}{{trigger=\"t/copy\"}}"))
+            .unwrap()
+    };
+    assert_eq!((metric("skipped_total"), metric("stopped")), (1, 0));
+
+    run(client.0, &["trigger", "pause", "t/copy"]);
+    produce(client, &["3"]);
+    let node = node.kill_and_restart();
+    client.deploy("t", &program("(:value r)"));
+    client.wait_for_rows(
+        "SELECT state, next_offset, lag FROM sys.triggers",
+        &json!([["paused", 3, 1]]),
+    );
+    assert_eq!(metric("lag"), 1);
+    run(client.0, &["trigger", "resume", "t/copy"]);
+    expect(client, "k", &["1", "2", "3"]);
+    for _ in 0..2 {
+        run(client.0, &["trigger", "replay", "t/copy"]);
+        expect(client, "k", &["1", "2", "3", "x"]);
+    }
+    run(client.0, &["trigger", "reset", "t/copy", "--partition=0", "--offset=2"]);
+    expect(client, "k", &["1", "2", "3", "x", "2", "3"]);
+    assert!(run(client.0, &["trigger", "list"]).contains("t/copy"));
+
+    let reset = |body: Value| http::post(client.0, "/v1/triggers/reset", &body);
+    assert_refused(
+        reset(json!({ "name": "t/cpy", "to": "end" })),
+        "actor-not-found",
+        "trigger list",
+    );
+    assert_refused(reset(json!({ "name": "t/copy" })), "request-invalid", "a reset needs");
+    assert_refused(
+        reset(json!({ "name": "t/copy", "partition": 0, "to": { "offset": 9 } })),
+        "request-invalid",
+        "from 0 to 4",
+    );
+    node.stop();
+}
