@@ -5,7 +5,7 @@ use crate::kind::check_size;
 use crate::record::{Blob, StoredOutput};
 use bytes::Bytes;
 use pyralog_model::{
-    ApiError, BATCH_HEADER_BYTES, ErrorCode, LogSettings, PartitionId, partition_of,
+    ApiError, BATCH_HEADER_BYTES, ErrorCode, LogName, LogSettings, PartitionId, partition_of,
 };
 use pyralog_shen::{LogMetadata, Shen};
 use std::sync::Arc;
@@ -77,8 +77,16 @@ impl ActorOutput {
             Err(ApiError::new(code, format!("an output cannot be appended: {cause}")))
         };
         let Some(log) = shen.view().log(&self.log) else {
-            let cause = format!("there is no log '{name}'; create it first");
-            return refuse(ErrorCode::LogNotFound, cause);
+            return match LogName::for_user(&self.log) {
+                Ok(_) => refuse(
+                    ErrorCode::LogNotFound,
+                    format!("there is no log '{name}'; create it first"),
+                ),
+                Err(error) => refuse(
+                    ErrorCode::LogNameInvalid,
+                    format!("there can be no log '{name}': {error}"),
+                ),
+            };
         };
         let bytes_max = batch_bytes_max(&log.settings);
         if log.internal {

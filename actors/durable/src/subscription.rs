@@ -84,7 +84,9 @@ impl DurableActors {
             log: log.to_owned(),
             version: self.0.entropy.next_u64(),
             permits: Arc::new(Semaphore::new(CONCURRENT_PARTITIONS)),
-            report: Arc::new(move |text| tracing::warn!(subscription, "{}", text.escape_debug())),
+            report: Arc::new(move |text| {
+                tracing::warn!(subscription, "{}", text.replace(char::is_control, " "))
+            }),
         };
         let route = move |partition, offset, record| {
             route(partition, offset, record)

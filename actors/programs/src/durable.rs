@@ -174,7 +174,7 @@ impl Execution {
             sends: Vec::new(),
             sends_charge: program.memory.empty_charge(),
         };
-        Execution::new(program, code, CodePlace::Durable(commit))
+        Execution::new(program, code, CodePlace::Durable(Box::new(commit)))
     }
 
     pub fn commit(&mut self) -> &mut PendingCommit {
@@ -405,7 +405,13 @@ async fn receive(
         }))
     };
     let change: Result<Option<StateChange>, Halt> = handled.await;
-    let change = change.map_err(|halt| execution.failure(&halt))?;
+    let change = change.map_err(|halt| match (execution.failure(&halt), &halt) {
+        // The message must not wait for a log that cannot be created.
+        (_, Halt::Fault { cause: FaultCause::LogName, .. }) if turn.is_message => {
+            ApiError::new(ErrorCode::LogNameInvalid, halt.to_string())
+        }
+        (error, _) => error,
+    })?;
     let change = change.ok_or_else(|| unmatched(&definition, &message)).inspect_err(|error| {
         if turn.is_message {
             program.output.fault(&execution.commit().origin, &error.message);

@@ -63,7 +63,7 @@ pub struct EffectHost {
 pub enum CodePlace {
     Process(Arc<ProcessHandle>),
     /// In a trigger, a procedure or a durable actor. Appends and sends wait for the commit.
-    Durable(PendingCommit),
+    Durable(Box<PendingCommit>),
 }
 
 /// A caller that gets its reply later.
@@ -95,6 +95,8 @@ pub enum FaultCause {
     /// An effect was refused for another reason, for example because its log is missing. Or a definition
     /// has no value on this node.
     Effect,
+    /// An output names a log that can never accept it.
+    LogName,
     /// Another actor is missing or has not answered.
     Actor,
     /// A part of the cluster is not available now.
@@ -105,6 +107,7 @@ impl FaultCause {
     pub fn of(error: &ApiError) -> FaultCause {
         match error.code {
             ErrorCode::ActorNotFound => FaultCause::Actor,
+            ErrorCode::LogNameInvalid => FaultCause::LogName,
             ErrorCode::RecordTooLarge
             | ErrorCode::KeyMissing
             | ErrorCode::TimestampInvalid

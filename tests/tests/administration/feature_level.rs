@@ -139,7 +139,7 @@ fn stored_messages_and_timers_of_format_9_are_read() {
     let client = ProgramClient(node.plan.http());
     client.deploy(
         "t",
-        "(defactor alarm [rings] :durable true (receive :ring -> (recur (inc rings))))",
+        "(defactor alarm [rings] :durable true (init [] 0) (receive :ring -> (recur (inc rings))))",
     );
     let actors = "SELECT state FROM sys.durable_actors";
     client.wait_for_rows(actors, &json!([[r#"{"rings":1}"#]]));

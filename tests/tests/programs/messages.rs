@@ -74,6 +74,20 @@ fn messages_wait_for_a_stopped_program_and_faulty_ones_become_dead_letters() {
 }
 
 #[test]
+fn a_message_does_not_wait_for_a_log_that_cannot_exist() {
+    let node = DevNode::start();
+    node.client.deploy(
+        "t",
+        r#"(defactor writer [n] :durable true (init [] 0) (receive log -> (do (append-value log 1) (recur n))))
+           (defproc write [logs] (doseq [log logs] (send (actor :writer "a") log)) (ok nil))"#,
+    );
+    node.client.call("t", "write", json!([["no name", "__actors"]]));
+    let dead = "SELECT text(_value) FROM \"actors.dead\" ORDER BY _offset";
+    node.client.wait_for_rows(dead, &json!([[r#""no name""#], [r#""__actors""#]]));
+    node.stop();
+}
+
+#[test]
 fn a_record_that_is_tried_again_gets_the_first_replies_of_its_calls() {
     let node = DevNode::start();
     let client = node.client;

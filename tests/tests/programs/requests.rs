@@ -60,7 +60,7 @@ fn a_request_is_repeated_with_one_key_and_has_one_result() {
     }
     let node = node.kill_and_restart();
     let late = format!(
-        "{} has not answered in time: the service has answered 500 Internal Server Error",
+        "the time for retries is over; the last attempt at {} has failed: the service has answered 500 Internal Server Error",
         service.address
     );
     for (path, expect) in [

@@ -125,3 +125,63 @@ fn a_trigger_is_paused_reset_and_fed_with_its_dead_letters() {
     );
     node.stop();
 }
+
+#[test]
+fn an_upgrade_runs_during_a_pause_and_not_again_after_a_rollback() {
+    let node = start();
+    let client = node.client;
+    let deploy = |upgrade: &str| {
+        let body = r#"(append-record :out {:key "s" :value state}) state"#;
+        client.deploy(
+            "t",
+            &format!("(deftrigger tally :on :in :state 1 {upgrade} [state r] {body})"),
+        );
+    };
+    let times = |factor: u32| {
+        format!(
+            r#":upgrade (fn [n] (append-record :out {{:key "u" :value {factor}}}) (* n {factor}))"#
+        )
+    };
+    deploy("");
+    produce(client, &["a"]);
+    expect(client, "s", &["1"]);
+    run(client.0, &["trigger", "pause", "t/tally"]);
+    produce(client, &["b"]);
+    deploy(&times(2));
+    expect(client, "u", &["2"]);
+    deploy(&times(5));
+    expect(client, "u", &["2", "5"]);
+    expect(client, "s", &["1"]);
+    deploy(&times(2));
+    run(client.0, &["trigger", "resume", "t/tally"]);
+    expect(client, "s", &["1", "10"]);
+    node.stop();
+}
+
+#[test]
+fn a_pause_and_past_replays_hold_for_a_log_that_is_created_again_with_more_partitions() {
+    let node = start();
+    let client = node.client;
+    let program = |value: &str| {
+        format!(
+            r#"(deftrigger copy :on :in :on-fault :skip [r] (append-record :out {{:key "k" :value {value}}}))"#
+        )
+    };
+    client.deploy("t", &program("(! (parse-int (:value r)))"));
+    produce(client, &["x", "1"]);
+    expect(client, "k", &["1"]);
+    client.deploy("t", &program("(:value r)"));
+    run(client.0, &["trigger", "replay", "t/copy"]);
+    expect(client, "k", &["1", "x"]);
+
+    run(client.0, &["trigger", "pause", "t/copy"]);
+    run(client.0, &["log", "delete", "in"]);
+    client.create_log("in", 2);
+    client.produce("in", [json!({ "value": "2", "partition": 0 })]).unwrap();
+    let states = "SELECT state, lag FROM sys.triggers ORDER BY partition";
+    client.wait_for_rows(states, &json!([["paused", 1], ["paused", 0]]));
+    run(client.0, &["trigger", "replay", "t/copy"]);
+    run(client.0, &["trigger", "resume", "t/copy"]);
+    expect(client, "k", &["1", "x", "2"]);
+    node.stop();
+}

@@ -41,8 +41,8 @@ pub(super) struct FeedExtras {
     pub(super) late_partitions: u32,
     /// When `:every` ran last, in milliseconds since 1970.
     pub(super) last_tick_ms: i64,
-    /// The hash of the last `:upgrade` that the state has passed.
-    pub(super) upgrade: u64,
+    /// The hashes of the last `:upgrade` functions that the state has passed, the oldest first.
+    pub(super) upgrades: Vec<u64>,
     /// The number of the dead-letter log that `replays` refers to.
     pub(super) dead_log: u64,
     /// For each of its partitions, the offsets that are still to be processed again.
@@ -50,6 +50,13 @@ pub(super) struct FeedExtras {
 }
 
 impl StoredFeed {
+    /// The beginning in a log with this number. A pause and the replays do not depend on the log.
+    pub(super) fn for_other_log(self, log: u64) -> StoredFeed {
+        let FeedExtras { is_paused, dead_log, replays, .. } = self.extras;
+        let extras = FeedExtras { is_paused, dead_log, replays, ..FeedExtras::default() };
+        StoredFeed { log, extras, ..StoredFeed::default() }
+    }
+
     pub(super) fn encode(&self) -> Bytes {
         let has_extras = self.extras != FeedExtras::default();
         let mut bytes = vec![if has_extras { 3 } else { 1 + u8::from(self.epoch.is_some()) }];
@@ -100,7 +107,7 @@ mod tests {
             is_paused: true,
             late_partitions: 3,
             last_tick_ms: 4,
-            upgrade: 5,
+            upgrades: vec![5],
             dead_log: 6,
             replays: vec![7..9, 0..0],
         };

@@ -10,12 +10,14 @@ use bytes::Bytes;
 use pyralog_directory::FeatureLevel;
 use pyralog_messaging::{BodyFormat, Envelope};
 use pyralog_model::{ApiError, ErrorCode, Offset, PartitionId};
-use pyralog_shen::LogMetadata;
+use pyralog_shen::{LogMetadata, RecordReader};
 use std::sync::Arc;
 use std::time::Duration;
 
 /// How long a new partition may wait for the state of the first one.
 const STATE_TIMEOUT: Duration = Duration::from_secs(5);
+/// A feed remembers this many upgrades, so that the deployment of an earlier version does not repeat one.
+const UPGRADES_MAX: usize = 64;
 
 /// The beginning of a turn.
 pub enum FeedStep {
@@ -115,14 +117,14 @@ impl DurableActors {
         }
         let stored = turn.state.as_ref().map(decode).transpose()?;
         let is_new = stored.is_none();
-        let committed = stored.filter(|stored| stored.log == log.number.0);
+        let committed = stored.clone().filter(|stored| stored.log == log.number.0);
         let mut turn = FeedTurn {
             actors: self.clone(),
             actor: turn.actor,
             partition: PartitionId::new(log.number.0, partition),
             feed: committed
                 .clone()
-                .unwrap_or(StoredFeed { log: log.number.0, ..StoredFeed::default() }),
+                .unwrap_or_else(|| stored.unwrap_or_default().for_other_log(log.number.0)),
             log,
             settings,
             committed,
@@ -144,7 +146,8 @@ impl DurableActors {
             FeedCommand::Begin => {
                 return turn.decide_without_records().await.map(FeedStep::Decided);
             }
-            _ if turn.feed.extras.is_paused => {
+            // The next deployment may have another upgrade, so a paused feed runs this one.
+            _ if turn.feed.extras.is_paused && !turn.is_upgrade_due() => {
                 return turn.decide_without_records().await.map(FeedStep::Decided);
             }
             FeedCommand::AdvanceLastAttempt(position) => turn.last_attempt_at = Some(position),
@@ -168,22 +171,22 @@ impl FeedTurn {
         Some((name, log, partition.parse().ok()?))
     }
 
-    /// A partition that was added after the feed began has only new records, so it begins at its start.
+    /// A partition that was added after the feed began has only new records, so it begins at its start. It is
+    /// paused if the first partition is.
     async fn choose_start(&mut self) -> Result<(), ApiError> {
         let (start, number) = (self.settings.start, self.partition.partition.0);
-        if start == StartPosition::Start {
-            return Ok(());
-        }
-        if number > 0 {
+        let mut is_added = false;
+        if number > 0 && self.actors.has_messages() {
             let (prefix, _) = self.actor.key().rsplit_once('/').expect("the key was parsed");
             let first = ActorIdentity::new(self.actor.kind(), &format!("{prefix}/0"))?;
-            let first =
-                self.actors.state(&first, STATE_TIMEOUT).await?.as_ref().map(decode).transpose()?;
-            if first
-                .is_some_and(|it| it.log != self.feed.log || number >= it.extras.late_partitions)
-            {
-                return Ok(());
+            if let Some(first) = self.actors.state(&first, STATE_TIMEOUT).await? {
+                let StoredFeed { log, extras, .. } = decode(&first)?;
+                self.feed.extras.is_paused = extras.is_paused;
+                is_added = log != self.feed.log || number >= extras.late_partitions;
             }
+        }
+        if start == StartPosition::Start || is_added {
+            return Ok(());
         }
         self.feed.extras.late_partitions = self.log.partitions;
         self.move_to(start).await
@@ -239,7 +242,14 @@ impl FeedTurn {
         if self.from < self.feed.next && self.actors.has_messages() {
             self.feed.extras.generation += 1;
         }
-        Ok(FeedReader { reader, source_prefix: None })
+        Ok(self.reader(reader, None))
+    }
+
+    /// A paused feed gets no record.
+    fn reader(&self, reader: RecordReader, source_prefix: Option<String>) -> FeedReader {
+        let position = reader.position();
+        let reader = if self.feed.extras.is_paused { reader.until(position) } else { reader };
+        FeedReader { reader, source_prefix }
     }
 
     /// Another reader for the same records.
@@ -249,17 +259,13 @@ impl FeedTurn {
     pub async fn reopen(&self) -> Result<FeedReader, ApiError> {
         let (records, from) = (self.actors.0.shen.records(), Offset(self.from));
         let Some(replayed) = self.replayed else {
-            return Ok(FeedReader {
-                reader: resume(records, self.partition, from, None).await?,
-                source_prefix: None,
-            });
+            return Ok(self.reader(resume(records, self.partition, from, None).await?, None));
         };
         let FeedExtras { dead_log, replays, .. } = &self.feed.extras;
         let reader = records
             .reader_of_remaining(PartitionId::new(*dead_log, replayed as u32), from, READ_BYTES)
             .await?;
-        let source_prefix = Some(self.source_prefix());
-        Ok(FeedReader { reader: reader.until(Offset(replays[replayed].end)), source_prefix })
+        Ok(self.reader(reader.until(Offset(replays[replayed].end)), Some(self.source_prefix())))
     }
 
     /// The first position that is not processed.
@@ -279,13 +285,17 @@ impl FeedTurn {
 
     /// True if the stored state has not passed the upgrade of the settings.
     pub fn is_upgrade_due(&self) -> bool {
-        !self.feed.state.is_empty()
-            && self.settings.upgrade.is_some_and(|it| it != self.feed.extras.upgrade)
+        !self.feed.state.is_empty() && self.new_upgrade().is_some()
+    }
+
+    fn new_upgrade(&self) -> Option<u64> {
+        self.settings.upgrade.filter(|upgrade| !self.feed.extras.upgrades.contains(upgrade))
     }
 
     /// True if the interval of the settings has passed.
     pub fn is_tick_due(&self) -> bool {
-        self.feed.extras.last_tick_ms != 0 && self.time_until_tick() == Some(Duration::ZERO)
+        let FeedExtras { last_tick_ms, is_paused, .. } = self.feed.extras;
+        last_tick_ms != 0 && !is_paused && self.time_until_tick() == Some(Duration::ZERO)
     }
 
     fn time_until_tick(&self) -> Option<Duration> {
@@ -355,7 +365,9 @@ impl FeedTurn {
             {
                 self.feed.extras.last_tick_ms = self.now_ms;
             }
-            self.feed.extras.upgrade = self.settings.upgrade.unwrap_or(self.feed.extras.upgrade);
+            let (upgrade, upgrades) = (self.new_upgrade(), &mut self.feed.extras.upgrades);
+            upgrades.extend(upgrade);
+            upgrades.drain(..upgrades.len().saturating_sub(UPGRADES_MAX));
         }
         state.into_iter().for_each(|state| self.feed.state = state);
         let due_in = self.replayed.map(|_| Duration::ZERO).or(self.time_until_tick());

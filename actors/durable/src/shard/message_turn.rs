@@ -103,7 +103,7 @@ impl ActorTurn<'_> {
                 self.actor,
                 dead_letters::ACTORS_DEAD_LOG
             );
-            tracing::warn!("{}", problem.escape_debug());
+            tracing::warn!("{}", problem.replace(char::is_control, " "));
             shard.vitals.set_last_error(&problem);
         }
         Ok(())

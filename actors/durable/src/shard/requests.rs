@@ -66,7 +66,7 @@ async fn send(
         let left_ms = stored.deadline_ms.saturating_sub(node.cluster_time_ms());
         if left_ms <= 0 {
             return Err(HttpFailure(format!(
-                "{} has not answered in time: {cause}",
+                "the time for retries is over; the last attempt at {} has failed: {cause}",
                 stored.service
             )));
         }

@@ -58,6 +58,7 @@ async fn an_impossible_output_fails_its_command_before_the_commit() {
     let writer = node.actors.durable::<Writer>("w");
     for (wrong, code, part) in [
         (write("none", None, 1), ErrorCode::LogNotFound, "create it first"),
+        (write("no name", None, 1), ErrorCode::LogNameInvalid, "can be no log"),
         (write("__actors", Some("k"), 1), ErrorCode::LogNameInvalid, "own logs"),
         (("plain".to_owned(), Some(4), None, 1), ErrorCode::PartitionNotFound, "partition 4"),
         (write("table", None, 1), ErrorCode::KeyMissing, "needs a key"),

@@ -193,7 +193,8 @@ async fn each_error_has_its_code_and_changes_nothing() {
         assert_eq!(alter(&mut client, "flights", &[harmless]).await, 0, "{harmless:?}");
     }
     assert_eq!(alter(&mut client, "missing", &[good]).await, 3);
-    assert_eq!(alter(&mut client, &internal, &[good]).await, 17);
+    assert_eq!(alter(&mut client, &internal, &[("retention.ms", SET, Some("1"))]).await, 17);
+    assert_eq!(alter(&mut client, &internal, &[good]).await, 0);
     assert_eq!(alter_in(&mut client, 1, (4, "1"), &[good], false).await, 42);
     assert_eq!(alter_in(&mut client, 1, (8, "1"), &[good], false).await, 42);
 }

@@ -3,13 +3,13 @@
 
 use super::{EffectFailure, EffectResult, ok};
 use crate::address::{self, ParsedAddress};
-use crate::durable::PendingCommit;
 use crate::execution::{CodePlace, EffectHost};
 use crate::services::run_on;
 use pyralog_batuta::{ActorTarget, ServiceRequest, Value};
 use pyralog_durable::{ActorEffect, ActorIdentity, HttpRequest, HttpResult};
 use pyralog_messaging::{BodyFormat, Envelope};
 use pyralog_model::{ApiError, ErrorCode};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The durable actor that a target stands for.
@@ -22,10 +22,13 @@ pub(super) fn durable_actor(target: &ActorTarget) -> Option<ActorIdentity> {
 pub fn with_result(message: Value, result: &HttpResult) -> Value {
     let result = match result {
         Ok(response) => {
-            let headers = response
-                .headers
-                .iter()
-                .map(|(name, value)| (Value::string(name), Value::string(value)));
+            let mut headers = BTreeMap::<&str, Vec<&str>>::new();
+            for (name, value) in &response.headers {
+                headers.entry(name).or_default().push(value);
+            }
+            let headers = headers
+                .into_iter()
+                .map(|(name, values)| (Value::string(name), Value::string(&values.join(", "))));
             Value::ok(Value::record([
                 ("status", Value::Int(response.status.into())),
                 ("headers", Value::map(headers)),
@@ -104,11 +107,7 @@ impl EffectHost {
 
     /// The durable actor that runs.
     pub(super) fn own_actor(&self) -> Option<&ActorIdentity> {
-        if let CodePlace::Durable(PendingCommit { actor, .. }) = &self.place {
-            actor.as_ref()
-        } else {
-            None
-        }
+        if let CodePlace::Durable(commit) = &self.place { commit.actor.as_ref() } else { None }
     }
 
     async fn check_has_timers(&self) -> Result<(), EffectFailure> {

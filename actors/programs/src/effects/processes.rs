@@ -2,7 +2,7 @@
 
 use super::messages::Receiver;
 use super::{EffectFailure, EffectResult, not_supported, ok};
-use crate::execution::{CodePlace, EffectHost};
+use crate::execution::EffectHost;
 use crate::process::{Mail, NameTenure, ProcessHandle, Watcher};
 use crate::{address, durable, lock};
 use pyralog_batuta::{ActorTarget, Value};
@@ -18,11 +18,9 @@ const KEY_BYTES_SHOWN: usize = 60;
 
 impl EffectHost {
     pub(super) fn own_address(&self) -> EffectResult {
-        match &self.place {
-            CodePlace::Durable(durable::PendingCommit { actor: Some(actor), .. }) => {
-                Ok(address::of_durable(actor))
-            }
-            _ => Ok(self.own_process("self")?.actor.clone()),
+        match self.own_actor() {
+            Some(actor) => Ok(address::of_durable(actor)),
+            None => Ok(self.own_process("self")?.actor.clone()),
         }
     }
 

@@ -2,6 +2,7 @@
 //! validated before the first is made, so that an invalid request changes nothing.
 
 use super::Administration;
+use super::settings::suits_internal_log;
 use pyralog_directory::LogEntry;
 use pyralog_model::{ApiError, ErrorCode, LogNumber, MIN_IN_SYNC_REPLICAS, Schema};
 
@@ -21,8 +22,8 @@ pub struct LogChanges {
 }
 
 impl LogChanges {
-    fn has_only_copies(&self) -> bool {
-        self.settings.iter().all(|(key, _)| key == MIN_IN_SYNC_REPLICAS)
+    fn suit_internal_log(&self) -> bool {
+        self.settings.iter().all(suits_internal_log)
             && self.schema.is_none()
             && self.partitions.is_none()
     }
@@ -39,9 +40,9 @@ impl Administration {
         changes: LogChanges,
         validate_only: bool,
     ) -> Result<LogEntry, ApiError> {
-        if log.name.is_internal() && !changes.has_only_copies() {
+        if log.name.is_internal() && !changes.suit_internal_log() {
             let message = format!(
-                "'{}' belongs to the system; only its copies and {MIN_IN_SYNC_REPLICAS} can be altered",
+                "'{}' belongs to the system; only its copies, {MIN_IN_SYNC_REPLICAS} and segment.bytes can be altered",
                 log.name
             );
             return Err(ApiError::new(ErrorCode::LogNameInvalid, message));

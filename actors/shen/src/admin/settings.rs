@@ -21,9 +21,7 @@ impl Administration {
         validate_only: bool,
     ) -> Result<LogSettings, ApiError> {
         let _one_at_a_time = self.altering.lock().await;
-        let is_free = |change: &Change| is_min_in_sync(change) || change.0 == "segment.bytes";
-        // The other settings of internal logs are part of their formats.
-        let log = match !changes.is_empty() && changes.iter().all(is_free) {
+        let log = match !changes.is_empty() && changes.iter().all(suits_internal_log) {
             true => self.view.log_by_number(number)?,
             false => self.changeable(number)?,
         };
@@ -79,6 +77,11 @@ impl Administration {
         }
         Ok(settings)
     }
+}
+
+/// The other settings of internal logs are part of their formats.
+pub(super) fn suits_internal_log(change: &Change) -> bool {
+    is_min_in_sync(change) || change.0 == "segment.bytes"
 }
 
 fn is_min_in_sync((key, _): &Change) -> bool {
