@@ -5,7 +5,7 @@ use super::committer::{Commit, CommitSender};
 use super::keyed_turn::{KeyedInstance, KeyedSupervision};
 use super::log::ShardLog;
 use super::mail::InboxMessage;
-use super::mailboxes::Mailboxes;
+use super::mailboxes::{Mailboxes, TurnSlots};
 use super::message_turn::{self, HandledMessages};
 use super::{RunEvent, Shard, durable_turn, keyed_turn, requests, respond};
 use crate::ActorIdentity;
@@ -48,6 +48,8 @@ pub(super) enum DispatcherEvent {
     TurnEnded(ActorIdentity, Option<InstanceState>, Option<HandledMessages>),
     /// The pause of the messages of an actor is over.
     MessagesDue(ActorIdentity),
+    /// The messages of an actor have a slot, and ask again for their turn.
+    AdmissionDue(ActorIdentity),
     EvictionDue,
     /// A task has ended that reports nothing.
     TaskEnded,
@@ -72,6 +74,7 @@ pub(super) struct Dispatcher {
     context: Arc<TurnContext>,
     instances: InstanceTable<TurnWork, InstanceState>,
     mailboxes: Mailboxes,
+    slots: TurnSlots,
     /// Limits the attempts of HTTP requests, for each queue.
     attempts: HashMap<Arc<str>, Arc<Semaphore>>,
     tasks: JoinSet<()>,
@@ -103,6 +106,7 @@ impl Dispatcher {
                 bytes_max: settings.idle_bytes_max,
             }),
             mailboxes: Mailboxes::default(),
+            slots: TurnSlots::default(),
             attempts: HashMap::new(),
             tasks: JoinSet::new(),
             is_eviction_timer_set: false,
@@ -118,7 +122,8 @@ impl Dispatcher {
             DispatcherEvent::TurnEnded(actor, state, handled) => {
                 self.end_turn(actor, state, handled)
             }
-            DispatcherEvent::MessagesDue(actor) => self.admit(actor, TurnWork::Messages),
+            DispatcherEvent::MessagesDue(actor) => self.request_turn(actor),
+            DispatcherEvent::AdmissionDue(actor) => self.admit(actor, TurnWork::Messages),
             DispatcherEvent::EvictionDue => self.is_eviction_timer_set = false,
             DispatcherEvent::TaskEnded => {}
         }
@@ -184,6 +189,12 @@ impl Dispatcher {
         }
     }
 
+    fn request_turn(&mut self, actor: ActorIdentity) {
+        if let Some(actor) = self.slots.take(actor) {
+            self.admit(actor, TurnWork::Messages);
+        }
+    }
+
     fn admit(&mut self, actor: ActorIdentity, work: TurnWork) {
         match self.instances.admit(&actor, work) {
             Admission::Run(work, state) => self.start_turn(actor, work, state),
@@ -192,7 +203,7 @@ impl Dispatcher {
                 respond(reply, &ShardResponse::Refused(overloaded(&actor)));
             }
             Admission::Full(TurnWork::Messages) => {
-                self.after(ADMISSION_PAUSE, DispatcherEvent::MessagesDue(actor))
+                self.after(ADMISSION_PAUSE, DispatcherEvent::AdmissionDue(actor))
             }
         }
     }
@@ -211,7 +222,9 @@ impl Dispatcher {
                         Some(InstanceState::Durable(history)) => (Some(history), None),
                         other => (None, other),
                     };
-                    let handled = message_turn::run(&context, &actor, messages, &mut history).await;
+                    // The future is large, and a task that contains it would be copied several times.
+                    let handled =
+                        Box::pin(message_turn::run(&context, &actor, messages, &mut history)).await;
                     DispatcherEvent::TurnEnded(
                         actor,
                         history.map(InstanceState::Durable).or(keyed),
@@ -228,6 +241,7 @@ impl Dispatcher {
         state: Option<InstanceState>,
         handled: Option<HandledMessages>,
     ) {
+        let next = handled.as_ref().and_then(|_| self.slots.release(&actor));
         let pause = handled.and_then(|HandledMessages { rest, problem }| {
             let problems = &self.context.shard.node.problems;
             let problem = problem.map(|error| {
@@ -236,8 +250,9 @@ impl Dispatcher {
             self.mailboxes.put_back(&actor, rest, problem)
         });
         self.finish(actor.clone(), state);
+        next.into_iter().for_each(|next| self.admit(next, TurnWork::Messages));
         match pause {
-            Some(Duration::ZERO) => self.admit(actor, TurnWork::Messages),
+            Some(Duration::ZERO) => self.request_turn(actor),
             Some(pause) => self.after(pause, DispatcherEvent::MessagesDue(actor)),
             None => {}
         }

@@ -9,6 +9,9 @@ use std::time::Duration;
 
 /// The messages of one turn.
 const TURN_MESSAGES_MAX: usize = 256;
+/// The actors of one kind that handle messages at the same time. With a task for each waiting message, the
+/// heartbeats of replication would wait so long for their turn that other nodes replace this one.
+const TURNS_MAX: usize = 64;
 /// The pause before an attempt doubles with each failure, from the first value to the second.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_secs(2));
 
@@ -61,5 +64,58 @@ impl Mailboxes {
 
     fn mailbox(&mut self, actor: &ActorIdentity) -> &mut Mailbox {
         self.0.get_mut(actor).expect("an actor with a turn for messages has a mailbox")
+    }
+}
+
+/// Limits the turns for messages, for each kind.
+#[derive(Default)]
+pub(super) struct TurnSlots(HashMap<String, KindSlots>);
+
+#[derive(Default)]
+struct KindSlots {
+    taken: usize,
+    waiting: VecDeque<ActorIdentity>,
+}
+
+impl TurnSlots {
+    /// Returns the actor if it has got a slot. Otherwise it waits for one.
+    pub(super) fn take(&mut self, actor: ActorIdentity) -> Option<ActorIdentity> {
+        let slots = self.0.entry(actor.kind().to_owned()).or_default();
+        if slots.taken == TURNS_MAX {
+            slots.waiting.push_back(actor);
+            return None;
+        }
+        slots.taken += 1;
+        Some(actor)
+    }
+
+    /// Frees the slot of an actor. Returns the actor that gets it.
+    pub(super) fn release(&mut self, actor: &ActorIdentity) -> Option<ActorIdentity> {
+        let slots = self.0.get_mut(actor.kind()).expect("the actor has a slot");
+        let next = slots.waiting.pop_front();
+        slots.taken -= usize::from(next.is_none());
+        if slots.taken == 0 {
+            self.0.remove(actor.kind());
+        }
+        next
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn actors_get_the_slots_of_their_kind_in_order() {
+        let actor = |kind, key: usize| ActorIdentity::new(kind, &key.to_string()).unwrap();
+        let mut slots = TurnSlots::default();
+        let admitted = (0..TURNS_MAX + 2).filter_map(|key| slots.take(actor("a", key))).count();
+        assert_eq!(admitted, TURNS_MAX);
+        assert!(slots.take(actor("b", 0)).is_some());
+        assert_eq!(slots.release(&actor("b", 0)), None);
+        let next: Vec<_> =
+            (0..TURNS_MAX + 2).filter_map(|key| slots.release(&actor("a", key))).collect();
+        assert_eq!(next, [actor("a", TURNS_MAX), actor("a", TURNS_MAX + 1)]);
+        assert!(slots.0.is_empty());
     }
 }
