@@ -118,7 +118,7 @@ fn each_payment_has_each_effect_once_under_overlapping_faults() {
     let clients = [0, 1, 2].map(|at| ProgramClient(cluster.http(at)));
     ["payments", "ledger"].iter().for_each(|log| clients[0].create_log(log, 3));
     clients[0].deploy("bank", &BANK.replace("SERVICE", &host));
-    let small_segments = json!({ "settings": { "segment.bytes": "16384" } }).to_string();
+    let small_segments = json!({ "settings": { "segment.bytes": "65536" } }).to_string();
     success(http::request(clients[0].0, "PATCH", "/v1/logs/__actors", Some(small_segments)))
         .unwrap();
 
