@@ -6,7 +6,7 @@
 #       --env PYRALOG_PYRAMID_ADVERTISED_ADDR=127.0.0.1:9092 pyralog
 #
 # The advertised address is the address at which Kafka clients reach the published port.
-# This version has no TLS: anybody who reaches a port can read and change all data.
+# CMD has --insecure: anybody who reaches a port can read and change all data. See docs/security.md.
 # Arguments after the name of the image replace CMD. See docs/operations.md for clusters.
 
 # Keep this version equal to the one in rust-toolchain.toml.
@@ -35,6 +35,6 @@ VOLUME /var/lib/pyralog
 EXPOSE 9092 8080
 
 ENTRYPOINT ["pyralog"]
-# A published port cannot reach the container's loopback address, and other addresses need --insecure.
+# A published port cannot reach the container's loopback address. Without --insecure, clients need TLS and a login.
 CMD ["--data-dir", "/var/lib/pyralog/node", \
      "--listen-addr", "0.0.0.0:9092", "--http-addr", "0.0.0.0:8080", "--insecure"]

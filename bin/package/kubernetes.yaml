@@ -1,6 +1,6 @@
 # Three Obelisks and three Pyramids. docs/operations.md says how to use this file.
 # Build the image from the Dockerfile, and replace `pyralog:0.1.0` by its name in your registry.
-# This version has no TLS: any pod that reaches a port can read and change all data.
+# With --insecure, any pod that reaches a port can read and change all data.
 apiVersion: v1
 kind: Service
 metadata:

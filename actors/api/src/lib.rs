@@ -1,6 +1,7 @@
 //! The JSON documents of `/v1`. The server in `actors/http` and the client in `bin/client` share them.
 //! This crate names no actor, so a change of the server does not rebuild the client.
 
+mod access;
 mod actor;
 mod backup;
 mod cluster;
@@ -21,6 +22,10 @@ mod sql;
 mod status;
 mod trigger;
 
+pub use access::{
+    ChangeRulesRequest, ChangedUser, LoginDescription, PasswordRequest, QuotaList, RuleList,
+    TOKEN_TTL_MS, TOKEN_TTL_MS_MAX, TokenRequest, TokenResponse, UserList, UserQuota, UserSummary,
+};
 pub use actor::{NamedActorList, NamedActorSummary};
 pub use backup::{
     BackupList, BackupResponse, BackupSummary, ClusterBackupDescription, DiscardBackupRequest,

@@ -17,6 +17,9 @@ pub struct DeployProgramRequest {
 /// The response to a deployment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeployProgramResponse {
+    /// The commands that give the triggers of the program the rights that they lack.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing_grants: Vec<String>,
     /// False if the sources are those of the present version.
     pub new_version: bool,
     /// Forms that probably do not do what their author wants.

@@ -159,6 +159,11 @@ impl Program {
         missing.map(|(_, warning)| warning.clone()).collect()
     }
 
+    /// The logs that triggers append to, as far as the source names them.
+    pub fn trigger_output_logs(&self) -> impl Iterator<Item = &str> {
+        self.trigger_outputs.iter().map(|(log, _)| log.as_str())
+    }
+
     /// The value of a definition: `name` in the main file, or `namespace/name` in another one.
     pub fn global(&self, name: &str) -> Option<Value> {
         if name.starts_with(CORE) { None } else { self.defined(name) }

@@ -5,7 +5,7 @@ use crate::monitor::LinkGuard;
 use crate::network::NodeSocket;
 use crate::preamble::{
     ANSWER_BYTES, AcceptorHandshake, DiallerHandshake, HELLO_BYTES, HandshakeError, LinkAnswer,
-    LinkKind, PROOF_BYTES, REQUEST_BYTES, StreamRequest, WELCOME_BYTES,
+    LinkHello, LinkKind, PROOF_BYTES, REQUEST_BYTES, StreamRequest, WELCOME_BYTES,
 };
 use crate::streams::AcceptedStream;
 use crate::{LinkIdentity, LinkRefusal, PeerIdentity};
@@ -23,7 +23,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Addresses of one name that are tried.
 const ADDRESSES_MAX: usize = 8;
 /// For the whole preamble.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Why a connection did not become a link or a stream.
 #[derive(Debug, thiserror::Error)]
@@ -60,7 +60,7 @@ impl From<LinkRefusal> for ConnectError {
 pub(crate) async fn connect_socket(
     links: &LinkContext,
     endpoint: &str,
-) -> io::Result<(NodeSocket, SocketAddr)> {
+) -> Result<(NodeSocket, SocketAddr), ConnectError> {
     let late = || io::Error::new(io::ErrorKind::TimedOut, "no answer");
     if let Some(network) = &links.network {
         let address = endpoint.parse().map_err(io::Error::other)?;
@@ -72,12 +72,18 @@ pub(crate) async fn connect_socket(
     let mut last_error = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
     for address in found.take(ADDRESSES_MAX) {
         match timeout(CONNECT_TIMEOUT, Connection::connect(address)).await {
-            Ok(Ok(stream)) => return Ok((NodeSocket::Tcp(stream), address)),
+            Ok(Ok(stream)) => {
+                let stream = match links.tls.get().filter(|tls| tls.is_required) {
+                    Some(tls) => tls.connect(stream).await?,
+                    None => stream,
+                };
+                return Ok((NodeSocket::Tcp(stream), address));
+            }
             Ok(Err(error)) => last_error = error,
             Err(_) => last_error = late(),
         }
     }
-    Err(last_error)
+    Err(last_error.into())
 }
 
 /// The handshake of the node that dialled, for a control link.
@@ -86,7 +92,7 @@ pub(crate) async fn dial_link(
     stream: &mut NodeSocket,
     address: SocketAddr,
 ) -> Result<LinkGuard, ConnectError> {
-    let (peer, answer) = authenticate(links, stream, LinkKind::Control, &[]).await?;
+    let (peer, answer) = authenticate(links, stream, address, LinkKind::Control, &[]).await?;
     let peer = with_address(peer, address);
     if answer == Err(HandshakeError::RefusedByPeer(LinkRefusal::AlreadyLinked)) {
         return Err(ConnectError::AlreadyLinked(Box::new(peer)));
@@ -103,14 +109,34 @@ pub(crate) async fn dial_stream(
     service: u16,
 ) -> Result<PeerIdentity, ConnectError> {
     let request = StreamRequest { service }.encode();
-    let (peer, answer) = authenticate(links, stream, LinkKind::Bulk, &request).await?;
+    let (peer, answer) = authenticate(links, stream, address, LinkKind::Bulk, &request).await?;
     answer?;
     Ok(with_address(peer, address))
 }
 
+/// Like `exchange_proofs`. Replaces the connection by one with TLS if the peer requires that.
+async fn authenticate(
+    links: &LinkContext,
+    stream: &mut NodeSocket,
+    address: SocketAddr,
+    kind: LinkKind,
+    request: &[u8],
+) -> Result<(LinkIdentity, Result<(), HandshakeError>), ConnectError> {
+    match (exchange_proofs(links, stream, kind, request).await, links.tls.get()) {
+        (Err(error), Some(tls)) if error.refusal() == Some(LinkRefusal::TlsRequired) => {
+            let plain = timeout(CONNECT_TIMEOUT, Connection::connect(address))
+                .await
+                .map_err(|_| ConnectError::TimedOut)??;
+            *stream = NodeSocket::Tcp(tls.connect(plain).await?);
+            exchange_proofs(links, stream, kind, request).await
+        }
+        (result, _) => result,
+    }
+}
+
 /// The dialler's side of the preamble. `request` is sent with the proof. Returns the proven
 /// identity of the peer, and its last answer.
-async fn authenticate(
+async fn exchange_proofs(
     links: &LinkContext,
     stream: &mut NodeSocket,
     kind: LinkKind,
@@ -123,7 +149,7 @@ async fn authenticate(
         stream.write_all(&handshake.hello()).await?;
         handshake.on_answer(read::<ANSWER_BYTES>(stream).await?)?;
         let welcome = read::<WELCOME_BYTES>(stream).await?;
-        let (peer, proof) = match handshake.on_welcome(&welcome, &links.cookie) {
+        let (peer, proof) = match handshake.on_welcome(&welcome, &links.cookie()) {
             Ok(proven) => proven,
             Err(error) => {
                 // An invalid proof tells the peer that the handshake failed, and nothing else.
@@ -165,12 +191,18 @@ async fn accept_without_timeout(
     address: SocketAddr,
 ) -> Result<AcceptedConnection, ConnectError> {
     let hello = read::<HELLO_BYTES>(stream).await?;
+    if links.tls.get().is_some_and(|tls| tls.is_required)
+        && !matches!(stream, NodeSocket::Tcp(it) if it.has_tls())
+    {
+        LinkHello::decode(&hello)?;
+        return Err(LinkRefusal::TlsRequired.into());
+    }
     let (local, nonce) = (links.identity.get(), links.new_nonce());
     let is_own_nonce = |nonce: &[u8; 16]| links.pending_nonces.contains(nonce);
-    let accepted = AcceptorHandshake::on_hello(local, hello, nonce, &links.cookie, is_own_nonce)?;
+    let accepted = AcceptorHandshake::on_hello(local, hello, nonce, &links.cookie(), is_own_nonce)?;
     stream.write_all(&accepted.reply).await?;
     let proof = read::<PROOF_BYTES>(stream).await?;
-    let (peer, answer) = accepted.handshake.on_proof(&proof, &links.cookie)?;
+    let (peer, answer) = accepted.handshake.on_proof(&proof, &links.cookie())?;
     let peer = with_address(peer, address);
     let connection = match accepted.kind {
         LinkKind::Control => {

@@ -9,7 +9,7 @@ mod log_limiter;
 use self::log_limiter::LogLimiter;
 use crate::LinkRefusal;
 use crate::children::PEERS;
-use crate::connect::{AcceptedConnection, accept, refuse};
+use crate::connect::{AcceptedConnection, ConnectError, accept, refuse};
 use crate::links::LinkContext;
 use crate::monitor::LinkGuard;
 use crate::network::{NodeSocket, SimulatedNetwork, SimulatedSocket};
@@ -19,7 +19,6 @@ use pyralog_listener::{
     ConnectionLimits, ConnectionPermit, IncomingConnection, LimitReached, Listener,
 };
 use ractor::{ActorProcessingErr, ActorRef, call_t};
-use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::task::JoinSet;
@@ -62,13 +61,27 @@ impl NodeListener<Listener> {
 }
 
 impl IncomingSocket {
-    async fn open(self) -> io::Result<(SocketAddr, NodeSocket)> {
-        Ok(match self {
-            IncomingSocket::Tcp(incoming) => {
-                (incoming.peer(), NodeSocket::Tcp(incoming.open().await?))
+    fn peer(&self) -> SocketAddr {
+        match self {
+            IncomingSocket::Tcp(incoming) => incoming.peer(),
+            IncomingSocket::Simulated(_, address) => *address,
+        }
+    }
+
+    /// Runs the handshakes of TLS and of the preamble.
+    async fn open(
+        self,
+        links: &Arc<LinkContext>,
+    ) -> Result<(AcceptedConnection, NodeSocket), ConnectError> {
+        let address = self.peer();
+        let mut stream = match (self, links.tls.get()) {
+            (IncomingSocket::Tcp(incoming), Some(tls)) => {
+                NodeSocket::Tcp(tls.accept(incoming.open().await?).await?)
             }
-            IncomingSocket::Simulated(socket, address) => (address, NodeSocket::Simulated(socket)),
-        })
+            (IncomingSocket::Tcp(incoming), None) => NodeSocket::Tcp(incoming.open().await?),
+            (IncomingSocket::Simulated(socket, _), _) => NodeSocket::Simulated(socket),
+        };
+        Ok((accept(links, &mut stream, address).await?, stream))
     }
 
     fn refuse(self) {
@@ -134,8 +147,8 @@ struct ConnectionHandler {
 
 impl ConnectionHandler {
     async fn handle(self: Arc<Self>, incoming: IncomingSocket, permit: ConnectionPermit) {
-        let Ok((address, mut stream)) = incoming.open().await else { return };
-        let accepted = match accept(&self.links, &mut stream, address).await {
+        let address = incoming.peer();
+        let (accepted, stream) = match incoming.open(&self.links).await {
             Ok(accepted) => accepted,
             Err(error) => {
                 self.log_limiter.log(address.ip(), &error);

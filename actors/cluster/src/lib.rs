@@ -32,7 +32,6 @@
 //!
 //! [`Links::simulated`] runs a node on a [`SimulatedNetwork`] instead of TCP.
 
-mod cookie;
 mod identity;
 mod refusal;
 mod requests;
@@ -45,6 +44,7 @@ mod detector;
 mod frames;
 mod link;
 mod link_stream;
+mod link_tls;
 mod network;
 mod simulated_session;
 
@@ -64,12 +64,12 @@ mod router;
 mod server;
 
 pub use children::{LinkArguments, link_child};
-pub use cookie::{Cookie, CookieError};
 pub use http::{PeerHttpClient, PeerHttpError};
 pub use identity::{LinkIdentity, LocalIdentity, PeerIdentity};
 pub use links::{LinkInfo, LinkSettings, Links};
 pub use network::{SimulatedNetwork, SimulatedSocket};
 pub use peer::{CALL_BYTES_MAX, LinkCallError, PeerHandle, PeerState};
+pub use pyralog_trust::{Cookie, CookieError};
 pub use refusal::LinkRefusal;
 pub use requests::{NodeMessage, NodeRequest, request_service};
 pub use router::{LinkService, ServiceFuture};

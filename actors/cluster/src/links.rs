@@ -1,10 +1,11 @@
 //! The handle on all links of this node, and the state that the actors of the links share.
 
+use crate::Cookie;
 use crate::connection::LinkState;
-use crate::cookie::Cookie;
 use crate::http::HttpStreamService;
 use crate::link::Link;
 use crate::link_table::LinkTable;
+use crate::link_tls::LinkTls;
 use crate::network::{NodeSocket, SimulatedNetwork};
 use crate::router::{LinkService, ServiceRegistry};
 use crate::simulated_session::SimulatedSession;
@@ -16,11 +17,12 @@ use crate::{
 use hyper::body::{Body, Incoming};
 use hyper::{Request, Response};
 use pyralog_env::{Clock, Entropy};
+use pyralog_trust::Trust;
 use ractor::ActorRef;
 use ractor_cluster::NodeServerMessage;
 use std::collections::{BTreeMap, HashSet};
 use std::error::Error;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tower_service::Service;
@@ -75,6 +77,13 @@ impl Links {
     /// Like `new`, on a simulated network. The node then uses no listener.
     pub fn simulated(settings: LinkSettings, network: Arc<dyn SimulatedNetwork>) -> Links {
         Links { context: Arc::new(LinkContext::new(settings, Some(network))) }
+    }
+
+    /// Accepts TLS, and follows the cookie of `trust`. If TLS is not required, the node dials without it unless
+    /// the peer asks for it. Call this before the links start.
+    pub fn with_tls(self, trust: Trust, is_required: bool) -> Links {
+        self.context.tls.get_or_init(|| LinkTls { trust, is_required });
+        self
     }
 
     /// This node's identity. The caller sets its ids when they are assigned.
@@ -161,7 +170,9 @@ impl Links {
 /// What the handle and the actors of the links share.
 pub(crate) struct LinkContext {
     pub identity: LocalIdentity,
-    pub cookie: Cookie,
+    /// The cookie at the start. `tls` has the current one.
+    cookie: Cookie,
+    pub tls: OnceLock<LinkTls>,
     pub clock: Arc<dyn Clock>,
     pub entropy: Arc<dyn Entropy>,
     /// `None` for TCP.
@@ -184,6 +195,7 @@ impl LinkContext {
             table: LinkTable::new(identity.store, clock.clone()),
             identity: LocalIdentity::new(identity),
             cookie,
+            tls: OnceLock::new(),
             clock,
             entropy,
             network,
@@ -195,6 +207,10 @@ impl LinkContext {
             server: Mutex::default(),
             peers_changed: Notify::new(),
         }
+    }
+
+    pub(crate) fn cookie(&self) -> Cookie {
+        self.tls.get().map_or_else(|| self.cookie.clone(), |tls| tls.trust.cookie())
     }
 
     fn dial(&self, endpoint: &str) -> PeerHandle {

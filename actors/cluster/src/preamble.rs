@@ -39,6 +39,9 @@
 //! A node of a version without streams refuses a hello of kind 2 with the code 7. A node that
 //! does not offer the service refuses with the code 9, in the last answer.
 //!
+//! The preamble may run inside TLS. A node that requires TLS refuses a plain hello with the code 10, and the
+//! dialler connects again with TLS.
+//!
 //! A proof is an HMAC-SHA-256 with the cookie as its key. It covers a label
 //! (`pyralog link acceptor` or `pyralog link dialler`), the hello, the answer and the first 64
 //! bytes of the welcome. These contain both nonces, both identities and the version, so a proof

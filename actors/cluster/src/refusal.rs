@@ -26,6 +26,8 @@ pub enum LinkRefusal {
     AlreadyLinked,
     /// The node does not offer the service that a stream is for.
     NoSuchService,
+    /// The node is secure, and the connection has no TLS.
+    TlsRequired,
     /// The code is of a later version.
     UnknownCode,
 }
@@ -43,6 +45,7 @@ impl LinkRefusal {
             LinkRefusal::BulkNotServed => 7,
             LinkRefusal::AlreadyLinked => 8,
             LinkRefusal::NoSuchService => 9,
+            LinkRefusal::TlsRequired => 10,
             LinkRefusal::UnknownCode => 255,
         }
     }
@@ -60,6 +63,7 @@ impl LinkRefusal {
             7 => LinkRefusal::BulkNotServed,
             8 => LinkRefusal::AlreadyLinked,
             9 => LinkRefusal::NoSuchService,
+            10 => LinkRefusal::TlsRequired,
             _ => LinkRefusal::UnknownCode,
         })
     }
@@ -72,6 +76,7 @@ impl LinkRefusal {
                 | LinkRefusal::OwnAddress
                 | LinkRefusal::AlreadyLinked
                 | LinkRefusal::NoSuchService
+                | LinkRefusal::TlsRequired
         )
     }
 }
@@ -104,6 +109,7 @@ impl fmt::Display for LinkRefusal {
             LinkRefusal::NoSuchService => {
                 "the node does not offer this service: it is still starting, or must be upgraded"
             }
+            LinkRefusal::TlsRequired => "the node is secure, and accepts links only with TLS",
             LinkRefusal::UnknownCode => {
                 "the peer refuses for a reason that only a later version knows"
             }

@@ -5,7 +5,6 @@
 //! session that comes from there is closed at once.
 
 use crate::connection::LinkState;
-use crate::cookie::hex;
 use crate::links::LinkContext;
 use pyralog_behaviour::{ActorSnapshot, Observe, Vitals};
 use pyralog_model::{BootNumber, StoreId};
@@ -123,7 +122,7 @@ pub(crate) fn session_name(store: StoreId, boot: BootNumber) -> String {
 fn node_server(links: &LinkContext) -> NodeServer {
     let local = links.identity.get();
     let name = node_name(local.store, local.boot);
-    let cookie = hex(&links.cookie.derive(b"pyralog ractor_cluster cookie"));
+    let cookie = links.cookie().session_cookie();
     // ractor_cluster recognises a connection of a node to itself by the host name, so that must
     // not be the same on two machines.
     let mode = Some(NodeConnectionMode::Isolated);

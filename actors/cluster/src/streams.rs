@@ -71,8 +71,7 @@ pub(crate) async fn open_stream(
         return Err(StreamError::Stopped);
     }
     let _permit = links.dials.acquire(endpoint).await?;
-    let (mut stream, address) =
-        connect_socket(links, endpoint).await.map_err(ConnectError::from)?;
+    let (mut stream, address) = connect_socket(links, endpoint).await?;
     let peer = dial_stream(links, &mut stream, address, service).await?;
     let slot = links.streams.add_outbound(peer, service).ok_or(StreamError::Stopped)?;
     Ok(PeerStream::new(stream, peer, slot))

@@ -2,11 +2,10 @@
 
 pub mod messages;
 
+use crate::context::HttpContext;
 use crate::error::HttpError;
 use crate::request::JsonBody;
-use crate::routes::HttpContext;
 use axum::Json;
-use axum::extract::State;
 use axum::http::StatusCode;
 use pyralog_api::KillRequest;
 use pyralog_behaviour::{SupervisionTree, TreeNode};
@@ -21,13 +20,13 @@ pub const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(2);
 const KILL_DELAY: Duration = Duration::from_millis(50);
 
 /// `GET /v1/actors`.
-pub async fn tree(State(context): State<HttpContext>) -> Result<Json<TreeNode>, HttpError> {
+pub async fn tree(context: HttpContext) -> Result<Json<TreeNode>, HttpError> {
     Ok(Json(supervision_tree(&context)?.snapshot(SNAPSHOT_TIMEOUT).await))
 }
 
 /// `POST /v1/debug/kill`.
 pub async fn kill(
-    State(context): State<HttpContext>,
+    context: HttpContext,
     request: Result<JsonBody<KillRequest>, HttpError>,
 ) -> Result<(StatusCode, Json<Value>), HttpError> {
     if !context.debug_faults {

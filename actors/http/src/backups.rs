@@ -1,11 +1,10 @@
 //! `/v1/backup`, and the backups and restores of single logs.
 
+use crate::context::{LogContext, WithLogs};
 use crate::error::HttpError;
 use crate::logs::{check_partition, find_log};
 use crate::request::{JsonBody, PathName};
-use crate::routes::{HttpContext, LogContext, WithLogs};
-use axum::routing::{get, post};
-use axum::{Json, Router};
+use axum::Json;
 use pyralog_api::{
     BackupList, BackupResponse, BackupSummary, ClusterBackupDescription, DiscardBackupRequest,
     PartitionBackupDescription, RestoreClusterRequest, RestoreLogRequest, VerifyBackupRequest,
@@ -18,36 +17,24 @@ use pyralog_shen::{BackupReport, PartitionBackup, Shen, UploadOrder};
 
 type StatusResult = Result<Json<BackupResponse>, HttpError>;
 
-pub fn routes() -> Router<HttpContext> {
-    Router::new()
-        .route("/v1/backup", get(status))
-        .route("/v1/backup/upload", post(upload))
-        .route("/v1/backup/clusters", get(list))
-        .route("/v1/backup/reset", post(reset))
-        .route("/v1/backup/restore", post(restore_cluster))
-        .route("/v1/logs/{name}/backup/verify", post(verify))
-        .route("/v1/logs/{name}/backup/cut", post(cut))
-        .route("/v1/logs/{name}/restore", post(restore_log))
-}
-
 /// `None` if the cluster uses no bucket.
 pub async fn summary(shen: &Shen) -> Option<BackupSummary> {
     let report = shen.view().backup_report().await;
     (report.has_bucket || !report.partitions.is_empty()).then(|| describe(shen, report).summary())
 }
 
-async fn status(WithLogs(context): WithLogs) -> StatusResult {
+pub async fn status(WithLogs(context): WithLogs) -> StatusResult {
     Ok(Json(describe(&context.shen, context.shen.view().backup_report().await)))
 }
 
-async fn upload(WithLogs(context): WithLogs) -> StatusResult {
+pub async fn upload(WithLogs(context): WithLogs) -> StatusResult {
     let backups = backups(&context)?;
     let report = context.shen.admin().order_uploads(None, UploadOrder::Upload).await;
     backups.save_catalog().await?;
     Ok(Json(describe(&context.shen, report)))
 }
 
-async fn list(WithLogs(context): WithLogs) -> Result<Json<BackupList>, HttpError> {
+pub async fn list(WithLogs(context): WithLogs) -> Result<Json<BackupList>, HttpError> {
     let (bucket, mut clusters) = (&context.shen.view().tier()?.bucket, Vec::new());
     for cluster in bucket.clusters().await? {
         let here = cluster == context.shen.view().cluster_id();
@@ -69,7 +56,7 @@ async fn list(WithLogs(context): WithLogs) -> Result<Json<BackupList>, HttpError
     Ok(Json(BackupList { clusters }))
 }
 
-async fn reset(
+pub async fn reset(
     WithLogs(context): WithLogs,
     JsonBody(request): JsonBody<DiscardBackupRequest>,
 ) -> StatusResult {
@@ -81,7 +68,7 @@ async fn reset(
     status(WithLogs(context)).await
 }
 
-async fn cut(
+pub async fn cut(
     WithLogs(context): WithLogs,
     PathName(name): PathName,
     JsonBody(request): JsonBody<DiscardBackupRequest>,
@@ -98,7 +85,7 @@ async fn cut(
     Ok(Json(describe_logs(&context.shen, report, |it| it.number == log.number)))
 }
 
-async fn verify(
+pub async fn verify(
     WithLogs(context): WithLogs,
     PathName(name): PathName,
     JsonBody(request): JsonBody<VerifyBackupRequest>,
@@ -115,7 +102,7 @@ async fn verify(
     Ok(Json(VerifyBackupResponse { objects, bytes, findings, next: next.map(|next| next.0) }))
 }
 
-async fn restore_log(
+pub async fn restore_log(
     WithLogs(context): WithLogs,
     PathName(name): PathName,
     JsonBody(request): JsonBody<RestoreLogRequest>,
@@ -135,7 +122,7 @@ async fn restore_log(
     status(WithLogs(context)).await
 }
 
-async fn restore_cluster(
+pub async fn restore_cluster(
     WithLogs(context): WithLogs,
     JsonBody(request): JsonBody<RestoreClusterRequest>,
 ) -> StatusResult {

@@ -4,12 +4,11 @@
 mod warnings;
 
 use crate::backups;
+use crate::context::{HttpContext, WithLogs};
 use crate::error::HttpError;
 use crate::replicas::describe_partition;
 use crate::request::JsonBody;
-use crate::routes::{HttpContext, WithLogs};
 use axum::Json;
-use axum::extract::State;
 use futures::future::OptionFuture;
 use pyralog_api::{
     ChangeClusterSettingsRequest, ClusterResponse, ClusterSettingsResponse, LevelResponse,
@@ -20,8 +19,10 @@ use pyralog_durable::DurableActors;
 use pyralog_shen::Shen;
 use std::time::Duration;
 
+const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
+
 /// `GET /v1/cluster`.
-pub async fn describe(State(context): State<HttpContext>) -> Json<ClusterResponse> {
+pub async fn describe(context: HttpContext) -> Json<ClusterResponse> {
     let actor_warnings = OptionFuture::from(context.durable.as_ref().map(DurableActors::warnings));
     let (partitions, planner, backup, actor_warnings) = match &context.shen {
         // The replicas are missing only while the node stops.
@@ -37,8 +38,17 @@ pub async fn describe(State(context): State<HttpContext>) -> Json<ClusterRespons
     };
     let warnings =
         |shen: &Shen| warnings::of(&shen.view().directory(), &shen.view().pyramids_down());
+    let warnings = context.shen.iter().map(warnings).chain(actor_warnings).flatten();
+    let days_left = context
+        .access
+        .trust()
+        .map(|trust| trust.expires_ms().saturating_sub(context.clock.wall().0) / DAY_MS);
     Json(ClusterResponse {
-        warnings: context.shen.iter().map(warnings).chain(actor_warnings).flatten().collect(),
+        warnings: warnings
+            .chain(
+                days_left.and_then(|days| warnings::of_certificate(&context.node_info.name, days)),
+            )
+            .collect(),
         cluster: context.pharaoh.hub().directory().cluster().map(|cluster| cluster.to_string()),
         nodes: describe_nodes(&context),
         partitions: partitions.map(|all| all.iter().map(describe_partition).collect()),

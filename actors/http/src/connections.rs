@@ -1,18 +1,34 @@
-//! Accepts connections and serves HTTP/1.1 on each.
+//! Accepts connections and serves HTTP/1.1 on each, with or without TLS.
 
 use crate::limits::HttpLimits;
 use axum::Router;
+use hyper::Request;
+use hyper::body::Incoming;
 use hyper::server::conn::http1;
+use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use pyralog_access::{Access, ClientInfo, LOGIN_TIMEOUT};
 use pyralog_listener::{IncomingConnection, Listener, WriteTimeout};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+/// The client of a connection. Each of its requests has this as an extension.
+#[derive(Clone)]
+pub struct HttpClient {
+    pub info: Arc<ClientInfo>,
+    /// True after the first request with a valid login.
+    pub has_login: Arc<AtomicBool>,
+}
 
 /// Accepts connections until `stop` turns true, then waits for open requests to end.
 pub async fn accept(
     listener: Listener,
     router: Router,
+    access: Access,
     limits: HttpLimits,
     mut stop: watch::Receiver<bool>,
 ) {
@@ -24,32 +40,56 @@ pub async fn accept(
             Some(_) = connections.join_next() => continue,
             accepted = listener.accept_within_limits() => accepted,
         };
-        let (router, limits, stop) = (router.clone(), limits.clone(), stop.clone());
+        let (router, access, limits, stop) =
+            (router.clone(), access.clone(), limits.clone(), stop.clone());
         connections.spawn(async move {
-            serve(incoming, router, &limits, stop).await;
+            let has_login = Arc::new(AtomicBool::new(!access.is_secure()));
+            tokio::select! {
+                () = serve(incoming, router, &access, &has_login, &limits, stop) => {}
+                () = login_is_late(&has_login) => {}
+            }
             drop(permit);
         });
     }
     let drained = async { while connections.join_next().await.is_some() {} };
     // After the timeout, the drop of the set closes the remaining connections.
-    let _ = tokio::time::timeout(limits.drain_timeout, drained).await;
+    let _ = timeout(limits.drain_timeout, drained).await;
+}
+
+async fn login_is_late(has_login: &AtomicBool) {
+    sleep(LOGIN_TIMEOUT).await;
+    if has_login.load(Ordering::Relaxed) {
+        std::future::pending().await
+    }
 }
 
 async fn serve(
     incoming: IncomingConnection,
     router: Router,
+    access: &Access,
+    has_login: &Arc<AtomicBool>,
     limits: &HttpLimits,
     mut stop: watch::Receiver<bool>,
 ) {
-    let stream = match incoming.open().await {
-        Ok(stream) => TokioIo::new(WriteTimeout::new(stream, limits.write_timeout)),
+    let opened = tokio::select! {
+        opened = timeout(limits.head_timeout, access.open(incoming, "http")) => opened,
+        () = stopped(&mut stop) => return,
+    };
+    let (stream, info) = match opened.map_err(std::io::Error::from).flatten() {
+        Ok((stream, info)) => (TokioIo::new(WriteTimeout::new(stream, limits.write_timeout)), info),
         Err(error) => return tracing::debug!(%error, "an HTTP connection could not be opened"),
     };
+    let client = HttpClient { info: Arc::new(info), has_login: Arc::clone(has_login) };
+    let routes = TowerToHyperService::new(router);
+    let service = service_fn(move |mut request: Request<Incoming>| {
+        request.extensions_mut().insert(client.clone());
+        routes.call(request)
+    });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(limits.head_timeout)
         .max_buf_size(limits.head_bytes_max)
-        .serve_connection(stream, TowerToHyperService::new(router));
+        .serve_connection(stream, service);
     tokio::pin!(connection);
     let outcome = tokio::select! {
         outcome = connection.as_mut() => outcome,

@@ -1,10 +1,9 @@
 //! `/v1/counters`: create counters, take values, raise, describe and list them.
 
+use crate::context::HttpContext;
 use crate::error::HttpError;
 use crate::request::{JsonBody, OptionalJsonBody, PathName, QueryParameters};
-use crate::routes::HttpContext;
 use axum::Json;
-use axum::extract::State;
 use axum::http::StatusCode;
 use pyralog_api::{
     COUNTERS_LISTED_MAX, CounterDescription, CounterList, CounterSummary, CreateCounterRequest,
@@ -12,7 +11,8 @@ use pyralog_api::{
 };
 use pyralog_directory::{CounterEntry, Directory};
 use pyralog_model::{
-    CounterMode, CounterName, CounterNameError, CounterNumber, ErrorCode, NodeNumber,
+    CounterMode, CounterName, CounterNameError, CounterNumber, ErrorCode, NodeNumber, Operation,
+    ResourceType,
 };
 use serde::Deserialize;
 use std::collections::BTreeSet;
@@ -31,14 +31,17 @@ pub struct ListQuery {
 
 /// `GET /v1/counters`: a page of the list, in the order of creation.
 pub async fn list(
-    State(context): State<HttpContext>,
+    context: HttpContext,
     QueryParameters(ListQuery { after }): QueryParameters<ListQuery>,
 ) -> Json<CounterList> {
     let directory = context.pharaoh.hub().directory();
     let first = after.unwrap_or(0).saturating_add(1).max(CounterNumber::FIRST_USER_COUNTER.0);
     // The numbers of counters have no gaps.
     let numbers = (first..).map(CounterNumber);
-    let mut found = numbers.map_while(|number| directory.counter_by_number(number)).peekable();
+    let found = numbers.map_while(|number| directory.counter_by_number(number));
+    let mut found = found
+        .filter(|entry| context.caller.may_see(ResourceType::Counter, entry.name.as_str()))
+        .peekable();
     let counters: Vec<_> =
         found.by_ref().take(COUNTERS_LISTED_MAX as usize).map(|entry| summary(&entry)).collect();
     let last = counters.last().map(|counter| counter.number);
@@ -47,9 +50,10 @@ pub async fn list(
 
 /// `POST /v1/counters`: 201, or 200 if the counter existed.
 pub async fn create(
-    State(context): State<HttpContext>,
+    context: HttpContext,
     JsonBody(CreateCounterRequest { name, mode }): JsonBody<CreateCounterRequest>,
 ) -> Result<(StatusCode, Json<CounterSummary>), HttpError> {
+    context.caller.check(Operation::Create, ResourceType::Counter, &name)?;
     let name = Directory::user_counter_name(&name)?;
     let existed = context.pharaoh.hub().directory().counter(&name).is_some();
     let number = context.pharaoh.create_counter(name.clone(), mode).await?;
@@ -59,7 +63,7 @@ pub async fn create(
 
 /// `POST /v1/counters/{name}`: takes the next values.
 pub async fn next_values(
-    State(context): State<HttpContext>,
+    context: HttpContext,
     PathName(name): PathName,
     OptionalJsonBody(request): OptionalJsonBody<NextValuesRequest>,
 ) -> Result<Json<NextValuesResponse>, HttpError> {
@@ -68,6 +72,7 @@ pub async fn next_values(
     if let Some(mode) = mode {
         let found = context.pharaoh.hub().directory().counter(&name);
         if found.is_none_or(|found| found.mode != mode) {
+            context.caller.check(Operation::Create, ResourceType::Counter, name.as_str())?;
             // This finds or creates the counter, or fails if it has another mode.
             context.pharaoh.create_counter(name.clone(), mode).await?;
         }
@@ -84,7 +89,7 @@ pub async fn next_values(
 
 /// `POST /v1/counters/{name}/raise`.
 pub async fn raise(
-    State(context): State<HttpContext>,
+    context: HttpContext,
     PathName(name): PathName,
     JsonBody(RaiseCounterRequest { to }): JsonBody<RaiseCounterRequest>,
 ) -> Result<Json<RaiseCounterResponse>, HttpError> {
@@ -124,7 +129,7 @@ async fn nodes_with_index(context: &HttpContext, index: u64) -> BTreeSet<NodeNum
 
 /// `GET /v1/counters/{name}`.
 pub async fn describe(
-    State(context): State<HttpContext>,
+    context: HttpContext,
     PathName(name): PathName,
 ) -> Result<Json<CounterDescription>, HttpError> {
     let name = parse_name(&name)?;

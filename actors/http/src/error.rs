@@ -2,6 +2,7 @@
 
 use axum::Json;
 use axum::http::StatusCode;
+use axum::http::header::WWW_AUTHENTICATE;
 use axum::response::{IntoResponse, Response};
 use pyralog_api::{ErrorBody, ErrorResponse};
 use pyralog_model::{ApiError, ErrorCode, Remedy};
@@ -61,7 +62,9 @@ impl From<ApiError> for HttpError {
 
 impl IntoResponse for HttpError {
     fn into_response(self) -> Response {
-        (self.status(), Json(self.body())).into_response()
+        let challenge = (self.error.code == ErrorCode::Unauthenticated)
+            .then_some([(WWW_AUTHENTICATE, "Bearer")]);
+        (self.status(), challenge, Json(self.body())).into_response()
     }
 }
 
@@ -73,10 +76,12 @@ fn status_of_code(code: ErrorCode) -> StatusCode {
         | ErrorCode::ProgramNotFound
         | ErrorCode::GroupNotFound
         | ErrorCode::CounterNotFound
+        | ErrorCode::UserNotFound
         | ErrorCode::KeyNotFound => StatusCode::NOT_FOUND,
         ErrorCode::LogExists
         | ErrorCode::CounterExists
         | ErrorCode::ActorExists
+        | ErrorCode::UserExists
         | ErrorCode::NodeNameTaken
         | ErrorCode::NodeCopied
         | ErrorCode::GroupNotEmpty
@@ -107,7 +112,10 @@ fn status_of_code(code: ErrorCode) -> StatusCode {
         | ErrorCode::NotEnoughReplicas
         | ErrorCode::TierUnavailable
         | ErrorCode::StorageFailed => StatusCode::SERVICE_UNAVAILABLE,
-        ErrorCode::PeerRefused => StatusCode::FORBIDDEN,
+        ErrorCode::Unauthenticated => StatusCode::UNAUTHORIZED,
+        ErrorCode::PeerRefused | ErrorCode::Forbidden | ErrorCode::TlsRequired => {
+            StatusCode::FORBIDDEN
+        }
         ErrorCode::Elsewhere => StatusCode::MISDIRECTED_REQUEST,
         ErrorCode::StorageCorrupt | ErrorCode::Internal => StatusCode::INTERNAL_SERVER_ERROR,
         ErrorCode::NotSupported => StatusCode::NOT_IMPLEMENTED,

@@ -2,23 +2,26 @@
 
 mod assignment;
 mod forwarding;
+mod log_rights;
 mod reset;
 
 pub use forwarding::{forward, forward_to_coordinator, peer_handler};
+pub use log_rights::{check_log_of_reset, hide_logs};
 pub use reset::reset_offsets;
 
+use crate::context::HttpContext;
 use crate::error::HttpError;
 use crate::request::PathName;
-use crate::routes::HttpContext;
-use axum::Json;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
+use axum::{Extension, Json};
+use pyralog_access::Caller;
 use pyralog_api::{GroupDetails, GroupList, GroupListEntry, GroupMember, GroupOffset};
 use pyralog_groups::{
     ClusterGroups, CommittedOffset, DescribedMember, FetchOffsets, GroupDescription, GroupError,
     GroupState, GroupSummary, Groups, PartitionOffset,
 };
-use pyralog_model::{ApiError, ErrorCode};
+use pyralog_model::{ApiError, ErrorCode, ResourceType};
 use pyralog_shen::{Shen, Watermarks};
 use std::collections::BTreeMap;
 
@@ -54,12 +57,16 @@ impl FromRequestParts<HttpContext> for WithGroups {
 }
 
 /// `GET /v1/groups`.
-pub async fn list(WithGroups(context): WithGroups) -> Result<Json<GroupList>, HttpError> {
+pub async fn list(
+    WithGroups(context): WithGroups,
+    Extension(caller): Extension<Caller>,
+) -> Result<Json<GroupList>, HttpError> {
     let groups = match context.is_for_peer {
         true => context.groups.list_local(&GroupState::ALIVE).await,
         false => ClusterGroups::new(&context.groups, &context.shen).list().await,
     };
-    let groups = groups.map_err(|error| http_error("", error))?;
+    let mut groups = groups.map_err(|error| http_error("", error))?;
+    groups.retain(|group| caller.may_see(ResourceType::Group, &group.group));
     Ok(Json(GroupList { groups: groups.into_iter().map(list_entry).collect() }))
 }
 

@@ -1,6 +1,6 @@
 //! `/livez`, `/startupz` and `/readyz`: the health checks of an orchestrator.
 
-use crate::routes::HttpContext;
+use crate::context::HttpContext;
 use axum::extract::State;
 use axum::http::StatusCode;
 use pyralog_api::Readiness;
@@ -29,7 +29,8 @@ pub async fn ready(State(context): State<HttpContext>) -> (StatusCode, String) {
 fn check_response(is_ok: bool, context: &HttpContext) -> (StatusCode, String) {
     let status = if is_ok { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     let readiness = *context.readiness.borrow();
-    match waits_for(context) {
+    // The reason names other nodes, and probes have no login.
+    match waits_for(context).filter(|_| !context.access.is_secure()) {
         None => (status, format!("{readiness}\n")),
         Some(reason) => (status, format!("{readiness}: {reason}\n")),
     }

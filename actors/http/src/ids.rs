@@ -2,11 +2,10 @@
 //! timestamps come from the node's own lane, or from an Obelisk if the node has none. Strict
 //! timestamps and transaction ids come from the Obelisks.
 
+use crate::context::HttpContext;
 use crate::error::HttpError;
 use crate::request::OptionalJsonBody;
-use crate::routes::HttpContext;
 use axum::Json;
-use axum::extract::State;
 use pyralog_api::{
     CausalTimestampRequest, Decimal, EmptyRequest, IDS_LISTED_MAX, IDS_MAX, IdsRequest,
     IdsResponse, StrictTimestampsRequest, StrictTimestampsResponse, TimestampResponse,
@@ -16,7 +15,7 @@ use pyralog_model::ScarabId;
 
 /// `POST /v1/ids`.
 pub async fn ids(
-    State(context): State<HttpContext>,
+    context: HttpContext,
     OptionalJsonBody(IdsRequest { count }): OptionalJsonBody<IdsRequest>,
 ) -> Result<Json<IdsResponse>, HttpError> {
     check_count(count)?;
@@ -26,7 +25,7 @@ pub async fn ids(
 
 /// `POST /v1/timestamps/unique`.
 pub async fn unique_timestamp(
-    State(context): State<HttpContext>,
+    context: HttpContext,
     OptionalJsonBody(EmptyRequest {}): OptionalJsonBody<EmptyRequest>,
 ) -> Result<Json<TimestampResponse>, HttpError> {
     Ok(Json(timestamp(context.pharaoh.new_ids(1).await?)))
@@ -34,7 +33,7 @@ pub async fn unique_timestamp(
 
 /// `POST /v1/timestamps/causal`.
 pub async fn causal_timestamp(
-    State(context): State<HttpContext>,
+    context: HttpContext,
     OptionalJsonBody(request): OptionalJsonBody<CausalTimestampRequest>,
 ) -> Result<Json<TimestampResponse>, HttpError> {
     let after = request.after.map(|Decimal(id)| ScarabId(id));
@@ -43,7 +42,7 @@ pub async fn causal_timestamp(
 
 /// `POST /v1/timestamps/strict`.
 pub async fn strict_timestamps(
-    State(context): State<HttpContext>,
+    context: HttpContext,
     OptionalJsonBody(request): OptionalJsonBody<StrictTimestampsRequest>,
 ) -> Result<Json<StrictTimestampsResponse>, HttpError> {
     let StrictTimestampsRequest { count } = request;
@@ -60,7 +59,7 @@ pub async fn strict_timestamps(
 
 /// `POST /v1/transactions`.
 pub async fn transaction_id(
-    State(context): State<HttpContext>,
+    context: HttpContext,
     OptionalJsonBody(EmptyRequest {}): OptionalJsonBody<EmptyRequest>,
 ) -> Result<Json<TransactionIdResponse>, HttpError> {
     Ok(Json(TransactionIdResponse { id: Decimal(context.pharaoh.new_transaction_id().await?) }))

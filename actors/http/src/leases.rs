@@ -1,11 +1,10 @@
 //! `/v1/leases`: leases for applications. A lease has one holder at a time, a timeout and a fencing
 //! token.
 
+use crate::context::HttpContext;
 use crate::error::HttpError;
 use crate::request::{JsonBody, OptionalJsonBody, PathName};
-use crate::routes::HttpContext;
 use axum::Json;
-use axum::extract::State;
 use pyralog_api::{
     AcquireLeaseRequest, Decimal, LeaseResponse, ReleaseLeaseRequest, RenewLeaseRequest,
 };
@@ -14,7 +13,7 @@ use pyralog_pharaoh::LeaseView;
 
 /// `POST /v1/leases/{name}/acquire`.
 pub async fn acquire(
-    State(context): State<HttpContext>,
+    context: HttpContext,
     PathName(name): PathName,
     OptionalJsonBody(request): OptionalJsonBody<AcquireLeaseRequest>,
 ) -> Result<Json<LeaseResponse>, HttpError> {
@@ -30,7 +29,7 @@ pub async fn acquire(
 
 /// `POST /v1/leases/{name}/renew`.
 pub async fn renew(
-    State(context): State<HttpContext>,
+    context: HttpContext,
     PathName(name): PathName,
     JsonBody(RenewLeaseRequest { fence, ttl_ms }): JsonBody<RenewLeaseRequest>,
 ) -> Result<Json<LeaseResponse>, HttpError> {
@@ -41,7 +40,7 @@ pub async fn renew(
 
 /// `POST /v1/leases/{name}/release`.
 pub async fn release(
-    State(context): State<HttpContext>,
+    context: HttpContext,
     PathName(name): PathName,
     JsonBody(ReleaseLeaseRequest { fence }): JsonBody<ReleaseLeaseRequest>,
 ) -> Result<Json<LeaseResponse>, HttpError> {
@@ -52,7 +51,7 @@ pub async fn release(
 
 /// `GET /v1/leases/{name}`.
 pub async fn describe(
-    State(context): State<HttpContext>,
+    context: HttpContext,
     PathName(name): PathName,
 ) -> Result<Json<LeaseResponse>, HttpError> {
     let name = parse_name(&name)?;

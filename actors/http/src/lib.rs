@@ -3,11 +3,14 @@
 //! - [`HttpServer`]: the actor that owns the socket. [`http_child`] starts it in a supervision tree.
 //! - `routes`: all paths. Below it is a module for each subject, such as `logs` or `counters`. They
 //!   use the handles of logs and groups, never the actors behind them.
+//! - `admission`: logs a request in, and checks the permission of its route. `context`: what handlers get.
 //! - `request`, `error`: how requests are decoded, and how errors are encoded.
 //! - `limits`, `connections`: what a single client can use.
 //! - `web_origin`: keeps web pages of other sites from using the API.
 
+mod admission;
 mod connections;
+mod context;
 mod error;
 mod limits;
 mod request;
@@ -30,9 +33,11 @@ mod obelisks;
 mod programs;
 mod records;
 mod replicas;
+mod rules;
 mod sql;
 mod status;
 mod triggers;
+mod users;
 
 #[cfg(test)]
 mod tests;

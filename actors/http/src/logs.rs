@@ -1,24 +1,29 @@
 //! `/v1/logs`: list, create, describe, alter and delete logs.
 
+use crate::context::{LogContext, WithLogs};
 use crate::error::HttpError;
 use crate::replicas::{describe_replicas, leader_name};
 use crate::request::{JsonBody, PathName};
-use crate::routes::{LogContext, WithLogs};
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use pyralog_access::Caller;
 use pyralog_api::{
     AlterLogRequest, CreateLogRequest, LogDescription, LogList, LogSummary, PartitionDescription,
     SchemaDescription, ValidatedLog,
 };
 use pyralog_directory::LogEntry;
-use pyralog_model::{ApiError, ErrorCode, LogName, PartitionId, Schema, SchemaError};
+use pyralog_model::{
+    ApiError, ErrorCode, LogName, Operation, PartitionId, ResourceType, Schema, SchemaError,
+};
 use pyralog_shen::{CreateLog, LogChanges, LogMetadata, PartitionReplicas, PartitionView, Shen};
 use std::sync::Arc;
 
 /// `GET /v1/logs`.
 pub async fn list(WithLogs(context): WithLogs) -> Json<LogList> {
-    Json(LogList { logs: context.shen.view().logs().iter().map(|log| summary(log)).collect() })
+    let mut logs = context.shen.view().logs();
+    logs.retain(|log| context.caller.may_see(ResourceType::Log, log.name.as_str()));
+    Json(LogList { logs: logs.iter().map(|log| summary(log)).collect() })
 }
 
 /// `POST /v1/logs`.
@@ -26,6 +31,7 @@ pub async fn create(
     WithLogs(context): WithLogs,
     JsonBody(request): JsonBody<CreateLogRequest>,
 ) -> Result<Response, HttpError> {
+    context.caller.check_log_creation(&request.name)?;
     let name = LogName::for_user(&request.name)
         .map_err(|error| HttpError::new(ErrorCode::LogNameInvalid, error.to_string()))?;
     let validate_only = request.validate_only;
@@ -39,7 +45,7 @@ pub async fn create(
     };
     let log = context.shen.admin().create_log(create).await?;
     if validate_only {
-        return Ok(Json(validated_log(&log)).into_response());
+        return Ok(Json(validated_log(&context.caller, &log)).into_response());
     }
     Ok((StatusCode::CREATED, Json(description(&context, &log).await)).into_response())
 }
@@ -58,12 +64,13 @@ pub async fn alter(
     PathName(name): PathName,
     JsonBody(request): JsonBody<AlterLogRequest>,
 ) -> Result<Response, HttpError> {
+    check_alteration(&context.caller, &name, &request)?;
     let log = find_log(&context.shen, &name)?;
     let validate_only = request.validate_only;
     let altered =
         context.shen.admin().alter_log(&log, parse_changes(request)?, validate_only).await?;
     if validate_only {
-        return Ok(Json(validated_log(&altered)).into_response());
+        return Ok(Json(validated_log(&context.caller, &altered)).into_response());
     }
     Ok(Json(description(&context, &*find_log(&context.shen, &name)?).await).into_response())
 }
@@ -106,6 +113,38 @@ pub fn or_deleted(context: &LogContext, log: &LogMetadata, error: HttpError) -> 
     }
 }
 
+/// Each part of a request needs the right that its Kafka request needs.
+fn check_alteration(
+    caller: &Caller,
+    name: &str,
+    request: &AlterLogRequest,
+) -> Result<(), ApiError> {
+    let AlterLogRequest {
+        settings,
+        unset,
+        schema,
+        partitions,
+        replication_factor,
+        cancel_moves,
+        validate_only: _,
+    } = request;
+    if !settings.is_empty() || !unset.is_empty() {
+        caller.check(Operation::AlterConfigs, ResourceType::Log, name)?;
+    }
+    if schema.is_some() || partitions.is_some() {
+        caller.check(Operation::Alter, ResourceType::Log, name)?;
+    }
+    if replication_factor.is_some() || *cancel_moves {
+        caller.check_cluster(Operation::Alter)?;
+    }
+    // The response describes the log.
+    caller.check(Operation::Describe, ResourceType::Log, name)
+}
+
+fn may_see_settings(caller: &Caller, log: &LogName) -> bool {
+    caller.may(Operation::DescribeConfigs, ResourceType::Log, log.as_str())
+}
+
 fn parse_changes(request: AlterLogRequest) -> Result<LogChanges, HttpError> {
     let AlterLogRequest { settings, unset, schema, partitions, cancel_moves, .. } = request;
     let copies = request.replication_factor;
@@ -131,12 +170,12 @@ fn parse_schema(text: &str) -> Result<Schema, HttpError> {
 }
 
 /// The response with `validate_only`. It has only what is known before the log exists.
-fn validated_log(log: &LogEntry) -> ValidatedLog {
+fn validated_log(caller: &Caller, log: &LogEntry) -> ValidatedLog {
     ValidatedLog {
         name: log.name.to_string(),
         partition_count: log.partitions,
         replication_factor: log.replication_factor,
-        settings: log.setting_rows(),
+        settings: if may_see_settings(caller, &log.name) { log.setting_rows() } else { Vec::new() },
         schema: log.schema.as_ref().map(SchemaDescription::of),
         validate_only: true,
     }
@@ -170,7 +209,11 @@ async fn description(context: &LogContext, log: &LogMetadata) -> LogDescription 
         summary: summary(log),
         incomplete_copies: changes.map(|change| change.incomplete.len() as u64).sum(),
         topic_id: log.topic_id.iter().map(|byte| format!("{byte:02x}")).collect(),
-        settings: log.setting_rows(),
+        settings: if may_see_settings(&context.caller, &log.name) {
+            log.setting_rows()
+        } else {
+            Vec::new()
+        },
         schema: log.schema.as_ref().map(SchemaDescription::of),
         partitions: partitions.collect(),
     }

@@ -9,9 +9,8 @@ mod tier;
 pub use requests::{RequestSeries, RouteMetrics, measure};
 
 use crate::actors::SNAPSHOT_TIMEOUT;
-use crate::routes::HttpContext;
+use crate::context::HttpContext;
 use crate::status;
-use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use pyralog_api::Readiness;
@@ -23,7 +22,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 /// `GET /metrics`.
-pub async fn metrics(State(context): State<HttpContext>) -> Response {
+pub async fn metrics(context: HttpContext) -> Response {
     let mut page = PrometheusPage::default();
     write_node(&context, &mut page);
     write_coordination(&context, &mut page);
@@ -54,6 +53,9 @@ fn write_node(context: &HttpContext, page: &mut PrometheusPage) {
         ("pyralog_uptime_seconds", "counter", "Seconds since the start.", &uptime),
         ("pyralog_http_requests_total", "counter", "HTTP requests since the HTTP server was started.", &context.requests.load(Ordering::Relaxed)),
     ]);
+    if let Some(trust) = context.access.trust() {
+        page.metrics(&[("pyralog_tls_certificate_expiry_seconds", "gauge", "When the certificate for clients ends, in seconds since 1970.", &(trust.expires_ms() / 1_000))]);
+    }
     if let Some(bytes) = status::resident_bytes() {
         page.metrics(&[("process_resident_memory_bytes", "gauge", "Resident memory in bytes.", &bytes)]);
     }

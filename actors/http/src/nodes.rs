@@ -2,11 +2,11 @@
 //! recover partitions from one, remove one.
 
 use crate::cluster::describe_nodes;
+use crate::context::{LogContext, WithLogs};
 use crate::error::HttpError;
 use crate::groups::forward;
 use crate::logs::find_log;
 use crate::request::{JsonBody, PathName};
-use crate::routes::{LogContext, WithLogs};
 use axum::Json;
 use axum::http::Uri;
 use axum::response::{IntoResponse, Response};

@@ -1,22 +1,21 @@
 //! `/v1/obelisks`: list the Obelisks, add one, remove one.
 
+use crate::context::HttpContext;
 use crate::error::HttpError;
 use crate::request::PathName;
-use crate::routes::HttpContext;
 use axum::Json;
-use axum::extract::State;
 use pyralog_api::{ObeliskDescription, ObeliskList, ObeliskRoleName};
 use pyralog_model::NodeName;
 use pyralog_pharaoh::{ObeliskRole, ObeliskView};
 
 /// `GET /v1/obelisks`.
-pub async fn list(State(context): State<HttpContext>) -> Result<Json<ObeliskList>, HttpError> {
+pub async fn list(context: HttpContext) -> Result<Json<ObeliskList>, HttpError> {
     Ok(obelisk_list(context.pharaoh.list_obelisks().await?))
 }
 
 /// `POST /v1/obelisks/{name}`: responds when the Obelisk has caught up.
 pub async fn add(
-    State(context): State<HttpContext>,
+    context: HttpContext,
     PathName(name): PathName,
 ) -> Result<Json<ObeliskList>, HttpError> {
     Ok(obelisk_list(context.pharaoh.add_obelisk(NodeName(name)).await?))
@@ -24,7 +23,7 @@ pub async fn add(
 
 /// `DELETE /v1/obelisks/{name}`.
 pub async fn remove(
-    State(context): State<HttpContext>,
+    context: HttpContext,
     PathName(name): PathName,
 ) -> Result<Json<ObeliskList>, HttpError> {
     Ok(obelisk_list(context.pharaoh.remove_obelisk(NodeName(name)).await?))

@@ -1,24 +1,23 @@
 //! `/v1/programs`: deploys, describes, calls and stops Batuta programs.
 
 use crate::actors::messages::{idempotency_key, time_max};
+use crate::context::HttpContext;
 use crate::error::HttpError;
 use crate::request::{OptionalJsonBody, PathName, QueryParameters, parse_json, read_body};
-use crate::routes::HttpContext;
+use axum::Json;
 use axum::body::Body;
 use axum::extract::rejection::PathRejection;
-use axum::extract::{Path, Request, State};
+use axum::extract::{Path, Request};
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{get, post};
-use axum::{Json, Router};
 use futures::{StreamExt, stream};
 use pyralog_api::{
     CallFunctionRequest, DeletedProgram, DeployProgramRequest, DeployProgramResponse,
     InvalidProgramResponse, OpenedPrompt, ProgramList, RollbackProgramRequest,
     RollbackProgramResponse,
 };
-use pyralog_model::ErrorCode;
+use pyralog_model::{ErrorCode, ResourceType};
 use pyralog_programs::{
     DeployOutcome, FunctionCall, ProgramLogPage, ProgramSource, ProgramSources, ProgramStatus,
     Programs, PromptOutcome,
@@ -32,34 +31,21 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct SourcesQuery {
+pub struct SourcesQuery {
     version: Option<u64>,
 }
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct LogsQuery {
+pub struct LogsQuery {
     #[serde(default)]
     cursor: String,
 }
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct CallQuery {
+pub struct CallQuery {
     timeout_ms: Option<u64>,
-}
-
-pub fn routes() -> Router<HttpContext> {
-    Router::new()
-        .route("/v1/programs", get(list))
-        .route("/v1/programs/{name}", get(describe).put(deploy).delete(delete))
-        .route("/v1/programs/{name}/stop", post(stop))
-        .route("/v1/programs/{name}/rollback", post(rollback))
-        .route("/v1/programs/{name}/sources", get(sources))
-        .route("/v1/programs/{name}/logs", get(logs))
-        .route("/v1/programs/{name}/call/{*function}", post(call))
-        .route("/v1/prompts", post(open_prompt))
-        .route("/v1/prompts/{name}", post(evaluate))
 }
 
 fn programs(context: &HttpContext) -> Result<&Programs, HttpError> {
@@ -67,20 +53,22 @@ fn programs(context: &HttpContext) -> Result<&Programs, HttpError> {
     context.programs.as_ref().ok_or_else(|| HttpError::new(ErrorCode::NotSupported, message))
 }
 
-async fn list(State(context): State<HttpContext>) -> Result<Json<ProgramList>, HttpError> {
-    Ok(Json(ProgramList { programs: programs(&context)?.list().await? }))
+pub async fn list(context: HttpContext) -> Result<Json<ProgramList>, HttpError> {
+    let mut programs = programs(&context)?.list().await?;
+    programs.retain(|program| context.caller.may_see(ResourceType::Program, &program.name));
+    Ok(Json(ProgramList { programs }))
 }
 
-async fn describe(
-    State(context): State<HttpContext>,
+pub async fn describe(
+    context: HttpContext,
     PathName(name): PathName,
 ) -> Result<Json<ProgramStatus>, HttpError> {
     Ok(Json(programs(&context)?.describe(&name).await?))
 }
 
 /// 201 for a new version, 200 for the sources of the present one.
-async fn deploy(
-    State(context): State<HttpContext>,
+pub async fn deploy(
+    context: HttpContext,
     PathName(name): PathName,
     request: Request,
 ) -> Result<Response, HttpError> {
@@ -89,8 +77,13 @@ async fn deploy(
         DeployOutcome::Deployed { status, is_new_version } => {
             let code = if is_new_version { StatusCode::CREATED } else { StatusCode::OK };
             let warnings = programs(&context)?.source_warnings(&name);
-            let response =
-                DeployProgramResponse { new_version: is_new_version, warnings, program: *status };
+            let missing_grants = programs(&context)?.missing_grants(&name);
+            let response = DeployProgramResponse {
+                new_version: is_new_version,
+                warnings,
+                missing_grants,
+                program: *status,
+            };
             (code, Json(response)).into_response()
         }
         DeployOutcome::Invalid(diagnostics) => {
@@ -113,23 +106,23 @@ fn parse_sources(name: &str, body: &[u8]) -> Result<Vec<ProgramSource>, HttpErro
     }
 }
 
-async fn delete(
-    State(context): State<HttpContext>,
+pub async fn delete(
+    context: HttpContext,
     PathName(name): PathName,
 ) -> Result<Json<DeletedProgram>, HttpError> {
     programs(&context)?.delete(&name).await?;
     Ok(Json(DeletedProgram { deleted: name }))
 }
 
-async fn stop(
-    State(context): State<HttpContext>,
+pub async fn stop(
+    context: HttpContext,
     PathName(name): PathName,
 ) -> Result<Json<ProgramStatus>, HttpError> {
     Ok(Json(programs(&context)?.stop(&name).await?))
 }
 
-async fn rollback(
-    State(context): State<HttpContext>,
+pub async fn rollback(
+    context: HttpContext,
     PathName(name): PathName,
     OptionalJsonBody(request): OptionalJsonBody<RollbackProgramRequest>,
 ) -> Result<Json<RollbackProgramResponse>, HttpError> {
@@ -138,16 +131,16 @@ async fn rollback(
     Ok(Json(RollbackProgramResponse { warnings: programs.state_warnings(&name).await, program }))
 }
 
-async fn sources(
-    State(context): State<HttpContext>,
+pub async fn sources(
+    context: HttpContext,
     PathName(name): PathName,
     QueryParameters(query): QueryParameters<SourcesQuery>,
 ) -> Result<Json<ProgramSources>, HttpError> {
     Ok(Json(programs(&context)?.sources(&name, query.version).await?))
 }
 
-async fn logs(
-    State(context): State<HttpContext>,
+pub async fn logs(
+    context: HttpContext,
     PathName(name): PathName,
     QueryParameters(query): QueryParameters<LogsQuery>,
 ) -> Result<Json<ProgramLogPage>, HttpError> {
@@ -155,8 +148,8 @@ async fn logs(
 }
 
 /// The response is the result of the function.
-async fn call(
-    State(context): State<HttpContext>,
+pub async fn call(
+    context: HttpContext,
     path: Result<Path<(String, String)>, PathRejection>,
     QueryParameters(query): QueryParameters<CallQuery>,
     headers: HeaderMap,
@@ -174,6 +167,7 @@ async fn call(
         result = programs(&context)?.call(&name, call) => {
             Ok(([(CONTENT_TYPE, "application/json")], result?).into_response())
         }
+        error = context.revoked() => Err(error),
         _ = context.stopped() => {
             let message = "the node is stopping; the function may have run";
             Err(HttpError::new(ErrorCode::Timeout, message))
@@ -182,19 +176,20 @@ async fn call(
 }
 
 /// The prompt lasts as long as the response.
-async fn open_prompt(State(context): State<HttpContext>) -> Result<Response, HttpError> {
-    let guard = programs(&context)?.open_prompt().await?;
+pub async fn open_prompt(context: HttpContext) -> Result<Response, HttpError> {
+    let guard = programs(&context)?.open_prompt(context.caller.clone()).await?;
     let first = format!("{}\n", serde_json::json!(OpenedPrompt { prompt: guard.name().into() }));
     let heartbeats = stream::unfold((guard, context), |(guard, context)| async move {
-        let is_open = tokio::time::timeout(HEARTBEAT_INTERVAL, context.stopped()).await.is_err();
+        let is_open =
+            tokio::time::timeout(HEARTBEAT_INTERVAL, context.interrupted()).await.is_err();
         is_open.then(|| ("\n".to_owned(), (guard, context)))
     });
     let lines = stream::iter([first]).chain(heartbeats).map(Ok::<_, Infallible>);
     Ok(([(CONTENT_TYPE, "application/x-ndjson")], Body::from_stream(lines)).into_response())
 }
 
-async fn evaluate(
-    State(context): State<HttpContext>,
+pub async fn evaluate(
+    context: HttpContext,
     PathName(name): PathName,
     request: Request,
 ) -> Result<Json<PromptOutcome>, HttpError> {
@@ -202,5 +197,5 @@ async fn evaluate(
     if sources.is_empty() {
         return Err(HttpError::invalid("`sources` is empty; its first file is the input"));
     }
-    Ok(Json(programs(&context)?.evaluate(&name, sources).await?))
+    Ok(Json(programs(&context)?.evaluate(&name, &context.caller, sources).await?))
 }

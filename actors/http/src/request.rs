@@ -1,8 +1,8 @@
 //! Extractors for requests. They accept any content type, and explain errors better than those of
 //! the framework.
 
+use crate::context::HttpContext;
 use crate::error::HttpError;
-use crate::routes::HttpContext;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
 use axum::http::StatusCode;

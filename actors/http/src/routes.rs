@@ -1,200 +1,151 @@
-//! The paths of the server, and the context of their handlers.
+//! The paths of the server, each with the permission that it needs.
 
+use crate::admission::{Permission, admit, check_permission};
+use crate::context::HttpContext;
 use crate::error::HttpError;
-use crate::limits::{RequestSlots, hold_slot};
-use crate::server::HttpArguments;
 use crate::{
     actors, backups, cluster, counters, groups, health, ids, leases, logs, metrics, nodes,
-    obelisks, programs, records, sql, status, triggers, web_origin,
+    obelisks, programs, records, rules, sql, status, triggers, users,
 };
-use axum::Router;
-use axum::extract::{DefaultBodyLimit, FromRequestParts, Request, State};
-use axum::http::request::Parts;
+use axum::extract::DefaultBodyLimit;
 use axum::http::{Method, StatusCode, Uri};
-use axum::middleware::{self, Next};
-use axum::response::{IntoResponse, Response};
-use axum::routing::{delete, get, post};
-use pyralog_model::ErrorCode;
-use pyralog_shen::Shen;
-use std::ops::Deref;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use tokio::sync::watch;
+use axum::middleware::from_fn_with_state;
+use axum::routing::{MethodRouter, delete, get, patch, post, put};
+use axum::{Extension, Router};
+use pyralog_access::Caller;
+use pyralog_model::{Operation, ResourceType};
 
-/// The context of all handlers. Clones are cheap.
-#[derive(Clone)]
-pub struct HttpContext {
-    arguments: Arc<HttpArguments>,
-    /// The path of the HTTP server in the supervision tree.
-    pub own_path: Arc<str>,
-    /// The requests since the actor was started.
-    pub requests: Arc<AtomicU64>,
-    pub route_metrics: Arc<metrics::RouteMetrics>,
-    /// Distributes records without a key over the partitions.
-    pub next_partition: Arc<AtomicU64>,
-    /// True for requests that another node has forwarded.
-    pub is_for_peer: bool,
-    slots: RequestSlots,
-    /// Turns true when the server is stopped.
-    stopping: watch::Receiver<bool>,
-}
+type Route = (&'static str, MethodRouter<HttpContext>, Permission);
 
-impl HttpContext {
-    pub fn new(
-        arguments: HttpArguments,
-        own_path: &str,
-        stopping: watch::Receiver<bool>,
-    ) -> HttpContext {
-        HttpContext {
-            slots: RequestSlots::new(&arguments.limits),
-            arguments: Arc::new(arguments),
-            own_path: own_path.into(),
-            requests: Arc::default(),
-            route_metrics: Arc::default(),
-            next_partition: Arc::default(),
-            is_for_peer: false,
-            stopping,
-        }
-    }
+#[rustfmt::skip]
+fn routes(context: &HttpContext) -> Vec<Route> {
+    use Operation::{Alter, AlterConfigs, Delete, Describe, DescribeConfigs, Read, Write};
+    use Permission::{InHandler, Login, Management, OnAny, OnCluster, OnName, Public};
+    use ResourceType::{Actor, Counter, Group, Lease, Log, Program};
 
-    /// Waits until the server is stopped. Returns the error that ends open streams.
-    pub async fn stopped(&self) -> HttpError {
-        let mut stopping = self.stopping.clone();
-        // An error means that the actor has ended, which stops the server, too.
-        let _ = stopping.wait_for(|stop| *stop).await;
-        let message = "the node is stopping, so the stream ends here; continue when it is back";
-        HttpError::new(ErrorCode::Unavailable, message)
-    }
-}
-
-impl Deref for HttpContext {
-    type Target = HttpArguments;
-    fn deref(&self) -> &HttpArguments {
-        &self.arguments
-    }
-}
-
-#[derive(Clone)]
-pub struct LogContext {
-    context: HttpContext,
-    pub shen: Shen,
-}
-
-impl Deref for LogContext {
-    type Target = HttpContext;
-    fn deref(&self) -> &HttpContext {
-        &self.context
-    }
-}
-
-/// Extracts the context of a handler of logs. Fails on a node without logs.
-pub struct WithLogs(pub LogContext);
-
-impl FromRequestParts<HttpContext> for WithLogs {
-    type Rejection = HttpError;
-
-    async fn from_request_parts(
-        _: &mut Parts,
-        context: &HttpContext,
-    ) -> Result<WithLogs, HttpError> {
-        let Some(shen) = context.shen.clone() else {
-            let message = "this node is an Obelisk and has no logs; send the request to a Pyramid";
-            return Err(HttpError::new(ErrorCode::NotSupported, message));
-        };
-        Ok(WithLogs(LogContext { context: context.clone(), shen }))
-    }
+    // The coordinator of a group trusts this node, so all checks come before the forwarding.
+    let forwarded = |handler: MethodRouter<HttpContext>| {
+        handler.route_layer(from_fn_with_state(context.clone(), groups::forward_to_coordinator))
+    };
+    let describe_group = forwarded(get(groups::describe))
+        .route_layer(from_fn_with_state(context.clone(), groups::hide_logs));
+    let reset_offsets = forwarded(post(groups::reset_offsets))
+        .route_layer(from_fn_with_state(context.clone(), groups::check_log_of_reset));
+    vec![
+        ("/livez", get(health::live), Public),
+        ("/readyz", get(health::ready), Public),
+        ("/startupz", get(health::started), Public),
+        ("/metrics", get(metrics::metrics), OnCluster(Describe)),
+        ("/v1/status", get(status::status), OnCluster(Describe)),
+        ("/v1/cluster", get(cluster::describe), OnCluster(Describe)),
+        ("/v1/cluster/level", post(cluster::raise_level), OnCluster(Alter)),
+        ("/v1/cluster/planner", get(cluster::planner), OnCluster(Describe)),
+        ("/v1/cluster/settings", get(cluster::settings), OnCluster(Describe)),
+        ("/v1/cluster/settings", patch(cluster::change_settings), OnCluster(Alter)),
+        ("/v1/login", get(users::describe_login), Login),
+        ("/v1/tokens", post(users::issue_token), Login),
+        ("/v1/users", get(users::list), Management(Describe)),
+        ("/v1/users/{name}", post(users::create), Management(Alter)),
+        ("/v1/users/{name}", delete(users::delete), Management(Alter)),
+        ("/v1/users/{name}/password", post(users::set_password), Management(Alter)),
+        ("/v1/rules", get(rules::list), Management(Describe)),
+        ("/v1/rules", post(rules::change), Management(Alter)),
+        ("/v1/quotas", get(rules::quotas), Management(DescribeConfigs)),
+        ("/v1/quotas", post(rules::set_quota), Management(AlterConfigs)),
+        ("/v1/logs", get(logs::list), InHandler),
+        ("/v1/logs", post(logs::create), InHandler),
+        ("/v1/logs/{name}", get(logs::describe), OnName(Describe, Log)),
+        ("/v1/logs/{name}", patch(logs::alter), InHandler),
+        ("/v1/logs/{name}", delete(logs::delete), OnName(Delete, Log)),
+        ("/v1/logs/{name}/records", get(records::consume), OnName(Read, Log)),
+        ("/v1/logs/{name}/records", post(records::produce), OnName(Write, Log)),
+        ("/v1/logs/{name}/keys/", get(records::find), OnName(Read, Log)),
+        ("/v1/logs/{name}/keys/{*key}", get(records::find), OnName(Read, Log)),
+        ("/v1/logs/{name}/backup/verify", post(backups::verify), OnCluster(Alter)),
+        ("/v1/logs/{name}/backup/cut", post(backups::cut), OnCluster(Alter)),
+        ("/v1/logs/{name}/restore", post(backups::restore_log), OnCluster(Alter)),
+        ("/v1/backup", get(backups::status), OnCluster(Describe)),
+        ("/v1/backup/clusters", get(backups::list), OnCluster(Describe)),
+        ("/v1/backup/upload", post(backups::upload), OnCluster(Alter)),
+        ("/v1/backup/reset", post(backups::reset), OnCluster(Alter)),
+        ("/v1/backup/restore", post(backups::restore_cluster), OnCluster(Alter)),
+        ("/v1/ids", post(ids::ids), Login),
+        ("/v1/timestamps/unique", post(ids::unique_timestamp), Login),
+        ("/v1/timestamps/causal", post(ids::causal_timestamp), Login),
+        ("/v1/timestamps/strict", post(ids::strict_timestamps), Login),
+        ("/v1/transactions", post(ids::transaction_id), Login),
+        ("/v1/leases/{name}", get(leases::describe), OnName(Describe, Lease)),
+        ("/v1/leases/{name}/acquire", post(leases::acquire), OnName(Write, Lease)),
+        ("/v1/leases/{name}/renew", post(leases::renew), OnName(Write, Lease)),
+        ("/v1/leases/{name}/release", post(leases::release), OnName(Write, Lease)),
+        ("/v1/nodes", get(nodes::list), OnCluster(Describe)),
+        ("/v1/nodes/{name}", delete(nodes::remove), OnCluster(Alter)),
+        ("/v1/nodes/{name}/drain", post(nodes::drain), OnCluster(Alter)),
+        ("/v1/nodes/{name}/drain", delete(nodes::cancel_drain), OnCluster(Alter)),
+        ("/v1/nodes/{name}/replace", post(nodes::replace), OnCluster(Alter)),
+        ("/v1/nodes/{name}/recover", post(nodes::recover), OnCluster(Alter)),
+        ("/v1/obelisks", get(obelisks::list), OnCluster(Describe)),
+        ("/v1/obelisks/{name}", post(obelisks::add), OnCluster(Alter)),
+        ("/v1/obelisks/{name}", delete(obelisks::remove), OnCluster(Alter)),
+        ("/v1/counters", get(counters::list), InHandler),
+        ("/v1/counters", post(counters::create), InHandler),
+        ("/v1/counters/{name}", get(counters::describe), OnName(Describe, Counter)),
+        ("/v1/counters/{name}", post(counters::next_values), OnName(Write, Counter)),
+        ("/v1/counters/{name}/raise", post(counters::raise), OnName(Alter, Counter)),
+        ("/v1/sql", post(sql::run), InHandler),
+        ("/v1/groups", get(groups::list), InHandler),
+        ("/v1/groups/{name}", describe_group, OnName(Describe, Group)),
+        ("/v1/groups/{name}", forwarded(delete(groups::delete)), OnName(Delete, Group)),
+        ("/v1/groups/{name}/offsets", reset_offsets, OnName(Read, Group)),
+        ("/v1/actors", get(actors::tree), OnCluster(Describe)),
+        ("/v1/actors/{*name}", get(actors::messages::list), InHandler),
+        ("/v1/actors/{*name}", post(actors::messages::send), OnName(Write, Actor)),
+        ("/v1/programs", get(programs::list), InHandler),
+        ("/v1/programs/{name}", get(programs::describe), OnName(Describe, Program)),
+        ("/v1/programs/{name}", put(programs::deploy), OnName(Alter, Program)),
+        ("/v1/programs/{name}", delete(programs::delete), OnName(Delete, Program)),
+        ("/v1/programs/{name}/stop", post(programs::stop), OnName(Alter, Program)),
+        ("/v1/programs/{name}/rollback", post(programs::rollback), OnName(Alter, Program)),
+        ("/v1/programs/{name}/sources", get(programs::sources), OnName(Read, Program)),
+        ("/v1/programs/{name}/logs", get(programs::logs), OnName(Read, Program)),
+        ("/v1/programs/{name}/call/{*function}", post(programs::call), OnName(Write, Program)),
+        ("/v1/prompts", post(programs::open_prompt), OnAny(Alter, Program)),
+        ("/v1/prompts/{name}", post(programs::evaluate), OnAny(Alter, Program)),
+        ("/v1/triggers", get(triggers::list), InHandler),
+        ("/v1/triggers/pause", post(triggers::pause), InHandler),
+        ("/v1/triggers/resume", post(triggers::resume), InHandler),
+        ("/v1/triggers/replay", post(triggers::replay), InHandler),
+        ("/v1/triggers/reset", post(triggers::reset), InHandler),
+        ("/v1/debug/kill", post(actors::kill), OnCluster(Alter)),
+    ]
 }
 
 pub fn router(context: HttpContext) -> Router {
-    let body_limit = DefaultBodyLimit::max(context.limits.body_bytes_max);
-    Router::new()
-        .route("/livez", get(health::live))
-        .route("/readyz", get(health::ready))
-        .route("/startupz", get(health::started))
-        .route("/metrics", get(metrics::metrics))
-        .route("/v1/status", get(status::status))
-        .route("/v1/cluster", get(cluster::describe))
-        .route("/v1/cluster/level", post(cluster::raise_level))
-        .route("/v1/cluster/planner", get(cluster::planner))
-        .route("/v1/cluster/settings", get(cluster::settings).patch(cluster::change_settings))
-        .route("/v1/logs", get(logs::list).post(logs::create))
-        .route("/v1/logs/{name}", get(logs::describe).patch(logs::alter).delete(logs::delete))
-        .route("/v1/logs/{name}/records", get(records::consume).post(records::produce))
-        .route("/v1/logs/{name}/keys/", get(records::find))
-        .route("/v1/logs/{name}/keys/{*key}", get(records::find))
-        .route("/v1/ids", post(ids::ids))
-        .route("/v1/timestamps/unique", post(ids::unique_timestamp))
-        .route("/v1/timestamps/causal", post(ids::causal_timestamp))
-        .route("/v1/timestamps/strict", post(ids::strict_timestamps))
-        .route("/v1/transactions", post(ids::transaction_id))
-        .route("/v1/leases/{name}", get(leases::describe))
-        .route("/v1/leases/{name}/acquire", post(leases::acquire))
-        .route("/v1/leases/{name}/renew", post(leases::renew))
-        .route("/v1/leases/{name}/release", post(leases::release))
-        .route("/v1/nodes", get(nodes::list))
-        .route("/v1/nodes/{name}", delete(nodes::remove))
-        .route("/v1/nodes/{name}/drain", post(nodes::drain).delete(nodes::cancel_drain))
-        .route("/v1/nodes/{name}/replace", post(nodes::replace))
-        .route("/v1/nodes/{name}/recover", post(nodes::recover))
-        .route("/v1/obelisks", get(obelisks::list))
-        .route("/v1/obelisks/{name}", post(obelisks::add).delete(obelisks::remove))
-        .route("/v1/counters", get(counters::list).post(counters::create))
-        .route("/v1/counters/{name}", get(counters::describe).post(counters::next_values))
-        .route("/v1/counters/{name}/raise", post(counters::raise))
-        .route("/v1/sql", post(sql::run))
-        .merge(group_routes().route_layer(middleware::from_fn_with_state(
-            context.clone(),
-            groups::forward_to_coordinator,
-        )))
-        .route("/v1/groups", get(groups::list))
-        .route("/v1/actors", get(actors::tree))
-        .route("/v1/actors/{*name}", get(actors::messages::list).post(actors::messages::send))
-        .merge(programs::routes())
-        .merge(backups::routes())
-        .merge(triggers::routes())
-        .route("/v1/debug/kill", post(actors::kill))
+    let add = |router: Router<HttpContext>, (path, handler, permission): Route| {
+        router.route(path, handler.route_layer(from_fn_with_state(permission, check_permission)))
+    };
+    routes(&context)
+        .into_iter()
+        .fold(Router::new(), add)
         .method_not_allowed_fallback(method_not_allowed)
         .fallback(not_found)
-        .layer(body_limit)
-        .layer(middleware::from_fn_with_state(context.clone(), admit))
-        .layer(middleware::from_fn_with_state(context.clone(), metrics::measure))
+        .layer(DefaultBodyLimit::max(context.limits.body_bytes_max))
+        .layer(from_fn_with_state(context.clone(), admit))
+        .layer(from_fn_with_state(context.clone(), metrics::measure))
         .with_state(context)
 }
 
-/// The paths of single consumer groups.
-fn group_routes() -> Router<HttpContext> {
+/// The paths that other nodes forward to this one. They have no limits and no checks of their own, because the
+/// requests are limited and checked where they come from.
+pub fn peer_router(mut context: HttpContext) -> Router {
+    context.is_for_peer = true;
     Router::new()
+        .route("/v1/groups", get(groups::list))
         .route("/v1/groups/{name}", get(groups::describe).delete(groups::delete))
         .route("/v1/groups/{name}/offsets", post(groups::reset_offsets))
-}
-
-/// The paths that other nodes forward to this one. They have no limits of their own, because the
-/// requests are limited where they come from.
-pub fn peer_router(context: HttpContext) -> Router {
-    let context = HttpContext { is_for_peer: true, ..context };
-    group_routes()
-        .route("/v1/groups", get(groups::list))
         .route("/v1/nodes/{name}/recover", post(nodes::recover))
+        .layer(Extension(Caller::node()))
         .with_state(context)
-}
-
-/// Counts every request. Requests of the API must also come from an allowed origin, and wait for a
-/// free slot.
-async fn admit(State(context): State<HttpContext>, request: Request, next: Next) -> Response {
-    context.requests.fetch_add(1, Ordering::Relaxed);
-    // Probes and scrapers use any host name and change nothing, and must always be answered.
-    if matches!(request.uri().path(), "/livez" | "/readyz" | "/startupz" | "/metrics") {
-        return next.run(request).await;
-    }
-    let names = &context.node_info.http_hosts;
-    let (method, uri, headers) = (request.method(), request.uri(), request.headers());
-    if let Err(error) = web_origin::check(method, uri, headers, names) {
-        return error.into_response();
-    }
-    match context.slots.acquire().await {
-        Ok(slot) => hold_slot(slot, next.run(request).await),
-        Err(error) => error.into_response(),
-    }
 }
 
 async fn not_found(uri: Uri) -> HttpError {
@@ -206,7 +157,8 @@ async fn not_found(uri: Uri) -> HttpError {
          /v1/leases/{{name}}/release, /v1/obelisks, /v1/obelisks/{{name}}, /v1/counters, \
          /v1/counters/{{name}}, /v1/groups, /v1/groups/{{name}}, /v1/groups/{{name}}/offsets, \
          /v1/sql, /v1/actors, /v1/actors/{{name}}, /v1/programs, /v1/programs/{{name}}, \
-         /v1/triggers, /v1/backup, /v1/debug/kill, /livez, /readyz, /startupz and /metrics",
+         /v1/triggers, /v1/backup, /v1/users, /v1/rules, /v1/quotas, /v1/tokens, \
+         /v1/debug/kill, /livez, /readyz, /startupz and /metrics",
         uri.path()
     );
     HttpError::invalid(message).with_status(StatusCode::NOT_FOUND)

@@ -3,11 +3,13 @@
 //! Accepting and serving run in tasks that end with the actor.
 
 use crate::connections;
+use crate::context::HttpContext;
 use crate::groups::peer_handler;
 use crate::limits::HttpLimits;
 use crate::metrics::AdditionalMetrics;
-use crate::routes::{HttpContext, peer_router, router};
+use crate::routes::{peer_router, router};
 use crate::status::NodeInfo;
+use pyralog_access::Access;
 use pyralog_api::Readiness;
 use pyralog_backup::Backups;
 use pyralog_behaviour::{ChildContext, ChildSpec, Observe, SupervisionTree, Vitals};
@@ -46,6 +48,8 @@ impl From<Observe> for HttpServerMessage {
 pub struct HttpArguments {
     /// The bound, nonblocking socket.
     pub listener: Arc<TcpListener>,
+    /// Logins and rights.
+    pub access: Access,
     /// The client of the Obelisks, with the copy of the directory.
     pub pharaoh: Pharaoh,
     /// The logs; `None` on a node without logs.
@@ -130,7 +134,13 @@ impl Actor for HttpServer {
         }
         let router = router(context.clone());
         let mut accept_loop = JoinSet::new();
-        accept_loop.spawn(connections::accept(listener, router, limits, stopping));
+        accept_loop.spawn(connections::accept(
+            listener,
+            router,
+            context.access.clone(),
+            limits,
+            stopping,
+        ));
         Ok(HttpServerState { vitals: child.vitals(), context, stop, accept_loop, drain_timeout })
     }
 

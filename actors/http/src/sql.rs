@@ -5,17 +5,18 @@
 //! before the end of the body: the client can tell that the result is incomplete. The query ends
 //! when its client disconnects, or receives nothing for the write timeout.
 
+use crate::context::HttpContext;
 use crate::error::HttpError;
 use crate::records::{NDJSON, json_line};
 use crate::request::{parse_json, read_body};
-use crate::routes::HttpContext;
 use axum::body::Body;
-use axum::extract::{FromRequest, Request, State};
+use axum::extract::{FromRequest, Request};
 use axum::http::HeaderMap;
 use axum::http::header::{ACCEPT, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures::stream;
+use pyralog_access::{Caller, QuotaKind};
 use pyralog_api::{SqlFormat, SqlRequest};
 use pyralog_model::{ApiError, ErrorCode};
 use pyralog_query::{ResultEncoder, ResultFormat, RunOptions};
@@ -25,7 +26,7 @@ const CSV: &str = "text/csv; charset=utf-8; header=present";
 
 /// `POST /v1/sql`.
 pub async fn run(
-    State(context): State<HttpContext>,
+    context: HttpContext,
     headers: HeaderMap,
     SqlBody(request): SqlBody,
 ) -> Result<Response, HttpError> {
@@ -41,6 +42,11 @@ pub async fn run(
             Some(chunk) => Some(chunk),
             None => query.next_chunk().await?,
         };
+        query
+            .context
+            .throttle(QuotaKind::Consume, chunk.as_ref().map_or(0, Bytes::len))
+            .await
+            .map_err(|it| it.error)?;
         Ok::<_, ApiError>(chunk.map(|chunk| (chunk, (query, None))))
     });
     Ok(([(CONTENT_TYPE, media_type)], Body::from_stream(chunks)).into_response())
@@ -80,7 +86,7 @@ impl RunningQuery {
                 "this node is an Obelisk and has nothing to query; send the request to a Pyramid";
             return Err(HttpError::new(ErrorCode::NotSupported, message));
         };
-        let options = run_options(request)?;
+        let options = run_options(request, self.context.caller.clone())?;
         let started = self.context.clock.monotonic();
         let (context, clock) = (self.context.clone(), self.context.clock.clone());
         let format = self.format;
@@ -92,7 +98,7 @@ impl RunningQuery {
         };
         let (result, first) = tokio::select! {
             biased;
-            stopped = context.stopped() => Err(stopped),
+            stopped = context.interrupted() => Err(stopped),
             outcome = run => outcome,
         }?;
         self.result = Some(result);
@@ -105,7 +111,7 @@ impl RunningQuery {
         let context = self.context.clone();
         let outcome = tokio::select! {
             biased;
-            stopped = context.stopped() => Err(stopped.error),
+            stopped = context.interrupted() => Err(stopped.error),
             outcome = result.next_chunk() => outcome,
         };
         outcome.or_else(|error| {
@@ -119,12 +125,12 @@ impl RunningQuery {
     }
 }
 
-fn run_options(request: &SqlRequest) -> Result<RunOptions, HttpError> {
+fn run_options(request: &SqlRequest, caller: Caller) -> Result<RunOptions, HttpError> {
     if request.time_max_ms == Some(0) {
         let message = "time_max_ms is 0; give the query more time, or leave it out";
         return Err(HttpError::invalid(message));
     }
-    Ok(RunOptions { time_max: request.time_max_ms.map(Duration::from_millis) })
+    Ok(RunOptions { time_max: request.time_max_ms.map(Duration::from_millis), caller })
 }
 
 /// The format that the request names, or else the one in the header `Accept`.

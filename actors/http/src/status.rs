@@ -1,9 +1,8 @@
 //! `GET /v1/status`: the node at a glance.
 
+use crate::context::HttpContext;
 use crate::health;
-use crate::routes::HttpContext;
 use axum::Json;
-use axum::extract::State;
 use pyralog_api::{Decimal, LaneLease, ObeliskEndpointStatus, StatusResponse};
 use pyralog_env::MonotonicTime;
 use pyralog_model::{BootNumber, LogicalTime, PartitionId, StoreId};
@@ -40,7 +39,7 @@ pub struct NodeInfo {
 }
 
 /// `GET /v1/status`.
-pub async fn status(State(context): State<HttpContext>) -> Json<StatusResponse> {
+pub async fn status(context: HttpContext) -> Json<StatusResponse> {
     let info = &context.node_info;
     let directory = context.pharaoh.hub().directory();
     let pharaoh = context.pharaoh.state();

@@ -3,7 +3,9 @@
 mod admission;
 mod sql;
 
-use crate::routes::{HttpContext, router};
+use crate::connections::HttpClient;
+use crate::context::HttpContext;
+use crate::routes::router;
 use crate::{HttpArguments, HttpLimits, NodeInfo, Readiness};
 use axum::Router;
 use axum::body::Body;
@@ -11,6 +13,7 @@ use axum::http::Request;
 use futures::StreamExt;
 use hyper::service::Service;
 use hyper_util::service::TowerToHyperService;
+use pyralog_access::{Access, ClientInfo};
 use pyralog_directory::{DirectoryCommand, Roles};
 use pyralog_env::{Clock, RealClock, RealEntropy};
 use pyralog_model::{BootNumber, ClusterId, NodeName, ScarabId, StartToken, StoreId};
@@ -52,6 +55,12 @@ impl TestServer {
         let (readiness, readiness_seen) = watch::channel(Readiness::Ready);
         let (stop, stopping) = watch::channel(false);
         let arguments = HttpArguments {
+            access: Access::new(
+                Default::default(),
+                pharaoh.hub().watch(),
+                Arc::clone(&clock),
+                Arc::new(RealEntropy),
+            ),
             backups: None,
             listener: Arc::new(TcpListener::bind("127.0.0.1:0").unwrap()),
             pharaoh,
@@ -70,6 +79,14 @@ impl TestServer {
             limits,
         };
         let router = router(HttpContext::new(arguments, "pyralog/console", stopping));
+        let info = ClientInfo {
+            address: [127, 0, 0, 1].into(),
+            protocol: "http",
+            has_tls: false,
+            certificate: None,
+        };
+        let router = router
+            .layer(axum::Extension(HttpClient { info: Arc::new(info), has_login: Arc::default() }));
         TestServer { obelisk, router, readiness, stop }
     }
 

@@ -1,36 +1,31 @@
 //! `/v1/triggers`: lists triggers and subscriptions, and gives them orders.
 
+use crate::context::{LogContext, WithLogs};
 use crate::error::HttpError;
 use crate::request::JsonBody;
-use crate::routes::{HttpContext, LogContext, WithLogs};
-use axum::routing::{get, post};
-use axum::{Json, Router};
+use axum::Json;
 use pyralog_api::{TriggerList, TriggerPosition, TriggerRequest};
 use pyralog_durable::{DurableActors, FeedControl, StartPosition};
-use pyralog_model::ApiError;
+use pyralog_model::{ApiError, Operation, ResourceType};
 
 type ListResult = Result<Json<TriggerList>, HttpError>;
 
-pub fn routes() -> Router<HttpContext> {
-    Router::new()
-        .route("/v1/triggers", get(list))
-        .route(
-            "/v1/triggers/pause",
-            post(|context, request| order(context, request, FeedControl::Pause)),
-        )
-        .route(
-            "/v1/triggers/resume",
-            post(|context, request| order(context, request, FeedControl::Resume)),
-        )
-        .route(
-            "/v1/triggers/replay",
-            post(|context, request| order(context, request, FeedControl::Replay)),
-        )
-        .route("/v1/triggers/reset", post(reset))
+pub async fn list(WithLogs(context): WithLogs) -> ListResult {
+    let mut triggers = actors(&context)?.feed_statuses().await;
+    triggers.retain(|trigger| context.caller.may_see_trigger(&trigger.program, &trigger.log));
+    Ok(Json(TriggerList { triggers }))
 }
 
-async fn list(WithLogs(context): WithLogs) -> ListResult {
-    Ok(Json(TriggerList { triggers: actors(&context)?.feed_statuses().await }))
+pub async fn pause(context: WithLogs, request: JsonBody<TriggerRequest>) -> ListResult {
+    order(context, request, FeedControl::Pause).await
+}
+
+pub async fn resume(context: WithLogs, request: JsonBody<TriggerRequest>) -> ListResult {
+    order(context, request, FeedControl::Resume).await
+}
+
+pub async fn replay(context: WithLogs, request: JsonBody<TriggerRequest>) -> ListResult {
+    order(context, request, FeedControl::Replay).await
 }
 
 async fn order(
@@ -44,7 +39,7 @@ async fn order(
     control(&context, &request, order).await
 }
 
-async fn reset(
+pub async fn reset(
     WithLogs(context): WithLogs,
     JsonBody(request): JsonBody<TriggerRequest>,
 ) -> ListResult {
@@ -65,6 +60,13 @@ async fn reset(
 }
 
 async fn control(context: &LogContext, request: &TriggerRequest, order: FeedControl) -> ListResult {
+    match request.name.split_once('/') {
+        Some((program, _)) => {
+            context.caller.check(Operation::Alter, ResourceType::Program, program)?
+        }
+        // A subscription belongs to the Rust code that embeds the nodes.
+        None => context.caller.check_cluster(Operation::Alter)?,
+    }
     let triggers = actors(context)?.control_feed(&request.name, request.partition, order).await?;
     Ok(Json(TriggerList { triggers }))
 }

@@ -6,6 +6,7 @@ use crate::listener::{CONNECTIONS_SUPERVISOR, listener_child};
 use crate::metrics::KafkaMetrics;
 use crate::settings::KafkaSettings;
 use futures::future::BoxFuture;
+use pyralog_access::Access;
 use pyralog_behaviour::{ChildSpec, SupervisorSpec};
 use pyralog_groups::Groups;
 use pyralog_listener::ConnectionLimits;
@@ -27,6 +28,8 @@ pub struct KafkaArguments {
     pub listeners: Arc<[TcpListener]>,
     /// The logs.
     pub shen: Shen,
+    /// Logins and rights.
+    pub access: Access,
     /// The consumer groups.
     pub groups: Groups,
     /// The source of producer ids.
@@ -40,14 +43,16 @@ pub struct KafkaArguments {
 /// The children in start order: `kafka-connections`, the dynamic supervisor of connections,
 /// and `kafka`, the listener.
 pub fn kafka_children(arguments: KafkaArguments) -> Vec<ChildSpec> {
-    let KafkaArguments { listeners, shen, groups, producer_ids, settings, metrics } = arguments;
+    let KafkaArguments { listeners, shen, access, groups, producer_ids, settings, metrics } =
+        arguments;
     let connection_limits = Arc::new(ConnectionLimits::new(
         settings.connections_max,
         settings.connections_per_address_max,
     ));
     let threads = Arc::new(ConnectionThreads::default());
     // Restarts of the listener share the context, because connections outlive them.
-    let context = Arc::new(KafkaContext::new(shen, groups, producer_ids, settings, metrics));
+    let context =
+        Arc::new(KafkaContext::new(shen, access, groups, producer_ids, settings, metrics));
     vec![
         ChildSpec::supervisor(CONNECTIONS_SUPERVISOR, |_| SupervisorSpec::dynamic()),
         listener_child(listeners, context, connection_limits, threads),

@@ -14,6 +14,8 @@ const WARNINGS_MAX: usize = 1_024;
 pub(crate) enum ClientLimit {
     /// The size of a request.
     RequestBytes,
+    /// The need for TLS and a login.
+    Login,
     /// The connections of all clients.
     Connections,
     /// The connections from one address.

@@ -5,11 +5,11 @@
 //! the task is dropped, and with it the socket and the shared memory that the connection
 //! held. A connection is never restarted: the client connects again.
 
+mod login;
 mod pipeline;
 mod request_queue;
 mod response_writer;
 
-use crate::client_warnings::ClientLimit;
 use crate::connection_threads::ConnectionThread;
 use crate::context::{ConnectionAddresses, KafkaContext};
 use futures::FutureExt;
@@ -82,9 +82,9 @@ impl Actor for KafkaConnection {
             let reason = match AssertUnwindSafe(served).catch_unwind().await {
                 Ok(Ok(())) => None,
                 Ok(Err(reason)) => {
-                    if reason.is_size_limit() {
+                    if let Some(limit) = reason.limit() {
                         let message = format!("a Kafka connection was closed: {reason}");
-                        context.warnings.warn(client.ip(), ClientLimit::RequestBytes, &message);
+                        context.warnings.warn(client.ip(), limit, &message);
                     }
                     Some(reason.to_string())
                 }

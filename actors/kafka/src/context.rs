@@ -6,6 +6,7 @@ use crate::client_warnings::ClientWarnings;
 use crate::kafka_errors::UNKNOWN_TOPIC_OR_PARTITION;
 use crate::metrics::KafkaMetrics;
 use crate::settings::{KafkaSettings, NamedListener};
+use pyralog_access::Access;
 use pyralog_groups::Groups;
 use pyralog_shen::{BrokerAddress, Shen};
 use std::net::SocketAddr;
@@ -24,6 +25,7 @@ const GROUP_RESPONSE_BYTES: usize = 16 << 20;
 
 pub(crate) struct KafkaContext {
     pub shen: Shen,
+    pub access: Access,
     pub groups: Groups,
     pub producer_ids: Arc<dyn ProducerIdSource>,
     pub settings: KafkaSettings,
@@ -49,6 +51,7 @@ pub(crate) struct ConnectionAddresses {
 impl KafkaContext {
     pub(crate) fn new(
         shen: Shen,
+        access: Access,
         groups: Groups,
         producer_ids: Arc<dyn ProducerIdSource>,
         settings: KafkaSettings,
@@ -57,6 +60,7 @@ impl KafkaContext {
         let bytes = settings.global_bytes_max;
         KafkaContext {
             shen,
+            access,
             groups,
             producer_ids,
             settings,

@@ -62,6 +62,11 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         FrameReader { socket, buffer, start: 0, end: 0, received: 0, bytes_max, transfer_timeout }
     }
 
+    /// Changes the limit for the size of a request.
+    pub(crate) fn set_bytes_max(&mut self, bytes_max: usize) {
+        self.bytes_max = bytes_max;
+    }
+
     /// Waits for the first byte of a request; false at the end of the stream. It is safe to drop
     /// this future while it waits.
     pub(crate) async fn wait_for_data(&mut self) -> io::Result<bool> {

@@ -1,8 +1,10 @@
 //! A file for each API: decodes the request, handles it, and encodes the response.
 
+pub(crate) mod acls;
 pub(crate) mod alter_configs;
 pub(crate) mod alter_partition_reassignments;
 pub(crate) mod api_versions;
+pub(crate) mod client_quotas;
 pub(crate) mod create_partitions;
 pub(crate) mod create_topics;
 pub(crate) mod delete_groups;
@@ -29,8 +31,8 @@ pub(crate) mod offset_delete;
 pub(crate) mod offset_fetch;
 pub(crate) mod offset_for_leader_epoch;
 pub(crate) mod produce;
+pub(crate) mod scram_credentials;
 pub(crate) mod sync_group;
-pub(crate) mod unsupported;
 
 mod admin;
 mod authorized_operations;

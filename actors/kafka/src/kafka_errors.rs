@@ -7,6 +7,9 @@
 use pyralog_groups::GroupError;
 use pyralog_model::{BatchError, CompressionError, ErrorCode, RecordsError};
 
+/// Kafka's error code and a message.
+pub(crate) type KafkaError = (i16, String);
+
 pub(crate) const UNKNOWN_SERVER_ERROR: i16 = -1;
 pub(crate) const NONE: i16 = 0;
 pub(crate) const OFFSET_OUT_OF_RANGE: i16 = 1;
@@ -30,7 +33,12 @@ pub(crate) const UNKNOWN_MEMBER_ID: i16 = 25;
 pub(crate) const INVALID_SESSION_TIMEOUT: i16 = 26;
 pub(crate) const REBALANCE_IN_PROGRESS: i16 = 27;
 pub(crate) const INVALID_COMMIT_OFFSET_SIZE: i16 = 28;
+pub(crate) const TOPIC_AUTHORIZATION_FAILED: i16 = 29;
+pub(crate) const GROUP_AUTHORIZATION_FAILED: i16 = 30;
+pub(crate) const CLUSTER_AUTHORIZATION_FAILED: i16 = 31;
 pub(crate) const INVALID_TIMESTAMP: i16 = 32;
+pub(crate) const UNSUPPORTED_SASL_MECHANISM: i16 = 33;
+pub(crate) const ILLEGAL_SASL_STATE: i16 = 34;
 pub(crate) const UNSUPPORTED_VERSION: i16 = 35;
 pub(crate) const TOPIC_ALREADY_EXISTS: i16 = 36;
 pub(crate) const INVALID_PARTITIONS: i16 = 37;
@@ -45,6 +53,7 @@ pub(crate) const INVALID_PRODUCER_EPOCH: i16 = 47;
 pub(crate) const TRANSACTIONAL_ID_AUTHORIZATION_FAILED: i16 = 53;
 pub(crate) const SECURITY_DISABLED: i16 = 54;
 pub(crate) const KAFKA_STORAGE_ERROR: i16 = 56;
+pub(crate) const SASL_AUTHENTICATION_FAILED: i16 = 58;
 pub(crate) const UNKNOWN_PRODUCER_ID: i16 = 59;
 pub(crate) const NON_EMPTY_GROUP: i16 = 68;
 pub(crate) const GROUP_ID_NOT_FOUND: i16 = 69;
@@ -60,6 +69,9 @@ pub(crate) const ELECTION_NOT_NEEDED: i16 = 84;
 pub(crate) const NO_REASSIGNMENT_IN_PROGRESS: i16 = 85;
 pub(crate) const GROUP_SUBSCRIBED_TO_TOPIC: i16 = 86;
 pub(crate) const INVALID_RECORD: i16 = 87;
+pub(crate) const RESOURCE_NOT_FOUND: i16 = 91;
+pub(crate) const DUPLICATE_RESOURCE: i16 = 92;
+pub(crate) const UNACCEPTABLE_CREDENTIAL: i16 = 93;
 pub(crate) const UNKNOWN_TOPIC_ID: i16 = 100;
 pub(crate) const MISMATCHED_ENDPOINT_TYPE: i16 = 114;
 pub(crate) const UNSUPPORTED_ENDPOINT_TYPE: i16 = 115;
@@ -108,7 +120,13 @@ pub(crate) fn kafka_error(code: ErrorCode) -> i16 {
         ErrorCode::GroupNotFound => GROUP_ID_NOT_FOUND,
         ErrorCode::GroupNotEmpty => NON_EMPTY_GROUP,
         ErrorCode::GroupNameInvalid => INVALID_GROUP_ID,
+        ErrorCode::Forbidden => TOPIC_AUTHORIZATION_FAILED,
+        // The login has ended during the request. The client repeats it with its next login.
+        ErrorCode::Unauthenticated => REQUEST_TIMED_OUT,
+        ErrorCode::UserNotFound => RESOURCE_NOT_FOUND,
         ErrorCode::DebugDisabled
+        | ErrorCode::TlsRequired
+        | ErrorCode::UserExists
         | ErrorCode::ActorNotFound
         | ErrorCode::ActorFailed
         | ErrorCode::ActorExists
@@ -165,6 +183,7 @@ pub(crate) fn group_error(error: &GroupError) -> i16 {
         GroupError::Loading => COORDINATOR_LOAD_IN_PROGRESS,
         GroupError::Unavailable(cause) => match cause.code {
             ErrorCode::RecordTooLarge => INVALID_COMMIT_OFFSET_SIZE,
+            ErrorCode::Forbidden => GROUP_AUTHORIZATION_FAILED,
             // The partition of the group has moved or is moving. Java's consumers give up after
             // COORDINATOR_NOT_AVAILABLE if they fetch offsets.
             ErrorCode::Elsewhere | ErrorCode::Unavailable => NOT_COORDINATOR,

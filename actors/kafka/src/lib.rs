@@ -4,11 +4,13 @@
 //!   order.
 //! - `frame`, `request` and `request_validation` turn bytes into a request that is safe to decode.
 //! - `supported_apis` has a row for each API. `handlers` has a file for each API. Handlers call `Shen` and `Groups`.
+//! - `authorization` checks the permission in the row of an API. `connection::login` runs SASL.
 //! - `wire` reads and writes Kafka's primitive types.
 //!
 //! Everything is bounded: connections, requests in flight, their bytes, and the time that a
 //! client may take to send or receive.
 
+mod authorization;
 mod children;
 mod client_warnings;
 mod connection;

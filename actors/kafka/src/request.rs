@@ -14,6 +14,7 @@ use crate::wire::{MalformedRequest, WireReader};
 use bytes::Bytes;
 use kafka_protocol::messages::ApiKey;
 use kafka_protocol::protocol::Decodable;
+use pyralog_access::Caller;
 use thiserror::Error;
 
 /// Why the server closes a connection; the text is for the log.
@@ -35,12 +36,15 @@ pub(crate) enum CloseReason {
     )]
     TooLarge { bytes: usize, bytes_max: usize },
     /// The first bytes are those of another protocol.
-    #[error("a client speaks {0} to a port for Kafka's protocol without TLS")]
+    #[error("a client speaks {0} to a port for Kafka's protocol")]
     OtherProtocol(&'static str),
     /// A produce request with acks=0 failed. To close the connection is the only way to tell
     /// the client.
     #[error("a produce request with acks=0 failed: {0}")]
     ProduceFailed(String),
+    /// The client has no login, or its login has failed or ended.
+    #[error("{0}")]
+    Login(String),
     /// A bug in a handler.
     #[error("a response could not be encoded: {0}")]
     Encoding(String),
@@ -55,6 +59,8 @@ pub(crate) struct KafkaRequest {
     /// Valid UTF-8. It shares the memory of the request.
     client_id: Bytes,
     pub body: Bytes,
+    /// The connection sets it. Until then the request may do nothing.
+    pub caller: Caller,
 }
 
 #[derive(Debug)]
@@ -90,7 +96,14 @@ pub(crate) fn parse_request(frame: Bytes) -> Result<ParsedRequest, CloseReason> 
     reader.skip_tagged_fields()?;
     let body = frame.slice(frame.len() - reader.remaining()..);
     validate_body(api.schema, version, &body, flexible)?;
-    Ok(ParsedRequest::Known(KafkaRequest { api, version, correlation_id, client_id, body }))
+    Ok(ParsedRequest::Known(KafkaRequest {
+        api,
+        version,
+        correlation_id,
+        client_id,
+        body,
+        caller: Caller::default(),
+    }))
 }
 
 impl KafkaRequest {

@@ -1,4 +1,4 @@
-//! The table of the supported APIs: one row has the versions, the schema and the handler of an API.
+//! The table of the supported APIs: one row has the permission, the versions, the schema and the handler of an API.
 //!
 //! To add an API, write its handler and its schema, and add a row. A test asks for a recording in
 //! `tests/hostile`. The schema bounds the request, so a new handler may decode it with
@@ -7,21 +7,27 @@
 //! The versions do not follow the `kafka_protocol` codec, which claims versions that it does not decode
 //! completely.
 
+use crate::authorization::ApiPermission::{self, Cluster, Group, Log, Login, Nothing};
 use crate::context::{ConnectionAddresses, KafkaContext};
 use crate::handlers::*;
 use crate::request::{CloseReason, KafkaRequest};
 use crate::request_validation::FieldSchema;
-use crate::request_validation::schemas::{self, admin, groups};
+use crate::request_validation::schemas::{self, access, admin, groups};
 use crate::response::KafkaResponse;
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
 use kafka_protocol::messages::{ApiKey, ApiVersionsRequest, DescribeClusterRequest};
+use pyralog_model::Operation::{
+    Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, Read, Write,
+};
 use std::fmt;
 
 /// An API and its supported versions, both included.
 pub struct SupportedApi {
     /// The API.
     pub key: ApiKey,
+    /// The handler checks it for each resource of the request.
+    pub(crate) permission: ApiPermission,
     /// The lowest supported version.
     pub min_version: i16,
     /// The highest supported version.
@@ -40,6 +46,8 @@ pub struct SupportedApi {
 pub(crate) enum ApiHandler {
     /// The appends begin when the request is read, while earlier requests still wait for theirs.
     Produce,
+    /// The connection answers the request before it reads the next one.
+    Sasl,
     /// The request is handled when all earlier ones of its connection are answered.
     Other(HandleRequest),
 }
@@ -63,6 +71,7 @@ const NEVER: i16 = i16::MAX;
 pub static SUPPORTED_APIS: &[SupportedApi] = &[
     SupportedApi {
         key: ApiKey::Produce,
+        permission: Log(Write),
         min_version: 3,
         max_version: 9,
         first_flexible_version: 9,
@@ -72,6 +81,7 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
     },
     SupportedApi {
         key: ApiKey::Fetch,
+        permission: Log(Read),
         min_version: 4,
         max_version: 12,
         first_flexible_version: 12,
@@ -83,6 +93,7 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
     },
     SupportedApi {
         key: ApiKey::ListOffsets,
+        permission: Log(Describe),
         min_version: 1,
         max_version: 7,
         first_flexible_version: 6,
@@ -94,6 +105,7 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
     },
     SupportedApi {
         key: ApiKey::Metadata,
+        permission: Log(Describe),
         min_version: 0,
         max_version: 13,
         first_flexible_version: 9,
@@ -105,6 +117,7 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
     },
     SupportedApi {
         key: ApiKey::OffsetCommit,
+        permission: Group(Read),
         min_version: 2,
         max_version: 9,
         first_flexible_version: 8,
@@ -116,6 +129,7 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
     },
     SupportedApi {
         key: ApiKey::OffsetFetch,
+        permission: Group(Describe),
         min_version: 1,
         max_version: 8,
         first_flexible_version: 6,
@@ -127,6 +141,7 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
     },
     SupportedApi {
         key: ApiKey::FindCoordinator,
+        permission: Group(Describe),
         min_version: 0,
         max_version: 4,
         first_flexible_version: 3,
@@ -138,6 +153,7 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
     },
     SupportedApi {
         key: ApiKey::JoinGroup,
+        permission: Group(Read),
         min_version: 0,
         max_version: 9,
         first_flexible_version: 6,
@@ -149,6 +165,7 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
     },
     SupportedApi {
         key: ApiKey::Heartbeat,
+        permission: Group(Read),
         min_version: 0,
         max_version: 4,
         first_flexible_version: 4,
@@ -160,6 +177,7 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
     },
     SupportedApi {
         key: ApiKey::LeaveGroup,
+        permission: Group(Read),
         min_version: 0,
         max_version: 5,
         first_flexible_version: 4,
@@ -171,6 +189,7 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
     },
     SupportedApi {
         key: ApiKey::SyncGroup,
+        permission: Group(Read),
         min_version: 0,
         max_version: 5,
         first_flexible_version: 4,
@@ -182,6 +201,7 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
     },
     SupportedApi {
         key: ApiKey::DescribeGroups,
+        permission: Group(Describe),
         min_version: 0,
         max_version: 5,
         first_flexible_version: 5,
@@ -193,6 +213,7 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
     },
     SupportedApi {
         key: ApiKey::ListGroups,
+        permission: Group(Describe),
         min_version: 0,
         max_version: 5,
         first_flexible_version: 3,
@@ -203,7 +224,18 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
         decode: |request| Ok(list_groups::ListGroupsRequest::read(request).map(drop)?),
     },
     SupportedApi {
+        key: ApiKey::SaslHandshake,
+        permission: Nothing,
+        min_version: 1,
+        max_version: 1,
+        first_flexible_version: NEVER,
+        schema: access::SASL_HANDSHAKE,
+        handler: ApiHandler::Sasl,
+        decode: DECODED_BY_HANDLER,
+    },
+    SupportedApi {
         key: ApiKey::ApiVersions,
+        permission: Nothing,
         min_version: 0,
         max_version: 4,
         first_flexible_version: 3,
@@ -213,6 +245,7 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
     },
     SupportedApi {
         key: ApiKey::CreateTopics,
+        permission: Log(Create),
         min_version: 2,
         max_version: 7,
         first_flexible_version: 5,
@@ -224,6 +257,7 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
     },
     SupportedApi {
         key: ApiKey::DeleteTopics,
+        permission: Log(Delete),
         min_version: 1,
         max_version: 6,
         first_flexible_version: 4,
@@ -235,6 +269,7 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
     },
     SupportedApi {
         key: ApiKey::DeleteRecords,
+        permission: Log(Delete),
         min_version: 0,
         max_version: 2,
         first_flexible_version: 2,
@@ -246,6 +281,7 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
     },
     SupportedApi {
         key: ApiKey::InitProducerId,
+        permission: Log(Write),
         min_version: 0,
         max_version: 4,
         first_flexible_version: 2,
@@ -257,6 +293,7 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
     },
     SupportedApi {
         key: ApiKey::OffsetForLeaderEpoch,
+        permission: Log(Describe),
         min_version: 2,
         max_version: 4,
         first_flexible_version: 4,
@@ -268,39 +305,39 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
     },
     SupportedApi {
         key: ApiKey::DescribeAcls,
+        permission: Cluster(Describe),
         min_version: 1,
         max_version: 3,
         first_flexible_version: 2,
         schema: admin::ACL_FILTER,
-        handler: ApiHandler::Other(|_, _, request| {
-            ready(Ok(unsupported::describe_acls(request))).boxed()
+        handler: ApiHandler::Other(|context, _, request| {
+            ready(acls::describe(context, request)).boxed()
         }),
         decode: DECODED_BY_HANDLER,
     },
     SupportedApi {
         key: ApiKey::CreateAcls,
+        permission: Cluster(Alter),
         min_version: 1,
         max_version: 3,
         first_flexible_version: 2,
         schema: admin::CREATE_ACLS,
-        handler: ApiHandler::Other(|_, _, request| {
-            ready(unsupported::refuse_acls(request)).boxed()
-        }),
+        handler: ApiHandler::Other(|context, _, request| acls::create(context, request).boxed()),
         decode: DECODED_BY_HANDLER,
     },
     SupportedApi {
         key: ApiKey::DeleteAcls,
+        permission: Cluster(Alter),
         min_version: 1,
         max_version: 3,
         first_flexible_version: 2,
         schema: admin::DELETE_ACLS,
-        handler: ApiHandler::Other(|_, _, request| {
-            ready(unsupported::refuse_acls(request)).boxed()
-        }),
+        handler: ApiHandler::Other(|context, _, request| acls::delete(context, request).boxed()),
         decode: DECODED_BY_HANDLER,
     },
     SupportedApi {
         key: ApiKey::DescribeConfigs,
+        permission: Log(DescribeConfigs),
         min_version: 1,
         max_version: 4,
         first_flexible_version: 4,
@@ -312,6 +349,7 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
     },
     SupportedApi {
         key: ApiKey::AlterConfigs,
+        permission: Log(AlterConfigs),
         min_version: 0,
         max_version: 2,
         first_flexible_version: 2,
@@ -323,6 +361,7 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
     },
     SupportedApi {
         key: ApiKey::DescribeLogDirs,
+        permission: Cluster(Describe),
         min_version: 1,
         max_version: 4,
         first_flexible_version: 2,
@@ -333,7 +372,18 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
         decode: |request| Ok(describe_log_dirs::read(request).map(drop)?),
     },
     SupportedApi {
+        key: ApiKey::SaslAuthenticate,
+        permission: Nothing,
+        min_version: 0,
+        max_version: 2,
+        first_flexible_version: 2,
+        schema: access::SASL_AUTHENTICATE,
+        handler: ApiHandler::Sasl,
+        decode: DECODED_BY_HANDLER,
+    },
+    SupportedApi {
         key: ApiKey::CreatePartitions,
+        permission: Log(Alter),
         min_version: 0,
         max_version: 3,
         first_flexible_version: 2,
@@ -345,6 +395,7 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
     },
     SupportedApi {
         key: ApiKey::DeleteGroups,
+        permission: Group(Delete),
         min_version: 0,
         max_version: 2,
         first_flexible_version: 2,
@@ -356,6 +407,7 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
     },
     SupportedApi {
         key: ApiKey::ElectLeaders,
+        permission: Cluster(Alter),
         min_version: 0,
         max_version: 2,
         first_flexible_version: 2,
@@ -367,6 +419,7 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
     },
     SupportedApi {
         key: ApiKey::IncrementalAlterConfigs,
+        permission: Log(AlterConfigs),
         min_version: 0,
         max_version: 1,
         first_flexible_version: 1,
@@ -381,6 +434,7 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
     },
     SupportedApi {
         key: ApiKey::AlterPartitionReassignments,
+        permission: Cluster(Alter),
         min_version: 0,
         max_version: 0,
         first_flexible_version: 0,
@@ -394,6 +448,7 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
     },
     SupportedApi {
         key: ApiKey::ListPartitionReassignments,
+        permission: Cluster(Describe),
         min_version: 0,
         max_version: 0,
         first_flexible_version: 0,
@@ -405,6 +460,7 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
     },
     SupportedApi {
         key: ApiKey::OffsetDelete,
+        permission: Group(Delete),
         min_version: 0,
         max_version: 0,
         first_flexible_version: NEVER,
@@ -416,17 +472,55 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
     },
     SupportedApi {
         key: ApiKey::DescribeClientQuotas,
+        permission: Cluster(DescribeConfigs),
         min_version: 0,
         max_version: 1,
         first_flexible_version: 1,
         schema: admin::DESCRIBE_CLIENT_QUOTAS,
-        handler: ApiHandler::Other(|_, _, request| {
-            ready(Ok(unsupported::empty_list(request))).boxed()
+        handler: ApiHandler::Other(|context, _, request| {
+            ready(client_quotas::describe(context, request)).boxed()
+        }),
+        decode: DECODED_BY_HANDLER,
+    },
+    SupportedApi {
+        key: ApiKey::AlterClientQuotas,
+        permission: Cluster(AlterConfigs),
+        min_version: 0,
+        max_version: 1,
+        first_flexible_version: 1,
+        schema: access::ALTER_CLIENT_QUOTAS,
+        handler: ApiHandler::Other(|context, _, request| {
+            client_quotas::alter(context, request).boxed()
+        }),
+        decode: DECODED_BY_HANDLER,
+    },
+    SupportedApi {
+        key: ApiKey::DescribeUserScramCredentials,
+        permission: Cluster(Describe),
+        min_version: 0,
+        max_version: 0,
+        first_flexible_version: 0,
+        schema: access::DESCRIBE_SCRAM,
+        handler: ApiHandler::Other(|context, _, request| {
+            ready(scram_credentials::describe(context, request)).boxed()
+        }),
+        decode: DECODED_BY_HANDLER,
+    },
+    SupportedApi {
+        key: ApiKey::AlterUserScramCredentials,
+        permission: Cluster(Alter),
+        min_version: 0,
+        max_version: 0,
+        first_flexible_version: 0,
+        schema: access::ALTER_SCRAM,
+        handler: ApiHandler::Other(|context, _, request| {
+            scram_credentials::alter(context, request).boxed()
         }),
         decode: DECODED_BY_HANDLER,
     },
     SupportedApi {
         key: ApiKey::DescribeCluster,
+        permission: Login,
         min_version: 0,
         max_version: 1,
         first_flexible_version: 0,

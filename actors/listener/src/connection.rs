@@ -1,13 +1,26 @@
-//! The byte stream of a connection, in both directions.
+//! The byte stream of a connection, in both directions, with or without TLS.
 
+use crate::tls_session::TlsSession;
+use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::{ClientConfig, ClientConnection, ServerConfig, ServerConnection};
 use std::io::{self, IoSlice, Write};
 use std::net::{Shutdown, SocketAddr};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+
+/// The first byte of a TLS handshake. No request of Kafka, HTTP or a link begins with it.
+const TLS_FIRST_BYTE: u8 = 0x16;
+
+#[derive(Debug)]
+enum Transport<Plain> {
+    Plain(Plain),
+    Tls(Arc<TlsSession>),
+}
 
 /// A connection that was accepted. It belongs to no runtime yet, so any thread can serve it.
 #[derive(Debug)]
@@ -19,15 +32,15 @@ pub struct IncomingConnection {
 
 /// An open connection. Small writes are sent at once.
 #[derive(Debug)]
-pub struct Connection(TcpStream);
+pub struct Connection(Transport<TcpStream>);
 
 /// The reading half of a [`Connection`].
 #[derive(Debug)]
-pub struct ConnectionReader(OwnedReadHalf);
+pub struct ConnectionReader(Transport<OwnedReadHalf>);
 
 /// The writing half of a [`Connection`]. When it is dropped, the peer reads the end of the bytes.
 #[derive(Debug)]
-pub struct ConnectionWriter(OwnedWriteHalf);
+pub struct ConnectionWriter(Transport<OwnedWriteHalf>);
 
 impl IncomingConnection {
     pub(crate) fn new(stream: TcpStream, peer: SocketAddr) -> io::Result<IncomingConnection> {
@@ -70,12 +83,75 @@ impl Connection {
 
     fn new(stream: TcpStream) -> io::Result<Connection> {
         stream.set_nodelay(true)?;
-        Ok(Connection(stream))
+        Ok(Connection(Transport::Plain(stream)))
+    }
+
+    fn socket(&self) -> &TcpStream {
+        match &self.0 {
+            Transport::Plain(socket) => socket,
+            Transport::Tls(session) => &session.socket,
+        }
+    }
+
+    /// Waits for the first byte of a client, and returns true if it begins a TLS handshake.
+    ///
+    /// # Errors
+    /// The connection has failed.
+    pub async fn begins_with_tls(&self) -> io::Result<bool> {
+        let mut first = [0];
+        self.socket().peek(&mut first).await.map(|_| first == [TLS_FIRST_BYTE])
+    }
+
+    /// Runs the server's side of the TLS handshake. The caller sets the time limit.
+    ///
+    /// # Errors
+    /// `InvalidData` with the error of rustls, or the connection has failed.
+    pub async fn accept_tls(self, config: Arc<ServerConfig>) -> io::Result<Connection> {
+        self.with_tls(ServerConnection::new(config).map_err(io::Error::other)?.into()).await
+    }
+
+    /// Runs the client's side of the TLS handshake.
+    ///
+    /// # Errors
+    /// As `accept_tls`.
+    pub async fn connect_tls(
+        self,
+        config: Arc<ClientConfig>,
+        name: ServerName<'static>,
+    ) -> io::Result<Connection> {
+        self.with_tls(ClientConnection::new(config, name).map_err(io::Error::other)?.into()).await
+    }
+
+    async fn with_tls(self, tls: rustls::Connection) -> io::Result<Connection> {
+        match self.0 {
+            Transport::Plain(socket) => {
+                Ok(Connection(Transport::Tls(TlsSession::start(socket, tls).await?)))
+            }
+            Transport::Tls(_) => Err(io::Error::other("the connection has TLS already")),
+        }
+    }
+
+    /// True after a TLS handshake.
+    pub fn has_tls(&self) -> bool {
+        matches!(self.0, Transport::Tls(_))
+    }
+
+    /// The certificate that the peer has proven in the handshake.
+    pub fn peer_certificate(&self) -> Option<CertificateDer<'static>> {
+        if let Transport::Tls(session) = &self.0 { session.peer_certificate() } else { None }
     }
 
     /// Separates reading from writing.
     pub fn into_split(self) -> (ConnectionReader, ConnectionWriter) {
-        let (reader, writer) = self.0.into_split();
+        let (reader, writer) = match self.0 {
+            Transport::Plain(socket) => {
+                let (reader, writer) = socket.into_split();
+                (Transport::Plain(reader), Transport::Plain(writer))
+            }
+            Transport::Tls(session) => {
+                (Transport::Tls(Arc::clone(&session)), Transport::Tls(session))
+            }
+        };
         (ConnectionReader(reader), ConnectionWriter(writer))
     }
 
@@ -85,9 +161,13 @@ impl Connection {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        let socket = match &self.0 {
+            Transport::Plain(socket) => socket,
+            Transport::Tls(session) => return session.poll_receive(context, buffer),
+        };
         loop {
-            ready!(self.0.poll_read_ready(context))?;
-            match self.0.try_read_buf(buffer) {
+            ready!(socket.poll_read_ready(context))?;
+            match socket.try_read_buf(buffer) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 read => return Poll::Ready(read.map(drop)),
             }
@@ -100,11 +180,15 @@ impl Connection {
         context: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        let socket = match &self.0 {
+            Transport::Plain(socket) => socket,
+            Transport::Tls(session) => return session.poll_send(context, slices),
+        };
         loop {
-            ready!(self.0.poll_write_ready(context))?;
+            ready!(socket.poll_write_ready(context))?;
             let written = match slices {
-                [bytes] => self.0.try_write(bytes),
-                _ => self.0.try_write_vectored(slices),
+                [bytes] => socket.try_write(bytes),
+                _ => socket.try_write_vectored(slices),
             };
             match written {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
@@ -118,12 +202,16 @@ impl Connection {
     /// # Errors
     /// The system refuses. It is no error if the connection has ended already.
     pub fn end(&self, how: Shutdown) -> io::Result<()> {
+        if let (Transport::Tls(session), Shutdown::Write) = (&self.0, how) {
+            session.end_writing();
+            return Ok(());
+        }
         let how = match how {
             Shutdown::Read => rustix::net::Shutdown::Read,
             Shutdown::Write => rustix::net::Shutdown::Write,
             Shutdown::Both => rustix::net::Shutdown::Both,
         };
-        match rustix::net::shutdown(&self.0, how) {
+        match rustix::net::shutdown(self.socket(), how) {
             Ok(()) | Err(rustix::io::Errno::NOTCONN) => Ok(()),
             Err(error) => Err(error.into()),
         }
@@ -133,7 +221,7 @@ impl Connection {
 /// For options of the socket.
 impl AsFd for Connection {
     fn as_fd(&self) -> BorrowedFd<'_> {
-        self.0.as_fd()
+        self.socket().as_fd()
     }
 }
 
@@ -141,9 +229,20 @@ impl ConnectionWriter {
     /// Writes as many bytes as are possible without waiting.
     ///
     /// # Errors
-    /// `WouldBlock` if the socket has no room.
+    /// `WouldBlock` if the socket has no room, and always with TLS.
     pub fn try_write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.try_write(bytes)
+        match &self.0 {
+            Transport::Plain(socket) => socket.try_write(bytes),
+            Transport::Tls(_) => Err(io::ErrorKind::WouldBlock.into()),
+        }
+    }
+}
+
+impl Drop for ConnectionWriter {
+    fn drop(&mut self) {
+        if let Transport::Tls(session) = &self.0 {
+            session.end_writing();
+        }
     }
 }
 
@@ -155,7 +254,10 @@ macro_rules! read_from_socket {
                 context: &mut Context<'_>,
                 buffer: &mut ReadBuf<'_>,
             ) -> Poll<io::Result<()>> {
-                Pin::new(&mut self.0).poll_read(context, buffer)
+                match &mut self.0 {
+                    Transport::Plain(socket) => Pin::new(socket).poll_read(context, buffer),
+                    Transport::Tls(session) => session.poll_receive(context, buffer),
+                }
             }
         }
     };
@@ -169,7 +271,10 @@ macro_rules! write_to_socket {
                 context: &mut Context<'_>,
                 bytes: &[u8],
             ) -> Poll<io::Result<usize>> {
-                Pin::new(&mut self.0).poll_write(context, bytes)
+                match &mut self.0 {
+                    Transport::Plain(socket) => Pin::new(socket).poll_write(context, bytes),
+                    Transport::Tls(session) => session.poll_send(context, &[IoSlice::new(bytes)]),
+                }
             }
 
             fn poll_write_vectored(
@@ -177,23 +282,36 @@ macro_rules! write_to_socket {
                 context: &mut Context<'_>,
                 slices: &[IoSlice<'_>],
             ) -> Poll<io::Result<usize>> {
-                Pin::new(&mut self.0).poll_write_vectored(context, slices)
+                match &mut self.0 {
+                    Transport::Plain(socket) => {
+                        Pin::new(socket).poll_write_vectored(context, slices)
+                    }
+                    Transport::Tls(session) => session.poll_send(context, slices),
+                }
             }
 
             fn is_write_vectored(&self) -> bool {
                 true
             }
 
-            /// The kernel sends by itself.
-            fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-                Poll::Ready(Ok(()))
+            fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+                match &self.0 {
+                    Transport::Plain(_) => Poll::Ready(Ok(())),
+                    Transport::Tls(session) => session.poll_flush(context),
+                }
             }
 
             fn poll_shutdown(
                 mut self: Pin<&mut Self>,
                 context: &mut Context<'_>,
             ) -> Poll<io::Result<()>> {
-                Pin::new(&mut self.0).poll_shutdown(context)
+                match &mut self.0 {
+                    Transport::Plain(socket) => Pin::new(socket).poll_shutdown(context),
+                    Transport::Tls(session) => {
+                        session.end_writing();
+                        Poll::Ready(Ok(()))
+                    }
+                }
             }
         }
     };

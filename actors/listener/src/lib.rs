@@ -6,13 +6,14 @@
 //!               ConnectionLimits
 //! ```
 //!
-//! No other crate of a node reads or writes a TCP stream, so encryption belongs in [`Connection`].
+//! No other crate of a node reads or writes a TCP stream, so TLS is a part of [`Connection`].
 
 mod listener;
 
 mod connection;
 mod limits;
 mod request_metrics;
+mod tls_session;
 mod write_timeout;
 
 pub use connection::{Connection, ConnectionReader, ConnectionWriter, IncomingConnection};

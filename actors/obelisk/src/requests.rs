@@ -184,6 +184,7 @@ impl ObeliskShared {
             | DirectoryCommand::SetProperties { .. }
             | DirectoryCommand::ExchangeReplicas { .. }
             | DirectoryCommand::Backup(_)
+            | DirectoryCommand::Access(_)
             | DirectoryCommand::ForgetNode { .. } => {
                 self.check_level(&command).await?;
                 if let DirectoryCommand::ForgetNode { number } = &command {

@@ -57,6 +57,7 @@ impl EffectHost {
     pub async fn perform(&mut self, effect: ProgramEffect) -> EffectResult {
         let name = effect.name();
         (self.last_failure, self.has_had_effects) = (None, true);
+        self.program.authorize(&effect)?;
         match effect {
             ProgramEffect::Send { to, message } => self.send(to, message, None).await,
             ProgramEffect::SendAfter { delay_ms, to, message } => {

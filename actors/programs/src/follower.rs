@@ -158,7 +158,14 @@ impl CatalogFollower {
             return Ok(Some(running));
         }
         let (services, runtime) = (Arc::clone(&self.shared.services), self.shared.runtime()?);
-        let running = RunningProgram::new(name, services, runtime, Arc::clone(output), wanted);
+        let running = RunningProgram::new(
+            name,
+            services.access.program(name),
+            services,
+            runtime,
+            Arc::clone(output),
+            wanted,
+        );
         let child = program_child(&running);
         // An earlier run of the follower may have been killed before it recorded this child.
         self.stop_child(name).await;

@@ -27,6 +27,7 @@ mod follower;
 
 mod limits;
 mod output;
+mod rights;
 mod root;
 mod running;
 mod services;

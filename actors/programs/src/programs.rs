@@ -17,13 +17,14 @@ use crate::output::ProgramOutput;
 use crate::running::{ProgramCode, RunningProgram};
 use crate::services::NodeServices;
 use crate::{ProgramQueries, ProgramSqlFunction, follower, lock};
+use pyralog_access::Access;
 use pyralog_batuta::{MachineLimits, Program, ProgramSource, SourceDiagnostic};
 use pyralog_behaviour::{ChildSpec, RestartIntensity, SupervisorMessage, SupervisorSpec};
 use pyralog_disk::{BackgroundRuntime, BackgroundThreads};
 use pyralog_durable::DurableActors;
 use pyralog_env::{Clock, Entropy};
 use pyralog_messaging::Messaging;
-use pyralog_model::{ApiError, ErrorCode};
+use pyralog_model::{ApiError, ErrorCode, ResourceType};
 use pyralog_pharaoh::Pharaoh;
 use pyralog_shen::Shen;
 use ractor::ActorRef;
@@ -46,6 +47,8 @@ const LOAD_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct ProgramsArguments {
     /// The logs.
     pub shen: Shen,
+    /// The rights of programs.
+    pub access: Access,
     /// The client of the Obelisks.
     pub pharaoh: Pharaoh,
     /// Messages to named actors and other nodes.
@@ -106,10 +109,19 @@ pub fn programs_child(programs: &Programs) -> ChildSpec {
 impl Programs {
     /// A handle without programs. Call this on the node's main runtime.
     pub fn new(arguments: ProgramsArguments) -> Programs {
-        let ProgramsArguments { shen, pharaoh, messaging, durable, queries, clock, entropy } =
-            arguments;
+        let ProgramsArguments {
+            shen,
+            access,
+            pharaoh,
+            messaging,
+            durable,
+            queries,
+            clock,
+            entropy,
+        } = arguments;
         let services = NodeServices {
             shen: shen.for_all_nodes(),
+            access,
             pharaoh,
             messaging,
             durable,
@@ -137,9 +149,17 @@ impl Programs {
         let running = self.0.known(name).ok().and_then(|known| known.running);
         let Some(running) = running else { return Vec::new() };
         let program = Arc::clone(&running.wanted.borrow().program);
-        let missing =
-            program.missing_log_warnings(|log| self.0.services.shen.view().log(log).is_some());
+        let is_hidden = |log: &str| !running.caller.may_see(ResourceType::Log, log);
+        let missing = program.missing_log_warnings(|log| {
+            is_hidden(log) || self.0.services.shen.view().log(log).is_some()
+        });
         program.warnings().iter().cloned().chain(missing).collect()
+    }
+
+    /// The commands that give the triggers of a program the rights that they lack.
+    pub fn missing_grants(&self, name: &str) -> Vec<String> {
+        let running = self.0.known(name).ok().and_then(|known| known.running);
+        running.map(|running| running.missing_grants()).unwrap_or_default()
     }
 
     /// Names the durable actors whose stored states the version that should run may not take.

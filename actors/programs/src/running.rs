@@ -13,6 +13,7 @@ use crate::programs::reject_version;
 use crate::services::NodeServices;
 use crate::supervisors::RootSupervisor;
 use crate::{lock, root, triggers};
+use pyralog_access::Caller;
 use pyralog_batuta::{Program, Value};
 use pyralog_behaviour::{ChildSpec, RestartIntensity, SupervisorMessage, SupervisorSpec};
 use pyralog_model::{ApiError, ErrorCode};
@@ -35,6 +36,8 @@ const OUTBOX_COMMITS_MAX: usize = 1_024;
 
 pub struct RunningProgram {
     pub name: String,
+    /// Whose rights its code has.
+    pub caller: Caller,
     pub services: Arc<NodeServices>,
     /// The threads of low priority.
     pub runtime: Handle,
@@ -186,6 +189,7 @@ pub fn program_child(program: &Arc<RunningProgram>) -> ChildSpec {
 impl RunningProgram {
     pub fn new(
         name: &str,
+        caller: Caller,
         services: Arc<NodeServices>,
         runtime: Handle,
         output: Arc<ProgramOutput>,
@@ -198,6 +202,7 @@ impl RunningProgram {
         let state = RunState { code, phase, settled: None, failure: None, report: None, run: 0 };
         Arc::new(RunningProgram {
             name: name.to_owned(),
+            caller,
             services,
             runtime,
             output,

@@ -1,6 +1,7 @@
 //! The parts of the node that programs use.
 
 use crate::ProgramQueries;
+use pyralog_access::Access;
 use pyralog_durable::DurableActors;
 use pyralog_env::{Clock, Entropy};
 use pyralog_messaging::Messaging;
@@ -15,6 +16,7 @@ use tokio::task::AbortHandle;
 pub struct NodeServices {
     /// Reads and appends to the logs of users, whichever node leads them.
     pub shen: Shen,
+    pub access: Access,
     pub pharaoh: Pharaoh,
     pub messaging: Messaging,
     pub durable: DurableActors,

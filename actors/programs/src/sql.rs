@@ -3,6 +3,7 @@
 use crate::execution::run_slice;
 use crate::running::{ProgramCode, RunningProgram};
 use futures::future::BoxFuture;
+use pyralog_access::Caller;
 use pyralog_batuta::{
     Machine, MachineLimits, RunResult, SqlFunctionDeclaration, SqlFunctionType, Value,
 };
@@ -32,11 +33,14 @@ pub struct ProgramQuery {
     pub rows_max: usize,
     /// A result with more bytes is an error.
     pub bytes_max: usize,
+    /// Whose rights the query has.
+    pub caller: Caller,
 }
 
 /// A `defudf` of one version of a program.
 pub struct ProgramSqlFunction {
     name: String,
+    program: String,
     declaration: SqlFunctionDeclaration,
     code: Arc<ProgramCode>,
 }
@@ -46,6 +50,7 @@ impl ProgramSqlFunction {
         let code = program.code();
         let function = |declaration: &SqlFunctionDeclaration| ProgramSqlFunction {
             name: sql_name(&program.name, &declaration.name),
+            program: program.name.clone(),
             declaration: declaration.clone(),
             code: Arc::clone(&code),
         };
@@ -55,6 +60,11 @@ impl ProgramSqlFunction {
     /// The name in SQL, such as `shop.net`.
     pub fn name(&self) -> &str {
         &self.name
+    }
+
+    /// The program that defines it.
+    pub fn program(&self) -> &str {
+        &self.program
     }
 
     /// The types of the arguments.

@@ -2,11 +2,13 @@
 //! system table. A query sees one snapshot of the logs.
 
 use crate::counters::AtomicQueryCounters;
+use crate::errors::external;
 use crate::table::LogTable;
 use async_trait::async_trait;
 use datafusion::catalog::{CatalogProvider, CatalogProviderList, SchemaProvider, TableProvider};
 use datafusion::error::Result;
-use pyralog_model::{ApiError, PartitionId};
+use pyralog_access::Caller;
+use pyralog_model::{ApiError, Operation, PartitionId, ResourceType};
 use pyralog_shen::{LogMetadata, PartitionView, Shen};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -17,6 +19,7 @@ pub(crate) const CATALOG: &str = "pyralog";
 pub(crate) const LOGS: &str = "log";
 /// The schema of the system tables.
 pub(crate) const SYSTEM: &str = "sys";
+const TABLE_FUNCTIONS: [&str; 2] = ["generate_series", "range"];
 
 #[derive(Debug)]
 pub(crate) struct QueryCatalog {
@@ -82,7 +85,16 @@ impl SchemaProvider for LogSchema {
     }
 
     async fn table(&self, name: &str) -> Result<Option<Arc<dyn TableProvider>>> {
-        let Some(log) = self.snapshot.log(name) else { return Ok(None) };
+        let Some(log) = self.snapshot.log(name) else {
+            // A denial comes before "not found", whether the log exists or not. DataFusion also asks for the names of
+            // table functions.
+            return match self.snapshot.caller.may_see(ResourceType::Log, name)
+                || TABLE_FUNCTIONS.contains(&name)
+            {
+                true => Ok(None),
+                false => self.snapshot.check_read(name).map(|()| None).map_err(external),
+            };
+        };
         let (snapshot, counters) = (Arc::clone(&self.snapshot), Arc::clone(&self.counters));
         Ok(Some(Arc::new(LogTable::new(Arc::clone(log), snapshot, counters))))
     }
@@ -94,16 +106,22 @@ impl SchemaProvider for LogSchema {
 
 pub(crate) struct QuerySnapshot {
     shen: Shen,
+    caller: Caller,
     logs: BTreeMap<String, Arc<LogMetadata>>,
     /// The state of each partition, from when the query first used it.
     partitions: Mutex<BTreeMap<PartitionId, PartitionView>>,
 }
 
 impl QuerySnapshot {
-    /// Takes the logs that the directory lists now.
-    pub(crate) fn new(shen: Shen) -> QuerySnapshot {
-        let logs = shen.view().logs().into_iter().map(|log| (log.name.to_string(), log)).collect();
-        QuerySnapshot { shen, logs, partitions: Mutex::default() }
+    /// Takes the logs that the directory lists now, and that the caller may see.
+    pub(crate) fn new(shen: Shen, caller: Caller) -> QuerySnapshot {
+        let logs = shen.view().logs().into_iter().map(|log| (log.name.to_string(), log));
+        let logs = logs.filter(|(name, _)| caller.may_see(ResourceType::Log, name)).collect();
+        QuerySnapshot { shen, caller, logs, partitions: Mutex::default() }
+    }
+
+    pub(crate) fn check_read(&self, log: &str) -> Result<(), ApiError> {
+        self.caller.check(Operation::Read, ResourceType::Log, log)
     }
 
     pub(crate) fn shen(&self) -> &Shen {

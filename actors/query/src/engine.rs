@@ -22,7 +22,8 @@ use datafusion::execution::runtime_env::RuntimeEnvBuilder;
 use datafusion::execution::session_state::{SessionState, SessionStateBuilder};
 use datafusion::prelude::SessionConfig;
 use memory::QueryMemory;
-use pyralog_model::ApiError;
+use pyralog_access::Caller;
+use pyralog_model::{ApiError, Operation, ResourceType};
 use pyralog_partition::ScarabIdSource;
 use pyralog_pharaoh::Pharaoh;
 use pyralog_shen::Shen;
@@ -93,7 +94,11 @@ impl Engine {
 impl EngineContext {
     /// A session for one query. It has the present logs and its own memory limit, which also
     /// covers the output of functions.
-    fn new_session(&self, warnings: &QueryWarnings) -> Result<(SessionState, Arc<FunctionMemory>)> {
+    fn new_session(
+        &self,
+        caller: &Caller,
+        warnings: &QueryWarnings,
+    ) -> Result<(SessionState, Arc<FunctionMemory>)> {
         let settings = &self.settings;
         let memory =
             QueryMemory::new(Arc::clone(&self.memory), settings, Arc::clone(&self.counters));
@@ -102,17 +107,23 @@ impl EngineContext {
             .with_memory_pool(Arc::new(memory))
             .with_disk_manager_builder(no_files)
             .build_arc()?;
-        let snapshot = Arc::new(QuerySnapshot::new(self.sources.shen.clone()));
+        let snapshot = Arc::new(QuerySnapshot::new(self.sources.shen.clone(), caller.clone()));
         let (system, counters) = (Arc::clone(&self.sources.system), Arc::clone(&self.counters));
         let catalog = Arc::new(QueryCatalog::new(snapshot, system, counters));
         let mut session = SessionStateBuilder::new_from_existing(self.session_template.clone())
             .with_runtime_env(Arc::clone(&environment))
             .with_catalog_list(Arc::new(SingleCatalogList(catalog)))
             .build();
+        // The system tables find the caller there.
+        session.config_mut().set_extension(Arc::new(caller.clone()));
         functions::collect_warnings(&mut session, warnings);
         let function_memory = functions::guard(&mut session, &environment.memory_pool);
         if let Some(programs) = &self.sources.programs {
-            functions::register_programs(&mut session, programs.functions(), &function_memory);
+            let mut allowed = programs.functions();
+            allowed.retain(|function| {
+                caller.may(Operation::Write, ResourceType::Program, function.program())
+            });
+            functions::register_programs(&mut session, allowed, &function_memory);
         }
         Ok((session, function_memory))
     }

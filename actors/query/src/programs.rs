@@ -52,6 +52,9 @@ pub trait ProgramFunction: Send + Sync {
     /// The name in SQL, such as `shop.net`.
     fn name(&self) -> &str;
 
+    /// The program that defines it.
+    fn program(&self) -> &str;
+
     /// The types of the arguments, and the type of the result.
     fn types(&self) -> (Vec<SqlScalarType>, SqlScalarType);
 

@@ -1,5 +1,6 @@
 //! Limits of the query engine.
 
+use pyralog_access::Caller;
 use std::time::Duration;
 
 /// Limits of the query engine on this node.
@@ -41,8 +42,16 @@ impl QuerySettings {
 }
 
 /// Options of one query.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub struct RunOptions {
     /// A time limit. It is ignored if it is longer than the node's own.
     pub time_max: Option<Duration>,
+    /// Whose rights the query has. The default is the node, which may read everything.
+    pub caller: Caller,
+}
+
+impl Default for RunOptions {
+    fn default() -> RunOptions {
+        RunOptions { time_max: None, caller: Caller::node() }
+    }
 }

@@ -172,6 +172,7 @@ impl TableProvider for LogTable {
         filters: &[Expr],
         limit: Option<usize>,
     ) -> Result<Arc<dyn ExecutionPlan>> {
+        self.snapshot.check_read(self.log.name.as_str()).map_err(external)?;
         let every: Vec<usize> = (0..self.schema.fields().len()).collect();
         let projection = projection.cloned().unwrap_or(every);
         let time = TimeBounds::of(filters);

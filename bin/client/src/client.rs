@@ -4,34 +4,34 @@
 //! A request that was sent is never repeated automatically, since the server may already have
 //! executed it.
 
+mod connection;
+mod credentials;
 mod lines;
 mod resource;
 mod server;
 
+pub use credentials::{Credentials, read_ca_file};
 pub use lines::ResponseLines;
 pub use resource::Resource;
 pub use server::{ServerAddress, ServerAddressError};
 
 use bytes::Bytes;
+use connection::connect_to_first;
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Empty, Full};
 use hyper::body::Incoming;
-use hyper::client::conn::http1::{SendRequest, handshake};
+use hyper::header::{AUTHORIZATION, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
-use hyper_util::rt::TokioIo;
 use pyralog_api::ErrorResponse;
 use pyralog_text::failure::{Failure, FailureStatus};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::convert::Infallible;
-use std::io;
 use std::pin::{Pin, pin};
 use std::time::Duration;
-use tokio::net::TcpStream;
 
 pub type RequestBody = UnsyncBoxBody<Bytes, Infallible>;
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout of a request whose response is not a stream.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum size of a response that is not a stream.
@@ -41,6 +41,9 @@ const RESPONSE_BYTES_MAX: usize = 64 * 1024 * 1024;
 #[derive(Debug, Clone)]
 pub struct ApiClient {
     servers: Vec<ServerAddress>,
+    ca_pem: Option<String>,
+    /// It is marked as sensitive, so that `Debug` hides it.
+    authorization: Option<HeaderValue>,
     idempotency_key: Option<String>,
     response_timeout: Duration,
 }
@@ -57,19 +60,39 @@ pub fn block_on<T>(future: impl Future<Output = Result<T, Failure>>) -> Result<T
 }
 
 impl ApiClient {
-    /// Parses a comma-separated list of servers.
+    /// A client without a login for a comma-separated list of servers.
     pub fn new(list: &str) -> Result<ApiClient, Failure> {
-        let servers =
-            list.split(',').map(str::trim).filter(|text| !text.is_empty()).map(str::parse);
-        let servers: Vec<ServerAddress> =
-            servers.collect::<Result<_, ServerAddressError>>().map_err(|error| {
-                Failure::new(FailureStatus::Usage, error.to_string())
-                    .help("for example --server http://127.0.0.1:8080")
-            })?;
-        if servers.is_empty() {
-            return Err(Failure::new(FailureStatus::Usage, "--server contains no address"));
+        let servers = ServerAddress::parse_list(list)?;
+        Ok(ApiClient {
+            servers,
+            ca_pem: None,
+            authorization: None,
+            idempotency_key: None,
+            response_timeout: RESPONSE_TIMEOUT,
+        })
+    }
+
+    /// Trusts these authorities instead of those of the system.
+    pub fn trusting(self, ca_pem: Option<String>) -> ApiClient {
+        ApiClient { ca_pem, ..self }
+    }
+
+    /// The authorities that it trusts, unless they are those of the system.
+    pub fn ca_pem(&self) -> Option<&str> {
+        self.ca_pem.as_deref()
+    }
+
+    /// Sends the header `Authorization` with each request.
+    pub fn with_authorization(self, value: &str) -> Result<ApiClient, Failure> {
+        let refuse = |message: String| Failure::new(FailureStatus::Usage, message);
+        if let Some(server) = self.servers.iter().find(|server| !server.is_private()) {
+            return Err(refuse(format!("others could read a login to {server}"))
+                .help(format!("use https://{}", server.authority())));
         }
-        Ok(ApiClient { servers, idempotency_key: None, response_timeout: RESPONSE_TIMEOUT })
+        let mut value = HeaderValue::from_str(value)
+            .map_err(|_| refuse("the token has control characters".to_owned()))?;
+        value.set_sensitive(true);
+        Ok(ApiClient { authorization: Some(value), ..self })
     }
 
     /// Sends the header `Idempotency-Key` with each request.
@@ -158,8 +181,11 @@ impl ApiClient {
         path: &str,
         body: RequestBody,
     ) -> Result<Response<Incoming>, Failure> {
-        let (server, mut sender) = connect_to_first(&self.servers).await?;
+        let (server, mut sender) = connect_to_first(&self.servers, self.ca_pem()).await?;
         let mut request = Request::builder();
+        if let Some(value) = &self.authorization {
+            request = request.header(AUTHORIZATION, value);
+        }
         if let Some(key) = &self.idempotency_key {
             request = request.header("idempotency-key", key);
         }
@@ -177,33 +203,6 @@ impl ApiClient {
             )
         })
     }
-}
-
-/// Tries `servers` in order and returns the first connection that succeeds.
-async fn connect_to_first(
-    servers: &[ServerAddress],
-) -> Result<(&ServerAddress, SendRequest<RequestBody>), Failure> {
-    let mut failures = Vec::new();
-    for server in servers {
-        match connect(server).await {
-            Ok(sender) => return Ok((server, sender)),
-            Err(error) => failures.push(format!("{server}: {error}")),
-        }
-    }
-    let message = format!("cannot reach a node at {}", failures.join("; "));
-    Err(Failure::new(FailureStatus::Retryable, message)
-        .help("is it running? `pyralog dev` starts a node; --server or PYRALOG_SERVER selects one"))
-}
-
-async fn connect(server: &ServerAddress) -> io::Result<SendRequest<RequestBody>> {
-    let connecting = TcpStream::connect(server.authority());
-    let stream = tokio::time::timeout(CONNECT_TIMEOUT, connecting).await;
-    let stream = stream.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "timed out"))??;
-    stream.set_nodelay(true)?;
-    let (sender, connection) = handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
-    // The task ends when the sender is dropped. Errors are reported by the pending request.
-    tokio::spawn(connection);
-    Ok(sender)
 }
 
 pub fn empty_body() -> RequestBody {

@@ -86,7 +86,7 @@ impl std::fmt::Display for ConsumeStart {
 
 /// Prints records until the end, the limit, or until standard output is closed.
 pub fn run(arguments: ConsumeArguments) -> Result<(), Failure> {
-    let client = ApiClient::new(&arguments.server.server)?;
+    let client = arguments.server.client()?;
     client.run(Resource::Log, &arguments.log, consume(&client, &arguments))
 }
 

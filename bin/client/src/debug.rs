@@ -1,6 +1,6 @@
 //! `pyralog debug`: injects faults.
 
-use crate::client::{ApiClient, block_on};
+use crate::client::block_on;
 use crate::flags::ServerFlags;
 use clap::Subcommand;
 use pyralog_api::KillRequest;
@@ -21,6 +21,6 @@ pub enum DebugCommand {
 
 pub fn run(DebugCommand::Kill { path, server }: DebugCommand) -> Result<(), Failure> {
     let request = KillRequest { path: path.clone() };
-    block_on(ApiClient::new(&server.server)?.post::<Value>("/v1/debug/kill", &request))?;
+    block_on(server.client()?.post::<Value>("/v1/debug/kill", &request))?;
     output::print_line(format!("killed {path}"))
 }

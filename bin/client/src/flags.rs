@@ -2,23 +2,29 @@
 
 use crate::client::ApiClient;
 use clap::Args;
-use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
+use jiff::{Span, SpanRelativeTo, Timestamp};
 use pyralog_text::failure::Failure;
 pub use pyralog_text::output_format::OutputFormat;
 use serde::Serialize;
 
 #[derive(Debug, Clone, Args)]
 pub struct ServerFlags {
-    /// Servers, comma-separated; the first one that accepts a connection is used
-    #[arg(
-        long,
-        env = "PYRALOG_SERVER",
-        default_value = "http://127.0.0.1:8080",
-        value_name = "URLS"
-    )]
-    pub server: String,
+    /// Servers, comma-separated; the first one that accepts a connection is used [default: those of the last login, or
+    /// http://127.0.0.1:8080]
+    #[arg(long, env = "PYRALOG_SERVER", value_name = "URLS")]
+    pub server: Option<String>,
+    /// The login to use [default: that for --server, or the last one]
+    #[arg(long, env = "PYRALOG_PROFILE", value_name = "NAME")]
+    pub profile: Option<String>,
+}
+
+impl ServerFlags {
+    /// Creates a client for the selected servers.
+    pub fn client(&self) -> Result<ApiClient, Failure> {
+        ApiClient::select(self.server.as_deref(), self.profile.as_deref())
+    }
 }
 
 #[derive(Debug, Clone, Copy, Args)]
@@ -40,7 +46,7 @@ pub struct ApiFlags {
 impl ApiFlags {
     /// Creates a client for the selected server.
     pub fn client(&self) -> Result<ApiClient, Failure> {
-        ApiClient::new(&self.server.server)
+        self.server.client()
     }
 
     /// Prints a response as JSON, or as this text.
@@ -51,6 +57,19 @@ impl ApiFlags {
     ) -> Result<(), Failure> {
         self.output.format.print(response, text)
     }
+}
+
+/// Parses `90s`, `12h` or `30d`. Returns milliseconds.
+///
+/// # Errors
+/// Describes the accepted formats.
+pub fn parse_duration_ms(text: &str) -> Result<u64, String> {
+    let time =
+        text.parse::<Span>().and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours()));
+    let millis = time.ok().and_then(|time| u64::try_from(time.as_millis()).ok());
+    millis
+        .filter(|millis| *millis > 0)
+        .ok_or_else(|| "expected a time such as 15m, 12h or 30d".to_owned())
 }
 
 /// Numbers with at least this many digits are milliseconds since 1970. Shorter numbers are

@@ -54,7 +54,7 @@ const PREVIEW_CHARS_MAX: usize = 60;
 
 /// Finds and prints the records.
 pub fn run(arguments: GetArguments) -> Result<(), Failure> {
-    let client = ApiClient::new(&arguments.server.server)?;
+    let client = arguments.server.client()?;
     let path = path(&arguments)?;
     let found = block_on(async {
         match fetch_records(&client, &path).await {

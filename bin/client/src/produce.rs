@@ -62,7 +62,7 @@ pub fn run(arguments: ProduceArguments) -> Result<(), Failure> {
 
 async fn produce(arguments: &ProduceArguments) -> Result<UploadResult, Failure> {
     arguments.check().map_err(|reason| Failure::new(FailureStatus::Usage, reason))?;
-    let client = ApiClient::new(&arguments.server.server)?;
+    let client = arguments.server.client()?;
     let input = InputFile::open(arguments.input_path())?;
     let progress = match arguments.quiet || input.is_typed {
         true => UploadProgress::hidden(),

@@ -13,7 +13,7 @@ mod spinner;
 mod sql_client;
 mod statements;
 
-use crate::client::{ApiClient, block_on};
+use crate::client::block_on;
 use crate::flags::ServerFlags;
 use clap::Args;
 use printer::SqlOutputFormat;
@@ -56,7 +56,7 @@ const TEXT_BYTES_MAX: u64 = 16 * 1024 * 1024;
 /// Runs the statements of the command line, a file or standard input, or starts the prompt.
 pub fn run(arguments: SqlArguments) -> Result<(), Failure> {
     let SqlArguments { query, file, format, timeout, server } = arguments;
-    let client = SqlClient { client: ApiClient::new(&server.server)?, timeout };
+    let client = SqlClient { client: server.client()?, timeout };
     let text = match (query, file) {
         (Some(query), _) => query,
         (None, Some(file)) => read_file(&file)?,

@@ -12,22 +12,28 @@ use clap::{CommandFactory, Parser, Subcommand};
 use pyralog_client::actors::ActorsArguments;
 use pyralog_client::backup::BackupCommand;
 use pyralog_client::batuta::BatutaCommand;
+use pyralog_client::client_config::ClientConfigArguments;
 use pyralog_client::cluster::ClusterCommand;
 use pyralog_client::consume::ConsumeArguments;
+use pyralog_client::cookie::CookieCommand;
 use pyralog_client::counter::CounterCommand;
 use pyralog_client::debug::DebugCommand;
 use pyralog_client::flags::ApiFlags;
 use pyralog_client::get::GetArguments;
+use pyralog_client::grant::{GrantsArguments, RuleArguments};
 use pyralog_client::group::GroupCommand;
 use pyralog_client::id::IdArguments;
 use pyralog_client::lease::LeaseCommand;
 use pyralog_client::log::LogCommand;
+use pyralog_client::login::{LoginArguments, TokenArguments};
 use pyralog_client::node::NodeCommand;
 use pyralog_client::obelisk::ObeliskCommand;
 use pyralog_client::produce::ProduceArguments;
+use pyralog_client::quota::QuotaCommand;
 use pyralog_client::restore::RestoreClusterArguments;
 use pyralog_client::sql::SqlArguments;
 use pyralog_client::trigger::TriggerCommand;
+use pyralog_client::user::UserCommand;
 use pyralog_inspect::inspect::InspectArguments;
 use pyralog_inspect::verify::VerifyArguments;
 use pyralog_text::failure::{Failure, FailureStatus};
@@ -105,6 +111,39 @@ pub enum CliCommand {
         #[command(subcommand)]
         command: LeaseCommand,
     },
+    /// Create or rotate the shared secret of a cluster
+    Cookie {
+        #[command(subcommand)]
+        command: CookieCommand,
+    },
+    /// Log in to a cluster; later commands then go there
+    Login(LoginArguments),
+    /// Forget a login
+    Logout {
+        /// The profile [default: the current one]
+        #[arg(long, env = "PYRALOG_PROFILE", value_name = "NAME")]
+        profile: Option<String>,
+    },
+    /// Create, list and delete users, and change their passwords
+    User {
+        #[command(subcommand)]
+        command: UserCommand,
+    },
+    /// Allow or deny something to a user or a program
+    Grant(RuleArguments),
+    /// Delete the rules that `grant` has added with the same flags
+    Revoke(RuleArguments),
+    /// List the rules
+    Grants(GrantsArguments),
+    /// Limit the bytes per second of users
+    Quota {
+        #[command(subcommand)]
+        command: QuotaCommand,
+    },
+    /// Print a token of the current login, for scripts
+    Token(TokenArguments),
+    /// Print the settings with which a Kafka client logs in
+    ClientConfig(ClientConfigArguments),
     /// Show and change how the cluster repairs and balances itself
     Cluster {
         #[command(subcommand)]
@@ -251,6 +290,11 @@ fn dispatch(cli: Cli) -> Result<(), Failure> {
             match (command, nodes) {
                 (Some(command), _) => command::dev::run(command, flags.data_dir.as_deref()),
                 (None, None) => run::dev(flags, random_ports, demo),
+                (None, Some(_)) if flags.secure || flags.host.is_some() => {
+                    let message = "`dev --nodes` runs on loopback, without logins";
+                    Err(Failure::new(FailureStatus::Usage, message)
+                        .help("omit --secure and --host, or --nodes"))
+                }
                 (None, Some(nodes)) => {
                     let (data_dir, log_format) = (flags.data_dir, flags.log_format);
                     local_cluster::run(&LocalClusterOptions {
@@ -276,6 +320,16 @@ fn dispatch(cli: Cli) -> Result<(), Failure> {
         CliCommand::Group { command } => pyralog_client::group::run(command),
         CliCommand::Counter { command } => pyralog_client::counter::run(command),
         CliCommand::Lease { command } => pyralog_client::lease::run(command),
+        CliCommand::Cookie { command } => pyralog_client::cookie::run(command),
+        CliCommand::Login(arguments) => pyralog_client::login::login(arguments),
+        CliCommand::Logout { profile } => pyralog_client::login::logout(profile),
+        CliCommand::User { command } => pyralog_client::user::run(command),
+        CliCommand::Grant(arguments) => pyralog_client::grant::grant(&arguments),
+        CliCommand::Revoke(arguments) => pyralog_client::grant::revoke(&arguments),
+        CliCommand::Grants(arguments) => pyralog_client::grant::list(&arguments),
+        CliCommand::Quota { command } => pyralog_client::quota::run(command),
+        CliCommand::Token(arguments) => pyralog_client::login::print_token(&arguments),
+        CliCommand::ClientConfig(arguments) => pyralog_client::client_config::run(&arguments),
         CliCommand::Cluster { command } => pyralog_client::cluster::run(command),
         CliCommand::Trigger { command } => pyralog_client::trigger::run(command),
         CliCommand::Backup { command } => pyralog_client::backup::run(command),

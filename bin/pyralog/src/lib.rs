@@ -22,7 +22,7 @@
 )]
 
 mod config;
-mod cookie;
+mod credentials;
 mod embedding;
 mod listeners;
 mod node;

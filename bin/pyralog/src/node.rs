@@ -2,10 +2,11 @@
 //! depends on the arguments of `supervisors/trees`.
 
 use crate::config::{NodeSettings, PyramidSettings};
+use crate::credentials::NodeCredentials;
 use crate::listeners::Listeners;
 use pyralog_backup::TierOptions;
 use pyralog_behaviour::TreeOutcome;
-use pyralog_cluster::{Cookie, LinkIdentity, LinkSettings, Links};
+use pyralog_cluster::{LinkIdentity, LinkSettings, Links};
 use pyralog_consensus::ElectionTiming;
 use pyralog_counter::ArenaOptions;
 use pyralog_datadir::{DataDirectory, host_name};
@@ -56,8 +57,7 @@ pub struct NodeStartOptions<'a> {
     pub data_directory: &'a DataDirectory,
     /// The bound sockets.
     pub listeners: &'a Listeners,
-    /// Secret of the cluster.
-    pub cookie: Cookie,
+    pub credentials: NodeCredentials,
     pub earlier_tokens: Vec<StartToken>,
     pub token: StartToken,
     /// The data directory was restored from a backup, and the original is lost.
@@ -273,6 +273,7 @@ fn node_arguments(options: &NodeStartOptions<'_>, tier: Option<TierOptions>) -> 
     let (settings, data) = (options.settings, options.data_directory);
     let node = data.node();
     let roles = settings.roles();
+    let NodeCredentials { trust, access } = &options.credentials;
     let links = Links::new(LinkSettings {
         identity: LinkIdentity {
             cluster: node.cluster,
@@ -281,7 +282,7 @@ fn node_arguments(options: &NodeStartOptions<'_>, tier: Option<TierOptions>) -> 
             boot: boot_on_links(options),
             roles,
         },
-        cookie: options.cookie.clone(),
+        cookie: trust.cookie(),
         clock: Arc::clone(&options.clock),
         entropy: Arc::clone(&options.entropy),
     });
@@ -301,7 +302,8 @@ fn node_arguments(options: &NodeStartOptions<'_>, tier: Option<TierOptions>) -> 
             next: options.token,
             advertised: advertised_addresses(options),
         },
-        links,
+        links: links.with_tls(trust.clone(), access.is_secure),
+        access: access.clone(),
         link_listener: Arc::clone(&options.listeners.link),
         pharaoh_endpoints: settings.pharaoh_endpoints.clone(),
         obelisk: settings.obelisk.as_ref().map(|obelisk| LocalObeliskSettings {
@@ -348,6 +350,7 @@ fn http_hosts(settings: &NodeSettings) -> Vec<String> {
     // Addresses and names without a dot are always allowed. Adding them to this list would also
     // allow web pages of other servers on this machine.
     let is_public = |name: &String| name.contains('.') && name.parse::<IpAddr>().is_err();
+    let own = own.chain(settings.security.tls_names.iter().cloned());
     settings.http_hosts.iter().cloned().chain(own.filter(is_public)).collect()
 }
 
@@ -471,6 +474,9 @@ fn advertised_addresses(options: &NodeStartOptions<'_>) -> BTreeMap<String, Stri
     let (capability, version) = pyralog_durable::ACTORS_CAPABILITY;
     addresses.insert(capability.to_owned(), version.to_owned());
     addresses.insert(FeatureLevel::KEY.to_owned(), options.settings.feature_level.to_string());
+    if options.credentials.access.is_secure {
+        addresses.insert(NodeEntry::SECURE_KEY.to_owned(), "1".to_owned());
+    }
     let number = options.data_directory.node().number;
     addresses.extend(number.map(|number| (NodeEntry::NUMBER_KEY.to_owned(), number.0.to_string())));
     addresses

@@ -30,6 +30,9 @@ pub struct NodeFlags {
     /// Name of the node
     #[arg(long, value_name = "NAME")]
     pub node_id: Option<String>,
+    /// Host of all listen addresses that are not set [default: 127.0.0.1]
+    #[arg(long, value_name = "HOST")]
+    pub host: Option<String>,
     /// Listen address for Kafka clients; for an Obelisk without the Pyramid role, for other nodes
     #[arg(long, value_name = "HOST:PORT")]
     pub listen_addr: Option<String>,
@@ -69,7 +72,10 @@ pub struct NodeFlags {
     /// Sync every counter increment to disk
     #[arg(long)]
     pub fsync_on_increment: bool,
-    /// Allow listen addresses that other machines can reach, although there is no TLS
+    /// Demand logins, although the node listens only on loopback
+    #[arg(long)]
+    pub secure: bool,
+    /// Accept clients without TLS and without a login, although other machines can reach the node
     #[arg(long)]
     pub insecure: bool,
     /// Accept a data directory that was restored from a backup; the newer original must be lost
@@ -94,6 +100,7 @@ impl NodeFlags {
             config: more.config.or(self.config),
             data_dir: more.data_dir.or(self.data_dir),
             node_id: more.node_id.or(self.node_id),
+            host: more.host.or(self.host),
             listen_addr: more.listen_addr.or(self.listen_addr),
             http_addr: more.http_addr.or(self.http_addr),
             sql_addr: more.sql_addr.or(self.sql_addr),
@@ -107,6 +114,7 @@ impl NodeFlags {
             tier_url: more.tier_url.or(self.tier_url),
             counter_file_size: more.counter_file_size.or(self.counter_file_size),
             fsync_on_increment: more.fsync_on_increment || self.fsync_on_increment,
+            secure: more.secure || self.secure,
             insecure: more.insecure || self.insecure,
             restored: more.restored || self.restored,
             log_format: more.log_format.or(self.log_format),
@@ -137,6 +145,7 @@ impl NodeFlags {
         let flags = [
             ("data_dir", path(&self.data_dir)),
             ("node_id", self.node_id.clone()),
+            ("host", self.host.clone()),
             ("listen_addr", self.listen_addr.clone()),
             ("http_addr", self.http_addr.clone()),
             ("sql_addr", self.sql_addr.clone()),
@@ -150,6 +159,7 @@ impl NodeFlags {
             ("tier_url", self.tier_url.clone()),
             ("counter_file_size", self.counter_file_size.clone()),
             ("fsync_on_increment", self.fsync_on_increment.then(|| "true".to_owned())),
+            ("secure", self.secure.then(|| "true".to_owned())),
             ("insecure", self.insecure.then(|| "true".to_owned())),
         ];
         ConfigLayers {

@@ -34,6 +34,11 @@ pub fn dev(flags: NodeFlags, random_ports: bool, demo: bool) -> Result<(), Failu
             .help("omit --role, or start a node with one role by `pyralog --role ROLE`"));
     }
     let (mut settings, config) = NodeSettings::load(&flags.config_layers(true))?;
+    if demo && settings.is_secure() {
+        let message = "--demo needs a node without logins";
+        return Err(Failure::new(FailureStatus::Usage, message)
+            .help("omit --secure, and listen on loopback or add --insecure"));
+    }
     let temporary = match flags.data_dir {
         Some(_) => None,
         None => Some(TemporaryDirectory::create(&RealDisk, &std::env::temp_dir(), &RealEntropy)?),

@@ -70,6 +70,7 @@ impl Failure {
                 | ErrorCode::ProgramNotFound
                 | ErrorCode::GroupNotFound
                 | ErrorCode::KeyNotFound
+                | ErrorCode::UserNotFound
                 | ErrorCode::CounterNotFound,
             ) => FailureStatus::NotFound,
             Some(code) => match code.remedy() {

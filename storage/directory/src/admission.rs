@@ -12,6 +12,8 @@ use std::collections::BTreeMap;
 impl NodeEntry {
     /// The key by which a node advertises that it can keep a replica of `__actors`.
     pub const ACTORS_KEY: &str = "actors";
+    /// The key by which a node advertises that it needs TLS and logins.
+    pub const SECURE_KEY: &str = "secure";
     /// The key under which a node advertises the number that its data directory has stored.
     pub const NUMBER_KEY: &str = "number";
 }

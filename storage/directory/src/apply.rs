@@ -16,6 +16,7 @@ use crate::lanes::LaneRequest;
 use crate::level::FeatureLevel;
 use moves::new_replicas;
 use pyralog_model::{LogName, LogNumber, LogSettings, NodeNumber, Schema};
+use std::sync::Arc;
 
 impl Directory {
     /// Executes the command with this index, which must follow the last one. Replicas that
@@ -164,6 +165,10 @@ impl Directory {
             DirectoryCommand::Backup(backup) => {
                 check_bytes(command)?;
                 self.check_backup(backup)
+            }
+            DirectoryCommand::Access(changes) => {
+                check_bytes(command)?;
+                self.access.check(changes).map_err(DirectoryError::Access)
             }
         }
     }
@@ -318,6 +323,11 @@ impl Directory {
                 DirectoryOutcome::LogAltered(*number)
             }
             DirectoryCommand::Backup(backup) => self.execute_backup(backup),
+            DirectoryCommand::Access(changes) => {
+                let index = self.last_index();
+                Arc::make_mut(&mut self.access).apply(index, changes);
+                DirectoryOutcome::PropertiesSet
+            }
         }
     }
 }

@@ -5,6 +5,7 @@
 //! it: the encoding of existing variants never changes, and older programs reject only the
 //! variants that they do not know.
 
+use crate::access::AccessChange;
 use crate::backup::BackupCommand;
 use crate::codec;
 use crate::entry::{PartitionAssignment, Roles};
@@ -22,7 +23,7 @@ use std::collections::BTreeMap;
 /// Maximum length of an encoded command in bytes.
 pub(crate) const COMMAND_BYTES_MAX: usize = 64 * 1024;
 /// The newest and the oldest supported version.
-const VERSION: u16 = 12;
+const VERSION: u16 = 13;
 const OLDEST_VERSION: u16 = 2;
 
 /// A change of the directory.
@@ -272,6 +273,8 @@ pub enum DirectoryCommand {
     },
     /// Sets the bucket, or advances a restore.
     Backup(BackupCommand),
+    /// Changes users, rules or quotas. All changes are made, or none.
+    Access(Vec<AccessChange>),
 }
 
 /// New nodes for a partition.
@@ -357,6 +360,7 @@ impl DirectoryCommand {
                 12
             }
             DirectoryCommand::Backup(_) => 11,
+            DirectoryCommand::Access(_) => 13,
             _ => 2,
         }
     }

@@ -1,5 +1,6 @@
 //! The state of the directory and its queries.
 
+use crate::access::AccessState;
 use crate::backup::BackupState;
 use crate::counters::{CounterTable, row_of};
 use crate::entry::{CounterEntry, LaneEntry, LogEntry, NodeEntry, PartitionMove, Placement};
@@ -42,6 +43,7 @@ pub struct Directory {
     pub(crate) moves: Arc<BTreeMap<PartitionId, PartitionMove>>,
     pub(crate) properties: Arc<ClusterProperties>,
     pub(crate) backup: Arc<BackupState>,
+    pub(crate) access: Arc<AccessState>,
     pub(crate) lanes: Arc<LaneTable>,
     pub(crate) counters: CounterTable,
     pub(crate) mutation: ActiveMutation,
@@ -175,6 +177,11 @@ impl Directory {
             *counts.entry(*node).or_default() += 1;
         }
         counts
+    }
+
+    /// The users, rules and quotas.
+    pub fn access(&self) -> &Arc<AccessState> {
+        &self.access
     }
 
     /// The latest clock value of a lane grant.

@@ -162,6 +162,9 @@ pub enum DirectoryError {
     /// A change of the properties is invalid.
     #[error("{0}")]
     Property(&'static str),
+    /// A change of users, rules or quotas is invalid.
+    #[error(transparent)]
+    Access(ApiError),
     /// The node has no role.
     #[error("a node is an Obelisk, a Pyramid or both; choose with --role")]
     NoRole,
@@ -320,6 +323,7 @@ impl From<DirectoryError> for ApiError {
     fn from(error: DirectoryError) -> ApiError {
         let code = match &error {
             DirectoryError::Index { .. } => ErrorCode::Internal,
+            DirectoryError::Access(error) => error.code,
             DirectoryError::LogExists(_) => ErrorCode::LogExists,
             DirectoryError::LogNotFound(_) => ErrorCode::LogNotFound,
             DirectoryError::InternalName(_) => ErrorCode::LogNameInvalid,

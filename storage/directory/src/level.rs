@@ -10,7 +10,7 @@
 //! | 2 | the cancellation of moves; the settings of logs that [`LogSettings::fit_first_level`] rejects; `TIMESTAMPTZ` and widened columns; epochs in the states of triggers |
 //! | 3 | properties; the commands of the planner; repeated assignments; more than 16 shards; slow heartbeats |
 //! | 4 | the bucket, tiered logs and restores |
-//! | 5 | known manifests; restores that change their node; messages, timers and requests of durable actors |
+//! | 5 | known manifests; restores that change their node; messages, timers and requests of durable actors; users, rules and quotas |
 
 use crate::command::DirectoryCommand;
 use crate::directory::Directory;
@@ -41,6 +41,8 @@ impl FeatureLevel {
     pub const KNOWN_MANIFESTS: FeatureLevel = FeatureLevel(5);
     /// The level that adds the records of `__actors` for messages, timers, requests and the control of triggers.
     pub const DURABLE_MESSAGES: FeatureLevel = FeatureLevel(5);
+    /// The level that adds users, rules and quotas.
+    pub const ACCESS: FeatureLevel = FeatureLevel(5);
     /// The key under which a node advertises its level, beside its addresses.
     pub const KEY: &str = "level";
 
@@ -85,6 +87,7 @@ impl DirectoryCommand {
     pub fn required_level(&self) -> FeatureLevel {
         match self {
             DirectoryCommand::Backup(command) => command.required_level(),
+            DirectoryCommand::Access(_) => FeatureLevel::ACCESS,
             _ if self.settings().is_some_and(LogSettings::is_tiered) => FeatureLevel::BUCKET,
             DirectoryCommand::SetProperties { .. }
             | DirectoryCommand::ExchangeReplicas { .. }

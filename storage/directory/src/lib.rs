@@ -6,6 +6,7 @@
 //! are identical to the byte. This crate has no I/O, clock or randomness: timestamps and random
 //! values are part of the commands.
 
+mod access;
 mod admission;
 mod apply;
 mod backup;
@@ -27,6 +28,9 @@ mod snapshot;
 #[cfg(test)]
 mod tests;
 
+pub use access::{
+    AccessChange, AccessQuestion, AccessState, QuotaKind, ScramMechanism, ScramVerifier, UserEntry,
+};
 pub use apply::TOKENS_MAX;
 pub use backup::{
     BackupCommand, BucketId, FilledPartition, KnownManifest, LogRestore, RestoreSource,

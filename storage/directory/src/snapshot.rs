@@ -1,5 +1,6 @@
 //! Snapshots of the directory.
 
+use crate::access::AccessState;
 use crate::backup::{BackupState, LogRestore};
 use crate::codec;
 use crate::counters::{COUNTERS_MAX, CounterChunk, CounterTable, NAMES_BYTES_MAX};
@@ -33,6 +34,8 @@ const VERSION_WITH_PROPERTIES: u16 = 6;
 const VERSION_WITH_BACKUP: u16 = 7;
 /// Version that also has the known manifests, from the fifth level on.
 const VERSION_WITH_MANIFESTS: u16 = 8;
+/// Version that also has users, rules and quotas, from their first change on.
+const VERSION_WITH_ACCESS: u16 = 9;
 
 /// An encoded directory. Writing uses references to logs and counters, reading owns them.
 #[derive(Debug, Serialize, Deserialize)]
@@ -74,7 +77,10 @@ impl Directory {
             let parts = (body, &*self.moves, self.level, &*self.properties);
             if self.level >= FeatureLevel::KNOWN_MANIFESTS {
                 let parts = (parts, &*self.backup, &self.backup.manifests);
-                return codec::encode(VERSION_WITH_MANIFESTS, &parts);
+                return match self.access.is_used() {
+                    true => codec::encode(VERSION_WITH_ACCESS, &(parts, &*self.access)),
+                    false => codec::encode(VERSION_WITH_MANIFESTS, &parts),
+                };
             }
             if self.level >= FeatureLevel::BUCKET {
                 return codec::encode(VERSION_WITH_BACKUP, &(parts, &*self.backup));
@@ -96,8 +102,8 @@ impl Directory {
     /// # Errors
     /// `TooLong` if there are too many bytes; otherwise the first problem of the encoding.
     pub fn restore(bytes: &[u8]) -> Result<Directory, DecodeError> {
-        let version = codec::version(bytes, SNAPSHOT_BYTES_MAX, VERSION..=VERSION_WITH_MANIFESTS)?;
-        let mut backup = BackupState::default();
+        let version = codec::version(bytes, SNAPSHOT_BYTES_MAX, VERSION..=VERSION_WITH_ACCESS)?;
+        let (mut backup, mut access) = (BackupState::default(), AccessState::default());
         let (first, none) = (FeatureLevel::FIRST, ClusterProperties::default());
         let (body, moves, level, properties): (OwnedBody, Moves, _, _) = match version {
             VERSION => (codec::decode(bytes)?, Moves::new(), first, none),
@@ -116,13 +122,20 @@ impl Directory {
                 parts
             }
             _ => {
-                let (parts, state, manifests) = codec::decode(bytes)?;
+                let (parts, state, manifests);
+                match version {
+                    VERSION_WITH_ACCESS => {
+                        ((parts, state, manifests), access) = codec::decode(bytes)?
+                    }
+                    _ => (parts, state, manifests) = codec::decode(bytes)?,
+                }
                 backup = BackupState { manifests, ..state };
                 parts
             }
         };
         require(version != VERSION_WITH_MOVES || !moves.is_empty(), "moves without a partition")?;
         let levels = match version {
+            VERSION_WITH_ACCESS => FeatureLevel::ACCESS..=FeatureLevel::LATEST,
             VERSION_WITH_MANIFESTS => FeatureLevel::KNOWN_MANIFESTS..=FeatureLevel::LATEST,
             VERSION_WITH_BACKUP => FeatureLevel::BUCKET..=FeatureLevel::BUCKET,
             VERSION_WITH_PROPERTIES => FeatureLevel::PROPERTIES..=FeatureLevel::PROPERTIES,
@@ -130,6 +143,10 @@ impl Directory {
             _ => first..=first,
         };
         require(levels.contains(&level), "an unknown feature level")?;
+        require(
+            access.is_used() == (version == VERSION_WITH_ACCESS) && access.is_valid(),
+            "invalid users or rules",
+        )?;
         body.check()?;
         body.check_moves(&moves)?;
         require(
@@ -161,6 +178,7 @@ impl Directory {
             moves: Arc::new(moves),
             properties: Arc::new(properties),
             backup: Arc::new(backup),
+            access: Arc::new(access),
             lanes: Arc::new(LaneTable { clock: body.clock, leased }),
             counters,
             mutation: ActiveMutation::default(),

@@ -119,6 +119,11 @@ error_codes! {
     TierUnsupported, "tier-unsupported", Repair, "A node has no bucket, another one than its cluster, or one that lacks a required feature.";
     TierDiverged, "tier-diverged", Repair, "A log contradicts its backup, so nothing is uploaded or removed.";
     TierFull, "tier-full", Repair, "A partition has too many objects in the bucket, so nothing is uploaded.";
+    Unauthenticated, "unauthenticated", GiveUp, "The request has no login, a wrong one, or one that has ended.";
+    Forbidden, "forbidden", GiveUp, "No rule allows the request; the message names the command that would allow it.";
+    TlsRequired, "tls-required", GiveUp, "The node accepts this request only over TLS.";
+    UserNotFound, "user-not-found", GiveUp, "No user has this name.";
+    UserExists, "user-exists", GiveUp, "A user of this name exists already.";
 }
 
 impl fmt::Display for ErrorCode {

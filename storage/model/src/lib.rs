@@ -1,6 +1,7 @@
 //! Data types that all crates share: identities, names, settings, errors and the record batch.
 //! This crate does no I/O.
 
+mod access;
 mod api_error;
 mod batch;
 mod cluster_bug;
@@ -18,6 +19,7 @@ mod records;
 mod scarab;
 mod schema;
 
+pub use access::{ADMIN, ANONYMOUS, AccessRule, CLUSTER_NAME, Operation, ResourceType};
 pub use api_error::{ApiError, ErrorCode, Remedy};
 pub use batch::{
     BATCH_HEADER_BYTES, BatchError, BatchHeader, BatchPrefix, Compression, batch_crc,
@@ -34,7 +36,7 @@ pub use finding::{Corruption, Finding, Severity};
 pub use identity::{
     BootNumber, ClusterId, LogNumber, NodeName, NodeNumber, PartitionId, PartitionNumber, StoreId,
 };
-pub use log_name::{ACTORS_LOG, LogName, LogNameError};
+pub use log_name::{ACTORS_LOG, AUDIT_LOG, LogName, LogNameError};
 pub use log_settings::{
     CleanupPolicy, CleanupSettings, LOG_BATCH_BYTES_MAX, LogSettings, MIN_IN_SYNC_REPLICAS,
     SettingError, SettingRow, TimestampLimits,

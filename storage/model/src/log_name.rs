@@ -35,6 +35,9 @@ pub enum LogNameError {
 /// The internal log of keyed and durable actors.
 pub const ACTORS_LOG: &str = "__actors";
 
+/// The internal log of logins, denials and changes.
+pub const AUDIT_LOG: &str = "__audit";
+
 /// Names of internal logs, Kafka's and our own. Other names that begin with `__` are allowed:
 /// tools such as Debezium use them.
 const RESERVED: [&str; 5] = [
@@ -46,7 +49,7 @@ const RESERVED: [&str; 5] = [
 ];
 
 /// Names of internal logs that earlier releases do not reserve.
-const RESERVED_LATER: [&str; 2] = [ACTORS_LOG, "__programs"];
+const RESERVED_LATER: [&str; 3] = [ACTORS_LOG, AUDIT_LOG, "__programs"];
 
 impl LogName {
     /// The maximum length in bytes.

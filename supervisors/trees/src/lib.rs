@@ -28,6 +28,7 @@
 //! │  │  └─ kafka        worker         accepts connections
 //! │  └─ backup          one_for_one    uploads and restores, if the node has a bucket
 //! ├─ users              dynamic        the actors of an embedding program         role pyramid
+//! ├─ access             worker         writes the audit log; reloads the cookie and certificates
 //! └─ console            worker         HTTP
 //! ```
 //!

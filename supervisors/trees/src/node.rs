@@ -5,6 +5,7 @@ use crate::obelisk::LocalObelisk;
 use crate::partition_actors::ShenPartitions;
 use crate::pyramid::{NodeContext, PyramidArguments, pyramid_child};
 use crate::users::UserActors;
+use pyralog_access::{Access, AccessSettings};
 use pyralog_backup::Backups;
 use pyralog_behaviour::{SupervisionTree, Supervisor, SupervisorReports, SupervisorSpec};
 use pyralog_cluster::{LinkArguments, Links, link_child};
@@ -51,6 +52,8 @@ pub struct NodeArguments {
     pub registration: NodeStart,
     /// The links to other nodes.
     pub links: Links,
+    /// How clients log in.
+    pub access: AccessSettings,
     /// The bound socket for other nodes.
     pub link_listener: Arc<TcpListener>,
     /// The addresses of the Obelisks. They may include this node.
@@ -158,7 +161,10 @@ pub async fn start_node_with(
     }));
     let tree_cell = Arc::new(OnceLock::new());
     let (messaging, users) = (Messaging::new(&*arguments.entropy), UserActors::default());
+    let (clock, entropy) = (Arc::clone(&arguments.clock), Arc::clone(&arguments.entropy));
+    let access = Access::new(arguments.access, pharaoh.hub().watch(), clock, entropy);
     let context = Arc::new(NodeContext {
+        access: access.clone(),
         disk: Arc::clone(&arguments.disk),
         clock: Arc::clone(&arguments.clock),
         entropy: Arc::clone(&arguments.entropy),
@@ -198,7 +204,9 @@ pub async fn start_node_with(
         durable.clone(),
         kafka,
     );
+    children.push(access.child(shen.clone()));
     children.push(http_child(HttpArguments {
+        access,
         listener: arguments.http_listener,
         shen: shen.as_ref().map(Shen::for_all_nodes),
         groups,

@@ -17,12 +17,13 @@ pub(crate) struct QueriesOfPrograms(pub(crate) Queries);
 
 impl ProgramQueries for QueriesOfPrograms {
     fn run(&self, query: ProgramQuery) -> BoxFuture<'static, Result<Value, ApiError>> {
-        let (queries, ProgramQuery { sql, parameters, rows_max, bytes_max }) =
+        let (queries, ProgramQuery { sql, parameters, rows_max, bytes_max, caller }) =
             (self.0.clone(), query);
         Box::pin(async move {
             let parameters = parameters.iter().map(to_scalar).collect::<Result<_, _>>()?;
-            let result =
-                queries.run_with_parameters(sql, parameters, RunOptions::default()).await?;
+            let result = queries
+                .run_with_parameters(sql, parameters, RunOptions { time_max: None, caller })
+                .await?;
             let CollectedRows { columns, rows } =
                 CollectedRows::collect(result, rows_max, bytes_max).await?;
             let mut names = columns.iter().enumerate();
@@ -73,6 +74,10 @@ struct FunctionInSql(ProgramSqlFunction);
 impl ProgramFunction for FunctionInSql {
     fn name(&self) -> &str {
         self.0.name()
+    }
+
+    fn program(&self) -> &str {
+        self.0.program()
     }
 
     fn types(&self) -> (Vec<SqlScalarType>, SqlScalarType) {

@@ -3,6 +3,7 @@
 
 use crate::id_sources::{LaneIdSource, ObeliskIdSource};
 use crate::program_sql::{ProgramsInSql, QueriesOfPrograms};
+use pyralog_access::Access;
 use pyralog_backup::{BackupArguments, Backups, TierOptions};
 use pyralog_behaviour::{
     ChildContext, ChildSpec, RestartIntensity, SupervisionTree, SupervisorMessage, SupervisorSpec,
@@ -90,6 +91,7 @@ pub(crate) struct NodeContext {
     pub(crate) store: StoreId,
     pub(crate) name: NodeName,
     pub(crate) health: HealthLatch,
+    pub(crate) access: Access,
     pub(crate) pharaoh: Pharaoh,
     pub(crate) links: Links,
     pub(crate) messaging: Messaging,
@@ -158,6 +160,7 @@ pub(crate) fn pyramid_child(
     });
     let queries = Queries::default();
     let programs = Programs::new(ProgramsArguments {
+        access: node.access.clone(),
         shen: shen.clone(),
         pharaoh: pharaoh.clone(),
         messaging: node.messaging.clone(),
@@ -170,6 +173,7 @@ pub(crate) fn pyramid_child(
     let kafka = KafkaMetrics::default();
     let doors = kafka_children(KafkaArguments {
         listeners: arguments.kafka_listeners,
+        access: node.access.clone(),
         shen: shen.clone(),
         groups: groups.clone(),
         settings: arguments.kafka_settings,

@@ -6,15 +6,15 @@ import shutil
 import signal
 import subprocess
 import tempfile
-from dataclasses import dataclass
 from http.client import HTTPException
 from pathlib import Path
 from typing import Any
 
 from nodes import TIMEOUT_S, Node, wait_until
 from ports import free_addresses
+from scenario.checks import eventually, note
+from scenario.site import Site
 
-from .checks import eventually, note
 from .servers.store import PREFIX, Store
 from .servers.web import send
 
@@ -22,14 +22,6 @@ EXIT_RETRY = 4
 RETRY_REMEDIES = ("retry", "refresh", "go-elsewhere")
 # The long election timeout avoids most unplanned failovers on a busy machine.
 SETTINGS = {"raft_election_timeout_ms": "1000"}
-
-
-@dataclass(frozen=True)
-class Site:
-    """The program under test, and the folder for all files of a scenario."""
-
-    binary: str
-    folder: Path
 
 
 def error_of(documents: list[Any]) -> dict[str, str]:

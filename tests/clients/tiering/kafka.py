@@ -8,8 +8,8 @@ from typing import Any, NamedTuple
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 from nodes import TIMEOUT_S
+from scenario.checks import equal, eventually
 
-from .checks import equal, eventually
 from .cluster import Cluster
 
 

@@ -3,8 +3,9 @@
 import os
 import time
 
+from scenario.checks import equal, equal_lines
+
 from . import kafka
-from .checks import equal, equal_lines
 from .cluster import Cluster
 from .log import Log
 

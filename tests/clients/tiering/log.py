@@ -7,7 +7,8 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any, Self
 
-from .checks import eventually
+from scenario.checks import eventually
+
 from .cluster import Cluster, error_of
 
 SEGMENT_BYTES = 65_536

@@ -4,10 +4,7 @@ use super::{
     ANSWER_BYTES, HELLO_BYTES, HandshakeError, LinkAnswer, LinkHello, LinkKind, LinkWelcome,
     NONCE_BYTES, PROOF_BYTES, VERSION_MAX, VERSION_MIN, WELCOME_BYTES, WELCOME_PROVEN_BYTES,
 };
-use crate::cookie::Cookie;
-use crate::{LinkIdentity, LinkRefusal};
-use hmac::{Hmac, Mac};
-use sha2::Sha256;
+use crate::{Cookie, LinkIdentity, LinkRefusal};
 
 /// The side that dialled: `hello` → `on_answer` → `on_welcome` → `on_final_answer`.
 #[derive(Debug)]
@@ -51,7 +48,7 @@ impl DiallerHandshake {
     ) -> Result<(LinkIdentity, [u8; PROOF_BYTES]), HandshakeError> {
         let LinkWelcome { identity, proof, .. } = LinkWelcome::decode(welcome)?;
         let exchange = Exchange { hello: &self.hello, answer: &self.answer, welcome };
-        if exchange.mac(cookie, Side::Acceptor).verify_slice(&proof).is_err() {
+        if !cookie.accepts(&exchange.message(Side::Acceptor), &proof) {
             return Err(HandshakeError::RefusedHere(LinkRefusal::WrongCookie));
         }
         if identity.store == self.local.store {
@@ -137,7 +134,7 @@ impl AcceptorHandshake {
     ) -> Result<(LinkIdentity, [u8; ANSWER_BYTES]), HandshakeError> {
         let AcceptorHandshake { peer, hello, answer, welcome } = self;
         let exchange = Exchange { hello, answer, welcome };
-        if exchange.mac(cookie, Side::Dialler).verify_slice(proof).is_err() {
+        if !cookie.accepts(&exchange.message(Side::Dialler), proof) {
             return Err(HandshakeError::RefusedHere(LinkRefusal::WrongCookie));
         }
         Ok((*peer, *answer))
@@ -173,15 +170,15 @@ struct Exchange<'a> {
 }
 
 impl Exchange<'_> {
-    fn mac(&self, cookie: &Cookie, side: Side) -> Hmac<Sha256> {
+    fn message(&self, side: Side) -> Vec<u8> {
         let label: &[u8] = match side {
             Side::Acceptor => b"pyralog link acceptor",
             Side::Dialler => b"pyralog link dialler",
         };
-        cookie.mac(&[label, self.hello, self.answer, &self.welcome[..WELCOME_PROVEN_BYTES]])
+        [label, self.hello, self.answer, &self.welcome[..WELCOME_PROVEN_BYTES]].concat()
     }
 
     fn proof(&self, cookie: &Cookie, side: Side) -> [u8; PROOF_BYTES] {
-        self.mac(cookie, side).finalize().into_bytes().into()
+        cookie.prove(&self.message(side))
     }
 }

@@ -1,10 +1,10 @@
 //! `/v1/actors/{name}`: lists named actors, and sends them messages as JSON.
 
+use crate::context::HttpContext;
 use crate::error::HttpError;
 use crate::request::{PathName, QueryParameters, read_body};
-use crate::routes::HttpContext;
 use axum::Json;
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
@@ -36,7 +36,7 @@ pub struct MessageQuery {
 
 /// `GET /v1/actors/{pattern}`.
 pub async fn list(
-    State(context): State<HttpContext>,
+    context: HttpContext,
     PathName(pattern): PathName,
 ) -> Result<Json<NamedActorList>, HttpError> {
     let directory = context.pharaoh.hub().directory();
@@ -44,14 +44,15 @@ pub async fn list(
         let node = directory.node(node).map(|node| node.name.0.clone()).unwrap_or_default();
         NamedActorSummary { name, node, kind, signature }
     };
-    let members = messaging(&context)?.flock(pattern).members();
-    Ok(Json(NamedActorList { actors: members.into_iter().map(summary).collect() }))
+    let members = messaging(&context)?.flock(pattern).members().into_iter();
+    let members = members.filter(|member| context.caller.may_see_actor(&member.name));
+    Ok(Json(NamedActorList { actors: members.map(summary).collect() }))
 }
 
 /// `POST /v1/actors/{name}` and `POST /v1/actors/{kind}/{key}`. The body is the message, and the
 /// response is the reply. A named actor has precedence.
 pub async fn send(
-    State(context): State<HttpContext>,
+    context: HttpContext,
     PathName(name): PathName,
     QueryParameters(query): QueryParameters<MessageQuery>,
     request: Request,
@@ -94,6 +95,7 @@ pub async fn send(
     };
     tokio::select! {
         response = delivery => response,
+        error = context.revoked() => Err(error),
         _ = context.stopped() => {
             let message = "the node is stopping; the actor may have handled the message";
             Err(HttpError::new(ErrorCode::Timeout, message))

@@ -44,7 +44,33 @@ pub fn of(directory: &Directory, down: &BTreeSet<NodeNumber>) -> Vec<String> {
         }));
     }
     warnings.extend(missing_listeners(directory));
+    warnings.extend(insecure_nodes(directory));
     warnings
+}
+
+/// A warning if the certificate of a node ends within two weeks.
+pub fn of_certificate(node: &str, days_left: i64) -> Option<String> {
+    let when = if days_left > 0 {
+        format!("ends in {days_left} days")
+    } else {
+        "ends today, or has ended".to_owned()
+    };
+    (days_left < 14).then(|| {
+        format!("the certificate of node {node} {when}; replace its tls_cert_file and tls_key_file")
+    })
+}
+
+/// A warning if a cluster with users or secure nodes still has nodes that need no login.
+fn insecure_nodes(directory: &Directory) -> Option<String> {
+    let is_secure = |node: &&NodeEntry| node.advertised.contains_key(NodeEntry::SECURE_KEY);
+    let (secure, open): (Vec<_>, Vec<_>) = directory.nodes().partition(is_secure);
+    let has_logins = !secure.is_empty() || directory.access().is_used();
+    let names =
+        list(open.iter().map(|node| node.name.0.as_str()).collect()).filter(|_| has_logins)?;
+    Some(format!(
+        "nodes that accept clients without a login: {names}; restart them without `--insecure`, or on \
+         loopback with `--secure`"
+    ))
 }
 
 /// A warning for each named Kafka listener that only some Pyramids have.

@@ -1,12 +1,12 @@
 //! Requests for a consumer group are forwarded to the node that coordinates it. That node answers
 //! them itself, so that no request is forwarded twice.
 
+use crate::context::HttpContext;
 use crate::error::HttpError;
 use crate::request::{PathName, read_body};
-use crate::routes::HttpContext;
 use axum::Router;
 use axum::body::{Body, to_bytes};
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::middleware::Next;
@@ -21,7 +21,7 @@ use std::sync::Arc;
 
 /// The middleware of the paths of single groups.
 pub async fn forward_to_coordinator(
-    State(context): State<HttpContext>,
+    context: HttpContext,
     PathName(group): PathName,
     request: Request,
     next: Next,

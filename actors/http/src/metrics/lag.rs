@@ -2,7 +2,7 @@
 
 use super::PrometheusPage;
 use crate::actors::SNAPSHOT_TIMEOUT;
-use crate::routes::HttpContext;
+use crate::context::HttpContext;
 use futures::{StreamExt, stream};
 use pyralog_groups::{FetchOffsets, GroupState, Groups, PartitionOffset};
 use pyralog_model::PartitionId;

@@ -1,7 +1,7 @@
 //! The state of the copies of partitions for `GET /metrics`.
 
 use super::PrometheusPage;
-use crate::routes::HttpContext;
+use crate::context::HttpContext;
 use pyralog_model::NodeNumber;
 use pyralog_shen::PartitionReplicas;
 

@@ -1,7 +1,7 @@
 //! Counts the requests of each route, and writes the requests of any listener to a page.
 
 use super::PrometheusPage;
-use crate::routes::HttpContext;
+use crate::context::HttpContext;
 use axum::extract::{MatchedPath, Request, State};
 use axum::middleware::Next;
 use axum::response::Response;

@@ -5,10 +5,10 @@
 
 use super::read_query::{PartitionCursor, ReadEnd, ReadQuery, open_cursors};
 use super::{NDJSON, json_line};
+use crate::context::{LogContext, WithLogs};
 use crate::error::HttpError;
 use crate::logs;
 use crate::request::{PathName, QueryParameters};
-use crate::routes::{LogContext, WithLogs};
 use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
@@ -16,6 +16,7 @@ use bytes::{Bytes, BytesMut};
 use futures::FutureExt;
 use futures::future::select_all;
 use futures::stream::{self, StreamExt};
+use pyralog_access::QuotaKind;
 use pyralog_api::{ConsumedRecord, Decimal, JsonBytes, JsonHeader};
 use pyralog_model::{ErrorCode, Offset, Record};
 use pyralog_shen::{LogMetadata, VisibleRecord};
@@ -67,7 +68,7 @@ impl ConsumeStream {
         let context = self.context.clone();
         let outcome = tokio::select! {
             biased;
-            stopped = context.stopped() => Err(stopped),
+            stopped = context.interrupted() => Err(stopped),
             outcome = self.next_records() => outcome,
         };
         outcome.unwrap_or_else(|error| {
@@ -87,6 +88,7 @@ impl ConsumeStream {
             };
             let lines = self.read_slice(index).await?;
             if !lines.is_empty() {
+                self.context.throttle(QuotaKind::Consume, lines.len()).await?;
                 return Ok(Some(lines));
             }
         }

@@ -2,15 +2,16 @@
 
 use super::consume::consumed_record;
 use super::{NDJSON, json_line};
+use crate::context::WithLogs;
 use crate::error::HttpError;
 use crate::logs;
 use crate::request::QueryParameters;
-use crate::routes::WithLogs;
 use axum::http::Uri;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use bytes::{Bytes, BytesMut};
 use percent_encoding::percent_decode_str;
+use pyralog_access::QuotaKind;
 use pyralog_api::{ConsumedRecord, Decimal};
 use pyralog_model::{ErrorCode, Offset};
 use pyralog_shen::{FindKey, FoundRecord, LogMetadata};
@@ -49,6 +50,8 @@ pub async fn find(
     let request = find_request(&log, &query, key)?;
     let found = context.shen.records().find_key(&log, &request).await;
     let found = found.map_err(|error| logs::or_deleted(&context, &log, error.into()))?;
+    let bytes = found.iter().map(|found| found.record.value.as_ref().map_or(0, Bytes::len)).sum();
+    context.throttle(QuotaKind::Consume, bytes).await?;
     if query.all {
         let mut lines = BytesMut::new();
         for record in &found {

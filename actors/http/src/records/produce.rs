@@ -10,15 +10,16 @@
 use super::batch_collector::{BatchCollector, FullBatch};
 use super::line_reader::{LineEvent, LineReader};
 use super::{NDJSON, json_line};
+use crate::context::{LogContext, WithLogs};
 use crate::error::HttpError;
 use crate::logs;
 use crate::request::{PathName, QueryParameters};
-use crate::routes::{LogContext, WithLogs};
 use axum::body::{Body, BodyDataStream};
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures::stream::{self, StreamExt};
+use pyralog_access::QuotaKind;
 use pyralog_api::{AppendedPartition, ProduceProgress, ProduceSummary};
 use pyralog_env::MonotonicTime;
 use pyralog_model::{ErrorCode, PartitionId};
@@ -218,14 +219,14 @@ impl ProduceStream {
         Ok(())
     }
 
-    /// Returns the next line of the body. Fails if the server is stopped meanwhile.
+    /// Returns the next line of the body. Fails if the stream must end meanwhile.
     async fn next_line(&mut self, wait_max: Duration) -> Result<LineEvent, HttpError> {
         if let Some(line) = self.lines.buffered_line() {
             return Ok(LineEvent::Line(line));
         }
         let next = tokio::select! {
             biased;
-            stopped = self.context.stopped() => return Err(stopped),
+            stopped = self.context.interrupted() => return Err(stopped),
             next = self.lines.next(wait_max) => next,
         };
         next.map_err(|error| with_line_number(error, self.line_number + 1))
@@ -254,6 +255,7 @@ impl ProduceStream {
 
     async fn append(&mut self, full: FullBatch) -> Result<(), HttpError> {
         let FullBatch { partition, header, batch, first_record } = full;
+        self.context.throttle(QuotaKind::Produce, batch.len()).await?;
         // An append to another node can overtake the one before it.
         let must_wait =
             |pending: &PendingBatch| pending.partition == partition && pending.append.is_remote();

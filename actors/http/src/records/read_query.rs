@@ -1,8 +1,8 @@
 //! The query string of a read, and the offsets that it selects in each partition.
 
+use crate::context::LogContext;
 use crate::error::HttpError;
 use crate::logs::check_partition;
-use crate::routes::LogContext;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::stream::{self, StreamExt, TryStreamExt};

@@ -12,8 +12,11 @@
 //! request that follows any other request waits until that one is answered. Both halves run in
 //! one task, so that dropping the task ends everything.
 
+use super::login::ConnectionLogin;
 use super::request_queue::{RequestCost, RequestQueue};
 use super::response_writer::ResponseWriter;
+use crate::authorization::ApiPermission;
+use crate::client_warnings::ClientLimit;
 use crate::context::{ConnectionAddresses, KafkaContext};
 use crate::frame::{FrameError, FrameReader};
 use crate::handlers::{api_versions, produce};
@@ -24,6 +27,7 @@ use crate::supported_apis::{ApiHandler, HandleRequest};
 use bytes::Bytes;
 use futures::poll;
 use kafka_protocol::messages::ApiKey;
+use pyralog_access::{LOGIN_TIMEOUT, QuotaKind};
 use pyralog_behaviour::Vitals;
 use pyralog_listener::{ConnectionReader, ConnectionWriter, IncomingConnection};
 use std::io;
@@ -37,6 +41,11 @@ use tokio::time::Instant;
 
 /// How long the requests in the queue may take after the client has closed its side.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The largest request before a login.
+const LOGIN_REQUEST_BYTES_MAX: usize = 64 << 10;
+/// The longest pause for a quota. A longer one would let the requests of the client time out.
+const QUOTA_PAUSE_MAX: Duration = Duration::from_secs(10);
 
 /// Why a connection ended, other than that the client closed it.
 #[derive(Debug, Error)]
@@ -56,9 +65,15 @@ pub(super) enum ConnectionError {
 }
 
 impl ConnectionError {
-    /// True if a request was larger than the operator allows.
-    pub(super) fn is_size_limit(&self) -> bool {
-        matches!(self, ConnectionError::Frame(FrameError::Close(CloseReason::TooLarge { .. })))
+    /// The limit that an operator should hear of.
+    pub(super) fn limit(&self) -> Option<ClientLimit> {
+        match self {
+            ConnectionError::Frame(FrameError::Close(CloseReason::TooLarge { .. })) => {
+                Some(ClientLimit::RequestBytes)
+            }
+            ConnectionError::Close(CloseReason::Login(_)) => Some(ClientLimit::Login),
+            _ => None,
+        }
     }
 }
 
@@ -68,6 +83,8 @@ enum QueuedWork {
     Produce(produce::PendingProduce),
     /// Handle the request.
     Other(HandleRequest, KafkaRequest),
+    /// Send the answer to a SASL request.
+    Answered(KafkaResponse),
     /// Tell the client which versions of ApiVersions there are.
     UnknownApiVersions { correlation_id: i32 },
 }
@@ -78,14 +95,15 @@ struct QueuedRequest {
     api: ApiKey,
     /// When its last byte was read.
     received: Instant,
-    /// Its share of the memory of all connections.
-    memory: OwnedSemaphorePermit,
+    /// Its share of the memory of all connections. A client without a login gets none.
+    memory: Option<OwnedSemaphorePermit>,
 }
 
 /// The half that reads.
 struct RequestReader<'a> {
     frames: FrameReader<ConnectionReader>,
     context: &'a KafkaContext,
+    login: ConnectionLogin,
     vitals: Vitals,
     idle_timer: RequestTimer,
     refused: produce::RefusedBatches,
@@ -99,14 +117,22 @@ pub(super) async fn serve(
     context: Arc<KafkaContext>,
     addresses: ConnectionAddresses,
     vitals: Vitals,
-    stop: oneshot::Receiver<()>,
+    mut stop: oneshot::Receiver<()>,
 ) -> Result<(), ConnectionError> {
-    let (from, to) = incoming.open().await.map_err(FrameError::Io)?.into_split();
-    let settings = &context.settings;
+    let (settings, login_deadline) = (&context.settings, Instant::now() + LOGIN_TIMEOUT);
+    let wait_max = if context.access.is_secure() { LOGIN_TIMEOUT } else { settings.idle_timeout };
+    let (connection, client) = tokio::select! {
+        _ = &mut stop => return Ok(()),
+        opened = tokio::time::timeout(wait_max, context.access.open(incoming, "kafka")) => {
+            opened.or(Err(ConnectionError::Idle(wait_max)))?.map_err(FrameError::Io)?
+        }
+    };
+    let (from, to) = connection.into_split();
     let queue = RequestQueue::new(settings.connection_bytes_max);
     let reader = RequestReader {
         frames: FrameReader::new(from, settings.request_bytes_max, settings.transfer_timeout),
         context: &context,
+        login: ConnectionLogin::new(&context.access, client)?,
         vitals,
         idle_timer: RequestTimer::new(),
         refused: produce::RefusedBatches::default(),
@@ -117,7 +143,7 @@ pub(super) async fn serve(
         // The queue needs the writer to be polled after the reader.
         biased;
         _ = stop => Ok(()),
-        ended = read_requests(reader) => ended,
+        ended = read_requests(reader, login_deadline) => ended,
         ended = &mut writing => return ended,
     };
     // The writer ends after it has answered everything in the queue.
@@ -128,25 +154,67 @@ pub(super) async fn serve(
     }
 }
 
-async fn read_requests(mut reader: RequestReader<'_>) -> Result<(), ConnectionError> {
-    let (context, queue) = (reader.context, reader.queue);
-    while reader.wait_for_request().await? {
-        let acquire_memory = async |bytes| {
-            queue.wait_for_room(bytes).await;
-            context.acquire_request_memory(bytes).await
-        };
-        let (frame, memory) = reader.frames.read_frame(acquire_memory).await?;
-        let (api, received) = (api_of(&frame), Instant::now());
-        let queued = reader.enqueue(frame, received, memory).await;
-        if let (Err(_), Some(api)) = (&queued, api) {
-            context.metrics.record_closed(api.key, received.elapsed());
-        }
-        queued?;
+async fn read_requests(
+    mut reader: RequestReader<'_>,
+    login_deadline: Instant,
+) -> Result<(), ConnectionError> {
+    if !reader.login.has_caller() {
+        let late =
+            || CloseReason::Login(format!("the client has not logged in within {LOGIN_TIMEOUT:?}"));
+        let login = tokio::time::timeout_at(login_deadline, Box::pin(reader.read_until_login()));
+        login.await.map_err(|_| late())??;
+    }
+    while reader.login.has_caller() && reader.wait_for_request().await? {
+        reader.read_request().await?;
     }
     Ok(())
 }
 
 impl RequestReader<'_> {
+    /// Also returns when the client has closed its side.
+    async fn read_until_login(&mut self) -> Result<(), ConnectionError> {
+        self.frames.set_bytes_max(LOGIN_REQUEST_BYTES_MAX);
+        while !self.login.has_caller() && self.wait_for_request().await? {
+            // One request at a time bounds the memory of a client that reads no response.
+            self.queue.wait_for_other_requests().await;
+            self.read_request().await.map_err(|error| match error {
+                ConnectionError::Frame(FrameError::Close(CloseReason::TooLarge { .. })) => {
+                    CloseReason::Login("a request before the login has more than 64 KiB".to_owned())
+                        .into()
+                }
+                other => other,
+            })?;
+        }
+        self.frames.set_bytes_max(self.context.settings.request_bytes_max);
+        Ok(())
+    }
+
+    async fn read_request(&mut self) -> Result<(), ConnectionError> {
+        let (context, queue, has_caller) = (self.context, self.queue, self.login.has_caller());
+        let acquire_memory = async |bytes| {
+            queue.wait_for_room(bytes).await;
+            if has_caller { Some(context.acquire_request_memory(bytes).await) } else { None }
+        };
+        let (frame, memory) = self.frames.read_frame(acquire_memory).await?;
+        let (api, received) = (api_of(&frame), Instant::now());
+        let failed_login = self.enqueue(frame, received, memory).await.inspect_err(|_| {
+            api.into_iter()
+                .for_each(|api| context.metrics.record_closed(api.key, received.elapsed()));
+        })?;
+        match failed_login {
+            Some(reason) => Err(reason.into()),
+            None => {
+                // The pause comes after the request is queued, so that it holds no memory of other clients.
+                let is_produce = api.is_some_and(|api| api.key == ApiKey::Produce);
+                let pause = self.login.wait_time(QuotaKind::Produce).filter(|_| is_produce);
+                if let Some(pause) = pause {
+                    tokio::time::sleep(pause.min(QUOTA_PAUSE_MAX)).await;
+                }
+                Ok(())
+            }
+        }
+    }
+
     /// Waits for a request; false if the client closed its side.
     async fn wait_for_request(&mut self) -> Result<bool, ConnectionError> {
         let idle_timeout = self.context.settings.idle_timeout;
@@ -161,14 +229,20 @@ impl RequestReader<'_> {
         }
     }
 
+    /// Returns why the connection must end after the response, if a login has failed.
     async fn enqueue(
         &mut self,
         frame: Bytes,
         received: Instant,
-        memory: OwnedSemaphorePermit,
-    ) -> Result<(), ConnectionError> {
-        let bytes = frame.len();
-        let parsed = parse_request(frame)?;
+        memory: Option<OwnedSemaphorePermit>,
+    ) -> Result<Option<CloseReason>, ConnectionError> {
+        let (bytes, mut failed_login) = (frame.len(), None);
+        let mut parsed = parse_request(frame)?;
+        if let ParsedRequest::Known(request) = &mut parsed
+            && request.api.permission != ApiPermission::Nothing
+        {
+            request.caller = self.login.caller()?;
+        }
         let api = match &parsed {
             ParsedRequest::Known(request) => request.api.key,
             ParsedRequest::UnknownApiVersions { .. } => ApiKey::ApiVersions,
@@ -180,6 +254,12 @@ impl RequestReader<'_> {
                     let started = produce::start(self.context, request, &mut self.refused);
                     QueuedWork::Produce(started.await?)
                 }
+                ApiHandler::Sasl => {
+                    let response;
+                    (response, failed_login) =
+                        Box::pin(self.login.answer(&self.context.access, &request)).await?;
+                    QueuedWork::Answered(response)
+                }
                 ApiHandler::Other(handle) => QueuedWork::Other(handle, request),
             },
             ParsedRequest::UnknownApiVersions { correlation_id } => {
@@ -189,7 +269,7 @@ impl RequestReader<'_> {
         self.vitals.handled();
         let cost = RequestCost { bytes, is_produce: matches!(work, QueuedWork::Produce(_)) };
         self.queue.push(QueuedRequest { work, api, received, memory }, cost);
-        Ok(())
+        Ok(failed_login)
     }
 }
 
@@ -237,6 +317,7 @@ async fn respond(
     match work {
         QueuedWork::Produce(pending) => pending.wait(timer, refused).await,
         QueuedWork::Other(handle, request) => handle(context, addresses, &request).await.map(Some),
+        QueuedWork::Answered(response) => Ok(Some(response)),
         QueuedWork::UnknownApiVersions { correlation_id } => {
             api_versions::unknown_version(correlation_id).map(Some)
         }

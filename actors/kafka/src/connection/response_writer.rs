@@ -75,6 +75,12 @@ impl<P> ResponseWriter<P> {
                 first += 1;
             }
         }
+        if first > 0 {
+            // TLS may keep the last bytes, and the thread of this connection may end before they are sent.
+            tokio::time::timeout(self.write_timeout, self.socket.flush())
+                .await
+                .map_err(io::Error::from)??;
+        }
         self.chunks.clear();
         self.permits.clear();
         self.bytes = 0;

@@ -1,7 +1,13 @@
 //! Shared by the handlers of admin requests: timeouts, error messages, and checks.
 
 use crate::context::KafkaContext;
-use crate::kafka_errors::{INVALID_REPLICA_ASSIGNMENT, REQUEST_TIMED_OUT, kafka_error};
+pub(super) use crate::kafka_errors::KafkaError;
+use crate::kafka_errors::{
+    INVALID_REPLICA_ASSIGNMENT, INVALID_REQUEST, REQUEST_TIMED_OUT, kafka_error,
+};
+use crate::request::KafkaRequest;
+use crate::response::KafkaResponse;
+use crate::wire::WireWriter;
 use pyralog_model::{ApiError, NodeNumber};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,9 +23,6 @@ const TIMEOUT_MIN: Duration = Duration::from_secs(5);
 /// The most error messages in one response. Without a limit, the response to a request with a
 /// million unknown names would be many times larger than the request.
 const ERROR_MESSAGES_MAX: usize = 250;
-
-/// Kafka's error code and a message.
-pub(super) type KafkaError = (i16, String);
 
 /// Limits the error messages of one response.
 pub(super) struct ErrorMessages {
@@ -39,6 +42,13 @@ impl ErrorMessages {
         Some(message)
     }
 
+    /// Writes the error code and the message of a result.
+    pub(super) fn write(&mut self, result: Result<(), KafkaError>, out: &mut WireWriter) {
+        let (code, message) = self.code_and_message(result);
+        out.error_code(code);
+        out.nullable_string(message.as_deref());
+    }
+
     /// The error code and the message of a result.
     pub(super) fn code_and_message(
         &mut self,
@@ -48,6 +58,25 @@ impl ErrorMessages {
             Ok(()) => (0, None),
             Err((code, message)) => (code, self.limit(message)),
         }
+    }
+}
+
+/// The response about reassignments for a client that lacks the right on the cluster.
+pub(super) fn denied_reassignments(request: &KafkaRequest) -> Option<KafkaResponse> {
+    let (error, mut out) =
+        (request.authorize_cluster().err()?, WireWriter::new(request.is_flexible(), 256));
+    out.i32(0); // throttle time
+    ErrorMessages::default().write(Err(error), &mut out);
+    out.count(0);
+    out.end_struct();
+    Some(KafkaResponse::written(request, &mut out))
+}
+
+/// Refuses a request with so many changes of users, rules or quotas that they would take much memory.
+pub(super) fn check_change_count(count: usize) -> Result<(), KafkaError> {
+    match count <= 10_000 {
+        true => Ok(()),
+        false => Err((INVALID_REQUEST, "a request has at most 10,000 entries".to_owned())),
     }
 }
 

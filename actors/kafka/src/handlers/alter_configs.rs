@@ -4,7 +4,8 @@
 use crate::context::KafkaContext;
 use crate::handlers::admin::{ErrorMessages, KafkaError, duplicates, error_with_message};
 use crate::handlers::configs::{
-    AlterableConfig, BROKER, ConfigResource, alter_broker, alterable_log, write_alter_result,
+    AlterableConfig, BROKER, ConfigResource, alter_broker, alterable_log, authorize,
+    write_alter_result,
 };
 use crate::kafka_errors::INVALID_REQUEST;
 use crate::request::{CloseReason, KafkaRequest};
@@ -54,6 +55,7 @@ pub(crate) async fn handle(
     for ResourceSettings { resource, settings } in body.resources {
         let altered = match duplicates.contains(&resource) {
             true => Err((INVALID_REQUEST, "the request names this more than once".into())),
+            false if let Err(error) = authorize(request, resource) => Err(error),
             false => alter(context, resource, settings, body.validate_only).await,
         };
         write_alter_result(resource, messages.code_and_message(altered), &mut out);

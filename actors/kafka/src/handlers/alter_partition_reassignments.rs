@@ -3,7 +3,8 @@
 
 use crate::context::KafkaContext;
 use crate::handlers::admin::{
-    AssignableNodes, ErrorMessages, KafkaError, deadline, duplicates, wait_until,
+    AssignableNodes, ErrorMessages, KafkaError, deadline, denied_reassignments, duplicates,
+    wait_until,
 };
 use crate::handlers::partition_id;
 use crate::kafka_errors::{INVALID_REQUEST, NO_REASSIGNMENT_IN_PROGRESS, NONE, REQUEST_TIMED_OUT};
@@ -53,6 +54,9 @@ pub(crate) async fn handle(
     context: &KafkaContext,
     request: &KafkaRequest,
 ) -> Result<KafkaResponse, CloseReason> {
+    if let Some(response) = denied_reassignments(request) {
+        return Ok(response);
+    }
     let body = AlterReassignmentsRequest::read(request)?;
     let deadline = deadline(body.timeout_ms);
     let repeated_topics = duplicates(body.topics.clone().map(|topic| topic.name));

@@ -7,6 +7,7 @@ pub(super) use descriptions::is_list;
 use crate::context::KafkaContext;
 use crate::handlers::admin::KafkaError;
 use crate::kafka_errors::{INVALID_CONFIG, INVALID_REQUEST, REQUEST_TIMED_OUT};
+use crate::request::KafkaRequest;
 use crate::wire::{MalformedRequest, WireElement, WireReader, WireWriter};
 use descriptions::{config_type, describe_setting};
 use pyralog_model::SettingRow;
@@ -57,6 +58,14 @@ const THROTTLE_RATES: [&str; 3] = [
     "leader.replication.throttled.rate",
     "replica.alter.log.dirs.io.max.bytes.per.second",
 ];
+
+/// The settings of a node need the right on the cluster.
+pub(super) fn authorize(
+    request: &KafkaRequest,
+    (resource_type, name): ConfigResource<'_>,
+) -> Result<(), KafkaError> {
+    if resource_type == TOPIC { request.authorize_log(name) } else { request.authorize_cluster() }
+}
 
 /// The log whose settings a request alters.
 pub(super) fn alterable_log(

@@ -75,6 +75,7 @@ pub(crate) async fn handle(
     for topic in body.topics {
         let name = topic.name;
         let result = match duplicates.contains(name) {
+            false if let Err(error) = request.authorize_log(name) => Err(error),
             false => add_partitions(context, topic, body.validate_only, deadline).await,
             true if !answered_duplicates.insert(name) => continue,
             true => Err((INVALID_REQUEST, "the request names this topic more than once".into())),

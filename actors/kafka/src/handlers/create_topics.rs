@@ -18,7 +18,7 @@ use kafka_protocol::messages::create_topics_response::{
     CreatableTopicConfigs, CreatableTopicResult,
 };
 use kafka_protocol::protocol::StrBytes;
-use pyralog_model::{LogName, NodeNumber};
+use pyralog_model::{LogName, NodeNumber, Operation, ResourceType};
 use pyralog_shen::{CreateLog, LogMetadata};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -115,7 +115,13 @@ pub(crate) async fn handle(
             && let Some(next) = to_start.next()
         {
             if !duplicates.contains(next.name) {
-                creations.push_back(create_topic(context, next, body.validate_only, deadline));
+                creations.push_back(create_topic(
+                    context,
+                    request,
+                    next,
+                    body.validate_only,
+                    deadline,
+                ));
             }
         }
         let result = match duplicates.contains(name) {
@@ -125,7 +131,9 @@ pub(crate) async fn handle(
         };
         let result = match result {
             Ok(log) => {
-                let configs = (configs_left > 0).then(|| config_results(context, &log));
+                let is_shown =
+                    request.caller.may(Operation::DescribeConfigs, ResourceType::Log, name);
+                let configs = (configs_left > 0 && is_shown).then(|| config_results(context, &log));
                 configs_left = configs_left.saturating_sub(1);
                 created_result(&log, configs)
             }
@@ -141,10 +149,12 @@ pub(crate) async fn handle(
 
 async fn create_topic(
     context: &KafkaContext,
+    request: &KafkaRequest,
     topic: NewTopic<'_>,
     validate_only: bool,
     deadline: Instant,
 ) -> Result<Arc<LogMetadata>, KafkaError> {
+    request.caller.check_log_creation(topic.name).map_err(error_with_message)?;
     context.shen.admin().check_name_is_free(topic.name).map_err(error_with_message)?;
     let nodes = assigned_nodes(context, &topic)?;
     let create = create_log(topic, nodes.as_deref(), validate_only)?;

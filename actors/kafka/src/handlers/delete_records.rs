@@ -60,12 +60,12 @@ pub(crate) async fn handle(
     out.i32(0); // throttle time
     out.count(body.topics.len());
     for topic in body.topics {
-        let log = context.shen.view().log(topic.name);
+        let log = request.find_log(context, topic.name);
         out.string(topic.name);
         out.count(topic.partitions.len());
         for PartitionToTrim { index, before } in topic.partitions {
-            let log_start = match partition_id(log.as_deref(), index) {
-                None => Err(context.unknown_log(NOT_LEADER_OR_FOLLOWER)),
+            let log_start = match partition_id(log.get(), index) {
+                None => Err(log.error(context, NOT_LEADER_OR_FOLLOWER)),
                 Some(id) if !handled.insert(id) => Err(INVALID_REQUEST),
                 Some(id) => delete_before(context, id, before, deadline).await,
             };

@@ -61,7 +61,7 @@ pub(crate) async fn handle(
     out.i32(0); // throttle time
     out.count(body.topics.len());
     for topic in body.topics {
-        let log = find_deletable_log(context, &topic);
+        let log = find_deletable_log(context, request, &topic);
         let result = match &log {
             Ok(log) => wait_until(deadline, context.shen.admin().delete_log(log.number)).await,
             Err(error) => Err(error.clone()),
@@ -84,8 +84,10 @@ pub(crate) async fn handle(
 
 fn find_deletable_log(
     context: &KafkaContext,
+    request: &KafkaRequest,
     topic: &TopicToDelete<'_>,
 ) -> Result<Arc<LogMetadata>, KafkaError> {
+    topic.name.map_or(Ok(()), |name| request.authorize_log(name))?;
     let log = match topic.name {
         Some(_) if topic.topic_id != NO_TOPIC_ID => {
             return Err((INVALID_REQUEST, "give a name or an id, not both".into()));
@@ -101,6 +103,12 @@ fn find_deletable_log(
             .log_by_topic_id(topic.topic_id)
             .ok_or((UNKNOWN_TOPIC_ID, "no log has this id".into()))?,
     };
+    if topic.name.is_none() {
+        // The usual message would show the name.
+        let denied =
+            |(code, _)| (code, "no rule allows the deletion of the log with this id".into());
+        request.authorize_log(log.name.as_str()).map_err(denied)?;
+    }
     match log.internal {
         true => Err((INVALID_REQUEST, "an internal log cannot be deleted".into())),
         false => Ok(log),

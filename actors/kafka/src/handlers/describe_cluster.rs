@@ -1,7 +1,7 @@
 //! DescribeCluster: the nodes of the cluster, as in the response to Metadata.
 
 use crate::context::{ConnectionAddresses, KafkaContext};
-use crate::handlers::authorized_operations::{CLUSTER_OPERATIONS, if_requested};
+use crate::handlers::authorized_operations::{if_requested, of_cluster};
 use crate::kafka_errors::{MISMATCHED_ENDPOINT_TYPE, NONE, UNSUPPORTED_ENDPOINT_TYPE};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
@@ -33,7 +33,7 @@ pub(crate) fn handle(
         }
     };
     let is_requested = body.include_cluster_authorized_operations;
-    let operations = if_requested(is_requested, CLUSTER_OPERATIONS);
+    let operations = if_requested(is_requested, || of_cluster(&request.caller));
     let response = response.with_cluster_authorized_operations(operations);
     let response = response.with_endpoint_type(BROKERS);
     Ok(KafkaResponse::encode(request, &response)?.with_error(response.error_code))

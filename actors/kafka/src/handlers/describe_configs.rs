@@ -4,7 +4,7 @@
 use crate::context::KafkaContext;
 use crate::handlers::admin::{ErrorMessages, KafkaError};
 use crate::handlers::configs::{
-    BROKER, ConfigEntry, ConfigResource, TOPIC, broker_configs, find_log, topic_configs,
+    BROKER, ConfigEntry, ConfigResource, TOPIC, authorize, broker_configs, find_log, topic_configs,
     unknown_resource_type,
 };
 use crate::kafka_errors::{INVALID_REQUEST, NONE};
@@ -87,7 +87,8 @@ pub(crate) async fn handle(
         if !undescribed.remove(&described.resource) {
             continue;
         }
-        let configs = resource_configs(context, described.resource);
+        let configs = authorize(request, described.resource)
+            .and_then(|()| resource_configs(context, described.resource));
         let result = resource_result(described, configs, options, &mut messages);
         out.note_error(result.error_code);
         out.encode(request.version, &result)?;

@@ -3,7 +3,7 @@
 //! response cannot be many times larger than the request.
 
 use crate::context::KafkaContext;
-use crate::handlers::authorized_operations::{GROUP_OPERATIONS, if_requested};
+use crate::handlers::authorized_operations::{if_requested, of_group};
 use crate::kafka_errors::{NONE, group_error};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
@@ -37,12 +37,17 @@ pub(crate) async fn handle(
     }
     out.count(names.len());
     for name in names {
-        match context.groups.describe(name).await {
+        match async {
+            request.authorize_group(name)?;
+            context.groups.describe(name).await
+        }
+        .await
+        {
             Ok(group) => write_group(version, name, &group, &mut out),
             Err(error) => write_group_error(name, group_error(&error), &mut out),
         }
         if version >= OPERATIONS_SINCE {
-            out.i32(if_requested(include_operations, GROUP_OPERATIONS));
+            out.i32(if_requested(include_operations, || of_group(&request.caller, name)));
         }
         out.end_struct();
     }

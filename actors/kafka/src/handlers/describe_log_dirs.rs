@@ -29,14 +29,18 @@ pub(crate) async fn handle(
     let requested = read(request)?;
     let mut out = WireWriter::new(request.is_flexible(), 256 + 2 * request.body.len());
     out.i32(0); // throttle time
-    match context.shen.view().storage_space().await {
+    let space = async {
+        request.authorize_cluster().map_err(|(code, _)| code)?;
+        context.shen.view().storage_space().await.map_err(|error| kafka_error(error.code))
+    };
+    match space.await {
         Ok(directory) => {
             write_error(request.version, NONE, &mut out);
             out.count(1);
             write_directory(context, request.version, directory, requested, &mut out);
         }
         Err(error) => {
-            write_error(request.version, kafka_error(error.code), &mut out);
+            write_error(request.version, error, &mut out);
             out.count(0);
         }
     }

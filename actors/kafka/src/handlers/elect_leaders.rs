@@ -40,7 +40,11 @@ pub(crate) async fn handle(
     request: &KafkaRequest,
 ) -> Result<KafkaResponse, CloseReason> {
     let ElectLeadersRequest { election, topics, timeout_ms } = read(request)?;
-    let error = if matches!(election, PREFERRED | UNCLEAN) { NONE } else { INVALID_REQUEST };
+    let error = match request.authorize_cluster() {
+        Err((code, _)) => code,
+        Ok(()) if matches!(election, PREFERRED | UNCLEAN) => NONE,
+        Ok(()) => INVALID_REQUEST,
+    };
     let mut out = WireWriter::new(request.is_flexible(), 64 + 2 * request.body.len());
     out.i32(0); // throttle time
     if request.version >= 1 {

@@ -27,6 +27,7 @@ use crate::response::KafkaResponse;
 use cold_reads::ColdReads;
 use futures::future::{FutureExt, select_all};
 use pass::FetchPass;
+use pyralog_access::QuotaKind;
 use pyralog_model::{Offset, PartitionId};
 use pyralog_shen::Leadership;
 use racks::RackRouting;
@@ -52,6 +53,8 @@ const APPEND_BATCHING_DELAY: Duration = Duration::from_millis(5);
 
 /// The delay before the next pass when the actor of a partition has stopped.
 const PARTITION_RESTART_DELAY: Duration = Duration::from_millis(50);
+/// How often a waiting fetch looks at the rights and the quota of its user.
+const RECHECK_INTERVAL: Duration = Duration::from_millis(600);
 
 pub(crate) async fn handle(
     context: &KafkaContext,
@@ -68,6 +71,12 @@ pub(crate) async fn handle(
         _ => LARGE_REQUEST_WAIT_MAX,
     };
     let deadline = Instant::now() + Duration::from_millis(fetch.max_wait_ms).min(wait_max);
+    if !request.caller.charge(QuotaKind::Consume, 0).is_zero() {
+        // As at Kafka, a consumer above its quota gets no records. Not all clients wait by themselves.
+        tokio::time::sleep(request.caller.charge(QuotaKind::Consume, 0).min(RECHECK_INTERVAL))
+            .await;
+        return Ok(response::throttled(request, request.caller.charge(QuotaKind::Consume, 0)));
+    }
     let routing = RackRouting::new(context, addresses, &fetch);
     let (mut watch, mut cold) = (AppendWatch::default(), ColdReads::default());
     let bytes_min = fetch.bytes_min.min(fetch.bytes_max);
@@ -79,6 +88,7 @@ pub(crate) async fn handle(
         let pass =
             FetchPass::run(context, request, &fetch, &routing, &mut cold, RESPONSE_BYTES_MAX).await;
         if pass.must_respond || pass.bytes >= bytes_min || Instant::now() >= deadline {
+            request.caller.charge(QuotaKind::Consume, pass.bytes);
             return Ok(pass.into_response(request));
         }
         let has_some = pass.bytes > 0;
@@ -88,6 +98,7 @@ pub(crate) async fn handle(
             biased;
             () = watch.wait(deadline) => {}
             () = cold.wait() => {}
+            () = async { tokio::time::sleep(RECHECK_INTERVAL).await }, if request.caller.can_lose_rights() => {}
         }
         if has_some {
             tokio::time::sleep_until((Instant::now() + APPEND_BATCHING_DELAY).min(deadline)).await;

@@ -70,7 +70,10 @@ pub(crate) async fn handle(
     }
     let others = context.shen.view().other_brokers(context.listener_name(addresses));
     for key in keys {
-        let coordinator = find_coordinator(context, &others, key_type, key).await;
+        let coordinator = match (key_type == GROUP).then(|| request.authorize_group(key)) {
+            Some(Err(error)) => Err((group_error(&error), error.to_string())),
+            _ => find_coordinator(context, &others, key_type, key).await,
+        };
         if version < MANY_KEYS_SINCE {
             write_error(version, &coordinator, &mut out);
             write_node(context, addresses, &coordinator, &mut out);

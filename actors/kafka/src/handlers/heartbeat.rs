@@ -11,7 +11,12 @@ pub(crate) async fn handle(
     context: &KafkaContext,
     request: &KafkaRequest,
 ) -> Result<KafkaResponse, CloseReason> {
-    let error = match context.groups.heartbeat(read(request)?).await {
+    let heartbeat = read(request)?;
+    let result = async {
+        request.authorize_group(&heartbeat.group)?;
+        context.groups.heartbeat(heartbeat).await
+    };
+    let error = match result.await {
         // While the coordinator loads, the answer is "no error", as at Kafka. Some clients leave
         // the group after any error here.
         Ok(()) | Err(GroupError::Loading) => NONE,

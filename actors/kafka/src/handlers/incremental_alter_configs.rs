@@ -3,7 +3,7 @@
 use crate::context::KafkaContext;
 use crate::handlers::admin::{ErrorMessages, KafkaError, duplicates, error_with_message};
 use crate::handlers::configs::{
-    AlterableConfig, BROKER, ConfigResource, alter_broker, alterable_log, is_list,
+    AlterableConfig, BROKER, ConfigResource, alter_broker, alterable_log, authorize, is_list,
     write_alter_result,
 };
 use crate::kafka_errors::{INVALID_CONFIG, INVALID_REQUEST};
@@ -77,6 +77,7 @@ pub(crate) async fn handle(
     for ResourceChanges { resource, changes } in body.resources {
         let altered = match duplicates.contains(&resource) {
             true => Err((INVALID_REQUEST, "the request names this more than once".into())),
+            false if let Err(error) = authorize(request, resource) => Err(error),
             false => alter(context, resource, changes, body.validate_only).await,
         };
         write_alter_result(resource, messages.code_and_message(altered), &mut out);

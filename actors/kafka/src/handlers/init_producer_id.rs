@@ -9,6 +9,7 @@
 //! make some clients search for the coordinator of a transaction that they do not have. A
 //! transactional id is refused with an error that is not retriable.
 
+use crate::authorization::cluster_error;
 use crate::context::KafkaContext;
 use crate::kafka_errors::{
     COORDINATOR_LOAD_IN_PROGRESS, NONE, TRANSACTIONAL_ID_AUTHORIZATION_FAILED, kafka_error,
@@ -16,7 +17,7 @@ use crate::kafka_errors::{
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::{MalformedRequest, WireWriter};
-use pyralog_model::{ErrorCode, ProducerId};
+use pyralog_model::{ApiError, CLUSTER_NAME, ErrorCode, Operation, ProducerId, ResourceType};
 use std::time::Duration;
 
 /// How long to wait for a producer id before the client is told to retry.
@@ -41,7 +42,10 @@ pub(crate) async fn handle(
 ) -> Result<KafkaResponse, CloseReason> {
     let producer_id = match is_transactional(request)? {
         true => Err(TRANSACTIONAL_ID_AUTHORIZATION_FAILED),
-        false => allocate_producer_id(context).await,
+        false => match authorize(request) {
+            Ok(()) => allocate_producer_id(context).await,
+            Err(error) => Err(cluster_error(error).0),
+        },
     };
     let (error, producer_id, epoch) = match producer_id {
         Ok(ProducerId(id)) => (NONE, id as i64, 0),
@@ -54,6 +58,13 @@ pub(crate) async fn handle(
     out.i16(epoch);
     out.end_struct();
     Ok(KafkaResponse::written(request, &mut out))
+}
+
+fn authorize(request: &KafkaRequest) -> Result<(), ApiError> {
+    match request.caller.may(Operation::IdempotentWrite, ResourceType::Cluster, CLUSTER_NAME) {
+        true => Ok(()),
+        false => request.caller.check_any(request.operation(), ResourceType::Log),
+    }
 }
 
 async fn allocate_producer_id(context: &KafkaContext) -> Result<ProducerId, i16> {

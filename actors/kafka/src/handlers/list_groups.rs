@@ -6,6 +6,7 @@ use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::{MalformedRequest, WireWriter};
 use pyralog_groups::GroupState;
+use pyralog_model::ResourceType;
 
 /// Kafka's name for groups whose members assign the partitions. All groups here are of this
 /// type.
@@ -55,10 +56,12 @@ pub(crate) async fn handle(
     let version = request.version;
     let states = ListGroupsRequest::read(request)?.accepted_states();
     let memory = context.acquire_group_response_memory(0).await;
-    let (error, groups) = match context.groups.list_local(&states).await {
+    let (error, mut groups) = match context.groups.list_local(&states).await {
         Ok(groups) => (NONE, groups),
         Err(error) => (group_error(&error), Vec::new()),
     };
+    groups
+        .retain(|group| request.caller.may(request.operation(), ResourceType::Group, &group.group));
     // Reserve everything at once: a growing buffer would take up to three times the bytes.
     let bytes =
         groups.iter().map(|group| group.group.len() + group.protocol_type.len() + GROUP_BYTES_MAX);

@@ -60,14 +60,14 @@ pub(crate) async fn handle(
     out.count(topics);
     for _ in 0..topics {
         let name = reader.string()?;
-        let log = context.shen.view().log(name);
+        let log = request.find_log(context, name);
         let partitions = reader.count()?;
         out.string(name);
         out.count(partitions);
         for _ in 0..partitions {
             let partition = read_partition(version, &mut reader)?;
-            let found = match partition_id(log.as_deref(), partition.index) {
-                None => Err(context.unknown_log(NOT_LEADER_OR_FOLLOWER)),
+            let found = match partition_id(log.get(), partition.index) {
+                None => Err(log.error(context, NOT_LEADER_OR_FOLLOWER)),
                 // A search by time reads a batch, so it is done once for each partition.
                 Some(id) if !handled.insert(id) => Err(INVALID_REQUEST),
                 Some(id) => find_offset(context, version, id, &partition).await,

@@ -1,6 +1,7 @@
 //! ListPartitionReassignments: the partitions whose copies are changing, until all copies are complete.
 
 use crate::context::KafkaContext;
+use crate::handlers::admin::denied_reassignments;
 use crate::kafka_errors::NONE;
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
@@ -29,6 +30,9 @@ pub(crate) fn handle(
     context: &KafkaContext,
     request: &KafkaRequest,
 ) -> Result<KafkaResponse, CloseReason> {
+    if let Some(response) = denied_reassignments(request) {
+        return Ok(response);
+    }
     let wanted = read(request)?;
     let mut topics: BTreeMap<String, Vec<ReplicaChange>> = BTreeMap::new();
     let directory = context.shen.view().directory();

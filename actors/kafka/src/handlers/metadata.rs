@@ -11,9 +11,7 @@
 //! brokers support that from version 12 on.
 
 use crate::context::{ConnectionAddresses, KafkaContext};
-use crate::handlers::authorized_operations::{
-    CLUSTER_OPERATIONS, INTERNAL_TOPIC_OPERATIONS, TOPIC_OPERATIONS, if_requested,
-};
+use crate::handlers::authorized_operations::{if_requested, of_cluster, of_log};
 use crate::kafka_errors::{
     INVALID_TOPIC, LEADER_NOT_AVAILABLE, NONE, REQUEST_TIMED_OUT, UNKNOWN_TOPIC_ID,
     UNKNOWN_TOPIC_OR_PARTITION, kafka_error,
@@ -21,7 +19,7 @@ use crate::kafka_errors::{
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::{MalformedRequest, WireWriter};
-use pyralog_model::{ErrorCode, LogName, LogNameError, NodeNumber, PartitionId};
+use pyralog_model::{ErrorCode, LogName, LogNameError, NodeNumber, PartitionId, ResourceType};
 use pyralog_shen::{CreateLog, LogMetadata, PartitionCopies};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -146,26 +144,27 @@ pub(crate) async fn handle(
     write_brokers(context, addresses, request.version, &mut out);
     match body.topics {
         RequestedTopics::All => {
-            let logs = context.shen.view().logs();
+            let mut logs = context.shen.view().logs();
+            logs.retain(|log| may_describe(request, log));
             out.count(logs.len());
-            logs.iter().for_each(|log| write_topic(context, &down, format, log, &mut out));
+            logs.iter().for_each(|log| write_topic(context, request, &down, format, log, &mut out));
         }
         RequestedTopics::Listed { names, topic_ids } => {
             out.count(names.len() + topic_ids.len());
             let mut creations_left = if body.may_create { CREATIONS_MAX } else { 0 };
             for name in names {
-                match find_or_create_log(context, name, &mut creations_left).await {
-                    Ok(log) => write_topic(context, &down, format, &log, &mut out),
+                match find_or_create_log(context, request, name, &mut creations_left).await {
+                    Ok(log) => write_topic(context, request, &down, format, &log, &mut out),
                     Err(error) => {
                         write_topic_error(format, error, Some(name), NO_TOPIC_ID, &mut out);
                     }
                 }
             }
-            write_topics_by_id(context, &down, format, &topic_ids, &mut out);
+            write_topics_by_id(context, request, &down, format, &topic_ids, &mut out);
         }
     }
     if CLUSTER_OPERATIONS_VERSIONS.contains(&request.version) {
-        out.i32(if_requested(body.include_cluster_operations, CLUSTER_OPERATIONS));
+        out.i32(if_requested(body.include_cluster_operations, || of_cluster(&request.caller)));
     }
     if request.version >= 13 {
         out.error_code(NONE);
@@ -174,11 +173,17 @@ pub(crate) async fn handle(
     Ok(KafkaResponse::written(request, &mut out))
 }
 
+fn may_describe(request: &KafkaRequest, log: &LogMetadata) -> bool {
+    request.caller.may(request.operation(), ResourceType::Log, log.name.as_str())
+}
+
 async fn find_or_create_log(
     context: &KafkaContext,
+    request: &KafkaRequest,
     name: &str,
     creations_left: &mut usize,
 ) -> Result<Arc<LogMetadata>, i16> {
+    request.authorize_log(name).map_err(|(code, _)| code)?;
     if let Some(log) = context.shen.view().log(name) {
         return Ok(log);
     }
@@ -190,6 +195,7 @@ async fn find_or_create_log(
     if !context.settings.auto_create_logs || *creations_left == 0 {
         return Err(context.unknown_log(LEADER_NOT_AVAILABLE));
     }
+    request.caller.check_log_creation(name.as_str()).map_err(|error| kafka_error(error.code))?;
     *creations_left -= 1;
     let create = CreateLog {
         name: name.clone(),
@@ -244,6 +250,7 @@ fn write_brokers(
 /// Writes the topics with these ids, which are sorted.
 fn write_topics_by_id(
     context: &KafkaContext,
+    request: &KafkaRequest,
     down: &BTreeSet<NodeNumber>,
     format: TopicFormat,
     topic_ids: &[[u8; 16]],
@@ -258,7 +265,10 @@ fn write_topics_by_id(
     logs.sort_unstable_by_key(|log| log.topic_id);
     for &topic_id in topic_ids {
         match logs.binary_search_by_key(&topic_id, |log| log.topic_id) {
-            Ok(index) => write_topic(context, down, format, &logs[index], out),
+            Ok(index) if let Err((code, _)) = request.authorize_log(logs[index].name.as_str()) => {
+                write_topic_error(format, code, None, topic_id, out);
+            }
+            Ok(index) => write_topic(context, request, down, format, &logs[index], out),
             Err(_) => write_topic_error(format, UNKNOWN_TOPIC_ID, None, topic_id, out),
         }
     }
@@ -266,6 +276,7 @@ fn write_topics_by_id(
 
 fn write_topic(
     context: &KafkaContext,
+    request: &KafkaRequest,
     down: &BTreeSet<NodeNumber>,
     format: TopicFormat,
     log: &LogMetadata,
@@ -295,8 +306,7 @@ fn write_topic(
         }
         out.end_struct();
     }
-    let operations = if log.internal { INTERNAL_TOPIC_OPERATIONS } else { TOPIC_OPERATIONS };
-    write_topic_end(format, operations, out);
+    write_topic_end(format, || of_log(&request.caller, log), out);
 }
 
 fn write_topic_error(
@@ -308,7 +318,7 @@ fn write_topic_error(
 ) {
     write_topic_start(format.version, error, name, topic_id, false, out);
     out.count(0);
-    write_topic_end(format, 0, out);
+    write_topic_end(format, || 0, out);
 }
 
 fn write_topic_start(
@@ -333,7 +343,7 @@ fn write_topic_start(
     }
 }
 
-fn write_topic_end(format: TopicFormat, operations: i32, out: &mut WireWriter) {
+fn write_topic_end(format: TopicFormat, operations: impl FnOnce() -> i32, out: &mut WireWriter) {
     if format.version >= 8 {
         out.i32(if_requested(format.include_operations, operations));
     }

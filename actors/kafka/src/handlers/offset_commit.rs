@@ -14,7 +14,7 @@ use crate::wire::{
     MalformedRequest, TopicPartitions, WireArray, WireElement, WireReader, WireWriter,
 };
 use pyralog_groups::{CommitOffsets, CommittedOffset, OffsetToCommit, TopicPartition};
-use pyralog_model::LogNumber;
+use pyralog_model::{LogNumber, Operation};
 
 /// The partitions of a chunk.
 const CHUNK_PARTITIONS: usize = 256;
@@ -74,7 +74,7 @@ pub(crate) async fn handle(
     request: &KafkaRequest,
 ) -> Result<KafkaResponse, CloseReason> {
     let body = OffsetCommitRequest::read(request)?;
-    let mut errors = commit_offsets(context, &body).await.into_iter();
+    let mut errors = commit_offsets(context, request, &body).await.into_iter();
     let mut out = WireWriter::new(request.is_flexible(), 64 + request.body.len());
     if request.version >= 3 {
         out.i32(0); // throttle time
@@ -95,13 +95,23 @@ pub(crate) async fn handle(
 }
 
 /// Returns the error code of every partition, in order.
-async fn commit_offsets(context: &KafkaContext, body: &OffsetCommitRequest<'_>) -> Vec<i16> {
+async fn commit_offsets(
+    context: &KafkaContext,
+    request: &KafkaRequest,
+    body: &OffsetCommitRequest<'_>,
+) -> Vec<i16> {
+    if let Err(error) = request.authorize_group(body.group) {
+        return vec![
+            group_error(&error);
+            body.topics.clone().map(|topic| topic.partitions.len()).sum()
+        ];
+    }
     let (mut errors, mut chunk) = (Vec::new(), CommitChunk::default());
     for topic in body.topics.clone() {
-        let log = context.shen.view().log(topic.name);
+        let log = request.find_log_for(Operation::Read, context, topic.name);
         for partition in topic.partitions {
-            let Some(id) = partition_id(log.as_deref(), partition.index) else {
-                errors.push(context.unknown_log(COORDINATOR_LOAD_IN_PROGRESS));
+            let Some(id) = partition_id(log.get(), partition.index) else {
+                errors.push(log.error(context, COORDINATOR_LOAD_IN_PROGRESS));
                 continue;
             };
             chunk.positions.push(errors.len());

@@ -7,6 +7,7 @@ use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::{MalformedRequest, TopicPartitions, WireArray, WireElement, WireWriter};
 use pyralog_groups::{GroupError, TopicPartition};
+use pyralog_model::Operation;
 
 /// The partitions of a chunk. The limit keeps the memory for a request close to its own bytes.
 const CHUNK_PARTITIONS: usize = 256;
@@ -41,7 +42,7 @@ pub(crate) async fn handle(
 ) -> Result<KafkaResponse, CloseReason> {
     let body = OffsetDeleteRequest::read(request)?;
     let mut out = WireWriter::new(request.is_flexible(), 64 + 2 * request.body.len());
-    match delete_offsets(context, &body).await {
+    match delete_offsets(context, request, &body).await {
         Err(error) => {
             out.error_code(group_error(&error));
             out.i32(0); // throttle time
@@ -59,14 +60,16 @@ pub(crate) async fn handle(
 /// Returns the error code of every partition, in order.
 async fn delete_offsets(
     context: &KafkaContext,
+    request: &KafkaRequest,
     body: &OffsetDeleteRequest<'_>,
 ) -> Result<Vec<i16>, GroupError> {
+    request.authorize_group(body.group)?;
     let (mut errors, mut chunk) = (Vec::new(), DeletionChunk::default());
     for topic in body.topics.clone() {
-        let log = context.shen.view().log(topic.name);
+        let log = request.find_log_for(Operation::Read, context, topic.name);
         for index in topic.partitions {
-            if partition_id(log.as_deref(), index).is_none() {
-                errors.push(context.unknown_log(COORDINATOR_LOAD_IN_PROGRESS));
+            if partition_id(log.get(), index).is_none() {
+                errors.push(log.error(context, COORDINATOR_LOAD_IN_PROGRESS));
                 continue;
             }
             let topic = topic.name.to_owned();

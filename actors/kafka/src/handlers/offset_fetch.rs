@@ -9,6 +9,7 @@ use crate::context::KafkaContext;
 use crate::handlers::partition_id;
 use crate::kafka_errors::{
     COORDINATOR_LOAD_IN_PROGRESS, INVALID_REQUEST, NONE, UNKNOWN_SERVER_ERROR, group_error,
+    kafka_error,
 };
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
@@ -16,6 +17,7 @@ use crate::wire::{
     MalformedRequest, TopicPartitions, WireArray, WireElement, WireReader, WireWriter,
 };
 use pyralog_groups::{CommittedOffset, FetchOffsets, GROUPS_LOG, PartitionOffset, TopicPartition};
+use pyralog_model::{Operation, ResourceType};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -96,8 +98,11 @@ pub(crate) async fn handle(
         let is_duplicate = !seen.insert(group.group);
         let written = match is_duplicate || has_duplicates(&group) {
             true => Err(INVALID_REQUEST),
+            false if let Err(error) = request.authorize_group(group.group) => {
+                Err(group_error(&error))
+            }
             false if !knows_logs => Err(COORDINATOR_LOAD_IN_PROGRESS),
-            false => write_offsets(context, version, &group, &mut out).await,
+            false => write_offsets(context, request, &group, &mut out).await,
         };
         let error = match written {
             Ok(()) => NONE,
@@ -150,36 +155,40 @@ fn has_duplicates(group: &OffsetFetchGroup<'_>) -> bool {
 /// Writes the topics of a group with their committed offsets. An error is one of the whole group.
 async fn write_offsets(
     context: &KafkaContext,
-    version: i16,
+    request: &KafkaRequest,
     group: &OffsetFetchGroup<'_>,
     out: &mut WireWriter,
 ) -> Result<(), i16> {
     let Some(topics) = group.topics.clone() else {
-        let offsets = fetch_offsets(context, group.group, None).await?;
-        write_all_offsets(version, offsets, out);
+        let mut offsets = fetch_offsets(context, group.group, None).await?;
+        offsets.retain(|it| {
+            request.caller.may(Operation::Describe, ResourceType::Log, &it.partition.topic)
+        });
+        write_all_offsets(request.version, offsets, out);
         return Ok(());
     };
     out.count(topics.len());
     for topic in topics {
-        write_topic(context, version, group.group, topic, out).await?;
+        write_topic(context, request, group.group, topic, out).await?;
     }
     Ok(())
 }
 
 async fn write_topic(
     context: &KafkaContext,
-    version: i16,
+    request: &KafkaRequest,
     group: &str,
     topic: TopicPartitions<'_, i32>,
     out: &mut WireWriter,
 ) -> Result<(), i16> {
     let TopicPartitions { name, mut partitions } = topic;
-    let log = context.shen.view().log(name);
+    let log = request.find_log_for(Operation::Describe, context, name);
+    let error = log.denial().map_or(NONE, |error| kafka_error(error.code));
     out.string(name);
     out.count(partitions.len());
     while partitions.len() > 0 {
         let chunk: Vec<i32> = partitions.by_ref().take(CHUNK_PARTITIONS).collect();
-        let existing = chunk.iter().filter(|index| partition_id(log.as_deref(), **index).is_some());
+        let existing = chunk.iter().filter(|index| partition_id(log.get(), **index).is_some());
         let named = |index: &i32| TopicPartition { topic: name.into(), partition: *index as u32 };
         let offsets = fetch_offsets(context, group, Some(existing.map(named).collect())).await?;
         // The coordinator keeps the order of the partitions.
@@ -187,7 +196,7 @@ async fn write_topic(
         for index in chunk {
             let is_same = |offset: &PartitionOffset| offset.partition.partition == index as u32;
             let committed = offsets.next_if(is_same).and_then(|offset| offset.committed);
-            write_partition(version, index, committed.as_ref(), NONE, out);
+            write_partition(request.version, index, committed.as_ref(), error, out);
         }
         if offsets.peek().is_some() {
             return Err(UNKNOWN_SERVER_ERROR);

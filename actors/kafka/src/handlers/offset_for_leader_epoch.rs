@@ -55,12 +55,12 @@ pub(crate) async fn handle(
     out.i32(0); // throttle time
     out.count(topics.len());
     for topic in topics {
-        let log = context.shen.view().log(topic.name);
+        let log = request.find_log(context, topic.name);
         out.string(topic.name);
         out.count(topic.partitions.len());
         for partition in topic.partitions {
-            let found = match partition_id(log.as_deref(), partition.index) {
-                None => Err(context.unknown_log(NOT_LEADER_OR_FOLLOWER)),
+            let found = match partition_id(log.get(), partition.index) {
+                None => Err(log.error(context, NOT_LEADER_OR_FOLLOWER)),
                 // Old epochs are read from disk, so it is done once for each partition.
                 Some(id) if !handled.insert(id) => Err(INVALID_REQUEST),
                 Some(id) => find_epoch_end(context, id, &partition).await,

@@ -13,6 +13,7 @@ mod response;
 
 pub(crate) use refused_batches::RefusedBatches;
 
+use crate::authorization::NamedLog;
 use crate::context::KafkaContext;
 use crate::handlers::partition_id;
 use crate::kafka_errors::{
@@ -24,10 +25,10 @@ use crate::request::{CloseReason, KafkaRequest};
 use crate::request_timer::RequestTimer;
 use crate::response::KafkaResponse;
 use bytes::Bytes;
+use pyralog_access::QuotaKind;
 use pyralog_model::{ApiError, BatchHeader, ErrorCode};
 use pyralog_shen::{
-    AppendResponse, BatchRefusal, LogMetadata, PendingAppend, ProducedBatches, ValidatedAppend,
-    ValidatedBatches,
+    AppendResponse, BatchRefusal, PendingAppend, ProducedBatches, ValidatedAppend, ValidatedBatches,
 };
 use refused_batches::SentBatch;
 use response::ProduceResponse;
@@ -44,6 +45,8 @@ pub(crate) struct PendingProduce {
     request: KafkaRequest,
     acks: i16,
     deadline: Instant,
+    /// How long the quota of the user wants the client to wait.
+    throttle: Duration,
     topics: Vec<ProduceTopic>,
 }
 
@@ -129,7 +132,7 @@ pub(crate) async fn start(
     let mut topics = Vec::with_capacity(count.min(reader.remaining()));
     for _ in 0..count {
         let name = reader.string()?;
-        let log = context.shen.view().log(name);
+        let log = request.find_log(context, name);
         let count = reader.count()?;
         let mut partitions = Vec::with_capacity(count.min(reader.remaining()));
         for _ in 0..count {
@@ -145,8 +148,7 @@ pub(crate) async fn start(
                     let sent = || SentBatch::parse(name, index, records);
                     let earlier = refused.find(sent);
                     let batches = request.body.slice_ref(records);
-                    let append =
-                        append(context, log.as_deref(), index, batches, acks, earlier).await;
+                    let append = append(context, &log, index, batches, acks, earlier).await;
                     match &append {
                         Ok(_) if earlier.is_none() => {}
                         Ok(_) => refused.remove(sent()),
@@ -160,7 +162,8 @@ pub(crate) async fn start(
         reader.skip_tagged_fields()?;
         topics.push(ProduceTopic { name: request.body.slice_ref(name.as_bytes()), partitions });
     }
-    Ok(PendingProduce { request, acks, deadline, topics })
+    let throttle = request.caller.charge(QuotaKind::Produce, request.body.len());
+    Ok(PendingProduce { request, acks, deadline, throttle, topics })
 }
 
 /// The error that all partitions of an invalid request get.
@@ -175,7 +178,7 @@ fn request_error(is_transactional: bool, acks: i16) -> Option<(i16, &'static str
 /// `refused` is an earlier batch of the same producer that has not reached the partition.
 async fn append(
     context: &KafkaContext,
-    log: Option<&LogMetadata>,
+    log: &NamedLog,
     index: i32,
     records: Bytes,
     acks: i16,
@@ -183,7 +186,10 @@ async fn append(
 ) -> Result<PendingAppend, ProduceError> {
     let unknown =
         |message| ProduceError::with_message(context.unknown_log(NOT_LEADER_OR_FOLLOWER), message);
-    let log = log.ok_or_else(|| unknown("no log has this name"))?;
+    if let Some(error) = log.denial() {
+        return Err(error.clone().into());
+    }
+    let log = log.get().ok_or_else(|| unknown("no log has this name"))?;
     let id = partition_id(Some(log), index);
     let id = id.ok_or_else(|| unknown("the log has no partition with this number"))?;
     let batches = validate(context, ProducedBatches::split(records, &log.settings)?).await?;
@@ -249,7 +255,7 @@ impl PendingProduce {
         match (self.acks, first_error) {
             (0, None) => Ok(None),
             (0, Some(error)) => Err(CloseReason::ProduceFailed(error)),
-            _ => Ok(Some(response.finish(&self.request))),
+            _ => Ok(Some(response.finish(&self.request, self.throttle))),
         }
     }
 }

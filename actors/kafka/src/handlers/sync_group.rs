@@ -13,7 +13,12 @@ pub(crate) async fn handle(
     request: &KafkaRequest,
 ) -> Result<KafkaResponse, CloseReason> {
     let version = request.version;
-    let (error, synced) = match context.groups.sync(read(request)?).await {
+    let sync = read(request)?;
+    let synced = async {
+        request.authorize_group(&sync.group)?;
+        context.groups.sync(sync).await
+    };
+    let (error, synced) = match synced.await {
         Ok(synced) => (NONE, Some(synced)),
         // The coordinator may have lost the generation. The member joins again, as at Kafka.
         Err(GroupError::Loading) => (REBALANCE_IN_PROGRESS, None),

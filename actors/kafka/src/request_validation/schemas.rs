@@ -1,5 +1,6 @@
 //! The schema of every request that is served: its fields in their order.
 
+pub(crate) mod access;
 pub(crate) mod admin;
 pub(crate) mod groups;
 

@@ -108,3 +108,14 @@ async fn start_reconciler(
     };
     Actor::spawn_linked(None, Reconciler, arguments, context.supervisor()).await
 }
+
+/// Accepts every client.
+pub fn open_access(shen: &Shen) -> pyralog_access::Access {
+    let (clock, entropy) = (pyralog_env::RealClock::default(), pyralog_env::RealEntropy);
+    pyralog_access::Access::new(
+        Default::default(),
+        shen.view().watch_directory(),
+        Arc::new(clock),
+        Arc::new(entropy),
+    )
+}

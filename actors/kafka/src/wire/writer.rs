@@ -50,6 +50,11 @@ impl WireWriter {
         self.out.put_i32(value);
     }
 
+    /// Clients wait for this time. It is limited, because a change of the quota does not end their wait.
+    pub(crate) fn throttle_time(&mut self, time: std::time::Duration) {
+        self.i32(time.as_millis().min(10_000) as i32);
+    }
+
     pub(crate) fn i64(&mut self, value: i64) {
         self.out.put_i64(value);
     }

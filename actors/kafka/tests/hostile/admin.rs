@@ -49,6 +49,33 @@ pub fn body(key: ApiKey, version: i16, size: usize) -> Option<Vec<u8>> {
             let components = vec![component; size];
             encode(&DescribeClientQuotasRequest::default().with_components(components), version)
         }
+        ApiKey::SaslHandshake => encode(
+            &SaslHandshakeRequest::default().with_mechanism(text("PLAIN".to_owned())),
+            version,
+        ),
+        ApiKey::SaslAuthenticate => encode(
+            &SaslAuthenticateRequest::default().with_auth_bytes(vec![0; size].into()),
+            version,
+        ),
+        ApiKey::AlterClientQuotas => {
+            let entry = alter_client_quotas_request::EntryData::default()
+                .with_entity(vec![Default::default()])
+                .with_ops(vec![Default::default()]);
+            encode(&AlterClientQuotasRequest::default().with_entries(vec![entry; size]), version)
+        }
+        ApiKey::DescribeUserScramCredentials => {
+            let user =
+                describe_user_scram_credentials_request::UserName::default().with_name(name(0).0);
+            encode(
+                &DescribeUserScramCredentialsRequest::default().with_users(Some(vec![user; size])),
+                version,
+            )
+        }
+        ApiKey::AlterUserScramCredentials => {
+            let request = AlterUserScramCredentialsRequest::default()
+                .with_deletions(vec![Default::default()]);
+            encode(&request.with_upsertions(vec![Default::default(); size]), version)
+        }
         _ => return None,
     })
 }

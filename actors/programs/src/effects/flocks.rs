@@ -77,19 +77,20 @@ impl FlockSelection {
         Ok(FlockSelection { flocks, kind })
     }
 
-    /// Returns the current members, and subscribes to later changes.
-    fn subscribe(&self) -> (BTreeSet<FlockMember>, Vec<FlockEvents>) {
+    /// Returns the current members that the program may see, and subscribes to later changes.
+    fn subscribe(&self, program: &RunningProgram) -> (BTreeSet<FlockMember>, Vec<FlockEvents>) {
         let (members, events): (Vec<_>, Vec<_>) = self.flocks.iter().map(Flock::subscribe).unzip();
         let has_kind =
             |member: &FlockMember| self.kind.as_ref().is_none_or(|it| *it == member.kind);
-        (members.into_iter().flatten().filter(has_kind).collect(), events)
+        let members = members.into_iter().flatten().filter(has_kind);
+        (members.filter(|member| program.may_see_actor(&member.name)).collect(), events)
     }
 }
 
 impl EffectHost {
     pub(super) fn find_actors(&mut self, pattern: &Value) -> EffectResult {
         self.count_operation("find-actors")?;
-        let (members, _) = FlockSelection::new(&self.program, pattern)?.subscribe();
+        let (members, _) = FlockSelection::new(&self.program, pattern)?.subscribe(&self.program);
         Ok(Value::vector(members.iter().map(address::of_member)))
     }
 
@@ -199,7 +200,7 @@ impl ViewTask {
         let mut done: BTreeMap<FlockMember, Option<Value>> = BTreeMap::new();
         let (mut computed, mut next_repeat) = (Some(computed), None);
         loop {
-            let (members, mut events) = selection.subscribe();
+            let (members, mut events) = selection.subscribe(&self.program);
             if next_repeat.is_none_or(|time| time <= Instant::now()) && interval.is_some() {
                 next_repeat = interval.map(|interval| Instant::now() + interval);
                 done.clear();

@@ -13,7 +13,7 @@ use crate::services::{TaskGuard, run_on};
 use pyralog_batuta::{ActorTarget, Value};
 use pyralog_durable::{ActorIdentity, CommandOptions, RecordCall};
 use pyralog_messaging::{ActorAddress, BodyFormat};
-use pyralog_model::{ApiError, ErrorCode};
+use pyralog_model::{ApiError, ErrorCode, Operation};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -100,13 +100,11 @@ impl RunningProgram {
             None if is_root_definition() => return Ok(Receiver::Local(self.single(name, code)?)),
             _ => {}
         }
-        let own = ActorAddress { name: self.public_name(name), node: None };
-        let foreign = ActorAddress { name: name.clone(), node: None };
-        let is_foreign = matches!(target, ActorTarget::Name(_))
-            && !name.starts_with('$')
-            && messaging.find(&own).is_none()
-            && (name.contains('/') || messaging.find(&foreign).is_some());
-        Ok(named(if is_foreign { foreign } else { own }))
+        let is_foreign = matches!(target, ActorTarget::Name(_)) && self.is_foreign_name(name);
+        let name = if is_foreign { name.clone() } else { self.public_name(name) };
+        // The name may stand for another actor than when the effect was checked.
+        self.check_actor(Operation::Write, &name)?;
+        Ok(named(ActorAddress { name, node: None }))
     }
 
     /// Sends a message that takes no reply. A message to a process that has ended is dropped.

@@ -109,7 +109,9 @@ impl EffectHost {
         }
         let is_served = |name: &String| {
             let address = ActorAddress { name: name.clone(), node: None };
-            !name.starts_with('$') && self.program.services.messaging.find(&address).is_some()
+            !name.starts_with('$')
+                && self.program.may_see_actor(name)
+                && self.program.services.messaging.find(&address).is_some()
         };
         let found = [self.program.public_name(name), name.to_owned()].into_iter().find(is_served);
         found.map_or(Value::Nil, |name| address::of_name(&name))

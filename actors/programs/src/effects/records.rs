@@ -10,8 +10,8 @@ use pyralog_batuta::{LogRecord, StoredRecord, Value};
 use pyralog_directory::Directory;
 use pyralog_durable::{ActorOutput, TimedOutput};
 use pyralog_model::{
-    ApiError, BatchBuilder, CounterMode, ErrorCode, Offset, PartitionId, Record, partition_of,
-    split_produced_batches,
+    ApiError, BatchBuilder, CounterMode, ErrorCode, Offset, Operation, PartitionId, Record,
+    ResourceType, partition_of, split_produced_batches,
 };
 use pyralog_shen::{FindKey, LogMetadata, Shen};
 use std::sync::Arc;
@@ -167,7 +167,13 @@ impl EffectHost {
         self.count_operation("query")?;
         let _permit = self.program.queries.acquire().await;
         let (rows_max, bytes_max) = (RESULT_ROWS_MAX, RESULT_BYTES_MAX);
-        let query = ProgramQuery { sql, parameters, rows_max, bytes_max };
+        let query = ProgramQuery {
+            sql,
+            parameters,
+            rows_max,
+            bytes_max,
+            caller: self.program.caller.clone(),
+        };
         Ok(self.program.services.queries.run(query).await?)
     }
 
@@ -186,10 +192,12 @@ impl EffectHost {
 
     /// Creates an exact counter if there is none with this name.
     pub(super) async fn next_counter(&mut self, name: String) -> EffectResult {
+        let caller = self.program.caller.clone();
         let next = |services: Arc<NodeServices>| async move {
             let (name, pharaoh) = (Directory::user_counter_name(&name)?, &services.pharaoh);
             match pharaoh.next_values(&name, 1).await {
                 Err(error) if error.code == ErrorCode::CounterNotFound => {
+                    caller.check(Operation::Create, ResourceType::Counter, name.as_str())?;
                     pharaoh.create_counter(name.clone(), CounterMode::Exact).await?;
                     pharaoh.next_values(&name, 1).await
                 }

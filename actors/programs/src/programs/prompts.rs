@@ -8,6 +8,7 @@ use crate::process::ProcessGuard;
 use crate::running::{ProgramCode, ProgramPhase, RunningProgram, WantedVersion};
 use crate::services::run_on;
 use crate::{PromptOutcome, address, lock};
+use pyralog_access::Caller;
 use pyralog_batuta::{Program, ProgramSource};
 use pyralog_behaviour::{ChildSpec, Restart, RestartIntensity, SupervisorMessage, SupervisorSpec};
 use pyralog_model::{ApiError, ErrorCode};
@@ -62,11 +63,11 @@ impl Drop for PromptGuard {
 }
 
 impl Programs {
-    /// Starts a prompt on this node.
+    /// Starts a prompt on this node. Its code has the rights of `owner`.
     ///
     /// # Errors
     /// `overloaded` if the node has too many.
-    pub async fn open_prompt(&self) -> Result<PromptGuard, ApiError> {
+    pub async fn open_prompt(&self, owner: Caller) -> Result<PromptGuard, ApiError> {
         let (shared, services) = (Arc::clone(&self.0), Arc::clone(&self.0.services));
         let name = format!("_repl-{}", address::unique_suffix(&services, services.next_number()));
         let output =
@@ -74,8 +75,14 @@ impl Programs {
         let empty = run_on(&shared.runtime()?, async { Ok(Arc::new(Program::empty())) }).await?;
         let wanted =
             WantedVersion { revision: 0, number: 1, program: empty, may_be_rejected: false };
-        let program =
-            RunningProgram::new(&name, services, shared.runtime()?, Arc::new(output), wanted);
+        let program = RunningProgram::new(
+            &name,
+            owner,
+            services,
+            shared.runtime()?,
+            Arc::new(output),
+            wanted,
+        );
         {
             let mut prompts = lock(&shared.prompts);
             if prompts.len() >= PROMPTS_MAX {
@@ -106,11 +113,15 @@ impl Programs {
     pub async fn evaluate(
         &self,
         name: &str,
+        caller: &Caller,
         sources: Vec<ProgramSource>,
     ) -> Result<PromptOutcome, ApiError> {
-        let prompt = lock(&self.0.prompts).get(name).cloned().ok_or_else(|| {
-            ApiError::new(ErrorCode::ProgramNotFound, "the prompt has ended; start a new one")
-        })?;
+        let prompt = lock(&self.0.prompts).get(name).cloned();
+        let prompt = prompt
+            .filter(|it| it.program.caller.principal() == caller.principal())
+            .ok_or_else(|| {
+                ApiError::new(ErrorCode::ProgramNotFound, "the prompt has ended; start a new one")
+            })?;
         let (shared, runtime) = (Arc::clone(&self.0), prompt.program.runtime.clone());
         run_on(&runtime, async move { prompt.evaluate(&shared, sources).await }).await
     }

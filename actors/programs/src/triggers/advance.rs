@@ -5,6 +5,7 @@ use crate::effects::records::{append_now, check_output, record_map};
 use crate::execution::{Execution, Halt};
 use crate::lock;
 use crate::programs::SharedPrograms;
+use crate::rights::dead_letter_log;
 use crate::running::{ProgramCode, RunningProgram};
 use crate::services::run_on;
 use futures::future::BoxFuture;
@@ -13,7 +14,7 @@ use pyralog_durable::{
     DurableDecision, DurableKind, DurableTurn, FEED_STATE_BYTES_MAX, FeedFault, FeedGap,
     FeedOutcome, FeedReader, FeedRecord, FeedSettings, FeedStep, FeedTurn, StartPosition,
 };
-use pyralog_model::{ApiError, Durability, ErrorCode, Record};
+use pyralog_model::{ApiError, Durability, ErrorCode, Operation, Record, ResourceType};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -158,6 +159,12 @@ impl<'a> TriggerRun<'a> {
 
     /// After an error, nothing of the run may be committed.
     async fn run(&mut self, reader: FeedReader) -> Result<RunResult, Halt> {
+        let allowed = self.execution.host.program.caller.check(
+            Operation::Read,
+            ResourceType::Log,
+            &self.trigger.log,
+        );
+        allowed.map_err(|denial| Halt::fault(denial.message))?;
         let code = Arc::clone(&self.execution.host.code);
         // A version without `:state` keeps the state of the versions before it. Before the first record, a new
         // version can still change the initial state.
@@ -265,6 +272,11 @@ impl<'a> TriggerRun<'a> {
         is_first: bool,
     ) -> Result<DeadLetter, ApiError> {
         let (program, trigger) = (Arc::clone(&self.execution.host.program), self.trigger);
+        program.caller.check(
+            Operation::Write,
+            ResourceType::Log,
+            &dead_letter_log(&trigger.log),
+        )?;
         let source = self.turn.source_of(offset);
         let (actors, log, place, fault) = (
             program.services.durable.clone(),

@@ -2,16 +2,27 @@
 
 use crate::counters::{AtomicQueryCounters, GaugeGuard};
 use pyralog_model::{ApiError, ErrorCode};
-use std::sync::Arc;
+use std::collections::HashMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// The queue of queries that wait to run.
 #[derive(Debug)]
 pub(super) struct QueryAdmission {
     permits: Arc<Semaphore>,
+    /// A user may run half of the queries, so that the others still get their turn.
+    user_permits: Mutex<HashMap<String, Weak<Semaphore>>>,
+    per_user_max: usize,
     waiting: AtomicUsize,
     waiting_max: usize,
+}
+
+/// A query may run until this is dropped.
+#[derive(Debug)]
+pub(super) struct QueryPermit {
+    _of_node: OwnedSemaphorePermit,
+    _of_user: Option<OwnedSemaphorePermit>,
 }
 
 impl QueryAdmission {
@@ -19,23 +30,51 @@ impl QueryAdmission {
         let permits = running_max.clamp(1, Semaphore::MAX_PERMITS);
         QueryAdmission {
             permits: Arc::new(Semaphore::new(permits)),
+            user_permits: Mutex::default(),
+            per_user_max: permits.div_ceil(2),
             waiting: AtomicUsize::new(0),
             waiting_max,
         }
     }
 
-    /// Waits until the query may run. It may run until the permit is dropped.
+    /// Waits until the query may run. `user` is `None` for a caller without limits.
     pub(super) async fn acquire_permit(
         &self,
+        user: Option<&str>,
+        counters: &AtomicQueryCounters,
+    ) -> Result<QueryPermit, ApiError> {
+        let _of_user = match user {
+            Some(user) => Some(self.acquire(self.permits_of(user), counters).await?),
+            None => None,
+        };
+        Ok(QueryPermit {
+            _of_node: self.acquire(Arc::clone(&self.permits), counters).await?,
+            _of_user,
+        })
+    }
+
+    async fn acquire(
+        &self,
+        permits: Arc<Semaphore>,
         counters: &AtomicQueryCounters,
     ) -> Result<OwnedSemaphorePermit, ApiError> {
-        if let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() {
+        if let Ok(permit) = Arc::clone(&permits).try_acquire_owned() {
             return Ok(permit);
         }
         let _slot = self.enter_queue()?;
         let _counted = GaugeGuard::new(&counters.waiting);
-        let permit = Arc::clone(&self.permits).acquire_owned().await;
-        permit.map_err(|_| ApiError::unavailable("the query engine"))
+        permits.acquire_owned().await.map_err(|_| ApiError::unavailable("the query engine"))
+    }
+
+    fn permits_of(&self, user: &str) -> Arc<Semaphore> {
+        let mut users = self.user_permits.lock().unwrap_or_else(PoisonError::into_inner);
+        users.retain(|_, permits| permits.strong_count() > 0);
+        let permits = users
+            .get(user)
+            .and_then(Weak::upgrade)
+            .unwrap_or_else(|| Arc::new(Semaphore::new(self.per_user_max)));
+        users.insert(user.to_owned(), Arc::downgrade(&permits));
+        permits
     }
 
     /// Takes a slot in the queue, unless the queue is full.

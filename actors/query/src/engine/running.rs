@@ -1,6 +1,7 @@
 //! Plans one query and runs it as a task on the engine's threads. The task ends at the deadline, or
 //! when the client has left.
 
+use super::admission::QueryPermit;
 use super::threads::QueryThreads;
 use super::{EngineContext, QueryText, time_slices};
 use crate::counters::{AtomicQueryCounters, GaugeGuard};
@@ -18,10 +19,11 @@ use datafusion::execution::TaskContext;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::{ExecutionPlan, execute_stream};
 use futures::StreamExt;
+use pyralog_access::Caller;
 use pyralog_model::ApiError;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot};
 
 /// Batches that are computed before the caller requests them.
 const BATCHES_AHEAD: usize = 2;
@@ -41,20 +43,23 @@ pub(super) async fn run(
     options: RunOptions,
 ) -> Result<ResultStream, ApiError> {
     let deadline = Deadline::after(inner.settings.time_max, options.time_max);
-    let permit =
-        match deadline.timeout(inner.admission.acquire_permit(&inner.counters)).await.flatten() {
-            Ok(permit) => permit,
-            Err(error) => {
-                inner.counters.failed.fetch_add(1, Ordering::Relaxed);
-                return Err(error);
-            }
-        };
+    let permit = match deadline
+        .timeout(inner.admission.acquire_permit(options.caller.limited_user(), &inner.counters))
+        .await
+        .flatten()
+    {
+        Ok(permit) => permit,
+        Err(error) => {
+            inner.counters.failed.fetch_add(1, Ordering::Relaxed);
+            return Err(error);
+        }
+    };
     let (schema_to, schema) = oneshot::channel();
     let (batches_to, batches) = mpsc::channel(BATCHES_AHEAD);
     let warnings = QueryWarnings::default();
     let out = ResultSenders { schema: schema_to, batches: batches_to, warnings: warnings.clone() };
     let counters = Arc::clone(&inner.counters);
-    let query = threads.run(execute(inner, permit, text, deadline, out));
+    let query = threads.run(execute(inner, permit, text, options.caller, deadline, out));
     let query = deadline.with_grace().timeout(query).await.flatten();
     // The task counts its own result. A query without a task is counted here.
     let query = query.inspect_err(|_| {
@@ -74,15 +79,16 @@ enum QueryEnd {
 /// The task of a query. It holds the permit until it ends.
 async fn execute(
     inner: Arc<EngineContext>,
-    _permit: OwnedSemaphorePermit,
+    _permit: QueryPermit,
     text: QueryText,
+    caller: Caller,
     deadline: Deadline,
     out: ResultSenders,
 ) -> Result<(), ApiError> {
     let counters = Arc::clone(&inner.counters);
     let _running = GaugeGuard::new(&counters.running);
     let mut outcome = OutcomeCounter { counters: &counters, counter: &counters.cancelled };
-    let result = deadline.timeout(send_results(&inner, &text, out)).await.flatten();
+    let result = deadline.timeout(send_results(&inner, &text, &caller, out)).await.flatten();
     outcome.counter = match result {
         Ok(QueryEnd::Complete) => &counters.served,
         Ok(QueryEnd::Abandoned) => &counters.cancelled,
@@ -94,9 +100,10 @@ async fn execute(
 async fn send_results(
     inner: &EngineContext,
     text: &QueryText,
+    caller: &Caller,
     ResultSenders { schema, batches, warnings }: ResultSenders,
 ) -> Result<QueryEnd, ApiError> {
-    let PlannedQuery { plan, context, columns } = plan(inner, text, &warnings).await?;
+    let PlannedQuery { plan, context, columns } = plan(inner, text, caller, &warnings).await?;
     if schema.send(columns).is_err() {
         return Ok(QueryEnd::Abandoned);
     }
@@ -139,6 +146,7 @@ pub(super) struct PlannedQuery {
 async fn plan(
     inner: &EngineContext,
     text: &QueryText,
+    caller: &Caller,
     warnings: &QueryWarnings,
 ) -> Result<PlannedQuery, ApiError> {
     let failures = ErrorTranslator::planning(&inner.settings);
@@ -152,7 +160,7 @@ async fn plan(
         parameters::bind(&mut statement, values)?;
     }
     let (mut session, function_memory) =
-        inner.new_session(warnings).map_err(|error| failures.to_api_error(&error))?;
+        inner.new_session(caller, warnings).map_err(|error| failures.to_api_error(&error))?;
     let strict = StrictTimestamp::of(&mut session);
     session.mark_start_execution();
     let logical = match session.statement_to_plan(statement).await {

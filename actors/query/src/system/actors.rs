@@ -2,7 +2,7 @@
 
 use super::SystemSources;
 use super::table::SystemColumnType::{Number, Text};
-use super::table::{RequestedColumns, Row, RowStream, SystemTableDefinition, number};
+use super::table::{RequestedColumns, Row, RowStream, SystemTableDefinition, TableAccess, number};
 use futures::{StreamExt, TryStreamExt, stream};
 use pyralog_behaviour::TreeNode;
 use pyralog_model::ApiError;
@@ -14,6 +14,7 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(2);
 pub static ACTORS: SystemTableDefinition = SystemTableDefinition {
     name: "actors",
     meaning: "the supervisors and workers of this node",
+    access: TableAccess::Cluster,
     columns: &[
         ("path", Text, "the path in the supervision tree"),
         ("id", Text, "the last part of the path"),

@@ -2,7 +2,7 @@
 
 use super::SystemSources;
 use super::table::SystemColumnType::Text;
-use super::table::{RequestedColumns, RowStream, SystemTableDefinition};
+use super::table::{RequestedColumns, RowStream, SystemTableDefinition, TableAccess};
 use futures::{StreamExt, stream};
 
 /// A key of the configuration.
@@ -19,6 +19,7 @@ pub struct ConfigRow {
 pub static CONFIG: SystemTableDefinition = SystemTableDefinition {
     name: "config",
     meaning: "the configuration of this node",
+    access: TableAccess::Cluster,
     columns: &[
         ("key", Text, "section and key, such as pyramid.listen_addr"),
         ("value", Text, "the value as it was given; NULL if it is not set"),

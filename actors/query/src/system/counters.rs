@@ -6,10 +6,12 @@
 
 use super::SystemSources;
 use super::table::SystemColumnType::{Number, Text, Unsigned};
-use super::table::{RequestedColumns, Row, RowStream, SystemTableDefinition, number};
+use super::table::{
+    RequestedColumns, Row, RowStream, SystemTableDefinition, TableAccess, number, text_of,
+};
 use futures::{StreamExt, stream};
 use pyralog_directory::CounterEntry;
-use pyralog_model::{CounterMode, CounterNumber};
+use pyralog_model::{CounterMode, CounterNumber, ResourceType};
 use pyralog_pharaoh::{CounterView, Pharaoh};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,6 +22,9 @@ const ASKED_AT_ONCE: usize = 32;
 pub static COUNTERS: SystemTableDefinition = SystemTableDefinition {
     name: "counters",
     meaning: "the counters",
+    access: TableAccess::Rows(|caller, row| {
+        caller.may_see(ResourceType::Counter, text_of(&row[0]))
+    }),
     columns: &[
         ("name", Text, "the counter's name"),
         ("number", Number, "the counter's number, never reused"),

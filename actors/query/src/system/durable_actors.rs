@@ -2,14 +2,19 @@
 
 use super::SystemSources;
 use super::table::SystemColumnType::{Text, Timestamp};
-use super::table::{RequestedColumns, RowStream, SystemTableDefinition};
+use super::table::{RequestedColumns, RowStream, SystemTableDefinition, TableAccess, text_of};
 use datafusion::common::ScalarValue;
 use futures::{StreamExt, TryStreamExt, stream};
 use pyralog_durable::ListedActor;
+use pyralog_model::{Operation, ResourceType};
 
 pub static DURABLE_ACTORS: SystemTableDefinition = SystemTableDefinition {
     name: "durable_actors",
     meaning: "the durable actors that have a state or a timer",
+    access: TableAccess::Rows(|caller, row| {
+        let name = format!("{}/{}", text_of(&row[0]), text_of(&row[1]));
+        caller.may(Operation::Read, ResourceType::Actor, &name)
+    }),
     columns: &[
         ("kind", Text, "the kind"),
         ("key", Text, "the key"),

@@ -4,16 +4,21 @@ use super::SystemSources;
 use super::groups::{ASKED_AT_ONCE, refused};
 use super::table::SystemColumnType::{Number, Text};
 use super::table::{
-    RequestedColumns, Row, RowStream, SystemTableDefinition, number, optional_number,
+    RequestedColumns, Row, RowStream, SystemTableDefinition, TableAccess, number, optional_number,
+    text_of,
 };
 use futures::{StreamExt, TryStreamExt, stream};
 use pyralog_groups::{CommittedOffset, GroupError, GroupSummary, PartitionOffset};
-use pyralog_model::ApiError;
+use pyralog_model::{ApiError, ResourceType};
 use pyralog_shen::Watermarks;
 
 pub static GROUP_OFFSETS: SystemTableDefinition = SystemTableDefinition {
     name: "group_offsets",
     meaning: "the offsets that consumer groups have committed",
+    access: TableAccess::Rows(|caller, row| {
+        caller.may_see(ResourceType::Group, text_of(&row[0]))
+            && caller.may_see(ResourceType::Log, text_of(&row[1]))
+    }),
     columns: &[
         ("group_name", Text, "the group"),
         ("log", Text, "the log"),

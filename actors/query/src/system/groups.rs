@@ -2,11 +2,13 @@
 
 use super::SystemSources;
 use super::table::SystemColumnType::{Number, Text};
-use super::table::{RequestedColumns, Row, RowStream, SystemTableDefinition, number};
+use super::table::{
+    RequestedColumns, Row, RowStream, SystemTableDefinition, TableAccess, number, text_of,
+};
 use datafusion::common::ScalarValue;
 use futures::{StreamExt, TryStreamExt, stream};
 use pyralog_groups::{ClusterGroups, GroupDescription, GroupError, GroupSummary};
-use pyralog_model::{ApiError, ErrorCode};
+use pyralog_model::{ApiError, ErrorCode, ResourceType};
 
 /// Groups that are described at the same time.
 pub const ASKED_AT_ONCE: usize = 16;
@@ -14,6 +16,7 @@ pub const ASKED_AT_ONCE: usize = 16;
 pub static GROUPS: SystemTableDefinition = SystemTableDefinition {
     name: "groups",
     meaning: "the consumer groups",
+    access: TableAccess::Rows(|caller, row| caller.may_see(ResourceType::Group, text_of(&row[0]))),
     columns: &[
         ("group_name", Text, "the group"),
         ("state", Text, "Empty, PreparingRebalance, CompletingRebalance or Stable"),
@@ -29,6 +32,7 @@ pub static GROUPS: SystemTableDefinition = SystemTableDefinition {
 pub static GROUP_MEMBERS: SystemTableDefinition = SystemTableDefinition {
     name: "group_members",
     meaning: "the members of the consumer groups",
+    access: TableAccess::Rows(|caller, row| caller.may_see(ResourceType::Group, text_of(&row[0]))),
     columns: &[
         ("group_name", Text, "the group"),
         ("member", Text, "the member's id"),

@@ -2,12 +2,13 @@
 
 use super::SystemSources;
 use super::table::SystemColumnType::Text;
-use super::table::{RequestedColumns, RowStream, SystemTableDefinition};
+use super::table::{RequestedColumns, RowStream, SystemTableDefinition, TableAccess};
 use futures::{StreamExt, stream};
 
 pub static TABLES: SystemTableDefinition = SystemTableDefinition {
     name: "tables",
     meaning: "the tables of the schema sys",
+    access: TableAccess::Everybody,
     columns: &[("name", Text, "the table"), ("meaning", Text, "what its rows are")],
     read: tables,
 };
@@ -15,6 +16,7 @@ pub static TABLES: SystemTableDefinition = SystemTableDefinition {
 pub static COLUMNS: SystemTableDefinition = SystemTableDefinition {
     name: "columns",
     meaning: "the columns of these tables",
+    access: TableAccess::Everybody,
     columns: &[
         ("table_name", Text, "the table"),
         ("name", Text, "the column"),

@@ -3,15 +3,17 @@
 use super::SystemSources;
 use super::table::SystemColumnType::{Boolean, Number, Text};
 use super::table::{
-    RequestedColumns, Row, RowStream, SystemTableDefinition, number, optional_number,
+    RequestedColumns, Row, RowStream, SystemTableDefinition, TableAccess, number, optional_number,
+    text_of,
 };
 use futures::{StreamExt, stream};
-use pyralog_model::PartitionId;
+use pyralog_model::{Operation, PartitionId, ResourceType};
 use pyralog_shen::{LogMetadata, PartitionView, Shen};
 
 pub static LOGS: SystemTableDefinition = SystemTableDefinition {
     name: "logs",
     meaning: "the logs",
+    access: TableAccess::Rows(|caller, row| caller.may_see(ResourceType::Log, text_of(&row[0]))),
     columns: &[
         ("name", Text, "the name of the log and of its table"),
         ("number", Number, "the log's number, never reused"),
@@ -34,6 +36,9 @@ pub static LOGS: SystemTableDefinition = SystemTableDefinition {
 pub static LOG_SETTINGS: SystemTableDefinition = SystemTableDefinition {
     name: "log_settings",
     meaning: "the settings of the logs, by Kafka's names",
+    access: TableAccess::Rows(|caller, row| {
+        caller.may(Operation::DescribeConfigs, ResourceType::Log, text_of(&row[0]))
+    }),
     columns: &[
         ("log", Text, "the log"),
         ("key", Text, "the setting"),

@@ -3,7 +3,7 @@
 use super::SystemSources;
 use super::table::SystemColumnType::{Boolean, Number, Text};
 use super::table::{
-    RequestedColumns, Row, RowStream, SystemTableDefinition, number, optional_number,
+    RequestedColumns, Row, RowStream, SystemTableDefinition, TableAccess, number, optional_number,
 };
 use futures::{StreamExt, stream};
 use pyralog_directory::{NodeEntry, Roles};
@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 pub static NODES: SystemTableDefinition = SystemTableDefinition {
     name: "nodes",
     meaning: "the nodes of the cluster",
+    access: TableAccess::Cluster,
     columns: &[
         ("number", Number, "the node's number, never reused"),
         ("name", Text, "the name that the operator chose"),

@@ -4,17 +4,19 @@ use super::SystemSources;
 use super::logs::{bytes, records};
 use super::table::SystemColumnType::{Number, Text, Unsigned};
 use super::table::{
-    RequestedColumns, Row, RowStream, SystemTableDefinition, number, optional_number,
+    RequestedColumns, Row, RowStream, SystemTableDefinition, TableAccess, number, optional_number,
+    text_of,
 };
 use futures::{StreamExt, stream};
 use pyralog_directory::Directory;
-use pyralog_model::{ApiError, PartitionId};
+use pyralog_model::{ApiError, PartitionId, ResourceType};
 use pyralog_shen::{BackupReport, LogMetadata, PartitionBackup, PartitionCopies, PartitionView};
 use std::sync::Arc;
 
 pub static PARTITIONS: SystemTableDefinition = SystemTableDefinition {
     name: "partitions",
     meaning: "the partitions of the logs",
+    access: TableAccess::Rows(|caller, row| caller.may_see(ResourceType::Log, text_of(&row[0]))),
     columns: &[
         ("log", Text, "the log"),
         ("partition", Number, "the partition's number, from 0"),

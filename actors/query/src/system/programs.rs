@@ -2,15 +2,18 @@
 
 use super::SystemSources;
 use super::table::SystemColumnType::{Number, Text};
-use super::table::{ColumnDefinition, Row, RowStream, SystemTableDefinition};
+use super::table::{ColumnDefinition, Row, RowStream, SystemTableDefinition, TableAccess, text_of};
 use crate::ProgramTable;
 use datafusion::common::ScalarValue;
 use futures::{StreamExt, TryStreamExt, stream};
-use pyralog_model::ApiError;
+use pyralog_model::{ApiError, ResourceType};
 
 pub static PROGRAMS: SystemTableDefinition = SystemTableDefinition {
     name: "programs",
     meaning: "the Batuta programs of the cluster",
+    access: TableAccess::Rows(|caller, row| {
+        caller.may_see(ResourceType::Program, text_of(&row[0]))
+    }),
     columns: &[
         ("name", Text, "the program"),
         ("state", Text, "running, starting, failed or stopped"),
@@ -29,6 +32,9 @@ pub static PROGRAMS: SystemTableDefinition = SystemTableDefinition {
 pub static PROCESSES: SystemTableDefinition = SystemTableDefinition {
     name: "processes",
     meaning: "the processes of all programs",
+    access: TableAccess::Rows(|caller, row| {
+        caller.may_see(ResourceType::Program, text_of(&row[0]))
+    }),
     columns: &[
         ("program", Text, "the program"),
         ("address", Text, "the address of the process"),
@@ -47,6 +53,9 @@ pub static PROCESSES: SystemTableDefinition = SystemTableDefinition {
 pub static TRIGGERS: SystemTableDefinition = SystemTableDefinition {
     name: "triggers",
     meaning: "the position of each trigger and subscription in each partition of its log",
+    access: TableAccess::Rows(|caller, row| {
+        caller.may_see_trigger(text_of(&row[0]), text_of(&row[2]))
+    }),
     columns: &[
         ("program", Text, "the program; empty for a subscription"),
         ("name", Text, "the trigger or the subscription"),

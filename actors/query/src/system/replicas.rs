@@ -3,14 +3,17 @@
 use super::SystemSources;
 use super::table::SystemColumnType::{Boolean, Number, Text};
 use super::table::{
-    RequestedColumns, Row, RowStream, SystemTableDefinition, number, optional_number,
+    RequestedColumns, Row, RowStream, SystemTableDefinition, TableAccess, number, optional_number,
+    text_of,
 };
 use futures::{StreamExt, TryStreamExt, stream};
+use pyralog_model::ResourceType;
 use pyralog_shen::{PartitionReplicas, ReplicaState};
 
 pub static REPLICAS: SystemTableDefinition = SystemTableDefinition {
     name: "replicas",
     meaning: "the copies of the partitions",
+    access: TableAccess::Rows(|caller, row| caller.may_see(ResourceType::Log, text_of(&row[0]))),
     columns: &[
         ("log", Text, "the log"),
         ("partition", Number, "the partition"),

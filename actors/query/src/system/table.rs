@@ -2,6 +2,7 @@
 //! stream that starts when the query runs.
 
 use super::SystemSources;
+use crate::errors::external;
 use async_trait::async_trait;
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit};
@@ -15,7 +16,8 @@ use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::streaming::{PartitionStream, StreamingTableExec};
 use futures::TryStreamExt;
 use futures::stream::BoxStream;
-use pyralog_model::ApiError;
+use pyralog_access::Caller;
+use pyralog_model::{ApiError, Operation};
 use std::fmt;
 use std::sync::Arc;
 
@@ -33,8 +35,23 @@ pub struct SystemTableDefinition {
     /// The meaning of the rows.
     pub meaning: &'static str,
     pub columns: &'static [ColumnDefinition],
+    pub access: TableAccess,
     /// Starts to read the rows.
     pub read: fn(SystemSources, RequestedColumns) -> RowStream,
+}
+
+/// Who sees the rows of a table.
+pub enum TableAccess {
+    Everybody,
+    /// Callers that may describe the cluster.
+    Cluster,
+    /// The function decides for each row.
+    Rows(fn(&Caller, &[ScalarValue]) -> bool),
+}
+
+/// The text in a cell. It is empty for NULL.
+pub fn text_of(cell: &ScalarValue) -> &str {
+    cell.try_as_str().flatten().unwrap_or_default()
 }
 
 /// The columns that a query uses. Values that are expensive to fetch are skipped if they are not
@@ -95,11 +112,15 @@ impl TableProvider for SystemTable {
 
     async fn scan(
         &self,
-        _state: &dyn Session,
+        session: &dyn Session,
         projection: Option<&Vec<usize>>,
         _filters: &[Expr],
         limit: Option<usize>,
     ) -> Result<Arc<dyn ExecutionPlan>> {
+        let caller = session.config().get_extension::<Caller>().unwrap_or_default();
+        if matches!(self.table.access, TableAccess::Cluster) {
+            caller.check_cluster(Operation::Describe).map_err(external)?;
+        }
         let wanted =
             RequestedColumns { columns: self.table.columns, projection: projection.cloned() };
         let reading = SystemTableStream {
@@ -107,6 +128,7 @@ impl TableProvider for SystemTable {
             schema: Arc::clone(&self.schema),
             sources: self.sources.clone(),
             wanted,
+            caller,
         };
         let schema = Arc::clone(&self.schema);
         let partitions: Vec<Arc<dyn PartitionStream>> = vec![Arc::new(reading)];
@@ -120,6 +142,7 @@ struct SystemTableStream {
     schema: SchemaRef,
     sources: SystemSources,
     wanted: RequestedColumns,
+    caller: Arc<Caller>,
 }
 
 impl PartitionStream for SystemTableStream {
@@ -130,7 +153,13 @@ impl PartitionStream for SystemTableStream {
     fn execute(&self, _context: Arc<TaskContext>) -> SendableRecordBatchStream {
         let rows = (self.table.read)(self.sources.clone(), self.wanted.clone());
         let schema = Arc::clone(&self.schema);
+        let (table, caller) = (self.table, Arc::clone(&self.caller));
+        let is_visible = move |row: &Row| match table.access {
+            TableAccess::Everybody | TableAccess::Cluster => true,
+            TableAccess::Rows(is_visible) => is_visible(&caller, row),
+        };
         let batches = rows
+            .try_filter(move |row| std::future::ready(is_visible(row)))
             .try_chunks(BATCH_ROWS)
             .map_err(|unfinished| DataFusionError::External(Box::new(unfinished.1)))
             .and_then(move |rows| std::future::ready(batch(&schema, rows)));

@@ -60,7 +60,9 @@ impl Fixture {
             tree: Arc::default(),
             config: [row].into(),
         };
-        let config = SessionConfig::new().with_information_schema(true);
+        let config = SessionConfig::new()
+            .with_information_schema(true)
+            .with_extension(Arc::new(pyralog_access::Caller::node()));
         let session = SessionContext::new_with_config(config);
         let catalog = MemoryCatalogProvider::new();
         let schema: Arc<dyn SchemaProvider> = Arc::new(SystemSchema::new(sources));

@@ -179,7 +179,7 @@ async fn limited_functions_return_the_same_results() {
 #[tokio::test(flavor = "multi_thread")]
 async fn small_queries_succeed_beside_large_ones() {
     let node = Node::start().await;
-    let options = || RunOptions { time_max: Some(Duration::from_secs(5)) };
+    let options = || RunOptions { time_max: Some(Duration::from_secs(5)), ..RunOptions::default() };
     let large = "SELECT length(repeat('x', 1000000000)), count(*) FROM range(10)";
     let several = (0..4).map(|_| node.result(large, options()));
     for result in futures::future::join_all(several).await {

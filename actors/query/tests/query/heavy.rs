@@ -27,7 +27,8 @@ async fn heavy_queries_stop_at_the_deadline_and_release_memory() {
     let settings = QuerySettings { threads: Some(2), ..QuerySettings::default() };
     let node = Node::with(settings).await;
     for sql in HEAVY {
-        let options = RunOptions { time_max: Some(Duration::from_secs(1)) };
+        let options =
+            RunOptions { time_max: Some(Duration::from_secs(1)), ..RunOptions::default() };
         let error = node.result(sql, options).await.unwrap_err();
         assert_eq!(error.code, ErrorCode::QueryOutOfTime, "{sql}: {error}");
         until(|| {

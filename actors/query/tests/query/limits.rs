@@ -169,7 +169,7 @@ async fn every_kind_of_query_stops_at_the_deadline() {
         assert_eq!(error.code, ErrorCode::QueryOutOfTime, "{table}: {error}");
         assert!(error.message.contains("limit of 300ms (query_time_max)"), "{error}");
     }
-    let options = RunOptions { time_max: Some(Duration::from_millis(20)) };
+    let options = RunOptions { time_max: Some(Duration::from_millis(20)), ..RunOptions::default() };
     let message = node.result("SELECT n FROM sys.asleep", options).await.unwrap_err().message;
     assert!(message.contains("requested 20ms") && !message.contains("raise"), "{message}");
     // A query also ends if its client does not read the result.
@@ -182,7 +182,8 @@ async fn every_kind_of_query_stops_at_the_deadline() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_query_that_blocks_all_threads_does_not_delay_others() {
     let node = Node::with(QuerySettings { threads: Some(1), ..settings() }).await;
-    let options = RunOptions { time_max: Some(Duration::from_millis(300)) };
+    let options =
+        RunOptions { time_max: Some(Duration::from_millis(300)), ..RunOptions::default() };
     let late = node.result("SELECT sum(n) FROM sys.blocked", options).await.unwrap_err();
     assert_eq!(late.code, ErrorCode::QueryOutOfTime);
     for _ in 0..3 {

@@ -111,6 +111,20 @@ impl Administration {
         partitions: u32,
         settings: LogSettings,
     ) -> Result<Arc<LogMetadata>, ApiError> {
+        self.create_typed_internal_log(name, partitions, settings, None).await
+    }
+
+    /// Like `create_internal_log`. A new log gets the schema.
+    ///
+    /// # Errors
+    /// As `create_internal_log`.
+    pub async fn create_typed_internal_log(
+        &self,
+        name: LogName,
+        partitions: u32,
+        settings: LogSettings,
+        schema: Option<Schema>,
+    ) -> Result<Arc<LogMetadata>, ApiError> {
         if !name.is_internal() {
             let message = format!("'{name}' is not one of the names of internal logs");
             return Err(ApiError::new(ErrorCode::LogNameInvalid, message));
@@ -124,7 +138,7 @@ impl Administration {
         self.raise_level_of_new_cluster().await;
         let replicas = self.count_of(Copies::INTERNAL_LOG);
         let settings = self.storable_settings(settings, replicas, MinimumOrigin::NodeDefault);
-        let command = create_command(name.clone(), partitions, settings, None);
+        let command = create_command(name.clone(), partitions, settings, schema);
         let new = NewPartitions { count: partitions, copies: Copies::INTERNAL_LOG, chosen: None };
         let command = self.placed(command, new).await?;
         match self.create(name.clone(), partitions, command).await {

@@ -1,11 +1,16 @@
-//! The settings of the cluster, and drains of nodes.
+//! The settings of the cluster, its users and rules, and drains of nodes.
 
 use super::Administration;
 use super::logs::apply_on_trial;
 use super::placement::undrained_pyramids;
-use pyralog_directory::{ClusterSettings, Directory, DirectoryCommand, PropertyChange};
+use pyralog_directory::{
+    AccessChange, ClusterSettings, Directory, DirectoryCommand, PropertyChange,
+};
 use pyralog_model::{ApiError, Durability, ErrorCode, LogName, NodeNumber};
 use std::collections::BTreeMap;
+
+/// More changes of users and rules might exceed the size of a command.
+const ACCESS_CHANGES_PER_COMMAND: usize = 50;
 
 /// The partitions of a node that is being drained.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -35,6 +40,24 @@ impl Administration {
         // A mistaken request must not raise the level.
         apply_on_trial(&mut Directory::clone(&self.view.directory()), &command)?;
         self.propose(command).await.map(drop)
+    }
+
+    /// Changes users, rules and quotas, in this order. An invalid change prevents all of them.
+    ///
+    /// # Errors
+    /// As `set_properties`. After a failure of the Obelisks, the first changes may be made.
+    pub async fn change_access(&self, changes: &[AccessChange]) -> Result<(), ApiError> {
+        let commands = || {
+            changes
+                .chunks(ACCESS_CHANGES_PER_COMMAND)
+                .map(|it| DirectoryCommand::Access(it.to_vec()))
+        };
+        let mut trial = Directory::clone(&self.view.directory());
+        commands().try_for_each(|command| apply_on_trial(&mut trial, &command))?;
+        for command in commands() {
+            self.propose(command).await?;
+        }
+        Ok(())
     }
 
     /// Marks a Pyramid, so that it gets no new partitions and the planner empties it.

@@ -1,6 +1,6 @@
 //! `pyralog actors list | call | send`: the actors that have a name.
 
-use crate::client::{ApiClient, block_on, encode_path_segment};
+use crate::client::{block_on, encode_path_segment};
 use crate::flags::{ApiFlags, ServerFlags};
 use clap::{Args, Subcommand};
 use pyralog_api::NamedActorList;
@@ -77,7 +77,7 @@ fn post(arguments: &MessageArguments, awaits_reply: bool) -> Result<Box<RawValue
     })?;
     let mut path = format!("{}?timeout_ms={timeout_ms}&reply={awaits_reply}", path(name));
     path.extend(node.iter().map(|node| format!("&node={}", encode_path_segment(node))));
-    block_on(ApiClient::new(&server.server)?.post(&path, &message))
+    block_on(server.client()?.post(&path, &message))
 }
 
 fn path(name: &str) -> String {

@@ -27,7 +27,10 @@ impl NodeEvaluator {
     /// Without `servers`, uses the same ones as the other commands.
     pub fn connect(servers: Option<String>) -> Result<NodeEvaluator, Failure> {
         let servers = servers.or_else(|| std::env::var("PYRALOG_SERVER").ok());
-        let client = ApiClient::new(servers.as_deref().unwrap_or("http://127.0.0.1:8080"))?;
+        let client = ApiClient::select(
+            servers.as_deref(),
+            std::env::var("PYRALOG_PROFILE").ok().as_deref(),
+        )?;
         let runtime =
             Builder::new_current_thread().enable_all().build().map_err(Failure::failed)?;
         let mut connection =

@@ -1,7 +1,7 @@
 //! `pyralog batuta deploy | list | call | logs | stop | rollback | delete`: programs in a cluster.
 
 use super::{report, sources};
-use crate::client::{ApiClient, block_on, encode_path_segment};
+use crate::client::{block_on, encode_path_segment};
 use crate::flags::{ApiFlags, OutputFormat, ServerFlags};
 use clap::{Args, Subcommand};
 use jiff::Timestamp;
@@ -153,6 +153,12 @@ fn deploy(file: &Path, name: Option<String>, api: &ApiFlags) -> Result<(), Failu
         }
         _ => failure,
     })?;
+    if !response.missing_grants.is_empty() {
+        let commands = response.missing_grants.join("\n  ");
+        output::print_note(&format!(
+            "warning: the triggers wait until the program has these rights:\n  {commands}"
+        ));
+    }
     api.print(&response, || {
         let note = if response.new_version { "" } else { "; its sources are unchanged" };
         let program =
@@ -175,7 +181,7 @@ fn call(call: ProgramCallArguments) -> Result<(), Failure> {
         CallFunctionRequest { args: call.arguments.iter().map(parse).collect::<Result<_, _>>()? };
     let function = encode_path_segment(&call.function);
     let path = format!("{}/call/{function}?timeout_ms={}", path(&call.name), call.timeout_ms);
-    let client = ApiClient::new(&call.server.server)?.with_idempotency_key(call.idempotency_key);
+    let client = call.server.client()?.with_idempotency_key(call.idempotency_key);
     let result: Box<RawValue> = block_on(client.post(&path, &request))?;
     let mut out = output::data_writer();
     writeln!(out, "{}", result.get())?;

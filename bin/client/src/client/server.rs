@@ -1,22 +1,21 @@
 //! The address of a server.
 
+use pyralog_text::failure::{Failure, FailureStatus};
 use std::fmt;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::str::FromStr;
 use thiserror::Error;
 
-/// An HTTP address of the form `http://host:port`.
+/// An HTTP address of the form `http://host:port` or `https://host:port`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServerAddress {
     authority: String,
+    has_tls: bool,
 }
 
 /// Why an address is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum ServerAddressError {
-    /// HTTPS is not supported.
-    #[error("'{0}': TLS is not supported; use http://")]
-    Tls(String),
     /// An abbreviated IPv4 address. The system would expand it to an unexpected address.
     #[error("'{0}' is an abbreviated IPv4 address; write all four numbers")]
     ShortIpv4(String),
@@ -30,6 +29,37 @@ impl ServerAddress {
     pub fn authority(&self) -> &str {
         &self.authority
     }
+
+    /// The name or the IP address.
+    pub fn host(&self) -> &str {
+        self.authority.rsplit_once(':').map_or("", |(host, _)| host).trim_matches(['[', ']'])
+    }
+
+    pub fn has_tls(&self) -> bool {
+        self.has_tls
+    }
+
+    /// True if no other machine can read what is sent there.
+    pub fn is_private(&self) -> bool {
+        self.has_tls
+            || self.host() == "localhost"
+            || self.host().parse::<IpAddr>().is_ok_and(|it| it.is_loopback())
+    }
+
+    /// Parses a comma-separated list.
+    pub fn parse_list(list: &str) -> Result<Vec<ServerAddress>, Failure> {
+        let servers =
+            list.split(',').map(str::trim).filter(|text| !text.is_empty()).map(str::parse);
+        let servers: Vec<_> =
+            servers.collect::<Result<_, ServerAddressError>>().map_err(|error| {
+                Failure::new(FailureStatus::Usage, error.to_string())
+                    .help("for example --server http://127.0.0.1:8080")
+            })?;
+        if servers.is_empty() {
+            return Err(Failure::new(FailureStatus::Usage, "--server contains no address"));
+        }
+        Ok(servers)
+    }
 }
 
 /// Accepts `host:port`, a host with the default port, or a port of this machine.
@@ -37,15 +67,16 @@ impl FromStr for ServerAddress {
     type Err = ServerAddressError;
     fn from_str(text: &str) -> Result<ServerAddress, ServerAddressError> {
         let malformed = || ServerAddressError::Malformed(text.to_owned());
-        if text.starts_with("https://") {
-            return Err(ServerAddressError::Tls(text.to_owned()));
-        }
-        let authority = text.strip_prefix("http://").unwrap_or(text).trim_end_matches('/');
+        let has_tls = text.starts_with("https://");
+        let authority = text
+            .strip_prefix(if has_tls { "https://" } else { "http://" })
+            .unwrap_or(text)
+            .trim_end_matches('/');
         if authority.is_empty() || authority.contains(['/', '?', '@', ' ']) {
             return Err(malformed());
         }
         if let Ok(port) = authority.parse::<u16>() {
-            return Ok(ServerAddress { authority: format!("127.0.0.1:{port}") });
+            return Ok(ServerAddress { authority: format!("127.0.0.1:{port}"), has_tls });
         }
         let has_port =
             authority.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
@@ -54,7 +85,7 @@ impl FromStr for ServerAddress {
         if is_short_ipv4(host) {
             return Err(ServerAddressError::ShortIpv4(text.to_owned()));
         }
-        Ok(ServerAddress { authority })
+        Ok(ServerAddress { authority, has_tls })
     }
 }
 
@@ -70,7 +101,7 @@ fn is_short_ipv4(host: &str) -> bool {
 
 impl fmt::Display for ServerAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "http://{}", self.authority)
+        write!(f, "{}://{}", if self.has_tls { "https" } else { "http" }, self.authority)
     }
 }
 
@@ -98,7 +129,7 @@ mod tests {
         for short in ["99999", "99999:80", "127.1", "1.2.3:80", "0x7f000001", "1.2.3.456"] {
             check(short, None);
         }
-        check("https://a:1", None);
+        check("https://a:1", Some("a:1"));
         check("http://a/b", None);
         check("", None);
     }

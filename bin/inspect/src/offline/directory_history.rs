@@ -152,6 +152,9 @@ pub fn describe_command(command: &DirectoryCommand) -> String {
             format!("the planner changes {} of log {}", count(exchanges.len() as u32), number.0)
         }
         DirectoryCommand::Backup(command) => describe_backup(command),
+        DirectoryCommand::Access(changes) => {
+            changes.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
+        }
     }
 }
 

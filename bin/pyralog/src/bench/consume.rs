@@ -9,12 +9,12 @@ use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use pyralog_client::flags::OutputFlag;
 use pyralog_env::{Clock, RealClock};
+use pyralog_listener::Connection;
 use pyralog_model::BatchHeader;
 use pyralog_text::failure::Failure;
 use serde_json::json;
 use std::path::PathBuf;
 use std::sync::Arc;
-use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
 #[derive(Debug, Clone, Args)]
@@ -101,7 +101,7 @@ async fn read_partition(
     clock: &RealClock,
     arguments: &ConsumeBench,
     partition: i32,
-    stream: &mut TcpStream,
+    stream: &mut Connection,
     found: &mut ConsumeTotals,
 ) -> Result<(), Failure> {
     let (mut next, end) = kafka_client::offset_range(stream, &arguments.log, partition).await?;
@@ -124,7 +124,7 @@ async fn fetch(
     arguments: &ConsumeBench,
     partition: i32,
     next: i64,
-    stream: &mut TcpStream,
+    stream: &mut Connection,
 ) -> Result<Bytes, Failure> {
     let bytes_max = i32::try_from(arguments.fetch_bytes).unwrap_or(i32::MAX);
     let fetched = FetchPartition::default()

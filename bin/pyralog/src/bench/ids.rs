@@ -54,7 +54,8 @@ pub async fn run(arguments: &IdsBench) -> Result<MeasurementReport, Failure> {
         .with_value("lane_million_per_second", lane.per_second / 1e6)
         .with_value("layout_million_per_second", IDS_PER_SECOND as f64 / 1e6);
     if let Some(server) = &arguments.server {
-        let (latency, per_second) = measure_server(&ApiClient::new(server)?, arguments).await?;
+        let (latency, per_second) =
+            measure_server(&ApiClient::select(Some(server), None)?, arguments).await?;
         let percentiles = latency.percentiles();
         report = report
             .with_value("http_batch_p50_ms", percentiles.p50)

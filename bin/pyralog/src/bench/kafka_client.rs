@@ -2,14 +2,18 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::{
-    ListOffsetsRequest, MetadataRequest, RequestHeader, ResponseHeader, TopicName,
+    ListOffsetsRequest, MetadataRequest, RequestHeader, ResponseHeader, SaslAuthenticateRequest,
+    SaslHandshakeRequest, TopicName,
     list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic},
     metadata_request::MetadataRequestTopic,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
+use pyralog_client::client::Credentials;
+use pyralog_listener::Connection;
 use pyralog_text::failure::{Failure, FailureStatus};
+use std::io;
+use std::net::SocketAddr;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
 /// API versions that the benchmarks use.
 pub const PRODUCE_VERSION: i16 = 9;
@@ -22,16 +26,48 @@ const FRAME_BYTES_MAX: usize = 512 * 1024 * 1024;
 /// Position of the correlation id in an encoded request.
 const CORRELATION_ID_POSITION: usize = 8;
 
-pub async fn connect(bootstrap: &str) -> Result<TcpStream, Failure> {
-    let stream = TcpStream::connect(bootstrap).await.map_err(|error| {
+/// Connects with TLS if `PYRALOG_CA_FILE` is set, and logs in if `PYRALOG_TOKEN` is set.
+pub async fn connect(bootstrap: &str) -> Result<Connection, Failure> {
+    let mut stream = open(bootstrap).await.map_err(|error| {
         Failure::new(
             FailureStatus::Retryable,
             format!("cannot reach a node at {bootstrap}: {error}"),
         )
         .help("--bootstrap names the node's Kafka address")
     })?;
-    stream.set_nodelay(true).map_err(connection_error)?;
+    let Credentials { token, ca_pem } = Credentials::of_environment()?;
+    if let Some(ca_pem) = ca_pem {
+        let config = pyralog_trust::config_for_client(Some(&ca_pem)).map_err(Failure::failed)?;
+        let host =
+            bootstrap.rsplit_once(':').map_or(bootstrap, |(host, _)| host).trim_matches(['[', ']']);
+        let name = host.to_owned().try_into().map_err(Failure::failed)?;
+        stream = stream.connect_tls(config.into(), name).await.map_err(connection_error)?;
+    }
+    let is_loopback = || bootstrap.parse::<SocketAddr>().is_ok_and(|it| it.ip().is_loopback());
+    if let Some(token) = token.filter(|_| stream.has_tls() || is_loopback()) {
+        let handshake = SaslHandshakeRequest::default()
+            .with_mechanism(StrBytes::from_static_str("OAUTHBEARER"));
+        call(&mut stream, &handshake, 1).await?;
+        let login = SaslAuthenticateRequest::default()
+            .with_auth_bytes(format!("n,,\x01auth=Bearer {token}\x01\x01").into());
+        if let Some(message) = call(&mut stream, &login, 1).await?.error_message {
+            return Err(Failure::failed(format!(
+                "cannot log in with PYRALOG_TOKEN: {}",
+                message.as_str()
+            )));
+        }
+    }
     Ok(stream)
+}
+
+async fn open(bootstrap: &str) -> io::Result<Connection> {
+    let mut opened = Err(io::ErrorKind::NotFound.into());
+    for address in tokio::net::lookup_host(bootstrap).await? {
+        if opened.is_err() {
+            opened = Connection::connect(address).await;
+        }
+    }
+    opened
 }
 
 pub fn encode_request<R: Request>(request: &R, version: i16) -> Result<BytesMut, Failure> {
@@ -88,7 +124,7 @@ where
 
 /// Sends a request and waits for its response.
 pub async fn call<R: Request>(
-    stream: &mut TcpStream,
+    stream: &mut Connection,
     request: &R,
     version: i16,
 ) -> Result<R::Response, Failure>
@@ -96,6 +132,7 @@ where
     R::Response: HeaderVersion,
 {
     stream.write_all(&encode_request(request, version)?).await.map_err(connection_error)?;
+    stream.flush().await.map_err(connection_error)?;
     Ok(decode_response::<R>(read_frame(stream).await?, version)?.1)
 }
 
@@ -120,7 +157,7 @@ pub async fn check_log(bootstrap: &str, log: &str, partitions: u32) -> Result<()
 
 /// The log start offset and the next offset of a partition.
 pub async fn offset_range(
-    stream: &mut TcpStream,
+    stream: &mut Connection,
     log: &str,
     partition: i32,
 ) -> Result<(i64, i64), Failure> {

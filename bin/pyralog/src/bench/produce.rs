@@ -13,6 +13,7 @@ use kafka_protocol::messages::ProduceRequest;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use pyralog_client::flags::OutputFlag;
 use pyralog_env::{Clock, Entropy, MonotonicTime, RealClock, RealEntropy};
+use pyralog_listener::{ConnectionReader, ConnectionWriter};
 use pyralog_text::failure::Failure;
 use serde_json::json;
 use std::path::PathBuf;
@@ -20,7 +21,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::io::{AsyncWriteExt, BufReader, BufWriter};
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
@@ -200,13 +200,14 @@ async fn run_connection(
     requests: RequestFrames,
     in_flight: usize,
 ) -> Result<ProduceTotals, Failure> {
-    let (reader, writer) = kafka_client::connect(bootstrap).await?.into_split();
+    // A drop of the writer would close this side. The node then waits only two seconds for the last appends.
+    let (reader, mut writer) = kafka_client::connect(bootstrap).await?.into_split();
     // The queue holds the send times of unanswered requests. The receiver holds one of them itself
     // while it waits.
     let (sent, waiting) = mpsc::channel(in_flight.saturating_sub(1).max(1));
     let batch_permits = Arc::new(tokio::sync::Semaphore::new(in_flight));
     let (sending, receiving) = tokio::join!(
-        send(load, writer, requests, Arc::clone(&batch_permits), sent),
+        send(load, &mut writer, requests, Arc::clone(&batch_permits), sent),
         receive(load, reader, Arc::clone(&batch_permits), waiting)
     );
     // An error response explains more than the closed connection that follows it.
@@ -216,7 +217,7 @@ async fn run_connection(
 
 async fn send(
     load: &ProduceState,
-    writer: OwnedWriteHalf,
+    writer: &mut ConnectionWriter,
     mut requests: RequestFrames,
     batch_permits: Arc<tokio::sync::Semaphore>,
     sent: mpsc::Sender<MonotonicTime>,
@@ -242,15 +243,12 @@ async fn send(
         }
         writer.write_all(request).await.map_err(connection_error)?;
     }
-    writer.flush().await.map_err(connection_error)?;
-    // A drop would close this side. The node then waits only two seconds for the last appends.
-    writer.into_inner().forget();
-    Ok(())
+    writer.flush().await.map_err(connection_error)
 }
 
 async fn receive(
     load: &ProduceState,
-    reader: OwnedReadHalf,
+    reader: ConnectionReader,
     batch_permits: Arc<tokio::sync::Semaphore>,
     mut waiting: mpsc::Receiver<MonotonicTime>,
 ) -> Result<ProduceTotals, Failure> {
@@ -262,7 +260,7 @@ async fn receive(
 
 async fn read_responses(
     load: &ProduceState,
-    reader: OwnedReadHalf,
+    reader: ConnectionReader,
     batch_permits: &tokio::sync::Semaphore,
     waiting: &mut mpsc::Receiver<MonotonicTime>,
 ) -> Result<ProduceTotals, Failure> {

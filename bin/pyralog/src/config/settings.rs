@@ -5,6 +5,7 @@
 //! HTTP port.
 
 mod check;
+mod security;
 mod tier;
 
 use super::kafka_listener::{KafkaListener, split_address};
@@ -16,6 +17,8 @@ use pyralog_directory::{FeatureLevel, Roles};
 use pyralog_durable::OutboundHosts;
 use pyralog_model::ClusterId;
 use pyralog_query::ConfigRow;
+use security::SecuritySettings;
+use std::net::Ipv6Addr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,8 +45,7 @@ pub struct NodeSettings {
     pub pharaoh_endpoints: Vec<String>,
     /// File with the cluster's secret, if configured.
     pub cookie_file: Option<PathBuf>,
-    /// Allows listen addresses that other machines can reach.
-    pub insecure: bool,
+    pub security: SecuritySettings,
     /// The highest feature level that the node advertises.
     pub feature_level: FeatureLevel,
     pub pyramid: Option<PyramidSettings>,
@@ -126,13 +128,13 @@ impl NodeSettings {
             name: own.text("node_id"),
             data_dir: own.path("data_dir").expect("data_dir has a default"),
             cluster: own.text("cluster_id").and_then(|id| id.parse().ok()),
-            link_addr: own.text(link).unwrap_or_default(),
-            http_addr: own.text("http_addr").unwrap_or_default(),
+            link_addr: own.listen_address(link),
+            http_addr: own.listen_address("http_addr"),
             advertised_host: own.text("advertised_host"),
             http_hosts: own.list("http_hosts"),
             pharaoh_endpoints: own.list("pharaoh_endpoints"),
             cookie_file: own.path("cookie_file"),
-            insecure: own.switch("insecure"),
+            security: SecuritySettings::of(&own),
             feature_level: own
                 .configured_number("feature_level_max")
                 .and_then(|level| u16::try_from(level).ok())
@@ -160,7 +162,7 @@ impl PyramidSettings {
             election_timeout,
             // The first releases accepted any interval and did not use it.
             heartbeat_interval: heartbeat_interval.min(election_timeout / 3),
-            listen_addr: keys.text("listen_addr").unwrap_or_default(),
+            listen_addr: keys.listen_address("listen_addr"),
             advertised: keys.text("advertised_addr").as_deref().and_then(split_address),
             kafka_listeners: KafkaListener::parse_all(&keys.list("kafka_listeners"))
                 .expect("the value was checked"),
@@ -247,6 +249,20 @@ impl SectionValues<'_> {
         match self.value(name) {
             ConfigValue::Text(text) => Some(text.clone()),
             _ => None,
+        }
+    }
+
+    /// The key `host` replaces the host of a default.
+    fn listen_address(&self, name: &str) -> String {
+        let address = self.text(name).unwrap_or_default();
+        let is_default =
+            self.configuration.get(self.section, name).origin == SettingOrigin::Default;
+        match (self.text("host").filter(|_| is_default), address.rsplit_once(':')) {
+            (Some(host), Some((_, port))) if host.parse::<Ipv6Addr>().is_ok() => {
+                format!("[{host}]:{port}")
+            }
+            (Some(host), Some((_, port))) => format!("{host}:{port}"),
+            _ => address,
         }
     }
 

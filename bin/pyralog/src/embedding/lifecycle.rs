@@ -2,7 +2,7 @@
 
 use super::{EmbeddedNode, NodeError, Pyralog};
 use crate::config::NodeSettings;
-use crate::cookie::node_cookie;
+use crate::credentials::NodeCredentials;
 use crate::listeners::Listeners;
 use crate::node::{NodeExit, NodeStartOptions, RunningNode};
 use pyralog_datadir::{DataDirectory, DataDirectoryError, ExpectedIdentity};
@@ -56,7 +56,7 @@ impl NodeLaunch<'_> {
             Failure::failed("this process runs a node already, and can have only one")
                 .help("stop the first node, or run the second one in another process")
         })?;
-        let cookie = node_cookie(settings, &RealEntropy)?;
+        let credentials = NodeCredentials::read(settings, &RealClock::new(), &RealEntropy)?;
         let records = record_dirs(&settings.data_dir.join("pyramid"));
         let disk: Arc<dyn Disk> =
             Arc::new(ReserveDisk::new(Arc::new(RealDisk), &settings.data_dir, records));
@@ -70,7 +70,7 @@ impl NodeLaunch<'_> {
             config,
             data_directory: &data,
             listeners: &listeners,
-            cookie,
+            credentials,
             earlier_tokens,
             token,
             restored,

@@ -127,6 +127,8 @@ fn print(text: &str) {
 /// The addresses of the node, and example commands for `dev`.
 fn greeting(parameters: &RunParameters, node: &Pyralog, cluster: ClusterId) -> String {
     let http = node.http_address();
+    let is_secure = parameters.settings.is_secure();
+    let scheme = if is_secure { "https" } else { "http" };
     let removal_note = if parameters.temporary { " (removed on exit)" } else { "" };
     let mut text = format!(
         "Pyralog {} · {} · node {} · cluster {cluster}\n\n",
@@ -139,13 +141,30 @@ fn greeting(parameters: &RunParameters, node: &Pyralog, cluster: ClusterId) -> S
     }
     let _ = write!(
         text,
-        "  HTTP   http://{http}\n  nodes  {}\n  data   {}{removal_note}\n\n",
+        "  HTTP   {scheme}://{http}\n  nodes  {}\n  data   {}{removal_note}\n\n",
         node.link_address(),
         parameters.settings.data_dir.display(),
     );
-    if let (true, Some(kafka)) = (parameters.dev, node.kafka_address()) {
-        let server =
-            if http.port() == 8080 { String::new() } else { format!(" --server http://{http}") };
+    if is_secure {
+        let file = parameters
+            .settings
+            .cookie_file
+            .as_ref()
+            .map(|file| format!(" --cookie-file {}", file.display()));
+        let host = if http.ip().is_unspecified() {
+            format!("localhost:{}", http.port())
+        } else {
+            http.to_string()
+        };
+        let _ = write!(
+            text,
+            "Clients need a login. Begin with:\n  pyralog login https://{host}{}\n\n",
+            file.unwrap_or_default()
+        );
+    } else if let (true, Some(kafka)) = (parameters.dev, node.kafka_address()) {
+        // After `pyralog login`, a command without --server would go to another cluster.
+        let is_default = http.port() == 8080 && !pyralog_client::profiles::has_current();
+        let server = if is_default { String::new() } else { format!(" --server http://{http}") };
         let _ = write!(
             text,
             "Try in another terminal:\n\

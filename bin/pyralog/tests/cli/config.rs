@@ -67,12 +67,8 @@ fn check_shows_every_key_with_its_origin() {
 
 #[test]
 fn invalid_configurations_are_rejected_with_help() {
-    // The configuration may be for another host, where the node is started with --insecure.
-    assert_fails(
-        &["config", "check", "--listen-addr", "0.0.0.0:9092"],
-        0,
-        &["warning", "--insecure"],
-    );
+    // The configuration may be for another host, where the node is started with --cookie-file.
+    assert_fails(&["config", "check", "--host", "0.0.0.0"], 0, &["warning", "--cookie-file"]);
     let same_address = ["--listen-addr", "127.0.0.1:9", "--http-addr", "127.0.0.1:9"];
     assert_fails(&[&["config", "check"], &same_address[..]].concat(), 2, &["each its own port"]);
     let config = ["config", "check", "--pharaoh-endpoints", "a:7070,b:7070", "--cookie-file", "c"];
@@ -85,7 +81,7 @@ fn invalid_configurations_are_rejected_with_help() {
         &["--listen-addr"],
     );
     run_ok(&["config", "check", "--role", "obelisk", "--listen-addr", "127.0.0.1:7"]);
-    assert_fails(&["dev", "--http-addr", "0.0.0.0:0"], 2, &["--insecure"]);
+    assert_fails(&["dev", "--secure", "--insecure"], 2, &["both set"]);
     run_ok(&["config", "check", "--listen-addr", "0.0.0.0:9092", "--insecure"]);
     assert_fails(&["--role", "pyramid"], 2, &["--pharaoh-endpoints"]);
     assert_fails(&["--role", "sphinx"], 2, &["sphinx"]);

@@ -64,15 +64,15 @@ fn every_key_is_documented() {
          3. the environment: `PYRALOG_<SECTION>_<KEY>`, such as `PYRALOG_PYRAMID_LISTEN_ADDR`,\n\
          4. flags: `--listen-addr`, `--data-dir`, … (`pyralog --help`).\n\n\
          `pyralog config check` prints every key with its value and origin, and warns about settings that\n\
-         need `--insecure`. A file may contain both sections. Unknown keys and invalid values are errors, which\n\
+         are not safe. A file may contain both sections. Unknown keys and invalid values are errors, which\n\
          show their line. An empty environment variable counts as not set. If the key needs a value, the node\n\
          logs a warning.\n\n\
          A node with `--role obelisk` reads `[obelisk]`, and its flags set keys of that section. All other nodes\n\
          take name, data directory and addresses from `[pyramid]`. A node with both roles reads from `[obelisk]`\n\
          only the keys that `[pyramid]` does not have, and its Obelisk listens on `link_addr`.\n\n\
          Sizes: `1GB` is 10⁹ bytes, `1GiB` is 2³⁰, a number without a unit is bytes. Outside of a file, lists are\n\
-         comma-separated. Addresses that other machines can reach require `insecure = true` or `--insecure`,\n\
-         since this version has no TLS. Links to other machines also require a `cookie_file`.\n\n\
+         comma-separated. A node that other machines can reach demands TLS and logins\n\
+         ([security.md](security.md)). Links to other machines also require a `cookie_file`.\n\n\
          Keys marked *Requires …* are validated, but have no effect until that feature exists. A node logs a\n\
          warning at startup for each of them that was changed.\n",
     );

@@ -3,7 +3,8 @@
 from collections.abc import Callable
 from functools import partial
 
-from ..cluster import Site
+from scenario.site import Site
+
 from ..servers import proxy
 from ..servers.azure import Azure
 from ..servers.folder import Folder

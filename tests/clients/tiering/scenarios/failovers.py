@@ -2,8 +2,10 @@
 
 import threading
 
-from ..checks import eventually, note
-from ..cluster import Cluster, Site
+from scenario.checks import eventually, note
+from scenario.site import Site
+
+from ..cluster import Cluster
 from ..known_log import KnownLog
 from ..log import TIERED
 from ..servers.proxy import Call, Fault, Forward, Once, Proxy

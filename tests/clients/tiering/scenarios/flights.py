@@ -6,10 +6,11 @@ import time
 from pathlib import Path
 
 import zstandard
+from scenario.checks import equal, equal_lines, eventually
+from scenario.site import Site
 
 from .. import kafka
-from ..checks import equal, equal_lines, eventually
-from ..cluster import Cluster, Site
+from ..cluster import Cluster
 from ..log import TIERED, Log, folder_bytes
 from ..servers.s3 import S3
 

@@ -2,9 +2,11 @@
 
 import subprocess
 
+from scenario.checks import equal, equal_lines, eventually
+from scenario.site import Site
+
 from .. import kafka
-from ..checks import equal, equal_lines, eventually
-from ..cluster import Cluster, Site, error_of
+from ..cluster import Cluster, error_of
 from ..known_log import KnownLog
 from ..log import BACKED_UP, TIERED, Log
 from ..servers.gcs import Blob, Gcs

@@ -5,10 +5,11 @@ import subprocess
 from pathlib import Path
 
 from nodes import TIMEOUT_S, Node
+from scenario.checks import equal
+from scenario.site import Site
 
 from .. import kafka
-from ..checks import equal
-from ..cluster import Cluster, Site
+from ..cluster import Cluster
 from ..log import TIERED, Log
 from ..servers.gcs import Gcs
 

@@ -3,9 +3,10 @@
 import subprocess
 
 from nodes import TIMEOUT_S
+from scenario.checks import equal, eventually
+from scenario.site import Site
 
-from ..checks import equal, eventually
-from ..cluster import Cluster, Site
+from ..cluster import Cluster
 from ..known_log import KnownLog
 from ..log import BACKED_UP, TIERED
 from ..servers.gcs import Gcs

@@ -3,10 +3,11 @@
 import subprocess
 
 from nodes import TIMEOUT_S
+from scenario.checks import equal, equal_lines, eventually
+from scenario.site import Site
 
 from .. import kafka
-from ..checks import equal, equal_lines, eventually
-from ..cluster import Cluster, Site, error_of
+from ..cluster import Cluster, error_of
 from ..known_log import KnownLog
 from ..log import BACKED_UP, SEGMENT_BYTES, TIERED
 from ..servers import azure

@@ -2,8 +2,10 @@
 
 import shutil
 
-from ..checks import equal
-from ..cluster import Cluster, Site, error_of
+from scenario.checks import equal
+from scenario.site import Site
+
+from ..cluster import Cluster, error_of
 from ..known_log import KnownLog
 from ..log import BACKED_UP
 from ..servers.gcs import Blob, Gcs

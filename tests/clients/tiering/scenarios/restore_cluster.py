@@ -3,10 +3,11 @@
 import subprocess
 
 from nodes import TIMEOUT_S
+from scenario.checks import equal, equal_lines, eventually
+from scenario.site import Site
 
 from .. import kafka
-from ..checks import equal, equal_lines, eventually
-from ..cluster import EXIT_RETRY, Cluster, Site
+from ..cluster import EXIT_RETRY, Cluster
 from ..known_log import KnownLog
 from ..log import BACKED_UP, TIERED, Log
 from ..servers.proxy import Once, Proxy

@@ -4,10 +4,11 @@ import time
 from datetime import datetime, timezone
 
 from nodes import wait_until
+from scenario.checks import equal, equal_lines, eventually, note
+from scenario.site import Site
 
 from .. import kafka
-from ..checks import equal, equal_lines, eventually, note
-from ..cluster import Cluster, Site
+from ..cluster import Cluster
 from ..known_log import KnownLog
 from ..log import BACKED_UP, TIERED
 from ..servers.gcs import Gcs

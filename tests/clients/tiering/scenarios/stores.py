@@ -4,8 +4,10 @@ import json
 from collections.abc import Callable
 from pathlib import Path
 
-from ..checks import equal, eventually
-from ..cluster import Cluster, Site
+from scenario.checks import equal, eventually
+from scenario.site import Site
+
+from ..cluster import Cluster
 from ..known_log import KnownLog
 from ..log import SEGMENT_BYTES, TIERED
 from ..servers.store import Store

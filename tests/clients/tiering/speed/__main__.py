@@ -9,8 +9,9 @@ import subprocess
 import tempfile
 from pathlib import Path
 
+from scenario.site import Site
+
 from .. import isolation
-from ..cluster import Site
 from . import cold, hot
 from .run import Run
 

@@ -5,7 +5,8 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from ..checks import equal, eventually
+from scenario.checks import equal, eventually
+
 from ..cluster import Cluster
 from ..known_log import KnownLog
 from ..log import TIERED, Log

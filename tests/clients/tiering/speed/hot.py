@@ -3,7 +3,8 @@
 from collections import defaultdict
 from dataclasses import replace
 
-from ..checks import eventually
+from scenario.checks import eventually
+
 from ..cluster import Cluster
 from ..log import Log, folder_bytes
 from ..servers.gcs import Gcs

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from typing import Any, TypeVar
 
 from nodes import TIMEOUT_S
+from scenario.site import Site
 
-from ..cluster import Site
 from ..log import Log
 
 T = TypeVar("T")

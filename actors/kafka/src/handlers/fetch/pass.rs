@@ -61,10 +61,11 @@ impl FetchPass {
             permit: None,
         };
         for topic in &fetch.topics {
-            let log = context.shen.view().log(topic.name());
+            let log = request.find_log(context, topic.name());
             pass.response.start_topic(topic);
             for partition in &topic.partitions {
-                let id = partition_id(log.as_deref(), partition.index);
+                let id = partition_id(log.get(), partition.index)
+                    .ok_or_else(|| log.error(context, NOT_LEADER_OR_FOLLOWER));
                 let fetched = pass.fetch_partition(context, routing, cold, partition, id).await;
                 pass.bytes += fetched.bytes;
                 pass.must_respond |=
@@ -88,10 +89,11 @@ impl FetchPass {
         routing: &RackRouting,
         cold: &mut ColdReads,
         partition: &FetchPartition,
-        id: Option<PartitionId>,
+        id: Result<PartitionId, i16>,
     ) -> FetchedPartition {
-        let Some(id) = id else {
-            return FetchedPartition::failed(context.unknown_log(NOT_LEADER_OR_FOLLOWER));
+        let id = match id {
+            Ok(id) => id,
+            Err(error) => return FetchedPartition::failed(error),
         };
         let follower = routing.follower(context, id);
         let without_records = match &follower {

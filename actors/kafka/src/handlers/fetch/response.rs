@@ -7,6 +7,7 @@ use crate::request::KafkaRequest;
 use crate::response::KafkaResponse;
 use crate::wire::WireWriter;
 use bytes::Bytes;
+use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
 
 /// The most bytes of a partition without its records, and of a topic without its name.
@@ -21,8 +22,18 @@ pub(super) struct FetchResponse {
 
 /// The response to a client that continues a fetch session.
 pub(super) fn unknown_session(request: &KafkaRequest) -> KafkaResponse {
+    without_topics(request, FETCH_SESSION_ID_NOT_FOUND, Duration::ZERO)
+}
+
+/// The response to a client above its quota.
+pub(super) fn throttled(request: &KafkaRequest, throttle: Duration) -> KafkaResponse {
+    without_topics(request, NONE, throttle)
+}
+
+fn without_topics(request: &KafkaRequest, error: i16, throttle: Duration) -> KafkaResponse {
     let mut out = WireWriter::new(request.is_flexible(), 32);
-    write_start(request.version, FETCH_SESSION_ID_NOT_FOUND, 0, &mut out);
+    out.throttle_time(throttle);
+    write_start(request.version, error, 0, &mut out);
     out.end_struct();
     KafkaResponse::written(request, &mut out)
 }
@@ -33,6 +44,7 @@ impl FetchResponse {
             TOPIC_BYTES + topic.name().len() + PARTITION_BYTES * topic.partitions.len()
         });
         let mut out = WireWriter::new(request.is_flexible(), 32 + sizes.sum::<usize>());
+        out.throttle_time(Duration::ZERO);
         write_start(request.version, NONE, fetch.topics.len(), &mut out);
         FetchResponse { version: request.version, out, chunks: Vec::new() }
     }
@@ -85,7 +97,6 @@ impl FetchResponse {
 }
 
 fn write_start(version: i16, error: i16, topics: usize, out: &mut WireWriter) {
-    out.i32(0); // throttle time
     if version >= 7 {
         out.error_code(error);
         out.i32(0); // session id: none

@@ -6,6 +6,7 @@ use crate::request::KafkaRequest;
 use crate::response::KafkaResponse;
 use crate::wire::WireWriter;
 use pyralog_shen::AppendResponse;
+use std::time::Duration;
 
 /// The most partitions of a response that get an error message, beside their error code.
 const ERROR_MESSAGES_MAX: usize = 16;
@@ -82,8 +83,8 @@ impl ProduceResponse {
         self.out.end_struct();
     }
 
-    pub(super) fn finish(mut self, request: &KafkaRequest) -> KafkaResponse {
-        self.out.i32(0); // throttle time
+    pub(super) fn finish(mut self, request: &KafkaRequest, throttle: Duration) -> KafkaResponse {
+        self.out.throttle_time(throttle);
         self.out.end_struct();
         KafkaResponse::written(request, &mut self.out)
     }

@@ -33,6 +33,7 @@ const GROUP_REBALANCE_DELAY_MAX: Duration = Duration::from_secs(300);
 impl NodeSettings {
     /// Checks bounds and dependencies between keys.
     pub fn check(&self) -> Result<(), ConfigError> {
+        self.security.check()?;
         if let Some(pyramid) = &self.pyramid {
             pyramid.check()?;
             pyramid.tier.check()?;
@@ -53,6 +54,13 @@ impl NodeSettings {
         }
         let listeners = self.listeners();
         for (at, (name, address)) in listeners.iter().enumerate() {
+            // Only the key `host` can make an address invalid here.
+            let host = address.rsplit_once(':').map_or("", |(host, _)| host);
+            require(
+                host.starts_with('[') || !host.contains([':', '/', ' ']),
+                format!("host is \"{host}\""),
+                "write a name or an IP address, without scheme and port",
+            )?;
             let same = listeners[..at].iter().find(|(_, other)| other == address);
             if let (Some((other, _)), false) = (same, address.ends_with(":0")) {
                 return refuse(
@@ -73,26 +81,19 @@ impl NodeSettings {
         )
     }
 
-    /// Checks that the listen addresses are allowed.
+    /// True if every client needs a login, and TLS unless it is on loopback.
+    pub fn is_secure(&self) -> bool {
+        self.security.secure || (!self.security.insecure && self.reachable_listener().is_some())
+    }
+
+    /// Checks that a node which connects to other machines can share their secret.
     pub fn check_reach(&self) -> Result<(), ConfigError> {
-        let lacks_cookie = self.needs_cookie().filter(|_| self.cookie_file.is_none());
-        if let (false, Some((name, address))) = (self.insecure, self.reachable_listener()) {
-            let help = "use --insecure if the network is trusted, or listen on 127.0.0.1";
-            let cookie =
-                "; nodes on several machines also need --cookie-file FILE with the same content";
-            return refuse(
-                format!(
-                    "{name} = \"{address}\" can be reached from other machines, and there is no TLS in this version"
-                ),
-                &[help, if lacks_cookie.is_some() { cookie } else { "" }].concat(),
-            );
-        }
-        match lacks_cookie {
+        match self.needs_cookie().filter(|_| self.cookie_file.is_none()) {
             Some((name, address)) => refuse(
                 format!(
                     "{name} = \"{address}\" connects nodes on several machines, but cookie_file is not set: all of them need the same secret"
                 ),
-                "start the first node with --cookie-file FILE, which creates the file, and copy it to the other machines",
+                "make one with `pyralog cookie create FILE`, copy it to all machines, and start with --cookie-file FILE",
             ),
             None => Ok(()),
         }
@@ -101,7 +102,7 @@ impl NodeSettings {
     /// Warnings about valid but questionable settings.
     pub fn warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
-        if let (true, Some((name, address))) = (self.insecure, self.reachable_listener()) {
+        if let (true, Some((name, address))) = (self.security.insecure, self.reachable_listener()) {
             // Links to other nodes are authenticated with the cookie.
             let is_link = std::ptr::eq(address, &self.link_addr);
             let consequence = match is_link {
@@ -141,7 +142,7 @@ impl NodeSettings {
     }
 
     /// All listen addresses with their keys.
-    fn listeners(&self) -> Vec<(&'static str, &String)> {
+    pub fn listeners(&self) -> Vec<(&'static str, &String)> {
         let kafka = self.pyramid.as_ref().map(|pyramid| ("listen_addr", &pyramid.listen_addr));
         let both = [("http_addr", &self.http_addr), (self.link_key(), &self.link_addr)];
         let named = self.pyramid.iter().flat_map(|pyramid| &pyramid.kafka_listeners);

@@ -74,15 +74,28 @@ fn flags_of_another_role_are_rejected() {
 }
 
 #[test]
-fn public_listen_addresses_require_insecure() {
-    check(BOTH, &[], None);
-    check(BOTH, &[("listen_addr", "localhost:0")], None);
-    check(BOTH, &[("listen_addr", "[::1]:0")], None);
-    check(BOTH, &[("listen_addr", "0.0.0.0:9092")], Some("--insecure"));
-    check(BOTH, &[("http_addr", "[::]:8080")], Some("http_addr"));
-    check(BOTH, &[("link_addr", "[::]:9093")], Some("link_addr"));
-    check(OBELISK, &[("listen_addr", "0.0.0.0:7070")], Some("listen_addr"));
-    check(BOTH, &[("listen_addr", "0.0.0.0:9092"), ("insecure", "true")], None);
+fn a_node_that_other_machines_can_reach_is_secure() {
+    let is_secure = |roles, flags: &[(&'static str, &str)]| settings(roles, flags).is_secure();
+    assert!(!is_secure(BOTH, &[]));
+    assert!(!is_secure(BOTH, &[("listen_addr", "localhost:0"), ("http_addr", "[::1]:0")]));
+    assert!(!is_secure(BOTH, &[("listen_addr", "0.0.0.0:9092"), ("insecure", "true")]));
+    for key in ["listen_addr", "http_addr", "link_addr"] {
+        assert!(is_secure(BOTH, &[(key, "[::]:1")]), "{key}");
+    }
+    assert!(is_secure(BOTH, &[("kafka_listeners", "out=0.0.0.0:1/example.com:1")]));
+    assert!(is_secure(OBELISK, &[("host", "0.0.0.0")]));
+    assert!(is_secure(BOTH, &[("secure", "true")]));
+    check(BOTH, &[("secure", "true"), ("insecure", "true")], Some("both set"));
+    check(BOTH, &[("tls_cert_file", "a.pem")], Some("tls_key_file"));
+    check(BOTH, &[("oidc_jwks_file", "keys.json"), ("oidc_issuer", "i")], Some("oidc_audience"));
+}
+
+#[test]
+fn the_host_applies_to_addresses_that_are_not_set() {
+    let node = settings(BOTH, &[("host", "fd00::1"), ("http_addr", "127.0.0.1:80")]);
+    assert_eq!([&node.link_addr, &node.http_addr], ["[fd00::1]:9093", "127.0.0.1:80"]);
+    assert_eq!(node.pyramid.unwrap().listen_addr, "[fd00::1]:9092");
+    check(BOTH, &[("host", "10.0.0.1:9092")], Some("without scheme and port"));
 }
 
 #[test]

@@ -74,6 +74,7 @@ pub fn node_arguments(start: &ProcessStart, kafka: TcpListener) -> NodeArguments
         .extend(file.number.map(|number| (NodeEntry::NUMBER_KEY.to_owned(), number.0.to_string())));
     let (name, http) = (NodeName(start.name.clone()), Arc::new(client_listener()));
     NodeArguments {
+        access: Default::default(),
         disk: Arc::new(start.disk.clone()),
         data_dir: DATA_DIRECTORY.into(),
         store: file.store,

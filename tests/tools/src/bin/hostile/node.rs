@@ -36,6 +36,7 @@ pub async fn start(folder: &Path, sockets: &Sockets) -> Result<NodeTree> {
         roles: Roles::BOTH,
     };
     let arguments = NodeArguments {
+        access: Default::default(),
         node_info: NodeInfo {
             version: "hostile".into(),
             name: name.0.clone(),

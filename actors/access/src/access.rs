@@ -1,0 +1,148 @@
+//! The state of a node that all logins and checks share.
+
+use crate::OidcProvider;
+use crate::audit::AuditQueue;
+use crate::login::PasswordCache;
+use crate::login_limit::LoginLimit;
+use crate::quota::QuotaAccounts;
+use pyralog_behaviour::{ChildSpec, Vitals};
+use pyralog_directory::{AccessState, Directory};
+use pyralog_env::{Clock, Entropy};
+use pyralog_shen::Shen;
+use pyralog_trust::{Cookie, Trust};
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::sync::{Semaphore, watch};
+
+/// How often the files with the cookie, certificates and keys are read again.
+const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
+/// Passwords that are hashed at the same time.
+const HASHES_MAX: usize = 2;
+
+/// How a node treats its clients. The default accepts everybody, and has no TLS.
+#[derive(Debug, Clone, Default)]
+pub struct AccessSettings {
+    /// True if every client needs a login, and TLS unless it is on loopback.
+    pub is_secure: bool,
+    /// The cookie and the certificates.
+    pub trust: Option<Trust>,
+    /// The issuer whose JWTs log users in.
+    pub oidc: Option<OidcProvider>,
+}
+
+/// The handle. Clones share everything.
+#[derive(Clone)]
+pub struct Access(pub(crate) Arc<SharedAccess>);
+
+pub(crate) struct SharedAccess {
+    pub(crate) settings: AccessSettings,
+    directory: watch::Receiver<Arc<Directory>>,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) entropy: Arc<dyn Entropy>,
+    /// A node without `trust` signs its tokens with this cookie.
+    own_cookie: std::sync::OnceLock<Cookie>,
+    pub(crate) audit: AuditQueue,
+    pub(crate) quotas: QuotaAccounts,
+    pub(crate) login_limit: LoginLimit,
+    pub(crate) passwords: PasswordCache,
+    pub(crate) hashes: Arc<Semaphore>,
+}
+
+impl Access {
+    /// `directory` is this node's copy, so logins need no Obelisk.
+    pub fn new(
+        settings: AccessSettings,
+        directory: watch::Receiver<Arc<Directory>>,
+        clock: Arc<dyn Clock>,
+        entropy: Arc<dyn Entropy>,
+    ) -> Access {
+        Access(Arc::new(SharedAccess {
+            settings,
+            directory,
+            clock,
+            entropy,
+            own_cookie: Default::default(),
+            audit: AuditQueue::default(),
+            quotas: QuotaAccounts::default(),
+            login_limit: LoginLimit::default(),
+            passwords: PasswordCache::default(),
+            hashes: Arc::new(Semaphore::new(HASHES_MAX)),
+        }))
+    }
+
+    /// True if every client needs a login.
+    pub fn is_secure(&self) -> bool {
+        self.0.settings.is_secure
+    }
+
+    /// The cookie and the certificates.
+    pub fn trust(&self) -> Option<&Trust> {
+        self.0.settings.trust.as_ref()
+    }
+
+    /// The current users, rules and quotas.
+    pub fn state(&self) -> Arc<AccessState> {
+        Arc::clone(self.0.directory.borrow().access())
+    }
+
+    /// False while nobody has used logins. Such a node writes no audit log, and ignores unknown credentials.
+    pub fn is_in_use(&self) -> bool {
+        self.is_secure() || self.0.directory.borrow().access().is_used()
+    }
+
+    pub(crate) fn cookie(&self) -> Cookie {
+        let own = || self.0.own_cookie.get_or_init(|| Cookie::random(&*self.0.entropy)).clone();
+        self.trust().map_or_else(own, Trust::cookie)
+    }
+
+    pub(crate) fn now_ms(&self) -> i64 {
+        self.0.clock.wall().0
+    }
+
+    /// The task that writes the audit log and reloads files. A node without logs audits to its own log.
+    pub fn child(&self, shen: Option<Shen>) -> ChildSpec {
+        let access = self.clone();
+        ChildSpec::task("access", "access", move |context| {
+            let (access, shen, vitals) = (access.clone(), shen.clone(), context.vitals());
+            Ok(async move {
+                tokio::join!(
+                    access.write_audit_log(shen.as_ref(), &vitals),
+                    access.reload_files(&vitals)
+                );
+                Ok(())
+            })
+        })
+    }
+
+    async fn reload_files(&self, vitals: &Vitals) {
+        let Some(trust) = self.trust() else { return };
+        let mut logged = Vec::new();
+        loop {
+            tokio::time::sleep(RELOAD_INTERVAL).await;
+            let (trust, oidc, now_ms) =
+                (trust.clone(), self.0.settings.oidc.clone(), self.now_ms());
+            let reload = move || {
+                let errors = trust.reload(now_ms).into_iter().map(|error| error.to_string());
+                errors.chain(oidc.and_then(|oidc| oidc.reload().err())).collect::<Vec<_>>()
+            };
+            let errors = tokio::task::spawn_blocking(reload).await.unwrap_or_default();
+            for error in errors.iter().filter(|error| !logged.contains(*error)) {
+                tracing::error!("{error}; the node keeps what it has read before");
+                vitals.set_last_error(error);
+            }
+            logged = errors;
+        }
+    }
+}
+
+impl fmt::Debug for Access {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Access").field("is_secure", &self.is_secure()).finish_non_exhaustive()
+    }
+}
+
+/// No change of the guarded values can panic halfway.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

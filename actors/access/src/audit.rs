@@ -1,0 +1,155 @@
+//! The events that wait for the audit log. Adding one never waits: repeats are merged, and events beyond a limit
+//! are only counted.
+
+use crate::Access;
+use crate::access::lock;
+use serde::Serialize;
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::sync::Mutex;
+use tokio::sync::Notify;
+
+/// The different events that wait. Denials and failed logins may take half of them, so that a flood of these
+/// hides no change.
+const WAITING_MAX: usize = 2_048;
+/// The allowed events whose last time is remembered.
+const HOURLY_MAX: usize = 16_384;
+const HOUR_MS: u64 = 60 * 60 * 1_000;
+const TEXT_BYTES_MAX: usize = 1_000;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum AuditOutcome {
+    Allowed,
+    Denied,
+    /// A program has done what a secure node would deny.
+    WouldBeDenied,
+    /// The queue had no room for `count` events.
+    Lost,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize)]
+pub(crate) struct AuditEvent {
+    principal: String,
+    address: Option<IpAddr>,
+    protocol: &'static str,
+    operation: String,
+    resource: String,
+    outcome: AuditOutcome,
+}
+
+/// An event with its repeats.
+#[derive(Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct AuditEntry {
+    /// When it happened first, in milliseconds since 1970.
+    pub(crate) time: i64,
+    #[serde(flatten)]
+    event: AuditEvent,
+    count: u64,
+}
+
+#[derive(Default)]
+pub(crate) struct AuditQueue {
+    state: Mutex<QueueState>,
+    pub(crate) added: Notify,
+}
+
+#[derive(Default)]
+struct QueueState {
+    entries: Vec<AuditEntry>,
+    positions: HashMap<AuditEvent, usize>,
+    hourly: HashMap<AuditEvent, i64>,
+}
+
+impl AuditEvent {
+    pub(crate) fn new(
+        principal: &str,
+        address: Option<IpAddr>,
+        protocol: &'static str,
+        operation: &str,
+        resource: &str,
+        outcome: AuditOutcome,
+    ) -> AuditEvent {
+        let resource = resource[..resource.floor_char_boundary(TEXT_BYTES_MAX)].to_owned();
+        AuditEvent {
+            principal: principal.to_owned(),
+            address,
+            protocol,
+            operation: operation.to_owned(),
+            resource,
+            outcome,
+        }
+    }
+}
+
+impl AuditQueue {
+    fn add(&self, mut event: AuditEvent, now_ms: i64) {
+        let QueueState { entries, positions, .. } = &mut *lock(&self.state);
+        let room =
+            if event.outcome == AuditOutcome::Denied { WAITING_MAX / 2 } else { WAITING_MAX };
+        if entries.len() >= room && !positions.contains_key(&event) {
+            event = AuditEvent::new("", None, "", "", "", AuditOutcome::Lost);
+        }
+        let position = *positions.entry(event.clone()).or_insert(entries.len());
+        match entries.get_mut(position) {
+            Some(entry) => entry.count += 1,
+            None => entries.push(AuditEntry { time: now_ms, event, count: 1 }),
+        }
+        self.added.notify_one();
+    }
+
+    /// True if the event was not added within the last hour.
+    fn is_due(&self, event: &AuditEvent, now_ms: i64) -> bool {
+        let hourly = &mut lock(&self.state).hourly;
+        if hourly.get(event).is_some_and(|last_ms| last_ms.abs_diff(now_ms) < HOUR_MS) {
+            return false;
+        }
+        if hourly.len() >= HOURLY_MAX {
+            hourly.clear();
+        }
+        hourly.insert(event.clone(), now_ms);
+        true
+    }
+
+    pub(crate) fn take(&self) -> Vec<AuditEntry> {
+        let mut state = lock(&self.state);
+        state.positions.clear();
+        std::mem::take(&mut state.entries)
+    }
+}
+
+impl Access {
+    pub(crate) fn audit(&self, event: AuditEvent) {
+        if self.is_in_use() {
+            self.0.audit.add(event, self.now_ms());
+        }
+    }
+
+    pub(crate) fn audit_hourly(&self, event: AuditEvent) {
+        if self.is_in_use() && self.0.audit.is_due(&event, self.now_ms()) {
+            self.audit(event);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_flood_of_denials_is_counted_and_hides_no_change() {
+        let queue = AuditQueue::default();
+        let event = |number: usize, outcome| {
+            AuditEvent::new("User:a", None, "http", "delete", &number.to_string(), outcome)
+        };
+        (0..10_000).for_each(|number| queue.add(event(number % 5_000, AuditOutcome::Denied), 1));
+        queue.add(event(0, AuditOutcome::Allowed), 2);
+        let entries = queue.take();
+        assert_eq!((entries.len(), entries[0].count), (WAITING_MAX / 2 + 2, 2));
+        assert_eq!(entries.iter().map(|entry| entry.count).sum::<u64>(), 10_001);
+        assert_eq!(entries.last().unwrap().event, event(0, AuditOutcome::Allowed));
+        assert_eq!(queue.take(), []);
+        let is_due = |now_ms| queue.is_due(&event(0, AuditOutcome::Allowed), now_ms);
+        assert_eq!([0, 1, HOUR_MS as i64].map(is_due), [true, false, true]);
+    }
+}

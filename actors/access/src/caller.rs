@@ -1,0 +1,525 @@
+//! The principal of a request, and the only place that asks the rules.
+
+use crate::access::lock;
+use crate::audit::{AuditEvent, AuditOutcome};
+use crate::{Access, ClientInfo};
+use pyralog_directory::{AccessChange, AccessQuestion, AccessState, QuotaKind};
+use pyralog_model::{ADMIN, ANONYMOUS, ApiError, CLUSTER_NAME, ErrorCode, Operation, ResourceType};
+use pyralog_shen::Shen;
+use pyralog_trust::LoginToken;
+use std::collections::HashMap;
+use std::fmt;
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+/// A caller remembers what it was allowed for this many names.
+const GRANTS_MAX: usize = 4_096;
+/// After this time, a use of a right is offered to the audit log again.
+const GRANT_AUDIT_MS: i64 = 5 * 60 * 1_000;
+/// How often an open stream looks whether its rights have ended.
+const RECHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// On whose behalf a request runs. Clones are the same caller. The default may do nothing.
+#[derive(Clone, Default)]
+pub struct Caller(CallerKind);
+
+#[derive(Clone, Default)]
+enum CallerKind {
+    #[default]
+    Nobody,
+    /// The node itself, another node, or Rust code that embeds it.
+    Node,
+    Principal(Arc<Principal>),
+}
+
+struct Principal {
+    access: Access,
+    /// `User:NAME` or `Program:NAME`.
+    name: String,
+    /// The generation of the password with which the user has logged in, or 0.
+    generation: u64,
+    expires_ms: Option<i64>,
+    address: Option<IpAddr>,
+    protocol: &'static str,
+    grants: Mutex<Grants>,
+}
+
+/// What the rules of one revision have allowed to a caller.
+#[derive(Default)]
+struct Grants {
+    revision: u64,
+    /// Each grant has the time of its last audit event.
+    by_name: HashMap<Box<str>, Vec<(Operation, ResourceType, i64)>>,
+    /// The first of these rights that a later revision has taken away.
+    revoked: Option<ApiError>,
+}
+
+impl Access {
+    /// The caller of the code of a program.
+    pub fn program(&self, name: &str) -> Caller {
+        self.caller(format!("Program:{name}"), 0, None, None)
+    }
+
+    pub(crate) fn caller(
+        &self,
+        name: String,
+        generation: u64,
+        expires_ms: Option<i64>,
+        client: Option<&ClientInfo>,
+    ) -> Caller {
+        let (address, protocol) =
+            (client.map(|it| it.address), client.map_or("program", |it| it.protocol));
+        let (access, grants) = (self.clone(), Mutex::default());
+        Caller(CallerKind::Principal(Arc::new(Principal {
+            access,
+            name,
+            generation,
+            expires_ms,
+            address,
+            protocol,
+            grants,
+        })))
+    }
+}
+
+impl Caller {
+    /// The node itself. It may do everything, and is not audited.
+    pub fn node() -> Caller {
+        Caller(CallerKind::Node)
+    }
+
+    /// `User:NAME` or `Program:NAME`. It is empty for the node.
+    pub fn principal(&self) -> &str {
+        if let CallerKind::Principal(principal) = &self.0 { &principal.name } else { "" }
+    }
+
+    /// True for a client without a login.
+    pub fn is_anonymous(&self) -> bool {
+        self.principal().strip_prefix("User:") == Some(ANONYMOUS)
+    }
+
+    /// The name of a user whom rules and quotas limit.
+    pub fn limited_user(&self) -> Option<&str> {
+        self.principal().strip_prefix("User:").filter(|user| ![ADMIN, ANONYMOUS].contains(user))
+    }
+
+    /// True if the caller can lose its rights while it waits.
+    pub fn can_lose_rights(&self) -> bool {
+        self.limited_user().is_some() || self.time_left().is_some()
+    }
+
+    /// The time until the login ends, if it has an end.
+    pub fn time_left(&self) -> Option<Duration> {
+        let CallerKind::Principal(principal) = &self.0 else { return None };
+        Some(Duration::from_millis(
+            principal.expires_ms?.saturating_sub(principal.access.now_ms()).max(0) as u64,
+        ))
+    }
+
+    /// Runs `check` unless the answer needs no rule.
+    fn ask(
+        &self,
+        check: impl FnOnce(&Principal, &AccessState) -> Result<(), ApiError>,
+    ) -> Result<(), ApiError> {
+        match &self.0 {
+            CallerKind::Nobody => {
+                Err(ApiError::new(ErrorCode::Unauthenticated, "the request has no login"))
+            }
+            CallerKind::Node => Ok(()),
+            CallerKind::Principal(principal) => {
+                let state = principal.access.state();
+                principal.check_login(&state)?;
+                check(principal, &state)
+            }
+        }
+    }
+
+    /// Fails after the end of the login's token, and after a change of its password.
+    ///
+    /// # Errors
+    /// `unauthenticated`.
+    pub fn check_login(&self) -> Result<(), ApiError> {
+        self.ask(|_, _| Ok(()))
+    }
+
+    /// Checks a right, and tells the audit log.
+    ///
+    /// # Errors
+    /// `forbidden` names the command that would allow it; as `check_login`.
+    pub fn check(
+        &self,
+        operation: Operation,
+        resource: ResourceType,
+        name: &str,
+    ) -> Result<(), ApiError> {
+        self.ask(|principal, state| principal.check(state, operation, resource, name))
+    }
+
+    /// As `check`, for the cluster.
+    ///
+    /// # Errors
+    /// As `check`.
+    pub fn check_cluster(&self, operation: Operation) -> Result<(), ApiError> {
+        self.check(operation, ResourceType::Cluster, CLUSTER_NAME)
+    }
+
+    /// Checks that the caller may create this log, or all logs.
+    ///
+    /// # Errors
+    /// As `check`.
+    pub fn check_log_creation(&self, name: &str) -> Result<(), ApiError> {
+        if self.may(Operation::Create, ResourceType::Log, name)
+            || !self.may(Operation::Create, ResourceType::Cluster, CLUSTER_NAME)
+        {
+            return self.check(Operation::Create, ResourceType::Log, name);
+        }
+        self.record(Operation::Create.as_str(), &format!("log {name}"));
+        Ok(())
+    }
+
+    /// Checks that the caller has a right for some resource of a type.
+    ///
+    /// # Errors
+    /// As `check`.
+    pub fn check_any(&self, operation: Operation, resource: ResourceType) -> Result<(), ApiError> {
+        self.ask(|principal, state| {
+            if !principal.is_limited()
+                || state.authorize_any(principal.question(operation, resource))
+            {
+                return Ok(());
+            }
+            principal.audit(
+                operation.as_str(),
+                &format!("any {}", resource.as_str()),
+                AuditOutcome::Denied,
+            );
+            let (operation, resource) = (operation.as_str(), resource.as_str());
+            let message = format!(
+                "{} may not {operation} any {resource}; `pyralog grant` adds a rule",
+                principal.name
+            );
+            Err(ApiError::new(ErrorCode::Forbidden, message))
+        })
+    }
+
+    /// Checks the right to see or change users, rules and quotas. A client without a login never has it.
+    ///
+    /// # Errors
+    /// As `check`.
+    pub fn check_management(&self, operation: Operation) -> Result<(), ApiError> {
+        if self.is_anonymous() {
+            let message =
+                "users, rules and quotas need a login; use `pyralog login URL --cookie-file FILE`";
+            return Err(ApiError::new(ErrorCode::Unauthenticated, message));
+        }
+        self.check_cluster(operation)
+    }
+
+    /// Like `check`, but without the audit log. For lists, which leave out what the caller may not see.
+    pub fn may(&self, operation: Operation, resource: ResourceType, name: &str) -> bool {
+        match &self.0 {
+            CallerKind::Principal(principal) => {
+                let state = principal.access.state();
+                principal.check_login(&state).is_ok()
+                    && (!principal.is_limited()
+                        || principal.is_allowed(&state, operation, resource, name))
+            }
+            other => matches!(other, CallerKind::Node),
+        }
+    }
+
+    /// As `check`, for an actor.
+    ///
+    /// # Errors
+    /// As `check`.
+    pub fn check_actor(&self, operation: Operation, name: &str) -> Result<(), ApiError> {
+        match log_of_partition(name) {
+            Some(log) => self.check(Operation::Describe, ResourceType::Log, log),
+            None => self.check(operation, ResourceType::Actor, name),
+        }
+    }
+
+    /// True if lists may show this actor.
+    pub fn may_see_actor(&self, name: &str) -> bool {
+        match log_of_partition(name) {
+            Some(log) => self.may_see(ResourceType::Log, log),
+            None => self.may_see(ResourceType::Actor, name),
+        }
+    }
+
+    /// True if lists may show this resource.
+    pub fn may_see(&self, resource: ResourceType, name: &str) -> bool {
+        self.may(Operation::Describe, resource, name)
+    }
+
+    /// True if lists may show a trigger. A subscription has no program.
+    pub fn may_see_trigger(&self, program: &str, log: &str) -> bool {
+        if program.is_empty() {
+            self.may_see(ResourceType::Log, log)
+        } else {
+            self.may_see(ResourceType::Program, program)
+        }
+    }
+
+    /// Checks again every right that this caller has used.
+    ///
+    /// # Errors
+    /// As `check`.
+    pub fn check_again(&self) -> Result<(), ApiError> {
+        self.ask(|principal, state| principal.grants(state).revoked.clone().map_or(Ok(()), Err))
+    }
+
+    /// Returns when `check_again` fails.
+    pub async fn wait_until_revoked(&self) -> ApiError {
+        loop {
+            if let Err(error) = self.check_again() {
+                return error;
+            }
+            tokio::time::sleep(RECHECK_INTERVAL).await;
+        }
+    }
+
+    /// Writes an allowed change to the audit log.
+    pub fn record(&self, operation: &str, resource: &str) {
+        if let CallerKind::Principal(principal) = &self.0 {
+            principal.audit(operation, resource, AuditOutcome::Allowed);
+        }
+    }
+
+    /// Counts bytes against the user's quota on this node. Returns how long the user must wait now.
+    pub fn charge(&self, kind: QuotaKind, bytes: usize) -> Duration {
+        let (CallerKind::Principal(principal), Some(user)) = (&self.0, self.limited_user()) else {
+            return Duration::ZERO;
+        };
+        let (access, rate) = (&principal.access.0, principal.access.state().quota(user, kind));
+        rate.map_or(Duration::ZERO, |rate| {
+            access.quotas.charge(user, kind, rate, bytes, access.clock.monotonic())
+        })
+    }
+
+    /// A token for this user, and what it says. It ends no later than this login.
+    ///
+    /// # Errors
+    /// `unauthenticated` without a login.
+    pub fn issue_token(&self, lifetime: Duration) -> Result<(String, LoginToken), ApiError> {
+        self.check_login()?;
+        let user = self.principal().strip_prefix("User:").filter(|user| *user != ANONYMOUS);
+        let (CallerKind::Principal(principal), Some(user)) = (&self.0, user) else {
+            return Err(ApiError::new(
+                ErrorCode::Unauthenticated,
+                "a token needs a login with a password, a token or a certificate",
+            ));
+        };
+        let wanted_ms = principal
+            .access
+            .now_ms()
+            .saturating_add(lifetime.as_millis().try_into().unwrap_or(i64::MAX));
+        let expires_ms = wanted_ms.min(principal.expires_ms.unwrap_or(i64::MAX));
+        let token =
+            LoginToken { user: user.to_owned(), generation: principal.generation, expires_ms };
+        self.record("create", "token");
+        Ok((token.sign(&principal.access.cookie()), token))
+    }
+
+    /// Changes users, rules and quotas, and writes each change to the audit log.
+    ///
+    /// # Errors
+    /// As `check_management` and `Administration::change_access`.
+    pub async fn change_access(
+        &self,
+        shen: &Shen,
+        changes: &[AccessChange],
+    ) -> Result<(), ApiError> {
+        let are_quotas = changes.iter().all(|change| matches!(change, AccessChange::SetQuota(..)));
+        let operation = if are_quotas { Operation::AlterConfigs } else { Operation::Alter };
+        if changes.is_empty() {
+            return Ok(());
+        } else if self.is_anonymous() || !self.may(operation, ResourceType::Cluster, CLUSTER_NAME) {
+            self.check_management(operation)?;
+        }
+        shen.admin().change_access(changes).await?;
+        changes.iter().for_each(|change| self.record("manage", &change.to_string()));
+        Ok(())
+    }
+
+    pub(crate) fn record_login(&self) {
+        if let CallerKind::Principal(principal) = &self.0 {
+            principal.access.audit_hourly(principal.event("login", "", AuditOutcome::Allowed));
+        }
+    }
+}
+
+impl Principal {
+    /// A program is limited only on a secure node, so that it keeps running while its rules are written.
+    fn is_limited(&self) -> bool {
+        match self.name.strip_prefix("User:") {
+            Some(user) => user != ADMIN && user != ANONYMOUS,
+            None => self.access.is_secure(),
+        }
+    }
+
+    fn check_login(&self, state: &AccessState) -> Result<(), ApiError> {
+        let user = || state.users().get(self.name.strip_prefix("User:")?);
+        let cause = if self.generation != 0
+            && user().is_none_or(|user| user.generation != self.generation)
+        {
+            "the user was deleted, or has another password now"
+        } else if self.expires_ms.is_some_and(|end| end <= self.access.now_ms()) {
+            "the token or certificate has expired"
+        } else {
+            return Ok(());
+        };
+        Err(ApiError::new(ErrorCode::Unauthenticated, format!("{cause}; log in again")))
+    }
+
+    fn question(&self, operation: Operation, resource: ResourceType) -> AccessQuestion<'_> {
+        AccessQuestion { principal: &self.name, address: self.address, operation, resource }
+    }
+
+    /// A program needs no rule to see itself, and to call its own functions.
+    fn is_allowed(
+        &self,
+        state: &AccessState,
+        operation: Operation,
+        resource: ResourceType,
+        name: &str,
+    ) -> bool {
+        let is_own =
+            resource == ResourceType::Program && self.name.strip_prefix("Program:") == Some(name);
+        (is_own && matches!(operation, Operation::Write | Operation::Describe))
+            || state.authorize(self.question(operation, resource), name)
+    }
+
+    fn check(
+        &self,
+        state: &AccessState,
+        operation: Operation,
+        resource: ResourceType,
+        name: &str,
+    ) -> Result<(), ApiError> {
+        use Operation::{Alter, AlterConfigs, Create, Delete, Read, Write};
+        if !self.is_limited() && !state.is_used() && !self.access.is_secure() {
+            return Ok(());
+        }
+        let (now_ms, is_change) =
+            (self.access.now_ms(), matches!(operation, Create | Delete | Alter | AlterConfigs));
+        let is_recent = |it: &(Operation, ResourceType, i64)| {
+            (it.0, it.1) == (operation, resource) && it.2.abs_diff(now_ms) < GRANT_AUDIT_MS as u64
+        };
+        let mut grants = self.grants(state);
+        if !is_change
+            && grants.by_name.get(name).is_some_and(|granted| granted.iter().any(is_recent))
+        {
+            return Ok(());
+        }
+        let event =
+            |outcome| self.event(operation.as_str(), &audited_name(resource, name), outcome);
+        let has_rules = self.is_limited() || self.name.starts_with("Program:");
+        match !has_rules || self.is_allowed(state, operation, resource, name) {
+            false if self.is_limited() => {
+                self.access.audit(event(AuditOutcome::Denied));
+                return Err(self.denial(operation, resource, name));
+            }
+            false => self.access.audit_hourly(event(AuditOutcome::WouldBeDenied)),
+            true if is_change => self.access.audit(event(AuditOutcome::Allowed)),
+            true if matches!(operation, Read | Write) => {
+                self.access.audit_hourly(event(AuditOutcome::Allowed))
+            }
+            true => {}
+        }
+        if name.len() <= pyralog_model::AccessRule::NAME_BYTES_MAX {
+            if grants.by_name.len() >= GRANTS_MAX {
+                grants.by_name.clear();
+            }
+            let granted = grants.by_name.entry(name.into()).or_default();
+            granted.retain(|it| (it.0, it.1) != (operation, resource));
+            granted.push((operation, resource, now_ms));
+        }
+        Ok(())
+    }
+
+    /// The grants that still hold.
+    fn grants(&self, state: &AccessState) -> MutexGuard<'_, Grants> {
+        let mut grants = lock(&self.grants);
+        if std::mem::replace(&mut grants.revision, state.revision()) != state.revision()
+            && self.is_limited()
+        {
+            let Grants { by_name, revoked, .. } = &mut *grants;
+            for (name, granted) in by_name {
+                for (operation, resource, _) in
+                    granted.extract_if(.., |it| !self.is_allowed(state, it.0, it.1, name))
+                {
+                    revoked.get_or_insert_with(|| self.denial(operation, resource, name));
+                }
+            }
+        }
+        grants
+    }
+
+    fn denial(&self, operation: Operation, resource: ResourceType, name: &str) -> ApiError {
+        let shown = &name[..name.floor_char_boundary(pyralog_model::AccessRule::NAME_BYTES_MAX)];
+        let what = match resource {
+            ResourceType::Cluster => "the cluster".to_owned(),
+            _ => format!("{} '{}'", resource.as_str(), shown.escape_debug()),
+        };
+        let command = grant_command(&self.name, operation, resource, name);
+        let remedy = command
+            .map(|it| format!("; unless a rule denies it, `{it}` allows it"))
+            .unwrap_or_default();
+        ApiError::new(
+            ErrorCode::Forbidden,
+            format!("{} may not {} {what}{remedy}", self.name, operation.as_str()),
+        )
+    }
+
+    fn event(&self, operation: &str, resource: &str, outcome: AuditOutcome) -> AuditEvent {
+        AuditEvent::new(&self.name, self.address, self.protocol, operation, resource, outcome)
+    }
+
+    fn audit(&self, operation: &str, resource: &str, outcome: AuditOutcome) {
+        self.access.audit(self.event(operation, resource, outcome));
+    }
+}
+
+/// The actor `partitions/LOG/NUMBER` only tells the state of its partition, so the rules of its log apply.
+fn log_of_partition(actor: &str) -> Option<&str> {
+    actor.strip_prefix("partitions/")?.split('/').next()
+}
+
+/// The audit log has no keys, so it names only the kind of an actor.
+fn audited_name(resource: ResourceType, name: &str) -> String {
+    match (resource, name.split_once('/')) {
+        (ResourceType::Cluster, _) => "cluster".to_owned(),
+        (ResourceType::Actor, Some((kind, _))) => format!("actor {kind}/*"),
+        _ => format!("{} {name}", resource.as_str()),
+    }
+}
+
+/// The command that adds a rule for this right. `None` if a name would need care in a shell.
+pub fn grant_command(
+    principal: &str,
+    operation: Operation,
+    resource: ResourceType,
+    name: &str,
+) -> Option<String> {
+    let is_plain = |text: &str| {
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-/:@+=,".contains(&byte);
+        (1..=255).contains(&text.len()) && text.bytes().all(is_allowed) && !text.starts_with('-')
+    };
+    let who = principal.strip_prefix("User:").unwrap_or(principal);
+    let target = if resource == ResourceType::Cluster { String::new() } else { format!(" {name}") };
+    (is_plain(who) && is_plain(name)).then(|| {
+        format!(
+            "pyralog grant {who} --operation {} --{}{target}",
+            operation.as_str(),
+            resource.as_str()
+        )
+    })
+}
+
+impl fmt::Debug for Caller {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Caller").field(&self.principal()).finish()
+    }
+}

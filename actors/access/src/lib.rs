@@ -1,0 +1,30 @@
+//! Who a client is, and what it may do.
+//!
+//! ```text
+//!   connection ─ TLS ─▶ ClientInfo ─ login ─▶ Caller ─ check ─▶ rules in the directory
+//!                                               └─▶ quotas, audit log
+//! ```
+//!
+//! Invariant ACCESS: on a secure node, a client learns or changes only what a rule allows. The node that the
+//! client has reached checks its request. Other nodes trust that node, so no principal travels over a link.
+
+mod access;
+mod audit;
+mod audit_log;
+mod caller;
+mod client;
+mod login;
+mod login_limit;
+mod oidc;
+mod quota;
+mod sasl;
+mod scram;
+
+pub use access::{Access, AccessSettings};
+pub use caller::{Caller, grant_command};
+pub use client::{ClientInfo, LOGIN_TIMEOUT};
+pub use oidc::OidcProvider;
+pub use pyralog_directory::QuotaKind;
+pub use pyralog_trust::LoginToken;
+pub use sasl::{SASL_MECHANISMS, SaslExchange, SaslStep};
+pub use scram::verifier_of_salted;

@@ -1,0 +1,131 @@
+//! The login of a connection: SaslHandshake and SaslAuthenticate, also to renew a login (KIP-368).
+//!
+//! The reader of the connection answers these requests itself, before it reads the next one. So a request that
+//! follows a failed login is never started.
+
+use crate::kafka_errors::{
+    ILLEGAL_SASL_STATE, KafkaError, NONE, SASL_AUTHENTICATION_FAILED, UNSUPPORTED_SASL_MECHANISM,
+};
+use crate::request::{CloseReason, KafkaRequest};
+use crate::response::KafkaResponse;
+use crate::wire::WireWriter;
+use kafka_protocol::messages::ApiKey;
+use pyralog_access::{
+    Access, Caller, ClientInfo, QuotaKind, SASL_MECHANISMS, SaslExchange, SaslStep,
+};
+use std::time::Duration;
+
+pub(super) struct ConnectionLogin {
+    client: ClientInfo,
+    caller: Option<Caller>,
+    exchange: Option<SaslExchange>,
+    /// True after a login with SASL. A later one must be that of the same user.
+    has_sasl_login: bool,
+}
+
+impl ConnectionLogin {
+    pub(super) fn new(access: &Access, client: ClientInfo) -> Result<ConnectionLogin, CloseReason> {
+        if access.is_secure() {
+            client.check_is_private().map_err(|error| CloseReason::Login(error.message))?;
+        }
+        let caller = access.login_without_credentials(&client).ok();
+        Ok(ConnectionLogin { client, caller, exchange: None, has_sasl_login: false })
+    }
+
+    /// True from the first login on.
+    pub(super) fn has_caller(&self) -> bool {
+        self.caller.is_some()
+    }
+
+    /// The caller of a request that needs a login.
+    pub(super) fn caller(&self) -> Result<Caller, CloseReason> {
+        let Some(caller) = self.caller.as_ref().filter(|_| self.exchange.is_none()) else {
+            let message = "the client has not logged in; set security.protocol=SASL_SSL, or see `pyralog client-config`";
+            return Err(CloseReason::Login(message.to_owned()));
+        };
+        caller.check_login().map_err(|error| CloseReason::Login(error.message))?;
+        Ok(caller.clone())
+    }
+
+    /// How long the quota of the user wants the client to wait.
+    pub(super) fn wait_time(&self, kind: QuotaKind) -> Option<Duration> {
+        Some(self.caller.as_ref()?.charge(kind, 0)).filter(|time| !time.is_zero())
+    }
+
+    /// Answers a SASL request. After a failure, the connection must end when the response is sent.
+    pub(super) async fn answer(
+        &mut self,
+        access: &Access,
+        request: &KafkaRequest,
+    ) -> Result<(KafkaResponse, Option<CloseReason>), CloseReason> {
+        let mut out = WireWriter::new(request.is_flexible(), 128);
+        let failure = if request.api.key == ApiKey::SaslHandshake {
+            let failure = self.begin(request.reader().string()?).err();
+            out.error_code(failure.as_ref().map_or(NONE, |(code, _)| *code));
+            out.count(SASL_MECHANISMS.len());
+            SASL_MECHANISMS.iter().for_each(|mechanism| out.string(mechanism));
+            failure
+        } else {
+            let result =
+                self.step(access, request.reader().nullable_bytes()?.unwrap_or_default()).await;
+            out.error_code(result.as_ref().map_or_else(|(code, _)| *code, |_| NONE));
+            out.nullable_string(result.as_ref().err().map(|(_, message)| message.as_str()));
+            out.bytes(result.as_deref().unwrap_or_default().as_bytes());
+            if request.version >= 1 {
+                // 0 says that the login has no end.
+                let caller =
+                    self.caller.as_ref().filter(|_| result.is_ok() && self.exchange.is_none());
+                out.i64(
+                    caller
+                        .and_then(Caller::time_left)
+                        .map_or(0, |left| left.as_millis().clamp(1, i32::MAX as u128) as i64),
+                );
+            }
+            result.err()
+        };
+        out.end_struct();
+        let reason = failure
+            .map(|(_, message)| CloseReason::Login(format!("its login has failed: {message}")));
+        Ok((KafkaResponse::written(request, &mut out), reason))
+    }
+
+    fn begin(&mut self, mechanism: &str) -> Result<(), KafkaError> {
+        if self.exchange.is_some() {
+            return Err((ILLEGAL_SASL_STATE, "a login has begun already".to_owned()));
+        }
+        let unknown = || {
+            (
+                UNSUPPORTED_SASL_MECHANISM,
+                format!("the mechanisms are {}", SASL_MECHANISMS.join(", ")),
+            )
+        };
+        self.exchange = Some(SaslExchange::new(mechanism).ok_or_else(unknown)?);
+        Ok(())
+    }
+
+    async fn step(&mut self, access: &Access, message: &[u8]) -> Result<String, KafkaError> {
+        let exchange = self
+            .exchange
+            .take()
+            .ok_or_else(|| (ILLEGAL_SASL_STATE, "SaslHandshake must come first".to_owned()))?;
+        let step = exchange.step(access, &self.client, message).await;
+        match step.map_err(|error| (SASL_AUTHENTICATION_FAILED, error.message))? {
+            SaslStep::Continue(next, answer) => {
+                self.exchange = Some(next);
+                Ok(answer)
+            }
+            SaslStep::Done(caller, answer) => {
+                if self.has_sasl_login
+                    && self.caller.as_ref().is_some_and(|it| it.principal() != caller.principal())
+                {
+                    return Err((
+                        SASL_AUTHENTICATION_FAILED,
+                        "a connection cannot change its user".to_owned(),
+                    ));
+                }
+                (self.caller, self.has_sasl_login) = (Some(caller), true);
+                Ok(answer)
+            }
+        }
+    }
+}

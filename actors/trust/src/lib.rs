@@ -1,0 +1,24 @@
+//! The root of trust of a cluster. Certificates and tokens come from its cookie, so nothing is enrolled, and no
+//! other node is needed to check them.
+//!
+//! ```text
+//!   cookie ─┬─ proofs in the preamble of links
+//!           ├─ key of the CA ─┬─ certificate for links, without an end
+//!           │                 └─ certificate for clients, renewed daily
+//!           └─ key of tokens
+//! ```
+//!
+//! All cryptography is that of rustls and aws-lc-rs.
+
+mod authority;
+mod certificate;
+mod configs;
+mod cookie;
+mod token;
+mod trust;
+
+pub use certificate::CertificateFacts;
+pub use configs::{TrustError, config_for_client};
+pub use cookie::{Cookie, CookieError, RotationStep};
+pub use token::LoginToken;
+pub use trust::{LinkConfigs, Trust, TrustSettings};

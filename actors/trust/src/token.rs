@@ -1,0 +1,80 @@
+//! Tokens for logins. No node stores them.
+//!
+//! ```text
+//!   pyralog.PAYLOAD.MAC      both in Base64 for URLs; MAC is the HMAC-SHA-256 of PAYLOAD's bytes
+//!   PAYLOAD: end (i64) │ generation (u64) │ user          numbers are big-endian
+//! ```
+
+use crate::Cookie;
+use crate::cookie::Secret;
+use aws_lc_rs::hmac;
+use base64::Engine;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
+
+/// What a token says.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LoginToken {
+    /// The name of the user.
+    pub user: String,
+    /// The generation of the user's password. 0 for a user who has logged in without one.
+    pub generation: u64,
+    /// When the token ends, in milliseconds since 1970.
+    pub expires_ms: i64,
+}
+
+impl LoginToken {
+    /// How tokens begin, unlike JWTs.
+    pub const PREFIX: &str = "pyralog.";
+
+    /// The text of the token.
+    pub fn sign(&self, cookie: &Cookie) -> String {
+        let payload =
+            [&self.expires_ms.to_be_bytes(), &self.generation.to_be_bytes(), self.user.as_bytes()]
+                .concat();
+        let mac = hmac::sign(&key(&cookie.signing), &payload);
+        format!("{}{}.{}", LoginToken::PREFIX, BASE64.encode(&payload), BASE64.encode(mac))
+    }
+
+    /// `None` unless an accepted cookie has signed the text. The caller checks the end and the generation.
+    pub fn verify(text: &str, cookie: &Cookie) -> Option<LoginToken> {
+        let (payload, mac) = text.strip_prefix(LoginToken::PREFIX)?.split_once('.')?;
+        let (payload, mac) = (BASE64.decode(payload).ok()?, BASE64.decode(mac).ok()?);
+        cookie.secrets().find(|secret| hmac::verify(&key(secret), &payload, &mac).is_ok())?;
+        let (expires_ms, rest) = payload.split_first_chunk()?;
+        let (generation, user) = rest.split_first_chunk()?;
+        Some(LoginToken {
+            user: str::from_utf8(user).ok()?.to_owned(),
+            generation: u64::from_be_bytes(*generation),
+            expires_ms: i64::from_be_bytes(*expires_ms),
+        })
+    }
+}
+
+fn key(secret: &Secret) -> hmac::Key {
+    hmac::Key::new(hmac::HMAC_SHA256, &secret.derive(&[b"pyralog token"]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_token_is_valid_only_unchanged_and_with_its_cookie() {
+        let cookie = Cookie::from_bytes([1; 32]);
+        let token = LoginToken { user: "shop".into(), generation: 7, expires_ms: 9 };
+        // Python's hmac and base64 have computed this text.
+        let text =
+            "pyralog.AAAAAAAAAAkAAAAAAAAAB3Nob3A.Mm6UBn9eADF7AuAu_ZO1mrBSR7v8I9Av5sa3IBg_Wyg";
+        assert_eq!(token.sign(&cookie), text);
+        assert_eq!(LoginToken::verify(text, &cookie), Some(token));
+        assert_eq!(LoginToken::verify(text, &Cookie::from_bytes([2; 32])), None);
+        for at in 0..text.len() {
+            let other = if &text[at..=at] == "B" { "C" } else { "B" };
+            assert_eq!(
+                LoginToken::verify(&[&text[..at], other, &text[at + 1..]].concat(), &cookie),
+                None
+            );
+            assert_eq!(LoginToken::verify(&text[..at], &cookie), None);
+        }
+    }
+}

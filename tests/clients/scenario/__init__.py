@@ -1,0 +1,1 @@
+"""Runs scenarios with real processes, each in namespaces of its own."""

@@ -1,0 +1,38 @@
+"""Runs scenarios of TLS, logins and rules with real processes.
+
+    PYTHONPATH=tests/clients python -m security BINARY [SCENARIO …]
+
+Each node has a network namespace of its own. Needs the tools that `.ci/run` installs.
+"""
+
+from scenario.runner import Suite
+
+from . import (
+    before_login,
+    changes,
+    clients,
+    logins,
+    manual,
+    no_rights,
+    programs,
+    revocation,
+)
+
+SCENARIOS = {
+    "clients": clients.all_clients_log_in,
+    "migration": changes.migration_loses_nothing,
+    "rotation": changes.rotation_loses_nothing,
+    "no-rights": no_rights.nothing_changes_or_leaks,
+    "manual": manual.commands_work_as_typed,
+    "programs": programs.effects_need_rights,
+    "revocation": revocation.rights_end_on_open_connections,
+    "quotas": revocation.quotas_limit_rates,
+    "logins": logins.all_methods_work_without_obelisks,
+    "own-certificate": logins.own_certificates_are_reloaded,
+    "before-login": before_login.limits_hold,
+    "upgrade": changes.migration_from_the_last_release,
+}
+LONG = {"upgrade": "needs the binary of the last release, which `.ci/run --full` builds"}
+
+if __name__ == "__main__":
+    Suite("security", __doc__, SCENARIOS, LONG).main()
