@@ -9,8 +9,8 @@ use std::net::IpAddr;
 use std::sync::Mutex;
 use tokio::sync::Notify;
 
-/// The different events that wait. Denials and failed logins may take half of them, so that a flood of these
-/// hides no change.
+/// The different events that wait. Only changes may use the second half, so that a flood of other events hides
+/// none.
 const WAITING_MAX: usize = 2_048;
 /// The allowed events whose last time is remembered.
 const HOURLY_MAX: usize = 16_384;
@@ -83,11 +83,11 @@ impl AuditEvent {
 }
 
 impl AuditQueue {
-    fn add(&self, mut event: AuditEvent, now_ms: i64) {
+    /// Returns false if the event is only counted as lost.
+    fn add(&self, mut event: AuditEvent, now_ms: i64, room: usize) -> bool {
         let QueueState { entries, positions, .. } = &mut *lock(&self.state);
-        let room =
-            if event.outcome == AuditOutcome::Denied { WAITING_MAX / 2 } else { WAITING_MAX };
-        if entries.len() >= room && !positions.contains_key(&event) {
+        let fits = entries.len() < room || positions.contains_key(&event);
+        if !fits {
             event = AuditEvent::new("", None, "", "", "", AuditOutcome::Lost);
         }
         let position = *positions.entry(event.clone()).or_insert(entries.len());
@@ -96,19 +96,26 @@ impl AuditQueue {
             None => entries.push(AuditEntry { time: now_ms, event, count: 1 }),
         }
         self.added.notify_one();
+        fits
     }
 
-    /// True if the event was not added within the last hour.
-    fn is_due(&self, event: &AuditEvent, now_ms: i64) -> bool {
-        let hourly = &mut lock(&self.state).hourly;
-        if hourly.get(event).is_some_and(|last_ms| last_ms.abs_diff(now_ms) < HOUR_MS) {
-            return false;
+    fn add_always(&self, event: AuditEvent, now_ms: i64) {
+        let is_change = event.outcome == AuditOutcome::Allowed;
+        self.add(event, now_ms, if is_change { WAITING_MAX } else { WAITING_MAX / 2 });
+    }
+
+    /// Adds the event, unless it was added within the last hour.
+    fn add_hourly(&self, event: AuditEvent, now_ms: i64) {
+        let last_ms = lock(&self.state).hourly.get(&event).copied();
+        if last_ms.is_none_or(|last_ms| last_ms.abs_diff(now_ms) >= HOUR_MS)
+            && self.add(event.clone(), now_ms, WAITING_MAX / 2)
+        {
+            let hourly = &mut lock(&self.state).hourly;
+            if hourly.len() >= HOURLY_MAX {
+                hourly.clear();
+            }
+            hourly.insert(event, now_ms);
         }
-        if hourly.len() >= HOURLY_MAX {
-            hourly.clear();
-        }
-        hourly.insert(event.clone(), now_ms);
-        true
     }
 
     pub(crate) fn take(&self) -> Vec<AuditEntry> {
@@ -121,13 +128,13 @@ impl AuditQueue {
 impl Access {
     pub(crate) fn audit(&self, event: AuditEvent) {
         if self.is_in_use() {
-            self.0.audit.add(event, self.now_ms());
+            self.0.audit.add_always(event, self.now_ms());
         }
     }
 
     pub(crate) fn audit_hourly(&self, event: AuditEvent) {
-        if self.is_in_use() && self.0.audit.is_due(&event, self.now_ms()) {
-            self.audit(event);
+        if self.is_in_use() {
+            self.0.audit.add_hourly(event, self.now_ms());
         }
     }
 }
@@ -136,20 +143,34 @@ impl Access {
 mod tests {
     use super::*;
 
+    fn event(number: usize, outcome: AuditOutcome) -> AuditEvent {
+        AuditEvent::new("User:a", None, "http", "delete", &number.to_string(), outcome)
+    }
+
     #[test]
     fn a_flood_of_denials_is_counted_and_hides_no_change() {
         let queue = AuditQueue::default();
-        let event = |number: usize, outcome| {
-            AuditEvent::new("User:a", None, "http", "delete", &number.to_string(), outcome)
-        };
-        (0..10_000).for_each(|number| queue.add(event(number % 5_000, AuditOutcome::Denied), 1));
-        queue.add(event(0, AuditOutcome::Allowed), 2);
+        for number in 0..10_000 {
+            queue.add_always(event(number % 5_000, AuditOutcome::Denied), 1);
+        }
+        queue.add_always(event(0, AuditOutcome::Allowed), 2);
         let entries = queue.take();
         assert_eq!((entries.len(), entries[0].count), (WAITING_MAX / 2 + 2, 2));
         assert_eq!(entries.iter().map(|entry| entry.count).sum::<u64>(), 10_001);
         assert_eq!(entries.last().unwrap().event, event(0, AuditOutcome::Allowed));
         assert_eq!(queue.take(), []);
-        let is_due = |now_ms| queue.is_due(&event(0, AuditOutcome::Allowed), now_ms);
-        assert_eq!([0, 1, HOUR_MS as i64].map(is_due), [true, false, true]);
+    }
+
+    #[test]
+    fn a_flood_of_reads_hides_no_change_and_a_lost_read_is_added_again() {
+        let (queue, allowed) = (AuditQueue::default(), |it| event(it, AuditOutcome::Allowed));
+        (0..5_000).for_each(|number| queue.add_hourly(allowed(number), 0));
+        queue.add_always(allowed(5_000), 0);
+        assert_eq!(queue.take().last().unwrap().event, allowed(5_000));
+        let is_added = |number, now_ms| {
+            queue.add_hourly(allowed(number), now_ms);
+            !queue.take().is_empty()
+        };
+        assert!(is_added(4_999, 1) && !is_added(0, 1) && is_added(0, HOUR_MS as i64));
     }
 }

@@ -4,7 +4,9 @@ use crate::access::lock;
 use crate::audit::{AuditEvent, AuditOutcome};
 use crate::{Access, ClientInfo};
 use pyralog_directory::{AccessChange, AccessQuestion, AccessState, QuotaKind};
-use pyralog_model::{ADMIN, ANONYMOUS, ApiError, CLUSTER_NAME, ErrorCode, Operation, ResourceType};
+use pyralog_model::{
+    ADMIN, ANONYMOUS, ApiError, CLUSTER_NAME, ClusterBug, ErrorCode, Operation, ResourceType,
+};
 use pyralog_shen::Shen;
 use pyralog_trust::LoginToken;
 use std::collections::HashMap;
@@ -253,12 +255,16 @@ impl Caller {
         self.may(Operation::Describe, resource, name)
     }
 
-    /// True if lists may show a trigger. A subscription has no program.
+    /// True if lists may show a trigger. It shows facts of its log, so the caller or the program must see that
+    /// log. A subscription has no program.
     pub fn may_see_trigger(&self, program: &str, log: &str) -> bool {
-        if program.is_empty() {
-            self.may_see(ResourceType::Log, log)
-        } else {
-            self.may_see(ResourceType::Program, program)
+        let sees_log = |caller: &Caller| caller.may_see(ResourceType::Log, log);
+        match &self.0 {
+            CallerKind::Principal(principal) if !program.is_empty() => {
+                self.may_see(ResourceType::Program, program)
+                    && (sees_log(self) || sees_log(&principal.access.program(program)))
+            }
+            _ => sees_log(self),
         }
     }
 
@@ -363,6 +369,7 @@ impl Principal {
         let user = || state.users().get(self.name.strip_prefix("User:")?);
         let cause = if self.generation != 0
             && user().is_none_or(|user| user.generation != self.generation)
+            && !ClusterBug::LoginOutlivesPassword.is_planted()
         {
             "the user was deleted, or has another password now"
         } else if self.expires_ms.is_some_and(|end| end <= self.access.now_ms()) {
@@ -444,6 +451,7 @@ impl Principal {
         let mut grants = lock(&self.grants);
         if std::mem::replace(&mut grants.revision, state.revision()) != state.revision()
             && self.is_limited()
+            && !ClusterBug::GrantsOutliveRules.is_planted()
         {
             let Grants { by_name, revoked, .. } = &mut *grants;
             for (name, granted) in by_name {

@@ -141,10 +141,7 @@ impl Access {
     /// The verifier of a user who does not exist. Its salt is the same each time and on each node, as a real one.
     pub(crate) fn fake_verifier(&self, user: &str, mechanism: ScramMechanism) -> ScramVerifier {
         let name = digest(&SHA256, user.as_bytes());
-        let salt = self
-            .cookie()
-            .derive(&[b"pyralog salt", mechanism.as_str().as_bytes(), name.as_ref()])
-            .to_vec();
+        let salt = self.cookie().derive(&[b"pyralog salt", name.as_ref()]).to_vec();
         let key = vec![0; mechanism.key_bytes()];
         ScramVerifier {
             salt,
@@ -165,7 +162,7 @@ impl Access {
         bytes
     }
 
-    /// The verifiers of a new password, for both mechanisms.
+    /// The verifiers of a new password, for both mechanisms. Their common salt shows that they belong together.
     ///
     /// # Errors
     /// `request-invalid` if the password is too short or too long.
@@ -177,14 +174,14 @@ impl Access {
             let message = "a password has 8 to 1,024 bytes, and no control characters";
             return Err(ApiError::new(ErrorCode::RequestInvalid, message));
         }
-        let salts = ScramMechanism::ALL.map(|mechanism| (mechanism, self.random_bytes::<32>()));
-        let verifier = move |(mechanism, salt): (_, [u8; 32])| {
+        let salt = self.random_bytes::<32>();
+        let verifier = move |mechanism| {
             (
                 mechanism,
                 scram::verifier_of(mechanism, password.as_bytes(), &salt, scram::ITERATIONS),
             )
         };
-        Ok(self.hash(move || salts.map(verifier).into()).await)
+        Ok(self.hash(move || ScramMechanism::ALL.map(verifier).into()).await)
     }
 
     pub(crate) async fn wait_for_turn(&self, client: &ClientInfo) -> Result<(), ApiError> {

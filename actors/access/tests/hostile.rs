@@ -28,12 +28,7 @@ const MUTATIONS: u32 = 100_000;
 const PEAK_BYTES_MAX: usize = 4 << 20;
 
 /// Returns the principal, if the messages log in. A step that waits has failed, or hashes a password.
-fn login(
-    access: &Access,
-    turn: u32,
-    mechanism: &str,
-    messages: &[Vec<u8>],
-) -> Option<String> {
+fn login(access: &Access, turn: u32, mechanism: &str, messages: &[Vec<u8>]) -> Option<String> {
     let client = ClientInfo {
         address: Ipv4Addr::from(turn).into(),
         protocol: "kafka",
@@ -42,7 +37,8 @@ fn login(
     };
     let mut exchange = SaslExchange::new(mechanism)?;
     for message in messages {
-        let step = pin!(exchange.step(access, &client, message)).poll(&mut Context::from_waker(Waker::noop()));
+        let step = pin!(exchange.step(access, &client, message))
+            .poll(&mut Context::from_waker(Waker::noop()));
         let Poll::Ready(Ok(step)) = step else { return None };
         match step {
             SaslStep::Continue(next, _) => exchange = next,
@@ -79,10 +75,7 @@ async fn mutated_logins_stay_small_and_name_no_other_user() {
     let access = secure_access(cookie);
     let bearer =
         |token: &str| format!("n,a=robot,\x01host=a\x01auth=Bearer {token}\x01\x01").into_bytes();
-    assert_eq!(
-        login(&access, 0, "OAUTHBEARER", &[bearer(&token)]).as_deref(),
-        Some("User:robot")
-    );
+    assert_eq!(login(&access, 0, "OAUTHBEARER", &[bearer(&token)]).as_deref(), Some("User:robot"));
     let mut mutator = Mutator::new(34);
     for turn in 0..MUTATIONS {
         let scram_first = b"n,,n=us=2Cer,r=nonce,ext=1";

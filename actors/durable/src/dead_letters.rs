@@ -4,10 +4,9 @@
 use crate::{ActorIdentity, ActorOutput, DurableActors, HttpResult, TimedOutput};
 use bytes::Bytes;
 use pyralog_directory::FeatureLevel;
-use pyralog_model::{ApiError, ErrorCode, LOG_BATCH_BYTES_MAX, LogName, Record};
+use pyralog_model::{ACTORS_DEAD_LOG, ApiError, ErrorCode, LOG_BATCH_BYTES_MAX, LogName, Record};
 use pyralog_shen::{CreateLog, Shen};
 
-pub(crate) const ACTORS_DEAD_LOG: &str = "actors.dead";
 /// The header with the place of a skipped record: `TRIGGER:PARTITION:OFFSET`.
 pub(crate) const SOURCE_HEADER: &str = "pyralog.source";
 pub(crate) const FAULT_HEADER: &str = "pyralog.fault";

@@ -4,9 +4,9 @@ use crate::context::{LogContext, WithLogs};
 use crate::error::HttpError;
 use crate::request::JsonBody;
 use axum::Json;
-use pyralog_api::{TriggerList, TriggerPosition, TriggerRequest};
+use pyralog_api::{TriggerList, TriggerPosition, TriggerRequest, TriggerStatus};
 use pyralog_durable::{DurableActors, FeedControl, StartPosition};
-use pyralog_model::{ApiError, Operation, ResourceType};
+use pyralog_model::{ApiError, ErrorCode, Operation, ResourceType};
 
 type ListResult = Result<Json<TriggerList>, HttpError>;
 
@@ -61,14 +61,32 @@ pub async fn reset(
 
 async fn control(context: &LogContext, request: &TriggerRequest, order: FeedControl) -> ListResult {
     match request.name.split_once('/') {
-        Some((program, _)) => {
-            context.caller.check(Operation::Alter, ResourceType::Program, program)?
+        Some((program, name)) => {
+            context.caller.check(Operation::Alter, ResourceType::Program, program)?;
+            check_is_visible(context, program, name).await?;
         }
         // A subscription belongs to the Rust code that embeds the nodes.
         None => context.caller.check_cluster(Operation::Alter)?,
     }
     let triggers = actors(context)?.control_feed(&request.name, request.partition, order).await?;
     Ok(Json(TriggerList { triggers }))
+}
+
+/// The answer to an order shows facts of the trigger's log.
+async fn check_is_visible(context: &LogContext, program: &str, name: &str) -> Result<(), ApiError> {
+    let is_visible = |trigger: &TriggerStatus| {
+        (&*trigger.program, &*trigger.name) == (program, name)
+            && context.caller.may_see_trigger(program, &trigger.log)
+    };
+    if context.caller.limited_user().is_none()
+        || actors(context)?.feed_statuses().await.iter().any(is_visible)
+    {
+        return Ok(());
+    }
+    let message = format!(
+        "no trigger '{program}/{name}' is running on a log that you or its program may describe"
+    );
+    Err(ApiError::new(ErrorCode::ActorNotFound, message))
 }
 
 fn actors(context: &LogContext) -> Result<&DurableActors, ApiError> {

@@ -121,7 +121,7 @@ impl RunningProgram {
         };
         !name.starts_with('$')
             && !is_served(self.public_name(name))
-            && (name.contains('/') || (is_served(name.to_owned()) && self.may_see_actor(name)))
+            && (name.contains('/') || is_served(name.to_owned()))
     }
 
     /// The commands that add the rights which the triggers lack, as far as the source shows them.

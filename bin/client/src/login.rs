@@ -77,6 +77,8 @@ pub fn login(arguments: LoginArguments) -> Result<(), Failure> {
         earlier.filter(|profile| profile.servers == servers).and_then(|profile| profile.ca.clone());
     // A node with the operator's certificate does not use the CA of its cookie.
     let candidates = match ca_pem {
+        // The user has not chosen this cookie, so its token must not reach a server that lacks it.
+        _ if of_cookie.is_some() && arguments.cookie_file.is_none() => vec![of_cookie],
         Some(pem) => vec![Some(pem)],
         None => [of_cookie, of_profile].into_iter().filter(Option::is_some).chain([None]).collect(),
     };

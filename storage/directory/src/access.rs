@@ -63,8 +63,9 @@ pub enum AccessChange {
     CreateUser(String, BTreeMap<ScramMechanism, ScramVerifier>),
     /// Replaces all verifiers of a user that exists.
     SetPassword(String, BTreeMap<ScramMechanism, ScramVerifier>),
-    /// Sets one verifier, and creates its user if necessary. With `None` it removes the verifier. The user ends
-    /// with its last one, but its rules stay.
+    /// Sets one verifier, and creates its user if necessary. Verifiers with the same salt are those of one
+    /// password, so replacing one removes the others. `None` removes only this verifier. The user ends with its
+    /// last one, but its rules stay.
     SetVerifier(String, ScramMechanism, Option<ScramVerifier>),
     /// Deletes a user with its rules and quotas.
     DeleteUser(String),
@@ -269,7 +270,9 @@ impl AccessState {
                 }
                 AccessChange::SetVerifier(name, mechanism, verifier) => {
                     let mut verifiers = self.users.remove(&name).unwrap_or_default().verifiers;
-                    verifiers.remove(&mechanism);
+                    if let (Some(old), Some(_)) = (verifiers.remove(&mechanism), &verifier) {
+                        verifiers.retain(|_, other| other.salt != old.salt);
+                    }
                     verifiers.extend(verifier.map(|verifier| (mechanism, verifier)));
                     if !verifiers.is_empty() {
                         self.users.insert(name, UserEntry { generation: index, verifiers });

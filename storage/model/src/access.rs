@@ -11,6 +11,10 @@ pub const ADMIN: &str = "admin";
 pub const ANONYMOUS: &str = "ANONYMOUS";
 /// The name of the only resource of the type `Cluster`, as in Kafka.
 pub const CLUSTER_NAME: &str = "kafka-cluster";
+/// The log with the messages of all durable actors that have caused a fault.
+pub const ACTORS_DEAD_LOG: &str = "actors.dead";
+/// The lease of the Pyramid that plans repairs and moves.
+pub const MAINTENANCE_LEASE: &str = "pyralog.maintenance";
 
 /// What a caller does with a resource. The order is stored, and is that of Kafka's codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -200,12 +204,14 @@ impl AccessRule {
         is_operation && (self.host == "*" || address.is_some_and(is_host))
     }
 
-    /// True if the rule is about this resource. Only its exact name allows an internal log, because these logs
-    /// hold the data of all users.
+    /// True if the rule is about this resource. Only its exact name allows a log that holds the data of all
+    /// users, or the lease that the cluster needs.
     pub fn matches(&self, resource: ResourceType, name: &str) -> bool {
-        let is_internal = || {
-            resource == ResourceType::Log
-                && name.parse::<LogName>().is_ok_and(|it| it.is_internal())
+        let is_internal = || match resource {
+            ResourceType::Log => {
+                name == ACTORS_DEAD_LOG || name.parse::<LogName>().is_ok_and(|it| it.is_internal())
+            }
+            _ => resource == ResourceType::Lease && name == MAINTENANCE_LEASE,
         };
         let fits_pattern =
             if self.prefix { name.starts_with(&self.name) } else { self.name == "*" };

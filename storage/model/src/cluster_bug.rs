@@ -73,6 +73,10 @@ pub enum ClusterBug {
     FiredTimersReturn,
     /// A shard that starts does not load the timers of earlier runs.
     TimersAreForgotten,
+    /// An open connection keeps a right that it has used, although the rules have changed.
+    GrantsOutliveRules,
+    /// A login stays valid after its user has got another password.
+    LoginOutlivesPassword,
 }
 
 impl ClusterBug {

@@ -19,7 +19,10 @@ mod records;
 mod scarab;
 mod schema;
 
-pub use access::{ADMIN, ANONYMOUS, AccessRule, CLUSTER_NAME, Operation, ResourceType};
+pub use access::{
+    ACTORS_DEAD_LOG, ADMIN, ANONYMOUS, AccessRule, CLUSTER_NAME, MAINTENANCE_LEASE, Operation,
+    ResourceType,
+};
 pub use api_error::{ApiError, ErrorCode, Remedy};
 pub use batch::{
     BATCH_HEADER_BYTES, BatchError, BatchHeader, BatchPrefix, Compression, batch_crc,

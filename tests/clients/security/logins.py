@@ -119,6 +119,10 @@ def own_certificates_are_reloaded(site: Site) -> None:
     refused = cluster.try_run("login", "https://10.0.0.1:8080", "--cookie-file=cookie")
     assert "--ca-file" in refused.stderr, refused
     cluster.login("--ca-file=ca.pem")
+    # The cookie that nobody has named must not go to a server with another CA.
+    Path(".local/state/pyralog").mkdir(parents=True)
+    Path(".local/state/pyralog/cookie").hardlink_to("cookie")
+    assert "certificate" in cluster.try_run("login").stderr
     assert "the certificate of node host-1-pyramid ends in 4 days" in str(
         cluster.get("/v1/cluster")["warnings"]
     )

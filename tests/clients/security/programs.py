@@ -81,8 +81,17 @@ def effects_need_rights(site: Site) -> None:
         cluster.run("grant", "Program:shop", *grant.split())
         eventually(lambda: call(function), lambda answer: answer[0] == 200, function)
         cluster.run("revoke", "Program:shop", *grant.split())
+    check_hidden_trigger(cluster)
     check_trigger(cluster, deployed.stderr)
     check_prompt(cluster)
+
+
+def check_hidden_trigger(cluster: Cluster) -> None:
+    """A trigger shows nothing of a log that neither the user nor the program may describe."""
+    cluster.add_user("deployer", "--operation alter --program shop")
+    equal(json.load(cluster.open(basic("deployer"), "GET", "/v1/triggers")), {"triggers": []})
+    reset = {"name": "shop/copy", "to": "end"}
+    equal(cluster.open(basic("deployer"), "POST", "/v1/triggers/reset", reset).status, 404)
 
 
 def check_trigger(cluster: Cluster, advice: str) -> None:

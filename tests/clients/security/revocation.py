@@ -72,7 +72,10 @@ def rights_end_on_open_connections(site: Site) -> None:
             changed = time.monotonic()
             delays = [round(end.result(TIMEOUT_S) - changed, 2) for end in ends]
         assert max(delays) < END_WITHIN_S, (user, delays)
-        assert cluster.open(token, "GET", "/v1/logs/orders/records?until_end=true").status in (401, 403)
+        assert cluster.open(token, "GET", "/v1/logs/orders/records?until_end=true").status in (
+            401,
+            403,
+        )
 
 
 def quotas_limit_rates(site: Site) -> None:
@@ -92,7 +95,10 @@ def quotas_limit_rates(site: Site) -> None:
     )
     assert time.monotonic() - began > 2.5
     began = time.monotonic()
-    assert len(cluster.open(basic("slow"), "GET", "/v1/logs/orders/records?until_end=true").read()) > 400_000
+    assert (
+        len(cluster.open(basic("slow"), "GET", "/v1/logs/orders/records?until_end=true").read())
+        > 400_000
+    )
     assert time.monotonic() - began > 2.5
     cluster.run("quota", "set", "slow", "--produce=1GB")
     equal(

@@ -38,8 +38,18 @@ def measure(cluster: Cluster, copies: int, load: str, token: str | None) -> Any:
     name = cluster.get("/v1/logs/bench")["partitions"][0]["leader"]
     [leader] = [node["kafka"] for node in cluster.get("/v1/nodes")["nodes"] if node["name"] == name]
     login = {"PYRALOG_TOKEN": token, "PYRALOG_CA_FILE": str(cluster.ca_file)} if token else {}
-    command = [cluster.binary, "bench", "produce", f"--bootstrap={leader}", "--seconds=2", "-o", "json"]
-    report = json.loads(subprocess.check_output([*command, *LOADS[load]], env={**os.environ, **login}))
+    command = [
+        cluster.binary,
+        "bench",
+        "produce",
+        f"--bootstrap={leader}",
+        "--seconds=2",
+        "-o",
+        "json",
+    ]
+    report = json.loads(
+        subprocess.check_output([*command, *LOADS[load]], env={**os.environ, **login})
+    )
     cluster.run("log", "delete", "bench", "--yes")
     return report
 
@@ -73,7 +83,11 @@ def compare(cluster: Cluster) -> None:
                 copies, load, has_guesses = case
                 with failing_logins(cluster) if has_guesses and is_secure else nullcontext():
                     results = measure(cluster, copies, load, token if is_secure else None)
-                figure = results["megabytes_per_second"] if load == "batches" else results["latency_ms"]["p50"]
+                figure = (
+                    results["megabytes_per_second"]
+                    if load == "batches"
+                    else results["latency_ms"]["p50"]
+                )
                 figures.setdefault(case, {False: [], True: []})[is_secure].append(figure)
     for (copies, load, has_guesses), found in figures.items():
         ratios = sorted(secure / plain for plain, secure in zip(found[False], found[True]))

@@ -9,7 +9,7 @@ use super::pending_commit::{PendingCommit, StoredDecision};
 use crate::history::ActorHistory;
 use crate::kind::blames_message;
 use crate::message::MessageContent;
-use crate::{ActorIdentity, ActorOutput, DurableDecision, HttpResult, StateChange, dead_letters};
+use crate::{ActorIdentity, ActorOutput, DurableDecision, HttpResult, StateChange};
 use pyralog_messaging::{BodyFormat, Envelope};
 use pyralog_model::{ApiError, ClusterBug, ErrorCode};
 use std::time::Duration;
@@ -101,7 +101,7 @@ impl ActorTurn<'_> {
             let problem = format!(
                 "a message for actor '{}' is in {}: {error}",
                 self.actor,
-                dead_letters::ACTORS_DEAD_LOG
+                pyralog_model::ACTORS_DEAD_LOG
             );
             tracing::warn!("{}", problem.replace(char::is_control, " "));
             shard.vitals.set_last_error(&problem);

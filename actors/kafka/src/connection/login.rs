@@ -13,6 +13,7 @@ use kafka_protocol::messages::ApiKey;
 use pyralog_access::{
     Access, Caller, ClientInfo, QuotaKind, SASL_MECHANISMS, SaslExchange, SaslStep,
 };
+use pyralog_model::ErrorCode;
 use std::time::Duration;
 
 pub(super) struct ConnectionLogin {
@@ -43,8 +44,13 @@ impl ConnectionLogin {
             let message = "the client has not logged in; set security.protocol=SASL_SSL, or see `pyralog client-config`";
             return Err(CloseReason::Login(message.to_owned()));
         };
-        caller.check_login().map_err(|error| CloseReason::Login(error.message))?;
-        Ok(caller.clone())
+        self.check_has_not_ended().map(|()| caller.clone())
+    }
+
+    /// After the end of its login, a client may only log in again.
+    pub(super) fn check_has_not_ended(&self) -> Result<(), CloseReason> {
+        let checked = self.caller.as_ref().map_or(Ok(()), Caller::check_login);
+        checked.map_err(|error| CloseReason::Login(error.message))
     }
 
     /// How long the quota of the user wants the client to wait.
@@ -68,6 +74,10 @@ impl ConnectionLogin {
         } else {
             let result =
                 self.step(access, request.reader().nullable_bytes()?.unwrap_or_default()).await;
+            // Clients give up after an error of SASL, but they repeat a login whose connection has ended.
+            if let Err((NONE, message)) = result {
+                return Err(CloseReason::Login(message));
+            }
             out.error_code(result.as_ref().map_or_else(|(code, _)| *code, |_| NONE));
             out.nullable_string(result.as_ref().err().map(|(_, message)| message.as_str()));
             out.bytes(result.as_deref().unwrap_or_default().as_bytes());
@@ -103,13 +113,16 @@ impl ConnectionLogin {
         Ok(())
     }
 
+    /// The error has no code if the node is too busy to check the login.
     async fn step(&mut self, access: &Access, message: &[u8]) -> Result<String, KafkaError> {
         let exchange = self
             .exchange
             .take()
             .ok_or_else(|| (ILLEGAL_SASL_STATE, "SaslHandshake must come first".to_owned()))?;
         let step = exchange.step(access, &self.client, message).await;
-        match step.map_err(|error| (SASL_AUTHENTICATION_FAILED, error.message))? {
+        let code =
+            |code| if code == ErrorCode::Overloaded { NONE } else { SASL_AUTHENTICATION_FAILED };
+        match step.map_err(|error| (code(error.code), error.message))? {
             SaslStep::Continue(next, answer) => {
                 self.exchange = Some(next);
                 Ok(answer)

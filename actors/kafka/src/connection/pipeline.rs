@@ -247,6 +247,9 @@ impl RequestReader<'_> {
             ParsedRequest::Known(request) => request.api.key,
             ParsedRequest::UnknownApiVersions { .. } => ApiKey::ApiVersions,
         };
+        if api == ApiKey::ApiVersions {
+            self.login.check_has_not_ended()?;
+        }
         let work = match parsed {
             ParsedRequest::Known(request) => match request.api.handler {
                 ApiHandler::Produce => {

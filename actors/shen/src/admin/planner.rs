@@ -18,14 +18,14 @@ pub(crate) use status::SharedPlannerState;
 use super::Administration;
 use pyralog_behaviour::{ChildSpec, Vitals};
 use pyralog_directory::{Directory, FeatureLevel};
-use pyralog_model::{ApiError, ErrorCode, FencingToken, LeaseHolderId, LeaseName};
+use pyralog_model::{
+    ApiError, ErrorCode, FencingToken, LeaseHolderId, LeaseName, MAINTENANCE_LEASE,
+};
 use ractor::ActorProcessingErr;
 use reports::Observer;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// The lease of the Pyramid that plans.
-const MAINTENANCE_LEASE: &str = "pyralog.maintenance";
 /// The bounds of the time between two rounds while the directory does not change.
 const INTERVAL_MIN: Duration = Duration::from_millis(250);
 const INTERVAL_MAX: Duration = Duration::from_secs(10);

@@ -60,6 +60,7 @@ fn a_denial_wins_and_the_default_is_a_denial() {
         ("User:b", Read, "private.1", false),
         ("User:b", Read, "__actors", false),
         ("User:b", Read, "__audit", false),
+        ("User:b", Read, "actors.dead", false),
         ("User:b", Read, "__groups", true),
         ("User:c", Read, "near", true),
         ("User:c", Read, "far", false),
@@ -115,4 +116,32 @@ fn a_deleted_user_leaves_no_rule_and_no_quota() {
     assert!(!format!("{state:?}").contains("salt"));
     state.apply(3, &[AccessChange::DeleteUser("a".into())]);
     assert_eq!((state.rules().count(), state.quota("a", QuotaKind::Produce)), (0, Some(7)));
+}
+
+#[test]
+fn no_pattern_allows_the_lease_of_the_planner() {
+    let resource = ResourceType::Lease;
+    let state = state(&[AccessRule { resource, ..rule("User:a *", Write, false) }]);
+    let allows =
+        |name| state.authorize(AccessQuestion { resource, ..question("User:a", Write) }, name);
+    assert!(allows("mine") && !allows(pyralog_model::MAINTENANCE_LEASE));
+}
+
+#[test]
+fn a_password_that_is_replaced_for_one_mechanism_ends_for_both() {
+    use ScramMechanism::{Sha256, Sha512};
+    let mut state = AccessState::default();
+    let mut set = |mechanism: ScramMechanism, salt: u8| {
+        let key = vec![0; mechanism.key_bytes()];
+        let verifier = ScramVerifier {
+            salt: vec![salt],
+            iterations: 4_096,
+            stored_key: key.clone(),
+            server_key: key,
+        };
+        state.apply(1, &[AccessChange::SetVerifier("a".into(), mechanism, Some(verifier))]);
+        state.users()["a"].verifiers.len()
+    };
+    assert_eq!([set(Sha256, 1), set(Sha512, 1), set(Sha256, 2)], [1, 2, 1]);
+    assert_eq!([set(Sha512, 3), set(Sha256, 4)], [2, 2]);
 }

@@ -9,9 +9,9 @@ import subprocess
 import tempfile
 from pathlib import Path
 
+from scenario import isolation
 from scenario.site import Site
 
-from .. import isolation
 from . import cold, hot
 from .run import Run
 

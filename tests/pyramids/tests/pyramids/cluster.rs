@@ -4,7 +4,7 @@ use crate::bucket::SimBucket;
 use crate::model::{LogKind, PartitionModel, RETENTION};
 use crate::random::Random;
 use crate::report::{count, fail, note, require};
-use crate::workload::{self, ActorModel, GroupModel};
+use crate::workload::{self, AccessModel, ActorModel, GroupModel};
 use crate::world::{Network, Node, NodeProcess, ProcessPhase};
 use pyralog_directory::Directory;
 use pyralog_model::{LogNumber, NodeNumber, PartitionId};
@@ -29,6 +29,7 @@ pub struct RunShape {
     pub pyramids: usize,
     pub has_groups: bool,
     pub has_actors: bool,
+    pub has_logins: bool,
     pub has_sql: bool,
     /// The cluster repairs and balances itself. Witnesses and drains do not depend on this.
     pub has_planner: bool,
@@ -43,6 +44,7 @@ pub struct Cluster {
     pub obelisk: Rc<Node>,
     pub group: GroupModel,
     pub actors: ActorModel,
+    pub access: AccessModel,
     /// No fault is in effect, and the cluster was whole after the last one.
     pub is_calm: Cell<bool>,
     /// The data of a node was destroyed, and the cluster has not been whole since.
@@ -71,6 +73,7 @@ impl Cluster {
             network,
             group: GroupModel::default(),
             actors: ActorModel::default(),
+            access: AccessModel::default(),
             is_calm: Cell::new(false),
             has_damage: Cell::new(false),
             has_recovered: Cell::new(false),

@@ -233,6 +233,7 @@ pub async fn check_end_of_run(cluster: &Cluster) {
         if cluster.shape.has_actors {
             cluster.actors.check_arrivals(cluster, &process).await?;
         }
+        cluster.access.check_all_nodes(cluster).await?;
         // This is what `pyralog status` shows. It includes the internal logs.
         let partitions =
             answered(process.ask(|shen| async move { shen.view().replicas(None).await }).await)?;

@@ -1,4 +1,5 @@
-//! The series of seeds, and what each one must achieve: the general one, one with a bucket, and one with actors.
+//! The series of seeds, and what each one must achieve: the general one, one with a bucket, and one with
+//! actors and logins.
 
 use crate::faults::FAULT_COUNTS;
 use pyralog_model::ClusterBug;
@@ -6,7 +7,7 @@ use pyralog_model::ClusterBug;
 pub struct Series {
     pub first_seed: u64,
     pub has_bucket: bool,
-    /// The share of the runs that have durable actors.
+    /// The share of the runs that have durable actors. The same share has logins.
     pub actors_percent: u64,
     pub runs: u64,
     pub runs_full: u64,
@@ -44,9 +45,9 @@ pub static SERIES: [Series; 3] = [
         actors_percent: 100,
         runs: 4,
         runs_full: 200,
-        counts: &[&["checked auditors", "compactions"]],
-        bugs: &MESSAGE_BUGS,
-        bugs_found_min: 4,
+        counts: &[&ACTOR_AND_LOGIN_COUNTS],
+        bugs: &ACTOR_AND_LOGIN_BUGS,
+        bugs_found_min: 6,
     },
 ];
 
@@ -124,9 +125,19 @@ const BUCKET_BUGS: [ClusterBug; 6] = [
     ClusterBug::BackupMissesTombstone,
 ];
 
-const MESSAGE_BUGS: [ClusterBug; 4] = [
+const ACTOR_AND_LOGIN_COUNTS: [&str; 5] = [
+    "checked auditors",
+    "checked denials",
+    "checked ends of logins",
+    "checked grants",
+    "compactions",
+];
+
+const ACTOR_AND_LOGIN_BUGS: [ClusterBug; 6] = [
     ClusterBug::RepeatedDeliveryIsStored,
     ClusterBug::HandledAfterCommit,
     ClusterBug::FiredTimersReturn,
     ClusterBug::TimersAreForgotten,
+    ClusterBug::GrantsOutliveRules,
+    ClusterBug::LoginOutlivesPassword,
 ];

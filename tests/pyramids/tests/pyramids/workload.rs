@@ -1,5 +1,6 @@
 //! The clients of a run. Each checks every answer that it gets.
 
+mod access;
 mod actors;
 mod groups;
 pub mod kafka;
@@ -7,6 +8,7 @@ pub mod messages;
 mod producer;
 pub mod reads;
 
+pub use access::AccessModel;
 pub use actors::{Account, ActorModel};
 pub use groups::GroupModel;
 pub use producer::produce;
@@ -23,6 +25,10 @@ pub fn start(cluster: &Rc<Cluster>) {
     spawn_local(read_randomly(cluster.clone()));
     if cluster.shape.has_bucket {
         spawn_local(read_tiered_logs(cluster.clone()));
+    }
+    if cluster.shape.has_logins {
+        spawn_local(access::change_rules(cluster.clone()));
+        spawn_local(access::use_rights(cluster.clone()));
     }
     if cluster.shape.has_groups {
         spawn_local(groups::commit_offsets(cluster.clone()));

@@ -8,6 +8,7 @@ use tokio::net::TcpStream;
 
 pub const OFFSET_OUT_OF_RANGE: i16 = 1;
 pub const NOT_ENOUGH_REPLICAS: i16 = 19;
+pub const TOPIC_AUTHORIZATION_FAILED: i16 = 29;
 pub const OUT_OF_ORDER_SEQUENCE_NUMBER: i16 = 45;
 pub const UNKNOWN_PRODUCER_ID: i16 = 59;
 pub const NO_REASSIGNMENT_IN_PROGRESS: i16 = 85;
@@ -68,6 +69,14 @@ impl Request {
     async fn send(self, process: &NodeProcess) -> KafkaResult<Bytes> {
         exchange(process, vec![self]).await.pop().ok_or(NO_RESPONSE)
     }
+
+    async fn send_on(self, process: &NodeProcess, stream: &mut TcpStream) -> Option<Bytes> {
+        let exchanged = async {
+            stream.write_all(&self.into_frame()).await?;
+            read_response(stream).await
+        };
+        process.while_running(exchanged).await?.ok()
+    }
 }
 
 /// Sends all requests at once on one connection. Returns the responses that arrive.
@@ -83,15 +92,19 @@ async fn exchange(process: &NodeProcess, requests: Vec<Request>) -> Vec<Bytes> {
         stream.set_nodelay(true)?;
         stream.write_all(&frames.concat()).await?;
         while responses.len() < count {
-            let mut response = vec![0; stream.read_u32().await? as usize];
-            stream.read_exact(&mut response).await?;
-            responses.push(Bytes::from(response).slice(4..));
+            responses.push(read_response(&mut stream).await?);
         }
         process.idle_connections.lock().unwrap().push(stream);
         std::io::Result::Ok(())
     };
     process.while_running(exchanged).await;
     responses
+}
+
+async fn read_response(stream: &mut TcpStream) -> std::io::Result<Bytes> {
+    let mut response = vec![0; stream.read_u32().await? as usize];
+    stream.read_exact(&mut response).await?;
+    Ok(Bytes::from(response).slice(4..))
 }
 
 /// Skips what [`Request::only`] writes.
@@ -212,4 +225,28 @@ pub async fn cancel_move(process: &NodeProcess, of: TopicPartition<'_>) -> Kafka
     // No message, one topic with its name, and one partition with its number.
     response.advance(3 + topic.len() + 5);
     check_error(&mut response)
+}
+
+/// Opens a connection, and logs in with PLAIN.
+pub async fn log_in(process: &NodeProcess, user: &str, password: &str) -> Option<TcpStream> {
+    let mut stream = TcpStream::connect(process.kafka_address).await.ok()?;
+    stream.set_nodelay(true).ok()?;
+    let message = format!("\0{user}\0{password}");
+    let authenticate = Request::new(36, 0).int(message.len() as i32).bytes(message.as_bytes());
+    for request in [Request::new(17, 1).text("PLAIN"), authenticate] {
+        check_error(&mut request.send_on(process, &mut stream).await?).ok()?;
+    }
+    Some(stream)
+}
+
+/// Sends ListOffsets on a connection of `log_in`. Returns its error code, or 0.
+pub async fn try_list_offset(
+    process: &NodeProcess,
+    stream: &mut TcpStream,
+    of: TopicPartition<'_>,
+) -> i16 {
+    let request = Request::new(2, 1).int(-1).only(of).long(EARLIEST);
+    let Some(mut response) = request.send_on(process, stream).await else { return NO_RESPONSE };
+    skip_to_partition(&mut response);
+    response.get_i16()
 }
