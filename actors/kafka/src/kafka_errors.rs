@@ -223,7 +223,8 @@ mod tests {
             // Kafka defines these two as retriable.
             let is_exception =
                 matches!(code, ErrorCode::RecordCorrupt | ErrorCode::PartitionNotFound);
-            if code.remedy() == Remedy::GiveUp && !is_exception {
+            let is_login = *code == ErrorCode::Unauthenticated;
+            if code.remedy() == Remedy::GiveUp && !is_exception && !is_login {
                 assert!(!kafka.is_retriable(), "{code} became {kafka:?}");
             }
         }

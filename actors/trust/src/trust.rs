@@ -213,7 +213,10 @@ fn day_of(time_ms: i64) -> u32 {
     (time_ms / DAY.as_millis() as i64).clamp(0, 1_000_000) as u32
 }
 
-fn read_own(settings: &TrustSettings) -> Result<Option<(Vec<u8>, Vec<u8>)>, TrustError> {
+/// The contents of `tls_cert_file` and `tls_key_file`.
+type OwnFiles = (Vec<u8>, Vec<u8>);
+
+fn read_own(settings: &TrustSettings) -> Result<Option<OwnFiles>, TrustError> {
     let Some((certificate, key)) = &settings.own_files else { return Ok(None) };
     Ok(Some((read(certificate, "tls_cert_file")?, read(key, "tls_key_file")?)))
 }

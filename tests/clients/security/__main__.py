@@ -23,13 +23,14 @@ SCENARIOS = {
     "migration": changes.migration_loses_nothing,
     "rotation": changes.rotation_loses_nothing,
     "no-rights": no_rights.nothing_changes_or_leaks,
-    "manual": manual.commands_work_as_typed,
     "programs": programs.effects_need_rights,
     "revocation": revocation.rights_end_on_open_connections,
     "quotas": revocation.quotas_limit_rates,
     "logins": logins.all_methods_work_without_obelisks,
     "own-certificate": logins.own_certificates_are_reloaded,
     "before-login": before_login.limits_hold,
+    # Its commands are not repeated after a timeout, so it runs when the busy scenarios have ended.
+    "manual": manual.commands_work_as_typed,
     "upgrade": changes.migration_from_the_last_release,
 }
 LONG = {"upgrade": "needs the binary of the last release, which `.ci/run --full` builds"}

@@ -182,6 +182,11 @@ class Cluster:
         assert response.status == 200, document
         return document
 
+    def leader(self, log: str) -> str:
+        """The host that leads the first partition. Its node has the name `host-N-pyramid`."""
+        name: str = self.get(f"/v1/logs/{log}")["partitions"][0]["leader"]
+        return f"10.0.0.{name.split('-')[1]}"
+
     def kafka_settings(
         self, user: str, mechanism: str = "SCRAM-SHA-256", password: str = PASSWORD
     ) -> dict[str, Any]:

@@ -18,7 +18,8 @@ from .identities import OpenIdProvider, certificate
 
 
 def all_methods_work_without_obelisks(site: Site) -> None:
-    cluster, provider = Cluster(site), OpenIdProvider()
+    # The second provider replaces the file with the keys.
+    cluster, stranger, provider = Cluster(site), OpenIdProvider(), OpenIdProvider()
     cluster.pyramids[0].settings.update(
         provider.settings, tls_client_ca_file=certificate("ca", "clients")[0]
     )
@@ -64,7 +65,7 @@ def all_methods_work_without_obelisks(site: Site) -> None:
     invalid = [
         provider.jwt("none"),
         provider.jwt("HS256"),
-        OpenIdProvider().jwt(),
+        stranger.jwt(),
         *(provider.jwt(**one) for one in claims),
     ]
     for login in [basic("admin"), basic("shop", "wrong"), *(f"Bearer {jwt}" for jwt in invalid)]:

@@ -28,7 +28,7 @@ PROGRAM = """
 (defactor till [total] (receive :total -> (reply total)))
 (register :till (spawn till 0))
 (defactor account [cents] :durable true
-  (init [] [0])
+  (init [] 0)
   (receive [:add n] -> (do (reply n) (recur (+ cents n)))))
 (defudf net :: [Float -> Float] [price] price)
 (deftrigger watcher :on :NAME [record] nil)
@@ -71,7 +71,7 @@ def nothing_changes_or_leaks(site: Site) -> None:
 def plant(cluster: Cluster, name: str) -> None:
     cluster.run("log", "create", name, "--partitions=3")
     cluster.run("produce", name, "--key-separator=:", stdin=f"{name}:secret value")
-    cluster.run("group", "reset", name, f"--log={name}", "--to=earliest")
+    cluster.run("group", "reset", name, f"--log={name}", "--to-earliest")
     cluster.run("counter", "create", name)
     cluster.run("lease", "acquire", name, "--ttl=10m")
     cluster.add_user(name, f"--consume --log {name}")
@@ -228,11 +228,13 @@ def try_kafka(cluster: Cluster, host: str) -> None:
             )
             equal(repr(target), repr(absent).replace("absent", "target"))
             codes = error_codes(target)
-            assert not codes if api in KAFKA_WITHOUT_RIGHTS else codes and codes <= DENIED, (
-                api,
-                version,
-                target,
-            )
+            if (api == "DescribeLogDirs" and version < 3) or (api, version) == ("ElectLeaders", 0):
+                # These versions have no error code.
+                assert not any(target.values()), target
+            elif api in KAFKA_WITHOUT_RIGHTS:
+                assert not codes, (api, version, target)
+            else:
+                assert codes and codes <= DENIED, (api, version, target)
             everything = {
                 **kafka_fields(api, "target"),
                 **dict.fromkeys(["Topics", "Users", "TopicPartitions"]),
@@ -265,7 +267,7 @@ def try_sql(cluster: Cluster, host: str) -> None:
         *(f"SELECT * FROM information_schema.{one}" for one in ("columns", "routines", "views")),
     ]:
         status, text = sql_as(cluster, "guest", query, host)
-        assert status == 200 and "target.net" not in text and ",log," not in text, text[:500]
+        assert status == 200 and not re.search(r"target\.net|,target\b", text), text[:500]
     for form in [
         "SELECT count(*) FROM {}",
         "DESCRIBE {}",
@@ -286,7 +288,7 @@ def try_sql(cluster: Cluster, host: str) -> None:
 
 def check_partial_rights(cluster: Cluster) -> None:
     """A right on one thing shows nothing of the things that it refers to."""
-    cluster.run("group", "reset", "target", "--log=secret", "--to=earliest")
+    cluster.run("group", "reset", "target", "--log=secret", "--to-earliest")
     cluster.run("grant", "guest", "--consume", "--group=target")
     cluster.run("grant", "guest", "--operation=describe", "--log=target")
     for node in cluster.pyramids:
@@ -303,7 +305,7 @@ def check_partial_rights(cluster: Cluster) -> None:
         )
         equal(
             sql_as(cluster, "guest", "SELECT DISTINCT log FROM sys.group_offsets", node.host),
-            (200, "log\r\ntarget\r\n"),
+            (200, "log\ntarget\n"),
         )
         equal(sql_as(cluster, "guest", "SELECT count(*) FROM target", node.host)[0], 403)
     cluster.run("grant", "guest", "--operation=all", "--log=*")

@@ -31,7 +31,7 @@ EFFECTS = {
 }
 OWN = """
 (defactor payer [n] :durable true
-  (init [] [0])
+  (init [] 0)
   (receive
     :pay -> (do (http/request {:url "http://127.0.0.1:1/"} :paid) (reply n))
     [:paid _] -> (recur n)))

@@ -14,15 +14,8 @@ from .wire import Codec, KafkaConnection, error_codes, fetch_fields, produce_fie
 
 END_WITHIN_S = 1.0
 TOPIC_AUTHORIZATION_FAILED = 29
-
-
-def leader(cluster: Cluster) -> str:
-    name = cluster.get("/v1/logs/orders")["partitions"][0]["leader"]
-    return next(
-        str(node["kafka"]).split(":")[0]
-        for node in cluster.get("/v1/nodes")["nodes"]
-        if node["name"] == name
-    )
+# A request gets this code if its login ends while it waits.
+REQUEST_TIMED_OUT = 7
 
 
 def fetch_until_refused(connection: KafkaConnection, wait_ms: int) -> float:
@@ -31,7 +24,7 @@ def fetch_until_refused(connection: KafkaConnection, wait_ms: int) -> float:
             codes := error_codes(connection.call("Fetch", 11, fetch_fields("orders", 1, wait_ms)))
         ):
             pass
-        equal(codes, {TOPIC_AUTHORIZATION_FAILED})
+        assert codes in ({TOPIC_AUTHORIZATION_FAILED}, {REQUEST_TIMED_OUT}), codes
     except ConnectionError:
         pass
     return time.monotonic()
@@ -62,7 +55,7 @@ def rights_end_on_open_connections(site: Site) -> None:
 
         waits = [partial(stream_ends, index) for index in range(len(streams))]
         for wait_ms in (50, 60_000):
-            connection = KafkaConnection(leader(cluster), cluster.tls()).login(user)
+            connection = KafkaConnection(cluster.leader("orders"), cluster.tls()).login(user)
             waits.append(partial(fetch_until_refused, connection, wait_ms))
         with ThreadPoolExecutor(len(waits)) as pool:
             ends = [pool.submit(wait) for wait in waits]

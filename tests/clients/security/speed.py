@@ -35,14 +35,12 @@ def restart(cluster: Cluster, is_secure: bool) -> None:
 def measure(cluster: Cluster, copies: int, load: str, token: str | None) -> Any:
     cluster.run("log", "create", "bench", f"--replication-factor={copies}")
     cluster.run("produce", "bench", stdin="first")
-    name = cluster.get("/v1/logs/bench")["partitions"][0]["leader"]
-    [leader] = [node["kafka"] for node in cluster.get("/v1/nodes")["nodes"] if node["name"] == name]
     login = {"PYRALOG_TOKEN": token, "PYRALOG_CA_FILE": str(cluster.ca_file)} if token else {}
     command = [
         cluster.binary,
         "bench",
         "produce",
-        f"--bootstrap={leader}",
+        f"--bootstrap={cluster.leader('bench')}:9092",
         "--seconds=2",
         "-o",
         "json",

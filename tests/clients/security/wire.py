@@ -94,7 +94,8 @@ class Codec:
                 else {"true": 1, "false": 0}.get(default, default)
             )
             return struct.pack(
-                f">{NUMBERS[kind]}", int(number, 0) if isinstance(number, str) else number
+                f">{NUMBERS[kind]}",
+                int(number.replace("null", "0"), 0) if isinstance(number, str) else number,
             )
         if kind == "uuid":
             return value if isinstance(value, bytes) else bytes(16)

@@ -40,7 +40,8 @@ pub(crate) async fn handle(
     request: &KafkaRequest,
 ) -> Result<KafkaResponse, CloseReason> {
     let ElectLeadersRequest { election, topics, timeout_ms } = read(request)?;
-    let error = match request.authorize_cluster() {
+    let allowed = request.authorize_cluster();
+    let error = match allowed {
         Err((code, _)) => code,
         Ok(()) if matches!(election, PREFERRED | UNCLEAN) => NONE,
         Ok(()) => INVALID_REQUEST,
@@ -51,9 +52,10 @@ pub(crate) async fn handle(
         out.error_code(error);
     }
     let (deadline, messages) = (deadline(timeout_ms), ErrorMessages::default());
-    let mut elections = Elections { context, election, deadline, messages, out };
+    let mut elections = Elections { context, election, allowed, deadline, messages, out };
     match topics {
-        _ if error != NONE => elections.out.count(0),
+        // Version 0 has error codes only for partitions.
+        _ if error != NONE && (request.version >= 1 || topics.is_none()) => elections.out.count(0),
         Some(topics) => {
             elections.out.count(topics.len());
             for TopicPartitions { name, partitions } in topics {
@@ -75,6 +77,7 @@ pub(crate) async fn handle(
 struct Elections<'a> {
     context: &'a KafkaContext,
     election: i8,
+    allowed: Result<(), KafkaError>,
     deadline: Instant,
     messages: ErrorMessages,
     out: WireWriter,
@@ -88,7 +91,10 @@ impl Elections<'_> {
         self.out.count(partitions.len());
         for index in partitions {
             let id = partition_id(log.as_deref(), index);
-            let result = elect(self.context, id, self.election, self.deadline).await;
+            let result = match &self.allowed {
+                Ok(()) => elect(self.context, id, self.election, self.deadline).await,
+                Err(denial) => Err(denial.clone()),
+            };
             let (error, message) = self.messages.code_and_message(result);
             self.out.i32(index);
             self.out.error_code(error);
