@@ -8,15 +8,20 @@ use crate::quota::QuotaAccounts;
 use pyralog_behaviour::{ChildSpec, Vitals};
 use pyralog_directory::{AccessState, Directory};
 use pyralog_env::{Clock, Entropy};
+use pyralog_model::{ApiError, ErrorCode};
+use pyralog_pharaoh::DirectoryHub;
 use pyralog_shen::Shen;
 use pyralog_trust::{Cookie, Trust};
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Semaphore, watch};
+use tokio::time::timeout;
 
 /// How often the files with the cookie, certificates and keys are read again.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
+/// How long a login waits for the users and rules of a node that starts.
+const RULES_TIMEOUT: Duration = Duration::from_secs(5);
 /// Passwords that are hashed at the same time.
 const HASHES_MAX: usize = 2;
 
@@ -37,6 +42,7 @@ pub struct Access(pub(crate) Arc<SharedAccess>);
 
 pub(crate) struct SharedAccess {
     pub(crate) settings: AccessSettings,
+    hub: DirectoryHub,
     directory: watch::Receiver<Arc<Directory>>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) entropy: Arc<dyn Entropy>,
@@ -50,16 +56,17 @@ pub(crate) struct SharedAccess {
 }
 
 impl Access {
-    /// `directory` is this node's copy, so logins need no Obelisk.
+    /// `hub` has this node's copy of the directory, so logins need no Obelisk.
     pub fn new(
         settings: AccessSettings,
-        directory: watch::Receiver<Arc<Directory>>,
+        hub: DirectoryHub,
         clock: Arc<dyn Clock>,
         entropy: Arc<dyn Entropy>,
     ) -> Access {
         Access(Arc::new(SharedAccess {
             settings,
-            directory,
+            directory: hub.watch(),
+            hub,
             clock,
             entropy,
             own_cookie: Default::default(),
@@ -89,6 +96,14 @@ impl Access {
     /// False while nobody has used logins. Such a node writes no audit log, and ignores unknown credentials.
     pub fn is_in_use(&self) -> bool {
         self.is_secure() || self.0.directory.borrow().access().is_used()
+    }
+
+    /// A node that starts has the users and rules from when it stopped. Logins wait for the current ones.
+    pub(crate) async fn wait_for_rules(&self) -> Result<(), ApiError> {
+        timeout(RULES_TIMEOUT, self.0.hub.wait_until_caught_up()).await.map_err(|_| {
+            let message = "the node is starting, and does not have the current users and rules yet";
+            ApiError::new(ErrorCode::Unavailable, message)
+        })
     }
 
     pub(crate) fn cookie(&self) -> Cookie {

@@ -12,6 +12,10 @@ use tokio::sync::Notify;
 /// The different events that wait. Only changes may use the second half, so that a flood of other events hides
 /// none.
 const WAITING_MAX: usize = 2_048;
+/// Changes of users, rules and quotas have their own room, because one request can change all rules.
+const MANAGEMENT_MAX: usize = 131_072;
+/// The operation of these changes.
+pub(crate) const MANAGEMENT: &str = "manage";
 /// The allowed events whose last time is remembered.
 const HOURLY_MAX: usize = 16_384;
 const HOUR_MS: u64 = 60 * 60 * 1_000;
@@ -58,6 +62,8 @@ pub(crate) struct AuditQueue {
 struct QueueState {
     entries: Vec<AuditEntry>,
     positions: HashMap<AuditEvent, usize>,
+    /// How many of the entries are of the operation `MANAGEMENT`.
+    management: usize,
     hourly: HashMap<AuditEvent, i64>,
 }
 
@@ -85,8 +91,15 @@ impl AuditEvent {
 impl AuditQueue {
     /// Returns false if the event is only counted as lost.
     fn add(&self, mut event: AuditEvent, now_ms: i64, room: usize) -> bool {
-        let QueueState { entries, positions, .. } = &mut *lock(&self.state);
-        let fits = entries.len() < room || positions.contains_key(&event);
+        let QueueState { entries, positions, management, .. } = &mut *lock(&self.state);
+        let fits = match event.operation == MANAGEMENT {
+            _ if positions.contains_key(&event) => true,
+            true if *management < MANAGEMENT_MAX => {
+                *management += 1;
+                true
+            }
+            _ => entries.len() - *management < room,
+        };
         if !fits {
             event = AuditEvent::new("", None, "", "", "", AuditOutcome::Lost);
         }
@@ -120,7 +133,7 @@ impl AuditQueue {
 
     pub(crate) fn take(&self) -> Vec<AuditEntry> {
         let mut state = lock(&self.state);
-        state.positions.clear();
+        (state.positions, state.management) = Default::default();
         std::mem::take(&mut state.entries)
     }
 }
@@ -159,6 +172,17 @@ mod tests {
         assert_eq!(entries.iter().map(|entry| entry.count).sum::<u64>(), 10_001);
         assert_eq!(entries.last().unwrap().event, event(0, AuditOutcome::Allowed));
         assert_eq!(queue.take(), []);
+    }
+
+    #[test]
+    fn many_new_rules_are_all_kept_and_hide_no_other_change() {
+        let (queue, allowed) = (AuditQueue::default(), |it| event(it, AuditOutcome::Allowed));
+        for number in 0..5_000 {
+            queue.add_always(AuditEvent { operation: MANAGEMENT.into(), ..allowed(number) }, 0);
+        }
+        queue.add_always(allowed(0), 0);
+        let entries = queue.take();
+        assert_eq!((entries.len(), &entries[5_000].event), (5_001, &allowed(0)));
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! The principal of a request, and the only place that asks the rules.
 
 use crate::access::lock;
-use crate::audit::{AuditEvent, AuditOutcome};
+use crate::audit::{AuditEvent, AuditOutcome, MANAGEMENT};
 use crate::{Access, ClientInfo};
 use pyralog_directory::{AccessChange, AccessQuestion, AccessState, QuotaKind};
 use pyralog_model::{
@@ -345,7 +345,7 @@ impl Caller {
             self.check_management(operation)?;
         }
         shen.admin().change_access(changes).await?;
-        changes.iter().for_each(|change| self.record("manage", &change.to_string()));
+        changes.iter().for_each(|change| self.record(MANAGEMENT, &change.to_string()));
         Ok(())
     }
 

@@ -36,8 +36,8 @@ impl Access {
     /// `ANONYMOUS` if the node is not secure.
     ///
     /// # Errors
-    /// `unauthenticated`.
-    pub fn login_without_credentials(&self, client: &ClientInfo) -> Result<Caller, ApiError> {
+    /// `unauthenticated`; `unavailable` while the node starts.
+    pub async fn login_without_credentials(&self, client: &ClientInfo) -> Result<Caller, ApiError> {
         let Some(certificate) = &client.certificate else {
             return match self.is_secure() {
                 true => Err(unauthenticated(
@@ -53,13 +53,14 @@ impl Access {
             self.audit_failure(client, None);
             unauthenticated("the certificate needs one common name, without ':' and '*', and not admin or ANONYMOUS")
         })?;
+        self.wait_for_rules().await?;
         self.accept(client, name, 0, Some(certificate.expires_ms))
     }
 
     /// Logs in with a token of the cluster, or with a JWT.
     ///
     /// # Errors
-    /// `unauthenticated`; `tls-required`.
+    /// `unauthenticated`; `tls-required`; `unavailable` while the node starts, except for `admin`.
     pub async fn login_with_token(
         &self,
         client: &ClientInfo,
@@ -73,6 +74,9 @@ impl Access {
         };
         let token =
             token.map_err(|cause| unauthenticated(format!("the token is invalid: {cause}")));
+        if token.as_ref().is_ok_and(|it| it.user != ADMIN) {
+            self.wait_for_rules().await?;
+        }
         match token
             .clone()
             .and_then(|it| self.accept(client, &it.user, it.generation, Some(it.expires_ms)))
@@ -87,7 +91,8 @@ impl Access {
     /// Logs in with a password in plain text.
     ///
     /// # Errors
-    /// `unauthenticated`; `tls-required`; `overloaded` after many failures of the address.
+    /// `unauthenticated`; `tls-required`; `overloaded` after many failures of the address; `unavailable`
+    /// while the node starts.
     pub async fn login_with_password(
         &self,
         client: &ClientInfo,
@@ -95,6 +100,7 @@ impl Access {
         password: &[u8],
     ) -> Result<Caller, ApiError> {
         client.check_is_private()?;
+        self.wait_for_rules().await?;
         self.wait_for_turn(client).await?;
         let entry = self.state().users().get(user).cloned();
         let is_right = self.is_password(user, entry.as_ref(), password).await;

@@ -83,6 +83,7 @@ impl SaslExchange {
             ExchangeState::ScramFirst(mechanism)
                 if let Some(first) = ClientFirst::parse(message) =>
             {
+                access.wait_for_rules().await?;
                 let state = access.state();
                 let found = state
                     .users()

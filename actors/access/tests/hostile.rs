@@ -11,14 +11,12 @@ use peak_alloc::PeakAlloc;
 use pyralog_access::{
     Access, AccessSettings, ClientInfo, LoginToken, OidcProvider, SaslExchange, SaslStep,
 };
-use pyralog_directory::Directory;
 use pyralog_env::{RealClock, RealEntropy};
 use pyralog_trust::{Cookie, Trust, TrustSettings};
 use std::net::Ipv4Addr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
-use tokio::sync::watch;
 
 #[global_allocator]
 static ALLOCATOR: PeakAlloc = PeakAlloc;
@@ -63,8 +61,7 @@ fn secure_access(cookie: Cookie) -> Access {
             OidcProvider::new(keys.path().into(), "issuer".into(), "pyralog".into()).unwrap(),
         ),
     };
-    let directory = watch::channel(Arc::new(Directory::default())).1;
-    Access::new(settings, directory, Arc::new(RealClock::new()), Arc::new(RealEntropy))
+    Access::new(settings, Default::default(), Arc::new(RealClock::new()), Arc::new(RealEntropy))
 }
 
 #[tokio::test]

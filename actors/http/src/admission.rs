@@ -99,7 +99,7 @@ async fn login(
             })?;
         access.login_with_password(client, user, password.as_bytes()).await
     } else {
-        access.login_without_credentials(client)
+        access.login_without_credentials(client).await
     }
 }
 

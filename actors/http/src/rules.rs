@@ -6,6 +6,11 @@ use crate::request::JsonBody;
 use axum::Json;
 use pyralog_api::{ChangeRulesRequest, QuotaList, RuleList, UserQuota};
 use pyralog_directory::{AccessChange, QuotaKind};
+use pyralog_model::AccessRule;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+const DIRECTORY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// `GET /v1/rules`.
 pub async fn list(context: HttpContext) -> Json<RuleList> {
@@ -17,12 +22,15 @@ pub async fn change(
     WithLogs(context): WithLogs,
     JsonBody(ChangeRulesRequest { add, delete }): JsonBody<ChangeRulesRequest>,
 ) -> Result<Json<RuleList>, HttpError> {
+    delete.iter().chain(&add).try_for_each(AccessRule::validate)?;
+    // Another node may just have added a rule. An old copy would hide that this request deletes it.
+    context.shen.view().wait_for_current_directory(DIRECTORY_TIMEOUT).await?;
     let before = context.access.state();
-    let changed = delete
-        .iter()
-        .filter(|rule| before.has_rule(rule))
-        .chain(add.iter().filter(|rule| !before.has_rule(rule)));
-    let rules = changed.cloned().collect();
+    let (add, mut delete): (BTreeSet<_>, BTreeSet<_>) =
+        (add.into_iter().collect(), delete.into_iter().collect());
+    delete.retain(|rule| before.has_rule(rule) && !add.contains(rule));
+    let add: Vec<_> = add.into_iter().filter(|rule| !before.has_rule(rule)).collect();
+    let rules = delete.iter().chain(&add).cloned().collect();
     let changes = delete
         .into_iter()
         .map(AccessChange::DeleteRule)

@@ -57,7 +57,7 @@ impl TestServer {
         let arguments = HttpArguments {
             access: Access::new(
                 Default::default(),
-                pharaoh.hub().watch(),
+                pharaoh.hub().clone(),
                 Arc::clone(&clock),
                 Arc::new(RealEntropy),
             ),

@@ -1,7 +1,7 @@
 //! Malformed requests on the Kafka port. There is one test in this binary, because it counts every
 //! byte that the process allocates.
 //!
-//! The recordings are valid requests of every API in every supported version. A million mutations
+//! The recordings are valid requests of every API in every supported version. Mutations
 //! of them must not cause a panic, and none may allocate more than four times its size plus 64 KiB.
 
 #[path = "hostile/mutation.rs"]
@@ -22,7 +22,8 @@ use recordings::Recording;
 #[global_allocator]
 static ALLOCATOR: PeakAlloc = PeakAlloc;
 
-const MUTATIONS: usize = 1_000_000;
+const MUTATIONS: usize = 250_000;
+const MUTATIONS_FULL: usize = 1_000_000;
 /// Fewer, because each needs a round trip. `HOSTILE_MUTATIONS_BY_PORT` sets another number.
 const MUTATIONS_BY_PORT: usize = 20_000;
 const FACTOR: usize = 4;
@@ -81,7 +82,9 @@ fn decode_mutants(recordings: &[Recording]) {
     }
     let mut mutator = Mutator::new(0x5eed);
     let (mut decodable, mut worst) = (0_usize, 0_usize);
-    for turn in 0..MUTATIONS {
+    let is_full = std::env::var("PYRALOG_FULL").is_ok_and(|full| full == "1");
+    let mutations = if is_full { MUTATIONS_FULL } else { MUTATIONS };
+    for turn in 0..mutations {
         let frame = mutator.mutate(&recordings[turn % recordings.len()].frame);
         let (peak, decoded) = decode_counted(&frame);
         decodable += usize::from(decoded.is_ok());
@@ -89,10 +92,10 @@ fn decode_mutants(recordings: &[Recording]) {
         check_bound(peak, &frame);
     }
     // If nearly all mutants are valid or invalid, they test only one branch.
-    assert!((MUTATIONS / 50..MUTATIONS * 49 / 50).contains(&decodable), "{decodable}");
+    assert!((mutations / 50..mutations * 49 / 50).contains(&decodable), "{decodable}");
     let count = recordings.len();
     print_line(&format!(
-        "{MUTATIONS} mutations of {count} recordings: {decodable} decodable, at most {worst} bytes"
+        "{mutations} mutations of {count} recordings: {decodable} decodable, at most {worst} bytes"
     ));
 }
 

@@ -3,10 +3,15 @@
 
 use pyralog_directory::Directory;
 use pyralog_model::{ApiError, ErrorCode};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
+use tokio::time::{Instant, timeout_at};
+
+/// How long a node that starts waits for the changes that it has missed. Its disk may be full, or the
+/// Obelisks may have failed just after its registration.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Whether the copy is up to date.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -30,6 +35,8 @@ pub struct DirectoryHub {
     state: Arc<watch::Sender<DirectoryCopyState>>,
     opened: Arc<watch::Sender<bool>>,
     may_serve: Arc<AtomicBool>,
+    /// The index at which this start was registered, and until when the node waits for it.
+    registration: Arc<OnceLock<(u64, Instant)>>,
 }
 
 impl Default for DirectoryHub {
@@ -39,6 +46,7 @@ impl Default for DirectoryHub {
             state: Arc::new(watch::Sender::new(DirectoryCopyState::default())),
             opened: Arc::new(watch::Sender::new(false)),
             may_serve: Arc::new(AtomicBool::new(true)),
+            registration: Arc::default(),
         }
     }
 }
@@ -59,6 +67,27 @@ impl DirectoryHub {
     pub fn allow_serving(&self) {
         if !self.may_serve.swap(true, Ordering::AcqRel) {
             self.directory.send_modify(|_| ());
+        }
+    }
+
+    /// An Obelisk has registered this start with the command of this index.
+    pub(crate) fn set_registered(&self, index: u64) {
+        self.registration.get_or_init(|| (index, Instant::now() + CATCH_UP_TIMEOUT));
+        self.allow_serving();
+    }
+
+    /// Waits until this node may serve, and its copy has the changes that were made while it was down.
+    /// If no Obelisk sends them, the stored copy counts.
+    pub async fn wait_until_caught_up(&self) {
+        // The sender lives as long as this hub.
+        if !self.may_serve() {
+            let _ = self.watch().wait_for(|_| self.may_serve()).await;
+        }
+        if let Some(&(index, deadline)) = self.registration.get()
+            && self.directory.borrow().last_index() < index
+        {
+            let _ =
+                timeout_at(deadline, self.watch().wait_for(|it| it.last_index() >= index)).await;
         }
     }
 
@@ -149,6 +178,7 @@ impl DirectoryHub {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use futures::FutureExt;
     use pyralog_directory::DirectoryCommand;
     use pyralog_model::ClusterId;
 
@@ -168,6 +198,22 @@ mod tests {
         changes.changed().await.unwrap();
         assert!(hub.may_serve());
         assert_eq!(hub.directory().last_index(), 1);
+    }
+
+    #[tokio::test]
+    async fn a_node_that_starts_waits_for_the_changes_that_it_has_missed() {
+        let has_caught_up =
+            |hub: &DirectoryHub| hub.wait_until_caught_up().now_or_never().is_some();
+        let hub = DirectoryHub::not_serving();
+        assert!(!has_caught_up(&hub));
+        hub.set_registered(1);
+        assert!(!has_caught_up(&hub));
+        hub.publish(founded());
+        assert!(has_caught_up(&hub));
+
+        let stuck = DirectoryHub::default();
+        stuck.registration.set((1, Instant::now())).unwrap();
+        tokio::time::timeout(CATCH_UP_TIMEOUT, stuck.wait_until_caught_up()).await.unwrap();
     }
 
     #[tokio::test]

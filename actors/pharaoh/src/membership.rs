@@ -70,7 +70,7 @@ impl Pharaoh {
     }
 
     fn set_membership(&self, membership: NodeMembership) {
-        self.hub().allow_serving();
+        self.hub().set_registered(membership.index);
         self.shared().membership.send_replace(Some(membership));
         self.shared().notify_change();
     }

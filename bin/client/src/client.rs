@@ -82,6 +82,11 @@ impl ApiClient {
         self.ca_pem.as_deref()
     }
 
+    /// True if all its servers have TLS.
+    pub fn has_tls(&self) -> bool {
+        self.servers.iter().all(ServerAddress::has_tls)
+    }
+
     /// Sends the header `Authorization` with each request.
     pub fn with_authorization(self, value: &str) -> Result<ApiClient, Failure> {
         let refuse = |message: String| Failure::new(FailureStatus::Usage, message);

@@ -1,6 +1,6 @@
 //! `pyralog grant`, `revoke` and `grants`: the rules that say who may do what.
 
-use crate::client::block_on;
+use crate::client::{ApiClient, block_on};
 use crate::flags::ApiFlags;
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
@@ -80,7 +80,7 @@ fn operation_parser() -> impl TypedValueParser<Value = Operation> {
     PossibleValuesParser::new(Operation::ALL.map(Operation::as_str)).map(named)
 }
 
-fn principal(who: &str) -> String {
+pub(crate) fn principal(who: &str) -> String {
     match who.split_once(':') {
         Some((kind, name)) if kind.eq_ignore_ascii_case("program") => format!("Program:{name}"),
         Some((kind, name)) if kind.eq_ignore_ascii_case("user") => format!("User:{name}"),
@@ -123,6 +123,10 @@ impl RuleArguments {
                 "'{pattern}' has '*' before its end; a rule has a name or a prefix"
             )));
         }
+        if resource == Log && pattern.contains([',', ' ']) {
+            return Err(usage(format!("no log can have the name '{pattern}'"))
+                .help("repeat --log for each log"));
+        }
         let implied = [
             (self.produce && matches!(resource, Log | TransactionalId)).then_some(Operation::Write),
             (self.consume && matches!(resource, Log | Group)).then_some(Operation::Read),
@@ -150,6 +154,32 @@ impl RuleArguments {
         }
         Ok(rules)
     }
+
+    /// The rules to revoke. `--produce` and `--consume` share the rule for the settings of a log, so it
+    /// ends only with the last of the two.
+    fn rules_to_revoke(&self, existing: &[AccessRule]) -> Result<Vec<AccessRule>, Failure> {
+        let named = self.rules()?;
+        let is_needed = |settings: &AccessRule| {
+            let uses = [Operation::Read, Operation::Write]
+                .map(|operation| AccessRule { operation, ..settings.clone() });
+            uses.iter().any(|rule| existing.contains(rule) && !named.contains(rule))
+        };
+        let is_shared = |rule: &AccessRule| {
+            rule.operation == Operation::DescribeConfigs
+                && !self.operation.contains(&rule.operation)
+        };
+        Ok(named.iter().filter(|rule| !(is_shared(rule) && is_needed(rule))).cloned().collect())
+    }
+}
+
+/// Prints a note if the name may be mistyped.
+pub(crate) fn note_unknown_user(client: &ApiClient, name: &str) {
+    let is_unknown = |UserList { users }| users.iter().all(|user| user.name != name);
+    if !name.contains([':', '*']) && block_on(client.get("/v1/users")).is_ok_and(is_unknown) {
+        output::print_note(&format!(
+            "note: no user '{name}' has a password; until then this applies only to a certificate"
+        ));
+    }
 }
 
 fn usage(message: impl Into<String>) -> Failure {
@@ -162,14 +192,8 @@ pub fn grant(arguments: &RuleArguments) -> Result<(), Failure> {
         arguments.api.client()?,
     );
     let RuleList { rules } = block_on(client.post("/v1/rules", &request))?;
-    let principal = principal(&arguments.who);
-    if let Some(name) = principal.strip_prefix("User:").filter(|name| !name.contains([':', '*']))
-        && block_on(client.get("/v1/users"))
-            .is_ok_and(|UserList { users }| users.iter().all(|user| user.name != name))
-    {
-        output::print_note(&format!(
-            "note: no user '{name}' has a password; until then the rules serve only a certificate"
-        ));
+    if let Some(name) = principal(&arguments.who).strip_prefix("User:") {
+        note_unknown_user(&client, name);
     }
     arguments.api.print(&rules, || {
         if rules.is_empty() { "the rules exist already".to_owned() } else { lines("added", &rules) }
@@ -177,8 +201,11 @@ pub fn grant(arguments: &RuleArguments) -> Result<(), Failure> {
 }
 
 pub fn revoke(arguments: &RuleArguments) -> Result<(), Failure> {
-    let request = ChangeRulesRequest { add: Vec::new(), delete: arguments.rules()? };
-    let RuleList { rules } = block_on(arguments.api.client()?.post("/v1/rules", &request))?;
+    let client = arguments.api.client()?;
+    let RuleList { rules: existing } = block_on(client.get("/v1/rules"))?;
+    let request =
+        ChangeRulesRequest { add: Vec::new(), delete: arguments.rules_to_revoke(&existing)? };
+    let RuleList { rules } = block_on(client.post("/v1/rules", &request))?;
     if rules.is_empty() {
         return Err(Failure::new(FailureStatus::NotFound, "there is no such rule, so nothing was revoked")
             .help("`pyralog grants` shows the rules; `pyralog grant --deny` takes a part of a wider rule away"));

@@ -2,10 +2,11 @@
 
 use crate::client::block_on;
 use crate::flags::ApiFlags;
+use crate::grant::{note_unknown_user, principal};
 use bytesize::ByteSize;
 use clap::{ArgGroup, Subcommand};
 use pyralog_api::{QuotaList, UserQuota};
-use pyralog_text::failure::Failure;
+use pyralog_text::failure::{Failure, FailureStatus};
 use pyralog_text::output;
 
 #[derive(Debug, Subcommand)]
@@ -35,14 +36,29 @@ pub enum QuotaCommand {
     },
 }
 
+fn user_name(who: &str) -> Result<String, Failure> {
+    let principal = principal(who);
+    let name = principal.strip_prefix("User:").filter(|name| !name.contains('*'));
+    name.map(str::to_owned).ok_or_else(|| {
+        Failure::new(
+            FailureStatus::Usage,
+            format!("'{who}' is not a user, so it can have no quota"),
+        )
+        .help("--default limits each user who has no quota of its own")
+    })
+}
+
 pub fn run(command: QuotaCommand) -> Result<(), Failure> {
     let (QuotaList { quotas }, api) = match command {
         QuotaCommand::List { api } => (block_on(api.client()?.get("/v1/quotas"))?, api),
         QuotaCommand::Set { user, produce, consume, api, .. } => {
             let [producer_byte_rate, consumer_byte_rate] =
                 [produce, consume].map(|rate| rate.map(|it| it.as_u64()));
+            let (user, client) = (user.as_deref().map(user_name).transpose()?, api.client()?);
             let quota = UserQuota { user, producer_byte_rate, consumer_byte_rate };
-            (block_on(api.client()?.post("/v1/quotas", &quota))?, api)
+            let quotas = block_on(client.post("/v1/quotas", &quota))?;
+            quota.user.iter().for_each(|name| note_unknown_user(&client, name));
+            (quotas, api)
         }
     };
     let rate = |bytes: Option<u64>| {

@@ -33,12 +33,14 @@ struct StatusReport {
 }
 
 pub fn run(api: &ApiFlags) -> Result<(), Failure> {
+    let client = api.client()?;
+    let scheme = if client.has_tls() { "https" } else { "http" };
     let ClusterStatus { tiers, node, nodes, partitions, warnings, planner, backup } =
-        block_on(tiers::fetch(&api.client()?))?;
+        block_on(tiers::fetch(&client))?;
     let copies = partitions.as_deref().map(CopiesStatus::of);
     let report = StatusReport { copies, warnings, planner, backup, tiers, nodes, node };
     api.print(&report, || {
-        let rows = rows(report.node.clone()).into_iter();
+        let rows = rows(report.node.clone(), scheme).into_iter();
         let lines: Vec<_> =
             rows.filter_map(|(name, value)| Some(format!("{name:8} {}", value?))).collect();
         let nodes = match report.nodes.len() {
@@ -69,7 +71,7 @@ pub fn run(api: &ApiFlags) -> Result<(), Failure> {
 }
 
 /// Label and value of each line. Lines without a value are not printed.
-fn rows(status: StatusResponse) -> Vec<(&'static str, Option<String>)> {
+fn rows(status: StatusResponse, scheme: &str) -> Vec<(&'static str, Option<String>)> {
     let number = status.number.map_or("not registered yet".into(), |n| format!("number {n}"));
     let state = match &status.waits_for {
         None => status.readiness.to_string(),
@@ -95,7 +97,7 @@ fn rows(status: StatusResponse) -> Vec<(&'static str, Option<String>)> {
         ("data", Some(status.data_dir)),
         ("kafka", status.kafka_address),
         ("link", status.link_address),
-        ("http", Some(format!("http://{}", status.http_address))),
+        ("http", Some(format!("{scheme}://{}", status.http_address))),
         ("up", whole_seconds(status.uptime_ms)),
         (
             "logs",

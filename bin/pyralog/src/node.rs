@@ -187,6 +187,7 @@ impl RunningNode {
         match &self.tree.shen {
             Some(shen) => {
                 shen.view().wait_until_joined().await;
+                self.tree.pharaoh.hub().wait_until_caught_up().await;
                 shen.view().wait_until_all_served().await;
             }
             None => {

@@ -9,6 +9,7 @@ use pyralog_model::{
     NodeName, NodeNumber, PartitionId, Schema, StartToken, StoreId,
 };
 
+mod access;
 mod cluster_state;
 mod counters;
 mod golden;

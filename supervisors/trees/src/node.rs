@@ -162,7 +162,7 @@ pub async fn start_node_with(
     let tree_cell = Arc::new(OnceLock::new());
     let (messaging, users) = (Messaging::new(&*arguments.entropy), UserActors::default());
     let (clock, entropy) = (Arc::clone(&arguments.clock), Arc::clone(&arguments.entropy));
-    let access = Access::new(arguments.access, pharaoh.hub().watch(), clock, entropy);
+    let access = Access::new(arguments.access, pharaoh.hub().clone(), clock, entropy);
     let context = Arc::new(NodeContext {
         access: access.clone(),
         disk: Arc::clone(&arguments.disk),

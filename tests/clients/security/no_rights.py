@@ -228,7 +228,7 @@ def try_kafka(cluster: Cluster, host: str) -> None:
             )
             equal(repr(target), repr(absent).replace("absent", "target"))
             codes = error_codes(target)
-            if (api == "DescribeLogDirs" and version < 3) or (api, version) == ("ElectLeaders", 0):
+            if api == "DescribeLogDirs" and version < 3:
                 # These versions have no error code.
                 assert not any(target.values()), target
             elif api in KAFKA_WITHOUT_RIGHTS:

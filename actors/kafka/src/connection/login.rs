@@ -25,11 +25,14 @@ pub(super) struct ConnectionLogin {
 }
 
 impl ConnectionLogin {
-    pub(super) fn new(access: &Access, client: ClientInfo) -> Result<ConnectionLogin, CloseReason> {
+    pub(super) async fn new(
+        access: &Access,
+        client: ClientInfo,
+    ) -> Result<ConnectionLogin, CloseReason> {
         if access.is_secure() {
             client.check_is_private().map_err(|error| CloseReason::Login(error.message))?;
         }
-        let caller = access.login_without_credentials(&client).ok();
+        let caller = access.login_without_credentials(&client).await.ok();
         Ok(ConnectionLogin { client, caller, exchange: None, has_sasl_login: false })
     }
 
@@ -113,15 +116,17 @@ impl ConnectionLogin {
         Ok(())
     }
 
-    /// The error has no code if the node is too busy to check the login.
+    /// The error has no code if the node cannot check the login now.
     async fn step(&mut self, access: &Access, message: &[u8]) -> Result<String, KafkaError> {
         let exchange = self
             .exchange
             .take()
             .ok_or_else(|| (ILLEGAL_SASL_STATE, "SaslHandshake must come first".to_owned()))?;
         let step = exchange.step(access, &self.client, message).await;
-        let code =
-            |code| if code == ErrorCode::Overloaded { NONE } else { SASL_AUTHENTICATION_FAILED };
+        let code = |code| match code {
+            ErrorCode::Overloaded | ErrorCode::Unavailable => NONE,
+            _ => SASL_AUTHENTICATION_FAILED,
+        };
         match step.map_err(|error| (code(error.code), error.message))? {
             SaslStep::Continue(next, answer) => {
                 self.exchange = Some(next);

@@ -132,7 +132,7 @@ pub(super) async fn serve(
     let reader = RequestReader {
         frames: FrameReader::new(from, settings.request_bytes_max, settings.transfer_timeout),
         context: &context,
-        login: ConnectionLogin::new(&context.access, client)?,
+        login: Box::pin(ConnectionLogin::new(&context.access, client)).await?,
         vitals,
         idle_timer: RequestTimer::new(),
         refused: produce::RefusedBatches::default(),

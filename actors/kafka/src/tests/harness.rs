@@ -71,7 +71,7 @@ impl Harness {
         let listeners = Arc::from([listener]);
         let arguments = KafkaArguments {
             listeners,
-            access: node::open_access(&shen),
+            access: node::open_access(),
             shen: shen.clone(),
             groups,
             producer_ids,

@@ -110,11 +110,11 @@ async fn start_reconciler(
 }
 
 /// Accepts every client.
-pub fn open_access(shen: &Shen) -> pyralog_access::Access {
+pub fn open_access() -> pyralog_access::Access {
     let (clock, entropy) = (pyralog_env::RealClock::default(), pyralog_env::RealEntropy);
     pyralog_access::Access::new(
         Default::default(),
-        shen.view().watch_directory(),
+        Default::default(),
         Arc::new(clock),
         Arc::new(entropy),
     )

@@ -27,6 +27,8 @@ async fn every_version_of_api_versions_returns_the_supported_apis() {
             .collect();
         // Otherwise librdkafka does not compress with gzip, Snappy and LZ4.
         table[0].1 = 0;
+        // It also refuses to log in without version 0 of SaslHandshake.
+        table.iter_mut().find(|api| api.0 == 17).unwrap().1 = 0;
         assert_eq!(rows, table);
     }
 }

@@ -51,7 +51,7 @@ pub async fn start() -> SocketAddr {
     let producer_ids = Arc::new(CountedProducerIds::default());
     let arguments = KafkaArguments {
         listeners: Arc::from([listener]),
-        access: node::open_access(&shen),
+        access: node::open_access(),
         shen,
         groups,
         producer_ids,

@@ -3,7 +3,7 @@
 //! The directory has the nodes of a partition. Its circle knows the leader and the replicas in sync.
 
 use super::{ClusterView, no_log};
-use pyralog_directory::Directory;
+use pyralog_directory::{Directory, NodeEntry};
 use pyralog_model::{ApiError, ErrorCode, LeaderEpoch, NodeNumber, PartitionId, StoreId};
 use pyralog_partition::{
     PartitionLeader, ServedPartition, earlier_stores_of, is_replicated, stores_of,
@@ -151,10 +151,12 @@ fn elsewhere(directory: &Directory, partition: PartitionId, leader: NodeNumber) 
     let node = directory.node(leader);
     let name = node.map_or("", |node| node.name.0.as_str());
     let http = node.and_then(|node| node.advertised.get("http")).map_or("", String::as_str);
+    let is_secure = node.is_some_and(|node| node.advertised.contains_key(NodeEntry::SECURE_KEY));
+    let scheme = if is_secure { "https" } else { "http" };
     ApiError::new(
         ErrorCode::Elsewhere,
         format!(
-            "partition {} of log '{log}' is on node '{name}', not on this one; ask http://{http}",
+            "partition {} of log '{log}' is on node '{name}', not on this one; ask {scheme}://{http}",
             partition.partition.0
         ),
     )

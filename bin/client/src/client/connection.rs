@@ -28,8 +28,8 @@ pub async fn connect_to_first<'a>(
         {
             Ok(sender) => return Ok((server, sender)),
             Err(error) => {
-                tls_help = tls_help
-                    .or(error.get_ref().and_then(|cause| cause.downcast_ref()).map(help_for));
+                let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
+                tls_help = tls_help.or(cause.map(|cause| help_for(cause, ca_pem.is_some())));
                 failures.push(format!("{server}: {error}"));
             }
         }
@@ -43,11 +43,14 @@ pub async fn connect_to_first<'a>(
     })
 }
 
-fn help_for(error: &rustls::Error) -> &'static str {
+fn help_for(error: &rustls::Error, has_ca: bool) -> &'static str {
     use CertificateError::{BadSignature, NotValidForName, NotValidForNameContext, UnknownIssuer};
     match error {
         rustls::Error::InvalidCertificate(NotValidForName | NotValidForNameContext { .. }) => {
-            "use a name that the certificate has, or add this one to the node's tls_names"
+            "use the port of HTTP and a name that the certificate has, or add this name to the node's tls_names"
+        }
+        rustls::Error::InvalidCertificate(UnknownIssuer | BadSignature) if !has_ca => {
+            "no login names this server; use `pyralog login` with all servers, and --cookie-file or --ca-file"
         }
         rustls::Error::InvalidCertificate(UnknownIssuer | BadSignature) => {
             "the node has another cookie or CA than expected; use `pyralog login` with --cookie-file or --ca-file"

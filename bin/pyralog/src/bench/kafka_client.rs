@@ -142,7 +142,10 @@ pub async fn check_log(bootstrap: &str, log: &str, partitions: u32) -> Result<()
     let request = MetadataRequest::default()
         .with_topics(Some(vec![topic]))
         .with_allow_auto_topic_creation(false);
-    let response = call(&mut connect(bootstrap).await?, &request, METADATA_VERSION).await?;
+    let response = call(&mut connect(bootstrap).await?, &request, METADATA_VERSION).await;
+    let response = response.map_err(|failure| {
+        failure.help("a secure node needs PYRALOG_CA_FILE and PYRALOG_TOKEN=\"$(pyralog token)\"")
+    })?;
     let found = response.topics.first().map_or(0, |topic| topic.partitions.len());
     if found >= partitions as usize {
         return Ok(());

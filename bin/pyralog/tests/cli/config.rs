@@ -98,7 +98,7 @@ fn help_and_version_go_to_standard_output() {
     assert!(run_ok(&["--version"]).starts_with("pyralog "));
     run_ok(&["log", "create", "--help"]);
     assert_fails(&["log", "crate"], 2, &["create"]);
-    assert_fails(&["lgo", "list"], 2, &["'lgo'", "a similar subcommand exists: 'log'"]);
+    assert_fails(&["cosnume", "a"], 2, &["'cosnume'", "similar", "'consume'"]);
     // Without arguments the data directory would be a guess.
     assert_fails(&[], 2, &["Usage:", "no command and no node to run", "--data-dir"]);
 }
@@ -127,5 +127,5 @@ fn an_unreachable_server_is_a_retryable_failure() {
     let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     let server = format!("http://{free}");
     assert_fails(&["status", "--server", &server], 4, &["cannot reach a node", "pyralog dev"]);
-    assert_fails(&["status", "--server", "https://a:1"], 2, &["TLS"]);
+    assert_fails(&["status", "--server", &format!("https://{free}")], 4, &["cannot reach a node"]);
 }

@@ -120,8 +120,8 @@ const SNAPSHOT: [&str; 20] = [
 fn invalid_encodings_are_rejected() {
     let good = delete(1).encode();
     assert_eq!(
-        DirectoryCommand::decode(&[13, 3, 1]),
-        Err(DecodeError::Version { found: 13, known: 12 }),
+        DirectoryCommand::decode(&[14, 3, 1]),
+        Err(DecodeError::Version { found: 14, known: 13 }),
         "a newer version"
     );
     assert_eq!(
@@ -134,7 +134,7 @@ fn invalid_encodings_are_rejected() {
     assert!(matches!(unknown, Err(DecodeError::Malformed(_))));
     for found in [0, 1] {
         let old = DirectoryCommand::decode(&[found, 0]);
-        assert_eq!(old, Err(DecodeError::Version { found: found.into(), known: 12 }));
+        assert_eq!(old, Err(DecodeError::Version { found: found.into(), known: 13 }));
     }
     assert!(matches!(DirectoryCommand::decode(&good[..2]), Err(DecodeError::Malformed(_))));
     let long = vec![1; 65_537];
@@ -232,7 +232,7 @@ proptest! {
     fn hostile_bytes_never_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
         let _ = DirectoryCommand::decode(&bytes);
         let _ = Directory::restore(&bytes);
-        for version in [1, 2, 3, 4, 5, 6, 7, 8, 9] {
+        for version in 1..=13 {
             let with_version = [&[version][..], &bytes].concat();
             let _ = DirectoryCommand::decode(&with_version);
             let _ = Directory::restore(&with_version);

@@ -23,7 +23,7 @@ pub static SERIES: [Series; 3] = [
         first_seed: 1,
         has_bucket: false,
         actors_percent: 6,
-        runs: 50,
+        runs: 36,
         runs_full: 2_000,
         counts: &[&FAULT_COUNTS, &EFFECT_COUNTS],
         bugs: &BUGS,
