@@ -37,6 +37,15 @@ pub fn get(address: SocketAddr, path: &str) -> Result<HttpResponse> {
     request(address, "GET", path, None)
 }
 
+/// Like `get`, with one more header.
+pub fn get_with_header(
+    address: SocketAddr,
+    path: &str,
+    (name, value): (&str, &str),
+) -> Result<HttpResponse> {
+    exchange(address, "GET", path, &format!("{name}: {value}\r\n"), None)
+}
+
 /// Sends a POST request with a JSON body.
 pub fn post(address: SocketAddr, path: &str, body: &Value) -> Result<HttpResponse> {
     request(address, "POST", path, Some(body.to_string()))

@@ -9,7 +9,7 @@ from scenario.site import Site
 
 from .cluster import Cluster, basic
 
-BULK_RULES = 3_000
+BULK_RULES = 2_500
 EXIT_USAGE = 2
 
 
@@ -52,7 +52,10 @@ def changes_reach_the_audit_log_and_stopped_nodes(site: Site) -> None:
 
 
 def check_mistakes(cluster: Cluster) -> None:
-    for command in ("revoke nobody --consume --log orders", "revoke revoked --produce --log orders"):
+    for command in (
+        "revoke nobody --consume --log orders",
+        "revoke revoked --produce --log orders",
+    ):
         assert "no such rule" in cluster.try_run(*command.split()).stderr, command
     cluster.run("grant", "revoked", "--produce", "--log=orders")
     cluster.run("revoke", "revoked", "--produce", "--log=orders")

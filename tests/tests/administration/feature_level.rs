@@ -146,6 +146,28 @@ fn stored_messages_and_timers_of_format_9_are_read() {
 }
 
 #[test]
+fn stored_users_rules_and_quotas_of_format_9_are_read() {
+    // "shop:correct horse" and "shop:wrong horse".
+    const RIGHT: &str = "Basic c2hvcDpjb3JyZWN0IGhvcnNl";
+    const WRONG: &str = "Basic c2hvcDp3cm9uZyBob3JzZQ==";
+    let folder = tempfile::tempdir().unwrap();
+    let plan = NodePlan::new(&folder.path().join("data"), &folder.path().join("output"));
+    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/format-9-users");
+    unpack_fixture(&fixture, &plan.data_dir);
+    let node = NodePlan { role: Role::Both, ..plan }.start().unwrap();
+    let get = |path, login| {
+        http::get_with_header(node.plan.http(), path, ("Authorization", login)).unwrap()
+    };
+    assert_eq!(get("/v1/logs/rides", RIGHT).status, 200);
+    assert_eq!(get("/v1/logs/rides", WRONG).status, 401);
+    assert_eq!(get("/v1/logs/other", RIGHT).status, 403);
+    let quotas = get("/v1/quotas", RIGHT).json().unwrap();
+    assert_eq!(quotas["quotas"][0]["consumer_byte_rate"], 5_000_000);
+    let denials = "SELECT outcome FROM __audit WHERE resource = 'log other'";
+    ProgramClient(node.plan.http()).wait_for_rows(denials, &json!([["denied"]]));
+}
+
+#[test]
 fn the_bucket_of_the_first_format_is_restored() {
     let folder = tempfile::tempdir().unwrap();
     let bucket = folder.path().join("bucket");
