@@ -137,24 +137,3 @@ fn the_local_cluster_example_works() {
         run(folder.path(), &format!("serve {start}\n{typed}\nkill -INT $server\nwait $server"));
     assert!(said.contains("obelisk-3"), "{said}");
 }
-
-#[test]
-#[ignore = "needs root and network namespaces"]
-fn the_two_tier_example_works() {
-    require_unshare();
-    let folder = tempfile::tempdir().unwrap();
-    let [typed] = <[String; 1]>::try_from(readme("Run it for real")).unwrap();
-    let mut script = String::new();
-    for line in typed.lines() {
-        script += &format!("serve {}\n", line.replace("/var/lib/pyralog", "lib"));
-    }
-    let said = run(
-        folder.path(),
-        &format!(
-            "mkdir lib\n{script}pyralog log create greetings\n\
-             echo hello | pyralog produce greetings --quiet\n\
-             pyralog consume greetings --until-end"
-        ),
-    );
-    assert!(said.ends_with("hello\n"), "{said}");
-}

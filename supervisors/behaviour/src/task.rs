@@ -1,6 +1,7 @@
 //! An actor that runs one future and takes no messages of its own.
 
 use std::any::Any;
+use std::sync::{Arc, OnceLock};
 
 use futures::future::BoxFuture;
 use ractor::concurrency::JoinHandle;
@@ -20,12 +21,21 @@ pub(crate) async fn spawn_task(
     context: &ChildContext,
 ) -> Result<(ActorRef<TaskMessage>, JoinHandle<()>), SpawnErr> {
     let (dropped_sender, dropped) = oneshot::channel();
-    let arguments = TaskArguments { future, dropped: dropped_sender, vitals: context.vitals() };
+    let task = Arc::new(OnceLock::new());
+    let arguments = TaskArguments {
+        future,
+        task: Arc::clone(&task),
+        dropped: dropped_sender,
+        vitals: context.vitals(),
+    };
     let (actor, join) =
         Actor::spawn_linked(None, TaskActor, arguments, context.supervisor()).await?;
     let join = tokio::spawn(async move {
         // Errors mean that the runtime is shutting down.
         let _ = join.await;
+        // The state of the actor is in the event of its end. A supervisor whose start has failed reads no
+        // events, so that state may never be dropped.
+        task.get().inspect(|task| task.abort());
         let _ = dropped.await;
     });
     Ok((actor, join))
@@ -35,6 +45,8 @@ struct TaskActor;
 
 struct TaskArguments {
     future: TaskFuture,
+    /// Is set when the future is spawned.
+    task: Arc<OnceLock<AbortHandle>>,
     /// Is notified when the future was dropped.
     dropped: oneshot::Sender<()>,
     vitals: Vitals,
@@ -71,10 +83,10 @@ impl Actor for TaskActor {
     async fn pre_start(
         &self,
         myself: ActorRef<TaskMessage>,
-        TaskArguments { future, dropped, vitals }: TaskArguments,
+        TaskArguments { future, task, dropped, vitals }: TaskArguments,
     ) -> Result<TaskState, ActorProcessingErr> {
         let running = tokio::spawn(future);
-        let task = running.abort_handle();
+        let task = task.get_or_init(|| running.abort_handle()).clone();
         tokio::spawn(async move {
             let ended = running.await.unwrap_or_else(|error| match error.try_into_panic() {
                 Ok(panic) => Err(panic_text(&*panic).into()),

@@ -127,7 +127,7 @@ fn each_payment_has_each_effect_once_under_overlapping_faults() {
         let (running, ended) = mpsc::channel::<()>();
         scope.spawn(move || {
             let mut payer = 0;
-            while ended.recv_timeout(Duration::from_millis(200)) == Err(RecvTimeoutError::Timeout) || payer < ACCOUNTS {
+            let mut pay = || {
                 let payment = |at: usize| {
                     let (to, cents, delay) = (random.below(ACCOUNTS).to_string(), 1 + random.below(700), random.below(4_000));
                     // Two payments of one account follow each other, so their order is at stake.
@@ -137,7 +137,12 @@ fn each_payment_has_each_effect_once_under_overlapping_faults() {
                 let payments: Vec<_> = (0..10).map(payment).collect();
                 // The judge reads which payments the log has.
                 payer += 5 * usize::from(clients[random.below(3)].produce("payments", payments).is_ok());
+                payer >= ACCOUNTS
+            };
+            while ended.recv_timeout(Duration::from_millis(200)) == Err(RecvTimeoutError::Timeout) {
+                pay();
             }
+            assert!(wait::holds(PROGRAM_TIMEOUT, pay), "not all accounts have paid");
         });
         (0..if is_full_run() { 30 } else { 3 }).for_each(|round| faults.round(round));
         drop(running);

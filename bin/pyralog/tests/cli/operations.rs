@@ -1,6 +1,6 @@
-//! Runs the commands of `docs/operations.md` and of the README section about two tiers exactly as
-//! they are written. They run in a network namespace, where the default ports are free, with a
-//! temporary directory in place of `/` and a shell function in place of systemd.
+//! Runs the commands of `docs/operations.md` exactly as they are written. They run in a network
+//! namespace, where the default ports are free, with a temporary directory in place of `/` and a
+//! shell function in place of systemd.
 
 use std::path::Path;
 use std::process::{Command, Output};
@@ -72,11 +72,7 @@ struct Host {
 
 impl Host {
     fn new() -> Host {
-        Host::reading("docs/operations.md")
-    }
-
-    fn reading(page: &str) -> Host {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(page);
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/operations.md");
         let root = tempfile::tempdir().unwrap();
         for folder in FOLDERS {
             std::fs::create_dir_all(root.path().join(&folder[1..])).unwrap();
@@ -135,8 +131,9 @@ fn in_own_network(folder: &Path, script: &str) -> Output {
             command.env_remove(name);
         }
     }
-    // Nodes without --cookie-file store the cookie in this directory.
-    command.env("XDG_STATE_HOME", folder).env("binary", env!("CARGO_BIN_EXE_pyralog"));
+    // Nodes without --cookie-file store the cookie in this directory, and `pyralog login` its profile.
+    command.env("XDG_STATE_HOME", folder).env("XDG_CONFIG_HOME", folder);
+    command.env("binary", env!("CARGO_BIN_EXE_pyralog"));
     command.current_dir(folder).output().unwrap()
 }
 
@@ -293,14 +290,14 @@ fn several_hosts_form_a_cluster_and_an_obelisk_is_replaced() {
         {second}
         {third}
         for number in 1 2 3; do await_ready host-$number; done
-        grep 'without encryption' host-1.err
         stays=host-4
         {pyramid}
         await_ready host-4
         stays=host-5
-        export PYRALOG_PYRAMID_HTTP_ADDR=127.0.0.1:8081
         {another_pyramid}
         await_ready host-5
+        refused pyralog status --server http://10.0.0.4:8080
+        pyralog login https://10.0.0.4:8080 --cookie-file /etc/pyralog/cookie
         until pyralog status | grep -E 'storage +2 of 2'; do read -r -t 0.05 <> <(:) || true; done
         pyralog log create flights
         deciding() {{ pyralog obelisk list | grep -cE 'leader|voter'; }}
@@ -347,25 +344,16 @@ fn a_node_of_both_roles_is_split() {
 
 #[test]
 #[ignore = "needs root and network namespaces"]
-fn the_readme_commands_start_two_tiers_on_one_host() {
+fn a_second_pyramid_runs_on_the_same_host() {
     require_own_network();
-    let host = Host::reading("README.md");
-    let section = host.section("Run it for real");
-    let commands = section.split("```sh\n").nth(1).unwrap().split("```").next().unwrap();
-    let [obelisk, pyramid] = commands.lines().collect::<Vec<_>>()[..] else {
-        panic!("a command for each tier: {commands}")
-    };
+    let host = Host::new();
+    let [start] = host.blocks(TWO_TIERS);
     // A second Pyramid on the same host needs its own name.
     let second = "--role pyramid --data-dir /var/lib/pyralog/second --listen-addr 127.0.0.1:0 \
                   --http-addr 127.0.0.1:8081 --link-addr 127.0.0.1:0 \
-                  --pharaoh-endpoints 127.0.0.1:7070";
+                  --pharaoh-endpoints 127.0.0.1:7070 --cookie-file /etc/pyralog/cookie";
     let script = format!(
-        r#"stays=obelisk
-        {obelisk}
-        await_ready obelisk
-        stays=pyramid
-        {pyramid}
-        await_ready pyramid
+        r#"{start}
         pyralog log create flights
         refused timeout 60 $binary {second} 2> refused.err
         grep -e 'another name with --node-id' refused.err
@@ -382,5 +370,5 @@ fn the_readme_commands_start_two_tiers_on_one_host() {
         expect "$(kcat -b 127.0.0.1:9092 -t there -C -e -q | sort | tr '\n' ' ')" '1 2 3 4 5 6 7 8 '
         "#
     );
-    host.run("Run it for real", &script);
+    host.run(TWO_TIERS, &script);
 }

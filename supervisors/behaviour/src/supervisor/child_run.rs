@@ -197,10 +197,12 @@ async fn ensure_linked(
 ) -> Result<StartedChild, String> {
     let is_linked = |cell: &ActorCell| cell.try_get_supervisor().as_ref() == Some(&supervisor);
     let is_alive = |cell: &ActorCell| cell.get_status() < ActorStatus::Draining;
-    if is_alive(&started.cell) && !is_linked(&started.cell) {
+    // An actor that ends changes its status before it unlinks itself. So the status is read last.
+    let lacks_link = |cell: &ActorCell| !is_linked(cell) && is_alive(cell);
+    if lacks_link(&started.cell) {
         started.cell.link(supervisor.clone());
     }
-    if is_alive(&started.cell) && !is_linked(&started.cell) {
+    if lacks_link(&started.cell) {
         started.cell.kill();
         let _ = started.join.await;
         return Err("its supervisor is stopping".to_owned());

@@ -132,7 +132,8 @@ impl SupervisorState {
                 self.step(position, ChildEvent::Started(position));
             }
             RunEvent::StartFailed(reason) => self.on_start_failed(position, reason),
-            RunEvent::Ended => self.on_ended(position),
+            RunEvent::Ended if self.wait_for_exit(position) => {}
+            RunEvent::Ended | RunEvent::EndedAgain => self.on_ended(position),
             RunEvent::DelayElapsed => self.step(position, ChildEvent::DelayElapsed(position)),
         }
     }
@@ -150,6 +151,17 @@ impl SupervisorState {
             self.record_failure(position, reason);
         }
         self.step(position, ChildEvent::StartFailed(position));
+    }
+
+    /// ractor prefers supervision events to messages, but misses one that arrives between its looks at
+    /// the two queues. Returns true if the end of this child must be handled later for that reason.
+    fn wait_for_exit(&self, position: u64) -> bool {
+        self.children.get(&position).is_some_and(|child| {
+            let (generation, event) = (child.generation, RunEvent::EndedAgain);
+            let again = InternalEvent::Child { position, generation, event };
+            child.cell.as_ref().is_some_and(|cell| !self.exits.contains_key(&cell.get_id()))
+                && self.myself.send_message(again.into()).is_ok()
+        })
     }
 
     fn on_ended(&mut self, position: u64) {

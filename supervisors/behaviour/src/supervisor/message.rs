@@ -65,6 +65,8 @@ pub(crate) enum RunEvent {
     /// With the reason.
     StartFailed(String),
     Ended,
+    /// `Ended` has overtaken the supervision event, which has been handled since.
+    EndedAgain,
     /// The delay before the next run is over.
     DelayElapsed,
 }

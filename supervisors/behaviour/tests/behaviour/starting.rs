@@ -4,11 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use pyralog_behaviour::{ChildContext, ChildSpec, Supervisor, SupervisorSpec};
+use pyralog_behaviour::{
+    ChildContext, ChildSpec, ReportKind, Restart, Supervisor, SupervisorReports, SupervisorSpec,
+};
 use ractor::{ActorRef, SpawnErr};
 
 use crate::probe::{EventLog, ProbeMessage, ProbeSpec, probe};
-use crate::test_tree::{NO_DELAY, StoppedClock, TestTree, unlimited};
+use crate::test_tree::{DEADLINE, NO_DELAY, StoppedClock, TestTree, unlimited};
 
 async fn start_fails(spec: SupervisorSpec) -> String {
     let clock = Arc::new(StoppedClock::default());
@@ -37,6 +39,39 @@ async fn when_a_first_start_fails_the_earlier_children_are_stopped() {
     assert_eq!(log.of("stop"), ["b", "a"]);
     log.until("gone a", 1).await;
     log.until("gone b", 1).await;
+}
+
+#[tokio::test]
+async fn a_failed_first_start_also_ends_the_earlier_tasks() {
+    let log = EventLog::new();
+    log.failures.store(1, Ordering::SeqCst);
+    let endless = ChildSpec::task("a", "test", |_| Ok(std::future::pending()));
+    let children = vec![endless, ProbeSpec::new("b", &log).may_fail().spec()];
+    let failing = start_fails(SupervisorSpec::rest_for_one(children));
+    let error = tokio::time::timeout(DEADLINE, failing).await.expect("the start ends");
+    assert!(error.contains("root/b did not start"), "{error}");
+}
+
+/// More threads than processors make it likely that a thread is interrupted between two steps.
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
+async fn a_task_that_ends_at_once_has_not_failed() {
+    for _ in 0..300 {
+        let task = |number: u32| {
+            ChildSpec::task(number.to_string(), "test", |_| Ok(async { Ok(()) }))
+                .restart(Restart::Transient)
+        };
+        let (spec, reports) = (
+            SupervisorSpec::one_for_one((0..20).map(task).collect()),
+            SupervisorReports::default(),
+        );
+        let (clock, mut seen) = (Arc::new(StoppedClock::default()), reports.subscribe());
+        let (root, _) = Supervisor::start("root", spec, clock, Some(reports)).await.unwrap();
+        for _ in 0..2 * 20 {
+            let report = tokio::time::timeout(DEADLINE, seen.recv()).await.unwrap().unwrap();
+            assert_ne!(report.kind, ReportKind::Failed, "{report:?}");
+        }
+        root.stop(None);
+    }
 }
 
 #[tokio::test]

@@ -155,9 +155,12 @@ fn a_seed_repeats_its_run() {
             .collect::<Vec<_>>()
     };
     for series in chosen_series() {
-        let first = counts(series, 0);
+        let (first, second) = std::thread::scope(|scope| {
+            let second = scope.spawn(|| counts(series, 1));
+            (counts(series, 0), second.join().unwrap())
+        });
         assert!(!first.is_empty(), "the run has failed");
-        assert_eq!(first, counts(series, 1));
+        assert_eq!(first, second);
     }
 }
 
