@@ -105,6 +105,7 @@ def migrate(site: Site, first_binary: str) -> None:
         for node in cluster.nodes if first_binary != site.binary else []:
             node.binary = site.binary
             restart(node, load)
+        assert all("without encryption" in node.log.read_text() for node in cluster.nodes)
         assert "unauthenticated" in cluster.try_run("user", "create", "early", PLAIN_SERVER).stderr
         cluster.login()
         cluster.add_user("shop", "--produce --log orders")

@@ -9,7 +9,7 @@ use pyralog_env::sim::CutKind;
 use pyralog_log::LogMutation;
 use pyralog_simulator::{DurabilityPlan, simulate_durability};
 
-const SIMULATIONS: u64 = 500;
+const SIMULATIONS: u64 = 1_000;
 const SIMULATIONS_FULL: u64 = 50_000;
 
 #[test]
@@ -21,10 +21,10 @@ fn every_log_keeps_its_durability() {
     print_summary(&format!("{total}"));
     if simulations >= SIMULATIONS {
         use CutKind::{Create, DataWrite, Extension, Rename, Sync};
-        assert_met(&total.met, &[DataWrite, Sync, Create, Extension], 25);
+        assert_met(&total.met, &[DataWrite, Sync, Create, Extension], 50);
         // Only deleted logs and rewritten files are renamed.
-        assert_met(&total.met, &[Rename], 10);
-        assert_counted(&total.counts(), 25);
+        assert_met(&total.met, &[Rename], 20);
+        assert_counted(&total.counts(), 50);
     }
 }
 

@@ -11,9 +11,8 @@ use pyralog_simulator::{LogPlan, simulate_log};
 /// Seeds that once found a bug. They always run first.
 const REGRESSIONS: &str = include_str!("regressions.txt");
 
-/// Power cuts must interrupt each kind of operation this often.
-const CUTS_OF_EACH_KIND_MIN: u64 = 40;
-const LOG_CUTS: u64 = 4_000;
+/// In a full run, power cuts must interrupt each kind of operation this often.
+const CUTS_OF_EACH_KIND_MIN: u64 = 100;
 
 #[test]
 fn acknowledged_records_survive_power_cuts() {
@@ -21,10 +20,10 @@ fn acknowledged_records_survive_power_cuts() {
         simulate_log(seed, &LogPlan::default()).unwrap_or_else(|what| panic!("regression: {what}"));
     }
     let plan = LogPlan::default();
-    let cuts = if is_full() { 100_000 } else { LOG_CUTS };
+    let cuts = if is_full() { 100_000 } else { 10_000 };
     let (total, cuts) = run_simulations(cuts, plan.power_cuts, |seed| simulate_log(seed, &plan));
     print_summary(&format!("{total}"));
-    if cuts >= LOG_CUTS {
+    if cuts >= 10_000 {
         let is_rename = |kind: &CutKind| matches!(kind, CutKind::Rename);
         let (renames, others): (Vec<_>, Vec<_>) = CutKind::ALL.into_iter().partition(is_rename);
         assert_met(&total.met, &others, CUTS_OF_EACH_KIND_MIN);
