@@ -48,7 +48,7 @@ def measure(cluster: Cluster, copies: int, load: str, token: str | None) -> Any:
     report = json.loads(
         subprocess.check_output([*command, *LOADS[load]], env={**os.environ, **login})
     )
-    cluster.run("log", "delete", "bench", "--yes")
+    cluster.run("log", "delete", "bench")
     return report
 
 
