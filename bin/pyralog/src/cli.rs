@@ -251,19 +251,19 @@ fn start_logging(cli: &Cli) -> Result<LogFormat, Failure> {
 /// Suggests a command if two letters were transposed. clap does not recognise `lgo` as `log`,
 /// because the words are too short.
 fn suggest_transposed_command(error: &mut clap::Error) {
-    if error.kind() != ErrorKind::InvalidSubcommand
-        || error.get(ContextKind::SuggestedSubcommand).is_some()
-    {
+    if error.kind() != ErrorKind::InvalidSubcommand {
         return;
     }
     let Some(ContextValue::String(given)) = error.get(ContextKind::InvalidSubcommand) else {
         return;
     };
     let commands = Cli::command();
-    let suggestion = commands
-        .get_subcommands()
-        .map(clap::Command::get_name)
-        .find(|name| strsim::osa_distance(given, name) == 1);
+    let has_suggestion = error.get(ContextKind::SuggestedSubcommand).is_some();
+    // The error does not say which command has this subcommand, so clap's suggestion yields only to a transposition.
+    let suggestion = commands.get_subcommands().map(clap::Command::get_name).find(|name| {
+        strsim::osa_distance(given, name) == 1
+            && (!has_suggestion || strsim::levenshtein(given, name) == 2)
+    });
     if let Some(suggestion) = suggestion {
         let suggestion = ContextValue::Strings(vec![suggestion.to_owned()]);
         error.insert(ContextKind::SuggestedSubcommand, suggestion);

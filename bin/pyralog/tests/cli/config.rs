@@ -98,7 +98,7 @@ fn help_and_version_go_to_standard_output() {
     assert!(run_ok(&["--version"]).starts_with("pyralog "));
     run_ok(&["log", "create", "--help"]);
     assert_fails(&["log", "crate"], 2, &["create"]);
-    assert_fails(&["cosnume", "a"], 2, &["'cosnume'", "similar", "'consume'"]);
+    assert_fails(&["lgo", "list"], 2, &["'lgo'", "a similar subcommand exists: 'log'"]);
     // Without arguments the data directory would be a guess.
     assert_fails(&[], 2, &["Usage:", "no command and no node to run", "--data-dir"]);
 }
