@@ -6,7 +6,7 @@ use crate::login::PasswordCache;
 use crate::login_limit::LoginLimit;
 use crate::quota::QuotaAccounts;
 use pyralog_behaviour::{ChildSpec, Vitals};
-use pyralog_directory::{AccessState, Directory};
+use pyralog_directory::AccessState;
 use pyralog_env::{Clock, Entropy};
 use pyralog_model::{ApiError, ErrorCode};
 use pyralog_pharaoh::DirectoryHub;
@@ -15,7 +15,7 @@ use pyralog_trust::{Cookie, Trust};
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 /// How often the files with the cookie, certificates and keys are read again.
@@ -43,7 +43,6 @@ pub struct Access(pub(crate) Arc<SharedAccess>);
 pub(crate) struct SharedAccess {
     pub(crate) settings: AccessSettings,
     hub: DirectoryHub,
-    directory: watch::Receiver<Arc<Directory>>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) entropy: Arc<dyn Entropy>,
     /// A node without `trust` signs its tokens with this cookie.
@@ -65,7 +64,6 @@ impl Access {
     ) -> Access {
         Access(Arc::new(SharedAccess {
             settings,
-            directory: hub.watch(),
             hub,
             clock,
             entropy,
@@ -90,12 +88,12 @@ impl Access {
 
     /// The current users, rules and quotas.
     pub fn state(&self) -> Arc<AccessState> {
-        Arc::clone(self.0.directory.borrow().access())
+        Arc::clone(self.0.hub.directory().access())
     }
 
     /// False while nobody has used logins. Such a node writes no audit log, and ignores unknown credentials.
     pub fn is_in_use(&self) -> bool {
-        self.is_secure() || self.0.directory.borrow().access().is_used()
+        self.is_secure() || self.0.hub.directory().access().is_used()
     }
 
     /// A node that starts has the users and rules from when it stopped. Logins wait for the current ones.

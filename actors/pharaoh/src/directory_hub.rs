@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 /// How long a node that starts waits for the changes that it has missed. Its disk may be full, or the
 /// Obelisks may have failed just after its registration.
@@ -86,8 +86,7 @@ impl DirectoryHub {
         if let Some(&(index, deadline)) = self.registration.get()
             && self.directory.borrow().last_index() < index
         {
-            let _ =
-                timeout_at(deadline, self.watch().wait_for(|it| it.last_index() >= index)).await;
+            let _ = self.wait_for_index(index, deadline.duration_since(Instant::now())).await;
         }
     }
 

@@ -132,7 +132,7 @@ impl SupervisorState {
                 self.step(position, ChildEvent::Started(position));
             }
             RunEvent::StartFailed(reason) => self.on_start_failed(position, reason),
-            RunEvent::Ended if self.wait_for_exit(position) => {}
+            RunEvent::Ended if self.postpone_end(position) => {}
             RunEvent::Ended | RunEvent::EndedAgain => self.on_ended(position),
             RunEvent::DelayElapsed => self.step(position, ChildEvent::DelayElapsed(position)),
         }
@@ -155,7 +155,7 @@ impl SupervisorState {
 
     /// ractor prefers supervision events to messages, but misses one that arrives between its looks at
     /// the two queues. Returns true if the end of this child must be handled later for that reason.
-    fn wait_for_exit(&self, position: u64) -> bool {
+    fn postpone_end(&self, position: u64) -> bool {
         self.children.get(&position).is_some_and(|child| {
             let (generation, event) = (child.generation, RunEvent::EndedAgain);
             let again = InternalEvent::Child { position, generation, event };
