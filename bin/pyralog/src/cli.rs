@@ -259,7 +259,8 @@ fn suggest_transposed_command(error: &mut clap::Error) {
     };
     let commands = Cli::command();
     let has_suggestion = error.get(ContextKind::SuggestedSubcommand).is_some();
-    // The error does not say which command has this subcommand, so clap's suggestion yields only to a transposition.
+    // These are top-level commands, but the typo may be in a nested one. So a suggestion of clap is
+    // replaced only if two letters were swapped, which is one edit for OSA and two for Levenshtein.
     let suggestion = commands.get_subcommands().map(clap::Command::get_name).find(|name| {
         strsim::osa_distance(given, name) == 1
             && (!has_suggestion || strsim::levenshtein(given, name) == 2)
