@@ -14,7 +14,13 @@ const CONCURRENT_READS: usize = 16;
 impl Uploader {
     /// The local records are uploaded again. A tiered log keeps the cold records that the bucket still has.
     pub(super) async fn cut(&mut self) -> Result<(), ApiError> {
+        self.correct_manifest().await?;
+        // Known damage keeps the records on the disks, so it counts until no manifest names a lost object.
         self.sweep_error = None;
+        Ok(())
+    }
+
+    async fn correct_manifest(&mut self) -> Result<(), ApiError> {
         match self.load().await {
             Err(error)
                 if matches!(error.code, ErrorCode::TierDiverged | ErrorCode::StorageCorrupt) => {}

@@ -1,6 +1,7 @@
 """Buckets that lack manifests or objects, as after an incomplete copy."""
 
 import subprocess
+import time
 
 from scenario.checks import equal, equal_lines, eventually
 from scenario.site import Site
@@ -10,6 +11,7 @@ from ..cluster import Cluster, error_of
 from ..known_log import KnownLog
 from ..log import BACKED_UP, TIERED, Log
 from ..servers.gcs import Blob, Gcs
+from ..servers.web import Request
 from .outages import check_local_work, check_recovery, cold_log
 from .restore_log import next_second
 
@@ -148,7 +150,15 @@ def local_copy(site: Site) -> None:
     cluster.run("backup", "now", exit_codes=(0, 1))
     healthy.wait_cold()
     equal(log.backup("local_start"), 0)
+
+    def run_retention_during_listing(request: Request) -> None:
+        if request.query.get("prefix") == log.prefix + "objects/":
+            healthy.wake_cleanup()
+            time.sleep(0.5)
+
+    store.on_request = run_retention_during_listing
     cluster.run("log", "cut-backup", log.name, "--accept-data-loss")
+    store.on_request = lambda _request: None
     log.wait_cold()
     log.check()
 

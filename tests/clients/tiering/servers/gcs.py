@@ -1,6 +1,7 @@
 """The requests of Google Cloud Storage's XML API that Pyralog uses, on objects in memory."""
 
 import threading
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import datetime, timezone
 from email.utils import format_datetime
@@ -42,6 +43,8 @@ class Gcs:
         self.has_create_if_absent = True
         # Small pages make clients follow continuation tokens.
         self.page_size = 10
+        # Runs before each request, and may delay it.
+        self.on_request: Callable[[Request], None] = lambda _request: None
         self.account = ServiceAccount()
         self.key_file = write_key(folder / "gcs.key", self.account.key_text())
         self.lock = threading.Lock()
@@ -67,6 +70,7 @@ class Gcs:
                 del self.blobs[name]
 
     def respond(self, request: Request) -> Response:
+        self.on_request(request)
         bucket, _, name = request.path[1:].partition("/")
         token = request.headers.get("authorization", "").removeprefix("Bearer ")
         if not self.account.has_signed(token):
