@@ -50,8 +50,6 @@ pub(crate) enum ApiHandler {
     Sasl,
     /// The request is handled when all earlier ones of its connection are answered.
     Other(HandleRequest),
-    /// Like `Other`, with the fetch session of the connection.
-    Fetch,
 }
 
 /// The future is boxed, because the largest handler is far larger than an idle connection.
@@ -75,7 +73,7 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
         key: ApiKey::Produce,
         permission: Log(Write),
         min_version: 3,
-        max_version: 10,
+        max_version: 9,
         first_flexible_version: 9,
         schema: schemas::PRODUCE,
         handler: ApiHandler::Produce,
@@ -85,10 +83,12 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
         key: ApiKey::Fetch,
         permission: Log(Read),
         min_version: 4,
-        max_version: 16,
+        max_version: 12,
         first_flexible_version: 12,
         schema: schemas::FETCH,
-        handler: ApiHandler::Fetch,
+        handler: ApiHandler::Other(|context, addresses, request| {
+            fetch::handle(context, addresses, request).boxed()
+        }),
         decode: |request| Ok(fetch::FetchRequest::read(request).map(drop)?),
     },
     SupportedApi {

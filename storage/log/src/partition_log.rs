@@ -5,8 +5,8 @@
 //!
 //! Two threads write: the committer and the segment writer. Any number of threads read. The
 //! [`SegmentFileWriter`] lock is held while segments are written. The lock of the read view is held
-//! only briefly and never during I/O. Everything before the end of the view is as durable as the log
-//! demands, so readers need no watermark of their own.
+//! only briefly and never during I/O. Everything in the view is as durable as the log demands, so
+//! readers need no watermark of their own.
 
 mod arrival_times;
 mod cleanup;
@@ -15,7 +15,6 @@ mod epochs;
 mod marks;
 mod memory;
 mod replication;
-mod staging;
 mod tier;
 mod timestamps;
 
@@ -37,7 +36,6 @@ use durability::DurabilityState;
 use marks::MarkState;
 use pyralog_env::{Disk, MonotonicTime};
 use pyralog_model::{BatchHeader, LeaderEpoch, Lsn, Offset, PartitionId, StoreId};
-use staging::Staging;
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -90,7 +88,6 @@ pub(crate) struct LogView {
     pub(crate) sessions: SessionTable,
     pub(crate) marks: MarkState,
     pub(crate) tier: TierOffsets,
-    pub(crate) staging: Staging,
 }
 
 /// The result of a read.
@@ -404,17 +401,16 @@ impl PartitionLog {
     }
 
     /// Appends frames to the tail and shows them to readers. They must already be as durable as the
-    /// log demands. Returns the bytes of the tail.
-    pub(crate) fn publish_tail(&self, frames: impl IntoIterator<Item = Frame>) -> usize {
+    /// log demands.
+    pub(crate) fn publish_tail(&self, frames: Vec<Frame>) {
+        let frames: Vec<Frame> = frames.into_iter().map(Frame::detached).collect();
         self.update_view(|view| {
-            for mut frame in frames {
-                frame.detach();
+            for frame in frames {
                 view.advance(&frame);
                 view.tail_bytes += frame.header.frame_bytes();
                 view.tail.push_back(frame);
             }
-            view.tail_bytes
-        })
+        });
     }
 }
 

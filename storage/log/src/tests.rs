@@ -18,7 +18,6 @@ mod resume_snapshot;
 mod retention;
 mod scrub;
 pub(crate) mod sessions;
-mod staging;
 pub(crate) mod test_store;
 mod times;
 mod unsynced;

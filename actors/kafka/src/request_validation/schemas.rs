@@ -53,16 +53,15 @@ pub(crate) const PRODUCE: &[FieldSchema] = &[
 ];
 
 pub(crate) const FETCH: &[FieldSchema] = &[
-    up_to_version(14, I32), // replica id
-    all_versions(I32),      // max wait ms
-    all_versions(I32),      // min bytes
-    all_versions(I32),      // max bytes
-    all_versions(I8),       // isolation level
-    from_version(7, I32),   // session id
-    from_version(7, I32),   // session epoch
+    all_versions(I32),    // replica id
+    all_versions(I32),    // max wait ms
+    all_versions(I32),    // min bytes
+    all_versions(I32),    // max bytes
+    all_versions(I8),     // isolation level
+    from_version(7, I32), // session id
+    from_version(7, I32), // session epoch
     all_versions(array::<fetch::FetchTopic>(&[
-        up_to_version(12, STRING),
-        from_version(13, UUID),
+        all_versions(STRING),
         all_versions(array::<fetch::FetchPartition>(&[
             all_versions(I32),     // partition
             from_version(9, I32),  // leader epoch
@@ -72,14 +71,8 @@ pub(crate) const FETCH: &[FieldSchema] = &[
             all_versions(I32),     // max bytes
         ])),
     ])),
-    from_version(
-        7,
-        array::<fetch::ForgottenTopic>(&[
-            up_to_version(12, STRING),
-            from_version(13, UUID),
-            all_versions(I32_ARRAY),
-        ]),
-    ),
+    // Forgotten topics are skipped, not decoded.
+    from_version(7, FieldType::Array(0, &[all_versions(STRING), all_versions(I32_ARRAY)])),
     from_version(11, STRING), // rack
 ];
 

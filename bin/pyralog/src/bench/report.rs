@@ -112,13 +112,13 @@ impl MeasurementReport {
     }
 }
 
-pub(super) fn object(settings: Value) -> Map<String, Value> {
+fn object(settings: Value) -> Map<String, Value> {
     let Value::Object(settings) = settings else { unreachable!("settings are an object") };
     settings
 }
 
 /// Prints a report as JSON, or its head and `results` as text.
-pub(super) fn print(
+fn print(
     report: &impl Serialize,
     (bench, settings, machine): (&str, &Map<String, Value>, &MachineInfo),
     results: Vec<String>,

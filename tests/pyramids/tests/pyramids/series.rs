@@ -73,7 +73,7 @@ const EFFECT_COUNTS: [&str; 13] = [
     "truncations",
 ];
 
-const BUGS: [ClusterBug; 21] = [
+const BUGS: [ClusterBug; 20] = [
     ClusterBug::OneDiskAcknowledges,
     ClusterBug::ReadyBeforeInSync,
     ClusterBug::RestoredStoreIsTrusted,
@@ -94,7 +94,6 @@ const BUGS: [ClusterBug; 21] = [
     ClusterBug::CleanStopDropsRecords,
     ClusterBug::IndexSkipsUncommitted,
     ClusterBug::WitnessNeverVotes,
-    ClusterBug::StagedCountsAsDurable,
 ];
 
 const BUCKET_COUNTS: [&str; 17] = [

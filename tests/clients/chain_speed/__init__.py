@@ -1,1 +1,0 @@
-"""Measurements of a chain of three copies. `tests/speed/chain` runs them."""
