@@ -56,7 +56,7 @@ quick:
 release:
     tests/speed/build --release --bin pyralog
 
-# Run a script of tests/speed: single-node, cluster, librdkafka or store
+# Run a script of tests/speed: single-node, cluster, chain, librdkafka or store
 speed script *arguments:
     "tests/speed/$1" "${@:2}"
 

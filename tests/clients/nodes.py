@@ -5,7 +5,7 @@ import os
 import subprocess
 import time
 import urllib.request
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import TypeVar
@@ -135,14 +135,18 @@ def single_node(binary, folder):
 
 
 @contextmanager
-def three_pyramids(binary, folder):
-    """The Pyramids, once each of them sees the other ones."""
+def three_pyramids(
+    binary: str, folder: str | Path, prepare: Callable[[Node], None] = lambda _pyramid: None
+) -> Iterator[list[Node]]:
+    """The Pyramids, once each of them sees the other ones. `prepare` runs before their start."""
     addresses = free_addresses(12)
     obelisk = Node(binary, folder, "obelisk", "obelisk", addresses[:3])
     pyramids = [
         Node(binary, folder, f"pyramid-{at}", "pyramid", addresses[3 * at : 3 * at + 3], obelisk)
         for at in (1, 2, 3)
     ]
+    for pyramid in pyramids:
+        prepare(pyramid)
 
     def sees_all(pyramid):
         nodes = pyramid.request("/v1/nodes")["nodes"]

@@ -8,6 +8,7 @@ use pyralog_tests::volume::{Volume, require_volumes};
 use pyralog_tests::wait;
 use std::fs;
 use std::os::unix::fs::symlink;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 const VOLUME_BYTES: u64 = 320 << 20;
@@ -16,6 +17,21 @@ static BULK: [u8; 900_000] = [7; 900_000];
 const EVENTUALLY: Duration = Duration::from_secs(60);
 /// The leader changes within a second, and the machine may be busy.
 const SOON: Duration = Duration::from_secs(10);
+
+/// A disk for each Pyramid.
+fn volumes(folder: &Path) -> Vec<Volume> {
+    (1..=PYRAMIDS)
+        .map(|node| {
+            let of_node = folder.join(format!("disk-{node}"));
+            fs::create_dir_all(&of_node).unwrap();
+            let volume = Volume::create(&of_node, VOLUME_BYTES).unwrap();
+            let data = volume.path().join("data");
+            fs::create_dir_all(&data).unwrap();
+            symlink(data, folder.join(format!("pyramid-{node}-data"))).unwrap();
+            volume
+        })
+        .collect()
+}
 
 /// Leaves no free block.
 fn fill(volume: &Volume) {
@@ -33,17 +49,7 @@ fn epoch(client: &mut KafkaClient) -> i32 {
 fn a_copy_with_room_takes_over() {
     require_volumes();
     let folder = tempfile::tempdir().unwrap();
-    let volumes: Vec<Volume> = (1..=PYRAMIDS)
-        .map(|node| {
-            let of_node = folder.path().join(format!("disk-{node}"));
-            fs::create_dir_all(&of_node).unwrap();
-            let volume = Volume::create(&of_node, VOLUME_BYTES).unwrap();
-            let data = volume.path().join("data");
-            fs::create_dir_all(&data).unwrap();
-            symlink(data, folder.path().join(format!("pyramid-{node}-data"))).unwrap();
-            volume
-        })
-        .collect();
+    let volumes = volumes(folder.path());
     let cluster = PyramidProcesses::start(folder.path()).unwrap();
     let settings = [("min.insync.replicas", "1")];
     let mut client = ReplicatedLogClient::create(&cluster, &settings).unwrap();
@@ -89,4 +95,33 @@ fn a_copy_with_room_takes_over() {
     others().for_each(|volume| volume.free_up().unwrap());
     client.append(&BULK, EVENTUALLY).unwrap();
     cluster.stop().unwrap();
+}
+
+/// The followers have too little room to take over, and enough for the record that the leader has sent.
+#[test]
+#[ignore = "needs root and loop devices"]
+fn the_offset_of_a_withdrawn_record_gets_one_record_on_all_copies() {
+    const REQUEST_TIMED_OUT: i16 = 7;
+    require_volumes();
+    let folder = tempfile::tempdir().unwrap();
+    let volumes = volumes(folder.path());
+    let mut cluster = PyramidProcesses::start(folder.path()).unwrap();
+    let mut client = ReplicatedLogClient::create(&cluster, &[]).unwrap();
+    client.append(&BULK, EVENTUALLY).unwrap();
+    let leader = client.node();
+    volumes.iter().for_each(|volume| volume.leave_free(32 << 20).unwrap());
+    volumes[leader].fill().unwrap();
+    assert_eq!(
+        client.attempt(&BULK),
+        Attempt::Refused(REQUEST_TIMED_OUT),
+        "the outcome is unknown"
+    );
+
+    volumes[leader].free_up().unwrap();
+    let offset = client.append(b"acknowledged", EVENTUALLY).unwrap();
+    cluster.kill(leader).unwrap();
+    client.start(EVENTUALLY).unwrap();
+    let batches = client.connection().unwrap().read_all(LOG, 0).unwrap();
+    let stored = &batches[offset as usize].bytes;
+    assert!(stored.windows(12).any(|part| part == b"acknowledged"), "{}", cluster.tails());
 }

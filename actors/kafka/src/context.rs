@@ -12,6 +12,7 @@ use pyralog_shen::{BrokerAddress, Shen};
 use std::net::SocketAddr;
 use std::num::NonZero;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread::available_parallelism;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
@@ -22,6 +23,9 @@ const FETCH_BYTES_MIN: usize = 1 << 20;
 
 /// The most bytes of metadata and assignments that the members of a group have.
 const GROUP_RESPONSE_BYTES: usize = 16 << 20;
+
+/// The fetch sessions of all connections may take this part of the memory for requests, in addition to it.
+const SESSION_MEMORY_DIVISOR: usize = 4;
 
 pub(crate) struct KafkaContext {
     pub shen: Shen,
@@ -36,6 +40,10 @@ pub(crate) struct KafkaContext {
     /// A permit for each byte of large responses. It is separate from `request_memory`, so that
     /// slow consumers do not block producers.
     response_memory: Arc<Semaphore>,
+    /// A permit for each byte of fetch sessions.
+    session_memory: Arc<Semaphore>,
+    /// The number of fetch sessions so far.
+    sessions: AtomicU32,
     /// Batches that may be decompressed at the same time for validation: one for each core.
     decompressions: Semaphore,
 }
@@ -68,6 +76,8 @@ impl KafkaContext {
             warnings: ClientWarnings::default(),
             request_memory: Arc::new(Semaphore::new(bytes)),
             response_memory: Arc::new(Semaphore::new(bytes)),
+            session_memory: Arc::new(Semaphore::new(bytes / SESSION_MEMORY_DIVISOR)),
+            sessions: AtomicU32::new(0),
             decompressions: Semaphore::new(available_parallelism().map_or(1, NonZero::get)),
         }
     }
@@ -102,6 +112,27 @@ impl KafkaContext {
     pub(crate) async fn acquire_fetch_memory(&self, bytes: usize) -> OwnedSemaphorePermit {
         let share = self.response_memory.available_permits() / FETCH_MEMORY_DIVISOR;
         self.acquire_response_memory(bytes.min(share.max(FETCH_BYTES_MIN))).await
+    }
+
+    /// Response memory, if three quarters of it stay free.
+    pub(crate) fn try_acquire_spare_response_memory(
+        &self,
+        bytes: usize,
+    ) -> Option<OwnedSemaphorePermit> {
+        let is_spare = self.response_memory.available_permits()
+            >= bytes + self.settings.global_bytes_max / 4 * 3;
+        let permits = u32::try_from(bytes).ok().filter(|_| is_spare)?;
+        Arc::clone(&self.response_memory).try_acquire_many_owned(permits).ok()
+    }
+
+    /// Memory for a fetch session, if it is free.
+    pub(crate) fn try_acquire_session_memory(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
+        Arc::clone(&self.session_memory).try_acquire_many_owned(bytes.try_into().ok()?).ok()
+    }
+
+    /// A positive id for a fetch session.
+    pub(crate) fn next_session_id(&self) -> i32 {
+        (self.sessions.fetch_add(1, Ordering::Relaxed) % i32::MAX as u32) as i32 + 1
     }
 
     fn named_listener(&self, addresses: ConnectionAddresses) -> Option<&NamedListener> {

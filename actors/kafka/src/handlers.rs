@@ -37,6 +37,7 @@ pub(crate) mod sync_group;
 mod admin;
 mod authorized_operations;
 mod configs;
+mod leader_hints;
 
 use pyralog_model::PartitionId;
 use pyralog_shen::LogMetadata;

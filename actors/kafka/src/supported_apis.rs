@@ -50,6 +50,8 @@ pub(crate) enum ApiHandler {
     Sasl,
     /// The request is handled when all earlier ones of its connection are answered.
     Other(HandleRequest),
+    /// Like `Other`, with the fetch session of the connection.
+    Fetch,
 }
 
 /// The future is boxed, because the largest handler is far larger than an idle connection.
@@ -73,7 +75,7 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
         key: ApiKey::Produce,
         permission: Log(Write),
         min_version: 3,
-        max_version: 9,
+        max_version: 10,
         first_flexible_version: 9,
         schema: schemas::PRODUCE,
         handler: ApiHandler::Produce,
@@ -83,12 +85,10 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
         key: ApiKey::Fetch,
         permission: Log(Read),
         min_version: 4,
-        max_version: 12,
+        max_version: 16,
         first_flexible_version: 12,
         schema: schemas::FETCH,
-        handler: ApiHandler::Other(|context, addresses, request| {
-            fetch::handle(context, addresses, request).boxed()
-        }),
+        handler: ApiHandler::Fetch,
         decode: |request| Ok(fetch::FetchRequest::read(request).map(drop)?),
     },
     SupportedApi {

@@ -5,6 +5,7 @@ mod admin_tools;
 mod client;
 mod configs;
 mod connections;
+mod fetch_sessions;
 mod fetching;
 mod groups;
 mod harness;

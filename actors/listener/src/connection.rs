@@ -9,7 +9,7 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 
@@ -165,13 +165,7 @@ impl Connection {
             Transport::Plain(socket) => socket,
             Transport::Tls(session) => return session.poll_receive(context, buffer),
         };
-        loop {
-            ready!(socket.poll_read_ready(context))?;
-            match socket.try_read_buf(buffer) {
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                read => return Poll::Ready(read.map(drop)),
-            }
-        }
+        poll_read_shared(socket, context, buffer)
     }
 
     /// Writes through a shared reference, while another task may read.
@@ -214,6 +208,28 @@ impl Connection {
         match rustix::net::shutdown(self.socket(), how) {
             Ok(()) | Err(rustix::io::Errno::NOTCONN) => Ok(()),
             Err(error) => Err(error.into()),
+        }
+    }
+}
+
+/// Reads like `AsyncRead`, through a shared reference.
+pub(crate) fn poll_read_shared(
+    socket: &TcpStream,
+    context: &mut Context<'_>,
+    buffer: &mut ReadBuf<'_>,
+) -> Poll<io::Result<()>> {
+    let room = buffer.remaining();
+    loop {
+        ready!(socket.poll_read_ready(context))?;
+        // A short read has emptied the socket. `WouldBlock` tells the runtime, which saves the next system call.
+        let read = socket.try_io(Interest::READABLE, || match socket.try_read_buf(buffer)? {
+            bytes if (1..room).contains(&bytes) => Err(io::ErrorKind::WouldBlock.into()),
+            _ => Ok(()),
+        });
+        match read {
+            _ if buffer.remaining() < room => return Poll::Ready(Ok(())),
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+            read => return Poll::Ready(read),
         }
     }
 }

@@ -3,6 +3,7 @@
 //! rustls keeps encrypted bytes while the socket has no room. A task then sends them in the background, as the
 //! kernel does on a plain connection. So no writer must flush, and the end of a response is never held back.
 
+use crate::connection::poll_read_shared;
 use rustls::pki_types::CertificateDer;
 use std::io::{self, BufRead, ErrorKind, IoSlice, Write};
 use std::ops::Range;
@@ -157,13 +158,10 @@ impl SessionState {
         socket: &TcpStream,
         context: &mut Context<'_>,
     ) -> Poll<io::Result<usize>> {
-        while self.unread.is_empty() {
-            ready!(socket.poll_read_ready(context))?;
-            match socket.try_read(&mut self.input) {
-                Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-                Ok(0) => break,
-                read => self.unread = 0..read?,
-            }
+        if self.unread.is_empty() {
+            let mut input = ReadBuf::new(&mut self.input);
+            ready!(poll_read_shared(socket, context, &mut input))?;
+            self.unread = 0..input.filled().len();
         }
         let taken = self.tls.read_tls(&mut &self.input[self.unread.clone()])?;
         self.unread.start += taken;

@@ -31,7 +31,7 @@ use pyralog_log::{
     AppendRequest, Appended, CommitterRequest, CommitterResponse, PartitionGeneration,
     PartitionLog, ScarabIds, SequenceCheck, SessionBatch, SessionState,
 };
-use pyralog_model::{ApiError, BatchHeader, ClusterBug, ErrorCode, LeaderEpoch, ScarabId};
+use pyralog_model::{ApiError, BatchHeader, ClusterBug, ErrorCode, LeaderEpoch, Offset, ScarabId};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -84,7 +84,8 @@ struct AppendState {
 
 /// The outcome of an attempt to queue an append.
 enum AppendAttempt {
-    Queued(oneshot::Receiver<CommitterResponse>),
+    /// The records will end at this offset.
+    Queued(oneshot::Receiver<CommitterResponse>, Offset),
     /// The batch is a retry, and stored at these offsets.
     AlreadyStored(Appended),
     /// The sequence must be checked again once the appends in flight are decided.
@@ -229,9 +230,9 @@ impl PartitionAppender {
                 attempt => attempt?,
             };
             match attempt {
-                AppendAttempt::Queued(response) => {
+                AppendAttempt::Queued(response, end) => {
                     let pending =
-                        PendingAppend::queued(response, (log_start, durability), admitted);
+                        PendingAppend::queued(response, end, (log_start, durability), admitted);
                     return Ok(pending.with_copies(self.committed.as_ref()));
                 }
                 AppendAttempt::AlreadyStored(appended) => {
@@ -243,8 +244,8 @@ impl PartitionAppender {
                     decided.await.map_err(|_| ApiError::unavailable("the store"))?;
                     has_waited = true;
                 }
-                AppendAttempt::Refused => self.reopen().await?,
-                AppendAttempt::Paused => self.wait_until_resumed().await?,
+                AppendAttempt::Refused => Box::pin(self.reopen()).await?,
+                AppendAttempt::Paused => Box::pin(self.wait_until_resumed()).await?,
             }
         }
     }
@@ -263,6 +264,9 @@ impl PartitionAppender {
 
     async fn acquire_bytes(&self, bytes: usize) -> Result<OwnedSemaphorePermit, ApiError> {
         let permits = u32::try_from(bytes.min(IN_FLIGHT_BYTES_MAX)).expect("the limit fits");
+        if let Ok(admitted) = Arc::clone(&self.admission).try_acquire_many_owned(permits) {
+            return Ok(admitted);
+        }
         let admission = Arc::clone(&self.admission).acquire_many_owned(permits);
         match tokio::time::timeout(ADMISSION_TIMEOUT, admission).await {
             Ok(Ok(admitted)) => Ok(admitted),
@@ -284,6 +288,11 @@ impl PartitionAppender {
         has_waited: bool,
     ) -> Result<AppendAttempt, ApiError> {
         let mut state = self.state();
+        // The other copies may have records at the next offsets. The replica asks for a new epoch.
+        if self.committed.is_some() && self.log.withdrawn_epoch() == Some(state.offsets.epoch) {
+            self.paused.send_replace(!self.is_closed.load(Ordering::Acquire));
+            return Ok(AppendAttempt::Paused);
+        }
         if *self.paused.borrow() {
             return Ok(AppendAttempt::Paused);
         }
@@ -321,7 +330,7 @@ impl PartitionAppender {
         let request = self.request(&mut state, std::mem::take(batches), next);
         let high_watermark = Some(Arc::clone(&self.durable));
         let response = slot.submit(CommitterRequest::Append(request), high_watermark);
-        Ok(AppendAttempt::Queued(response))
+        Ok(AppendAttempt::Queued(response, state.offsets.next()))
     }
 
     /// True if the session is new here, and its first batches may have gone to another leader.

@@ -11,7 +11,7 @@ pub(crate) use server::PartitionServer;
 
 use crate::circles::Circles;
 use crate::registry::PartitionRegistry;
-use crate::replication::{Replica, ReplicaArguments, ReplicaEvent, ReplicaLinks};
+use crate::replication::{OwnedReplica, ReplicaArguments, ReplicaEvent, ReplicaLinks};
 use crate::served_partition::{LeaderState, PartitionCopy};
 use crate::services::PartitionServices;
 use crate::store::{HighWatermark, StoreHandle};
@@ -37,6 +37,8 @@ pub enum PartitionMessage {
     ExpireSessions,
     /// An event of the replication.
     Replicate(ReplicaEvent),
+    /// An event of the links or the store that could not be handled at once.
+    FromInbox(ReplicaEvent),
     /// End with this error. The supervisor starts the partition again.
     Fail(String),
     /// Returns a snapshot for operators.
@@ -85,7 +87,7 @@ pub struct PartitionState {
     clock: Arc<dyn Clock>,
     server: PartitionServer,
     /// `None` if there is only one copy.
-    replica: Option<Replica>,
+    replica: Option<OwnedReplica>,
     registry: PartitionRegistry,
     producer_id_expiration: Duration,
     idle_check_interval: Duration,
@@ -170,7 +172,7 @@ impl Actor for Partition {
                 first_generation: arguments.first_generation,
                 actor: myself.clone(),
             };
-            Some(Replica::start(replica, opened))
+            Some(OwnedReplica::start(replica, opened))
         };
         let idle_check_interval =
             (producer_id_expiration / 8).clamp(IDLE_CHECK_INTERVAL_MIN, IDLE_CHECK_INTERVAL_MAX);
@@ -202,8 +204,13 @@ impl Actor for Partition {
                 myself.send_after(state.idle_check_interval, || PartitionMessage::ExpireSessions);
             }
             PartitionMessage::Replicate(event) => {
-                if let Some(replica) = &mut state.replica {
+                if let Some(replica) = &state.replica {
                     replica.handle(event, &mut state.server).await?;
+                }
+            }
+            PartitionMessage::FromInbox(event) => {
+                if let Some(replica) = &state.replica {
+                    replica.handle_posted(event, &mut state.server).await?;
                 }
             }
             PartitionMessage::Fail(error) => return Err(error.into()),

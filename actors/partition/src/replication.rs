@@ -7,17 +7,21 @@
 //! ```
 //!
 //! The protocol is that of [`pyralog_ouroboros::Member`]. [`Replica`] performs its effects for one
-//! partition, within the partition's actor. [`ReplicaLinks`] carries the messages between nodes.
+//! partition, mostly without the mailbox of its actor: see `inbox.rs`. [`ReplicaLinks`]
+//! carries the messages between nodes.
 //!
 //! Only the leader removes old records, and it does so last: see `replicated_start.rs`. A leader on a
 //! full disk lets another copy lead: see `replica/disk_room.rs`.
 
 mod copy_rate;
 mod frame;
+mod inbox;
 mod links;
+mod outbox;
 mod replica;
 mod replicated_start;
 
+pub(crate) use inbox::OwnedReplica;
 pub use links::{ReplicaLinks, replication_child};
 pub(crate) use replica::{Replica, ReplicaArguments, ReplicaEvent};
 
@@ -36,6 +40,13 @@ pub struct ReplicaRecords {
     /// The sender has removed tombstones before this offset.
     pub(crate) tombstones_removed_below: Offset,
     pub(crate) memory: Option<OwnedSemaphorePermit>,
+}
+
+impl ReplicaRecords {
+    /// The length of all batches.
+    fn bytes(&self) -> usize {
+        self.batches.iter().map(|batch| batch.bytes().len()).sum()
+    }
 }
 
 /// A message between two copies of a partition.

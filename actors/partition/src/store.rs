@@ -39,6 +39,7 @@ mod write_watch;
 
 pub use cleanup_thread::CleanupOptions;
 pub use handle::{CommitSlot, StoreHandle};
+pub(crate) use high_watermark::AppendObserver;
 pub use high_watermark::HighWatermark;
 pub use key_index::{
     ColdKeyRequest, ColdKeySource, FoundRecord, KeyIndexSettings, KeyLookup, KeyLookupError,
@@ -335,6 +336,7 @@ fn open(arguments: StoreArguments) -> Result<StoreState, Box<dyn std::error::Err
         write_watch: Arc::clone(&write_watch),
         writer_stalled: None,
         is_refusing: false,
+        refused_at: None,
     };
     let unsynced_committer = UnsyncedGroupCommitter {
         committer: recovered.unsynced_committer,

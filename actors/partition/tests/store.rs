@@ -69,6 +69,7 @@ impl StoreFixture {
             wal_files_max: 2,
             wal_direct: false,
             direct_write_bytes_min: usize::MAX,
+            sole_direct_write_bytes_min: usize::MAX,
             ..LogOptions::default()
         };
         let clock = Arc::new(SimClock::new(WallMillis(1_000)));

@@ -108,7 +108,7 @@ impl ClusterView {
 
     /// A log by its Kafka topic id.
     pub fn log_by_topic_id(&self, id: [u8; 16]) -> Option<Arc<LogMetadata>> {
-        self.logs().into_iter().find(|log| log.topic_id == id)
+        self.views.get(self.hub.directory()).by_topic_id.get(&id).cloned()
     }
 
     pub(crate) fn log_by_number(&self, number: LogNumber) -> Result<Arc<LogMetadata>, ApiError> {

@@ -3,6 +3,7 @@
 
 mod bench_store;
 mod commits;
+mod compare;
 mod consume;
 mod counters;
 mod disk;
@@ -21,6 +22,7 @@ use report::{MeasurementReport, ThroughputReport};
 
 use clap::Subcommand;
 use commits::CommitsBench;
+use compare::CompareBench;
 use consume::ConsumeBench;
 use counters::CountersBench;
 use disk::DiskBench;
@@ -37,6 +39,8 @@ pub enum BenchCommand {
     Produce(ProduceBench),
     /// Fetch a whole log over the Kafka protocol and verify each batch
     Consume(ConsumeBench),
+    /// Run the same loads against this cluster and any other one with the Kafka protocol
+    Compare(CompareBench),
     /// Write and sync a file, to measure the disk without Pyralog
     Disk(DiskBench),
     /// Generate Scarab ids in this process, and through a server if one is given
@@ -59,6 +63,7 @@ pub fn run(command: &BenchCommand) -> Result<(), Failure> {
             block_on(produce::run(bench))?.print(bench.output.format)
         }
         BenchCommand::Consume(bench) => in_runtime(consume::run(bench))?.print(bench.output.format),
+        BenchCommand::Compare(bench) => block_on(compare::run(bench))?.print(bench.output.format),
         BenchCommand::Disk(bench) => disk::run(bench)?.print(bench.output.format),
         BenchCommand::Ids(bench) => in_runtime(ids::run(bench))?.print(bench.output.format),
         BenchCommand::Counters(bench) => counters::run(bench)?.print(bench.output.format),

@@ -383,6 +383,7 @@ fn pyramid_arguments(
             open_files_max: open_files_max(pyramid.open_files_max),
             scrub_interval: pyramid.scrub_interval,
             scrub_bytes_per_second: pyramid.scrub_bytes_per_second,
+            write_threads: std::thread::available_parallelism().map_or(1, usize::from).div_ceil(2),
             ..LogOptions::default()
         },
         cleanup_options: CleanupOptions {

@@ -138,6 +138,9 @@ pub struct CommitterCounts {
     pub batch_bytes: u64,
 }
 
+/// Is called when frames are staged, before they are written.
+pub(crate) type OnStaged<'a> = Option<&'a dyn Fn()>;
+
 /// The only writer of logs with durability `fsync` in a data directory.
 #[derive(Debug)]
 pub struct Committer {
@@ -151,6 +154,7 @@ pub struct Committer {
     uncheckpointed: direct_write::UncheckpointedWrites,
     tasks: Vec<WriterTask>,
     is_preparing_file: bool,
+    is_writing_behind: bool,
     next_lsn: Lsn,
     failure: FailureLatch,
     counts: CommitterCounts,
@@ -195,6 +199,7 @@ impl Committer {
             uncheckpointed: direct_write::UncheckpointedWrites::default(),
             tasks: Vec::new(),
             is_preparing_file: false,
+            is_writing_behind: false,
             next_lsn,
             failure: FailureLatch::default(),
             counts: CommitterCounts::default(),
@@ -216,20 +221,30 @@ impl Committer {
     /// Processes requests and returns their responses in the same order. `Appended` and `Truncated`
     /// mean that the data is on disk.
     pub fn step(&mut self, requests: Vec<CommitterRequest>) -> Vec<CommitterResponse> {
+        self.step_staged(requests, None)
+    }
+
+    /// Like `step`. With `on_staged`, the appends to logs that want it are staged: see
+    /// [`PartitionLog::read_with_staged`].
+    pub fn step_staged(
+        &mut self,
+        requests: Vec<CommitterRequest>,
+        on_staged: OnStaged<'_>,
+    ) -> Vec<CommitterResponse> {
         let mut responses: Vec<Option<CommitterResponse>> = requests.iter().map(|_| None).collect();
         let mut group = CommitGroup::default();
         for (slot, request) in requests.into_iter().enumerate() {
             match request {
                 CommitterRequest::Append(append) => {
-                    self.add_to_group(slot, append, &mut group, &mut responses)
+                    self.add_to_group(slot, append, &mut group, &mut responses, on_staged)
                 }
                 other => {
-                    self.write_group(&mut group, &mut responses);
+                    self.write_group(&mut group, &mut responses, on_staged);
                     responses[slot] = Some(self.handle_control(other));
                 }
             }
         }
-        self.write_group(&mut group, &mut responses);
+        self.write_group(&mut group, &mut responses, on_staged);
         responses
             .into_iter()
             .map(|response| response.expect("every request has a response"))
@@ -254,6 +269,7 @@ impl Committer {
                     self.fail(error.to_string());
                 }
             }
+            WriterReport::WrittenBehind => self.is_writing_behind = false,
             WriterReport::NotPrepared => self.is_preparing_file = false,
             WriterReport::Checkpointed | WriterReport::Stalled(_) => {}
             WriterReport::Failed(cause) => self.fail(cause),

@@ -17,6 +17,14 @@ pub enum LogError {
         /// The file that was being written.
         what: String,
     },
+    /// The disk is full, and the records were staged. Another replica may keep them.
+    #[error(
+        "the disk is full and cannot store {what}; the other copies may or may not keep the records. Free some space, and send them again"
+    )]
+    Withdrawn {
+        /// The file that was being written.
+        what: String,
+    },
     /// An earlier write or sync failed. The store acknowledges nothing more.
     #[error(
         "the store stopped after a failed write or sync ({cause}); restart the node once the disk works again"
@@ -140,6 +148,7 @@ impl From<LogError> for ApiError {
     fn from(error: LogError) -> ApiError {
         let code = match &error {
             LogError::DiskFull { .. } => ErrorCode::DiskFull,
+            LogError::Withdrawn { .. } => ErrorCode::Timeout,
             LogError::Failed { .. } | LogError::Io { .. } => ErrorCode::StorageFailed,
             LogError::Corrupt { .. } => ErrorCode::StorageCorrupt,
             LogError::Fenced { .. } => ErrorCode::Fenced,

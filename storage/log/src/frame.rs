@@ -203,6 +203,8 @@ pub(crate) struct Frame {
     producer_epoch: i16,
     prefix: BatchPrefix,
     batch: Bytes,
+    /// The batch has memory of its own.
+    is_detached: bool,
 }
 
 impl Frame {
@@ -233,7 +235,7 @@ impl Frame {
         };
         let prefix = prefix_with_offset(&batch, base, epoch);
         let BatchHeader { max_timestamp, producer_epoch, .. } = *batch_header;
-        Frame { header, max_timestamp, producer_epoch, prefix, batch }
+        Frame { header, max_timestamp, producer_epoch, prefix, batch, is_detached: false }
     }
 
     /// A frame that truncates the partition to `end`. `epoch` is that of the record before `end`.
@@ -262,6 +264,7 @@ impl Frame {
             producer_epoch: -1,
             prefix: [0; PREFIX_BYTES],
             batch: Bytes::new(),
+            is_detached: false,
         }
     }
 
@@ -274,7 +277,7 @@ impl Frame {
             max_timestamp = stored_max_timestamp(&batch);
             producer_epoch = batch_producer_epoch(&batch);
         }
-        Frame { header, max_timestamp, producer_epoch, prefix, batch }
+        Frame { header, max_timestamp, producer_epoch, prefix, batch, is_detached: false }
     }
 
     /// The batch as part of a producer's session. `None` without a session.
@@ -305,15 +308,25 @@ impl Frame {
 
     /// Copies the batch into memory of its own. A received batch shares the memory of its whole
     /// request. Without the copy, a small batch in the tail would keep all of that allocated.
-    pub(crate) fn detached(mut self) -> Frame {
+    pub(crate) fn detach(&mut self) {
+        if std::mem::replace(&mut self.is_detached, true) {
+            return;
+        }
         let mut batch = Vec::with_capacity(self.batch.len());
         batch.extend_from_slice(&self.prefix);
         batch.extend_from_slice(&self.batch[PREFIX_BYTES..]);
         self.batch = Bytes::from(batch);
-        self
     }
 
-    /// The batch as it is stored. The frame must be detached.
+    /// A frame for `stored_batch`. A batch from another replica has the right first bytes, and is not copied.
+    pub(crate) fn readable(&mut self) -> Frame {
+        if self.batch[..PREFIX_BYTES] != self.prefix {
+            self.detach();
+        }
+        self.clone()
+    }
+
+    /// The batch as it is stored. The frame must be detached, or come from `readable`.
     pub(crate) fn stored_batch(&self) -> Bytes {
         assert_eq!(self.batch[..PREFIX_BYTES], self.prefix, "frames in the tail are detached");
         self.batch.clone()

@@ -26,6 +26,14 @@ pub struct LogOptions {
     /// A part of a commit group that belongs to one partition is written directly to its segment
     /// from this size on.
     pub direct_write_bytes_min: usize,
+    /// The same size for a commit group of a single partition. Its direct write needs no further sync.
+    pub sole_direct_write_bytes_min: usize,
+    /// A tail of twice this size is written to its segment before the next checkpoint, except for this
+    /// many bytes. A checkpoint that wrote all of it at once would delay the commits.
+    pub write_behind_bytes: usize,
+    /// The threads among which the committer and the segment writer divide large writes to several
+    /// partitions.
+    pub write_threads: usize,
     /// Request a checkpoint after this many bytes of direct writes.
     pub direct_write_checkpoint_bytes: usize,
     /// An active segment gets a new resume snapshot after it has grown by this much. Recovery scans
@@ -66,6 +74,9 @@ impl Default for LogOptions {
             wal_checkpoint_divisor: 4,
             partitions_per_sync: 256,
             direct_write_bytes_min: 512 << 10,
+            sole_direct_write_bytes_min: 96 << 10,
+            write_behind_bytes: 512 << 10,
+            write_threads: 1,
             direct_write_checkpoint_bytes: 256 << 20,
             resume_bytes_min: 1 << 20,
             segment_bytes: 1_000_000_000,

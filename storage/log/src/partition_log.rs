@@ -5,8 +5,8 @@
 //!
 //! Two threads write: the committer and the segment writer. Any number of threads read. The
 //! [`SegmentFileWriter`] lock is held while segments are written. The lock of the read view is held
-//! only briefly and never during I/O. Everything in the view is as durable as the log demands, so
-//! readers need no watermark of their own.
+//! only briefly and never during I/O. Everything before the end of the view is as durable as the log
+//! demands, so readers need no watermark of their own.
 
 mod arrival_times;
 mod cleanup;
@@ -15,6 +15,7 @@ mod epochs;
 mod marks;
 mod memory;
 mod replication;
+mod staging;
 mod tier;
 mod timestamps;
 
@@ -36,6 +37,7 @@ use durability::DurabilityState;
 use marks::MarkState;
 use pyralog_env::{Disk, MonotonicTime};
 use pyralog_model::{BatchHeader, LeaderEpoch, Lsn, Offset, PartitionId, StoreId};
+use staging::Staging;
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -88,6 +90,7 @@ pub(crate) struct LogView {
     pub(crate) sessions: SessionTable,
     pub(crate) marks: MarkState,
     pub(crate) tier: TierOffsets,
+    pub(crate) staging: Staging,
 }
 
 /// The result of a read.
@@ -401,16 +404,17 @@ impl PartitionLog {
     }
 
     /// Appends frames to the tail and shows them to readers. They must already be as durable as the
-    /// log demands.
-    pub(crate) fn publish_tail(&self, frames: Vec<Frame>) {
-        let frames: Vec<Frame> = frames.into_iter().map(Frame::detached).collect();
+    /// log demands. Returns the bytes of the tail.
+    pub(crate) fn publish_tail(&self, frames: impl IntoIterator<Item = Frame>) -> usize {
         self.update_view(|view| {
-            for frame in frames {
+            for mut frame in frames {
+                frame.detach();
                 view.advance(&frame);
                 view.tail_bytes += frame.header.frame_bytes();
                 view.tail.push_back(frame);
             }
-        });
+            view.tail_bytes
+        })
     }
 }
 

@@ -159,6 +159,7 @@ impl Segment {
                 }
                 let batch = self.verified_batch(&mut cursor, position, &header)?;
                 result.push(batch, &header);
+                cursor.set_bytes_left(bytes_max.saturating_sub(result.bytes));
             }
             position += header.frame_bytes() as u64;
         }

@@ -79,14 +79,44 @@ impl SegmentFileWriter {
         self.failure.record(written)
     }
 
-    fn try_write_tail(&mut self, log: &PartitionLog) -> Result<(), LogError> {
-        let Some(last) = log.view(|view| view.tail.back().map(|frame| frame.header.lsn)) else {
-            return Ok(());
+    /// Writes and syncs the tail, except for its last `kept_bytes`. Consumers and replicas that keep up
+    /// read those from memory.
+    pub(crate) fn write_behind(
+        &mut self,
+        log: &PartitionLog,
+        kept_bytes: usize,
+    ) -> Result<(), LogError> {
+        let last = log.view(|view| {
+            let mut bytes = 0;
+            let is_kept = |frame: &&Frame| {
+                bytes += frame.header.frame_bytes();
+                bytes <= kept_bytes
+            };
+            let kept = view.tail.iter().rev().take_while(is_kept).count();
+            view.tail.iter().nth_back(kept).map(|frame| frame.header.lsn)
+        });
+        // Only a write of the whole tail can complete a truncation.
+        let written = match last {
+            Some(_) if self.pending_truncation.is_some() => self.try_write_tail(log),
+            Some(last) => self.write_tail_up_to(log, last),
+            None => Ok(()),
         };
+        self.failure.record(written)?;
+        self.sync_if_needed()
+    }
+
+    fn try_write_tail(&mut self, log: &PartitionLog) -> Result<(), LogError> {
+        if let Some(last) = log.view(|view| view.tail.back().map(|frame| frame.header.lsn)) {
+            self.write_tail_up_to(log, last)?;
+            self.finish_truncation();
+        }
+        Ok(())
+    }
+
+    fn write_tail_up_to(&mut self, log: &PartitionLog, last: Lsn) -> Result<(), LogError> {
         loop {
             let frames = self.next_tail_frames(log, last);
             if frames.is_empty() {
-                self.finish_truncation();
                 return Ok(());
             }
             self.roll_if_full(log, frames[0].header.frame_bytes())?;

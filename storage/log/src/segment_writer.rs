@@ -14,6 +14,7 @@ mod parallel;
 mod partition_deletion;
 
 pub(crate) use log_deletion::finish_log_deletion;
+pub(crate) use parallel::for_each_in_parallel;
 pub(crate) use partition_deletion::resume_partition_deletions;
 
 use crate::checkpoint::{CheckpointStore, PartitionCheckpoint, WalCheckpoint};
@@ -24,7 +25,7 @@ use crate::partition_log::PartitionLog;
 use crate::recovery::{create_partition_dir, open_new_partition};
 use crate::wal::prepare_file;
 use crate::{LogError, LogOptions, paths};
-use parallel::run_in_parallel;
+use parallel::{PARTS_PER_THREAD, run_in_parallel};
 use pyralog_env::Disk;
 use pyralog_model::{Durability, LeaderEpoch, Lsn, PartitionId, StoreId};
 use std::collections::BTreeSet;
@@ -45,6 +46,8 @@ pub enum WriterTask {
         /// The WAL file that may be reused afterwards.
         release: Option<u32>,
     },
+    /// Write the older part of these tails. The WAL keeps their frames until the next checkpoint.
+    WriteBehind(Vec<Arc<PartitionLog>>),
     /// Create a WAL file.
     PrepareWalFile {
         /// Its number.
@@ -65,6 +68,8 @@ pub enum WriterReport {
     Prepared(u32),
     /// The disk has no room for another WAL file. The existing files are sufficient.
     NotPrepared,
+    /// The tails are written, as far as the disk has room.
+    WrittenBehind,
     /// The task is complete and releases no WAL file.
     Checkpointed,
     /// The disk is full. The same task must be tried again later.
@@ -187,6 +192,9 @@ impl SegmentWriter {
                     None => WriterReport::Checkpointed,
                 })
             }
+            WriterTask::WriteBehind(logs) => {
+                self.write_behind(logs).map(|()| WriterReport::WrittenBehind)
+            }
             WriterTask::PrepareWalFile { number } => self.prepare(*number),
             WriterTask::ReserveOffsets(log) => self.reserve(log),
             WriterTask::ReleaseOffsets(log) => {
@@ -242,7 +250,12 @@ impl SegmentWriter {
         rounds_end: Option<u64>,
     ) -> Result<(), LogError> {
         self.create_first_segments(partitions, next_lsn)?;
-        let parts: Vec<_> = partitions.chunks(self.options.partitions_per_sync).collect();
+        let part_len = match self.options.write_threads {
+            ..=1 => partitions.len(),
+            threads => partitions.len() / (threads * PARTS_PER_THREAD),
+        };
+        let parts: Vec<_> =
+            partitions.chunks(part_len.clamp(1, self.options.partitions_per_sync)).collect();
         let saved = run_in_parallel(self.disk.parallelism(), &parts, |partitions| {
             flush_tails(partitions, next_lsn)?;
             sync_partitions(partitions, self.options.resume_bytes_min)
@@ -255,6 +268,17 @@ impl SegmentWriter {
             return Ok(());
         }
         self.checkpoints.save(&saved, self.wal)
+    }
+
+    fn write_behind(&self, logs: &[Arc<PartitionLog>]) -> Result<(), LogError> {
+        let kept_bytes = self.options.write_behind_bytes;
+        let written = run_in_parallel(self.options.write_threads, logs, |log| {
+            if !log.is_deleted() {
+                log.lock_file_writer().write_behind(log, kept_bytes)?;
+            }
+            Ok(Vec::<()>::new())
+        });
+        ignore_disk_full(written.map(drop))
     }
 
     /// Writes the tails of partitions that have no segment yet. A new segment takes two syncs, so a

@@ -18,6 +18,7 @@ mod resume_snapshot;
 mod retention;
 mod scrub;
 pub(crate) mod sessions;
+mod staging;
 pub(crate) mod test_store;
 mod times;
 mod unsynced;

@@ -227,7 +227,7 @@ impl UnsyncedCommitter {
                 frame.header.lsn = lsn;
                 lsn = lsn.next();
             }
-            log.publish_tail(appends.into_iter().flatten().collect());
+            log.publish_tail(appends.into_iter().flatten());
             return (count, written);
         }
         let written = file_writer.append_unsynced(log, appends);

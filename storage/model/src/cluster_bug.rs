@@ -53,6 +53,8 @@ pub enum ClusterBug {
     IndexSkipsUncommitted,
     /// The circle of two replicas never adds its witness.
     WitnessNeverVotes,
+    /// A follower takes the records that it is still syncing for durable.
+    StagedCountsAsDurable,
     /// Local retention may remove records whose object is uploaded, before a manifest names it.
     RemovalBeforeCommit,
     /// Local retention does not wait for uploads.

@@ -1,8 +1,12 @@
 //! The role of one store for one partition: head, middle, tail or learner.
 //!
-//! Records travel from the head to the tail. A member sends a record only when the record is durable
-//! in its own store, so everything that the tail has is durable everywhere. The durable end of the
-//! tail is the *commit offset*.
+//! Records travel from the head to the tail. A record is *stable* at a member when it is durable there
+//! and in all members before it. The stable end of the tail is the *commit offset*.
+//!
+//! The syncs of a chain overlap: a member sends records on while it syncs them, and sends its stable
+//! end afterwards. Such records are *staged*. A successor of an earlier release gets only stable
+//! records. If the head cannot store staged records, its epoch ends, because no other records may get
+//! the same epoch and offsets.
 //!
 //! A store begins each assignment in these stages:
 //!
@@ -69,10 +73,16 @@ pub struct Member {
     /// The end of this store's log, including appends that are not durable yet. At the head, only
     /// `Stopped` updates it.
     log: LogEnd,
+    /// The end of the records that are being synced. It is outdated if it is below `durable`.
+    staged: Offset,
     durable: Offset,
     committed: Offset,
-    /// The end of the source's available records, as of its last message.
+    /// The end of the source's stable records, as of its last message.
     source_end: Offset,
+    /// The source may send records that are not stable yet.
+    source_overlaps: bool,
+    /// This head has withdrawn staged records in its current epoch.
+    has_withdrawn: bool,
     /// The number of the last session.
     session: u64,
     /// The last epoch in which this store has served reads.
@@ -120,9 +130,12 @@ impl Member {
             order: None,
             stage: Stage::Stopped,
             log,
+            staged: log.end,
             durable: log.end,
             committed: committed.min(log.end),
             source_end: Offset::ZERO,
+            source_overlaps: false,
+            has_withdrawn: false,
             session: 0,
             served_epoch: None,
             source_changes: 0,
@@ -191,6 +204,21 @@ impl Member {
         self.source().map(|source| source.store)
     }
 
+    /// True if the successor takes staged records. Otherwise [`MemberEvent::Staged`] has no effect.
+    pub fn sends_staged(&self) -> bool {
+        self.followers.any_overlaps()
+    }
+
+    /// True if no acknowledgement waits for this message, so that it may wait for others to share a packet.
+    pub fn may_delay<P>(&self, to: StoreId, message: &MemberMessage<P>) -> bool {
+        match (message, self.configuration()) {
+            // Earlier releases have small windows, and a learner is limited by its window.
+            (MemberMessage::Progress { .. }, _) => self.source_overlaps,
+            (MemberMessage::Committed { .. }, Some(active)) => active.head() != to,
+            _ => false,
+        }
+    }
+
     /// True if this store follows a chain that it is not a member of.
     pub fn is_learner(&self) -> bool {
         self.source().is_some_and(|source| source.mode == FollowMode::Learn)
@@ -203,10 +231,10 @@ impl Member {
         let active = self.configuration().filter(|_| self.stage == Stage::Matched)?;
         let successor = active.successor(self.store)?;
         let end = self.followers.acknowledged(successor).unwrap_or_default();
-        if end < self.durable {
+        if end < self.stable() {
             return Some((successor, end));
         }
-        let waits = active.can_commit() && self.committed < self.durable;
+        let waits = active.can_commit() && self.committed < self.stable();
         waits.then(|| (active.tail(), self.committed))
     }
 
@@ -218,6 +246,7 @@ impl Member {
             Assignment::Active(_) => {
                 self.is_in_chain()
                     && self.stage == Stage::Matched
+                    && !self.has_withdrawn
                     && self.lagging_member().is_none()
             }
             Assignment::Replaced { .. } | Assignment::Sealing { .. } => false,
@@ -231,7 +260,7 @@ impl Member {
         is_matched.then(|| self.source_end.0.saturating_sub(self.durable.0))
     }
 
-    /// Handles an event. Adds at most three effects for each other store, and three more.
+    /// Handles an event. Adds at most three effects for each other store, and four more.
     pub fn step<P>(&mut self, event: MemberEvent<P>, effects: &mut Vec<MemberEffect<P>>) {
         if self.stage == Stage::Failed {
             return;
@@ -241,6 +270,14 @@ impl Member {
             MemberEvent::CatchUp(order) => self.catch_up(order, effects),
             MemberEvent::Connected(store) => self.on_connected(store, effects),
             MemberEvent::Received { from, message } => self.on_message(from, message, effects),
+            MemberEvent::Staged(end) => {
+                if self.stage == Stage::Matched && end > self.staged {
+                    self.staged = end;
+                    self.read_for_followers(effects);
+                }
+            }
+            MemberEvent::Withdrawn if self.has_withdrawn => {}
+            MemberEvent::Withdrawn => self.on_withdrawn(effects),
             MemberEvent::Durable(end) => {
                 if end > self.durable {
                     self.durable = end;
@@ -280,6 +317,7 @@ impl Member {
             }
             // Reports the end of the log again, also if the log is still growing.
             MemberEvent::Retry if self.is_sealed_member() => self.stop(effects),
+            MemberEvent::Retry if self.has_withdrawn => self.on_withdrawn(effects),
             MemberEvent::Retry => match self.stage {
                 Stage::Asking { last_epoch } => self.send_request(last_epoch, effects),
                 Stage::Stopped => self.begin(effects),
@@ -311,6 +349,7 @@ impl Member {
             self.assignment = assignment;
             self.order = None;
             self.source_changes = 0;
+            self.has_withdrawn = false;
             self.followers.clear();
             self.stop(effects);
         }
@@ -365,6 +404,7 @@ impl Member {
     /// Begins the current assignment. No append or truncation may be in flight.
     fn begin<P>(&mut self, effects: &mut Vec<MemberEffect<P>>) {
         self.stage = Stage::Stopped;
+        (self.staged, self.source_overlaps) = (Offset::ZERO, false);
         if !self.mutation.is(OuroborosMutation::SessionContinues) {
             self.session += 1; // Records of the previous session may still arrive.
         }
@@ -431,17 +471,18 @@ impl Member {
     ) {
         match message {
             MemberMessage::Ready { epoch } => self.on_ready(from, epoch, effects),
-            MemberMessage::MatchRequest { session, epoch, mode, last_epoch } => {
+            MemberMessage::MatchRequest { session, epoch, mode, last_epoch, overlaps } => {
+                let overlaps = overlaps && mode == FollowMode::Chain;
                 if !self.serves(from, epoch, mode) {
                     self.followers.end_before(from, session);
-                } else if self.followers.begin(from, session, mode) {
+                } else if self.followers.begin(from, session, mode, overlaps) {
                     let ticket = Ticket { follower: from, session };
                     effects.push(MemberEffect::FindEpochEnd { ticket, epoch: last_epoch });
                 }
             }
-            MemberMessage::MatchResponse { session, found, log_start, source_end } => {
+            MemberMessage::MatchResponse { session, found, log_start, source_end, overlaps } => {
                 if self.is_current(session) {
-                    self.source_end = source_end;
+                    (self.source_end, self.source_overlaps) = (source_end, overlaps);
                     self.on_match_response(found, log_start, effects);
                 }
             }
@@ -451,8 +492,13 @@ impl Member {
             }
             MemberMessage::Records { session, chunk, source_end } => {
                 if self.is_current(session) {
-                    self.source_end = source_end;
+                    self.on_source_end(source_end, effects);
                     self.on_records(chunk, effects);
+                }
+            }
+            MemberMessage::Stable { session, end } => {
+                if self.is_current(session) {
+                    self.on_source_end(end, effects);
                 }
             }
             MemberMessage::Committed { epoch, end } => {

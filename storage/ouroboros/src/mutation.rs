@@ -36,6 +36,12 @@ pub enum OuroborosMutation {
     CaughtUpByLength,
     /// A learner joins before it has the whole log of the head.
     LearnerJoinsEarly,
+    /// A member takes its own durable records for stable, although its source is still syncing them.
+    SourceSyncIgnored,
+    /// A member tells its successor that staged records are stable.
+    StableBeforeSync,
+    /// A member sends the records of earlier epochs before they are stable.
+    OldRecordsOverlap,
     // The following bugs concern the callers of this crate. The simulation contains them.
     /// All stores of the new circle are eligible after a move.
     #[cfg(any(test, feature = "mutants"))]
@@ -55,6 +61,9 @@ pub enum OuroborosMutation {
     /// Producers continue to wait although the store has removed their records.
     #[cfg(any(test, feature = "mutants"))]
     RemovedRecordAnswered,
+    /// The head continues its epoch after it has withdrawn staged records.
+    #[cfg(any(test, feature = "mutants"))]
+    WithdrawnOffsetsReused,
 }
 
 pyralog_model::active_mutation!(OuroborosMutation);

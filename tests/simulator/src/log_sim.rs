@@ -103,6 +103,7 @@ impl LogSimulation {
             wal_file_bytes: 64 << 10,
             wal_files_max: 3 + rng.below(2) as u32,
             wal_direct: rng.percent(50),
+            write_behind_bytes: [1 << 10, usize::MAX][rng.below(2) as usize],
             direct_write_bytes_min: [4 << 10, 12 << 10, usize::MAX][rng.below(3) as usize],
             direct_write_checkpoint_bytes: 48 << 10,
             segment_bytes: some_segment_bytes(&rng),

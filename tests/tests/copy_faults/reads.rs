@@ -1,6 +1,9 @@
 //! What readers get while copies are missing, and from a leader that was replaced.
 
 use super::{Cluster, EVENTUALLY};
+use kafka_protocol::messages::ProduceRequest;
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::protocol::StrBytes;
 use pyralog_tests::batch::{PlainRecord, encode};
 use pyralog_tests::kafka::{KafkaClient, code};
 use pyralog_tests::pyramids::PYRAMIDS;
@@ -58,4 +61,32 @@ fn a_paused_leader_does_not_answer_from_its_old_state() {
         let (code, latest) = reader.receive_offset().unwrap();
         assert!(code != code::NONE || latest >= end.unwrap(), "{latest} is before {end:?}");
     }
+}
+
+#[test]
+fn a_follower_names_the_new_leader_to_a_producer() {
+    let mut cluster = Cluster::start(&[]);
+    let killed = cluster.leader();
+    cluster.nodes.kill(killed).unwrap();
+    cluster.append(1, b"after");
+    let leader = cluster.leader();
+    let follower = (0..PYRAMIDS).find(|at| ![killed, leader].contains(at)).unwrap();
+    let batch = encode(&[PlainRecord::value("refused")]);
+    let topic = TopicProduceData::default()
+        .with_name(StrBytes::from_static_str(LOG).into())
+        .with_partition_data(vec![
+            PartitionProduceData::default().with_records(Some(batch.into())),
+        ]);
+    let request = ProduceRequest::default().with_acks(-1).with_topic_data(vec![topic]);
+    let mut client = KafkaClient::connect(cluster.nodes.kafka(follower)).unwrap();
+    let response = client.call(10, &request).unwrap();
+    let (refused, named) =
+        (&response.responses[0].partition_responses[0], &response.node_endpoints[0]);
+    assert_eq!(refused.error_code, code::NOT_LEADER_OR_FOLLOWER);
+    assert_eq!(refused.current_leader.leader_id, named.node_id);
+    assert_eq!(refused.current_leader.leader_epoch, client.partitions(LOG).unwrap()[0].epoch);
+    assert_eq!(
+        format!("{}:{}", named.host.as_str(), named.port),
+        cluster.nodes.kafka(leader).to_string()
+    );
 }

@@ -140,7 +140,8 @@ fn the_other_copies_take_over_from_a_leader_whose_disk_hangs() {
     waiting.send_produce(LOG, 0, encode(&[PlainRecord::value("hangs")])).unwrap();
     cluster.wait_logged(0, "the disk does not answer");
     cluster.client.go_on();
-    assert_eq!(cluster.append(1, b"after"), end + 1);
+    // The leader has sent the unanswered record on before its own write, so the other copies keep it.
+    assert_eq!(cluster.append(1, b"after"), end + 2);
     let mut reader = KafkaClient::connect(cluster.nodes.kafka(0)).unwrap();
     assert_eq!(reader.offset_at(LOG, 0, -1).unwrap().0, code::NOT_LEADER_OR_FOLLOWER);
     let readiness = |cluster: &Cluster| http::get(cluster.nodes.http(0), "/readyz").unwrap().status;
@@ -149,5 +150,5 @@ fn the_other_copies_take_over_from_a_leader_whose_disk_hangs() {
     drop(frozen);
     cluster.wait_in_sync(PYRAMIDS);
     assert!(wait::holds(EVENTUALLY, || readiness(&cluster) == 200));
-    cluster.check_records(end + 1);
+    cluster.check_records(end + 2);
 }

@@ -19,7 +19,7 @@ use crate::authorization::ApiPermission;
 use crate::client_warnings::ClientLimit;
 use crate::context::{ConnectionAddresses, KafkaContext};
 use crate::frame::{FrameError, FrameReader};
-use crate::handlers::{api_versions, produce};
+use crate::handlers::{api_versions, fetch, produce};
 use crate::request::{CloseReason, KafkaRequest, ParsedRequest, api_of, parse_request};
 use crate::request_timer::RequestTimer;
 use crate::response::KafkaResponse;
@@ -83,6 +83,8 @@ enum QueuedWork {
     Produce(produce::PendingProduce),
     /// Handle the request.
     Other(HandleRequest, KafkaRequest),
+    /// Handle the request with the state of earlier fetches.
+    Fetch(KafkaRequest),
     /// Send the answer to a SASL request.
     Answered(KafkaResponse),
     /// Tell the client which versions of ApiVersions there are.
@@ -263,6 +265,7 @@ impl RequestReader<'_> {
                         Box::pin(self.login.answer(&self.context.access, &request)).await?;
                     QueuedWork::Answered(response)
                 }
+                ApiHandler::Fetch => QueuedWork::Fetch(request),
                 ApiHandler::Other(handle) => QueuedWork::Other(handle, request),
             },
             ParsedRequest::UnknownApiVersions { correlation_id } => {
@@ -285,6 +288,7 @@ async fn write_responses(
     let mut writer = ResponseWriter::new(to, context.settings.transfer_timeout);
     let mut timer = RequestTimer::new();
     let mut refused = produce::RefusedBatches::default();
+    let mut fetches = fetch::FetchState::default();
     loop {
         let (QueuedRequest { work, api, received, memory }, in_flight) = match queue.try_pop() {
             Some(next) => next,
@@ -296,7 +300,8 @@ async fn write_responses(
                 }
             }
         };
-        let mut response = pin!(respond(context, addresses, work, &mut timer, &mut refused));
+        let mut response =
+            pin!(respond(context, addresses, work, &mut timer, &mut refused, &mut fetches));
         let response = match poll!(&mut response) {
             Poll::Ready(response) => response,
             Poll::Pending => {
@@ -316,9 +321,13 @@ async fn respond(
     work: QueuedWork,
     timer: &mut RequestTimer,
     refused: &mut produce::RefusedBatches,
+    fetches: &mut fetch::FetchState,
 ) -> Result<Option<KafkaResponse>, CloseReason> {
     match work {
-        QueuedWork::Produce(pending) => pending.wait(timer, refused).await,
+        QueuedWork::Produce(pending) => pending.wait(context, addresses, timer, refused).await,
+        QueuedWork::Fetch(request) => {
+            Box::pin(fetch::handle(context, addresses, &request, fetches)).await.map(Some)
+        }
         QueuedWork::Other(handle, request) => handle(context, addresses, &request).await.map(Some),
         QueuedWork::Answered(response) => Ok(Some(response)),
         QueuedWork::UnknownApiVersions { correlation_id } => {

@@ -13,12 +13,14 @@
 mod cold_reads;
 mod pass;
 mod racks;
+mod read_ahead;
 mod read_records;
 mod request;
 mod response;
+mod session;
 
 pub(crate) use pass::check_leader_epoch;
-pub(crate) use request::{FetchPartition, FetchRequest, FetchTopic};
+pub(crate) use request::{FetchPartition, FetchRequest, FetchTopic, ForgottenTopic};
 
 use crate::context::{ConnectionAddresses, KafkaContext};
 use crate::handlers::partition_id;
@@ -31,13 +33,13 @@ use pyralog_access::QuotaKind;
 use pyralog_model::{Offset, PartitionId};
 use pyralog_shen::Leadership;
 use racks::RackRouting;
+use read_ahead::ReadAhead;
+use response::FetchResponse;
+use session::FetchSession;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::watch::Receiver;
 use tokio::time::Instant;
-
-/// The most bytes of records in a response, whatever the client requests.
-const RESPONSE_BYTES_MAX: usize = 32 << 20;
 
 /// The longest wait, whatever the client requests.
 const WAIT_MAX: Duration = Duration::from_secs(60);
@@ -56,16 +58,24 @@ const PARTITION_RESTART_DELAY: Duration = Duration::from_millis(50);
 /// How often a waiting fetch looks at the rights and the quota of its user.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(600);
 
+/// What a connection keeps between its fetches.
+#[derive(Default)]
+pub(crate) struct FetchState {
+    session: Option<FetchSession>,
+    ahead: ReadAhead,
+}
+
 pub(crate) async fn handle(
     context: &KafkaContext,
     addresses: ConnectionAddresses,
     request: &KafkaRequest,
+    FetchState { session, ahead }: &mut FetchState,
 ) -> Result<KafkaResponse, CloseReason> {
-    let fetch = FetchRequest::read(request)?;
-    // The server never creates fetch sessions, so there is none to continue.
-    if fetch.session_epoch > 0 {
-        return Ok(response::unknown_session(request));
-    }
+    let mut fetch = FetchRequest::read(request)?;
+    let mut session = match session::apply(session, context, request, &mut fetch) {
+        Ok(session) => session,
+        Err(error) => return Ok(response::session_error(request, error)),
+    };
     let wait_max = match request.body.len() {
         ..=LARGE_REQUEST_BYTES => WAIT_MAX,
         _ => LARGE_REQUEST_WAIT_MAX,
@@ -75,7 +85,13 @@ pub(crate) async fn handle(
         // As at Kafka, a consumer above its quota gets no records. Not all clients wait by themselves.
         tokio::time::sleep(request.caller.charge(QuotaKind::Consume, 0).min(RECHECK_INTERVAL))
             .await;
-        return Ok(response::throttled(request, request.caller.charge(QuotaKind::Consume, 0)));
+        // Only a response with all partitions can begin a session.
+        let session_id = if fetch.session_epoch > 0 { fetch.session_id } else { 0 };
+        return Ok(response::throttled(
+            request,
+            session_id,
+            request.caller.charge(QuotaKind::Consume, 0),
+        ));
     }
     let routing = RackRouting::new(context, addresses, &fetch);
     let (mut watch, mut cold) = (AppendWatch::default(), ColdReads::default());
@@ -85,10 +101,16 @@ pub(crate) async fn handle(
             // Before the pass, so that a record that is appended during the pass ends the wait.
             watch.mark_seen(context, &fetch, &routing);
         }
+        let response =
+            FetchResponse::start(context, addresses, request, &fetch, session.as_deref_mut());
         let pass =
-            FetchPass::run(context, request, &fetch, &routing, &mut cold, RESPONSE_BYTES_MAX).await;
+            FetchPass::run(context, request, &fetch, &routing, &mut cold, ahead, response).await;
         if pass.must_respond || pass.bytes >= bytes_min || Instant::now() >= deadline {
             request.caller.charge(QuotaKind::Consume, pass.bytes);
+            if pass.bytes >= read_ahead::BYTES_MIN {
+                // The reads ahead start before this task is busy with the socket.
+                tokio::task::yield_now().await;
+            }
             return Ok(pass.into_response(request));
         }
         let has_some = pass.bytes > 0;
@@ -121,7 +143,7 @@ impl AppendWatch {
     /// Marks the present high watermarks as seen. Only later ones end a wait.
     fn mark_seen(&mut self, context: &KafkaContext, fetch: &FetchRequest, routing: &RackRouting) {
         for topic in &fetch.topics {
-            let log = context.shen.view().log(topic.name());
+            let log = topic.key.log(context);
             for partition in &topic.partitions {
                 if let Some(id) = partition_id(log.as_deref(), partition.index) {
                     self.mark_partition_seen(context, routing, id);

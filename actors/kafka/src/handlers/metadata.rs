@@ -247,7 +247,6 @@ fn write_brokers(
     }
 }
 
-/// Writes the topics with these ids, which are sorted.
 fn write_topics_by_id(
     context: &KafkaContext,
     request: &KafkaRequest,
@@ -256,20 +255,13 @@ fn write_topics_by_id(
     topic_ids: &[[u8; 16]],
     out: &mut WireWriter,
 ) {
-    if topic_ids.is_empty() {
-        return;
-    }
-    // There is no index by topic id, so walk over the logs once for all ids.
-    let mut logs = context.shen.view().logs();
-    logs.retain(|log| topic_ids.binary_search(&log.topic_id).is_ok());
-    logs.sort_unstable_by_key(|log| log.topic_id);
     for &topic_id in topic_ids {
-        match logs.binary_search_by_key(&topic_id, |log| log.topic_id) {
-            Ok(index) if let Err((code, _)) = request.authorize_log(logs[index].name.as_str()) => {
+        match context.shen.view().log_by_topic_id(topic_id) {
+            Some(log) if let Err((code, _)) = request.authorize_log(log.name.as_str()) => {
                 write_topic_error(format, code, None, topic_id, out);
             }
-            Ok(index) => write_topic(context, request, down, format, &logs[index], out),
-            Err(_) => write_topic_error(format, UNKNOWN_TOPIC_ID, None, topic_id, out),
+            Some(log) => write_topic(context, request, down, format, &log, out),
+            None => write_topic_error(format, UNKNOWN_TOPIC_ID, None, topic_id, out),
         }
     }
 }

@@ -14,7 +14,7 @@ mod response;
 pub(crate) use refused_batches::RefusedBatches;
 
 use crate::authorization::NamedLog;
-use crate::context::KafkaContext;
+use crate::context::{ConnectionAddresses, KafkaContext};
 use crate::handlers::partition_id;
 use crate::kafka_errors::{
     INVALID_RECORD, INVALID_REQUEST, INVALID_REQUIRED_ACKS, INVALID_TIMESTAMP, MESSAGE_TOO_LARGE,
@@ -232,10 +232,12 @@ impl PendingProduce {
     /// acks=0. `answered` has the refusals in the earlier responses of the connection.
     pub(crate) async fn wait(
         self,
+        context: &KafkaContext,
+        addresses: ConnectionAddresses,
         timer: &mut RequestTimer,
         answered: &mut RefusedBatches,
     ) -> Result<Option<KafkaResponse>, CloseReason> {
-        let mut response = ProduceResponse::start(&self.request, &self.topics);
+        let mut response = ProduceResponse::start(context, addresses, &self.request, &self.topics);
         let mut first_error = None;
         for topic in self.topics {
             response.start_topic(&topic);
@@ -248,7 +250,10 @@ impl PendingProduce {
                 if let (0, Err(error)) = (self.acks, &appended) {
                     first_error.get_or_insert_with(|| error.cause.to_string());
                 }
-                response.write_partition(index, appended);
+                response.write_partition(index, appended, || {
+                    let log = self.request.find_log(context, str::from_utf8(&topic.name).ok()?);
+                    partition_id(log.get(), index)
+                });
             }
             response.end_topic();
         }

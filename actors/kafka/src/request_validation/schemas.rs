@@ -53,15 +53,16 @@ pub(crate) const PRODUCE: &[FieldSchema] = &[
 ];
 
 pub(crate) const FETCH: &[FieldSchema] = &[
-    all_versions(I32),    // replica id
-    all_versions(I32),    // max wait ms
-    all_versions(I32),    // min bytes
-    all_versions(I32),    // max bytes
-    all_versions(I8),     // isolation level
-    from_version(7, I32), // session id
-    from_version(7, I32), // session epoch
+    up_to_version(14, I32), // replica id
+    all_versions(I32),      // max wait ms
+    all_versions(I32),      // min bytes
+    all_versions(I32),      // max bytes
+    all_versions(I8),       // isolation level
+    from_version(7, I32),   // session id
+    from_version(7, I32),   // session epoch
     all_versions(array::<fetch::FetchTopic>(&[
-        all_versions(STRING),
+        up_to_version(12, STRING),
+        from_version(13, UUID),
         all_versions(array::<fetch::FetchPartition>(&[
             all_versions(I32),     // partition
             from_version(9, I32),  // leader epoch
@@ -71,8 +72,14 @@ pub(crate) const FETCH: &[FieldSchema] = &[
             all_versions(I32),     // max bytes
         ])),
     ])),
-    // Forgotten topics are skipped, not decoded.
-    from_version(7, FieldType::Array(0, &[all_versions(STRING), all_versions(I32_ARRAY)])),
+    from_version(
+        7,
+        array::<fetch::ForgottenTopic>(&[
+            up_to_version(12, STRING),
+            from_version(13, UUID),
+            all_versions(I32_ARRAY),
+        ]),
+    ),
     from_version(11, STRING), // rack
 ];
 

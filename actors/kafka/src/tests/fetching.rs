@@ -2,7 +2,7 @@
 
 use super::client::Client;
 use super::harness::Harness;
-use super::requests::{batch, fetch, produce, topic_name};
+use super::requests::{batch, delete_records, fetch, produce, topic_name};
 use bytes::Bytes;
 use kafka_protocol::messages::fetch_request::FetchTopic;
 use kafka_protocol::messages::fetch_response::PartitionData;
@@ -74,16 +74,28 @@ async fn each_error_has_its_code() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn fetch_sessions_are_not_created() {
+async fn later_versions_name_a_log_by_its_id() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
-    let fresh = fetch("flights", 0, 0).with_session_id(0).with_session_epoch(0);
-    let response = client.call(11, &fresh).await;
-    assert_eq!((response.error_code, response.session_id, response.responses.len()), (0, 0, 1));
-    let continued = FetchRequest::default().with_session_id(7).with_session_epoch(1);
-    for version in [7, 11, 12] {
-        let response = client.call(version, &continued).await;
-        assert_eq!((response.error_code, response.responses.len()), (70, 0));
+    append(&mut client, 0, batch(&["a"])).await;
+    let id =
+        client.call(12, &MetadataRequest::default().with_topics(None)).await.topics[0].topic_id;
+    let epoch =
+        harness.shen.records().watermarks(harness.partition_id("flights")).unwrap().epoch.0 as i32;
+    for version in 13..=16 {
+        let mut request = fetch("", 0, 0);
+        assert_eq!(fetch_one(&mut client, version, &request).await.error_code, 100);
+        request.topics[0].topic_id = id;
+        let topic = client.call(version, &request).await.responses.remove(0);
+        assert_eq!((topic.topic_id, topic.partitions[0].high_watermark), (id, 1));
+
+        request.topics[0].partitions[0].current_leader_epoch = epoch - 1;
+        let response = client.call(version, &request).await;
+        let hint = response.responses[0].partitions[0].current_leader.leader_epoch;
+        let ports: Vec<u16> = response.node_endpoints.iter().map(|node| node.port as u16).collect();
+        let expected =
+            if version == 16 { (epoch, vec![harness.address.port()]) } else { (-1, vec![]) };
+        assert_eq!((hint, ports), expected);
     }
 }
 
@@ -184,4 +196,23 @@ async fn the_wait_ends_when_the_partition_stops() {
         tokio::time::timeout(Duration::from_secs(20), reader.receive::<FetchRequest>(11));
     let error = response.await.unwrap().responses[0].partitions[0].error_code;
     assert!([3, 6].contains(&error), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_read_ahead_follows_seeks_limits_and_deletions() {
+    let harness = Harness::start().await;
+    let mut client = harness.with_log("flights", 1).await;
+    let large = batch(&[&"x".repeat(150_000)]);
+    for _ in 0..12 {
+        append(&mut client, 0, large.clone()).await;
+    }
+    for (offset, batches) in [(0, 2), (2, 2), (1, 2), (3, 1), (4, 2)] {
+        let request = fetch("flights", 0, offset).with_max_bytes(batches * large.len() as i32);
+        let stored =
+            split_produced_batches(fetch_one(&mut client, 12, &request).await.records.unwrap())
+                .unwrap();
+        assert!(stored[0].0.base_offset == offset && stored.len() <= batches as usize, "{offset}");
+    }
+    client.call(1, &delete_records(&[("flights", 0, 7)])).await;
+    assert_eq!(fetch_one(&mut client, 12, &fetch("flights", 0, 6)).await.error_code, 1);
 }

@@ -131,6 +131,14 @@ impl WireWriter {
         }
     }
 
+    /// Ends a structure of a flexible version with one tagged field.
+    pub(crate) fn end_struct_with(&mut self, tag: u32, write: impl FnOnce(&mut WireWriter)) {
+        let mut field = WireWriter::new(true, 16);
+        write(&mut field);
+        [1, tag, field.out.len() as u32].into_iter().for_each(|value| self.unsigned_varint(value));
+        self.out.put_slice(&field.out);
+    }
+
     /// Takes out what was written so far, so that chunks of other memory can follow it.
     pub(crate) fn take_written(&mut self) -> Bytes {
         self.out.split().freeze()

@@ -68,9 +68,11 @@ impl DesignChoice {
             Some(DesignChoice::DirectLog) => LogOptions { wal_direct: false, ..default },
             Some(DesignChoice::Coalescing) => LogOptions { partitions_per_sync: 1, ..default },
             Some(DesignChoice::Trickling) => LogOptions { wal_checkpoint_divisor: 0, ..default },
-            Some(DesignChoice::BulkPath) => {
-                LogOptions { direct_write_bytes_min: usize::MAX, ..default }
-            }
+            Some(DesignChoice::BulkPath) => LogOptions {
+                direct_write_bytes_min: usize::MAX,
+                sole_direct_write_bytes_min: usize::MAX,
+                ..default
+            },
             Some(DesignChoice::ClosedFiles) => LogOptions { open_files_max: usize::MAX, ..default },
             None
             | Some(DesignChoice::BackToBack | DesignChoice::SideBySide | DesignChoice::Priority) => {

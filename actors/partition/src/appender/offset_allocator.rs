@@ -22,6 +22,11 @@ impl OffsetAllocator {
         OffsetAllocator { generation: opened.generation, epoch, next: opened.end }
     }
 
+    /// The offset after the last allocated one.
+    pub(super) fn next(&self) -> Offset {
+        self.next
+    }
+
     /// The first of `records` consecutive offsets.
     pub(super) fn allocate(&mut self, records: u64) -> Offset {
         let base = self.next;

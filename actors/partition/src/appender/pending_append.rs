@@ -12,9 +12,12 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::task::JoinHandle;
+use tokio::time::{Timeout, timeout};
 
 /// How long an append waits for a copy that is missing.
 const COPIES_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long an append sleeps until its commit, before it follows each step.
+const SLEEP_MAX: Duration = Duration::from_millis(500);
 
 /// The response to an append.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,7 +48,7 @@ pub struct PendingAppend {
 
 #[derive(Debug)]
 enum PendingState {
-    Queued(oneshot::Receiver<CommitterResponse>),
+    Queued(oneshot::Receiver<CommitterResponse>, CommitAlarm),
     /// The records are in the log of this node.
     Stored(Appended),
     /// Waits until all copies have the records, which begin at this offset. The result is false
@@ -53,6 +56,37 @@ enum PendingState {
     Replicating(Offset, AllCopies),
     /// Another node has the partition.
     Remote(PeerAppend),
+}
+
+/// Lets an append that waits for all copies sleep through the sync of this node, and through the commits of
+/// earlier records. It only saves wake-ups, and decides nothing.
+#[derive(Debug)]
+enum CommitAlarm {
+    /// The records will end at this offset.
+    Unset(Offset),
+    Set(Pin<Box<Timeout<oneshot::Receiver<()>>>>),
+    Over,
+}
+
+impl CommitAlarm {
+    fn poll(
+        &mut self,
+        committed: &HighWatermark,
+        response: &oneshot::Receiver<CommitterResponse>,
+        context: &mut Context<'_>,
+    ) -> Poll<()> {
+        if let CommitAlarm::Unset(end) = *self
+            && response.is_empty()
+            && let Some(alarm) = committed.alarm_at(end)
+        {
+            *self = CommitAlarm::Set(Box::pin(timeout(SLEEP_MAX, alarm)));
+        }
+        if let CommitAlarm::Set(alarm) = self {
+            let _ = ready!(alarm.as_mut().poll(context));
+        }
+        *self = CommitAlarm::Over;
+        Poll::Ready(())
+    }
 }
 
 /// An append on another node.
@@ -69,10 +103,11 @@ impl fmt::Debug for AllCopies {
 impl PendingAppend {
     pub(super) fn queued(
         response: oneshot::Receiver<CommitterResponse>,
+        end: Offset,
         log: (Offset, Durability),
         admitted: OwnedSemaphorePermit,
     ) -> PendingAppend {
-        PendingAppend::new(PendingState::Queued(response), log, admitted)
+        PendingAppend::new(PendingState::Queued(response, CommitAlarm::Unset(end)), log, admitted)
     }
 
     /// A retry of a batch that is stored.
@@ -119,7 +154,7 @@ impl PendingAppend {
     /// Sets the timestamp that the server gave the records. A retry has none, because the records
     /// keep the timestamp of the first try.
     pub fn with_append_time(mut self, time: i64) -> PendingAppend {
-        self.append_time = matches!(self.state, PendingState::Queued(_)).then_some(time);
+        self.append_time = matches!(self.state, PendingState::Queued(..)).then_some(time);
         self
     }
 
@@ -134,7 +169,8 @@ impl Future for PendingAppend {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         loop {
-            let appended = match &mut self.state {
+            let PendingAppend { state, committed, .. } = &mut *self;
+            let appended = match state {
                 PendingState::Stored(appended) => *appended,
                 PendingState::Replicating(base_offset, all_copies) => {
                     let base_offset = *base_offset;
@@ -145,7 +181,10 @@ impl Future for PendingAppend {
                     let appended = ready!(Pin::new(append).poll(context));
                     return Poll::Ready(appended.unwrap_or_else(|_| Err(unknown_outcome())));
                 }
-                PendingState::Queued(response) => {
+                PendingState::Queued(response, alarm) => {
+                    if let Some(committed) = committed {
+                        ready!(alarm.poll(committed, response, context));
+                    }
                     let response = ready!(Pin::new(response).poll(context));
                     match appended(response) {
                         Ok(appended) => appended,
@@ -153,7 +192,7 @@ impl Future for PendingAppend {
                     }
                 }
             };
-            let Some(committed) = self.committed.take() else {
+            let Some(committed) = self.committed.take().filter(|it| it.get() < appended.end) else {
                 return Poll::Ready(Ok(self.response(appended.base)));
             };
             let all_copies = wait_for_copies(committed, appended.end);
@@ -163,7 +202,7 @@ impl Future for PendingAppend {
 }
 
 async fn wait_for_copies(committed: Arc<HighWatermark>, end: Offset) -> Result<(), ApiError> {
-    match tokio::time::timeout(COPIES_TIMEOUT, committed.reaches(end)).await {
+    match timeout(COPIES_TIMEOUT, committed.reaches(end)).await {
         Ok(true) => Ok(()),
         Ok(false) => Err(ApiError::new(
             ErrorCode::Elsewhere,

@@ -77,6 +77,10 @@ impl PartitionServer {
         self.served = Some(served);
     }
 
+    pub(crate) fn is_registered(&self) -> bool {
+        self.is_registered
+    }
+
     /// Shows the partition to clients.
     pub(crate) fn register(&mut self) {
         let Some(served) = self.served.as_ref().filter(|_| !self.is_registered) else { return };

@@ -6,8 +6,9 @@
 //!
 //! Integers are little-endian. The CRC covers the head; batches have checksums of their own. The head
 //! is encoded with postcard. It has the partition, the message, and for each batch the length and the
-//! Scarab id of the first record. If the sender has removed tombstones, the head ends with the offset
-//! after the last one. Earlier releases ignore these bytes.
+//! Scarab id of the first record. Two optional fields follow: the offset after the last tombstone that the
+//! sender has removed, and the flag of [`MemberMessage::overlaps_mut`]. Earlier releases ignore the fields
+//! that they do not know.
 
 use super::{ReplicaMessage, ReplicaNotice, ReplicaRecords};
 use bytes::{Bytes, BytesMut};
@@ -17,15 +18,16 @@ use pyralog_model::{Offset, PartitionId};
 use pyralog_ouroboros::MemberMessage;
 use serde::{Deserialize, Serialize};
 use std::io;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt};
 
 const HEADER_BYTES: usize = 12;
 /// More than the description of all batches of a window.
 const HEAD_BYTES_MAX: usize = 4 << 20;
 /// More than the largest batch that a log accepts.
 const BATCHES_BYTES_MAX: usize = 1 << 30;
-/// Memory for a frame grows with the received bytes, by this much at a time.
-const READ_BYTES: usize = 256 << 10;
+/// Memory for a frame grows with the received bytes, by this much at a time. Usual frames are
+/// smaller, so their bytes never move.
+const READ_BYTES: usize = 2 << 20;
 
 /// A message between two copies of a partition.
 #[derive(Debug)]
@@ -59,15 +61,16 @@ struct BatchDescription {
 
 /// A frame in the form in which it is sent.
 pub(super) struct EncodedFrame {
-    head: Vec<u8>,
-    records: Option<ReplicaRecords>,
+    pub(super) head: Vec<u8>,
+    pub(super) records: Option<ReplicaRecords>,
 }
 
 impl ReplicaFrame {
     pub(super) fn encode(self) -> EncodedFrame {
-        let mut records = None;
+        let (mut records, mut overlaps) = (None, false);
         let message = match self.message {
-            ReplicaMessage::Member(message) => {
+            ReplicaMessage::Member(mut message) => {
+                overlaps = message.overlaps_mut().is_some_and(|overlaps| *overlaps);
                 HeadMessage::Member(message.map(|payload| records = Some(payload)).encode())
             }
             ReplicaMessage::Notice(notice) => HeadMessage::Notice(notice),
@@ -83,9 +86,11 @@ impl ReplicaFrame {
         let head = Head { partition: self.partition, message, batches, log_start };
         let mut head =
             postcard::to_extend(&head, vec![0; HEADER_BYTES]).expect("a message can be encoded");
-        let removed_below = records.as_ref().map(|records| records.tombstones_removed_below);
-        if let Some(offset) = removed_below.filter(|offset| *offset > Offset::ZERO) {
-            head = postcard::to_extend(&offset, head).expect("an offset can be encoded");
+        let removed_below =
+            records.as_ref().map_or(Offset::ZERO, |records| records.tombstones_removed_below);
+        if overlaps || removed_below > Offset::ZERO {
+            head = postcard::to_extend(&(removed_below, overlaps), head)
+                .expect("an offset can be encoded");
         }
         let head_bytes = u32::try_from(head.len() - HEADER_BYTES).expect("a message is short");
         let crc = crc32_iscsi(&head[HEADER_BYTES..]);
@@ -115,14 +120,16 @@ impl ReplicaFrame {
         }
         let head = postcard::take_from_bytes::<Head>(&head).map_err(|error| invalid(&error))?;
         let (Head { partition, message, batches, log_start }, rest) = head;
-        let tombstones_removed_below = match rest {
-            [] => Offset::ZERO,
-            rest => postcard::from_bytes(rest).map_err(|error| invalid(&error))?,
-        };
+        let (tombstones_removed_below, rest) = optional_field(rest)?;
+        let (overlaps, _) = optional_field(rest)?;
         let batches = split_batches(batches, read_bytes(stream, batches_bytes).await?)?;
         let message = match message {
             HeadMessage::Member(message) => {
-                let message = MemberMessage::decode(&message).map_err(|error| invalid(&error))?;
+                let mut message =
+                    MemberMessage::decode(&message).map_err(|error| invalid(&error))?;
+                if let Some(flag) = message.overlaps_mut() {
+                    *flag = overlaps;
+                }
                 let records = |()| ReplicaRecords {
                     batches,
                     log_start,
@@ -138,12 +145,16 @@ impl ReplicaFrame {
 }
 
 impl EncodedFrame {
-    pub(super) async fn write(&self, stream: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
-        stream.write_all(&self.head).await?;
-        for batch in self.records.iter().flat_map(|records| &records.batches) {
-            stream.write_all(batch.bytes()).await?;
-        }
-        Ok(())
+    pub(super) fn bytes(&self) -> usize {
+        self.head.len() + self.records.as_ref().map_or(0, ReplicaRecords::bytes)
+    }
+}
+
+/// Returns the field, or its default at the end of the head, and the bytes after it.
+fn optional_field<'a, T: Deserialize<'a> + Default>(bytes: &'a [u8]) -> io::Result<(T, &'a [u8])> {
+    match bytes {
+        [] => Ok((T::default(), bytes)),
+        _ => postcard::take_from_bytes(bytes).map_err(|error| invalid(&error)),
     }
 }
 

@@ -2,7 +2,7 @@
 //! sends. All partitions share it.
 //!
 //! ```text
-//!   Replica ── send ──▶ queue of the peer ──▶ stream ──▶ reader ──▶ actor of the partition
+//!   Replica ──▶ outbox of the peer ──▶ stream ──▶ reader ──▶ inbox of the replica
 //! ```
 //!
 //! A message that cannot be sent is dropped. When there is a new stream, the replicas on both sides
@@ -10,32 +10,37 @@
 
 use super::ReplicaMessage;
 use super::copy_rate::CopyRate;
-use super::frame::{EncodedFrame, ReplicaFrame};
+use super::frame::ReplicaFrame;
+use super::inbox::ReplicaInbox;
+use super::outbox::{Outbox, Urgency, lock};
 use super::replica::ReplicaEvent;
 use crate::circles::link_endpoint;
-use crate::partition::PartitionMessage;
+use crate::store::AppendObserver;
+use futures::poll;
 use pyralog_behaviour::ChildSpec;
 use pyralog_cluster::{Links, PeerStream, ServiceFuture, StreamService, StreamServiceId};
 use pyralog_directory::Directory;
 use pyralog_model::{PartitionId, StoreId};
 use pyralog_ouroboros::{MemberEvent, MemberMessage};
 use pyralog_pharaoh::DirectoryHub;
-use ractor::ActorRef;
-use std::collections::{HashMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::collections::{BTreeMap, HashMap};
+use std::pin::pin;
+use std::sync::{Arc, Mutex, PoisonError, RwLock, Weak};
+use std::task::Poll;
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader, BufWriter};
+use tokio::io::BufReader;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 
 /// Records that wait to be sent to one peer, in bytes.
 const SEND_BYTES_MAX: usize = 64 << 20;
-/// Received records that are not stored yet, in bytes.
+/// Received records that wait for the committer, in bytes.
 const RECEIVE_BYTES_MAX: usize = 64 << 20;
-/// Messages without records that wait to be sent to one peer. A peer that is this far behind must
-/// begin again.
-const QUEUE_MAX: usize = 100_000;
-/// The buffers of a stream. Larger batches bypass them.
+/// What a received message with records takes beside its batches.
+const MESSAGE_BYTES: usize = 1 << 10;
+/// Received records are committed at this size, although more are arriving.
+const UNFLUSHED_BYTES_MAX: usize = 1 << 20;
+/// The buffer of a reader. Larger batches bypass it.
 const BUFFER_BYTES: usize = 64 << 10;
 
 /// The wait before the next attempt to connect doubles within these bounds.
@@ -49,8 +54,10 @@ pub struct ReplicaLinks(Arc<SharedLinks>);
 struct SharedLinks {
     links: Links,
     hub: DirectoryHub,
-    partitions: RwLock<HashMap<PartitionId, ActorRef<PartitionMessage>>>,
-    peers: Mutex<HashMap<StoreId, Arc<Peer>>>,
+    partitions: RwLock<HashMap<PartitionId, Arc<ReplicaInbox>>>,
+    peers: Mutex<BTreeMap<StoreId, Arc<Peer>>>,
+    /// The peers with messages for the next flush.
+    unflushed: Mutex<Vec<Arc<Peer>>>,
     peer_added: Notify,
     /// A permit for each byte of received records.
     receive_memory: Arc<Semaphore>,
@@ -62,25 +69,40 @@ struct SharedLinks {
 /// Another node, as a receiver.
 struct Peer {
     store: StoreId,
-    queue: Mutex<SendQueue>,
-    /// Wakes the task that writes to the stream.
-    queued: Notify,
+    outbox: Outbox,
     /// A permit for each byte of records.
     memory: Arc<Semaphore>,
 }
 
+/// The messages that a reader has delivered since its last flush. Their records form one commit group.
 #[derive(Default)]
-struct SendQueue {
-    is_connected: bool,
-    frames: VecDeque<EncodedFrame>,
+struct Deliveries {
+    last_inbox: Option<Arc<ReplicaInbox>>,
+    bytes: usize,
 }
 
-/// Empties the queue of a peer when its stream ends, also by a panic or a stop of the task.
-struct DisconnectOnDrop<'a>(&'a Peer);
+impl Deliveries {
+    fn flush(&mut self) {
+        self.bytes = 0;
+        if let Some(inbox) = self.last_inbox.take() {
+            inbox.flush();
+        }
+    }
 
-impl Drop for DisconnectOnDrop<'_> {
+    /// Flushes if the future must wait.
+    async fn wait_for<T>(&mut self, future: impl Future<Output = T>) -> T {
+        let mut future = pin!(future);
+        if let Poll::Ready(output) = poll!(&mut future) {
+            return output;
+        }
+        self.flush();
+        future.await
+    }
+}
+
+impl Drop for Deliveries {
     fn drop(&mut self) {
-        *lock(&self.0.queue) = SendQueue::default();
+        self.flush();
     }
 }
 
@@ -92,6 +114,7 @@ impl ReplicaLinks {
             hub,
             partitions: RwLock::default(),
             peers: Mutex::default(),
+            unflushed: Mutex::default(),
             peer_added: Notify::new(),
             receive_memory: Arc::new(Semaphore::new(RECEIVE_BYTES_MAX)),
             inbound: Mutex::default(),
@@ -101,31 +124,52 @@ impl ReplicaLinks {
         shared
     }
 
-    /// From now on the actor gets the messages for this partition.
-    pub(crate) fn join(&self, id: PartitionId, actor: ActorRef<PartitionMessage>) {
-        self.0.partitions.write().unwrap_or_else(PoisonError::into_inner).insert(id, actor);
+    /// From now on the inbox gets the messages for this partition.
+    pub(super) fn join(&self, id: PartitionId, inbox: Arc<ReplicaInbox>) {
+        self.0.partitions.write().unwrap_or_else(PoisonError::into_inner).insert(id, inbox);
     }
 
-    /// The actor gets no further messages.
-    pub(crate) fn leave(&self, id: PartitionId, actor: &ActorRef<PartitionMessage>) {
+    /// The inbox gets no further messages.
+    pub(super) fn leave(&self, id: PartitionId, inbox: &Weak<ReplicaInbox>) {
         let mut partitions = self.0.partitions.write().unwrap_or_else(PoisonError::into_inner);
-        if partitions.get(&id).is_some_and(|present| present.get_id() == actor.get_id()) {
+        if partitions.get(&id).is_some_and(|current| Arc::as_ptr(current) == inbox.as_ptr()) {
             partitions.remove(&id);
         }
     }
 
     /// Sends a message if there is a stream to the peer.
     pub(crate) fn send(&self, to: StoreId, partition: PartitionId, message: ReplicaMessage) {
+        self.queue(to, partition, message, Urgency::NextFlush);
+        self.flush_soon();
+    }
+
+    /// Queues a message if there is a stream to the peer.
+    pub(super) fn queue(
+        &self,
+        to: StoreId,
+        partition: PartitionId,
+        message: ReplicaMessage,
+        urgency: Urgency,
+    ) {
         let peer = self.peer(to);
-        let mut queue = lock(&peer.queue);
-        if queue.frames.len() >= QUEUE_MAX {
-            queue.is_connected = false;
+        peer.outbox.queue(ReplicaFrame { partition, message }.encode(), urgency);
+        if urgency == Urgency::NextFlush {
+            let mut unflushed = lock(&self.0.unflushed);
+            if !unflushed.iter().any(|known| known.store == to) {
+                unflushed.push(peer);
+            }
         }
-        if queue.is_connected {
-            queue.frames.push_back(ReplicaFrame { partition, message }.encode());
-        }
-        drop(queue);
-        peer.queued.notify_one();
+    }
+
+    /// Sends the queued messages, on this thread if that is quick.
+    pub(super) fn flush(&self) {
+        let peers = std::mem::take(&mut *lock(&self.0.unflushed));
+        peers.iter().for_each(|peer| peer.outbox.flush());
+    }
+
+    /// Leaves the queued messages to the tasks of the streams, which combine those of many actors.
+    pub(super) fn flush_soon(&self) {
+        lock(&self.0.unflushed).drain(..).for_each(|peer| peer.outbox.flush_soon());
     }
 
     /// Memory for records to this peer, if it is free.
@@ -150,8 +194,7 @@ impl ReplicaLinks {
             self.0.peer_added.notify_one();
             Arc::new(Peer {
                 store,
-                queue: Mutex::default(),
-                queued: Notify::new(),
+                outbox: Outbox::default(),
                 memory: Arc::new(Semaphore::new(SEND_BYTES_MAX)),
             })
         });
@@ -161,10 +204,8 @@ impl ReplicaLinks {
     /// There is a new stream to or from this peer.
     fn connected(&self, store: StoreId) {
         let partitions = self.0.partitions.read().unwrap_or_else(PoisonError::into_inner);
-        for actor in partitions.values() {
-            let event = ReplicaEvent::Member(MemberEvent::Connected(store));
-            // The actor may have ended.
-            let _ = actor.cast(PartitionMessage::Replicate(event));
+        for inbox in partitions.values() {
+            inbox.deliver(ReplicaEvent::Member(MemberEvent::Connected(store)));
         }
     }
 
@@ -179,7 +220,7 @@ impl ReplicaLinks {
             if let Some(stream) = self.connect(&peer).await {
                 interval = RECONNECT_INTERVAL_MIN;
                 tracing::info!(store = %peer.store, "connected to a node with copies");
-                let error = self.write_frames(&peer, stream).await;
+                let error = peer.outbox.serve(stream, || self.connected(peer.store)).await;
                 tracing::info!(store = %peer.store, %error, "the connection to a node with copies ended");
             }
             tokio::time::sleep(interval).await;
@@ -199,37 +240,6 @@ impl ReplicaLinks {
         }
     }
 
-    /// Writes queued frames until the stream fails.
-    async fn write_frames(&self, peer: &Peer, stream: PeerStream) -> std::io::Error {
-        *lock(&peer.queue) = SendQueue { is_connected: true, frames: VecDeque::new() };
-        let _disconnect = DisconnectOnDrop(peer);
-        self.connected(peer.store);
-        // The peer sends nothing on this stream. Reading ends when the stream does.
-        let (mut reader, writer) = stream.into_split();
-        let mut writer = BufWriter::with_capacity(BUFFER_BYTES, writer);
-        loop {
-            let frames = {
-                let mut queue = lock(&peer.queue);
-                if !queue.is_connected {
-                    break std::io::Error::other("the node is too far behind");
-                }
-                std::mem::take(&mut queue.frames)
-            };
-            if frames.is_empty() {
-                if let Err(error) = writer.flush().await {
-                    break error;
-                }
-                tokio::select! {
-                    () = peer.queued.notified() => continue,
-                    _ = reader.read_u8() => break std::io::ErrorKind::ConnectionReset.into(),
-                }
-            }
-            if let Err(error) = write_all(&mut writer, frames).await {
-                break error;
-            }
-        }
-    }
-
     /// Passes the messages of a stream to the partitions.
     async fn read_frames(&self, stream: PeerStream) {
         let store = stream.peer().store;
@@ -241,8 +251,9 @@ impl ReplicaLinks {
         };
         self.connected(store);
         let mut reader = BufReader::with_capacity(BUFFER_BYTES, stream);
+        let mut deliveries = Deliveries::default();
         loop {
-            let frame = match ReplicaFrame::read(&mut reader).await {
+            let frame = match deliveries.wait_for(ReplicaFrame::read(&mut reader)).await {
                 Ok(Some(frame)) => frame,
                 Ok(None) => return,
                 Err(error) => {
@@ -253,27 +264,38 @@ impl ReplicaLinks {
             if lock(&self.0.inbound).get(&store) != Some(&number) {
                 return;
             }
-            self.deliver(store, frame).await;
+            self.deliver(store, frame, &mut deliveries).await;
         }
     }
 
-    async fn deliver(&self, from: StoreId, frame: ReplicaFrame) {
+    async fn deliver(&self, from: StoreId, frame: ReplicaFrame, deliveries: &mut Deliveries) {
         let ReplicaFrame { partition, mut message } = frame;
         if let ReplicaMessage::Member(MemberMessage::Records { chunk, .. }) = &mut message {
-            let bytes = chunk.payload.batches.iter().map(|batch| batch.bytes().len()).sum();
-            let memory = reserve(&self.0.receive_memory, bytes, RECEIVE_BYTES_MAX).await;
-            chunk.payload.memory = Some(memory);
+            let bytes = chunk.payload.bytes() + MESSAGE_BYTES;
+            let memory = reserve(&self.0.receive_memory, bytes, RECEIVE_BYTES_MAX);
+            chunk.payload.memory = Some(deliveries.wait_for(memory).await);
+            deliveries.bytes += bytes;
         }
-        let partitions = self.0.partitions.read().unwrap_or_else(PoisonError::into_inner);
+        let inbox = self
+            .0
+            .partitions
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(&partition)
+            .cloned();
         // A partition that does not run yet asks its peers when it starts.
-        if let Some(actor) = partitions.get(&partition) {
+        if let Some(inbox) = inbox {
             let event = match message {
                 ReplicaMessage::Member(message) => {
                     ReplicaEvent::Member(MemberEvent::Received { from, message })
                 }
                 ReplicaMessage::Notice(notice) => ReplicaEvent::Notice { from, notice },
             };
-            let _ = actor.cast(PartitionMessage::Replicate(event));
+            inbox.deliver(event);
+            deliveries.last_inbox = Some(inbox);
+        }
+        if deliveries.bytes >= UNFLUSHED_BYTES_MAX {
+            deliveries.flush();
         }
     }
 }
@@ -292,7 +314,7 @@ pub fn replication_child(links: &ReplicaLinks) -> ChildSpec {
         let observed = links.clone();
         context.vitals().refresh_with(move |vitals| {
             let peers = lock(&observed.0.peers);
-            let connected = peers.values().filter(|peer| lock(&peer.queue).is_connected).count();
+            let connected = peers.values().filter(|peer| peer.outbox.is_connected()).count();
             vitals.set_detail("nodes", peers.len().to_string());
             vitals.set_detail("connected", connected.to_string());
         });
@@ -318,23 +340,13 @@ pub fn replication_child(links: &ReplicaLinks) -> ChildSpec {
     })
 }
 
-async fn write_all(
-    writer: &mut (impl tokio::io::AsyncWrite + Unpin),
-    frames: VecDeque<EncodedFrame>,
-) -> std::io::Result<()> {
-    for frame in frames {
-        frame.write(writer).await?;
-    }
-    Ok(())
-}
-
 async fn reserve(memory: &Arc<Semaphore>, bytes: usize, bytes_max: usize) -> OwnedSemaphorePermit {
     let permits = u32::try_from(bytes.min(bytes_max)).expect("the limit fits");
+    // Unlike the wait, this never yields to other tasks in the middle of a commit group.
+    if let Ok(reserved) = Arc::clone(memory).try_acquire_many_owned(permits) {
+        return reserved;
+    }
     Arc::clone(memory).acquire_many_owned(permits).await.expect("the semaphore is never closed")
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -4,8 +4,10 @@ mod disk_room;
 mod log_start;
 mod progress;
 mod reading;
+mod steady;
 
-use super::{ReplicaLinks, ReplicaMessage, ReplicaNotice, ReplicaRecords};
+use super::inbox::ReplicaInbox;
+use super::{ReplicaLinks, ReplicaNotice, ReplicaRecords};
 use crate::circles::{CircleMember, Circles, RebuildCause, Report};
 use crate::follower_partition::FollowerPartition;
 use crate::partition::{PartitionMessage, PartitionServer};
@@ -16,18 +18,17 @@ use pyralog_log::{
     CommitterRequest, CommitterResponse, FollowerPosition, LogError, PartitionGeneration,
     PartitionLog,
 };
-use pyralog_model::{ClusterBug, Durability, LeaderEpoch, Offset, StoreId};
+use pyralog_model::{ClusterBug, LeaderEpoch, Offset, StoreId};
 use pyralog_ouroboros::{
     Assignment, CatchUp, Chunk, LogEnd, Member, MemberEffect, MemberEvent, MemberMessage, Ticket,
 };
 use ractor::{ActorProcessingErr, ActorRef};
 use std::collections::VecDeque;
-use std::sync::Arc;
-use tokio::sync::oneshot;
-use tokio::task::JoinHandle;
+use std::sync::{Arc, Weak};
 
-/// Bytes that are on the way to the next copy of one partition. A single batch may be larger.
-const WINDOW_BYTES: u32 = 1 << 20;
+/// Bytes that are on the way to the next copy of one partition. A single batch may be larger. This
+/// allows 1.6 GB/s if a round trip, a sync and the delay of the answer take 10 ms.
+const WINDOW_BYTES: u32 = 16 << 20;
 /// A leader that needs this many election timeouts to end its epoch stops serving.
 const STOP_TIMEOUT_FACTOR: u32 = 4;
 
@@ -36,10 +37,8 @@ const STOP_TIMEOUT_FACTOR: u32 = 4;
 pub enum ReplicaEvent {
     /// An event of the protocol.
     Member(MemberEvent<ReplicaRecords>),
-    /// Records are durable here up to this offset. `era` counts the truncations.
-    Durable { era: u64, end: Offset },
-    /// The store has refused an append of this generation.
-    AppendRefused { generation: u64, error: String },
+    /// The store has staged, synced or refused appends.
+    LogChanged,
     /// A message of another copy that does not concern the protocol.
     Notice { from: StoreId, notice: ReplicaNotice },
     /// Retention or a client wants to remove records.
@@ -73,16 +72,19 @@ pub(crate) struct ReplicaArguments {
 /// One copy of a partition.
 pub(crate) struct Replica {
     arguments: ReplicaArguments,
+    inbox: Weak<ReplicaInbox>,
     member: Member,
+    /// The events that the member gets after `effects` are performed.
+    events: VecDeque<MemberEvent<ReplicaRecords>>,
+    effects: VecDeque<MemberEffect<ReplicaRecords>>,
+    /// This is a matched member, and its actor has nothing to do for further records.
+    is_steady: bool,
     /// Where the next records are appended, if this copy follows another one.
     position: FollowerPosition,
     /// The generation in which this copy appends.
     generation: u64,
     /// The end of the records that are durable here.
     durable: Arc<HighWatermark>,
-    durable_task: JoinHandle<()>,
-    /// Grows with every truncation. Ends from before it are void.
-    era: u64,
     /// The end of the records that all copies have.
     committed: Arc<HighWatermark>,
     /// The last epoch that this copy knows.
@@ -113,18 +115,25 @@ pub(crate) struct Replica {
 
 impl Replica {
     /// Starts the copy. Its role comes from the circle.
-    pub(crate) fn start(arguments: ReplicaArguments, opened: PartitionGeneration) -> Replica {
-        let ReplicaArguments { log, links, actor, .. } = &arguments;
-        links.join(log.id(), actor.clone());
-        let durable = Arc::new(HighWatermark::new(opened.end));
+    pub(super) fn start(
+        arguments: ReplicaArguments,
+        opened: PartitionGeneration,
+        inbox: &Arc<ReplicaInbox>,
+    ) -> Replica {
+        let ReplicaArguments { log, links, .. } = &arguments;
+        links.join(log.id(), Arc::clone(inbox));
+        let inbox = Arc::downgrade(inbox);
+        let durable = Arc::new(HighWatermark::new(opened.end).with_observer(inbox.clone()));
         let committed = Arc::new(HighWatermark::new(log.bounds().1));
         let replica = Replica {
             member: new_member(&arguments, committed.get()),
             position: FollowerPosition::at_end_of(log, opened.generation),
             generation: opened.generation,
-            durable_task: report_durable(&durable, 0, actor.clone()),
+            inbox,
+            events: VecDeque::new(),
+            effects: VecDeque::new(),
+            is_steady: false,
             durable,
-            era: 0,
             committed,
             epoch: opened.last_epoch,
             chain: Vec::new(),
@@ -177,6 +186,8 @@ impl Replica {
         event: ReplicaEvent,
         server: &mut PartitionServer,
     ) -> Result<(), ActorProcessingErr> {
+        self.is_steady = false;
+        self.run(server).await?;
         match event {
             ReplicaEvent::Member(event) => {
                 let mut order = None;
@@ -203,16 +214,12 @@ impl Replica {
                     self.step(MemberEvent::CatchUp(order), server).await?;
                 }
             }
-            ReplicaEvent::Durable { era, end } => {
-                if era == self.era {
-                    self.step(MemberEvent::Durable(end), server).await?;
-                }
-                self.look_for_room();
-            }
-            ReplicaEvent::AppendRefused { generation, error } => {
-                if generation == self.generation && self.refusal.is_none() {
+            ReplicaEvent::LogChanged => {
+                if let Some(error) = self.new_refusal() {
                     self.on_append_refused(error);
                 }
+                self.on_log_changed();
+                self.run(server).await?;
             }
             ReplicaEvent::Notice { from, notice } => self.on_notice(from, notice),
             ReplicaEvent::MoveStart(request) => self.on_start_request(request),
@@ -229,6 +236,10 @@ impl Replica {
         self.publish_follower();
         self.publish_obstacle();
         self.schedule_tick();
+        self.arguments.log.set_staging(self.member.sends_staged());
+        self.is_steady = self.member.matched_epoch().is_some()
+            && self.refusal.is_none()
+            && (self.leads.is_none() || server.is_registered());
         Ok(())
     }
 
@@ -274,7 +285,9 @@ impl Replica {
 
     fn on_read_failed(&mut self, ticket: Ticket, error: &LogError) {
         let ReplicaArguments { log, store, .. } = &self.arguments;
-        if !store.watch_findings().borrow().contains_key(&log.id()) {
+        // Staged records that were withdrawn are out of range.
+        let is_expected = matches!(error, LogError::OutOfRange { .. });
+        if !is_expected && !store.watch_findings().borrow().contains_key(&log.id()) {
             tracing::error!(partition = %log.id(), %error, "records for the next copy cannot be read");
         }
         self.failed_reads.push(ticket);
@@ -369,10 +382,8 @@ impl Replica {
 
     /// Forgets the ends that were reported before a truncation.
     fn reset_durable(&mut self) {
-        self.durable_task.abort();
-        self.era += 1;
-        self.durable = Arc::new(HighWatermark::new(self.arguments.log.end()));
-        self.durable_task = report_durable(&self.durable, self.era, self.arguments.actor.clone());
+        let durable = HighWatermark::new(self.arguments.log.end());
+        self.durable = Arc::new(durable.with_observer(self.inbox.clone()));
     }
 
     async fn step(
@@ -380,32 +391,34 @@ impl Replica {
         event: MemberEvent<ReplicaRecords>,
         server: &mut PartitionServer,
     ) -> Result<(), ActorProcessingErr> {
-        let mut events = VecDeque::from([event]);
-        let mut effects = Vec::new();
-        while let Some(event) = events.pop_front() {
-            self.member.step(event, &mut effects);
-            for effect in effects.drain(..) {
-                events.extend(self.perform(effect, server).await?);
-            }
+        self.events.push_back(event);
+        self.run(server).await
+    }
+
+    /// Handles all queued effects and events.
+    async fn run(&mut self, server: &mut PartitionServer) -> Result<(), ActorProcessingErr> {
+        while let Some(effect) = self.run_until_wait()? {
+            self.arguments.links.flush_soon();
+            let answer = self.perform(effect, server).await?;
+            self.events.extend(answer);
         }
         Ok(())
     }
 
-    /// Performs an effect. Returns the event that answers it, if it is known already.
+    /// Performs an effect that needs the actor. Returns the event that answers it, if it is known already.
     async fn perform(
         &mut self,
         effect: MemberEffect<ReplicaRecords>,
         server: &mut PartitionServer,
     ) -> Result<Option<MemberEvent<ReplicaRecords>>, ActorProcessingErr> {
-        let ReplicaArguments { log, links, circles, .. } = &self.arguments;
+        let ReplicaArguments { log, circles, .. } = &self.arguments;
         match effect {
-            MemberEffect::Send { to, message } => {
-                links.send(to, log.id(), ReplicaMessage::Member(message));
+            MemberEffect::Send { .. } | MemberEffect::Committed(_) | MemberEffect::Read { .. } => {
+                unreachable!("run_until_wait performs these effects")
             }
-            MemberEffect::Append(chunk) => self.append(chunk).await?,
-            MemberEffect::Committed(end) => self.committed.advance(log.advance_committed(end)),
-            MemberEffect::Read { ticket, from, below, bytes_max } => {
-                return Ok(self.read(ticket, from..below, bytes_max));
+            MemberEffect::Append(chunk) => {
+                self.check_tombstones(&chunk).await?;
+                self.append(chunk)?;
             }
             MemberEffect::FindEpochEnd { ticket, epoch } => self.find_epoch_end(ticket, epoch),
             MemberEffect::Truncate { end } => return self.truncate(end, server).await,
@@ -443,50 +456,29 @@ impl Replica {
         Ok(None)
     }
 
-    /// Queues the records. Their durable end is reported through `durable`.
-    async fn append(&mut self, chunk: Chunk<ReplicaRecords>) -> Result<(), ActorProcessingErr> {
-        self.log_start.replicated.learn(chunk.payload.log_start);
-        if !self.check_tombstones(&chunk).await? {
-            return Ok(());
-        }
-        let ReplicaRecords { batches, memory, .. } = chunk.payload;
-        let mut responses = Vec::new();
-        for append in self.position.appends(batches)? {
-            let slot = self.arguments.store.reserve(Durability::Fsync).await?;
-            let durable = Some(Arc::clone(&self.durable));
-            responses.push(slot.submit(CommitterRequest::Append(append), durable));
-        }
-        let (actor, generation) = (self.arguments.actor.clone(), self.generation);
-        tokio::spawn(async move {
-            let refused = first_refusal(responses).await;
-            drop(memory);
-            if let Some(error) = refused {
-                let event = ReplicaEvent::AppendRefused { generation, error };
-                let _ = actor.cast(PartitionMessage::Replicate(event));
-            }
-        });
-        Ok(())
+    /// True if the source has removed a tombstone that this copy has not received.
+    fn may_miss_tombstones(&self, chunk: &Chunk<ReplicaRecords>) -> bool {
+        let removed_below = chunk.payload.tombstones_removed_below;
+        removed_below > chunk.first && removed_below > self.arguments.log.tombstones_removed_below()
     }
 
-    /// Returns false if the source has removed a tombstone that this copy has not received. This copy
-    /// may have the deleted key, and would keep it for good.
+    /// A copy that misses a tombstone may have the deleted key, and would keep it for good.
     async fn check_tombstones(
         &mut self,
         chunk: &Chunk<ReplicaRecords>,
-    ) -> Result<bool, ActorProcessingErr> {
+    ) -> Result<(), ActorProcessingErr> {
         let ReplicaArguments { log, store, circles, .. } = &self.arguments;
-        let removed_below = chunk.payload.tombstones_removed_below;
-        if removed_below > chunk.first && removed_below > log.tombstones_removed_below() {
-            let has_records = log.bounds().0.max(chunk.payload.log_start) < chunk.first;
-            if has_records && !ClusterBug::DeletedKeyReturns.is_planted() {
-                self.has_missed_tombstones = true;
-                circles.request_rebuild(log.id(), RebuildCause::MissedTombstones);
-            } else {
-                // The source has removed the older records of these keys too.
-                store.raise_tombstones_removed_below(log, removed_below).await?;
-            }
+        let has_records = log.bounds().0.max(chunk.payload.log_start) < chunk.first;
+        if has_records && !ClusterBug::DeletedKeyReturns.is_planted() {
+            self.has_missed_tombstones = true;
+            circles.request_rebuild(log.id(), RebuildCause::MissedTombstones);
+        } else {
+            // The source has removed the older records of these keys too.
+            store
+                .raise_tombstones_removed_below(log, chunk.payload.tombstones_removed_below)
+                .await?;
         }
-        Ok(!self.has_missed_tombstones)
+        Ok(())
     }
 
     /// Removes the records from `end` on.
@@ -553,9 +545,8 @@ impl Replica {
 
 impl Drop for Replica {
     fn drop(&mut self) {
-        self.durable_task.abort();
         let ReplicaArguments { links, circles, log, actor, .. } = &self.arguments;
-        links.leave(log.id(), actor);
+        links.leave(log.id(), &self.inbox);
         self.follower.iter().for_each(|follower| circles.registry().remove_follower(follower));
         // The other copies go on without this one.
         circles.report(log.id(), Report::MustSeal(self.epoch));
@@ -573,40 +564,6 @@ fn new_member(arguments: &ReplicaArguments, committed: Offset) -> Member {
 
 fn log_end(log: &PartitionLog) -> LogEnd {
     LogEnd { epoch: log.last_epoch(), end: log.end() }
-}
-
-/// Waits for all responses. Returns the first error.
-async fn first_refusal(responses: Vec<oneshot::Receiver<CommitterResponse>>) -> Option<String> {
-    let mut refusal = None;
-    for response in responses {
-        match response.await {
-            Ok(CommitterResponse::Refused(error)) => {
-                refusal.get_or_insert(error.to_string());
-            }
-            Ok(_) => {}
-            Err(_) => {
-                refusal.get_or_insert("the store has stopped".to_owned());
-            }
-        }
-    }
-    refusal
-}
-
-/// Tells the actor when more records are durable. The committer moves `durable` when it answers an
-/// append: see `store/commit_queue.rs`.
-fn report_durable(
-    durable: &HighWatermark,
-    era: u64,
-    actor: ActorRef<PartitionMessage>,
-) -> JoinHandle<()> {
-    let mut durable = durable.watch();
-    tokio::spawn(async move {
-        while durable.changed().await.is_ok() {
-            let end = *durable.borrow_and_update();
-            let event = ReplicaEvent::Durable { era, end };
-            let _ = actor.cast(PartitionMessage::Replicate(event));
-        }
-    })
 }
 
 fn unexpected(response: CommitterResponse) -> ActorProcessingErr {

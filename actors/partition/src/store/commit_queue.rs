@@ -1,11 +1,11 @@
 //! The queue of a committer. A commit group is taken from it, and each request of the group gets
 //! its response.
 
-use super::high_watermark::HighWatermark;
+use super::high_watermark::{AppendObserver, HighWatermark};
 use super::metrics::StoreGauges;
 use pyralog_log::{CommitterRequest, CommitterResponse};
 use pyralog_model::Offset;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
@@ -19,9 +19,10 @@ const FRAME_BYTES: usize = 80;
 pub(crate) struct QueuedRequest {
     pub(crate) request: CommitterRequest,
     pub(crate) high_watermark: Option<Arc<HighWatermark>>,
-    pub(crate) reply: oneshot::Sender<CommitterResponse>,
-    /// The place in the queue.
-    pub(crate) _slot: OwnedSemaphorePermit,
+    /// `None` for the append of a follower, which observes its high watermark instead.
+    pub(crate) reply: Option<oneshot::Sender<CommitterResponse>>,
+    /// Bounds the queue: a place in it, or the memory of received records.
+    pub(crate) _permit: Option<OwnedSemaphorePermit>,
 }
 
 /// The requests that wait for a committer, in order.
@@ -43,7 +44,31 @@ pub(crate) struct QueuedCommitGroup {
 pub(crate) struct PendingReply {
     high_watermark: Option<Arc<HighWatermark>>,
     generation: u64,
-    reply: oneshot::Sender<CommitterResponse>,
+    reply: Option<oneshot::Sender<CommitterResponse>>,
+}
+
+/// The observers of the partitions in a commit group.
+pub(crate) struct GroupObservers(Vec<Arc<dyn AppendObserver>>);
+
+impl GroupObservers {
+    pub(crate) fn of(replies: &[PendingReply]) -> GroupObservers {
+        let observer = |reply: &PendingReply| reply.high_watermark.as_ref()?.observer();
+        // The order of the requests is kept, so that a seeded run can be repeated.
+        let mut seen = BTreeSet::new();
+        let is_new = |observer: &Arc<dyn AppendObserver>| seen.insert(Arc::as_ptr(observer).addr());
+        GroupObservers(replies.iter().filter_map(observer).filter(is_new).collect())
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn notify(&self) {
+        self.0.iter().for_each(|observer| observer.changed());
+        if let Some(observer) = self.0.last() {
+            observer.flush();
+        }
+    }
 }
 
 impl CommitQueue {
@@ -77,7 +102,7 @@ impl CommitQueue {
 
 impl QueuedCommitGroup {
     fn push(&mut self, queued: QueuedRequest) {
-        let QueuedRequest { request, high_watermark, reply, _slot } = queued;
+        let QueuedRequest { request, high_watermark, reply, _permit } = queued;
         self.bytes += request_bytes(&request);
         self.replies.push(PendingReply { high_watermark, generation: generation(&request), reply });
         self.requests.push(request);
@@ -87,18 +112,15 @@ impl QueuedCommitGroup {
 impl PendingReply {
     /// Updates the high watermark and sends the response.
     pub(crate) fn answer(self, response: CommitterResponse, gauges: &StoreGauges) {
-        let is_refused = matches!(response, CommitterResponse::Refused(_));
-        if is_refused {
+        if let CommitterResponse::Refused(error) = &response {
             gauges.refused();
+            self.high_watermark.iter().for_each(|mark| mark.refuse(self.generation, error));
+        } else if let (Some(mark), Some(end)) = (&self.high_watermark, appended_end(&response)) {
+            mark.advance(end);
         }
-        if let Some(high_watermark) = &self.high_watermark {
-            match appended_end(&response) {
-                Some(end) => high_watermark.advance(end),
-                None if is_refused => high_watermark.refuse(self.generation),
-                None => {}
-            }
+        if let Some(reply) = self.reply {
+            let _ = reply.send(response);
         }
-        let _ = self.reply.send(response);
     }
 }
 

@@ -19,8 +19,8 @@ use bytes::Bytes;
 use pyralog_disk::{DiskHealth, HealthLatch};
 use pyralog_env::{Clock, Disk};
 use pyralog_log::{
-    CommitterRequest, CommitterResponse, LogError, LogReadResult, PartitionLog, RetentionAction,
-    RetentionTime, ScrubReport,
+    AppendRequest, CommitterRequest, CommitterResponse, LogError, LogReadResult, PartitionLog,
+    RetentionAction, RetentionTime, ScrubReport,
 };
 use pyralog_model::{Durability, LeaderEpoch, LogNumber, Offset, PartitionId};
 use std::collections::BTreeMap;
@@ -89,8 +89,10 @@ impl CommitSlot {
     ) -> oneshot::Receiver<CommitterResponse> {
         let (reply, response) = oneshot::channel();
         let CommitSlot { committer, slot, is_delegated } = self;
-        committer
-            .submit(QueuedRequest { request, high_watermark, reply, _slot: slot }, is_delegated);
+        committer.submit(
+            QueuedRequest { request, high_watermark, reply: Some(reply), _permit: Some(slot) },
+            is_delegated,
+        );
         response
     }
 }
@@ -111,6 +113,25 @@ impl StoreHandle {
     pub async fn submit(&self, request: CommitterRequest) -> Result<CommitterResponse, LogError> {
         let slot = self.reserve(self.durability_of(&request)).await?;
         slot.submit(request, None).await.map_err(|_| self.closed())
+    }
+
+    /// Queues the append of a follower. It may wait for `commit_received`, so that the records of many
+    /// partitions share a commit group.
+    pub(crate) fn queue_received(
+        &self,
+        append: AppendRequest,
+        durable: &Arc<HighWatermark>,
+        memory: Option<OwnedSemaphorePermit>,
+    ) -> Result<(), LogError> {
+        let (request, high_watermark) =
+            (CommitterRequest::Append(append), Some(Arc::clone(durable)));
+        let queued = QueuedRequest { request, high_watermark, reply: None, _permit: memory };
+        self.committer.queue_received(queued).then_some(()).ok_or_else(|| self.closed())
+    }
+
+    /// Has the appends of `queue_received` committed.
+    pub(crate) fn commit_received(&self) {
+        self.committer.commit_received();
     }
 
     /// The durability of the log that the request concerns.

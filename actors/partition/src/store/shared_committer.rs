@@ -82,6 +82,8 @@ struct CommitterState {
     is_thread_waiting: bool,
     /// A queued request must be committed by the committer's thread.
     is_delegated: bool,
+    /// Appends of followers wait for `commit_received`.
+    has_received: bool,
     /// The thread ends: `Some(true)` for a clean stop. The queue takes no further request.
     stop: Option<bool>,
 }
@@ -108,6 +110,7 @@ impl SharedCommitter {
             is_thread_called: false,
             is_thread_waiting: false,
             is_delegated: false,
+            has_received: false,
             stop: None,
         };
         SharedCommitter {
@@ -137,7 +140,25 @@ impl SharedCommitter {
         state.queue.push(request);
         state.is_delegated |= is_delegated;
         if !CommitTurns::request(self) {
-            self.call_thread(&mut state);
+            self.call_thread(state);
+        }
+    }
+
+    /// Queues the append of a follower, and wakes no thread. Returns false after the end.
+    pub(crate) fn queue_received(&self, request: QueuedRequest) -> bool {
+        let mut state = self.state();
+        if state.stop.is_none() {
+            state.queue.push(request);
+            state.has_received = true;
+        }
+        state.stop.is_none()
+    }
+
+    /// Calls the committer's thread if `queue_received` has queued anything.
+    pub(crate) fn commit_received(&self) {
+        let mut state = self.state();
+        if std::mem::take(&mut state.has_received) {
+            self.call_thread(state);
         }
     }
 
@@ -146,7 +167,7 @@ impl SharedCommitter {
         let mut state = self.state();
         state.stop = Some(clean);
         self.slots.close();
-        self.call_thread(&mut state);
+        self.call_thread(state);
     }
 
     /// The body of the committer's thread.
@@ -183,7 +204,7 @@ impl SharedCommitter {
     fn take_turn(&self) {
         let mut state = self.state();
         if state.is_delegated {
-            return self.call_thread(&mut state);
+            return self.call_thread(state);
         }
         if state.committer.is_none() && state.is_disk_quick() {
             // The present commit is probably as quick as the last ones.
@@ -195,14 +216,14 @@ impl SharedCommitter {
         let bytes = state.queue.bytes();
         let is_small = bytes <= TURN_BYTES_MAX && state.is_disk_quick();
         let committer = state.committer.take_if(|committer| is_small && committer.has_room(bytes));
-        let Some(mut committer) = committer else { return self.call_thread(&mut state) };
+        let Some(mut committer) = committer else { return self.call_thread(state) };
         let group = state.queue.take_group();
         drop(state);
         let is_quick = self.commit(&mut *committer, group);
         let has_writer_tasks = committer.has_writer_tasks();
         self.return_committer(committer, is_quick);
         if has_writer_tasks {
-            self.call_thread(&mut self.state());
+            self.call_thread(self.state());
         }
     }
 
@@ -234,9 +255,11 @@ impl SharedCommitter {
         }
     }
 
-    fn call_thread(&self, state: &mut CommitterState) {
+    fn call_thread(&self, mut state: MutexGuard<'_, CommitterState>) {
         state.is_thread_called = true;
         if std::mem::take(&mut state.is_thread_waiting) {
+            // The thread would wake only to wait for the lock.
+            drop(state);
             self.thread_called.notify_one();
         }
     }
@@ -320,7 +343,7 @@ struct EndOfTurns;
 impl Drop for EndOfTurns {
     fn drop(&mut self) {
         for committer in TURNS.take().map(|turns| turns.committers).unwrap_or_default() {
-            committer.call_thread(&mut committer.state());
+            committer.call_thread(committer.state());
         }
     }
 }

@@ -1,17 +1,22 @@
 //! The committer of logs with the durability `fsync`.
 
-use super::commit_queue::QueuedCommitGroup;
+use super::commit_queue::{GroupObservers, QueuedCommitGroup};
 use super::metrics::StoreGauges;
 use super::segment_writer_thread::SegmentWriterJob;
 use super::shared_committer::GroupCommitter;
 use super::write_watch::WriteWatch;
 use pyralog_disk::HealthLatch;
-use pyralog_env::Clock;
+use pyralog_env::{Clock, MonotonicTime};
 use pyralog_log::{
     Committer, CommitterRequest, CommitterResponse, LogError, WriterReport, WriterTask,
 };
 use std::sync::Arc;
 use std::sync::mpsc as std_mpsc;
+use std::time::Duration;
+
+/// Nothing is staged for this long after the disk was full. A refusal of staged records ends their epoch,
+/// and leaves their producer without a certain answer.
+const STAGING_PAUSE: Duration = Duration::from_secs(60);
 
 pub(crate) struct SyncedGroupCommitter {
     pub(crate) committer: Committer,
@@ -27,6 +32,8 @@ pub(crate) struct SyncedGroupCommitter {
     pub(crate) writer_stalled: Option<String>,
     /// Appends are refused because the disk is full.
     pub(crate) is_refusing: bool,
+    /// When the full disk last refused an append.
+    pub(crate) refused_at: Option<MonotonicTime>,
 }
 
 impl SyncedGroupCommitter {
@@ -37,9 +44,16 @@ impl SyncedGroupCommitter {
         }
     }
 
-    fn commit_requests(&mut self, requests: Vec<CommitterRequest>) -> Vec<CommitterResponse> {
+    fn commit_requests(
+        &mut self,
+        requests: Vec<CommitterRequest>,
+        observers: &GroupObservers,
+    ) -> Vec<CommitterResponse> {
         let (before, counts_before) = (self.clock.monotonic(), self.committer.counts());
-        let responses = self.committer.step(requests);
+        let responses = match observers.is_empty() || self.may_be_full(before) {
+            true => self.committer.step(requests),
+            false => self.committer.step_staged(requests, Some(&|| observers.notify())),
+        };
         let took = self.clock.monotonic() - before;
         self.gauges.committed(self.committer.counts(), took);
         let counts = self.committer.counts();
@@ -50,6 +64,11 @@ impl SyncedGroupCommitter {
             self.write_watch.add_sync(each);
         }
         responses
+    }
+
+    fn may_be_full(&self, now: MonotonicTime) -> bool {
+        self.gauges.is_disk_full()
+            || self.refused_at.is_some_and(|at| now.since(at) < STAGING_PAUSE)
     }
 
     /// Refuses everything that would be written. Partitions are still opened and closed, so that
@@ -87,11 +106,15 @@ impl SyncedGroupCommitter {
     /// Logs when the disk becomes full and when it has room again.
     fn log_disk_full_change(&mut self, responses: &[CommitterResponse]) {
         let is_full = |response: &CommitterResponse| {
-            matches!(response, CommitterResponse::Refused(LogError::DiskFull { .. }))
+            matches!(
+                response,
+                CommitterResponse::Refused(LogError::DiskFull { .. } | LogError::Withdrawn { .. })
+            )
         };
         let is_appended =
             |response: &CommitterResponse| matches!(response, CommitterResponse::Appended(_));
         let is_refusing = if responses.iter().any(is_full) {
+            self.refused_at = Some(self.clock.monotonic());
             true
         } else if responses.iter().any(is_appended) {
             self.writer_stalled.is_some() && self.is_refusing
@@ -145,8 +168,9 @@ impl GroupCommitter for SyncedGroupCommitter {
             self.on_writer_report(report);
         }
         self.check_health();
+        let observers = GroupObservers::of(&replies);
         let responses = match self.wait_for_wal_room(bytes) {
-            Ok(()) => self.commit_requests(requests),
+            Ok(()) => self.commit_requests(requests, &observers),
             Err(error) => self.refuse_writes(requests, &error),
         };
         self.log_disk_full_change(&responses);
@@ -155,6 +179,7 @@ impl GroupCommitter for SyncedGroupCommitter {
         for (response, reply) in responses.into_iter().zip(replies) {
             reply.answer(response, &self.gauges);
         }
+        observers.notify();
         self.writer_tasks.extend(self.committer.take_tasks());
     }
 

@@ -119,8 +119,14 @@ impl Records {
     ) -> Result<PendingAppend, ApiError> {
         let ValidatedAppend { batches, waits_for_copies, refused } = append;
         let ValidatedBatches { batches, first_without_key, .. } = batches;
-        self.wait_until_leader_serves(partition).await;
-        let served = self.writable(self.view.served(partition)?)?;
+        // The boxes keep this future small, because it is moved for each batch.
+        let served = self.writable(match self.view.registry.get(partition) {
+            Some(served) => served,
+            None => {
+                Box::pin(self.wait_until_leader_serves(partition)).await;
+                self.view.served(partition)?
+            }
+        })?;
         if waits_for_copies {
             self.check_in_sync(&served)?;
         }
@@ -134,7 +140,7 @@ impl Records {
             Err(error) if error.code == ErrorCode::SequenceGap => {
                 // A deposed leader lacks the batches that its successor has stored. This refusal
                 // can end a producer, so only a confirmed leader gives it.
-                self.confirm_leadership(partition).await?;
+                Box::pin(self.confirm_leadership(partition)).await?;
                 return Err(error);
             }
             appended => appended?,

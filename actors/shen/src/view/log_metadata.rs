@@ -36,13 +36,16 @@ impl LogMetadata {
 pub(crate) struct DirectoryView {
     directory: Arc<Directory>,
     pub(crate) logs: BTreeMap<LogName, Arc<LogMetadata>>,
+    pub(crate) by_topic_id: BTreeMap<[u8; 16], Arc<LogMetadata>>,
 }
 
 impl DirectoryView {
     fn new(directory: Arc<Directory>) -> DirectoryView {
         let metadata = |log| Arc::new(LogMetadata::new(&directory, log));
-        let logs = directory.logs().map(|log| (log.name.clone(), metadata(log))).collect();
-        DirectoryView { directory, logs }
+        let logs: BTreeMap<_, _> =
+            directory.logs().map(|log| (log.name.clone(), metadata(log))).collect();
+        let by_topic_id = logs.values().map(|log| (log.topic_id, Arc::clone(log))).collect();
+        DirectoryView { directory, logs, by_topic_id }
     }
 }
 

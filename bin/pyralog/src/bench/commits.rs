@@ -110,6 +110,7 @@ async fn measure_store(
     let mut options = LogOptions { wal_direct: !arguments.buffered_wal, ..LogOptions::default() };
     if arguments.no_bulk {
         options.direct_write_bytes_min = usize::MAX;
+        options.sole_direct_write_bytes_min = usize::MAX;
     }
     let bench_store = BenchStore::open(dir, options).await?;
     let mut shares: Vec<TaskPartitions> = (0..TASKS.min(partitions as usize))

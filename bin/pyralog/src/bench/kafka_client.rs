@@ -19,7 +19,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 pub const PRODUCE_VERSION: i16 = 9;
 pub const FETCH_VERSION: i16 = 12;
 const LIST_OFFSETS_VERSION: i16 = 6;
-const METADATA_VERSION: i16 = 9;
+pub const METADATA_VERSION: i16 = 9;
 
 /// Larger responses are rejected.
 const FRAME_BYTES_MAX: usize = 512 * 1024 * 1024;
@@ -28,6 +28,14 @@ const CORRELATION_ID_POSITION: usize = 8;
 
 /// Connects with TLS if `PYRALOG_CA_FILE` is set, and logs in if `PYRALOG_TOKEN` is set.
 pub async fn connect(bootstrap: &str) -> Result<Connection, Failure> {
+    connect_with(bootstrap, &Credentials::of_environment()?).await
+}
+
+/// Connects with TLS if the credentials have an authority, and logs in if they have a token.
+pub async fn connect_with(
+    bootstrap: &str,
+    credentials: &Credentials,
+) -> Result<Connection, Failure> {
     let mut stream = open(bootstrap).await.map_err(|error| {
         Failure::new(
             FailureStatus::Retryable,
@@ -35,16 +43,16 @@ pub async fn connect(bootstrap: &str) -> Result<Connection, Failure> {
         )
         .help("--bootstrap names the node's Kafka address")
     })?;
-    let Credentials { token, ca_pem } = Credentials::of_environment()?;
+    let Credentials { token, ca_pem } = credentials;
     if let Some(ca_pem) = ca_pem {
-        let config = pyralog_trust::config_for_client(Some(&ca_pem)).map_err(Failure::failed)?;
+        let config = pyralog_trust::config_for_client(Some(ca_pem)).map_err(Failure::failed)?;
         let host =
             bootstrap.rsplit_once(':').map_or(bootstrap, |(host, _)| host).trim_matches(['[', ']']);
         let name = host.to_owned().try_into().map_err(Failure::failed)?;
         stream = stream.connect_tls(config.into(), name).await.map_err(connection_error)?;
     }
     let is_loopback = || bootstrap.parse::<SocketAddr>().is_ok_and(|it| it.ip().is_loopback());
-    if let Some(token) = token.filter(|_| stream.has_tls() || is_loopback()) {
+    if let Some(token) = token.as_ref().filter(|_| stream.has_tls() || is_loopback()) {
         let handshake = SaslHandshakeRequest::default()
             .with_mechanism(StrBytes::from_static_str("OAUTHBEARER"));
         call(&mut stream, &handshake, 1).await?;

@@ -11,14 +11,15 @@ use bytes::{Bytes, BytesMut};
 use clap::Args;
 use kafka_protocol::messages::ProduceRequest;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use pyralog_client::client::Credentials;
 use pyralog_client::flags::OutputFlag;
 use pyralog_env::{Clock, Entropy, MonotonicTime, RealClock, RealEntropy};
-use pyralog_listener::{ConnectionReader, ConnectionWriter};
+use pyralog_listener::{Connection, ConnectionReader, ConnectionWriter};
 use pyralog_text::failure::Failure;
 use serde_json::json;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::io::{AsyncWriteExt, BufReader, BufWriter};
 use tokio::sync::mpsc;
@@ -84,6 +85,8 @@ struct ProduceState {
     deadline: Option<MonotonicTime>,
     /// Requests that may still be sent.
     requests_left: AtomicU64,
+    /// One histogram for all connections stays in the processor's cache.
+    totals: Mutex<ProduceTotals>,
 }
 
 /// Acknowledged batches and their latency.
@@ -117,6 +120,19 @@ impl RequestFrames {
 }
 
 pub async fn run(arguments: &ProduceBench) -> Result<ThroughputReport, Failure> {
+    kafka_client::check_log(&arguments.bootstrap, &arguments.log, arguments.partitions).await?;
+    measure(arguments, &Credentials::of_environment()?).await
+}
+
+/// Appends to a log that exists.
+pub async fn measure(
+    arguments: &ProduceBench,
+    credentials: &Credentials,
+) -> Result<ThroughputReport, Failure> {
+    let mut streams = Vec::new();
+    for _ in 0..arguments.connections {
+        streams.push(kafka_client::connect_with(&arguments.bootstrap, credentials).await?);
+    }
     let clock = RealClock::new();
     let make = if arguments.keys { payload::batch_with_keys } else { payload::batch };
     let (batch, batch_records) = make(
@@ -125,7 +141,6 @@ pub async fn run(arguments: &ProduceBench) -> Result<ThroughputReport, Failure> 
         arguments.record_bytes as usize,
         arguments.batch_bytes as usize,
     );
-    kafka_client::check_log(&arguments.bootstrap, &arguments.log, arguments.partitions).await?;
     let each = arguments.request_partitions.min(arguments.partitions);
     let frames = encode_requests(&arguments.log, arguments.partitions, each, &batch)?;
     let batch_bytes = batch.len() as u64;
@@ -143,28 +158,25 @@ pub async fn run(arguments: &ProduceBench) -> Result<ThroughputReport, Failure> 
                 .total_bytes
                 .map_or(u64::MAX, |bytes| bytes.div_ceil(batch_bytes * u64::from(each))),
         ),
+        totals: Mutex::default(),
         clock,
     });
     let mut connections = JoinSet::new();
-    for index in 0..arguments.connections {
+    for (index, stream) in streams.into_iter().enumerate() {
         let (load, mut frames) = (Arc::clone(&load), frames.clone());
         // Each connection begins with a different partition.
-        let shift = index as usize * frames.len() / arguments.connections as usize;
+        let shift = index * frames.len() / arguments.connections as usize;
         let count = frames.len();
         frames.rotate_left(shift % count);
-        let (bootstrap, in_flight) = (arguments.bootstrap.clone(), arguments.in_flight as usize);
+        let in_flight = arguments.in_flight as usize;
         let keys = arguments.keys.then(|| KeyWriter::new(&batch, RealEntropy.next_u64()));
         let requests = RequestFrames { frames, keys, batch_bytes: batch.len() };
-        connections
-            .spawn(async move { run_connection(&load, &bootstrap, requests, in_flight).await });
+        connections.spawn(async move { run_connection(&load, stream, requests, in_flight).await });
     }
-    let mut found = ProduceTotals::default();
     while let Some(result) = connections.join_next().await {
-        let result = result.map_err(Failure::failed)??;
-        found.batches += result.batches;
-        found.latency.add(&result.latency);
+        result.map_err(Failure::failed)??;
     }
-    Ok(report(arguments, &load, &found, load.clock.monotonic().since(started)))
+    Ok(report(arguments, &load, &load.totals(), load.clock.monotonic().since(started)))
 }
 
 /// Encodes one request for each group of `each` partitions, with one batch per partition.
@@ -196,23 +208,41 @@ fn encode_requests(
 /// Sends requests on one connection, with at most `in_flight` of them unanswered.
 async fn run_connection(
     load: &ProduceState,
-    bootstrap: &str,
+    stream: Connection,
     requests: RequestFrames,
     in_flight: usize,
-) -> Result<ProduceTotals, Failure> {
+) -> Result<(), Failure> {
     // A drop of the writer would close this side. The node then waits only two seconds for the last appends.
-    let (reader, mut writer) = kafka_client::connect(bootstrap).await?.into_split();
+    let (reader, mut writer) = stream.into_split();
+    if in_flight == 1 {
+        return send_one_at_a_time(load, reader, writer, requests).await;
+    }
     // The queue holds the send times of unanswered requests. The receiver holds one of them itself
     // while it waits.
-    let (sent, waiting) = mpsc::channel(in_flight.saturating_sub(1).max(1));
+    let (sent, waiting) = mpsc::channel(in_flight - 1);
     let batch_permits = Arc::new(tokio::sync::Semaphore::new(in_flight));
     let (sending, receiving) = tokio::join!(
         send(load, &mut writer, requests, Arc::clone(&batch_permits), sent),
         receive(load, reader, Arc::clone(&batch_permits), waiting)
     );
     // An error response explains more than the closed connection that follows it.
-    let found = receiving?;
-    sending.map(|()| found)
+    receiving.and(sending)
+}
+
+/// Needs no queue and no buffer for requests, which leaves more processor time to a node on this machine.
+async fn send_one_at_a_time(
+    load: &ProduceState,
+    reader: ConnectionReader,
+    mut writer: ConnectionWriter,
+    mut requests: RequestFrames,
+) -> Result<(), Failure> {
+    let mut reader = BufReader::new(reader);
+    for correlation in (0..).take_while(|_| load.claim_request()) {
+        let (request, sent) = (requests.next(correlation), load.clock.monotonic());
+        writer.write_all(request).await.map_err(connection_error)?;
+        load.count_response(kafka_client::read_frame(&mut reader).await?, correlation, sent)?;
+    }
+    Ok(())
 }
 
 async fn send(
@@ -251,7 +281,7 @@ async fn receive(
     reader: ConnectionReader,
     batch_permits: Arc<tokio::sync::Semaphore>,
     mut waiting: mpsc::Receiver<MonotonicTime>,
-) -> Result<ProduceTotals, Failure> {
+) -> Result<(), Failure> {
     let outcome = read_responses(load, reader, &batch_permits, &mut waiting).await;
     // The sender may be waiting for a permit that will not be returned.
     batch_permits.close();
@@ -263,35 +293,47 @@ async fn read_responses(
     reader: ConnectionReader,
     batch_permits: &tokio::sync::Semaphore,
     waiting: &mut mpsc::Receiver<MonotonicTime>,
-) -> Result<ProduceTotals, Failure> {
+) -> Result<(), Failure> {
     let mut reader = BufReader::new(reader);
-    let mut found = ProduceTotals::default();
-    let mut expected = 0_usize;
+    let mut expected = 0;
     while let Some(sent) = waiting.recv().await {
-        let frame = kafka_client::read_frame(&mut reader).await?;
-        let elapsed = load.clock.monotonic().since(sent);
+        load.count_response(kafka_client::read_frame(&mut reader).await?, expected, sent)?;
+        expected += 1;
+        batch_permits.add_permits(1);
+    }
+    Ok(())
+}
+
+impl ProduceState {
+    fn count_response(
+        &self,
+        frame: Bytes,
+        expected: usize,
+        sent: MonotonicTime,
+    ) -> Result<(), Failure> {
+        let elapsed = self.clock.monotonic().since(sent);
         let (correlation, response) =
             kafka_client::decode_response::<ProduceRequest>(frame, PRODUCE_VERSION)?;
         if correlation != (expected & 0x7fff_ffff) as i32 {
             return Err(Failure::failed("the node sent responses out of order"));
         }
-        let partitions = response.responses.iter().flat_map(|topic| &topic.partition_responses);
-        let before = found.batches;
-        for partition in partitions {
-            kafka_client::check_error_code(partition.error_code, &load.log, partition.index)?;
-            found.batches += 1;
+        let mut totals = self.totals();
+        let before = totals.batches;
+        for partition in response.responses.iter().flat_map(|topic| &topic.partition_responses) {
+            kafka_client::check_error_code(partition.error_code, &self.log, partition.index)?;
+            totals.batches += 1;
         }
-        if found.batches == before {
+        if totals.batches == before {
             return Err(Failure::failed("the node acknowledged nothing"));
         }
-        found.latency.record(elapsed);
-        expected += 1;
-        batch_permits.add_permits(1);
+        totals.latency.record(elapsed);
+        Ok(())
     }
-    Ok(found)
-}
 
-impl ProduceState {
+    fn totals(&self) -> MutexGuard<'_, ProduceTotals> {
+        self.totals.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Returns true if another request may be sent, and counts it as sent.
     fn claim_request(&self) -> bool {
         let in_time = self.deadline.is_none_or(|deadline| self.clock.monotonic() < deadline);

@@ -112,13 +112,13 @@ impl MeasurementReport {
     }
 }
 
-fn object(settings: Value) -> Map<String, Value> {
+pub(super) fn object(settings: Value) -> Map<String, Value> {
     let Value::Object(settings) = settings else { unreachable!("settings are an object") };
     settings
 }
 
 /// Prints a report as JSON, or its head and `results` as text.
-fn print(
+pub(super) fn print(
     report: &impl Serialize,
     (bench, settings, machine): (&str, &Map<String, Value>, &MachineInfo),
     results: Vec<String>,

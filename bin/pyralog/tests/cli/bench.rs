@@ -66,3 +66,23 @@ fn the_link_benchmark_removes_its_files() {
     assert!(figure("lane_p50_ms") > 0.0, "{link}");
     assert_eq!(std::fs::read_dir(path).unwrap().count(), 0);
 }
+
+#[test]
+fn a_comparison_measures_both_nodes_and_deletes_its_logs() {
+    let (this, other) = (TestNode::dev(&[]), TestNode::dev(&[]));
+    let compare = ["compare", &other.kafka, "--bootstrap", &this.kafka, "--warm-up=0"];
+    assert_fails(&[&["bench"], &compare[..]].concat(), 1, &[&this.kafka, "--replicas 1"]);
+    let report = bench(&[&compare[..], &["--replicas=1", "--rounds=1", "--seconds=1"]].concat());
+    assert_eq!(report["loads"].as_array().unwrap().len(), 4);
+    for load in report["loads"].as_array().unwrap() {
+        let rate = |side: &str| load[side]["records_per_second"].as_f64().unwrap();
+        assert!(
+            (load["ratio"].as_f64().unwrap() - rate("this") / rate("other")).abs() < 1e-6,
+            "{load}"
+        );
+    }
+    for node in [this, other] {
+        assert!(!node.run_ok(&["log", "list"]).contains("bench-compare"));
+        node.stop();
+    }
+}

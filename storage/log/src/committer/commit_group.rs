@@ -2,7 +2,8 @@
 
 use super::direct_write::DirectWrite;
 use super::{
-    AppendRequest, Appended, CommitGroup, Committer, CommitterResponse, PendingResponse, ScarabIds,
+    AppendRequest, Appended, CommitGroup, Committer, CommitterResponse, OnStaged, PendingResponse,
+    ScarabIds,
 };
 use crate::durable::{Durable, SyncProof};
 use crate::mutation::LogMutation;
@@ -21,6 +22,7 @@ impl Committer {
         append: AppendRequest,
         group: &mut CommitGroup,
         responses: &mut [Option<CommitterResponse>],
+        on_staged: OnStaged<'_>,
     ) {
         if let Err(error) = self.check(&append) {
             responses[slot] = Some(CommitterResponse::Refused(error));
@@ -30,7 +32,7 @@ impl Committer {
         // A small WAL file holds less than the target size of a group.
         let target = ROUND_BODY_BYTES_TARGET.min(self.wal.body_bytes_max());
         if group.bytes > 0 && group.bytes + bytes > target {
-            self.write_group(group, responses);
+            self.write_group(group, responses, on_staged);
             // The write may have failed and fenced this partition.
             if let Err(error) = self.check(&append) {
                 responses[slot] = Some(CommitterResponse::Refused(error));
@@ -56,11 +58,14 @@ impl Committer {
         &mut self,
         group: &mut CommitGroup,
         responses: &mut [Option<CommitterResponse>],
+        on_staged: OnStaged<'_>,
     ) {
         let mut group = std::mem::take(group);
+        let staged = on_staged.map(|on_staged| self.stage(&mut group, on_staged));
         let targets = self.direct_write_targets(&group);
-        let direct_writes: Vec<DirectWrite<'_>> =
+        let mut direct_writes: Vec<DirectWrite<'_>> =
             targets.iter().filter_map(|log| DirectWrite::begin(log, &mut group)).collect();
+        DirectWrite::write_all(&mut direct_writes, self.options.write_threads);
         if !group.frames.is_empty() {
             let written = self.write_to_wal(group.frames, group.bytes);
             self.respond(group.pending, written, responses);
@@ -69,6 +74,26 @@ impl Committer {
             let (pending, written) = self.finish_direct_write(write);
             self.respond(pending, written, responses);
         }
+        staged.iter().flatten().for_each(|id| self.partitions[id].log.end_staging());
+    }
+
+    /// Returns the partitions whose frames are staged.
+    fn stage(&self, group: &mut CommitGroup, on_staged: &dyn Fn()) -> Vec<PartitionId> {
+        let mut by_partition: BTreeMap<PartitionId, Vec<Frame>> = BTreeMap::new();
+        for frame in &mut group.frames {
+            let id = frame.header.partition;
+            if let Some(frames) = by_partition.get_mut(&id) {
+                frames.push(frame.readable());
+            } else if self.partitions[&id].log.is_staging() {
+                by_partition.insert(id, vec![frame.readable()]);
+            }
+        }
+        let staged: Vec<PartitionId> = by_partition.keys().copied().collect();
+        by_partition.into_iter().for_each(|(id, frames)| self.partitions[&id].log.stage(frames));
+        if !staged.is_empty() {
+            on_staged();
+        }
+        staged
     }
 
     fn respond(
@@ -88,7 +113,14 @@ impl Committer {
                 let error = self.failure.classify(error);
                 for PendingResponse { slot, partition, .. } in pending {
                     self.partitions.fence(partition);
-                    responses[slot] = Some(CommitterResponse::Refused(error.clone()));
+                    let is_staged = self.partitions[&partition].log.staged_end().is_some();
+                    responses[slot] = Some(CommitterResponse::Refused(match error.clone() {
+                        LogError::DiskFull { what } if is_staged => LogError::Withdrawn { what },
+                        LogError::WalFull if is_staged => {
+                            LogError::Withdrawn { what: "the write-ahead log".to_owned() }
+                        }
+                        error => error,
+                    }));
                 }
             }
         }
@@ -97,17 +129,25 @@ impl Committer {
     /// Writes frames to the WAL as one synced round, then shows them to readers.
     pub(super) fn write_to_wal(
         &mut self,
-        frames: Vec<Frame>,
+        mut frames: Vec<Frame>,
         bytes: usize,
     ) -> Result<SyncProof, LogError> {
         let proof = self.write_round(&frames, bytes)?;
         self.count(&frames, bytes);
-        let mut by_partition: BTreeMap<PartitionId, Vec<Frame>> = BTreeMap::new();
-        for frame in frames {
-            by_partition.entry(frame.header.partition).or_default().push(frame);
+        frames.iter_mut().for_each(Frame::detach);
+        let (mut frames, mut long_tails) = (frames.into_iter(), BTreeMap::new());
+        while let Some(id) = frames.as_slice().first().map(|frame| frame.header.partition) {
+            let count =
+                frames.as_slice().iter().take_while(|frame| frame.header.partition == id).count();
+            let log = &self.partitions[&id].log;
+            let tail_bytes = log.publish_tail(frames.by_ref().take(count));
+            if tail_bytes / 2 >= self.options.write_behind_bytes && !self.is_writing_behind {
+                long_tails.insert(id, Arc::clone(log));
+            }
         }
-        for (id, frames) in by_partition {
-            self.partitions[&id].log.publish_tail(frames);
+        if !long_tails.is_empty() {
+            self.is_writing_behind = true;
+            self.tasks.push(WriterTask::WriteBehind(long_tails.into_values().collect()));
         }
         Ok(proof)
     }

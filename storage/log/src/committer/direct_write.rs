@@ -10,18 +10,18 @@ use crate::LogError;
 use crate::durable::SyncProof;
 use crate::partition_log::PartitionLog;
 use crate::segment_file_writer::SegmentFileWriter;
-use crate::segment_writer::WriterTask;
+use crate::segment_writer::{WriterTask, for_each_in_parallel};
 use pyralog_model::PartitionId;
 use std::collections::BTreeMap;
 use std::sync::{Arc, MutexGuard};
 
-/// The part of one partition in a commit group. It is written to the segment and not yet synced.
+/// The part of one partition in a commit group.
 #[derive(Debug)]
 pub(super) struct DirectWrite<'a> {
     log: &'a Arc<PartitionLog>,
     file_writer: MutexGuard<'a, SegmentFileWriter>,
     group: CommitGroup,
-    written: Result<(), LogError>,
+    written: Option<Result<(), LogError>>,
 }
 
 /// Direct writes since the last checkpoint. Recovery has to verify all of these bytes.
@@ -32,23 +32,39 @@ pub(super) struct UncheckpointedWrites {
 }
 
 impl<'a> DirectWrite<'a> {
-    /// Takes the part of a partition out of the group and writes it to its segment. Returns `None`
+    /// Takes the part of a partition out of the group. Returns `None`
     /// if the file writer is in use: then the WAL is faster than waiting.
     pub(super) fn begin(
         log: &'a Arc<PartitionLog>,
         group: &mut CommitGroup,
     ) -> Option<DirectWrite<'a>> {
-        let mut file_writer = log.try_lock_file_writer()?;
-        let mut group = group.take_partition(log.id());
-        let written = file_writer.write_direct(log, &mut group.frames);
-        Some(DirectWrite { log, file_writer, group, written })
+        let file_writer = log.try_lock_file_writer()?;
+        let group = group.take_partition(log.id());
+        Some(DirectWrite { log, file_writer, group, written: None })
+    }
+
+    /// Writes the parts to their segments. One thread copies only about a gigabyte a second into the page cache.
+    pub(super) fn write_all(writes: &mut [DirectWrite<'_>], threads_max: usize) {
+        let parts = writes
+            .iter_mut()
+            .map(|it| (it.log, &mut *it.file_writer, &mut it.group.frames, &mut it.written));
+        for_each_in_parallel(
+            threads_max,
+            parts.collect(),
+            |(log, file_writer, frames, written)| {
+                *written = Some(file_writer.write_direct(log, frames));
+            },
+        );
     }
 }
 
 impl Committer {
     /// The partitions whose part of this group is written directly.
     pub(super) fn direct_write_targets(&mut self, group: &CommitGroup) -> Vec<Arc<PartitionLog>> {
-        let bytes_min = self.options.direct_write_bytes_min;
+        let mut bytes_min = self.options.direct_write_bytes_min;
+        if group.pending.windows(2).all(|pair| pair[0].partition == pair[1].partition) {
+            bytes_min = bytes_min.min(self.options.sole_direct_write_bytes_min);
+        }
         if group.bytes < bytes_min {
             return Vec::new();
         }
@@ -82,7 +98,9 @@ impl Committer {
         write: DirectWrite<'_>,
     ) -> (Vec<PendingResponse>, Result<SyncProof, LogError>) {
         let DirectWrite { log, mut file_writer, group, written } = write;
-        let synced = written.and_then(|()| file_writer.sync_direct(log, &group.frames));
+        let synced = written
+            .expect("write_all comes first")
+            .and_then(|()| file_writer.sync_direct(log, &group.frames));
         if synced.is_ok() {
             self.partitions.get_mut(&log.id()).expect("the partition is open").counted_bytes = 0;
             self.counts.direct_writes += 1;

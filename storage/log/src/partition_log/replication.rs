@@ -35,7 +35,7 @@ pub struct ReplicaRead {
 }
 
 impl ReplicaRead {
-    fn push(&mut self, batch: ReplicaBatch) {
+    pub(super) fn push(&mut self, batch: ReplicaBatch) {
         self.bytes += batch.bytes().len();
         self.batches.push(batch);
     }
@@ -163,9 +163,11 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// True if `read_for_replica` from `from` needs no I/O.
+    /// True if `read_with_staged` from `from` needs no I/O.
     pub fn is_in_memory_for_replica(&self, from: Offset) -> bool {
-        self.view(|view| from >= view.end || view.tail_contains(from))
+        self.view(|view| {
+            from >= view.end || view.tail_contains(from) || view.staging.contains(from)
+        })
     }
 
     /// Tells the log that its partition has several copies. From now on only records before
@@ -197,6 +199,7 @@ impl PartitionLog {
 
     /// Tells the log that it is the only copy. All of its records are committed.
     pub fn set_single_copy(&self) {
+        self.set_staging(false);
         self.update_view(|view| view.committed = None);
     }
 }

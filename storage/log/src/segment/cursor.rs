@@ -39,8 +39,18 @@ impl<'a> FrameCursor<'a> {
 
     /// A cursor whose window fits one read, including the distance from the index entry.
     pub(crate) fn for_read(segment: &'a Segment, end: u64, bytes_max: usize) -> FrameCursor<'a> {
-        let window = bytes_max.min(4 << 20) + INTERVAL_BYTES as usize + HEAD_BYTES;
-        FrameCursor::new(&*segment.file, &segment.path, segment.store(), end, window)
+        FrameCursor::new(
+            &*segment.file,
+            &segment.path,
+            segment.store(),
+            end,
+            window_bytes(bytes_max),
+        )
+    }
+
+    /// Fits the next windows to the rest of a read.
+    pub(crate) fn set_bytes_left(&mut self, bytes: usize) {
+        self.window_bytes = window_bytes(bytes);
     }
 
     /// The frame at `position`, or `None` if there is none. Segments have only appends.
@@ -93,7 +103,7 @@ impl<'a> FrameCursor<'a> {
         let window_end = self.window_begin + self.window.len() as u64;
         if position < self.window_begin || position + len as u64 > window_end {
             let left = usize::try_from(self.end - position).unwrap_or(usize::MAX);
-            let mut window = vec![0; self.window_bytes.max(len).min(left)];
+            let mut window = zeros(self.window_bytes.max(len).min(left));
             self.file
                 .read_exact_at(&mut window, position)
                 .map_err(io_error("cannot read", self.path))?;
@@ -103,4 +113,16 @@ impl<'a> FrameCursor<'a> {
         let at = (position - self.window_begin) as usize;
         Ok(self.window.slice(at..at + len))
     }
+}
+
+fn window_bytes(read_bytes: usize) -> usize {
+    read_bytes.min(4 << 20) + INTERVAL_BYTES as usize + HEAD_BYTES
+}
+
+/// For `vec![0; len]` the allocator would map new pages, and their faults cost several times as much as
+/// the read. `black_box` keeps the compiler from making that call.
+fn zeros(len: usize) -> Vec<u8> {
+    let mut bytes = std::hint::black_box(Vec::with_capacity(len));
+    bytes.resize(len, 0);
+    bytes
 }

@@ -3,11 +3,11 @@
 
 use crate::LogError;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Minimum number of parts for each thread. With fewer, threads would cost appends more than they
 /// gain.
-const PARTS_PER_THREAD: usize = 4;
+pub(super) const PARTS_PER_THREAD: usize = 4;
 
 /// Calls `work` for each part and collects the results. Uses as many threads as the disk can serve,
 /// up to `threads_max`. With one thread, the parts are processed in order.
@@ -20,24 +20,41 @@ pub(super) fn run_in_parallel<P: Sync, T: Send>(
     parts: &[P],
     work: impl Fn(&P) -> Result<Vec<T>, LogError> + Sync,
 ) -> Result<Vec<T>, LogError> {
-    let (next, done) = (AtomicUsize::new(0), Mutex::new(Ok(Vec::new())));
-    let run = || {
-        while let Some(part) = parts.get(next.fetch_add(1, Ordering::Relaxed)) {
-            let result = work(part);
-            if result.is_err() {
-                next.store(parts.len(), Ordering::Relaxed);
+    let (has_failed, done) = (AtomicBool::new(false), Mutex::new(Ok(Vec::new())));
+    for_each_in_parallel(
+        threads_max.min(parts.len() / PARTS_PER_THREAD),
+        parts.iter().collect(),
+        |part| {
+            if !has_failed.load(Ordering::Relaxed) {
+                let result = work(part);
+                has_failed.fetch_or(result.is_err(), Ordering::Relaxed);
+                add_result(&mut done.lock().expect("no panic while holding the lock"), result);
             }
-            add_result(&mut done.lock().expect("no panic while holding the lock"), result);
-        }
-    };
+        },
+    );
+    done.into_inner().expect("no panic while holding the lock")
+}
+
+/// Calls `work` for each part, on up to `threads_max` threads. One of them is the caller's.
+pub(crate) fn for_each_in_parallel<P: Send>(
+    threads_max: usize,
+    parts: Vec<P>,
+    work: impl Fn(P) + Sync,
+) {
+    let threads = threads_max.min(parts.len());
+    if threads <= 1 {
+        return parts.into_iter().for_each(work);
+    }
+    let parts = Mutex::new(parts.into_iter());
+    let next = || parts.lock().expect("no panic while holding the lock").next();
+    let run = || std::iter::from_fn(next).for_each(&work);
     std::thread::scope(|scope| {
-        for _ in 1..threads_max.min(parts.len() / PARTS_PER_THREAD) {
+        for _ in 1..threads {
             // If the system refuses a thread, fewer threads do the work.
             let _ = std::thread::Builder::new().spawn_scoped(scope, run);
         }
         run();
     });
-    done.into_inner().expect("no panic while holding the lock")
 }
 
 fn add_result<T>(all: &mut Result<Vec<T>, LogError>, part: Result<Vec<T>, LogError>) {
@@ -53,6 +70,7 @@ mod tests {
     use super::*;
     use std::collections::BTreeSet;
     use std::sync::Barrier;
+    use std::sync::atomic::AtomicUsize;
     use std::thread::current;
 
     #[test]

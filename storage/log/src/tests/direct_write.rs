@@ -44,7 +44,11 @@ fn large_appends_are_written_directly() {
 
 #[test]
 fn a_commit_group_is_divided_between_segments_and_the_wal() {
-    let mut store = store();
+    check_division(store());
+    check_division(TestStore::new(LogOptions { write_threads: 4, ..store().options }));
+}
+
+fn check_division(mut store: TestStore) {
     let ids: Vec<_> = (0..4).map(|number| PartitionId::new(2, number)).collect();
     ids.iter().for_each(|id| store.create(*id));
     for seed in 0..20 {
@@ -110,4 +114,32 @@ fn many_direct_writes_cause_a_checkpoint_of_all_partitions() {
     assert_eq!(store.logs[&P].sizes().tail_bytes, 0);
     let kept = store.checkpoints.0.lock().unwrap();
     assert!(ids.iter().chain([&P]).all(|id| kept.partitions[id].next_offset > Offset(0)));
+}
+
+#[test]
+fn a_group_of_one_partition_is_written_directly_from_a_smaller_size() {
+    let mut store =
+        TestStore::new(LogOptions { sole_direct_write_bytes_min: 1_000, ..store().options });
+    let other = PartitionId::new(2, 0);
+    store.create(other);
+    store.append(P, &batch(1, 2_000, 1)).unwrap();
+    store.append_together(&[(P, batch(1, 2_000, 2)), (other, batch(1, 10, 2))]);
+    let counts = store.committer.counts();
+    assert_eq!((counts.direct_writes, counts.rounds), (1, 1));
+    store.reboot(1).check();
+}
+
+#[test]
+fn a_long_tail_is_written_before_the_checkpoint_except_for_its_end() {
+    let mut store = TestStore::new(LogOptions {
+        write_behind_bytes: 2_000,
+        wal_file_bytes: 1 << 20,
+        ..small()
+    });
+    for time in 0..100 {
+        store.append(P, &batch(1, 100, time)).unwrap();
+        store.run_tasks();
+        assert!((1..4_000).contains(&store.logs[&P].sizes().tail_bytes));
+    }
+    store.reboot(1).check();
 }

@@ -147,6 +147,7 @@ pub(crate) fn small() -> LogOptions {
         wal_files_max: 3,
         wal_direct: false,
         direct_write_bytes_min: usize::MAX,
+        sole_direct_write_bytes_min: usize::MAX,
         direct_write_checkpoint_bytes: 64 << 10,
         segment_bytes: 32 << 10,
         ..LogOptions::default()

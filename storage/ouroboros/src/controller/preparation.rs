@@ -103,8 +103,16 @@ impl Controller {
         let rank = |store: StoreId| {
             preferred.iter().position(|preferred| *preferred == store).unwrap_or(usize::MAX)
         };
+        // A head that has not restarted has all records, except for staged ones that its full disk has
+        // refused. An epoch that began with those would serve no reads until that disk has room.
+        let last_head = row.chain.first().filter(|_| !row.has_just_entered());
+        let is_last_head = |(store, sealed): &&(StoreId, Sealed)| {
+            last_head == Some(&ChainMember { store: *store, incarnation: sealed.incarnation })
+        };
+        let log_max = sealed.iter().find(is_last_head).map(|(_, sealed)| sealed.log);
         let (source, head) = sealed
             .iter()
+            .filter(|(_, sealed)| log_max.is_none_or(|log_max| sealed.log <= log_max))
             .max_by_key(|(store, sealed)| (sealed.log, Reverse(rank(*store))))
             .copied()?;
         if self.awaits_read_lease(now, partition, row)

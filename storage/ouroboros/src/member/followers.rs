@@ -8,7 +8,10 @@ use std::collections::{BTreeMap, VecDeque};
 /// The maximum number of followers: one successor and the learners. Further stores are refused.
 const FOLLOWERS_MAX: usize = 16;
 /// Maximum number of unacknowledged messages with records to one follower.
-const IN_FLIGHT_MAX: usize = 64;
+const IN_FLIGHT_MAX: usize = 1_024;
+/// The largest window of a learner. A learner always fills its window, and the records of producers wait
+/// behind it on the link.
+const LEARNER_WINDOW_BYTES_MAX: u32 = 2 << 20;
 
 /// All followers of a member.
 #[derive(Debug)]
@@ -21,6 +24,8 @@ pub(super) struct Followers {
 struct Follower {
     session: Session,
     mode: FollowMode,
+    /// The follower takes records that are not stable yet.
+    overlaps: bool,
     /// `None` until the logs match.
     stream: Option<Stream>,
     /// True if the connection was replaced since the session began.
@@ -33,6 +38,8 @@ struct Stream {
     acknowledged: Offset,
     /// The end of the records that were sent.
     sent: Offset,
+    /// The last stable end that was sent.
+    announced: Offset,
     /// The end and the length of each unacknowledged message.
     in_flight: VecDeque<(Offset, u32)>,
     in_flight_bytes: u64,
@@ -63,6 +70,10 @@ impl Followers {
         self.followers.contains_key(&store)
     }
 
+    pub(super) fn any_overlaps(&self) -> bool {
+        self.followers.values().any(|follower| follower.overlaps)
+    }
+
     /// The durable end of a follower's log, if its stream has begun.
     pub(super) fn acknowledged(&self, store: StoreId) -> Option<Offset> {
         Some(self.followers.get(&store)?.stream.as_ref()?.acknowledged)
@@ -77,7 +88,13 @@ impl Followers {
     }
 
     /// Begins a session. Returns false if the request is outdated.
-    pub(super) fn begin(&mut self, store: StoreId, session: Session, mode: FollowMode) -> bool {
+    pub(super) fn begin(
+        &mut self,
+        store: StoreId,
+        session: Session,
+        mode: FollowMode,
+        overlaps: bool,
+    ) -> bool {
         let is_outdated = self.followers.get(&store).is_some_and(|known| {
             let is_earlier = session < known.session && !known.is_reconnected;
             is_earlier || session == known.session && known.stream.is_some()
@@ -86,8 +103,10 @@ impl Followers {
         if is_outdated || is_full {
             return false;
         }
-        self.followers
-            .insert(store, Follower { session, mode, stream: None, is_reconnected: false });
+        self.followers.insert(
+            store,
+            Follower { session, mode, overlaps, stream: None, is_reconnected: false },
+        );
         true
     }
 
@@ -107,6 +126,7 @@ impl Followers {
         let stream = follower.stream.get_or_insert_with(|| Stream {
             acknowledged: end,
             sent: end,
+            announced: Offset::ZERO,
             in_flight: VecDeque::new(),
             in_flight_bytes: 0,
             is_reading: false,
@@ -121,18 +141,30 @@ impl Followers {
     }
 
     /// Requests the next records for each follower whose window has room. `served_end` is the end of
-    /// the part that a follower may have.
+    /// the stable records that a follower may have. One that overlaps is told this end, and gets the
+    /// records up to `staged_end`.
     pub(super) fn read<P>(
         &mut self,
         served_end: impl Fn(FollowMode) -> Option<Offset>,
+        staged_end: Option<Offset>,
         effects: &mut Vec<MemberEffect<P>>,
     ) {
         for (store, follower) in &mut self.followers {
-            let (Some(stream), Some(below)) = (&mut follower.stream, served_end(follower.mode))
+            let (Some(stream), Some(stable)) = (&mut follower.stream, served_end(follower.mode))
             else {
                 continue;
             };
-            let room = u64::from(self.window_bytes).saturating_sub(stream.in_flight_bytes);
+            if follower.overlaps && stream.announced < stable.min(stream.sent) {
+                stream.announced = stable;
+                let message = MemberMessage::Stable { session: follower.session, end: stable };
+                effects.push(MemberEffect::Send { to: *store, message });
+            }
+            let below = staged_end.filter(|_| follower.overlaps).unwrap_or(stable);
+            let window_bytes = match follower.mode {
+                FollowMode::Learn => self.window_bytes.min(LEARNER_WINDOW_BYTES_MAX),
+                FollowMode::Chain | FollowMode::CatchUp => self.window_bytes,
+            };
+            let room = u64::from(window_bytes).saturating_sub(stream.in_flight_bytes);
             let has_room = room > 0 && stream.in_flight.len() < IN_FLIGHT_MAX;
             if stream.is_reading || !has_room || stream.sent >= below {
                 continue;
@@ -167,7 +199,7 @@ impl Followers {
             self.followers.remove(&to);
             return SendOutcome::MustMatchAgain;
         };
-        stream.sent = chunk.next;
+        (stream.sent, stream.announced) = (chunk.next, source_end);
         stream.in_flight.push_back((chunk.next, chunk.bytes));
         stream.in_flight_bytes += u64::from(chunk.bytes);
         let message = MemberMessage::Records { session, chunk, source_end };
@@ -177,13 +209,16 @@ impl Followers {
 
     /// Answers the question of a follower about an epoch.
     pub(super) fn answer<P>(
+        &self,
         ticket: Ticket,
         found: Option<LogEnd>,
         log_start: Offset,
         source_end: Offset,
     ) -> MemberEffect<P> {
         let Ticket { follower: to, session } = ticket;
-        let message = MemberMessage::MatchResponse { session, found, log_start, source_end };
+        let overlaps = self.followers.get(&to).is_some_and(|follower| follower.overlaps);
+        let message =
+            MemberMessage::MatchResponse { session, found, log_start, source_end, overlaps };
         MemberEffect::Send { to, message }
     }
 }

@@ -68,7 +68,8 @@ impl Member {
     ) {
         let Some(Source { store: to, epoch, mode }) = self.source() else { return };
         let session = Session { incarnation: self.incarnation, number: self.session };
-        let message = MemberMessage::MatchRequest { session, epoch, mode, last_epoch };
+        let message =
+            MemberMessage::MatchRequest { session, epoch, mode, last_epoch, overlaps: true };
         effects.push(MemberEffect::Send { to, message });
     }
 
@@ -157,6 +158,13 @@ impl Member {
         }
         self.stage = Stage::Truncating;
         effects.push(effect);
+    }
+
+    pub(super) fn on_source_end<P>(&mut self, end: Offset, effects: &mut Vec<MemberEffect<P>>) {
+        self.source_end = self.source_end.max(end);
+        if self.stage == Stage::Matched && self.source_overlaps {
+            self.on_stable(effects);
+        }
     }
 
     pub(super) fn on_records<P>(&mut self, chunk: Chunk<P>, effects: &mut Vec<MemberEffect<P>>) {

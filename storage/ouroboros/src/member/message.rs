@@ -47,7 +47,7 @@ pub struct Session {
 /// The reason why a store follows another one. It determines the part of the log that it receives.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FollowMode {
-    /// The next member of the chain receives all durable records.
+    /// The next member of the chain receives all records.
     Chain,
     /// A learner receives the records that all members have.
     Learn,
@@ -74,6 +74,9 @@ pub enum MemberMessage<P> {
         mode: FollowMode,
         /// The epoch to look up. The first request names the last epoch of the follower's log.
         last_epoch: LeaderEpoch,
+        /// The follower takes records that are not stable yet. See [`MemberMessage::overlaps_mut`].
+        #[serde(skip)]
+        overlaps: bool,
     },
     /// Source to follower: the answer.
     MatchResponse {
@@ -83,8 +86,11 @@ pub enum MemberMessage<P> {
         found: Option<LogEnd>,
         /// The first offset that the source has.
         log_start: Offset,
-        /// The end of what the source will send for now.
+        /// The end of the stable records that the source will send for now.
         source_end: Offset,
+        /// The source will also send records that are not stable yet.
+        #[serde(skip)]
+        overlaps: bool,
     },
     /// Follower to source: all records below this offset are durable here. The first one in a
     /// session starts the stream.
@@ -100,7 +106,7 @@ pub enum MemberMessage<P> {
         session: Session,
         /// The records.
         chunk: Chunk<P>,
-        /// The end of what the source will send for now.
+        /// The end of the stable records that the source will send for now.
         source_end: Offset,
     },
     /// Tail to all members: records below this offset are committed.
@@ -110,18 +116,36 @@ pub enum MemberMessage<P> {
         /// The commit offset.
         end: Offset,
     },
+    /// Source to a follower that overlaps: records below this offset are durable in all members up to
+    /// the source.
+    Stable {
+        /// The follower's session.
+        session: Session,
+        /// The stable end of the source.
+        end: Offset,
+    },
 }
 
 impl<P> MemberMessage<P> {
+    /// The flag with which two stores agree to overlap their syncs. Earlier releases refuse any further
+    /// byte in a message, so `encode` leaves the flag out, and the link must carry it.
+    pub fn overlaps_mut(&mut self) -> Option<&mut bool> {
+        match self {
+            MemberMessage::MatchRequest { overlaps, .. }
+            | MemberMessage::MatchResponse { overlaps, .. } => Some(overlaps),
+            _ => None,
+        }
+    }
+
     /// Replaces the payload. A link uses this to send the payload unencoded, after the message.
     pub fn map<Q>(self, map: impl FnOnce(P) -> Q) -> MemberMessage<Q> {
         match self {
             MemberMessage::Ready { epoch } => MemberMessage::Ready { epoch },
-            MemberMessage::MatchRequest { session, epoch, mode, last_epoch } => {
-                MemberMessage::MatchRequest { session, epoch, mode, last_epoch }
+            MemberMessage::MatchRequest { session, epoch, mode, last_epoch, overlaps } => {
+                MemberMessage::MatchRequest { session, epoch, mode, last_epoch, overlaps }
             }
-            MemberMessage::MatchResponse { session, found, log_start, source_end } => {
-                MemberMessage::MatchResponse { session, found, log_start, source_end }
+            MemberMessage::MatchResponse { session, found, log_start, source_end, overlaps } => {
+                MemberMessage::MatchResponse { session, found, log_start, source_end, overlaps }
             }
             MemberMessage::Progress { session, end } => MemberMessage::Progress { session, end },
             MemberMessage::Records { session, chunk, source_end } => {
@@ -129,6 +153,7 @@ impl<P> MemberMessage<P> {
                 let chunk = Chunk { epoch, first, next, bytes, payload: map(payload) };
                 MemberMessage::Records { session, chunk, source_end }
             }
+            MemberMessage::Stable { session, end } => MemberMessage::Stable { session, end },
             MemberMessage::Committed { epoch, end } => MemberMessage::Committed { epoch, end },
         }
     }
@@ -212,6 +237,10 @@ pub enum MemberEvent<P> {
         /// The message.
         message: MemberMessage<P>,
     },
+    /// The records below this offset are being synced, and `Read` can return them.
+    Staged(Offset),
+    /// This head could not store staged records. It must append nothing more in this epoch.
+    Withdrawn,
     /// All records below this offset are durable: after `Append`, and at the head after each commit.
     Durable(Offset),
     /// The answer to `Stop`: all requested appends and truncations are complete.

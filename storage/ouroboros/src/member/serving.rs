@@ -1,6 +1,5 @@
 //! Serving other stores, and the commit offset.
 
-use super::followers::Followers;
 use super::message::{CaughtUp, FollowMode, LogEnd, MemberEffect, MemberMessage, Session, Ticket};
 use super::{Member, Stage};
 use crate::Assignment;
@@ -17,7 +16,19 @@ impl Member {
         if let Some(successor) = successor {
             self.send_ready(successor, effects);
         }
+        let committed = self.committed;
         self.on_progress(effects);
+        if self.committed == committed {
+            self.announce_to_all(effects);
+        }
+    }
+
+    /// The end of the records that are durable here and in all members before this one.
+    pub(super) fn stable(&self) -> Offset {
+        match self.source_overlaps && !self.mutation.is(OuroborosMutation::SourceSyncIgnored) {
+            true => self.durable.min(self.source_end),
+            false => self.durable,
+        }
     }
 
     /// More records are durable here, or the log has become a prefix of the source's log.
@@ -30,25 +41,7 @@ impl Member {
             let message = MemberMessage::Progress { session, end: self.durable };
             effects.push(MemberEffect::Send { to: source.store, message });
         }
-        if let Assignment::Active(active) = &self.assignment
-            && active.tail() == self.store
-        {
-            let can_commit =
-                active.can_commit() || self.mutation.is(OuroborosMutation::MinInSyncIgnored);
-            let others: Vec<StoreId> =
-                active.chain.iter().copied().filter(|member| *member != self.store).collect();
-            if can_commit {
-                self.commit(self.durable, effects);
-            } else if !self.keeps_commit_offset(active)
-                && !ClusterBug::UnreadableBelowMinimum.is_planted()
-            {
-                self.commit(self.durable.min(active.start), effects);
-            }
-            for member in others {
-                self.announce(member, effects);
-            }
-        }
-        self.read_for_followers(effects);
+        self.on_stable(effects);
         match self.order {
             Some(order) if self.is_sealed_member() => {
                 if self.durable >= order.start {
@@ -57,6 +50,39 @@ impl Member {
             }
             _ => self.report_caught_up(effects),
         }
+    }
+
+    /// Commits the stable records if this is the tail, and serves the followers.
+    pub(super) fn on_stable<P>(&mut self, effects: &mut Vec<MemberEffect<P>>) {
+        if let Assignment::Active(active) = &self.assignment
+            && active.tail() == self.store
+        {
+            let committed = self.committed;
+            if active.can_commit() || self.mutation.is(OuroborosMutation::MinInSyncIgnored) {
+                self.commit(self.stable(), effects);
+            } else if !self.keeps_commit_offset(active)
+                && !ClusterBug::UnreadableBelowMinimum.is_planted()
+            {
+                self.commit(self.stable().min(active.start), effects);
+            }
+            if self.committed > committed {
+                self.announce_to_all(effects);
+            }
+        }
+        self.read_for_followers(effects);
+    }
+
+    /// Ends the epoch of this head, because other members may have records that it lacks.
+    pub(super) fn on_withdrawn<P>(&mut self, effects: &mut Vec<MemberEffect<P>>) {
+        if let Some(epoch) = self.matched_epoch() {
+            (self.staged, self.has_withdrawn) = (Offset::ZERO, true);
+            effects.push(MemberEffect::ProposeSeal { epoch });
+        }
+    }
+
+    fn announce_to_all<P>(&self, effects: &mut Vec<MemberEffect<P>>) {
+        let chain = self.configuration().into_iter().flat_map(|active| &active.chain);
+        chain.filter(|member| **member != self.store).for_each(|to| self.announce(*to, effects));
     }
 
     /// Sends the commit offset to a member, if this is the tail.
@@ -103,17 +129,23 @@ impl Member {
         is_expected && self.served_end(mode).is_some()
     }
 
-    /// The end of the records that followers may have now.
+    /// The end of the stable records that followers may have now.
     pub(super) fn served_end(&self, mode: FollowMode) -> Option<Offset> {
         match (&self.assignment, mode) {
             (Assignment::Active(active), FollowMode::Chain | FollowMode::Learn) => {
                 let is_member = active.place(self.store).is_some();
                 let is_matched = self.stage == Stage::Matched
                     || self.mutation.is(OuroborosMutation::SendsBeforeMatching);
-                // The tail serves all durable records to learners. A chain that is too short
+                // The tail serves all stable records to learners. A chain that is too short
                 // commits nothing, so its learners could not catch up otherwise.
                 let sends_all = mode == FollowMode::Chain || active.tail() == self.store;
-                let end = if sends_all { self.durable } else { self.committed };
+                let end = match sends_all {
+                    true if self.mutation.is(OuroborosMutation::StableBeforeSync) => {
+                        self.staged.max(self.stable())
+                    }
+                    true => self.stable(),
+                    false => self.committed,
+                };
                 (is_member && is_matched).then_some(end)
             }
             (Assignment::Sealing { eligible: true, .. }, FollowMode::CatchUp) => {
@@ -147,7 +179,7 @@ impl Member {
         }
         let Some(mode) = self.followers.mode(ticket) else { return };
         match self.served_end(mode) {
-            Some(end) => effects.push(Followers::answer(ticket, found, log_start, end)),
+            Some(end) => effects.push(self.followers.answer(ticket, found, log_start, end)),
             // The follower will ask again.
             None => self.followers.remove(ticket.follower),
         }
@@ -172,6 +204,11 @@ impl Member {
             FollowMode::Learn => learn,
             FollowMode::CatchUp => catch_up,
         };
-        self.followers.read(served_end, effects);
+        // A member of an earlier release takes all that it shares with its source for stable. It may have the
+        // records of earlier epochs already, so these travel only when they are stable.
+        let may_overlap = self.configuration().is_some_and(|active| self.stable() >= active.start)
+            || self.mutation.is(OuroborosMutation::OldRecordsOverlap);
+        let staged_end = may_overlap.then(|| self.staged.max(self.durable));
+        self.followers.read(served_end, staged_end, effects);
     }
 }

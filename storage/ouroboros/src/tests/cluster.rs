@@ -34,6 +34,8 @@ pub struct ClusterCounts {
     pub restarts: u64,
     pub truncations: u64,
     pub lower_epochs: u64,
+    pub overlaps: u64,
+    pub withdrawals: u64,
 }
 
 /// A message outside of the connections. It can be lost, late and repeated.

@@ -103,16 +103,23 @@ fn encoding_of_messages_is_stable() {
     for (message, expect) in [
         (MemberMessage::Ready { epoch }, "010005"),
         (
-            MemberMessage::MatchRequest { session, epoch, mode, last_epoch: LeaderEpoch(1) },
+            MemberMessage::MatchRequest {
+                session,
+                epoch,
+                mode,
+                last_epoch: LeaderEpoch(1),
+                overlaps: false,
+            },
             "0101040302050201",
         ),
         (
-            MemberMessage::MatchResponse { session, found, log_start, source_end },
+            MemberMessage::MatchResponse { session, found, log_start, source_end, overlaps: false },
             "01020403020105ac0201ad02",
         ),
         (MemberMessage::Progress { session, end }, "0103040302ac02"),
         (MemberMessage::Records { session, chunk, source_end }, "010404030205ab02ac0246ad02"),
         (MemberMessage::Committed { epoch, end }, "010505ac02"),
+        (MemberMessage::Stable { session, end }, "0106040302ac02"),
     ] {
         assert_eq!(hex(&message.encode()), expect, "{message:?}");
         assert_eq!(MemberMessage::decode(&message.encode()), Ok(message.clone()));

@@ -45,8 +45,13 @@ fn a_slow_follower_gets_a_window_of_records() {
     step(&mut member, MemberEvent::Assigned(Assignment::Active(configuration)));
     let session = Session { incarnation, number: 1 };
     let (epoch, last_epoch) = (LeaderEpoch(1), LeaderEpoch(0));
-    let message =
-        MemberMessage::MatchRequest { session, epoch, mode: FollowMode::Chain, last_epoch };
+    let message = MemberMessage::MatchRequest {
+        session,
+        epoch,
+        mode: FollowMode::Chain,
+        last_epoch,
+        overlaps: true,
+    };
     step(&mut member, MemberEvent::Received { from: tail, message });
     let progress = |end| MemberEvent::Received {
         from: tail,

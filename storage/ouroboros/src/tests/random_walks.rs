@@ -76,6 +76,9 @@ impl Walk {
         let cluster = &mut self.cluster;
         match cluster.random.below(100) {
             0..=2 if self.has_producers => self.produce(store),
+            3 if self.faults > 0 && !cluster.down.contains(&store) && cluster.random.chance(30) => {
+                cluster.replica(store).withdraw();
+            }
             0..=34 => cluster.work(store),
             35..=64 => cluster.deliver(),
             65..=79 => {
@@ -293,6 +296,10 @@ fn run(
     for circle in 0..world.circles.len() {
         walk.cluster.add_controller(circle, StoreId(1));
     }
+    if walk.cluster.random.chance(30) {
+        let store = walk.store();
+        walk.cluster.replica(store).is_earlier_release = true;
+    }
     walk.faults = [1, 3, 8, 20][walk.cluster.random.below(4) as usize];
     for _ in 0..STEPS {
         walk.act();
@@ -305,6 +312,8 @@ fn run(
     for replica in &walk.cluster.replicas {
         counts.truncations += replica.counts.truncations;
         counts.lower_epochs += replica.counts.lower_epochs;
+        counts.overlaps += replica.counts.overlaps;
+        counts.withdrawals += replica.counts.withdrawals;
     }
     Ok(counts)
 }
@@ -329,6 +338,8 @@ fn committed_records_survive_random_histories() {
             total.restarts += counts.restarts;
             total.truncations += counts.truncations;
             total.lower_epochs += counts.lower_epochs;
+            total.overlaps += counts.overlaps;
+            total.withdrawals += counts.withdrawals;
         }
         report(&format!("{}, {histories} histories: {total:?}", world.name));
         if histories == 1 {
@@ -336,6 +347,7 @@ fn committed_records_survive_random_histories() {
         }
         assert!(total.commits > 0 && total.answers > 0 && total.epochs > 0, "{total:?}");
         assert!(total.restarts > 0 && total.truncations > 0, "{total:?}");
+        assert!(total.overlaps > 0 && total.withdrawals > 0, "{total:?}");
         *lower_epochs.get_or_insert(0) += total.lower_epochs;
         assert!(total.moves > 0 || world.circles.len() == 1, "{total:?}");
         assert!(total.returns > 0, "{total:?}");
@@ -374,6 +386,9 @@ fn deliberate_bugs_are_detected() {
         Bug::LearnerJoinsEarly,
         Bug::OldAppendAccepted,
         Bug::RetryAnsweredAtOnce,
+        Bug::SourceSyncIgnored,
+        Bug::StableBeforeSync,
+        Bug::WithdrawnOffsetsReused,
     ] {
         let caught = catch(mutation, 1_000);
         let caught = caught.unwrap_or_else(|| panic!("{mutation:?} was not detected"));

@@ -7,7 +7,7 @@ use crate::{
 };
 use pyralog_env::sim::SeededRandom;
 use pyralog_model::{BootNumber, LeaderEpoch, Offset, StoreId};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The values of a chunk. Each value is written by one producer request.
 pub type Values = Vec<u32>;
@@ -16,7 +16,7 @@ pub type Message = MemberMessage<Values>;
 /// Small, so that flow control stops the streams often.
 const WINDOW_BYTES: u32 = 3;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Record {
     pub epoch: LeaderEpoch,
     pub value: u32,
@@ -54,6 +54,9 @@ pub struct ReplicaCounts {
     pub truncations: u64,
     /// Appends of a lower epoch than the store once held.
     pub lower_epochs: u64,
+    /// Messages with records that were not stable yet.
+    pub overlaps: u64,
+    pub withdrawals: u64,
 }
 
 pub struct Replica {
@@ -75,6 +78,12 @@ pub struct Replica {
     pub changes: u64,
     /// True if the member has handled an event since the last check.
     pub has_stepped: bool,
+    /// The store runs a release whose syncs do not overlap.
+    pub is_earlier_release: bool,
+    /// The records that were ever staged here, with their offsets.
+    ever_staged: BTreeSet<(u64, Record)>,
+    /// The epoch in which this head has withdrawn records.
+    withdrawn: Option<LeaderEpoch>,
     requests: VecDeque<(u64, Request)>,
     completions: VecDeque<MemberEvent<Values>>,
     old_completions: Vec<MemberEvent<Values>>,
@@ -102,6 +111,9 @@ impl Replica {
             violation: None,
             changes: 0,
             has_stepped: false,
+            is_earlier_release: false,
+            ever_staged: BTreeSet::new(),
+            withdrawn: None,
             requests: VecDeque::new(),
             completions: VecDeque::new(),
             old_completions: Vec::new(),
@@ -132,11 +144,68 @@ impl Replica {
         self.end() >= records.len() as u64 && in_log == Some(&records[kept..])
     }
 
-    /// True if the other log has all records of this one that it has not removed.
+    /// True if the other log has all records of this one that it has not removed. It may lack the last
+    /// ones if it has staged them.
     pub fn is_prefix_of(&self, other: &Replica) -> bool {
-        let mut common = self.log_start.max(other.log_start)..self.end();
-        self.end() <= other.end()
-            && common.all(|offset| self.record(offset) == other.record(offset))
+        let mut records =
+            (self.log_start..).zip(&self.log).filter(|(offset, _)| *offset >= other.log_start);
+        self.log_start <= other.end()
+            && records.all(|(offset, record)| match other.record(offset) {
+                Some(theirs) => theirs == *record,
+                None => other.ever_staged.contains(&(offset, *record)),
+            })
+    }
+
+    /// The record at this offset, also if it is not durable yet.
+    fn staged_record(&self, offset: u64) -> Option<Record> {
+        self.record(offset).or_else(|| {
+            let chunk = self
+                .next_appends()
+                .find(|chunk| (chunk.first.0..chunk.next.0).contains(&offset))?;
+            Some(Record {
+                epoch: chunk.epoch,
+                value: chunk.payload[(offset - chunk.first.0) as usize],
+            })
+        })
+    }
+
+    fn next_appends(&self) -> impl Iterator<Item = &Chunk<Values>> {
+        self.requests.iter().map_while(|(generation, request)| match request {
+            Request::Append(chunk) if *generation == self.incarnation.generation => Some(chunk),
+            _ => None,
+        })
+    }
+
+    /// The committer begins to sync the queued appends.
+    pub fn stage(&mut self) {
+        let Some(end) = self.next_appends().last().map(|chunk| chunk.next) else { return };
+        for offset in self.end()..end.0 {
+            self.ever_staged.extend(self.staged_record(offset).map(|record| (offset, record)));
+        }
+        self.step(MemberEvent::Staged(end));
+    }
+
+    /// The disk of the head refuses the queued appends.
+    pub fn withdraw(&mut self) {
+        if self.leads.is_none() || self.next_appends().next().is_none() {
+            return;
+        }
+        self.counts.withdrawals += 1;
+        self.requests.clear();
+        let end = self.end();
+        self.waiting.retain(|_, offset| *offset < end);
+        if !self.is(OuroborosMutation::WithdrawnOffsetsReused) {
+            self.withdrawn = self.leads;
+            self.step(MemberEvent::Withdrawn);
+        }
+    }
+
+    /// An earlier release neither sends nor reads the flag.
+    fn drop_flag(&self, message: &mut Message) {
+        if let Some(overlaps) = message.overlaps_mut() {
+            *overlaps &= !self.is_earlier_release;
+        }
+        assert!(!(self.is_earlier_release && matches!(message, MemberMessage::Stable { .. })));
     }
 
     /// True if nothing happens without a further event.
@@ -148,7 +217,10 @@ impl Replica {
         self.mutation == Some(mutation)
     }
 
-    pub fn step(&mut self, event: MemberEvent<Values>) {
+    pub fn step(&mut self, mut event: MemberEvent<Values>) {
+        if let MemberEvent::Received { message, .. } = &mut event {
+            self.drop_flag(message);
+        }
         self.has_stepped = true;
         let mut effects = Vec::new();
         let committed = self.member.committed();
@@ -165,7 +237,13 @@ impl Replica {
     fn perform(&mut self, effect: MemberEffect<Values>) {
         let generation = self.incarnation.generation;
         match effect {
-            MemberEffect::Send { to, message } => self.outputs.push(Output::Message(to, message)),
+            MemberEffect::Send { to, mut message } => {
+                self.drop_flag(&mut message);
+                if let MemberMessage::Records { chunk, source_end, .. } = &message {
+                    self.counts.overlaps += u64::from(chunk.next > *source_end);
+                }
+                self.outputs.push(Output::Message(to, message));
+            }
             MemberEffect::Stop => {
                 self.leads = None;
                 self.requests.push_back((generation, Request::Stop));
@@ -221,7 +299,7 @@ impl Replica {
     /// A producer writes a value, or repeats a request without an answer. Does nothing if the store
     /// does not lead.
     pub fn produce(&mut self, value: u32) {
-        let Some(epoch) = self.leads else { return };
+        let Some(epoch) = self.leads.filter(|_| self.leads != self.withdrawn) else { return };
         self.has_stepped = true;
         let mut end = self.end();
         let mut found = self.log.iter().position(|record| record.value == value);
@@ -260,6 +338,7 @@ impl Replica {
 
     /// Performs one request of the committer, delivers one completion, or answers one question.
     pub fn work(&mut self, random: &mut SeededRandom) {
+        self.stage();
         match random.below(3) {
             0 if !self.requests.is_empty() => self.commit_next(),
             0 | 1 if !self.completions.is_empty() => {
@@ -267,14 +346,20 @@ impl Replica {
                 self.step(event);
             }
             _ if self.questions.is_empty() => self.commit_next(),
-            _ => {
-                let next = random.below(self.questions.len() as u64) as usize;
-                let (generation, question) = self.questions.swap_remove(next);
-                let answer = self.answer(question, random);
-                if generation == self.incarnation.generation {
-                    self.step(answer);
-                }
-            }
+            _ => self.answer_next(random),
+        }
+    }
+
+    /// Answers one question, if there is any.
+    pub fn answer_next(&mut self, random: &mut SeededRandom) {
+        if self.questions.is_empty() {
+            return;
+        }
+        let next = random.below(self.questions.len() as u64) as usize;
+        let (generation, question) = self.questions.swap_remove(next);
+        let answer = self.answer(question, random);
+        if generation == self.incarnation.generation {
+            self.step(answer);
         }
     }
 
@@ -346,10 +431,10 @@ impl Replica {
                 MemberEvent::EpochEnd { ticket, found, log_start: Offset(self.log_start) }
             }
             Question::Read { ticket, from, below, bytes_max } => {
-                let chunk = self.record(from.0).map(|first| {
+                let chunk = self.staged_record(from.0).map(|first| {
                     let most = 1 + random.below(u64::from(bytes_max));
-                    let offsets = from.0..below.0.min(self.end()).min(from.0 + most);
-                    let records = offsets.map(|offset| self.record(offset).expect("in the log"));
+                    let offsets = from.0..below.0.min(from.0 + most);
+                    let records = offsets.map_while(|offset| self.staged_record(offset));
                     let payload: Values = records
                         .take_while(|record| record.epoch == first.epoch)
                         .map(|record| record.value)

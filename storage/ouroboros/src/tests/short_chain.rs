@@ -64,7 +64,11 @@ fn a_learner_receives_records_that_wait_for_it() {
     assign(&mut head, 2, 10, &[1]);
     step(&mut head, MemberEvent::Durable(Offset(12)));
     let (session, epoch, mode) = (Session::default(), LeaderEpoch(2), FollowMode::Learn);
-    receive(&mut head, 3, MemberMessage::MatchRequest { session, epoch, mode, last_epoch: epoch });
+    receive(
+        &mut head,
+        3,
+        MemberMessage::MatchRequest { session, epoch, mode, last_epoch: epoch, overlaps: true },
+    );
     let effects = receive(&mut head, 3, MemberMessage::Progress { session, end: Offset(10) });
     assert!(matches!(effects[..], [MemberEffect::Read { below: Offset(12), .. }]), "{effects:?}");
 }

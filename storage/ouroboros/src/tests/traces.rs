@@ -1,6 +1,7 @@
 //! Directed histories that show why a rule is needed. Random histories rarely find them. Each trace
 //! passes with the rule, and breaks an invariant without it.
 
+mod overlapping_syncs;
 mod return_of_the_head;
 
 use super::cluster::{Cluster, partition};

@@ -73,7 +73,7 @@ const EFFECT_COUNTS: [&str; 13] = [
     "truncations",
 ];
 
-const BUGS: [ClusterBug; 20] = [
+const BUGS: [ClusterBug; 21] = [
     ClusterBug::OneDiskAcknowledges,
     ClusterBug::ReadyBeforeInSync,
     ClusterBug::RestoredStoreIsTrusted,
@@ -94,6 +94,7 @@ const BUGS: [ClusterBug; 20] = [
     ClusterBug::CleanStopDropsRecords,
     ClusterBug::IndexSkipsUncommitted,
     ClusterBug::WitnessNeverVotes,
+    ClusterBug::StagedCountsAsDurable,
 ];
 
 const BUCKET_COUNTS: [&str; 17] = [

@@ -2,6 +2,7 @@
 
 use super::cold_reads::ColdReads;
 use super::racks::RackRouting;
+use super::read_ahead::ReadAhead;
 use super::read_records::read_records;
 use super::request::{FetchPartition, FetchRequest};
 use super::response::FetchResponse;
@@ -18,8 +19,12 @@ use pyralog_model::{NodeNumber, Offset, PartitionId};
 use pyralog_shen::{Follower, Watermarks};
 use tokio::sync::OwnedSemaphorePermit;
 
-pub(super) struct FetchPass {
-    response: FetchResponse,
+/// The most bytes of records in a response, whatever the client requests.
+const RESPONSE_BYTES_MAX: usize = 32 << 20;
+
+pub(super) struct FetchPass<'a> {
+    response: FetchResponse<'a>,
+    ahead: &'a mut ReadAhead,
     /// Bytes of records that were read.
     pub bytes: usize,
     /// A partition has an error or a preferred read replica. The client should learn that at once.
@@ -34,6 +39,8 @@ pub(super) struct FetchPass {
 /// The result for one partition.
 #[derive(Default)]
 pub(super) struct FetchedPartition {
+    /// `None` if there is no such partition, or the caller may not read it.
+    pub id: Option<PartitionId>,
     pub error: i16,
     pub watermarks: Option<Watermarks>,
     pub batches: Vec<Bytes>,
@@ -42,39 +49,42 @@ pub(super) struct FetchedPartition {
     pub preferred_read_replica: Option<NodeNumber>,
 }
 
-impl FetchPass {
-    /// Reads all partitions, up to `bytes_max` and the limits of the request.
+impl<'a> FetchPass<'a> {
+    /// Reads all partitions, up to the limits of the request.
     pub(super) async fn run(
         context: &KafkaContext,
         request: &KafkaRequest,
-        fetch: &FetchRequest,
+        fetch: &'a FetchRequest,
         routing: &RackRouting,
         cold: &mut ColdReads,
-        bytes_max: usize,
-    ) -> FetchPass {
+        ahead: &'a mut ReadAhead,
+        response: FetchResponse<'a>,
+    ) -> FetchPass<'a> {
         let mut pass = FetchPass {
-            response: FetchResponse::start(request, fetch),
+            response,
+            ahead,
             bytes: 0,
             must_respond: false,
-            bytes_left: fetch.bytes_max.min(bytes_max),
+            bytes_left: fetch.bytes_max.min(RESPONSE_BYTES_MAX),
             requested_bytes: fetch.partitions_bytes_max(),
             permit: None,
         };
         for topic in &fetch.topics {
-            let log = request.find_log(context, topic.name());
+            let log = topic.key.readable_log(context, request);
             pass.response.start_topic(topic);
             for partition in &topic.partitions {
-                let id = partition_id(log.get(), partition.index)
-                    .ok_or_else(|| log.error(context, NOT_LEADER_OR_FOLLOWER));
+                let id = log.as_deref().map_err(|code| *code).and_then(|log| {
+                    partition_id(Some(log), partition.index)
+                        .ok_or_else(|| context.unknown_log(NOT_LEADER_OR_FOLLOWER))
+                });
                 let fetched = pass.fetch_partition(context, routing, cold, partition, id).await;
                 pass.bytes += fetched.bytes;
-                pass.must_respond |=
-                    fetched.error != NONE || fetched.preferred_read_replica.is_some();
-                pass.response.write_partition(partition.index, fetched);
+                pass.must_respond |= fetched.is_urgent();
+                let fetched = FetchedPartition { id: id.ok(), ..fetched };
+                pass.response.add_partition(&topic.key, partition.index, fetched);
             }
-            pass.response.end_struct();
+            pass.response.end_topic();
         }
-        pass.response.end_struct();
         pass.release_unused_memory();
         pass
     }
@@ -137,16 +147,22 @@ impl FetchPass {
         without_records: FetchedPartition,
     ) -> FetchedPartition {
         let bytes_max = self.bytes_left.min(partition.bytes_max as usize);
-        match read_records(context, id, follower, Offset(partition.offset as u64), bytes_max).await
-        {
+        let offset = Offset(partition.offset as u64);
+        let ahead = match without_records.watermarks {
+            Some(current) => self.ahead.take(id, offset, bytes_max, current).await,
+            None => None,
+        };
+        match read_records(context, id, follower, offset, bytes_max, ahead).await {
             Ok(read) if self.bytes == 0 || read.bytes <= bytes_max => {
+                if follower.is_none() && read.bytes <= bytes_max {
+                    self.ahead.start(context, id, &read, bytes_max);
+                }
                 self.bytes_left = self.bytes_left.saturating_sub(read.bytes);
                 FetchedPartition {
-                    error: NONE,
                     watermarks: Some(read.watermarks),
                     batches: read.batches,
                     bytes: read.bytes,
-                    preferred_read_replica: None,
+                    ..FetchedPartition::default()
                 }
             }
             Ok(_) => {
@@ -172,6 +188,11 @@ impl FetchPass {
 impl FetchedPartition {
     fn failed(error: i16) -> FetchedPartition {
         FetchedPartition { error, ..FetchedPartition::default() }
+    }
+
+    /// True if the client must act on this result.
+    pub(super) fn is_urgent(&self) -> bool {
+        self.error != NONE || self.preferred_read_replica.is_some()
     }
 
     /// Checks epoch and offset. The result has no records yet.

@@ -25,19 +25,21 @@ const CONTROL_ATTRIBUTES: i16 = 0x30;
 const COMMIT_RECORD: [u8; 17] = [32, 0, 0, 0, 8, 0, 0, 0, 1, 12, 0, 0, 0, 0, 0, 0, 0];
 
 /// Reads batches from `offset` on, as `Records::read`. Every batch has a record at or after
-/// `offset`, or is a control batch before the high watermark.
+/// `offset`, or is a control batch before the high watermark. `ahead` stands for the first read.
 pub(super) async fn read_records(
     context: &KafkaContext,
     id: PartitionId,
     follower: Option<&Follower>,
     offset: Offset,
     bytes_max: usize,
+    mut ahead: Option<ReadResponse>,
 ) -> Result<ReadResponse, ApiError> {
     let mut from = offset;
     loop {
-        let mut read = match follower {
-            Some(follower) => follower.read(from, bytes_max).await?,
-            None => context.shen.records().read(id, from, bytes_max).await?,
+        let mut read = match (ahead.take(), follower) {
+            (Some(read), _) => read,
+            (None, Some(follower)) => follower.read(from, bytes_max).await?,
+            (None, None) => context.shen.records().read(id, from, bytes_max).await?,
         };
         let Some(last) = read.batches.last().and_then(|batch| BatchHeader::parse(batch).ok())
         else {

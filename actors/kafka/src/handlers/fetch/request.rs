@@ -1,25 +1,46 @@
 //! Decodes a fetch request into little more memory than its bytes.
 
+use crate::context::KafkaContext;
+use crate::kafka_errors::{NOT_LEADER_OR_FOLLOWER, UNKNOWN_TOPIC_ID};
 use crate::request::KafkaRequest;
-use crate::wire::{MalformedRequest, WireReader};
+use crate::wire::{MalformedRequest, WireReader, WireWriter};
 use bytes::Bytes;
+use pyralog_shen::LogMetadata;
+use std::sync::Arc;
 
 pub(crate) struct FetchRequest {
     pub max_wait_ms: u64,
     pub bytes_min: usize,
     pub bytes_max: usize,
+    pub session_id: i32,
     pub session_epoch: i32,
     pub topics: Vec<FetchTopic>,
+    /// The partitions that leave the session.
+    pub forgotten: Vec<ForgottenTopic>,
     /// The rack of the client, if it wants to read from a replica there.
     pub rack: Option<String>,
 }
 
+/// How a request names a topic.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum TopicKey {
+    /// Valid UTF-8. It may share the memory of the request.
+    Name(Bytes),
+    /// From version 13 on.
+    Id([u8; 16]),
+}
+
 pub(crate) struct FetchTopic {
-    /// Valid UTF-8. It shares the memory of the request.
-    name: Bytes,
+    pub key: TopicKey,
     pub partitions: Vec<FetchPartition>,
 }
 
+pub(crate) struct ForgottenTopic {
+    pub key: TopicKey,
+    pub partitions: Vec<i32>,
+}
+
+#[derive(Clone, Copy)]
 pub(crate) struct FetchPartition {
     pub index: i32,
     /// The leader epoch that the client knows, or −1.
@@ -28,29 +49,79 @@ pub(crate) struct FetchPartition {
     pub bytes_max: i32,
 }
 
-impl FetchTopic {
-    pub(super) fn name(&self) -> &str {
-        std::str::from_utf8(&self.name).expect("the reader checked that names are UTF-8")
+impl TopicKey {
+    fn read(
+        request: &KafkaRequest,
+        reader: &mut WireReader<'_>,
+    ) -> Result<TopicKey, MalformedRequest> {
+        Ok(match has_topic_ids(request) {
+            true => TopicKey::Id(reader.uuid()?),
+            false => TopicKey::Name(request.body.slice_ref(reader.string()?.as_bytes())),
+        })
+    }
+
+    pub(super) fn write(&self, out: &mut WireWriter) {
+        match self {
+            TopicKey::Name(name) => out.string(text(name)),
+            TopicKey::Id(id) => out.uuid(*id),
+        }
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        match self {
+            TopicKey::Name(name) => name.len(),
+            TopicKey::Id(id) => id.len(),
+        }
+    }
+
+    /// The same key, without the memory of its request.
+    pub(super) fn detached(&self) -> TopicKey {
+        match self {
+            TopicKey::Name(name) => TopicKey::Name(Bytes::copy_from_slice(name)),
+            TopicKey::Id(id) => TopicKey::Id(*id),
+        }
+    }
+
+    /// The log, whether or not the caller may read it.
+    pub(super) fn log(&self, context: &KafkaContext) -> Option<Arc<LogMetadata>> {
+        match self {
+            TopicKey::Name(name) => context.shen.view().log(text(name)),
+            TopicKey::Id(id) => context.shen.view().log_by_topic_id(*id),
+        }
+    }
+
+    /// The log, or the error code for its partitions.
+    pub(super) fn readable_log(
+        &self,
+        context: &KafkaContext,
+        request: &KafkaRequest,
+    ) -> Result<Arc<LogMetadata>, i16> {
+        let log = self.log(context);
+        let name = match self {
+            TopicKey::Name(name) => text(name),
+            TopicKey::Id(_) => log.as_ref().ok_or(UNKNOWN_TOPIC_ID)?.name.as_str(),
+        };
+        request.authorize_log(name).map_err(|(code, _)| code)?;
+        log.ok_or_else(|| context.unknown_log(NOT_LEADER_OR_FOLLOWER))
     }
 }
 
 impl FetchRequest {
     pub(crate) fn read(request: &KafkaRequest) -> Result<FetchRequest, MalformedRequest> {
         let (version, mut reader) = (request.version, request.reader());
-        reader.i32()?; // replica id
+        if version <= 14 {
+            reader.i32()?; // replica id
+        }
         let max_wait_ms = reader.i32()?.max(0) as u64;
         let bytes_min = reader.i32()?.max(0) as usize;
         let bytes_max = reader.i32()?.max(0) as usize;
         reader.i8()?; // isolation level: without transactions both levels are the same
-        let mut session_epoch = -1;
-        if version >= 7 {
-            reader.i32()?; // session id
-            session_epoch = reader.i32()?;
-        }
+        let (session_id, session_epoch) =
+            if version >= 7 { (reader.i32()?, reader.i32()?) } else { (0, -1) };
         let count = reader.count()?;
         let mut topics = Vec::with_capacity(count.min(reader.remaining()));
         for _ in 0..count {
-            let name = request.body.slice_ref(reader.string()?.as_bytes());
+            let key = TopicKey::read(request, &mut reader)?;
             let count = reader.count()?;
             let mut partitions = Vec::with_capacity(count.min(reader.remaining()));
             for _ in 0..count {
@@ -68,10 +139,22 @@ impl FetchRequest {
                 partitions.push(FetchPartition { index, leader_epoch, offset, bytes_max });
             }
             reader.skip_tagged_fields()?;
-            topics.push(FetchTopic { name, partitions });
+            topics.push(FetchTopic { key, partitions });
         }
-        let rack = if version >= 11 { read_rack(&mut reader)? } else { None };
-        Ok(FetchRequest { max_wait_ms, bytes_min, bytes_max, session_epoch, topics, rack })
+        let forgotten =
+            if version >= 7 { read_forgotten(request, &mut reader)? } else { Vec::new() };
+        let rack = if version >= 11 { reader.nullable_string()? } else { None };
+        let rack = rack.filter(|rack| !rack.is_empty()).map(str::to_owned);
+        Ok(FetchRequest {
+            max_wait_ms,
+            bytes_min,
+            bytes_max,
+            session_id,
+            session_epoch,
+            topics,
+            forgotten,
+            rack,
+        })
     }
 
     /// The sum of the limits of all partitions.
@@ -81,13 +164,28 @@ impl FetchRequest {
     }
 }
 
-/// Skips the forgotten topics, which belong to fetch sessions, and reads the rack after them.
-fn read_rack(reader: &mut WireReader<'_>) -> Result<Option<String>, MalformedRequest> {
-    for _ in 0..reader.count()? {
-        reader.string()?;
-        let partitions = reader.count()?;
-        reader.take(partitions.saturating_mul(4))?;
+pub(super) fn has_topic_ids(request: &KafkaRequest) -> bool {
+    request.version >= 13
+}
+
+fn read_forgotten(
+    request: &KafkaRequest,
+    reader: &mut WireReader<'_>,
+) -> Result<Vec<ForgottenTopic>, MalformedRequest> {
+    let count = reader.count()?;
+    let mut topics = Vec::with_capacity(count.min(reader.remaining()));
+    for _ in 0..count {
+        let (key, count) = (TopicKey::read(request, reader)?, reader.count()?);
+        let (numbers, _) = reader.take(count.saturating_mul(4))?.as_chunks();
+        topics.push(ForgottenTopic {
+            key,
+            partitions: numbers.iter().copied().map(i32::from_be_bytes).collect(),
+        });
         reader.skip_tagged_fields()?;
     }
-    Ok(reader.nullable_string()?.filter(|rack| !rack.is_empty()).map(str::to_owned))
+    Ok(topics)
+}
+
+fn text(name: &[u8]) -> &str {
+    str::from_utf8(name).expect("the reader checked that names are UTF-8")
 }

@@ -1,10 +1,13 @@
 //! Encodes the response to a produce request.
 
 use super::{ProduceError, ProduceTopic};
+use crate::context::{ConnectionAddresses, KafkaContext};
+use crate::handlers::leader_hints::LeaderHints;
 use crate::kafka_errors::NONE;
 use crate::request::KafkaRequest;
 use crate::response::KafkaResponse;
 use crate::wire::WireWriter;
+use pyralog_model::PartitionId;
 use pyralog_shen::AppendResponse;
 use std::time::Duration;
 
@@ -15,20 +18,31 @@ const ERROR_MESSAGES_MAX: usize = 16;
 const PARTITION_BYTES: usize = 40;
 const TOPIC_BYTES: usize = 8;
 
-pub(super) struct ProduceResponse {
+/// The tag of the current leader in a partition.
+const LEADER_TAG: u32 = 0;
+
+pub(super) struct ProduceResponse<'a> {
+    hints: LeaderHints<'a>,
     version: i16,
     out: WireWriter,
     error_messages: usize,
 }
 
-impl ProduceResponse {
-    pub(super) fn start(request: &KafkaRequest, topics: &[ProduceTopic]) -> ProduceResponse {
+impl<'a> ProduceResponse<'a> {
+    pub(super) fn start(
+        context: &'a KafkaContext,
+        addresses: ConnectionAddresses,
+        request: &KafkaRequest,
+        topics: &[ProduceTopic],
+    ) -> ProduceResponse<'a> {
         let sizes = topics
             .iter()
             .map(|topic| TOPIC_BYTES + topic.name.len() + PARTITION_BYTES * topic.partitions.len());
         let mut out = WireWriter::new(request.is_flexible(), 32 + sizes.sum::<usize>());
         out.count(topics.len());
-        ProduceResponse { version: request.version, out, error_messages: 0 }
+        let hints =
+            LeaderHints::new(context, addresses, (request.version >= 10).then_some(LEADER_TAG));
+        ProduceResponse { hints, version: request.version, out, error_messages: 0 }
     }
 
     pub(super) fn start_topic(&mut self, topic: &ProduceTopic) {
@@ -41,6 +55,7 @@ impl ProduceResponse {
         &mut self,
         index: i32,
         appended: Result<AppendResponse, ProduceError>,
+        id: impl FnOnce() -> Option<PartitionId>,
     ) {
         let (error, base_offset, log_start) = match &appended {
             Ok(appended) => (NONE, appended.base_offset.0 as i64, appended.log_start.0 as i64),
@@ -58,7 +73,7 @@ impl ProduceResponse {
         if self.version >= 8 {
             self.write_error_messages(appended.err());
         }
-        self.out.end_struct();
+        self.hints.end_partition(&mut self.out, error, id);
     }
 
     /// Writes the messages for single records, and the message for the partition.
@@ -85,7 +100,7 @@ impl ProduceResponse {
 
     pub(super) fn finish(mut self, request: &KafkaRequest, throttle: Duration) -> KafkaResponse {
         self.out.throttle_time(throttle);
-        self.out.end_struct();
+        self.hints.end_response(&mut self.out);
         KafkaResponse::written(request, &mut self.out)
     }
 }

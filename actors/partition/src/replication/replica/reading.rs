@@ -15,6 +15,8 @@ use tokio::sync::OwnedSemaphorePermit;
 /// Tombstones stay for this long after a learner has read records. A learner that misses a tombstone
 /// must begin again, so a long copy would otherwise never end.
 const TOMBSTONE_HOLD: Duration = Duration::from_secs(30);
+/// The most bytes of one read. It reserves this much of the memory that all partitions share.
+const READ_BYTES_MAX: u32 = 1 << 20;
 
 impl Replica {
     /// Reads records for the next copy: at once if they are in memory and the next copy is not too
@@ -25,6 +27,7 @@ impl Replica {
         offsets: std::ops::Range<Offset>,
         bytes_max: u32,
     ) -> Option<MemberEvent<ReplicaRecords>> {
+        let bytes_max = bytes_max.min(READ_BYTES_MAX);
         if !self.chain.contains(&ticket.follower()) {
             self.arguments.log.keep_tombstones_for(TOMBSTONE_HOLD);
             if let Some(rate) = self.rate_for(ticket.follower(), offsets.start) {
@@ -134,7 +137,14 @@ fn read_chunk(
     offsets: std::ops::Range<Offset>,
     bytes_max: u32,
 ) -> Result<Chunk<ReplicaRecords>, LogError> {
-    let read = log.read_for_replica(offsets.start, bytes_max as usize)?;
+    let read = log.read_with_staged(offsets.start, bytes_max as usize)?;
+    if read.batches.is_empty() {
+        return Err(LogError::OutOfRange {
+            from: offsets.start,
+            start: read.log_start,
+            end: read.end,
+        });
+    }
     let (mut epoch, mut next, mut bytes) = (None, offsets.start, 0);
     let mut batches: Vec<ReplicaBatch> = Vec::with_capacity(read.batches.len());
     let log_start = read.log_start;

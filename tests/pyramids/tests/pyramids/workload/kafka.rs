@@ -84,12 +84,7 @@ async fn exchange(process: &NodeProcess, requests: Vec<Request>) -> Vec<Bytes> {
     let (count, mut responses) = (requests.len(), Vec::new());
     let frames: Vec<_> = requests.into_iter().map(Request::into_frame).collect();
     let exchanged = async {
-        let idle = process.idle_connections.lock().unwrap().pop();
-        let mut stream = match idle {
-            Some(stream) => stream,
-            None => TcpStream::connect(process.kafka_address).await?,
-        };
-        stream.set_nodelay(true)?;
+        let mut stream = connection(process).await?;
         stream.write_all(&frames.concat()).await?;
         while responses.len() < count {
             responses.push(read_response(&mut stream).await?);
@@ -99,6 +94,15 @@ async fn exchange(process: &NodeProcess, requests: Vec<Request>) -> Vec<Bytes> {
     };
     process.while_running(exchanged).await;
     responses
+}
+
+async fn connection(process: &NodeProcess) -> std::io::Result<TcpStream> {
+    let idle = process.idle_connections.lock().unwrap().pop();
+    let stream = match idle {
+        Some(stream) => stream,
+        None => TcpStream::connect(process.kafka_address).await?,
+    };
+    stream.set_nodelay(true).map(|()| stream)
 }
 
 async fn read_response(stream: &mut TcpStream) -> std::io::Result<Bytes> {
@@ -162,6 +166,35 @@ pub async fn fetch(
     check_error(&mut response)?;
     // Two offsets, no aborted transactions, and the length of the batches.
     Ok(response.slice(24..))
+}
+
+/// Like `fetch`, as the second request of a session that began at offset 0.
+pub async fn fetch_in_session(
+    process: &NodeProcess,
+    from: TopicPartition<'_>,
+    offset: u64,
+) -> KafkaResult<Bytes> {
+    let request = |id, epoch, offset| {
+        let request = Request::new(1, 7).int(-1).int(0).int(0).int(1 << 20).bytes(&[0]);
+        request.int(id).int(epoch).only(from).long(offset).long(-1).int(2_000).int(0)
+    };
+    let exchanged = async {
+        let mut stream = process.while_running(connection(process)).await?.ok()?;
+        let id = request(0, 0, 0).send_on(process, &mut stream).await?.slice(6..).get_i32();
+        let response = request(id, 1, offset as i64).send_on(process, &mut stream).await?;
+        process.idle_connections.lock().unwrap().push(stream);
+        Some(response)
+    };
+    let mut response = exchanged.await.ok_or(NO_RESPONSE)?.slice(4..);
+    check_error(&mut response)?;
+    response.advance(4);
+    if response.starts_with(&[0; 4]) {
+        return Ok(Bytes::new()); // No topic has news.
+    }
+    skip_to_partition(&mut response);
+    check_error(&mut response)?;
+    // Three offsets, no aborted transactions, and the length of the batches.
+    Ok(response.slice(32..))
 }
 
 pub async fn list_offset(

@@ -34,7 +34,11 @@ pub async fn fetch(
     // A fetch that may not wait only starts the download of cold records.
     let wait_ms = if model.kind.is_tiered() { 500 } else { 0 };
     let local_start = process.local_start(model.id);
-    let batches = kafka::fetch(process, partition(model), from, wait_ms).await.map_err(|code| {
+    let fetched = match wait_ms == 0 && from % 4 == 1 {
+        true => kafka::fetch_in_session(process, partition(model), from).await,
+        false => kafka::fetch(process, partition(model), from, wait_ms).await,
+    };
+    let batches = fetched.map_err(|code| {
         let is_wrong = code == kafka::OFFSET_OUT_OF_RANGE && !model.may_have_expired(from);
         require!(!is_wrong, "offset {from} of {model} is out of range");
         kafka_error(code)

@@ -143,6 +143,7 @@ fn pyramid_arguments(
         log_options: LogOptions {
             wal_file_bytes: 64 << 10,
             direct_write_bytes_min: [600, 16 << 10][entropy.next_u64() as usize % 2],
+            write_behind_bytes: 512,
             segment_bytes: SEGMENT_BYTES,
             scrub_interval: Duration::from_secs(3),
             ..LogOptions::default()

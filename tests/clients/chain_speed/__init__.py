@@ -1,0 +1,1 @@
+"""Measurements of a chain of three copies. `tests/speed/chain` runs them."""
