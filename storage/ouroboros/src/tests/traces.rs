@@ -226,7 +226,12 @@ fn completion_of_an_earlier_incarnation(mutation: Option<OuroborosMutation>) -> 
     trace.activate(3, &[two, one]);
     trace.apply(&[one, two]);
     trace.settle(&[one, two])?;
+    // The tail commits an offset only after its source has called it stable.
+    trace.cluster.replica(two).produce(8);
+    trace.settle(&[two])?;
+    trace.deliver(two, one);
     trace.cluster.replica(one).complete_old_requests();
+    trace.cluster.check()?;
     trace.settle(&[one, two])
 }
 
