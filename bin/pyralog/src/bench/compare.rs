@@ -5,6 +5,7 @@ mod report;
 
 use super::ThroughputReport;
 use super::produce::{self, ProduceBench};
+use crate::signals::ShutdownSignals;
 use clap::Args;
 use cluster::ComparedCluster;
 use pyralog_client::client::Credentials;
@@ -55,6 +56,8 @@ const LOADS: [CompareLoad; 4] = [
 ];
 
 pub async fn run(arguments: &CompareBench) -> Result<ComparisonReport, Failure> {
+    let mut signals = ShutdownSignals::install().map_err(Failure::failed)?;
+    let interrupted = || Failure::failed("the comparison was interrupted");
     let mut loads = Vec::new();
     for load in &LOADS {
         let cluster = |bootstrap: &String, credentials| {
@@ -68,11 +71,15 @@ pub async fn run(arguments: &CompareBench) -> Result<ComparisonReport, Failure> 
         ];
         let compared = tokio::select! {
             compared = compare(arguments, load, &mut clusters) => compared,
-            _ = tokio::signal::ctrl_c() => Err(Failure::failed("the comparison was interrupted")),
+            _ = signals.next() => Err(interrupted()),
         };
-        for cluster in &clusters {
-            cluster.delete_log().await;
-        }
+        let [this, other] = &mut clusters;
+        let deleted = tokio::select! {
+            _ = async { tokio::join!(this.delete_log(), other.delete_log()) } => Ok(()),
+            _ = signals.next() => Err(interrupted()),
+        };
+        clusters.iter().for_each(ComparedCluster::warn_of_remaining_log);
+        deleted?;
         loads.push(compared?);
     }
     Ok(ComparisonReport::new(arguments, loads))

@@ -65,16 +65,21 @@ impl ComparedCluster {
         Ok(())
     }
 
-    /// Tells the user if the log may remain.
-    pub(super) async fn delete_log(&self) {
+    pub(super) async fn delete_log(&mut self) {
+        if !self.may_have_log {
+            return;
+        }
         let request = DeleteTopicsRequest::default()
             .with_topic_names(vec![topic_name(&self.log)])
             .with_timeout_ms(TIMEOUT.as_millis() as i32);
         let deleted =
             async { self.call(&self.controller().await?, &request, DELETE_TOPICS_VERSION).await };
-        if self.may_have_log
-            && !deleted.await.is_ok_and(|it| it.responses.iter().all(|topic| topic.error_code == 0))
-        {
+        self.may_have_log =
+            !deleted.await.is_ok_and(|it| it.responses.iter().all(|topic| topic.error_code == 0));
+    }
+
+    pub(super) fn warn_of_remaining_log(&self) {
+        if self.may_have_log {
             print_note(&format!(
                 "warning: delete the log '{}' at {} yourself",
                 self.log, self.bootstrap
