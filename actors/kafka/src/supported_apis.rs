@@ -85,8 +85,8 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
         key: ApiKey::Fetch,
         permission: Log(Read),
         min_version: 4,
-        // The handler knows versions up to 16, which name topics by id. With those, librdkafka reports
-        // a truncation when it reads a topic that was deleted and created again.
+        // Later versions name topics by id. With those, librdkafka reports a truncation when it reads a
+        // topic that was deleted and created again.
         max_version: 12,
         first_flexible_version: 12,
         schema: schemas::FETCH,

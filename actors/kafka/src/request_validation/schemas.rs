@@ -53,16 +53,15 @@ pub(crate) const PRODUCE: &[FieldSchema] = &[
 ];
 
 pub(crate) const FETCH: &[FieldSchema] = &[
-    up_to_version(14, I32), // replica id
-    all_versions(I32),      // max wait ms
-    all_versions(I32),      // min bytes
-    all_versions(I32),      // max bytes
-    all_versions(I8),       // isolation level
-    from_version(7, I32),   // session id
-    from_version(7, I32),   // session epoch
+    all_versions(I32),    // replica id
+    all_versions(I32),    // max wait ms
+    all_versions(I32),    // min bytes
+    all_versions(I32),    // max bytes
+    all_versions(I8),     // isolation level
+    from_version(7, I32), // session id
+    from_version(7, I32), // session epoch
     all_versions(array::<fetch::FetchTopic>(&[
-        up_to_version(12, STRING),
-        from_version(13, UUID),
+        all_versions(STRING),
         all_versions(array::<fetch::FetchPartition>(&[
             all_versions(I32),     // partition
             from_version(9, I32),  // leader epoch
@@ -74,11 +73,7 @@ pub(crate) const FETCH: &[FieldSchema] = &[
     ])),
     from_version(
         7,
-        array::<fetch::ForgottenTopic>(&[
-            up_to_version(12, STRING),
-            from_version(13, UUID),
-            all_versions(I32_ARRAY),
-        ]),
+        array::<fetch::ForgottenTopic>(&[all_versions(STRING), all_versions(I32_ARRAY)]),
     ),
     from_version(11, STRING), // rack
 ];

@@ -74,6 +74,23 @@ async fn each_error_has_its_code() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_old_epoch_gets_the_current_leader() {
+    let harness = Harness::start().await;
+    let mut client = harness.with_log("flights", 1).await;
+    append(&mut client, 0, batch(&["a"])).await;
+    let epoch =
+        harness.shen.records().watermarks(harness.partition_id("flights")).unwrap().epoch.0 as i32;
+    let node = harness.shen.view().node().0 as i32;
+    let mut request = fetch("flights", 0, 0);
+    request.topics[0].partitions[0].current_leader_epoch = epoch - 1;
+    for (version, hint) in [(11, (-1, -1)), (12, (node, epoch))] {
+        let fetched = fetch_one(&mut client, version, &request).await;
+        let leader = fetched.current_leader;
+        assert_eq!((fetched.error_code, (leader.leader_id.0, leader.leader_epoch)), (74, hint));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_the_first_batch_may_exceed_the_limits() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 3).await;
