@@ -261,14 +261,13 @@ impl DurableActors {
             let is_missing = error.code == ErrorCode::ActorNotFound
                 && started.elapsed() >= HOSTING_GRACE
                 && self.0.kind(actor.kind()).is_none();
-            if Instant::now() + pause >= deadline || is_missing && !is_unknown {
+            if is_missing && !is_unknown || !pause_before_retry(pause, deadline).await {
                 return Err(if is_unknown {
                     unknown_outcome(actor, &error.message)
                 } else {
                     error
                 });
             }
-            sleep(pause).await;
             pause = (pause * 2).min(RETRY_PAUSES.1);
         }
     }
@@ -379,6 +378,16 @@ fn reply_of(response: ShardResponse) -> Result<Envelope, ApiError> {
     }
 }
 
+/// Returns false if too little time is left for another attempt. That attempt would time out, and so
+/// replace a certain refusal by an unknown outcome. The sleep can take longer than `pause`.
+async fn pause_before_retry(pause: Duration, deadline: Instant) -> bool {
+    if Instant::now() + 2 * pause >= deadline {
+        return false;
+    }
+    sleep(pause).await;
+    Instant::now() + pause < deadline
+}
+
 fn deadline_after(timeout: Duration) -> Instant {
     Instant::now() + timeout.min(TIMEOUT_MAX)
 }
@@ -406,4 +415,19 @@ pub(crate) fn overloaded(actor: &ActorIdentity) -> ApiError {
 
 fn unexpected_response() -> ApiError {
     ApiError::new(ErrorCode::Internal, "a shard gave an unexpected response; please report it")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_pause_that_outlasts_the_deadline_allows_no_retry() {
+        let (pause, time) = (Duration::from_millis(5), Duration::from_millis(50));
+        assert!(pause_before_retry(pause, deadline_after(Duration::from_secs(60))).await);
+        let busy_thread = async { std::thread::sleep(time) };
+        let (may_retry, ()) =
+            tokio::join!(biased; pause_before_retry(pause, deadline_after(time)), busy_thread);
+        assert!(!may_retry);
+    }
 }
