@@ -1,7 +1,7 @@
 //! Reads ranges from their beginning.
 //!
-//! The first read is small, because a query may need only ten rows. Later reads grow to 1 MiB. A
-//! batch is decoded only if the query needs a column of its records.
+//! The first read is small, because a query may need only ten rows. Reads grow to 1 MiB while a
+//! range has more records. A batch is decoded only if the query needs a column of its records.
 
 use super::work::GroupScan;
 use crate::errors::external;
@@ -128,22 +128,19 @@ impl ForwardReader {
         if slice.batches.is_empty() {
             return Err(external(self.missing_record(&range)));
         }
-        self.read_bytes = (self.read_bytes * 4).min(READ_BYTES_MAX);
-        self.read_ahead(&range, &slice.batches);
+        if let Some(next) = offset_after(&slice.batches).filter(|next| *next < range.to) {
+            self.read_bytes = (self.read_bytes * 4).min(READ_BYTES_MAX);
+            self.read_ahead(&range, next);
+        }
         self.reader = Some(RecordReader::new(slice, from));
         self.update_reservation()?;
         Ok(true)
     }
 
-    /// Starts to read the records after `batches`, if the query needs them and another node has
-    /// them.
-    fn read_ahead(&mut self, range: &OffsetRange, batches: &[Bytes]) {
-        let last = batches.last().and_then(|batch| BatchHeader::parse(batch).ok());
-        let Some(last) = last else { return };
-        let next = u64::try_from(last.base_offset).unwrap_or(u64::MAX);
-        let next = next.saturating_add(last.offset_count());
+    /// Starts to read the records from `next` on, if the query needs them and another node has them.
+    fn read_ahead(&mut self, range: &OffsetRange, next: u64) {
         let rows_ahead = usize::try_from(next.saturating_sub(range.from)).unwrap_or(usize::MAX);
-        if next >= range.to || rows_ahead >= self.scan.rows_left {
+        if rows_ahead >= self.scan.rows_left {
             return;
         }
         let (partition, from) = (self.scan.partition(range), Offset(next));
@@ -245,4 +242,10 @@ impl ForwardReader {
         );
         ApiError::new(ErrorCode::OffsetOutOfRange, message)
     }
+}
+
+/// The offset after the last of these batches.
+fn offset_after(batches: &[Bytes]) -> Option<u64> {
+    let last = BatchHeader::parse(batches.last()?).ok()?;
+    Some(u64::try_from(last.base_offset).ok()?.saturating_add(last.offset_count()))
 }

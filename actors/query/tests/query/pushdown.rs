@@ -36,6 +36,7 @@ async fn one_offset_reads_little(node: &Node) {
     let (rows, cost) = node.measured(several).await;
     assert_eq!(rows, ["5", "99", "700", "701", "150000"]);
     assert_eq!(cost.records_decoded, 5);
+    assert!(cost.bytes_read <= 4 * (64 << 10), "short ranges keep the reads small: {cost:?}");
     let (rows, cost) = node.measured("SELECT n FROM numbers WHERE _partition = 7").await;
     assert_eq!((rows.len(), cost.bytes_read), (0, 0));
 }
