@@ -11,6 +11,7 @@ const PARENT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 pub struct ShutdownSignals {
     interrupt: Signal,
     terminate: Signal,
+    hangup: Option<Signal>,
     /// Parent process whose exit counts as a signal. `None` after it has exited.
     parent: Option<u32>,
 }
@@ -20,8 +21,14 @@ impl ShutdownSignals {
         Ok(ShutdownSignals {
             interrupt: signal(SignalKind::interrupt())?,
             terminate: signal(SignalKind::terminate())?,
+            hangup: None,
             parent: None,
         })
+    }
+
+    /// Also handles SIGHUP, which a command gets when its terminal is closed.
+    pub fn with_hangup(self) -> std::io::Result<ShutdownSignals> {
+        Ok(ShutdownSignals { hangup: Some(signal(SignalKind::hangup())?), ..self })
     }
 
     /// Also treats the exit of the process `parent` as a signal.
@@ -34,6 +41,7 @@ impl ShutdownSignals {
         tokio::select! {
             _ = self.interrupt.recv() => "SIGINT",
             _ = self.terminate.recv() => "SIGTERM",
+            Some(()) = async { self.hangup.as_mut()?.recv().await } => "SIGHUP",
             () = wait_for_parent_exit(self.parent), if self.parent.is_some() => {
                 self.parent = None;
                 "exit of the parent process"

@@ -56,7 +56,9 @@ const LOADS: [CompareLoad; 4] = [
 ];
 
 pub async fn run(arguments: &CompareBench) -> Result<ComparisonReport, Failure> {
-    let mut signals = ShutdownSignals::install().map_err(Failure::failed)?;
+    let mut signals = ShutdownSignals::install()
+        .and_then(ShutdownSignals::with_hangup)
+        .map_err(Failure::failed)?;
     let interrupted = || Failure::failed("the comparison was interrupted");
     let mut loads = Vec::new();
     for load in &LOADS {
