@@ -1,8 +1,11 @@
 //! What readers get while copies are missing, and from a leader that was replaced.
 
 use super::{Cluster, EVENTUALLY};
-use kafka_protocol::messages::ProduceRequest;
+use kafka_protocol::messages::offset_for_leader_epoch_request::{
+    OffsetForLeaderPartition, OffsetForLeaderTopic,
+};
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::{OffsetForLeaderEpochRequest, ProduceRequest};
 use kafka_protocol::protocol::StrBytes;
 use pyralog_tests::batch::{PlainRecord, encode};
 use pyralog_tests::kafka::{KafkaClient, code};
@@ -12,6 +15,17 @@ use pyralog_tests::wait;
 use rustix::process::Signal;
 
 const NOT_ENOUGH_REPLICAS: i16 = 19;
+
+/// A request with one record.
+fn produce_request(acks: i16) -> ProduceRequest {
+    let batch = encode(&[PlainRecord::value("record")]);
+    let topic = TopicProduceData::default()
+        .with_name(StrBytes::from_static_str(LOG).into())
+        .with_partition_data(vec![
+            PartitionProduceData::default().with_records(Some(batch.into())),
+        ]);
+    ProduceRequest::default().with_acks(acks).with_timeout_ms(30_000).with_topic_data(vec![topic])
+}
 
 #[test]
 fn records_are_readable_after_a_restart_with_too_few_copies() {
@@ -71,15 +85,8 @@ fn a_follower_names_the_new_leader_to_a_producer() {
     cluster.append(1, b"after");
     let leader = cluster.leader();
     let follower = (0..PYRAMIDS).find(|at| ![killed, leader].contains(at)).unwrap();
-    let batch = encode(&[PlainRecord::value("refused")]);
-    let topic = TopicProduceData::default()
-        .with_name(StrBytes::from_static_str(LOG).into())
-        .with_partition_data(vec![
-            PartitionProduceData::default().with_records(Some(batch.into())),
-        ]);
-    let request = ProduceRequest::default().with_acks(-1).with_topic_data(vec![topic]);
     let mut client = KafkaClient::connect(cluster.nodes.kafka(follower)).unwrap();
-    let response = client.call(10, &request).unwrap();
+    let response = client.call(10, &produce_request(-1)).unwrap();
     let (refused, named) =
         (&response.responses[0].partition_responses[0], &response.node_endpoints[0]);
     assert_eq!(refused.error_code, code::NOT_LEADER_OR_FOLLOWER);
@@ -89,4 +96,27 @@ fn a_follower_names_the_new_leader_to_a_producer() {
         format!("{}:{}", named.host.as_str(), named.port),
         cluster.nodes.kafka(leader).to_string()
     );
+}
+
+/// The last copy shows a record before the leader learns of its commit. An earlier end would tell the
+/// consumers of that copy that the log was truncated.
+#[test]
+fn the_current_epoch_ends_after_the_records_above_the_high_watermark() {
+    let mut cluster = Cluster::start(&[("min.insync.replicas", "3")]);
+    let high = cluster.append(3, b"committed");
+    let follower = (cluster.leader() + 1) % PYRAMIDS;
+    cluster.nodes.kill(follower).unwrap();
+    cluster.wait_in_sync(2);
+    let client = cluster.client.connection().unwrap();
+    let produced = client.call(9, &produce_request(1)).unwrap();
+    assert_eq!(produced.responses[0].partition_responses[0].base_offset, high);
+    assert_eq!(client.offset_at(LOG, 0, -1).unwrap(), (code::NONE, high));
+
+    let epoch = client.partitions(LOG).unwrap()[0].epoch;
+    let topic = OffsetForLeaderTopic::default()
+        .with_topic(StrBytes::from_static_str(LOG).into())
+        .with_partitions(vec![OffsetForLeaderPartition::default().with_leader_epoch(epoch)]);
+    let request = OffsetForLeaderEpochRequest::default().with_topics(vec![topic]);
+    let found = client.call(4, &request).unwrap().topics.remove(0).partitions.remove(0);
+    assert_eq!((found.error_code, found.end_offset), (code::NONE, high + 1));
 }

@@ -140,7 +140,8 @@ async fn epoch_end_here(
     let Watermarks { high, epoch: present, .. } = served.watermarks();
     match epoch.cmp(&present) {
         Ordering::Greater => Ok(None),
-        Ordering::Equal => Ok(Some((present, high))),
+        // A consumer may have read records from a follower before the leader learns of their commit.
+        Ordering::Equal => Ok(Some((present, high.max(served.log.end())))),
         Ordering::Less => {
             let found = served.store.epoch_end(&served.log, epoch).await?;
             // An end before the cold records would tell their consumers that the log was truncated.
