@@ -1,6 +1,7 @@
 //! Copies of a log on disks that are full. With `min.insync.replicas=1`, writes go on while one disk
 //! has room.
 
+use pyralog_tests::batch::{PlainRecord, encode};
 use pyralog_tests::kafka::{KafkaClient, code};
 use pyralog_tests::pyramids::{PYRAMIDS, PyramidProcesses};
 use pyralog_tests::replicated_log::{Attempt, LOG, ReplicatedLogClient};
@@ -124,4 +125,29 @@ fn the_offset_of_a_withdrawn_record_gets_one_record_on_all_copies() {
     let batches = client.connection().unwrap().read_all(LOG, 0).unwrap();
     let stored = &batches[offset as usize].bytes;
     assert!(stored.windows(12).any(|part| part == b"acknowledged"), "{}", cluster.tails());
+}
+
+/// The full follower cannot leave a chain of two, and lacks the records that the third node asks it for.
+#[test]
+#[ignore = "needs root and loop devices"]
+fn a_node_that_returns_replaces_a_full_follower() {
+    require_volumes();
+    let folder = tempfile::tempdir().unwrap();
+    let volumes = volumes(folder.path());
+    let mut cluster = PyramidProcesses::start(folder.path()).unwrap();
+    let mut client = ReplicatedLogClient::create(&cluster, &[]).unwrap();
+    client.append(&BULK, EVENTUALLY).unwrap();
+    let leader = client.node();
+    let (full, absent) = ((leader + 1) % PYRAMIDS, (leader + 2) % PYRAMIDS);
+    cluster.kill(absent).unwrap();
+    client.append(&BULK, EVENTUALLY).unwrap();
+    fill(&volumes[full]);
+
+    let mut waiting = KafkaClient::connect(cluster.kafka(leader)).unwrap();
+    let mut observer = KafkaClient::connect(cluster.kafka(leader)).unwrap();
+    let before = epoch(&mut observer);
+    waiting.send_produce(LOG, 0, encode(&[PlainRecord::value(&BULK[..])])).unwrap();
+    assert!(wait::holds(EVENTUALLY, || epoch(&mut observer) > before), "{}", cluster.tails());
+    cluster.spawn(absent).unwrap();
+    client.append(&BULK, EVENTUALLY).unwrap_or_else(|error| panic!("{error}\n{}", cluster.tails()));
 }

@@ -49,6 +49,8 @@ pub enum ReplicaEvent {
     ReadFailed { ticket: Ticket, error: LogError },
     /// This node has lost the other nodes with copies, or has found them again.
     Isolated(bool),
+    /// The disk has room again after a refused append.
+    RoomFound,
     /// The partition has moved to other nodes.
     LeftOut,
     /// Some time has passed.
@@ -226,6 +228,7 @@ impl Replica {
             ReplicaEvent::StartStored(stored) => self.on_start_stored(stored),
             ReplicaEvent::ReadFailed { ticket, error } => self.on_read_failed(ticket, &error),
             ReplicaEvent::Isolated(is_isolated) => self.isolate(is_isolated, server).await?,
+            ReplicaEvent::RoomFound => self.on_room_found(),
             ReplicaEvent::LeftOut => self.end_service(server),
             ReplicaEvent::Tick => self.tick(server).await?,
         }
@@ -271,9 +274,8 @@ impl Replica {
             // The next copy begins a new session, and the read is repeated.
             self.step(MemberEvent::ReadFailed(ticket), server).await?;
         }
-        match self.refusal.is_some() {
-            true if self.can_reopen() => self.reopen(server).await?,
-            true => {}
+        match self.refusal.is_some() && self.begin_reopen() {
+            true => self.reopen(server).await?,
             false => self.step(MemberEvent::Retry, server).await?,
         }
         self.retry_start();

@@ -7,9 +7,13 @@
 //!
 //! If all disks are full, nothing changes: the leader answers reads, and refuses writes. A copy
 //! that has left offers to join again when its disk has room.
+//!
+//! A follower must open its partition again after a refused append. If it cannot leave the chain, that
+//! ends the epoch. So it waits longer after each refusal, unless its disk has room again.
 
-use super::{Replica, Report};
+use super::{Replica, ReplicaEvent, Report};
 use crate::circles::ReplicaObstacle;
+use crate::partition::PartitionMessage;
 use crate::replication::ReplicaNotice;
 use pyralog_model::StoreId;
 use std::time::Duration;
@@ -17,17 +21,31 @@ use tokio::time::Instant;
 
 /// After a refused append, this copy does not offer to join the chain for so long.
 const REFUSAL_PAUSE: Duration = Duration::from_secs(5);
-/// The wait before a copy is written again after repeated refusals.
+/// The first wait before a copy is written again after repeated refusals, and the interval between
+/// checks of its free space.
 const REOPEN_INTERVAL: Duration = Duration::from_secs(1);
+/// That wait doubles at most this often. A learner needs an epoch of some seconds to find a source.
+const REOPEN_BACKOFFS_MAX: u32 = 4;
 
 /// What a copy knows about its disk.
 #[derive(Debug, Default)]
 pub(super) struct DiskRoom {
     refused_at: Option<Instant>,
-    /// After a refused append, the partition is not opened again before this.
-    reopen_at: Option<Instant>,
+    /// When the partition was last opened again after a refused append.
+    reopened_at: Option<Instant>,
+    /// The refusals in a row that have followed a reopening at once.
+    repeated_refusals: u32,
+    /// `None` if the partition may be opened again now.
+    wait: Option<ReopenWait>,
     /// When this leader last asked the other members for room.
     asked_at: Option<Instant>,
+}
+
+#[derive(Debug)]
+struct ReopenWait {
+    until: Instant,
+    /// When the free space is checked next.
+    check_at: Instant,
 }
 
 impl Replica {
@@ -35,13 +53,17 @@ impl Replica {
     pub(super) fn on_append_refused(&mut self, error: String) {
         let now = Instant::now();
         let error = self.refusal.insert(error).as_str();
-        let last = self.disk_room.refused_at.replace(now);
-        if last.is_some_and(|last| now - last < REFUSAL_PAUSE) {
-            self.disk_room.reopen_at = Some(now + REOPEN_INTERVAL);
+        let room = &mut self.disk_room;
+        room.refused_at = Some(now);
+        if room.reopened_at.is_some_and(|at| now - at < REFUSAL_PAUSE) {
+            let backoff = 1 << room.repeated_refusals.min(REOPEN_BACKOFFS_MAX);
+            let (until, check_at) = (now + REOPEN_INTERVAL * backoff, now + REOPEN_INTERVAL);
+            room.wait = Some(ReopenWait { until, check_at });
+            room.repeated_refusals = room.repeated_refusals.saturating_add(1);
             return;
         }
+        (room.wait, room.repeated_refusals) = (None, 0);
         tracing::warn!(partition = %self.arguments.log.id(), error, "a copy cannot be written; retrying");
-        self.disk_room.reopen_at = None;
         self.leave_chain();
     }
 
@@ -53,8 +75,36 @@ impl Replica {
         waits.then(|| ReplicaObstacle::WriteRefused("the disk is full".to_owned()))
     }
 
-    pub(super) fn can_reopen(&self) -> bool {
-        self.disk_room.reopen_at.is_none_or(|at| Instant::now() >= at)
+    /// Returns true if the partition must be opened again now, after a refused append.
+    pub(super) fn begin_reopen(&mut self) -> bool {
+        let now = Instant::now();
+        let Some(wait) = self.disk_room.wait.as_mut().filter(|wait| now < wait.until) else {
+            self.disk_room.reopened_at = Some(now);
+            return true;
+        };
+        if now >= wait.check_at {
+            wait.check_at = now + REOPEN_INTERVAL;
+            let actor = self.arguments.actor.clone();
+            // The actor may have ended.
+            self.if_room(move || {
+                _ = actor.cast(PartitionMessage::Replicate(ReplicaEvent::RoomFound))
+            });
+        }
+        false
+    }
+
+    pub(super) fn on_room_found(&mut self) {
+        self.disk_room.wait = None;
+    }
+
+    /// Calls `then` if the disk has room. The disk may hang, so the actor does not wait for it.
+    fn if_room(&self, then: impl FnOnce() + Send + 'static) {
+        let store = self.arguments.store.clone();
+        tokio::spawn(async move {
+            if store.has_room().await {
+                then();
+            }
+        });
     }
 
     /// Asks the other members for room if this copy leads and its disk is full.
@@ -73,13 +123,8 @@ impl Replica {
     pub(super) fn on_notice(&mut self, from: StoreId, notice: ReplicaNotice) {
         match notice {
             ReplicaNotice::FindRoom => {
-                let (store, links) = (self.arguments.store.clone(), self.arguments.links.clone());
-                let partition = self.arguments.log.id();
-                tokio::spawn(async move {
-                    if store.has_room().await {
-                        links.send(from, partition, ReplicaNotice::HasRoom.into());
-                    }
-                });
+                let (links, partition) = (self.arguments.links.clone(), self.arguments.log.id());
+                self.if_room(move || links.send(from, partition, ReplicaNotice::HasRoom.into()));
             }
             ReplicaNotice::HasRoom => {
                 if self.leads.is_some() && self.arguments.store.gauges.is_disk_full() {
@@ -111,14 +156,7 @@ impl Replica {
             _ if circles.is_leaving() || is_rebuilt => {}
             None => circles.report(partition, Report::IsNear),
             Some(at) if at.elapsed() < REFUSAL_PAUSE => {}
-            Some(_) => {
-                let store = self.arguments.store.clone();
-                tokio::spawn(async move {
-                    if store.has_room().await {
-                        circles.report(partition, Report::IsNear);
-                    }
-                });
-            }
+            Some(_) => self.if_room(move || circles.report(partition, Report::IsNear)),
         }
     }
 }
