@@ -390,9 +390,8 @@ fn open(arguments: StoreArguments) -> Result<StoreState, Box<dyn std::error::Err
     };
     let key_index = KeyIndexThread {
         indexes: Arc::clone(&key_indexes),
-        queue: key_index_queue,
         stop: Arc::clone(&stop),
-        cache_releases: Cell::new(0),
+        cache_releases: Default::default(),
     };
     Ok(StoreState {
         committer: OwnedThread::start_critical(
@@ -423,7 +422,7 @@ fn open(arguments: StoreArguments) -> Result<StoreState, Box<dyn std::error::Err
         scrub: OwnedThread::start_idle("pyralog-scrub", || scrub.run())?,
         cleanup: OwnedThread::start_with_nice("pyralog-cleanup", CLEANUP_NICE, || cleanup.run())?,
         key_index: OwnedThread::start_with_nice("pyralog-keys", KEY_INDEX_NICE, || {
-            key_index.run()
+            key_index.run(key_index_queue)
         })?,
         stop,
         vitals,

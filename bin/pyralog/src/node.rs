@@ -355,6 +355,11 @@ fn http_hosts(settings: &NodeSettings) -> Vec<String> {
     settings.http_hosts.iter().cloned().chain(own.filter(is_public)).collect()
 }
 
+/// The threads for one kind of work on many partitions. The other cores have the rest of the node.
+fn half_of_the_cores() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from).div_ceil(2)
+}
+
 /// The boot number that other nodes see. A copy of the data directory has the same boot numbers.
 /// Random bits distinguish the two, so that both can connect, and the Obelisk can reject the copy.
 fn boot_on_links(options: &NodeStartOptions<'_>) -> BootNumber {
@@ -383,7 +388,7 @@ fn pyramid_arguments(
             open_files_max: open_files_max(pyramid.open_files_max),
             scrub_interval: pyramid.scrub_interval,
             scrub_bytes_per_second: pyramid.scrub_bytes_per_second,
-            write_threads: std::thread::available_parallelism().map_or(1, usize::from).div_ceil(2),
+            write_threads: half_of_the_cores(),
             ..LogOptions::default()
         },
         cleanup_options: CleanupOptions {
@@ -395,6 +400,7 @@ fn pyramid_arguments(
         key_index_settings: KeyIndexSettings {
             hash_seed: options.entropy.next_u64(),
             memory_bytes: pyramid.key_index_memory_bytes,
+            threads: half_of_the_cores(),
         },
         shen_settings: ShenSettings {
             default_partitions: pyramid.partitions_default,

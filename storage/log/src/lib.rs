@@ -96,7 +96,7 @@ pub use retention::{RetentionAction, retention_action, should_seal};
 pub use retention_clock::{RetentionClock, RetentionTime};
 pub use scrub::{ScrubReport, Scrubber};
 pub use segment_cache::SegmentCache;
-pub use segment_writer::{SegmentWriter, WriterReport, WriterTask};
+pub use segment_writer::{SegmentWriter, WriterReport, WriterTask, for_each_in_parallel};
 pub use sessions::{ProducerSession, SequenceCheck, SessionBatch, SessionState, SessionTable};
 pub use unsynced_committer::{UnsyncedCommitter, UnsyncedCommitterCounts};
 

@@ -14,7 +14,7 @@ mod parallel;
 mod partition_deletion;
 
 pub(crate) use log_deletion::finish_log_deletion;
-pub(crate) use parallel::for_each_in_parallel;
+pub use parallel::for_each_in_parallel;
 pub(crate) use partition_deletion::resume_partition_deletions;
 
 use crate::checkpoint::{CheckpointStore, PartitionCheckpoint, WalCheckpoint};

@@ -54,11 +54,13 @@ pub struct KeyIndexSettings {
     /// Memory of all indexes together, in bytes. Three quarters cache blocks of files, the rest
     /// holds the newest keys.
     pub memory_bytes: u64,
+    /// The most threads that index different partitions at the same time.
+    pub threads: usize,
 }
 
 impl Default for KeyIndexSettings {
     fn default() -> KeyIndexSettings {
-        KeyIndexSettings { hash_seed: 0, memory_bytes: 256 << 20 }
+        KeyIndexSettings { hash_seed: 0, memory_bytes: 256 << 20, threads: 1 }
     }
 }
 

@@ -11,6 +11,12 @@ use std::collections::BTreeMap;
 /// Offset and value of each record with a key, oldest first.
 type Versions = Vec<(u64, Option<String>)>;
 
+/// A lookup without limits of size and time.
+fn lookup(key: &[u8], below: Offset, records_max: usize) -> KeyLookup {
+    let (key, deadline) = (Bytes::copy_from_slice(key), MonotonicTime(u64::MAX));
+    KeyLookup { key, below, records_max, bytes_max: usize::MAX, deadline }
+}
+
 /// A random history of one partition, and a model of its records.
 struct History {
     fixture: StoreFixture,
@@ -166,13 +172,7 @@ impl History {
         below: Offset,
         records_max: usize,
     ) -> Result<Vec<FoundRecord>, KeyLookupError> {
-        let lookup = KeyLookup {
-            key: Bytes::copy_from_slice(key.as_bytes()),
-            below,
-            records_max,
-            bytes_max: usize::MAX,
-            deadline: MonotonicTime(u64::MAX),
-        };
+        let lookup = lookup(key.as_bytes(), below, records_max);
         Ok(self.running.store.find(vec![(self.writer.log.id(), lookup)]).await?.remove(0))
     }
 
@@ -225,6 +225,41 @@ async fn lookups_match_a_model_of_the_log() {
         history.running.kill().await;
     }
     assert!(built > histories && merged > 0, "{built} files built and {merged} merged");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn several_threads_index_all_partitions() {
+    const PARTITIONS: u32 = 9;
+    let mut fixture = StoreFixture::new();
+    fixture.key_index.threads = 4;
+    fixture.options.wal_file_bytes = 64 << 10;
+    fixture.options.direct_write_bytes_min = 0;
+    let running = fixture.start().await.unwrap();
+    let mut writers = Vec::new();
+    for partition in 0..PARTITIONS {
+        let writer = running.open(PartitionId::new(1, partition), Durability::Fsync).await;
+        writer.log.set_segment_bytes(4 << 10);
+        running.store.set_key_index(&writer.log, true);
+        writers.push(writer);
+    }
+    for round in 0..40 {
+        for writer in &mut writers {
+            let mut builder = BatchBuilder::new();
+            builder.push(0, Some(&[round % 10]), Some(&[0; 500]), &[]);
+            let batches = split_produced_batches(builder.finish().unwrap()).unwrap();
+            running.append_all(writer, batches).await.unwrap();
+        }
+        running.store.update_key_indexes().await.unwrap();
+    }
+    for writer in &writers {
+        let files = fixture.disk.list(&writer.log.key_index_dir()).unwrap();
+        assert!(files.len() > 1, "{} has only {files:?}", writer.log.id());
+        let lookup = lookup(&[3], writer.end, 10);
+        let found = running.store.find(vec![(writer.log.id(), lookup)]).await.unwrap().remove(0);
+        assert_eq!(found.iter().map(|it| it.offset.0).collect::<Vec<_>>(), [33, 23, 13, 3]);
+    }
+    assert_eq!(running.store.metrics().key_index.failures, 0);
+    running.kill().await;
 }
 
 /// The records are deleted before they are indexed.

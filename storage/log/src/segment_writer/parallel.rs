@@ -36,11 +36,7 @@ pub(super) fn run_in_parallel<P: Sync, T: Send>(
 }
 
 /// Calls `work` for each part, on up to `threads_max` threads. One of them is the caller's.
-pub(crate) fn for_each_in_parallel<P: Send>(
-    threads_max: usize,
-    parts: Vec<P>,
-    work: impl Fn(P) + Sync,
-) {
+pub fn for_each_in_parallel<P: Send>(threads_max: usize, parts: Vec<P>, work: impl Fn(P) + Sync) {
     let threads = threads_max.min(parts.len());
     if threads <= 1 {
         return parts.into_iter().for_each(work);

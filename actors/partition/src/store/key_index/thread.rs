@@ -1,5 +1,6 @@
 //! The thread that maintains the key indexes. It feeds them with new records, builds and merges
-//! their files, and removes the entries of deleted records.
+//! their files, and removes the entries of deleted records. On a large machine, further threads help it
+//! with the partitions of each pass.
 //!
 //! An error does no harm to the rest of the store. Lookups scan the records that are not indexed,
 //! and the work is retried.
@@ -10,14 +11,13 @@ use super::{KeyIndexes, KeyLookupError};
 use crate::store::stop_signal::StopSignal;
 use crate::store::write_watch;
 use pyralog_index::{CompletedIndexTask, IndexError, IndexTask, KeyEntry};
-use pyralog_log::LogError;
+use pyralog_log::{LogError, for_each_in_parallel};
 use pyralog_model::{ClusterBug, Offset};
-use std::cell::Cell;
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -26,8 +26,11 @@ use tokio::sync::oneshot;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long an index is left alone after an error.
 const RETRY_INTERVAL: Duration = Duration::from_secs(15);
-/// Memory for building one file, in bytes.
+/// Memory for building files, in bytes. The threads divide it.
 const BUILD_MEMORY_BYTES: usize = 64 << 20;
+/// A thread indexes nearly a million records of 1 KiB a second. More threads would leave each one
+/// little memory.
+const THREADS_MAX: usize = 4;
 
 /// A job of the key index thread.
 pub(crate) enum KeyIndexJob {
@@ -38,18 +41,17 @@ pub(crate) enum KeyIndexJob {
 
 pub(crate) struct KeyIndexThread {
     pub(crate) indexes: Arc<KeyIndexes>,
-    pub(crate) queue: Receiver<KeyIndexJob>,
     pub(crate) stop: Arc<StopSignal>,
     /// How many indexes have released their cached blocks. Each pass goes on with the next one.
-    pub(crate) cache_releases: Cell<usize>,
+    pub(crate) cache_releases: AtomicUsize,
 }
 
 impl KeyIndexThread {
-    pub(crate) fn run(self) {
+    pub(crate) fn run(self, queue: Receiver<KeyIndexJob>) {
         write_watch::ignore_this_thread();
         let mut batches_seen = None;
         while !self.stop.is_sent() {
-            let reply = match self.queue.recv_timeout(POLL_INTERVAL) {
+            let reply = match queue.recv_timeout(POLL_INTERVAL) {
                 Ok(KeyIndexJob::Update(reply)) => Some(reply),
                 Err(RecvTimeoutError::Timeout) => None,
                 Ok(KeyIndexJob::Stop) | Err(RecvTimeoutError::Disconnected) => return,
@@ -71,16 +73,20 @@ impl KeyIndexThread {
 
     fn update_all(&self) {
         let slots = self.indexes.all_slots();
-        let mut maps = Vec::new();
-        for slot in &slots {
-            if self.stop.is_sent() {
-                return;
+        for_each_in_parallel(self.threads(), slots.iter().collect(), |slot| {
+            write_watch::ignore_this_thread();
+            if !self.stop.is_sent() {
+                self.update(slot);
             }
-            self.update(slot);
-            let index = slot.opened();
-            maps.extend(index.map(|index| (index.index.memory().memtable_bytes, slot)));
-        }
-        self.limit_memory(maps);
+        });
+        let maps = slots
+            .iter()
+            .filter_map(|slot| Some((slot.opened()?.index.memory().memtable_bytes, slot)));
+        self.limit_memory(maps.collect());
+    }
+
+    fn threads(&self) -> usize {
+        self.indexes.settings.threads.clamp(1, THREADS_MAX)
     }
 
     fn update(&self, slot: &Arc<PartitionIndexSlot>) {
@@ -183,12 +189,13 @@ impl KeyIndexThread {
         index: &PartitionKeyIndex,
         work: IndexTask,
     ) -> Result<CompletedIndexTask, IndexError> {
+        let memory_bytes = BUILD_MEMORY_BYTES / self.threads();
         match work.required_range() {
-            None => work.run(BUILD_MEMORY_BYTES, []),
+            None => work.run(memory_bytes, []),
             Some(range) => {
                 let keyed = Vec::new().into_iter();
                 let entries = KeyedRecords { thread: self, slot, index, range, keyed };
-                work.run(BUILD_MEMORY_BYTES, entries)
+                work.run(memory_bytes, entries)
             }
         }
     }
@@ -225,8 +232,7 @@ impl KeyIndexThread {
             if cache.used_bytes() <= cache.limit_bytes() / 2 {
                 return;
             }
-            let releases = self.cache_releases.get();
-            self.cache_releases.set(releases.wrapping_add(1));
+            let releases = self.cache_releases.fetch_add(1, Ordering::Relaxed);
             if let Some(index) = maps[releases % maps.len()].1.opened() {
                 index.index.evict_blocks();
             }
