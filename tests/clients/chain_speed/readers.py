@@ -47,9 +47,10 @@ def consume(run: Run) -> None:
 
 def produce(log: Log, rate: float | None) -> int:
     """Each record has the time at which it was due. Returns the number of records."""
-    producer = Producer(
-        {"bootstrap.servers": log.leader, "acks": "all", "queue.buffering.max.messages": 20_000}
-    )
+    # Idempotence limits the requests in flight. Without a limit, librdkafka sends more small
+    # requests than a broker may be able to answer one after the other.
+    settings = {"enable.idempotence": True, "queue.buffering.max.messages": 20_000}
+    producer = Producer({"bootstrap.servers": log.leader, **settings})
     # These records open the connections.
     for partition in range(PARTITIONS):
         producer.produce(log.name, b"", partition=partition)
