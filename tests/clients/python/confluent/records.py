@@ -85,6 +85,8 @@ class Client:
             messages = self.consumer.consume(count - len(reads), timeout=PATIENCE_S)
             assert messages, f"{topic}: nothing more after {len(reads)} records"
             reads += [self._read(message) for message in messages]
+        # A consumer that went on fetching would report the deletion of this topic in the next read.
+        self.consumer.unassign()
         return reads
 
     def read_nothing(self, topic):
