@@ -85,9 +85,7 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
         key: ApiKey::Fetch,
         permission: Log(Read),
         min_version: 4,
-        // Later versions name topics by id. With those, librdkafka reports a truncation when it reads a
-        // topic that was deleted and created again.
-        max_version: 12,
+        max_version: 16,
         first_flexible_version: 12,
         schema: schemas::FETCH,
         handler: ApiHandler::Fetch,

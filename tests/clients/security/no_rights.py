@@ -233,6 +233,9 @@ def try_kafka(cluster: Cluster, host: str) -> None:
                 assert not any(target.values()), target
             elif api in KAFKA_WITHOUT_RIGHTS:
                 assert not codes, (api, version, target)
+            elif api == "Fetch" and version >= 13:
+                # These versions name no topic. The ids of real logs are tried below.
+                equal(codes, {UNKNOWN_TOPIC_ID})
             else:
                 assert codes and codes <= DENIED, (api, version, target)
             everything = {
@@ -247,6 +250,8 @@ def try_kafka(cluster: Cluster, host: str) -> None:
         }
         for api, version in [("Metadata", 12), ("DeleteTopics", 6)]:
             assert error_codes(answer(api, version, by_id)) & {29, UNKNOWN_TOPIC_ID}
+        for version in range(13, 17):
+            equal(error_codes(answer("Fetch", version, {**fetch_fields(""), **by_id})), {29})
 
 
 def sql_as(cluster: Cluster, user: str, query: str, host: str = "10.0.0.1") -> tuple[int, str]:

@@ -72,7 +72,7 @@ pub(crate) async fn handle(
     FetchState { session, ahead }: &mut FetchState,
 ) -> Result<KafkaResponse, CloseReason> {
     let mut fetch = FetchRequest::read(request)?;
-    let mut session = match session::apply(session, context, &mut fetch) {
+    let mut session = match session::apply(session, context, request, &mut fetch) {
         Ok(session) => session,
         Err(error) => return Ok(response::session_error(request, error)),
     };
@@ -143,7 +143,7 @@ impl AppendWatch {
     /// Marks the present high watermarks as seen. Only later ones end a wait.
     fn mark_seen(&mut self, context: &KafkaContext, fetch: &FetchRequest, routing: &RackRouting) {
         for topic in &fetch.topics {
-            let log = context.shen.view().log(topic.name.as_str());
+            let log = topic.key.log(context);
             for partition in &topic.partitions {
                 if let Some(id) = partition_id(log.as_deref(), partition.index) {
                     self.mark_partition_seen(context, routing, id);

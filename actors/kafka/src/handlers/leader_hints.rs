@@ -8,7 +8,7 @@ use pyralog_model::{LeaderEpoch, NodeNumber, PartitionId};
 use pyralog_shen::BrokerAddress;
 use std::collections::BTreeSet;
 
-/// The tag of the list of addresses in a Produce response.
+/// The tag of the list of addresses, in both responses.
 const ENDPOINTS_TAG: u32 = 0;
 
 /// The hints of one response.
@@ -51,7 +51,7 @@ impl<'a> LeaderHints<'a> {
         out.end_struct();
     }
 
-    /// Ends a Produce response with the addresses of the leaders that were named.
+    /// Ends the response with the addresses of the leaders that were named.
     pub(super) fn end_response(mut self, out: &mut WireWriter) {
         self.brokers.retain(|broker| self.named.contains(&broker.node));
         if self.brokers.is_empty() {

@@ -53,15 +53,16 @@ pub(crate) const PRODUCE: &[FieldSchema] = &[
 ];
 
 pub(crate) const FETCH: &[FieldSchema] = &[
-    all_versions(I32),    // replica id
-    all_versions(I32),    // max wait ms
-    all_versions(I32),    // min bytes
-    all_versions(I32),    // max bytes
-    all_versions(I8),     // isolation level
-    from_version(7, I32), // session id
-    from_version(7, I32), // session epoch
+    up_to_version(14, I32), // replica id
+    all_versions(I32),      // max wait ms
+    all_versions(I32),      // min bytes
+    all_versions(I32),      // max bytes
+    all_versions(I8),       // isolation level
+    from_version(7, I32),   // session id
+    from_version(7, I32),   // session epoch
     all_versions(array::<fetch::FetchTopic>(&[
-        all_versions(STRING),
+        up_to_version(12, STRING),
+        from_version(13, UUID),
         all_versions(array::<fetch::FetchPartition>(&[
             all_versions(I32),     // partition
             from_version(9, I32),  // leader epoch
@@ -73,7 +74,11 @@ pub(crate) const FETCH: &[FieldSchema] = &[
     ])),
     from_version(
         7,
-        array::<fetch::ForgottenTopic>(&[all_versions(STRING), all_versions(I32_ARRAY)]),
+        array::<fetch::ForgottenTopic>(&[
+            up_to_version(12, STRING),
+            from_version(13, UUID),
+            all_versions(I32_ARRAY),
+        ]),
     ),
     from_version(11, STRING), // rack
 ];

@@ -74,19 +74,28 @@ async fn each_error_has_its_code() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_old_epoch_gets_the_current_leader() {
+async fn later_versions_name_a_log_by_its_id() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
     append(&mut client, 0, batch(&["a"])).await;
+    let id =
+        client.call(12, &MetadataRequest::default().with_topics(None)).await.topics[0].topic_id;
     let epoch =
         harness.shen.records().watermarks(harness.partition_id("flights")).unwrap().epoch.0 as i32;
-    let node = harness.shen.view().node().0 as i32;
-    let mut request = fetch("flights", 0, 0);
-    request.topics[0].partitions[0].current_leader_epoch = epoch - 1;
-    for (version, hint) in [(11, (-1, -1)), (12, (node, epoch))] {
-        let fetched = fetch_one(&mut client, version, &request).await;
-        let leader = fetched.current_leader;
-        assert_eq!((fetched.error_code, (leader.leader_id.0, leader.leader_epoch)), (74, hint));
+    for version in 13..=16 {
+        let mut request = fetch("", 0, 0);
+        assert_eq!(fetch_one(&mut client, version, &request).await.error_code, 100);
+        request.topics[0].topic_id = id;
+        let topic = client.call(version, &request).await.responses.remove(0);
+        assert_eq!((topic.topic_id, topic.partitions[0].high_watermark), (id, 1));
+
+        request.topics[0].partitions[0].current_leader_epoch = epoch - 1;
+        let response = client.call(version, &request).await;
+        let hint = response.responses[0].partitions[0].current_leader.leader_epoch;
+        let ports: Vec<u16> = response.node_endpoints.iter().map(|node| node.port as u16).collect();
+        let expected =
+            if version == 16 { (epoch, vec![harness.address.port()]) } else { (-1, vec![]) };
+        assert_eq!((hint, ports), expected);
     }
 }
 

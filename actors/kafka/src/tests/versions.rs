@@ -66,7 +66,7 @@ async fn an_unsupported_request_closes_the_connection_after_earlier_responses() 
     assert_eq!(unknown_key.receive::<ApiVersionsRequest>(0).await.error_code, 0);
     assert!(unknown_key.is_closed().await);
     let mut unknown_version = harness.connect().await;
-    unknown_version.send(13, &fetch_by_id()).await;
+    unknown_version.send(17, &fetch_by_id()).await;
     assert!(unknown_version.is_closed().await);
 }
 

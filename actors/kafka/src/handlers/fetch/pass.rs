@@ -70,16 +70,18 @@ impl<'a> FetchPass<'a> {
             permit: None,
         };
         for topic in &fetch.topics {
-            let log = request.find_log(context, topic.name.as_str());
+            let log = topic.key.readable_log(context, request);
             pass.response.start_topic(topic);
             for partition in &topic.partitions {
-                let id = partition_id(log.get(), partition.index)
-                    .ok_or_else(|| log.error(context, NOT_LEADER_OR_FOLLOWER));
+                let id = log.as_deref().map_err(|code| *code).and_then(|log| {
+                    partition_id(Some(log), partition.index)
+                        .ok_or_else(|| context.unknown_log(NOT_LEADER_OR_FOLLOWER))
+                });
                 let fetched = pass.fetch_partition(context, routing, cold, partition, id).await;
                 pass.bytes += fetched.bytes;
                 pass.must_respond |= fetched.is_urgent();
                 let fetched = FetchedPartition { id: id.ok(), ..fetched };
-                pass.response.add_partition(&topic.name, partition.index, fetched);
+                pass.response.add_partition(&topic.key, partition.index, fetched);
             }
             pass.response.end_topic();
         }

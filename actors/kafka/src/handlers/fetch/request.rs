@@ -1,8 +1,12 @@
 //! Decodes a fetch request into little more memory than its bytes.
 
+use crate::context::KafkaContext;
+use crate::kafka_errors::{NOT_LEADER_OR_FOLLOWER, UNKNOWN_TOPIC_ID};
 use crate::request::KafkaRequest;
-use crate::wire::{MalformedRequest, WireReader};
+use crate::wire::{MalformedRequest, WireReader, WireWriter};
 use bytes::Bytes;
+use pyralog_shen::LogMetadata;
+use std::sync::Arc;
 
 pub(crate) struct FetchRequest {
     pub max_wait_ms: u64,
@@ -17,17 +21,22 @@ pub(crate) struct FetchRequest {
     pub rack: Option<String>,
 }
 
-/// The name of a topic in a fetch. It is valid UTF-8, and may share the memory of the request.
+/// How a request names a topic.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct FetchTopicName(Bytes);
+pub(crate) enum TopicKey {
+    /// Valid UTF-8. It may share the memory of the request.
+    Name(Bytes),
+    /// From version 13 on.
+    Id([u8; 16]),
+}
 
 pub(crate) struct FetchTopic {
-    pub name: FetchTopicName,
+    pub key: TopicKey,
     pub partitions: Vec<FetchPartition>,
 }
 
 pub(crate) struct ForgottenTopic {
-    pub name: FetchTopicName,
+    pub key: TopicKey,
     pub partitions: Vec<i32>,
 }
 
@@ -40,32 +49,69 @@ pub(crate) struct FetchPartition {
     pub bytes_max: i32,
 }
 
-impl FetchTopicName {
+impl TopicKey {
     fn read(
         request: &KafkaRequest,
         reader: &mut WireReader<'_>,
-    ) -> Result<FetchTopicName, MalformedRequest> {
-        Ok(FetchTopicName(request.body.slice_ref(reader.string()?.as_bytes())))
+    ) -> Result<TopicKey, MalformedRequest> {
+        Ok(match has_topic_ids(request) {
+            true => TopicKey::Id(reader.uuid()?),
+            false => TopicKey::Name(request.body.slice_ref(reader.string()?.as_bytes())),
+        })
     }
 
-    pub(super) fn as_str(&self) -> &str {
-        str::from_utf8(&self.0).expect("the reader checked that names are UTF-8")
+    pub(super) fn write(&self, out: &mut WireWriter) {
+        match self {
+            TopicKey::Name(name) => out.string(text(name)),
+            TopicKey::Id(id) => out.uuid(*id),
+        }
     }
 
     pub(super) fn bytes(&self) -> usize {
-        self.0.len()
+        match self {
+            TopicKey::Name(name) => name.len(),
+            TopicKey::Id(id) => id.len(),
+        }
     }
 
-    /// The same name, without the memory of its request.
-    pub(super) fn detached(&self) -> FetchTopicName {
-        FetchTopicName(Bytes::copy_from_slice(&self.0))
+    /// The same key, without the memory of its request.
+    pub(super) fn detached(&self) -> TopicKey {
+        match self {
+            TopicKey::Name(name) => TopicKey::Name(Bytes::copy_from_slice(name)),
+            TopicKey::Id(id) => TopicKey::Id(*id),
+        }
+    }
+
+    /// The log, whether or not the caller may read it.
+    pub(super) fn log(&self, context: &KafkaContext) -> Option<Arc<LogMetadata>> {
+        match self {
+            TopicKey::Name(name) => context.shen.view().log(text(name)),
+            TopicKey::Id(id) => context.shen.view().log_by_topic_id(*id),
+        }
+    }
+
+    /// The log, or the error code for its partitions.
+    pub(super) fn readable_log(
+        &self,
+        context: &KafkaContext,
+        request: &KafkaRequest,
+    ) -> Result<Arc<LogMetadata>, i16> {
+        let log = self.log(context);
+        let name = match self {
+            TopicKey::Name(name) => text(name),
+            TopicKey::Id(_) => log.as_ref().ok_or(UNKNOWN_TOPIC_ID)?.name.as_str(),
+        };
+        request.authorize_log(name).map_err(|(code, _)| code)?;
+        log.ok_or_else(|| context.unknown_log(NOT_LEADER_OR_FOLLOWER))
     }
 }
 
 impl FetchRequest {
     pub(crate) fn read(request: &KafkaRequest) -> Result<FetchRequest, MalformedRequest> {
         let (version, mut reader) = (request.version, request.reader());
-        reader.i32()?; // replica id
+        if version <= 14 {
+            reader.i32()?; // replica id
+        }
         let max_wait_ms = reader.i32()?.max(0) as u64;
         let bytes_min = reader.i32()?.max(0) as usize;
         let bytes_max = reader.i32()?.max(0) as usize;
@@ -75,7 +121,7 @@ impl FetchRequest {
         let count = reader.count()?;
         let mut topics = Vec::with_capacity(count.min(reader.remaining()));
         for _ in 0..count {
-            let name = FetchTopicName::read(request, &mut reader)?;
+            let key = TopicKey::read(request, &mut reader)?;
             let count = reader.count()?;
             let mut partitions = Vec::with_capacity(count.min(reader.remaining()));
             for _ in 0..count {
@@ -93,7 +139,7 @@ impl FetchRequest {
                 partitions.push(FetchPartition { index, leader_epoch, offset, bytes_max });
             }
             reader.skip_tagged_fields()?;
-            topics.push(FetchTopic { name, partitions });
+            topics.push(FetchTopic { key, partitions });
         }
         let forgotten =
             if version >= 7 { read_forgotten(request, &mut reader)? } else { Vec::new() };
@@ -118,6 +164,10 @@ impl FetchRequest {
     }
 }
 
+pub(super) fn has_topic_ids(request: &KafkaRequest) -> bool {
+    request.version >= 13
+}
+
 fn read_forgotten(
     request: &KafkaRequest,
     reader: &mut WireReader<'_>,
@@ -125,13 +175,17 @@ fn read_forgotten(
     let count = reader.count()?;
     let mut topics = Vec::with_capacity(count.min(reader.remaining()));
     for _ in 0..count {
-        let (name, count) = (FetchTopicName::read(request, reader)?, reader.count()?);
+        let (key, count) = (TopicKey::read(request, reader)?, reader.count()?);
         let (numbers, _) = reader.take(count.saturating_mul(4))?.as_chunks();
         topics.push(ForgottenTopic {
-            name,
+            key,
             partitions: numbers.iter().copied().map(i32::from_be_bytes).collect(),
         });
         reader.skip_tagged_fields()?;
     }
     Ok(topics)
+}
+
+fn text(name: &[u8]) -> &str {
+    str::from_utf8(name).expect("the reader checked that names are UTF-8")
 }

@@ -1,7 +1,7 @@
 //! Encodes the response to a fetch. The records are chunks of the store's memory.
 
 use super::pass::FetchedPartition;
-use super::request::{FetchRequest, FetchTopic, FetchTopicName};
+use super::request::{FetchRequest, FetchTopic, TopicKey};
 use super::session::FetchSession;
 use crate::context::{ConnectionAddresses, KafkaContext};
 use crate::handlers::leader_hints::LeaderHints;
@@ -17,8 +17,8 @@ use tokio::sync::OwnedSemaphorePermit;
 const PARTITION_BYTES: usize = 48;
 const TOPIC_BYTES: usize = 8;
 
-/// The tag of the current leader in a partition, from version 12 on. The response has no addresses, so
-/// the client must know the broker from its metadata.
+/// The tag of the current leader in a partition. Version 12 has the field too, but Kafka sets it only from
+/// version 16 on, which has the leader's address.
 const LEADER_TAG: u32 = 1;
 
 /// The results of one pass.
@@ -29,7 +29,7 @@ pub(super) struct FetchResponse<'a> {
     hints: LeaderHints<'a>,
     /// Without a session, each partition is written at once. With one, `finish` chooses among them.
     session: Option<&'a mut FetchSession>,
-    unwritten: Vec<(&'a FetchTopicName, i32, FetchedPartition)>,
+    unwritten: Vec<(&'a TopicKey, i32, FetchedPartition)>,
 }
 
 /// The response to a request that cannot continue its session.
@@ -68,7 +68,7 @@ impl<'a> FetchResponse<'a> {
         session: Option<&'a mut FetchSession>,
     ) -> FetchResponse<'a> {
         let sizes = fetch.topics.iter().map(|topic| {
-            TOPIC_BYTES + topic.name.bytes() + PARTITION_BYTES * topic.partitions.len()
+            TOPIC_BYTES + topic.key.bytes() + PARTITION_BYTES * topic.partitions.len()
         });
         let mut out = WireWriter::new(request.is_flexible(), 32 + sizes.sum::<usize>());
         out.throttle_time(Duration::ZERO);
@@ -76,7 +76,7 @@ impl<'a> FetchResponse<'a> {
             write_start(request.version, NONE, 0, fetch.topics.len(), &mut out);
         }
         let hints =
-            LeaderHints::new(context, addresses, (request.version >= 12).then_some(LEADER_TAG));
+            LeaderHints::new(context, addresses, (request.version >= 16).then_some(LEADER_TAG));
         FetchResponse {
             version: request.version,
             out,
@@ -89,19 +89,19 @@ impl<'a> FetchResponse<'a> {
 
     pub(super) fn start_topic(&mut self, topic: &FetchTopic) {
         if self.session.is_none() {
-            self.out.string(topic.name.as_str());
+            topic.key.write(&mut self.out);
             self.out.count(topic.partitions.len());
         }
     }
 
     pub(super) fn add_partition(
         &mut self,
-        name: &'a FetchTopicName,
+        key: &'a TopicKey,
         index: i32,
         mut fetched: FetchedPartition,
     ) {
         match self.session {
-            Some(_) => self.unwritten.push((name, index, fetched)),
+            Some(_) => self.unwritten.push((key, index, fetched)),
             None => self.write_partition(index, &mut fetched),
         }
     }
@@ -141,12 +141,12 @@ impl<'a> FetchResponse<'a> {
     /// Writes the partitions that have news for the client of this session.
     fn write_news(&mut self, session: &mut FetchSession) {
         let mut news = std::mem::take(&mut self.unwritten);
-        news.retain(|(name, index, fetched)| session.note_response(name, *index, fetched));
-        news.sort_by_key(|(name, ..)| *name);
+        news.retain(|(key, index, fetched)| session.note_response(key, *index, fetched));
+        news.sort_by_key(|(key, ..)| *key);
         let topics = news.chunk_by(|a, b| a.0 == b.0).count();
         write_start(self.version, NONE, session.id, topics, &mut self.out);
         for topic in news.chunk_by_mut(|a, b| a.0 == b.0) {
-            self.out.string(topic[0].0.as_str());
+            topic[0].0.write(&mut self.out);
             self.out.count(topic.len());
             topic.iter_mut().for_each(|(_, index, fetched)| self.write_partition(*index, fetched));
             self.out.end_struct();
@@ -161,7 +161,7 @@ impl<'a> FetchResponse<'a> {
         if let Some(session) = self.session.take() {
             self.write_news(session);
         }
-        self.out.end_struct();
+        self.hints.end_response(&mut self.out);
         let mut response = KafkaResponse::from_chunks(request, self.chunks, &mut self.out);
         response.permit = permit;
         response

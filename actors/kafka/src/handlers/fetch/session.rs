@@ -5,9 +5,10 @@
 //! whose session is unknown begins a new one. If sessions have no more memory, it goes on without one.
 
 use super::pass::FetchedPartition;
-use super::request::{FetchPartition, FetchRequest, FetchTopic, FetchTopicName};
+use super::request::{FetchPartition, FetchRequest, FetchTopic, TopicKey, has_topic_ids};
 use crate::context::KafkaContext;
 use crate::kafka_errors::{FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH};
+use crate::request::KafkaRequest;
 use pyralog_model::Offset;
 use std::collections::BTreeMap;
 use tokio::sync::OwnedSemaphorePermit;
@@ -19,7 +20,8 @@ pub(super) struct FetchSession {
     pub(super) id: i32,
     /// The epoch that the next request must have.
     epoch: i32,
-    partitions: BTreeMap<(FetchTopicName, i32), SessionPartition>,
+    has_topic_ids: bool,
+    partitions: BTreeMap<(TopicKey, i32), SessionPartition>,
     last_turn: u64,
     memory: OwnedSemaphorePermit,
 }
@@ -38,6 +40,7 @@ struct SessionPartition {
 pub(super) fn apply<'a>(
     slot: &'a mut Option<FetchSession>,
     context: &KafkaContext,
+    request: &KafkaRequest,
     fetch: &mut FetchRequest,
 ) -> Result<Option<&'a mut FetchSession>, i16> {
     let named = slot.take_if(|session| session.id == fetch.session_id);
@@ -46,10 +49,12 @@ pub(super) fn apply<'a>(
         0 => {
             drop((named, slot.take()));
             fetch.forgotten.clear();
-            *slot = FetchSession::new(context).and_then(|session| session.updated(context, fetch));
+            *slot = FetchSession::new(context, request)
+                .and_then(|session| session.updated(context, fetch));
         }
         epoch => {
-            let session = named.ok_or(FETCH_SESSION_ID_NOT_FOUND)?;
+            let session = named.filter(|session| session.has_topic_ids == has_topic_ids(request));
+            let session = session.ok_or(FETCH_SESSION_ID_NOT_FOUND)?;
             if session.epoch != epoch {
                 return Err(INVALID_FETCH_SESSION_EPOCH);
             }
@@ -63,10 +68,11 @@ pub(super) fn apply<'a>(
 }
 
 impl FetchSession {
-    fn new(context: &KafkaContext) -> Option<FetchSession> {
+    fn new(context: &KafkaContext, request: &KafkaRequest) -> Option<FetchSession> {
         Some(FetchSession {
             id: context.next_session_id(),
             epoch: 0,
+            has_topic_ids: has_topic_ids(request),
             partitions: BTreeMap::new(),
             last_turn: 0,
             memory: context.try_acquire_session_memory(0)?,
@@ -77,22 +83,22 @@ impl FetchSession {
     fn updated(mut self, context: &KafkaContext, fetch: &FetchRequest) -> Option<FetchSession> {
         self.epoch = self.epoch.checked_add(1).unwrap_or(1);
         for topic in &fetch.topics {
-            let name = topic.name.detached();
+            let key = topic.key.detached();
             for request in topic.partitions.iter().copied() {
-                if let Some(known) = self.partitions.get_mut(&(name.clone(), request.index)) {
+                if let Some(known) = self.partitions.get_mut(&(key.clone(), request.index)) {
                     known.request = request;
                     continue;
                 }
-                self.memory.merge(context.try_acquire_session_memory(partition_bytes(&name))?);
+                self.memory.merge(context.try_acquire_session_memory(partition_bytes(&key))?);
                 self.last_turn += 1;
                 let partition = SessionPartition { request, known: None, turn: self.last_turn };
-                self.partitions.insert((name.clone(), request.index), partition);
+                self.partitions.insert((key.clone(), request.index), partition);
             }
         }
         for topic in &fetch.forgotten {
             for index in &topic.partitions {
-                if self.partitions.remove(&(topic.name.clone(), *index)).is_some() {
-                    drop(self.memory.split(partition_bytes(&topic.name)));
+                if self.partitions.remove(&(topic.key.clone(), *index)).is_some() {
+                    drop(self.memory.split(partition_bytes(&topic.key)));
                 }
             }
         }
@@ -101,10 +107,10 @@ impl FetchSession {
 
     fn topics(&self) -> Vec<FetchTopic> {
         let mut partitions: Vec<_> =
-            self.partitions.iter().map(|((name, _), partition)| (name, partition)).collect();
+            self.partitions.iter().map(|((key, _), partition)| (key, partition)).collect();
         partitions.sort_unstable_by_key(|(_, partition)| partition.turn);
-        let topic = |run: &[(&FetchTopicName, &SessionPartition)]| FetchTopic {
-            name: run[0].0.clone(),
+        let topic = |run: &[(&TopicKey, &SessionPartition)]| FetchTopic {
+            key: run[0].0.clone(),
             partitions: run.iter().map(|(_, partition)| partition.request).collect(),
         };
         partitions.chunk_by(|a, b| a.0 == b.0).map(topic).collect()
@@ -113,11 +119,11 @@ impl FetchSession {
     /// Returns true if the response must have this partition, and notes that the client gets it.
     pub(super) fn note_response(
         &mut self,
-        name: &FetchTopicName,
+        key: &TopicKey,
         index: i32,
         fetched: &FetchedPartition,
     ) -> bool {
-        let Some(partition) = self.partitions.get_mut(&(name.clone(), index)) else { return true };
+        let Some(partition) = self.partitions.get_mut(&(key.clone(), index)) else { return true };
         if fetched.bytes > 0 {
             self.last_turn += 1;
             partition.turn = self.last_turn;
@@ -131,6 +137,6 @@ impl FetchSession {
 }
 
 /// The name counts twice, because a response may repeat it for each partition.
-fn partition_bytes(name: &FetchTopicName) -> usize {
-    PARTITION_BYTES + 2 * name.bytes()
+fn partition_bytes(key: &TopicKey) -> usize {
+    PARTITION_BYTES + 2 * key.bytes()
 }
