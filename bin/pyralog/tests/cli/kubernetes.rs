@@ -34,6 +34,15 @@ eventually() {
     local deadline=$((SECONDS + 150))
     until "$@"; do [ $SECONDS -lt $deadline ] && sleep 0.2 || return 1; done
 }
+# The new Obelisks may still change their leader. Status 4 says that a change may be repeated.
+change() {
+    local status
+    for _ in 1 2 3 4 5; do
+        "$binary" "$@" && return 0 || status=$?
+        [ "$status" = 4 ] || break
+    done
+    return "$status"
+}
 status_has() {
     "$binary" status 2>&1 | tee status.log | grep "$1" > /dev/null
 }
@@ -41,8 +50,8 @@ status_has() {
 export PYRALOG_SERVER=http://pyralog-pyramid-0.pyralog-pyramid.shop.svc:8080
 for pod in "${!address[@]}"; do start "$pod"; done
 eventually status_has 'storage *3 of 3'
-"$binary" cluster set repair_after=3s
-"$binary" log create rides --partitions 3
+change cluster set repair_after=3s
+change log create rides --partitions 3 || "$binary" log describe rides
 echo before | kcat -b pyralog-pyramid-1.pyralog-pyramid:9092 -t rides -P
 
 # The pod returns without its volume.
