@@ -11,6 +11,7 @@
 //! | 3 | properties; the commands of the planner; repeated assignments; more than 16 shards; slow heartbeats |
 //! | 4 | the bucket, tiered logs and restores |
 //! | 5 | known manifests; restores that change their node; messages, timers and requests of durable actors; users, rules and quotas |
+//! | 6 | transactions; groups of the consumer protocol |
 
 use crate::command::DirectoryCommand;
 use crate::directory::Directory;
@@ -30,7 +31,7 @@ impl FeatureLevel {
     /// The level of a new cluster, and of a node that advertises none.
     pub const FIRST: FeatureLevel = FeatureLevel(1);
     /// The highest level that this release supports.
-    pub const LATEST: FeatureLevel = FeatureLevel(5);
+    pub const LATEST: FeatureLevel = FeatureLevel(6);
     /// The level that adds the properties of the cluster, and the planner that needs them.
     pub const PROPERTIES: FeatureLevel = FeatureLevel(3);
     /// The level from which idle circles send fewer heartbeats.
@@ -43,6 +44,10 @@ impl FeatureLevel {
     pub const DURABLE_MESSAGES: FeatureLevel = FeatureLevel(5);
     /// The level that adds users, rules and quotas.
     pub const ACCESS: FeatureLevel = FeatureLevel(5);
+    /// The level that adds transactions.
+    pub const TRANSACTIONS: FeatureLevel = FeatureLevel(6);
+    /// The level that adds the records of `__groups` for the consumer protocol (KIP-848).
+    pub const CONSUMER_PROTOCOL: FeatureLevel = FeatureLevel(6);
     /// The key under which a node advertises its level, beside its addresses.
     pub const KEY: &str = "level";
 
