@@ -14,12 +14,20 @@ pub struct GroupList {
 pub struct GroupListEntry {
     /// Its name.
     pub name: String,
-    /// `Empty`, `PreparingRebalance`, `CompletingRebalance`, `Stable` or `Dead`.
+    /// `Empty`, `PreparingRebalance`, `CompletingRebalance`, `Reconciling`, `Stable` or `Dead`.
     pub state: String,
+    /// `classic`, or `consumer` if the coordinator assigns the partitions.
+    #[serde(default = "classic")]
+    pub group_type: String,
     /// `consumer`, or another type. Empty if the group only has offsets.
     pub protocol_type: String,
     /// The number of members.
     pub member_count: usize,
+}
+
+/// Earlier releases have only classic groups, and do not name the type.
+fn classic() -> String {
+    "classic".to_owned()
 }
 
 /// `GET /v1/groups/{name}`.
@@ -28,11 +36,11 @@ pub struct GroupDetails {
     /// The same fields as in the list.
     #[serde(flatten)]
     pub summary: GroupListEntry,
-    /// Each rebalance increases it by 1.
+    /// Each rebalance increases it. For the type `consumer` it is the group epoch.
     pub generation: i32,
     /// The assignor that all members support, such as `range`. Empty if the group has no members.
     pub assignor: String,
-    /// The id of the member that assigns the partitions.
+    /// The id of the member that assigns the partitions of a classic group.
     pub leader: Option<String>,
     /// The members, as of now.
     pub members: Vec<GroupMember>,
@@ -52,8 +60,8 @@ pub struct GroupMember {
     pub client_id: String,
     /// The address of the client.
     pub client_host: String,
-    /// The assigned partitions. Empty during a rebalance, and if the assignor does not use Kafka's
-    /// format.
+    /// The assigned partitions. Empty while a classic group rebalances, and if the assignor does not
+    /// use Kafka's format.
     pub assigned: Vec<AssignedLog>,
 }
 

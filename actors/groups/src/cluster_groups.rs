@@ -188,6 +188,7 @@ mod tests {
         let group = |number| GroupSummary {
             group: format!("group-{number}"),
             state: GroupState::Empty,
+            group_type: crate::GroupType::Classic,
             protocol_type: String::new(),
             members: 0,
         };

@@ -3,6 +3,7 @@
 
 mod shen;
 
+use crate::log_catalog::LogCatalog;
 use crate::record::EncodedGroupRecord;
 use futures::future::BoxFuture;
 use pyralog_behaviour::{ChildSpec, SupervisorSpec};
@@ -74,6 +75,15 @@ pub trait GroupLogs: Debug + Send + Sync + 'static {
 
     /// Changes when a log is created or deleted.
     fn watch_log_numbers(&self) -> watch::Receiver<LogNumbers>;
+
+    /// The current logs. It returns the same `Arc` while they do not change.
+    fn catalog(&self) -> Arc<LogCatalog>;
+
+    /// Raises the feature level for the records of the consumer protocol, if it is lower.
+    ///
+    /// # Errors
+    /// `not-supported` names a node that prevents it.
+    fn enable_consumer_protocol(&self) -> BoxFuture<'_, Result<(), ApiError>>;
 
     /// The time by which the age of offsets is computed, when the clock says `wall`.
     fn retention_time(&self, wall: WallMillis) -> RetentionTime {

@@ -1,5 +1,7 @@
 //! The handle through which other crates use consumer groups. It outlives the coordinators.
 
+mod consumer;
+
 use crate::coordinator::CoordinatorArguments;
 use crate::coordinator_slot::{CoordinatorSlot, unavailable};
 use crate::group_log::{GroupLogs, ShenLogs, coordinator_of};

@@ -10,7 +10,7 @@
 //!                                                  GroupLog ──▶ Shen
 //! ```
 //!
-//! [`GroupCoordinator`] implements Kafka's classic group protocol as a state machine without I/O.
+//! [`GroupCoordinator`] implements Kafka's two group protocols as a state machine without I/O.
 //! An actor for each partition of `__groups` runs it. [`Groups`] is the handle for other crates.
 //! [`ClusterGroups`] also reads the groups that other Pyramids coordinate.
 
@@ -20,6 +20,7 @@ mod coordinator;
 mod coordinator_slot;
 mod group_log;
 mod groups;
+mod log_catalog;
 mod mutation;
 mod protocol;
 mod record;
@@ -32,14 +33,18 @@ pub use cluster_groups::ClusterGroups;
 pub use coordinator::groups_child;
 pub use group_log::{GROUPS_LOG, GroupLog, GroupLogs, LogNumbers, coordinator_of};
 pub use groups::Groups;
+pub use log_catalog::{AssignableLog, AssignedTopic, LogCatalog, TopicId, TopicIdPartition};
 pub use mutation::GroupMutation;
 pub use protocol::{
-    CommitOffsets, CommittedOffset, DescribedMember, FetchOffsets, GroupDescription, GroupError,
-    GroupHeartbeat, GroupState, GroupSummary, JoinGroup, JoinGroupResult, JoinedMember, LeaveGroup,
-    LeavingMember, OffsetToCommit, PartitionOffset, SyncGroup, SyncGroupResult, TopicPartition,
+    CommitOffsets, CommittedOffset, ConsumerGroupDescription, ConsumerHeartbeat,
+    ConsumerHeartbeatResult, DescribedConsumer, DescribedMember, FetchOffsets, FetchingMember,
+    GroupDescription, GroupError, GroupHeartbeat, GroupState, GroupSummary, GroupType, JoinGroup,
+    JoinGroupResult, JoinedMember, LeaveGroup, LeavingMember, LogVisibility, OffsetToCommit,
+    PartitionOffset, ServerAssignor, SyncGroup, SyncGroupResult, TopicPartition,
 };
 pub use record::{
-    ByteString, EncodedGroupRecord, GroupRecord, GroupRecordError, StoredGeneration, StoredMember,
+    ByteString, ClassicProfile, ConsumerProfile, EncodedGroupRecord, GroupRecord, GroupRecordError,
+    PartitionEpochs, StoredConsumer, StoredConsumerGroup, StoredGeneration, StoredMember,
     StoredOffset,
 };
 pub use settings::{GroupLimits, GroupSettings};

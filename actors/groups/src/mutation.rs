@@ -37,6 +37,20 @@ pub enum GroupMutation {
     ZeroRebalanceTimeout,
     /// As `ZeroRebalanceTimeout`, and a tick also handles timers that it has set itself.
     TickTakesNewTimers,
+    /// Consumer protocol: a revoked partition is free before its owner has reported the release.
+    ReleaseNotAwaited,
+    /// Consumer protocol: a member that never releases a partition stays in its group.
+    ReleaseNeverTimesOut,
+    /// Consumer protocol: a member gets its assignment before that is durable.
+    AssignmentSentBeforeDurable,
+    /// Consumer protocol: the record of a member lacks the partitions that it must release.
+    RevocationNotStored,
+    /// Consumer protocol: a refused write is not repeated.
+    RefusedChangesForgotten,
+    /// Consumer protocol: a commit with an earlier epoch is accepted for any partition.
+    StaleEpochCommits,
+    /// The conversion of a classic group treats the partitions of its members as free.
+    ConversionDropsAssignments,
 }
 
 /// The planted bug, if there is one.

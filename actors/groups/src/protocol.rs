@@ -1,7 +1,10 @@
 //! The requests and results of Kafka's classic group protocol, without the details of single
-//! versions.
+//! versions. `consumer` has those of the consumer protocol.
+
+mod consumer;
 
 use bytes::Bytes;
+pub use consumer::*;
 use pyralog_model::{ApiError, LogNumber};
 use std::time::Duration;
 use thiserror::Error;
@@ -140,7 +143,7 @@ pub struct TopicPartition {
 pub struct CommitOffsets {
     /// The group.
     pub group: String,
-    /// The generation.
+    /// The generation, or the member epoch.
     pub generation: i32,
     /// The member id.
     pub member: String,
@@ -200,6 +203,8 @@ pub enum GroupState {
     PreparingRebalance,
     /// The group waits for the assignments of the leader.
     CompletingRebalance,
+    /// Partitions move between the members of a group of the type `consumer`.
+    Reconciling,
     /// Every member has an assignment.
     Stable,
     /// The group does not exist.
@@ -208,10 +213,11 @@ pub enum GroupState {
 
 impl GroupState {
     /// The states of an existing group.
-    pub const ALIVE: [GroupState; 4] = [
+    pub const ALIVE: [GroupState; 5] = [
         GroupState::Empty,
         GroupState::PreparingRebalance,
         GroupState::CompletingRebalance,
+        GroupState::Reconciling,
         GroupState::Stable,
     ];
 
@@ -221,6 +227,7 @@ impl GroupState {
             GroupState::Empty => "Empty",
             GroupState::PreparingRebalance => "PreparingRebalance",
             GroupState::CompletingRebalance => "CompletingRebalance",
+            GroupState::Reconciling => "Reconciling",
             GroupState::Stable => "Stable",
             GroupState::Dead => "Dead",
         }
@@ -234,6 +241,8 @@ pub struct GroupSummary {
     pub group: String,
     /// The state.
     pub state: GroupState,
+    /// The type.
+    pub group_type: GroupType,
     /// The protocol type; empty if the group only has offsets.
     pub protocol_type: String,
     /// The number of members.
@@ -245,9 +254,9 @@ pub struct GroupSummary {
 pub struct GroupDescription {
     /// The group as in a list.
     pub summary: GroupSummary,
-    /// The generation.
+    /// The generation, or the group epoch.
     pub generation: i32,
-    /// The assignor; empty unless the group is stable.
+    /// The assignor; empty without members, and while a classic group rebalances.
     pub protocol: String,
     /// The member id of the leader.
     pub leader: Option<String>,
@@ -323,4 +332,30 @@ pub enum GroupError {
     /// Members of the group read the log.
     #[error("members of the group read this log")]
     Subscribed,
+    /// A ConsumerGroupHeartbeat breaks a rule of the protocol.
+    #[error("{0}")]
+    InvalidHeartbeat(&'static str),
+    /// A heartbeat has another epoch than its member.
+    #[error("the member has another epoch; release all partitions and join again")]
+    FencedMemberEpoch,
+    /// A commit or a fetch has another epoch than its member.
+    #[error("the member has another epoch; retry after the next heartbeat")]
+    StaleMemberEpoch,
+    /// The member with the same `group.instance.id` has not left.
+    #[error("another member has this group.instance.id; stop it, or wait until its session ends")]
+    UnreleasedInstance,
+    /// The coordinator has no assignor of this name.
+    #[error("group.remote.assignor must be uniform or range")]
+    UnsupportedAssignor,
+    /// The regular expression of a subscription cannot be compiled.
+    #[error("the regular expression is invalid: {0}")]
+    InvalidPattern(String),
+    /// A classic group cannot be converted while it has its current members.
+    #[error(
+        "the group cannot change to the consumer protocol, because {0}; stop its members first"
+    )]
+    NotConvertible(&'static str),
+    /// A classic group cannot be converted during a rebalance.
+    #[error("the group changes to the consumer protocol after its rebalance; try again")]
+    ConversionDelayed,
 }

@@ -2,8 +2,9 @@
 //!
 //! ```text
 //!  key    version u16 ─ Group{group} │ Offset{group, topic, partition} │ Checkpoint{edge}
-//!  value  version u16 ─ the generation, the offset, or the number of records
-//!         null: the group or the offset is deleted
+//!                       │ ConsumerGroup{group} │ Consumer{group, member}
+//!  value  version u16 ─ the generation, the offset, the number of records, the epoch, or the member
+//!         null: the group, the offset or the member is deleted
 //!
 //!  an offset   version 1: offset, epoch, metadata, time     version 2: and the number of its log
 //! ```
@@ -12,18 +13,22 @@
 //! fields or their order needs a new version.
 
 mod codec;
+mod consumer;
 #[cfg(test)]
 mod tests;
 
 use crate::protocol::{CommittedOffset, TopicPartition};
 pub use codec::{ByteString, EncodedGroupRecord, GroupRecordError};
+pub use consumer::{
+    ClassicProfile, ConsumerProfile, PartitionEpochs, StoredConsumer, StoredConsumerGroup,
+};
 use pyralog_model::LogNumber;
 use serde::{Deserialize, Serialize};
 
 /// A change of the stored state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum GroupRecord {
-    /// A group has a new generation, or is deleted.
+    /// A group has a new generation, or is deleted. This deletes its `ConsumerGroup` and `Consumer`s.
     Group {
         /// The name of the group.
         group: String,
@@ -39,6 +44,22 @@ pub enum GroupRecord {
         /// The offset; `None` if it is deleted.
         value: Option<StoredOffset>,
     },
+    /// A group has the type `consumer`. This deletes its generation.
+    ConsumerGroup {
+        /// The name of the group.
+        group: String,
+        /// The epoch.
+        value: StoredConsumerGroup,
+    },
+    /// A member of a group of the type `consumer` is changed or removed.
+    Consumer {
+        /// The name of the group.
+        group: String,
+        /// The member id.
+        member: String,
+        /// The member; `None` if it is removed.
+        value: Option<Box<StoredConsumer>>,
+    },
     /// The start of a checkpoint, which contains the whole state.
     CheckpointBegins,
     /// The end of a checkpoint.
@@ -46,6 +67,19 @@ pub enum GroupRecord {
         /// The records between both ends.
         records: u64,
     },
+}
+
+impl GroupRecord {
+    /// The group that the record changes. The ends of a checkpoint have none.
+    pub(crate) fn group(&self) -> Option<&str> {
+        match self {
+            GroupRecord::Group { group, .. }
+            | GroupRecord::Offset { group, .. }
+            | GroupRecord::ConsumerGroup { group, .. }
+            | GroupRecord::Consumer { group, .. } => Some(group),
+            GroupRecord::CheckpointBegins | GroupRecord::CheckpointEnds { .. } => None,
+        }
+    }
 }
 
 /// A generation of a group.

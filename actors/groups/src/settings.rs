@@ -15,6 +15,10 @@ pub struct GroupSettings {
     /// How long a new member may wait in a rebalance before it knows its id. It cannot send
     /// heartbeats, and its client may be gone.
     pub new_member_timeout: Duration,
+    /// The interval between the heartbeats of a member of the consumer protocol.
+    pub consumer_heartbeat_interval: Duration,
+    /// A member of the consumer protocol is removed after this time without a heartbeat.
+    pub consumer_session_timeout: Duration,
     /// How long the offsets of a group without members are kept.
     pub offsets_retention: Duration,
     /// The interval between searches for expired offsets.
@@ -30,6 +34,8 @@ impl Default for GroupSettings {
             session_timeout_min: Duration::from_secs(6),
             session_timeout_max: Duration::from_secs(1_800),
             new_member_timeout: Duration::from_secs(300),
+            consumer_heartbeat_interval: Duration::from_secs(3),
+            consumer_session_timeout: Duration::from_secs(45),
             offsets_retention: Duration::from_secs(7 * 24 * 60 * 60),
             retention_check_interval: Duration::from_secs(600),
             limits: GroupLimits::default(),

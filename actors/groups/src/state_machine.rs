@@ -8,6 +8,8 @@
 //!    └────────────────┘
 //! ```
 //!
+//! These are the states of a classic group. `consumer` describes the other type of group.
+//!
 //! [`GroupCoordinator::step`] takes an input and returns effects: responses to callers, and records
 //! to write. A generation, an assignment or an offset is not in any response before its record is
 //! durable. So a restarted coordinator knows everything that clients were told.
@@ -18,6 +20,7 @@
 
 mod admin;
 mod assignment;
+mod consumer;
 mod context;
 mod group;
 mod input;
@@ -31,7 +34,7 @@ mod static_members;
 mod tests;
 mod timers;
 
-use crate::protocol::{FetchOffsets, GroupError};
+use crate::protocol::FetchOffsets;
 use crate::stored_state::StoredState;
 pub(crate) use admin::dead_group;
 use context::CoordinatorContext;
@@ -70,6 +73,7 @@ impl GroupCoordinator {
             CoordinatorInput::Written { writes, stored } => {
                 writes.into_iter().for_each(|write| self.write_completed(write, stored));
             }
+            CoordinatorInput::Catalog(catalog) => self.set_catalog(catalog),
             CoordinatorInput::LogsDeleted(logs) => self.delete_offsets_of_logs(&logs),
         }
         std::mem::swap(effects, &mut self.context.effects);
@@ -102,22 +106,24 @@ impl GroupCoordinator {
 
     /// The number of members of all groups.
     pub fn members(&self) -> usize {
-        self.groups.values().map(|group| group.members.len()).sum()
+        self.groups.values().map(Group::member_count).sum()
     }
 
     fn handle_request(&mut self, caller: CallerId, request: GroupRequest) {
         match request {
             GroupRequest::Join(join) => self.join(caller, join),
-            GroupRequest::Sync(sync) => match self.groups.get_mut(&sync.group) {
-                Some(group) => group.sync(&mut self.context, caller, sync),
-                None => self.context.respond_error(caller, GroupError::UnknownMember),
-            },
+            GroupRequest::Sync(sync) => self.sync(caller, sync),
             GroupRequest::Heartbeat(heartbeat) => {
-                let group = self.groups.get_mut(&heartbeat.group);
-                let result = group.ok_or(GroupError::UnknownMember);
-                let result = result.and_then(|group| group.heartbeat(&self.context, &heartbeat));
+                let result = self.heartbeat(&heartbeat);
                 self.context.respond(caller, result.map(|()| GroupResponse::Done));
             }
+            GroupRequest::ConsumerHeartbeat(heartbeat) => {
+                if let Err(error) = self.consumer_heartbeat(caller, *heartbeat) {
+                    self.context.respond_error(caller, error);
+                }
+            }
+            GroupRequest::DescribeConsumers(group) => self.describe_consumers(caller, &group),
+            GroupRequest::CheckFetchingMember(member) => self.check_fetch(caller, &member),
             GroupRequest::Leave(leave) => self.leave(caller, leave),
             GroupRequest::Commit(commit) => self.commit(caller, commit),
             GroupRequest::Fetch(fetch) => self.fetch(caller, fetch),

@@ -2,7 +2,10 @@
 //! holds the same state, and changes it only by durable records.
 
 use crate::protocol::TopicPartition;
-use crate::record::{GroupRecord, GroupRecordError, StoredGeneration, StoredMember, StoredOffset};
+use crate::record::{
+    GroupRecord, GroupRecordError, StoredConsumer, StoredConsumerGroup, StoredGeneration,
+    StoredMember, StoredOffset,
+};
 use std::collections::BTreeMap;
 use thiserror::Error;
 
@@ -19,8 +22,12 @@ pub struct StoredState {
 /// A group, as far as it is durable.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct StoredGroup {
-    /// `None` if the group only ever had offsets.
+    /// `None` if the group only ever had offsets, or has the type `consumer`.
     pub generation: Option<StoredGeneration>,
+    /// Set if the group has the type `consumer`.
+    pub consumer_group: Option<StoredConsumerGroup>,
+    /// The members by their ids. Without `consumer_group`, an incomplete conversion has left them.
+    pub consumers: BTreeMap<String, StoredConsumer>,
     /// The committed offsets.
     pub offsets: BTreeMap<TopicPartition, StoredOffset>,
 }
@@ -36,7 +43,22 @@ impl StoredGroup {
             partition: partition.clone(),
             value: Some(offset.clone()),
         });
-        generation.chain(offsets)
+        let consumers = self.consumers.iter().map(move |(member, value)| GroupRecord::Consumer {
+            group: group.to_owned(),
+            member: member.clone(),
+            value: Some(Box::new(value.clone())),
+        });
+        let consumer_group = self
+            .consumer_group
+            .map(|value| GroupRecord::ConsumerGroup { group: group.to_owned(), value });
+        generation.chain(consumers).chain(consumer_group).chain(offsets)
+    }
+
+    fn record_count(&self) -> usize {
+        usize::from(self.generation.is_some())
+            + usize::from(self.consumer_group.is_some())
+            + self.consumers.len()
+            + self.offsets.len()
     }
 }
 
@@ -47,6 +69,9 @@ impl StoredState {
             GroupRecord::Group { group, value } => {
                 let entry = self.groups.entry(group.clone()).or_default();
                 let previous = std::mem::replace(&mut entry.generation, value.clone());
+                self.bytes -= entry.consumer_group.take().map_or(0, |_| ENTRY_BYTES);
+                let consumers = std::mem::take(&mut entry.consumers);
+                self.bytes -= consumers.values().map(StoredConsumer::bytes).sum::<usize>();
                 self.count_bytes(
                     previous.as_ref().map(generation_bytes),
                     value.as_ref().map(generation_bytes),
@@ -67,6 +92,22 @@ impl StoredState {
                 };
                 let bytes = |offset: &StoredOffset| offset_bytes(partition, &offset.metadata);
                 self.count_bytes(previous.as_ref().map(bytes), value.as_ref().map(bytes));
+                self.remove_if_empty(group);
+            }
+            GroupRecord::ConsumerGroup { group, value } => {
+                let entry = self.groups.entry(group.clone()).or_default();
+                let generation = entry.generation.take().as_ref().map(generation_bytes);
+                let previous = entry.consumer_group.replace(*value).map(|_| ENTRY_BYTES);
+                self.count_bytes(previous.or(generation), Some(ENTRY_BYTES));
+            }
+            GroupRecord::Consumer { group, member, value } => {
+                let consumers = &mut self.groups.entry(group.clone()).or_default().consumers;
+                let previous = match value.as_deref() {
+                    Some(value) => consumers.insert(member.clone(), value.clone()),
+                    None => consumers.remove(member),
+                };
+                let bytes = StoredConsumer::bytes;
+                self.count_bytes(previous.as_ref().map(bytes), value.as_deref().map(bytes));
                 self.remove_if_empty(group);
             }
             GroupRecord::CheckpointBegins | GroupRecord::CheckpointEnds { .. } => {}
@@ -91,9 +132,7 @@ impl StoredState {
     /// The records of a checkpoint. They are created one by one, because a copy of the whole state
     /// would double its memory.
     pub fn checkpoint(&self) -> impl Iterator<Item = GroupRecord> {
-        let count =
-            |group: &StoredGroup| usize::from(group.generation.is_some()) + group.offsets.len();
-        let records = self.groups.values().map(count).sum::<usize>() as u64;
+        let records = self.groups.values().map(StoredGroup::record_count).sum::<usize>() as u64;
         let groups = self.groups.iter().flat_map(|(name, group)| group.records(name));
         let end = GroupRecord::CheckpointEnds { records };
         std::iter::once(GroupRecord::CheckpointBegins).chain(groups).chain(std::iter::once(end))
@@ -104,8 +143,7 @@ impl StoredState {
     }
 
     fn remove_if_empty(&mut self, name: &str) {
-        let is_empty = |group: &StoredGroup| group.generation.is_none() && group.offsets.is_empty();
-        if self.groups.get(name).is_some_and(is_empty) {
+        if self.groups.get(name).is_some_and(|group| group.record_count() == 0) {
             self.groups.remove(name);
         }
     }
@@ -238,7 +276,7 @@ impl LogReplay {
         self.checkpoint_records = match record {
             GroupRecord::CheckpointBegins if count == 0 => Some(1),
             GroupRecord::CheckpointEnds { records } if count > 0 && *records == count - 1 => None,
-            GroupRecord::Group { .. } | GroupRecord::Offset { .. } if count > 0 => Some(count + 1),
+            _ if count > 0 && record.group().is_some() => Some(count + 1),
             _ => return Err(ReplayError::NoCheckpoint { start: self.start }),
         };
         Ok(())

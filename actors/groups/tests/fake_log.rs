@@ -189,6 +189,14 @@ impl GroupLogs for FakeLogs {
         }
     }
 
+    fn catalog(&self) -> Arc<LogCatalog> {
+        Arc::default()
+    }
+
+    fn enable_consumer_protocol(&self) -> BoxFuture<'_, Result<(), ApiError>> {
+        Box::pin(async { Ok(()) })
+    }
+
     fn log_number(&self, log: &str) -> Option<LogNumber> {
         self.log_numbers.borrow().get(log).copied()
     }

@@ -103,6 +103,7 @@ fn list_entry(group: GroupSummary) -> GroupListEntry {
     GroupListEntry {
         name: group.group,
         state: group.state.as_str().to_owned(),
+        group_type: group.group_type.as_str().to_owned(),
         protocol_type: group.protocol_type,
         member_count: group.members,
     }

@@ -74,8 +74,13 @@ pub(crate) const RESOURCE_NOT_FOUND: i16 = 91;
 pub(crate) const DUPLICATE_RESOURCE: i16 = 92;
 pub(crate) const UNACCEPTABLE_CREDENTIAL: i16 = 93;
 pub(crate) const UNKNOWN_TOPIC_ID: i16 = 100;
+pub(crate) const FENCED_MEMBER_EPOCH: i16 = 110;
+pub(crate) const UNRELEASED_INSTANCE_ID: i16 = 111;
+pub(crate) const UNSUPPORTED_ASSIGNOR: i16 = 112;
+pub(crate) const STALE_MEMBER_EPOCH: i16 = 113;
 pub(crate) const MISMATCHED_ENDPOINT_TYPE: i16 = 114;
 pub(crate) const UNSUPPORTED_ENDPOINT_TYPE: i16 = 115;
+pub(crate) const INVALID_REGULAR_EXPRESSION: i16 = 128;
 
 /// Kafka's code for an error of Pyralog.
 pub(crate) fn kafka_error(code: ErrorCode) -> i16 {
@@ -181,7 +186,7 @@ pub(crate) fn records_error(error: &RecordsError) -> i16 {
 /// Kafka's code for an error of a consumer group.
 pub(crate) fn group_error(error: &GroupError) -> i16 {
     match error {
-        GroupError::Loading => COORDINATOR_LOAD_IN_PROGRESS,
+        GroupError::Loading | GroupError::ConversionDelayed => COORDINATOR_LOAD_IN_PROGRESS,
         GroupError::Unavailable(cause) => match cause.code {
             ErrorCode::RecordTooLarge => INVALID_COMMIT_OFFSET_SIZE,
             ErrorCode::Forbidden => GROUP_AUTHORIZATION_FAILED,
@@ -201,10 +206,16 @@ pub(crate) fn group_error(error: &GroupError) -> i16 {
         GroupError::FencedInstance => FENCED_INSTANCE_ID,
         GroupError::Full => GROUP_MAX_SIZE_REACHED,
         GroupError::NotEmpty => NON_EMPTY_GROUP,
-        GroupError::NotFound => GROUP_ID_NOT_FOUND,
+        GroupError::NotFound | GroupError::NotConvertible(_) => GROUP_ID_NOT_FOUND,
         GroupError::MetadataTooLarge => OFFSET_METADATA_TOO_LARGE,
         GroupError::UnknownPartition => UNKNOWN_TOPIC_OR_PARTITION,
         GroupError::Subscribed => GROUP_SUBSCRIBED_TO_TOPIC,
+        GroupError::InvalidHeartbeat(_) => INVALID_REQUEST,
+        GroupError::FencedMemberEpoch => FENCED_MEMBER_EPOCH,
+        GroupError::StaleMemberEpoch => STALE_MEMBER_EPOCH,
+        GroupError::UnreleasedInstance => UNRELEASED_INSTANCE_ID,
+        GroupError::UnsupportedAssignor => UNSUPPORTED_ASSIGNOR,
+        GroupError::InvalidPattern(_) => INVALID_REGULAR_EXPRESSION,
     }
 }
 
@@ -254,6 +265,11 @@ mod tests {
             (GroupError::MetadataTooLarge, "OffsetMetadataTooLarge"),
             (GroupError::UnknownPartition, "UnknownTopicOrPartition"),
             (GroupError::Subscribed, "GroupSubscribedToTopic"),
+            (GroupError::FencedMemberEpoch, "FencedMemberEpoch"),
+            (GroupError::StaleMemberEpoch, "StaleMemberEpoch"),
+            (GroupError::UnreleasedInstance, "UnreleasedInstanceId"),
+            (GroupError::UnsupportedAssignor, "UnsupportedAssignor"),
+            (GroupError::InvalidPattern(String::new()), "InvalidRegularExpression"),
         ] {
             let code = ResponseError::try_from_code(group_error(&error)).expect("a known code");
             assert_eq!(format!("{code:?}"), name);

@@ -131,7 +131,7 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
         key: ApiKey::OffsetFetch,
         permission: Group(Describe),
         min_version: 1,
-        max_version: 8,
+        max_version: 9,
         first_flexible_version: 6,
         schema: groups::OFFSET_FETCH,
         handler: ApiHandler::Other(|context, _, request| {
@@ -529,6 +529,30 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
             ready(describe_cluster::handle(context, addresses, request)).boxed()
         }),
         decode: |request| request.decode::<DescribeClusterRequest>().map(drop),
+    },
+    SupportedApi {
+        key: ApiKey::ConsumerGroupHeartbeat,
+        permission: Group(Read),
+        min_version: 0,
+        max_version: 1,
+        first_flexible_version: 0,
+        schema: groups::CONSUMER_GROUP_HEARTBEAT,
+        handler: ApiHandler::Other(|context, addresses, request| {
+            consumer_group_heartbeat::handle(context, addresses, request).boxed()
+        }),
+        decode: |request| Ok(consumer_group_heartbeat::read(request).map(drop)?),
+    },
+    SupportedApi {
+        key: ApiKey::ConsumerGroupDescribe,
+        permission: Group(Describe),
+        min_version: 0,
+        max_version: 1,
+        first_flexible_version: 0,
+        schema: groups::CONSUMER_GROUP_DESCRIBE,
+        handler: ApiHandler::Other(|context, _, request| {
+            consumer_group_describe::handle(context, request).boxed()
+        }),
+        decode: |request| Ok(consumer_group_describe::read(request).map(drop)?),
     },
 ];
 

@@ -43,7 +43,8 @@ pub fn run(command: GroupCommand) -> Result<(), Failure> {
             api.print(&groups, || match groups.as_slice() {
                 [] => "no groups; a consumer with a group.id creates one".to_owned(),
                 groups => {
-                    table(&["name", "state", "members", "kind"], &[2], groups.iter().map(list_row))
+                    let header = ["name", "state", "members", "kind", "type"];
+                    table(&header, &[2], groups.iter().map(list_row))
                 }
             })
         }
@@ -60,8 +61,14 @@ pub fn run(command: GroupCommand) -> Result<(), Failure> {
 }
 
 fn list_row(group: &GroupListEntry) -> Vec<String> {
-    let GroupListEntry { name, state, protocol_type, member_count } = group;
-    vec![name.clone(), state.clone(), member_count.to_string(), protocol_type.clone()]
+    let GroupListEntry { name, state, group_type, protocol_type, member_count } = group;
+    vec![
+        name.clone(),
+        state.clone(),
+        member_count.to_string(),
+        protocol_type.clone(),
+        group_type.clone(),
+    ]
 }
 
 /// A summary, the members, and the offsets of all partitions.
@@ -80,7 +87,9 @@ fn describe(group: &GroupDetails) -> String {
 
 fn summary_line(group: &GroupDetails) -> String {
     let summary = &group.summary;
-    let mut line = format!("{}: {}, generation {}", summary.name, summary.state, group.generation);
+    let counter =
+        if summary.group_type == "consumer" { "consumer protocol, epoch" } else { "generation" };
+    let mut line = format!("{}: {}, {counter} {}", summary.name, summary.state, group.generation);
     if !group.assignor.is_empty() {
         line.push_str(&format!(", assignor {}", group.assignor));
     }

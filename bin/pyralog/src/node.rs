@@ -415,6 +415,8 @@ fn pyramid_arguments(
         outbound: Arc::new(pyralog_durable::HttpClient::new(pyramid.outbound_hosts.clone())),
         group_settings: GroupSettings {
             initial_rebalance_delay: pyramid.group_rebalance_delay,
+            consumer_heartbeat_interval: pyramid.group_heartbeat_interval,
+            consumer_session_timeout: pyramid.group_session_timeout,
             offsets_retention: pyramid.group_offsets_retention,
             ..GroupSettings::default()
         },

@@ -4,12 +4,16 @@
 //! into the same types.
 
 use crate::protocol::{
-    CommittedOffset, DescribedMember, GroupDescription, GroupState, GroupSummary, PartitionOffset,
-    TopicPartition,
+    CommittedOffset, DescribedMember, GroupDescription, GroupState, GroupSummary, GroupType,
+    PartitionOffset, TopicPartition,
 };
 use pyralog_cluster::{CallServiceId, NodeRequest};
 use pyralog_model::ApiError;
 use serde::{Deserialize, Serialize};
+
+/// Precedes the state of a group of the type `consumer`. A field for the type would change the
+/// messages of earlier releases, which never meet such a group.
+const CONSUMER_PREFIX: &str = "consumer:";
 
 /// Asks for the groups that a node coordinates.
 #[derive(Serialize, Deserialize)]
@@ -75,9 +79,10 @@ pub(super) struct GroupOffset {
 
 impl From<GroupSummary> for ListedGroup {
     fn from(group: GroupSummary) -> ListedGroup {
+        let prefix = if group.group_type == GroupType::Consumer { CONSUMER_PREFIX } else { "" };
         ListedGroup {
             name: group.group,
-            state: group.state.as_str().to_owned(),
+            state: [prefix, group.state.as_str()].concat(),
             protocol_type: group.protocol_type,
             member_count: group.members,
         }
@@ -111,10 +116,15 @@ impl DescribedGroup {
 
 impl From<ListedGroup> for GroupSummary {
     fn from(group: ListedGroup) -> GroupSummary {
-        let state = GroupState::ALIVE.into_iter().find(|state| state.as_str() == group.state);
+        let (group_type, name) = match group.state.strip_prefix(CONSUMER_PREFIX) {
+            Some(name) => (GroupType::Consumer, name),
+            None => (GroupType::Classic, group.state.as_str()),
+        };
+        let state = GroupState::ALIVE.into_iter().find(|state| state.as_str() == name);
         GroupSummary {
             group: group.name,
             state: state.unwrap_or(GroupState::Dead),
+            group_type,
             protocol_type: group.protocol_type,
             members: group.member_count,
         }

@@ -161,7 +161,11 @@ impl RunningCoordinator {
 
     fn step(&mut self, input: CoordinatorInput) {
         let mut effects = Vec::new();
-        self.state_machine.step(current_time(&self.arguments), input, &mut effects);
+        let now = current_time(&self.arguments);
+        // A client may subscribe to a log right after its creation, before `LogsChanged` arrives.
+        let catalog = CoordinatorInput::Catalog(self.arguments.logs.catalog());
+        self.state_machine.step(now, catalog, &mut effects);
+        self.state_machine.step(now, input, &mut effects);
         for effect in effects {
             match effect {
                 CoordinatorEffect::Write { id, records } => self.append_queue.push(id, &records),

@@ -1,18 +1,20 @@
 //! The log of a coordinator as a partition behind [`Shen`].
 
 use super::{GROUPS_LOG, GroupLog, GroupLogs, LogNumbers};
+use crate::log_catalog::{AssignableLog, LogCatalog, TopicId};
 use crate::record::EncodedGroupRecord;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use pyralog_behaviour::{ChildSpec, SupervisorSpec};
+use pyralog_directory::{Directory, FeatureLevel};
 use pyralog_env::WallMillis;
 use pyralog_model::{ApiError, BatchBuilder, ErrorCode, LogNumber, LogSettings, Offset};
 use pyralog_shen::{
     FencedAppendError, InternalLog, LedPartition, RetentionTime, SHARDS_DEFAULT, Shen,
     VisibleRecord,
 };
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -27,12 +29,19 @@ pub(crate) struct ShenLogs {
     log: InternalLog,
     /// Created at the first use.
     log_numbers: OnceLock<LogNumberTracker>,
+    /// The catalog, and the directory that it was last compared with.
+    catalog: Mutex<(Arc<LogCatalog>, Weak<Directory>)>,
 }
 
 impl ShenLogs {
     pub(crate) fn new(shen: &Shen) -> ShenLogs {
         let log = InternalLog::new(shen, GROUPS_LOG, |_| Ok(()));
-        ShenLogs { shen: shen.clone(), log, log_numbers: OnceLock::new() }
+        ShenLogs {
+            shen: shen.clone(),
+            log,
+            log_numbers: OnceLock::new(),
+            catalog: Mutex::default(),
+        }
     }
 }
 
@@ -94,6 +103,25 @@ impl GroupLogs for ShenLogs {
         tracker.log_numbers.clone()
     }
 
+    fn catalog(&self) -> Arc<LogCatalog> {
+        let mut cached = self.catalog.lock().unwrap_or_else(PoisonError::into_inner);
+        let (catalog, compared) = &mut *cached;
+        let directory = Arc::downgrade(&self.shen.view().directory());
+        if !compared.ptr_eq(&directory) {
+            *compared = directory;
+            let current = catalog_of(&self.shen);
+            if **catalog != current {
+                *catalog = Arc::new(current);
+            }
+        }
+        Arc::clone(catalog)
+    }
+
+    fn enable_consumer_protocol(&self) -> BoxFuture<'_, Result<(), ApiError>> {
+        let (level, feature) = (FeatureLevel::CONSUMER_PROTOCOL, "group.protocol=consumer");
+        async move { self.shen.admin().require_level(level, feature).await }.boxed()
+    }
+
     fn retention_time(&self, wall: WallMillis) -> RetentionTime {
         // Without a store the present time is uncertain, so no offset counts as old.
         let unknown = || RetentionTime::from(wall).including(WallMillis(0));
@@ -130,6 +158,14 @@ impl Drop for LogNumberTracker {
     fn drop(&mut self) {
         self.task.abort();
     }
+}
+
+fn catalog_of(shen: &Shen) -> LogCatalog {
+    let logs = shen.view().logs().into_iter().map(|log| {
+        let (id, partitions, is_internal) = (TopicId(log.topic_id), log.partitions, log.internal);
+        (log.name.as_str().to_owned(), AssignableLog { id, partitions, is_internal })
+    });
+    logs.collect()
 }
 
 fn log_numbers_of(shen: &Shen) -> LogNumbers {

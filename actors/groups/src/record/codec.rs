@@ -46,6 +46,8 @@ enum Key<'a> {
     Group { group: &'a str },
     Offset { group: &'a str, topic: &'a str, partition: u32 },
     Checkpoint { ends: bool },
+    ConsumerGroup { group: &'a str },
+    Consumer { group: &'a str, member: &'a str },
 }
 
 /// The fields of an offset in version 1: offset, leader epoch, metadata, time.
@@ -69,6 +71,12 @@ impl GroupRecord {
                 let TopicPartition { topic, partition } = partition;
                 let key = Key::Offset { group, topic, partition: *partition };
                 (key, value.as_ref().map(encode_offset))
+            }
+            GroupRecord::ConsumerGroup { group, value } => {
+                (Key::ConsumerGroup { group }, Some(encode(value)))
+            }
+            GroupRecord::Consumer { group, member, value } => {
+                (Key::Consumer { group, member }, value.as_ref().map(encode))
             }
             GroupRecord::CheckpointBegins => {
                 (Key::Checkpoint { ends: false }, Some(encode(&0_u64)))
@@ -96,6 +104,14 @@ impl GroupRecord {
                 let value = value.map(decode_offset).transpose()?;
                 let partition = TopicPartition { topic: topic.to_owned(), partition };
                 GroupRecord::Offset { group: group.to_owned(), partition, value }
+            }
+            Key::ConsumerGroup { group } => {
+                let value = decode_owned(value.unwrap_or_default(), "consumer group")?;
+                GroupRecord::ConsumerGroup { group: group.to_owned(), value }
+            }
+            Key::Consumer { group, member } => {
+                let value = value.map(|value| decode_owned(value, "member")).transpose()?;
+                GroupRecord::Consumer { group: group.to_owned(), member: member.to_owned(), value }
             }
             Key::Checkpoint { ends } => {
                 let value = value.ok_or(GroupRecordError::Malformed("checkpoint"))?;

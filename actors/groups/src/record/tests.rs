@@ -1,6 +1,7 @@
 //! The encoding of every record, which must never change, and bytes that are not a record.
 
 use super::*;
+use crate::{ServerAssignor, TopicId, TopicIdPartition};
 use bytes::Bytes;
 
 fn group() -> GroupRecord {
@@ -43,7 +44,31 @@ fn offset_of(log: Option<Option<LogNumber>>) -> GroupRecord {
     GroupRecord::Offset { group: "g".into(), partition, value }
 }
 
-fn all_records() -> [GroupRecord; 7] {
+fn consumer() -> GroupRecord {
+    let partition = |partition| TopicIdPartition { topic: TopicId([0xaa; 16]), partition };
+    let member = StoredConsumer {
+        epoch: 5,
+        previous_epoch: 4,
+        is_away: true,
+        profile: ConsumerProfile {
+            instance: Some("i".into()),
+            rack: Some("r".into()),
+            client_id: "c".into(),
+            client_host: "h".into(),
+            rebalance_timeout_ms: 300_000,
+            topics: ["a".into()].into(),
+            pattern: Some(".".into()),
+            matched_topics: ["b".into()].into(),
+            assignor: Some(ServerAssignor::Range),
+            classic: Some(ClassicProfile { session_timeout_ms: 10_000, protocol: "p".into() }),
+        },
+        assigned: [(partition(0), 1), (partition(7), 5)].into(),
+        revoking: PartitionEpochs::new(),
+    };
+    GroupRecord::Consumer { group: "g".into(), member: "m".into(), value: Some(Box::new(member)) }
+}
+
+fn all_records() -> [GroupRecord; 10] {
     [
         group(),
         GroupRecord::Group { group: "g".into(), value: None },
@@ -52,6 +77,12 @@ fn all_records() -> [GroupRecord; 7] {
         offset_of(Some(None)),
         GroupRecord::CheckpointBegins,
         GroupRecord::CheckpointEnds { records: 200 },
+        GroupRecord::ConsumerGroup {
+            group: "g".into(),
+            value: StoredConsumerGroup { epoch: 5, since_ms: 1_700_000_000_000 },
+        },
+        consumer(),
+        GroupRecord::Consumer { group: "g".into(), member: "m".into(), value: None },
     ]
 }
 
@@ -75,6 +106,15 @@ fn the_encoding_does_not_change() {
         ("01010167036c6f67ac02", Some("015401016d80a0abfef962")),
         ("010200", Some("0100")),
         ("010201", Some("01c801")),
+        ("01030167", Some("010a80a0abfef962")),
+        (
+            "01040167016d",
+            Some(
+                "010a080101016901017201630168e0a71201016101012e010162010101904e0170\
+                 01aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa020002070a00",
+            ),
+        ),
+        ("01040167016d", None),
     ];
     for (record, (key, value)) in all_records().iter().zip(expected) {
         let encoded = record.encode();
@@ -130,6 +170,7 @@ fn random_bytes_and_wrong_lengths_are_harmless() {
         }
         let _ = GroupRecord::decode(&bytes, Some(&bytes));
         let _ = GroupRecord::decode(&group().encode().key, Some(&bytes));
+        let _ = GroupRecord::decode(&consumer().encode().key, Some(&bytes));
         let _ = GroupRecord::decode(&offset(true).encode().key, Some(&bytes));
         if let Some(first) = bytes.first_mut() {
             *first = 2;

@@ -4,6 +4,7 @@ use super::GroupCoordinator;
 use super::context::{AfterWrite, not_written};
 use super::group::Group;
 use super::input::{CallerId, GroupResponse, LogIdentity};
+use crate::log_catalog::LogCatalog;
 use crate::mutation::GroupMutation;
 use crate::protocol::*;
 use crate::record::{GroupRecord, StoredOffset};
@@ -12,7 +13,7 @@ use std::collections::BTreeSet;
 
 impl GroupCoordinator {
     pub(super) fn list(&mut self, caller: CallerId, states: &[GroupState]) {
-        let groups = self.groups.values().filter(|group| states.contains(&group.state));
+        let groups = self.groups.values().filter(|group| states.contains(&group.shown_state()));
         // Count first: there may be very many groups, and a growing vector would copy them.
         let mut list = Vec::with_capacity(groups.clone().count());
         list.extend(groups.map(Group::summary));
@@ -21,10 +22,16 @@ impl GroupCoordinator {
 
     pub(super) fn describe(&mut self, caller: CallerId, name: String) {
         let description = match self.groups.get(&name) {
-            Some(group) => group.description(),
+            Some(group) => group.description(&self.context.catalog),
             None => dead_group(name),
         };
         self.context.respond(caller, Ok(GroupResponse::Described(description)));
+    }
+
+    pub(super) fn describe_consumers(&mut self, caller: CallerId, name: &str) {
+        let group = self.consumer_group(name).ok_or(GroupError::NotFound);
+        let description = group.map(|group| group.description(&self.context.catalog));
+        self.context.respond(caller, description.map(GroupResponse::ConsumersDescribed));
     }
 
     pub(super) fn delete(&mut self, caller: CallerId, name: &str) {
@@ -158,9 +165,15 @@ pub(super) fn deleted_offset(group: &str, partition: TopicPartition) -> GroupRec
 
 /// The description of a missing group.
 pub(crate) fn dead_group(group: String) -> GroupDescription {
-    let state = GroupState::Dead;
+    let (state, group_type) = (GroupState::Dead, GroupType::Classic);
     GroupDescription {
-        summary: GroupSummary { group, state, protocol_type: String::new(), members: 0 },
+        summary: GroupSummary {
+            group,
+            state,
+            group_type,
+            protocol_type: String::new(),
+            members: 0,
+        },
         generation: 0,
         protocol: String::new(),
         leader: None,
@@ -169,16 +182,24 @@ pub(crate) fn dead_group(group: String) -> GroupDescription {
 }
 
 impl Group {
+    fn shown_state(&self) -> GroupState {
+        self.consumers.as_ref().map_or(self.state, |consumers| consumers.state())
+    }
+
     fn summary(&self) -> GroupSummary {
         GroupSummary {
             group: self.name.clone(),
-            state: self.state,
+            state: self.shown_state(),
+            group_type: self.consumers.as_ref().map_or(GroupType::Classic, |_| GroupType::Consumer),
             protocol_type: self.protocol_type.clone(),
-            members: self.members.len(),
+            members: self.member_count(),
         }
     }
 
-    fn description(&self) -> GroupDescription {
+    fn description(&self, catalog: &LogCatalog) -> GroupDescription {
+        if let Some(consumers) = &self.consumers {
+            return consumers.classic_description(self.summary(), catalog);
+        }
         let protocol = (self.state == GroupState::Stable).then_some(self.protocol.as_str());
         let members = self.members.iter().map(|(id, member)| member.description(id, protocol));
         GroupDescription {
@@ -194,11 +215,11 @@ impl Group {
     fn is_subscribed_to(&self, log: &str) -> bool {
         let mut protocols = self.members.values().flat_map(|member| member.protocols.iter());
         protocols.any(|(_, subscription)| names_topic(subscription, log).unwrap_or(true))
+            || self.consumers.as_ref().is_some_and(|consumers| consumers.is_subscribed_to(log))
     }
 }
 
-/// Whether the subscription of a consumer names a topic; `None` if it cannot be decoded. This is
-/// the only member metadata that a coordinator interprets.
+/// Whether the subscription of a consumer names a topic; `None` if it cannot be decoded.
 fn names_topic(subscription: &[u8], topic: &str) -> Option<bool> {
     let (_version, rest) = subscription.split_first_chunk::<2>()?;
     let (count, mut rest) = rest.split_first_chunk::<4>()?;

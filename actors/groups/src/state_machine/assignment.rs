@@ -1,5 +1,6 @@
 //! SyncGroup: the leader sends the assignments, and the other members wait for them.
 
+use super::GroupCoordinator;
 use super::context::{AfterWrite, CoordinatorContext, not_written};
 use super::group::{AwaitedWrite, Group};
 use super::input::{CallerId, GroupResponse, WriteId};
@@ -9,18 +10,27 @@ use crate::record::{ByteString, GroupRecord};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
+impl GroupCoordinator {
+    pub(super) fn sync(&mut self, caller: CallerId, sync: SyncGroup) {
+        match self.groups.get_mut(&sync.group) {
+            Some(group) if group.consumers.is_none() => group.sync(&mut self.context, caller, sync),
+            Some(_) => {
+                self.change_consumer_group(&sync.group, |group, context| {
+                    group.classic_sync(context, caller, &sync);
+                });
+            }
+            None => self.context.respond_error(caller, GroupError::UnknownMember),
+        }
+    }
+}
+
 impl Group {
-    pub(super) fn sync(
-        &mut self,
-        context: &mut CoordinatorContext,
-        caller: CallerId,
-        sync: SyncGroup,
-    ) {
+    fn sync(&mut self, context: &mut CoordinatorContext, caller: CallerId, sync: SyncGroup) {
         if let Err(error) = self.check_sync(&sync) {
             return context.respond_error(caller, error);
         }
         match self.state {
-            GroupState::Empty | GroupState::Dead => {
+            GroupState::Empty | GroupState::Reconciling | GroupState::Dead => {
                 context.respond_error(caller, GroupError::UnknownMember);
             }
             GroupState::PreparingRebalance => {

@@ -6,6 +6,7 @@ use super::input::{CallerId, CoordinatorEffect, CoordinatorTime, GroupResponse, 
 use super::member::ProtocolBytes;
 use super::static_members::StaticRejoin;
 use super::timers::{Timer, Timers};
+use crate::log_catalog::LogCatalog;
 use crate::mutation::{GroupMutation, PlantedMutation};
 use crate::protocol::GroupError;
 use crate::record::GroupRecord;
@@ -28,6 +29,9 @@ pub(super) struct CoordinatorContext {
     pub(super) pending_records: usize,
     /// The bytes of the protocol metadata of all members.
     pub(super) protocol_bytes: ProtocolBytes,
+    /// The approximate memory of all groups of the type `consumer`.
+    pub(super) consumer_bytes: usize,
+    pub(super) catalog: Arc<LogCatalog>,
     pub(super) next_write: u64,
     pub(super) effects: Vec<CoordinatorEffect>,
     pub(super) mutation: PlantedMutation,
@@ -57,6 +61,10 @@ pub(super) enum AfterWrite {
     CompleteStaticRejoin {
         group: String,
         rejoin: StaticRejoin,
+    },
+    /// Answer the members of a group of the type `consumer`, and free the released partitions.
+    CompleteConsumerChanges {
+        group: String,
     },
     /// Send these results.
     Respond {
@@ -107,10 +115,7 @@ impl CoordinatorContext {
 
     /// The last pending write with a record of this group.
     pub(super) fn last_pending_write(&self, name: &str) -> Option<WriteId> {
-        let is_of_group = |record: &GroupRecord| match record {
-            GroupRecord::Group { group, .. } | GroupRecord::Offset { group, .. } => group == name,
-            GroupRecord::CheckpointBegins | GroupRecord::CheckpointEnds { .. } => false,
-        };
+        let is_of_group = |record: &GroupRecord| record.group() == Some(name);
         let mut writes = self.pending_writes.iter().rev();
         writes.find(|(_, write)| write.records.iter().any(is_of_group)).map(|(id, _)| *id)
     }
@@ -148,6 +153,9 @@ impl GroupCoordinator {
                 if let Some(group) = self.groups.get_mut(&group) {
                     group.complete_static_rejoin(&mut self.context, rejoin, stored);
                 }
+            }
+            AfterWrite::CompleteConsumerChanges { group } => {
+                self.change_consumer_group(&group, |group, context| group.written(context, stored));
             }
             AfterWrite::Respond { caller, results } => {
                 if !stored && self.context.has(GroupMutation::RefusedCommitWrittenLate) {

@@ -1,5 +1,6 @@
 //! The state of a running group.
 
+use super::consumer::ConsumerGroup;
 use super::context::CoordinatorContext;
 use super::input::{CallerId, GroupResponse, WriteId};
 use super::member::GroupMemberState;
@@ -32,6 +33,9 @@ pub(super) struct Group {
     /// Set during the first rebalance of an empty group.
     pub(super) initial_delay: Option<InitialDelay>,
     pub(super) awaited_write: Option<AwaitedWrite>,
+    /// Set if the group has the type `consumer`. Then `members` is empty, and `state` is `Empty` or
+    /// `Stable`.
+    pub(super) consumers: Option<Box<ConsumerGroup>>,
 }
 
 /// The first rebalance of an empty group waits a short time for further members.
@@ -65,7 +69,12 @@ impl Group {
             since,
             initial_delay: None,
             awaited_write: None,
+            consumers: None,
         }
+    }
+
+    pub(super) fn member_count(&self) -> usize {
+        self.consumers.as_ref().map_or(self.members.len(), |group| group.member_count())
     }
 
     pub(super) fn is_leader(&self, member: &str) -> bool {
@@ -111,7 +120,9 @@ impl Group {
         match state {
             GroupState::Stable | GroupState::CompletingRebalance => Ok(()),
             GroupState::PreparingRebalance => Err(GroupError::RebalanceInProgress),
-            GroupState::Empty | GroupState::Dead => Err(GroupError::UnknownMember),
+            GroupState::Empty | GroupState::Reconciling | GroupState::Dead => {
+                Err(GroupError::UnknownMember)
+            }
         }
     }
 

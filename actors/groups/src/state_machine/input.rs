@@ -1,5 +1,6 @@
 //! The inputs and effects of the state machine.
 
+use crate::log_catalog::LogCatalog;
 use crate::protocol::*;
 use crate::record::{GroupRecord, StoredOffset};
 use pyralog_env::MonotonicTime;
@@ -50,11 +51,20 @@ pub enum GroupRequest {
     Delete(String),
     /// The response is `Results`, when the deletion is durable.
     DeleteOffsets(String, Vec<TopicPartition>),
+    /// The response is `Reconciled`, when the state of the member is durable.
+    ConsumerHeartbeat(Box<ConsumerHeartbeat>),
+    /// The response is `ConsumersDescribed`.
+    DescribeConsumers(String),
+    /// The response is `Done`.
+    CheckFetchingMember(FetchingMember),
 }
 
 impl GroupRequest {
     /// True if each request of this kind can add records to the append queue.
     pub fn writes(&self) -> bool {
+        if let GroupRequest::ConsumerHeartbeat(heartbeat) = self {
+            return heartbeat.epoch == ConsumerHeartbeat::JOIN;
+        }
         matches!(
             self,
             GroupRequest::Join(_)
@@ -82,6 +92,10 @@ pub enum GroupResponse {
     Listed(Vec<GroupSummary>),
     /// A group.
     Described(GroupDescription),
+    /// The epoch and the assignment of a member of the consumer protocol.
+    Reconciled(ConsumerHeartbeatResult),
+    /// A group of the type `consumer`.
+    ConsumersDescribed(ConsumerGroupDescription),
 }
 
 /// The stored offset of a partition.
@@ -128,6 +142,8 @@ pub enum CoordinatorInput {
     },
     /// These logs were deleted. New logs may have their names already.
     LogsDeleted(BTreeSet<LogIdentity>),
+    /// The current logs. It must be the first input if there are groups of the type `consumer`.
+    Catalog(Arc<LogCatalog>),
 }
 
 /// An effect that the caller of the state machine must carry out.

@@ -31,15 +31,19 @@ impl GroupCoordinator {
             pending_writes: BTreeMap::new(),
             pending_records: 0,
             protocol_bytes: ProtocolBytes::default(),
+            consumer_bytes: 0,
+            catalog: Arc::default(),
             next_write: 0,
             effects: Vec::new(),
             mutation: PlantedMutation::default(),
         };
-        let load = |(name, group): (&String, &StoredGroup)| {
-            (name.clone(), Group::load(name, group, &context.protocol_bytes))
+        let load = |(name, stored): (&String, &StoredGroup)| {
+            let mut group = Group::load(name, stored, &context.protocol_bytes);
+            group.resume(&mut context);
+            group.load_consumers(&mut context, stored);
+            (name.clone(), group)
         };
-        let mut groups: BTreeMap<String, Group> = stored.groups().map(load).collect();
-        groups.values_mut().for_each(|group| group.resume(&mut context));
+        let groups: BTreeMap<String, Group> = stored.groups().map(load).collect();
         context.set_timer(Timer::Retention, context.settings.retention_check_interval);
         let waiting_fetches = VecDeque::new();
         GroupCoordinator { groups, stored, waiting_fetches, context, timers_fired: 0 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 /// The shortest rebalance timeout. With a timeout of zero, a rebalance that waits for a static
 /// member would restart in an endless loop.
-const REBALANCE_TIMEOUT_MIN: Duration = Duration::from_secs(1);
+pub(super) const REBALANCE_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(super) struct GroupMemberState {
@@ -90,7 +90,7 @@ impl GroupMemberState {
         self.rebalance_timeout.max(REBALANCE_TIMEOUT_MIN)
     }
 
-    fn metadata(&self, protocol: &str) -> Bytes {
+    pub(super) fn metadata(&self, protocol: &str) -> Bytes {
         let found = self.protocols.iter().find(|(name, _)| name == protocol);
         found.map(|(_, metadata)| metadata.clone()).unwrap_or_default()
     }

@@ -1,4 +1,4 @@
-//! JoinGroup and LeaveGroup: new members, members that join again, and members that leave.
+//! JoinGroup, Heartbeat and LeaveGroup: members join, stay and leave.
 
 use super::GroupCoordinator;
 use super::context::CoordinatorContext;
@@ -8,8 +8,9 @@ use super::member::{GroupMemberState, protocol_bytes};
 use super::timers::Timer;
 use crate::coordinator_slot::overloaded;
 use crate::protocol::{
-    GroupError, GroupState, JoinGroup, JoinGroupResult, LeaveGroup, LeavingMember,
+    GroupError, GroupHeartbeat, GroupState, JoinGroup, JoinGroupResult, LeaveGroup, LeavingMember,
 };
+use std::time::Duration;
 
 /// The most bytes of the `client.id` in a member id.
 const CLIENT_ID_BYTES_MAX: usize = 200;
@@ -22,7 +23,12 @@ impl GroupCoordinator {
         let since = self.context.now.wall.latest;
         let new_group = || Group::new(&join.group, since);
         let group = self.groups.entry(join.group.clone()).or_insert_with(new_group);
-        group.join(&mut self.context, caller, join);
+        group.convert_to_classic_if_empty();
+        if group.consumers.is_none() {
+            group.join(&mut self.context, caller, join);
+        } else if let Err(error) = self.join_consumer_group(caller, join) {
+            self.context.respond_error(caller, error);
+        }
     }
 
     /// The checks that must come before a group is created.
@@ -32,7 +38,10 @@ impl GroupCoordinator {
         if !timeouts.contains(&join.session_timeout) {
             return Err(GroupError::InvalidSessionTimeout);
         }
-        if !self.has_room(join) {
+        // `join_consumer_group` has its own limits.
+        let has_consumers =
+            self.consumer_group(&join.group).is_some_and(|it| it.member_count() > 0);
+        if !has_consumers && !self.has_room(join) {
             return Err(overloaded());
         }
         if self.groups.contains_key(&join.group) {
@@ -63,7 +72,23 @@ impl GroupCoordinator {
         !grows || self.stored.bytes() < bytes_max && total <= bytes_max
     }
 
+    pub(super) fn heartbeat(&mut self, heartbeat: &GroupHeartbeat) -> Result<(), GroupError> {
+        let result = self.change_consumer_group(&heartbeat.group, |group, context| {
+            group.classic_heartbeat(context, heartbeat)
+        });
+        result.unwrap_or_else(|| {
+            let group = self.groups.get_mut(&heartbeat.group).ok_or(GroupError::UnknownMember)?;
+            group.heartbeat(&self.context, heartbeat)
+        })
+    }
+
     pub(super) fn leave(&mut self, caller: CallerId, leave: LeaveGroup) {
+        let left = self.change_consumer_group(&leave.group, |group, context| {
+            group.classic_leave(context, caller, &leave.members);
+        });
+        if left.is_some() {
+            return;
+        }
         let results = match self.groups.get_mut(&leave.group) {
             Some(group) => group.leave(&mut self.context, &leave.members),
             None => leave.members.iter().map(|_| Err(GroupError::UnknownMember)).collect(),
@@ -131,9 +156,7 @@ impl Group {
         if let Some(replaced) = self.replaced_member(&join).cloned() {
             self.replace_static_member(context, caller, &replaced, id, join);
         } else if join.instance.is_none() && join.requires_known_member {
-            self.pending_members.insert(id.clone());
-            let timer = Timer::PendingMember(self.name.clone(), id.clone());
-            context.set_timer(timer, join.session_timeout);
+            self.add_pending_member(context, &id, join.session_timeout);
             context.respond_error(caller, GroupError::MemberIdRequired(id));
         } else {
             self.add_member(context, caller, id, join, false);
@@ -157,7 +180,7 @@ impl Group {
             GroupState::Stable if is_unchanged && !is_leader => {
                 self.repeat_join_result(context, caller, &join.member);
             }
-            GroupState::Empty | GroupState::Dead => {
+            GroupState::Empty | GroupState::Reconciling | GroupState::Dead => {
                 context.respond_error(caller, GroupError::UnknownMember);
             }
             GroupState::PreparingRebalance
@@ -236,7 +259,21 @@ impl Group {
         }
     }
 
-    fn remove_pending_member(&mut self, context: &mut CoordinatorContext, id: &str) -> bool {
+    pub(super) fn add_pending_member(
+        &mut self,
+        context: &mut CoordinatorContext,
+        id: &str,
+        timeout: Duration,
+    ) {
+        self.pending_members.insert(id.to_owned());
+        context.set_timer(Timer::PendingMember(self.name.clone(), id.to_owned()), timeout);
+    }
+
+    pub(super) fn remove_pending_member(
+        &mut self,
+        context: &mut CoordinatorContext,
+        id: &str,
+    ) -> bool {
         context.timers.cancel(&Timer::PendingMember(self.name.clone(), id.to_owned()));
         self.pending_members.remove(id)
     }
@@ -286,7 +323,7 @@ impl Group {
 }
 
 /// A new member id: the instance id or the `client.id`, and a random number.
-fn new_member_id(context: &CoordinatorContext, join: &JoinGroup) -> String {
+pub(super) fn new_member_id(context: &CoordinatorContext, join: &JoinGroup) -> String {
     let name = join.instance.as_ref().unwrap_or(&join.client_id);
     let end = name.floor_char_boundary(CLIENT_ID_BYTES_MAX);
     format!("{}-{:032x}", &name[..end], context.entropy.next_u128())

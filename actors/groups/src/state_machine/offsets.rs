@@ -51,9 +51,14 @@ impl GroupCoordinator {
         self.context.write(records, AfterWrite::Respond { caller, results });
     }
 
-    fn check_commit(&mut self, commit: &CommitOffsets) -> Result<(), GroupError> {
+    /// Checks the member and its generation or epoch, in both types of groups. Creates a missing
+    /// group for a commit without a member.
+    pub(super) fn check_commit(&mut self, commit: &CommitOffsets) -> Result<(), GroupError> {
         if let Some(group) = self.groups.get_mut(&commit.group) {
-            return group.check_commit(&self.context, commit);
+            return match &group.consumers {
+                Some(consumers) => consumers.check_commit(&self.context, commit),
+                None => group.check_commit(&self.context, commit),
+            };
         }
         // The group does not exist. A client that believes to be a member must join again.
         if commit.generation >= 0 {
@@ -68,6 +73,11 @@ impl GroupCoordinator {
         let group = Group::new(&commit.group, self.context.now.wall.latest);
         self.groups.insert(commit.group.clone(), group);
         Ok(())
+    }
+
+    pub(super) fn check_fetch(&mut self, caller: CallerId, member: &FetchingMember) {
+        let result = self.consumer_group(&member.group).map_or(Ok(()), |it| it.check_fetch(member));
+        self.context.respond(caller, result.map(|()| GroupResponse::Done));
     }
 
     pub(super) fn fetch(&mut self, caller: CallerId, fetch: FetchOffsets) {
@@ -224,7 +234,9 @@ impl Group {
         match state {
             GroupState::Stable | GroupState::PreparingRebalance => Ok(()),
             GroupState::CompletingRebalance => Err(GroupError::RebalanceInProgress),
-            GroupState::Empty | GroupState::Dead => Err(GroupError::UnknownMember),
+            GroupState::Empty | GroupState::Reconciling | GroupState::Dead => {
+                Err(GroupError::UnknownMember)
+            }
         }
     }
 }

@@ -45,7 +45,10 @@ impl Group {
             }
             // In `CompletingRebalance` the leader may know the old id, and must learn the new one.
             GroupState::Stable | GroupState::CompletingRebalance => self.prepare_rebalance(context),
-            GroupState::PreparingRebalance | GroupState::Empty | GroupState::Dead => {}
+            GroupState::PreparingRebalance
+            | GroupState::Empty
+            | GroupState::Reconciling
+            | GroupState::Dead => {}
         }
     }
 

@@ -2,6 +2,7 @@
 
 mod admin;
 mod assignment;
+mod consumer;
 mod durability;
 mod leaving;
 mod membership;

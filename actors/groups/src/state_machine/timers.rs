@@ -21,6 +21,12 @@ pub(super) enum Timer {
     Rebalance(String),
     /// All members must have sent SyncGroup.
     Sync(String),
+    /// The session of a member of a group of the type `consumer` has expired.
+    ConsumerSession(String, String),
+    /// A member has not released its revoked partitions in time.
+    Release(String, String),
+    /// A group of the type `consumer` repeats a refused write.
+    RepeatWrite(String),
     /// The next search for expired offsets.
     Retention,
 }
@@ -115,6 +121,14 @@ impl GroupCoordinator {
                 if let Some(group) = self.groups.get_mut(&group) {
                     group.sync_timed_out(context);
                 }
+            }
+            Timer::ConsumerSession(group, member) | Timer::Release(group, member) => {
+                self.change_consumer_group(&group, |it, context| {
+                    it.remove_member(context, &member)
+                });
+            }
+            Timer::RepeatWrite(group) => {
+                self.change_consumer_group(&group, |group, _| group.end_write_delay());
             }
             Timer::Retention => self.delete_expired_offsets(),
         }

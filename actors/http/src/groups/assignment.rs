@@ -4,7 +4,7 @@
 //!   version i16 │ topics i32 × ( name i16+bytes │ partitions i32 × i32 ) │ user data …
 //! ```
 //!
-//! The coordinator never decodes an assignment, so a client can send any bytes. Counts in them cannot
+//! The leader of a classic group can send any bytes as an assignment. Counts in them cannot
 //! make the decoder allocate more than the bytes justify.
 
 use pyralog_api::AssignedLog;

@@ -5,12 +5,8 @@ use crate::kafka_errors::{NONE, group_error};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::{MalformedRequest, WireWriter};
-use pyralog_groups::GroupState;
+use pyralog_groups::{GroupState, GroupType};
 use pyralog_model::ResourceType;
-
-/// Kafka's name for groups whose members assign the partitions. All groups here are of this
-/// type.
-const CLASSIC: &str = "classic";
 
 /// The most bytes of a group in the response, without its name and protocol type.
 const GROUP_BYTES_MAX: usize = 48;
@@ -35,11 +31,7 @@ impl ListGroupsRequest<'_> {
         Ok(body)
     }
 
-    /// The states that pass both filters.
     fn accepted_states(&self) -> Vec<GroupState> {
-        if !accepts(&self.types, CLASSIC) {
-            return Vec::new();
-        }
         let states = GroupState::ALIVE.into_iter();
         states.filter(|state| accepts(&self.states, state.as_str())).collect()
     }
@@ -54,14 +46,19 @@ pub(crate) async fn handle(
     request: &KafkaRequest,
 ) -> Result<KafkaResponse, CloseReason> {
     let version = request.version;
-    let states = ListGroupsRequest::read(request)?.accepted_states();
+    let filters = ListGroupsRequest::read(request)?;
+    let states = filters.accepted_states();
+    let mut types = vec![GroupType::Classic, GroupType::Consumer];
+    types.retain(|it| accepts(&filters.types, it.as_str()));
     let memory = context.acquire_group_response_memory(0).await;
     let (error, mut groups) = match context.groups.list_local(&states).await {
         Ok(groups) => (NONE, groups),
         Err(error) => (group_error(&error), Vec::new()),
     };
-    groups
-        .retain(|group| request.caller.may(request.operation(), ResourceType::Group, &group.group));
+    groups.retain(|group| {
+        types.contains(&group.group_type)
+            && request.caller.may(request.operation(), ResourceType::Group, &group.group)
+    });
     // Reserve everything at once: a growing buffer would take up to three times the bytes.
     let bytes =
         groups.iter().map(|group| group.group.len() + group.protocol_type.len() + GROUP_BYTES_MAX);
@@ -79,7 +76,7 @@ pub(crate) async fn handle(
             out.string(group.state.as_str());
         }
         if version >= 5 {
-            out.string(CLASSIC);
+            out.string(group.group_type.as_str());
         }
         out.end_struct();
     }

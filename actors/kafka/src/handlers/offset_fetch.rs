@@ -16,7 +16,9 @@ use crate::response::KafkaResponse;
 use crate::wire::{
     MalformedRequest, TopicPartitions, WireArray, WireElement, WireReader, WireWriter,
 };
-use pyralog_groups::{CommittedOffset, FetchOffsets, GROUPS_LOG, PartitionOffset, TopicPartition};
+use pyralog_groups::{
+    CommittedOffset, FetchOffsets, FetchingMember, GROUPS_LOG, PartitionOffset, TopicPartition,
+};
 use pyralog_model::{Operation, ResourceType};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -30,6 +32,9 @@ const CHUNK_PARTITIONS: usize = 256;
 /// The first version with several groups in a request.
 const MANY_GROUPS_SINCE: i16 = 8;
 
+/// The first version with the id and the epoch of the member.
+const MEMBER_SINCE: i16 = 9;
+
 /// The first version with an error code for the group. Before it, every partition gets the error.
 const GROUP_ERROR_SINCE: i16 = 2;
 
@@ -40,6 +45,9 @@ type Topics<'a> = WireArray<'a, TopicPartitions<'a, i32>>;
 
 pub(crate) struct OffsetFetchGroup<'a> {
     group: &'a str,
+    member: Option<&'a str>,
+    /// Negative unless a member of the consumer protocol asks.
+    member_epoch: i32,
     /// `None` for all committed offsets.
     topics: Option<Topics<'a>>,
 }
@@ -47,6 +55,10 @@ pub(crate) struct OffsetFetchGroup<'a> {
 impl<'a> WireElement<'a> for OffsetFetchGroup<'a> {
     fn read(reader: &mut WireReader<'a>, version: i16) -> Result<Self, MalformedRequest> {
         let group = reader.string()?;
+        let (member, member_epoch) = match version >= MEMBER_SINCE {
+            true => (reader.nullable_string()?, reader.i32()?),
+            false => (None, -1),
+        };
         let topics = WireArray::read_nullable(reader, version)?;
         if topics.is_none() && version < 2 {
             return Err(MalformedRequest("an array that must not be null is null"));
@@ -54,7 +66,7 @@ impl<'a> WireElement<'a> for OffsetFetchGroup<'a> {
         if version >= MANY_GROUPS_SINCE {
             reader.skip_tagged_fields()?;
         }
-        Ok(OffsetFetchGroup { group, topics })
+        Ok(OffsetFetchGroup { group, member, member_epoch, topics })
     }
 }
 
@@ -159,6 +171,11 @@ async fn write_offsets(
     group: &OffsetFetchGroup<'_>,
     out: &mut WireWriter,
 ) -> Result<(), i16> {
+    if let Some(member) = group.member.filter(|_| group.member_epoch >= 0) {
+        let (group, epoch) = (group.group.to_owned(), group.member_epoch);
+        let member = FetchingMember { group, member: member.to_owned(), epoch };
+        context.groups.check_fetching_member(member).await.map_err(|error| group_error(&error))?;
+    }
     let Some(topics) = group.topics.clone() else {
         let mut offsets = fetch_offsets(context, group.group, None).await?;
         offsets.retain(|it| {

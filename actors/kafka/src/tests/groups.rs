@@ -1,6 +1,7 @@
 //! Consumer groups: members, offsets and tools.
 
 mod admin;
+mod consumer_protocol;
 mod coordinators;
 mod group_requests;
 mod members;

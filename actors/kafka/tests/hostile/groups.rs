@@ -32,6 +32,8 @@ pub fn body(key: ApiKey, version: i16, size: usize) -> Option<Vec<u8>> {
         ApiKey::ListGroups => encode(&list_groups(version), version),
         ApiKey::DescribeGroups => encode(&describe_groups(version, size), version),
         ApiKey::DeleteGroups => encode(&delete_groups(size), version),
+        ApiKey::ConsumerGroupHeartbeat => encode(&consumer_heartbeat(version, size), version),
+        ApiKey::ConsumerGroupDescribe => encode(&describe_consumers(size), version),
         _ => return None,
     })
 }
@@ -177,4 +179,25 @@ fn describe_groups(version: i16, size: usize) -> DescribeGroupsRequest {
 
 fn delete_groups(size: usize) -> DeleteGroupsRequest {
     DeleteGroupsRequest::default().with_groups_names((0..size).map(group).collect())
+}
+
+fn consumer_heartbeat(version: i16, size: usize) -> ConsumerGroupHeartbeatRequest {
+    let owned =
+        consumer_group_heartbeat_request::TopicPartitions::default().with_partitions(vec![0, 1, 2]);
+    ConsumerGroupHeartbeatRequest::default()
+        .with_group_id(group(0))
+        .with_member_id(member(0))
+        .with_member_epoch(3)
+        .with_instance_id(instance(version, 0))
+        .with_rebalance_timeout_ms(300_000)
+        .with_subscribed_topic_names(Some((0..size).map(name).collect()))
+        .with_subscribed_topic_regex((version >= 1).then(|| text("flights-.*".to_owned())))
+        .with_server_assignor(Some(text("uniform".to_owned())))
+        .with_topic_partitions(Some(vec![owned; size]))
+}
+
+fn describe_consumers(size: usize) -> ConsumerGroupDescribeRequest {
+    ConsumerGroupDescribeRequest::default()
+        .with_group_ids((0..size).map(group).collect())
+        .with_include_authorized_operations(true)
 }

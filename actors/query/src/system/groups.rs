@@ -19,12 +19,13 @@ pub static GROUPS: SystemTableDefinition = SystemTableDefinition {
     access: TableAccess::Rows(|caller, row| caller.may_see(ResourceType::Group, text_of(&row[0]))),
     columns: &[
         ("group_name", Text, "the group"),
-        ("state", Text, "Empty, PreparingRebalance, CompletingRebalance or Stable"),
+        ("state", Text, "Empty, PreparingRebalance, CompletingRebalance, Reconciling or Stable"),
         ("kind", Text, "consumer, or another kind; NULL if it only has offsets"),
         ("members", Number, "the number of members"),
         ("generation", Number, "raised by every rebalance"),
         ("assignor", Text, "the strategy that assigns partitions; NULL without members"),
         ("leader", Text, "the member that assigns the partitions"),
+        ("group_type", Text, "classic, or consumer if the coordinator assigns the partitions"),
     ],
     read: groups,
 };
@@ -74,6 +75,7 @@ fn group_row(group: &GroupSummary, more: Option<&GroupDescription>) -> Row {
         more.map_or(ScalarValue::Int64(None), |more| number(more.generation)),
         more.map_or(ScalarValue::Utf8(None), |more| filled(&more.protocol)),
         more.and_then(|more| more.leader.clone()).into(),
+        group.group_type.as_str().into(),
     ]
 }
 

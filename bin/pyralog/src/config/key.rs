@@ -198,6 +198,8 @@ pub static KEYS: &[ConfigKey] = &[
     pyramid("actor_idle_timeout", ValueKind::Duration, "60s", KeyEffect::Now, "How long a keyed or durable actor stays in memory without a message."),
     pyramid("outbound_hosts", ValueKind::Services, "", KeyEffect::Now, "Hosts to which durable actors may send HTTP requests, each as `HOST` or `HOST:PORT`. Without a port, 80 and 443 are allowed."),
     pyramid("group_rebalance_delay", ValueKind::Duration, "500ms", KeyEffect::Now, "How long the first member of an empty consumer group waits for more members before the first rebalance."),
+    pyramid("group_heartbeat_interval", ValueKind::Duration, "3s", KeyEffect::Now, "How often a consumer with group.protocol=consumer sends heartbeats. It learns of a new assignment within this time."),
+    pyramid("group_session_timeout", ValueKind::Duration, "45s", KeyEffect::Now, "A consumer with group.protocol=consumer loses its partitions after this time without a heartbeat."),
     pyramid("group_offsets_retention", ValueKind::Duration, "168h", KeyEffect::Now, "How long committed offsets are kept after a consumer group has lost its last member."),
     pyramid("query_memory", ValueKind::Bytes, "512MiB", KeyEffect::Now, "Maximum memory of all SQL queries together. A single query may use half of it."),
     pyramid("query_time_max", ValueKind::Duration, "5m", KeyEffect::Now, "Maximum duration of a SQL query."),

@@ -77,6 +77,8 @@ pub struct PyramidSettings {
     pub actor_idle_timeout: Duration,
     pub outbound_hosts: OutboundHosts,
     pub group_rebalance_delay: Duration,
+    pub group_heartbeat_interval: Duration,
+    pub group_session_timeout: Duration,
     pub group_offsets_retention: Duration,
     pub query_memory_bytes: u64,
     pub query_time_max: Duration,
@@ -187,6 +189,8 @@ impl PyramidSettings {
             )
             .expect("the value was checked"),
             group_rebalance_delay: keys.duration("group_rebalance_delay"),
+            group_heartbeat_interval: keys.duration("group_heartbeat_interval"),
+            group_session_timeout: keys.duration("group_session_timeout"),
             group_offsets_retention: keys.duration("group_offsets_retention"),
             query_memory_bytes: keys.number("query_memory"),
             query_time_max: keys.duration("query_time_max"),

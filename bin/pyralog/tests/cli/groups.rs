@@ -137,7 +137,7 @@ fn groups_are_listed_described_reset_and_deleted() {
     let list = node.json(&["group", "list"]);
     assert_eq!(
         list,
-        json!([{ "name": "readers", "state": "Empty", "protocol_type": "", "member_count": 0 }])
+        json!([{ "name": "readers", "state": "Empty", "group_type": "classic", "protocol_type": "", "member_count": 0 }])
     );
     let offset = &node.json(&["group", "describe", "readers"])["offsets"][0];
     assert_eq!(

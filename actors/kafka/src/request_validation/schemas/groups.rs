@@ -2,11 +2,12 @@
 //! offset costs only what is stored for the response.
 
 use super::{
-    BOOL, FieldSchema, FieldType, I8, I32, I32_ARRAY, I64, NULLABLE_BYTES, NULLABLE_STRING, STRING,
-    STRING_ARRAY, all_versions, array, from_version, up_to_version,
+    BOOL, FieldSchema, FieldType, I8, I32, I32_ARRAY, I64, NULLABLE_BYTES, NULLABLE_STRING,
+    NULLABLE_STRING_ARRAY, STRING, STRING_ARRAY, UUID, all_versions, array, from_version,
+    up_to_version,
 };
 use bytes::Bytes;
-use pyralog_groups::{GroupError, LeavingMember};
+use pyralog_groups::{GroupError, LeavingMember, TopicId};
 
 const fn version_range(min_version: i16, max_version: i16, field_type: FieldType) -> FieldSchema {
     FieldSchema { min_version, max_version, field_type }
@@ -86,6 +87,8 @@ pub(crate) const OFFSET_FETCH: &[FieldSchema] = &[
         8,
         array::<(&str, u64)>(&[
             all_versions(STRING),
+            from_version(9, NULLABLE_STRING), // member id
+            from_version(9, I32),             // member epoch
             all_versions(FieldType::NullableArray(size_of::<&str>(), OFFSET_FETCH_TOPIC)),
         ]),
     ),
@@ -109,3 +112,24 @@ pub(crate) const DESCRIBE_GROUPS: &[FieldSchema] = &[
 ];
 
 pub(crate) const DELETE_GROUPS: &[FieldSchema] = &[all_versions(STRING_ARRAY)];
+
+pub(crate) const CONSUMER_GROUP_HEARTBEAT: &[FieldSchema] = &[
+    all_versions(STRING),
+    all_versions(STRING),                // member id
+    all_versions(I32),                   // member epoch
+    all_versions(NULLABLE_STRING),       // group instance id
+    all_versions(NULLABLE_STRING),       // rack
+    all_versions(I32),                   // rebalance timeout
+    all_versions(NULLABLE_STRING_ARRAY), // topics
+    from_version(1, NULLABLE_STRING),    // regular expression
+    all_versions(NULLABLE_STRING),       // assignor
+    all_versions(FieldType::NullableArray(
+        size_of::<(TopicId, Vec<u32>)>(),
+        &[all_versions(UUID), all_versions(I32_ARRAY)],
+    )),
+];
+
+pub(crate) const CONSUMER_GROUP_DESCRIBE: &[FieldSchema] = &[
+    all_versions(STRING_ARRAY),
+    all_versions(BOOL), // include authorized operations
+];

@@ -72,7 +72,7 @@ async fn every_version_commits_and_fetches_offsets_with_metadata() {
         }
         assert_eq!(errors(&mut client, version, &request).await, [0]);
         let epoch = if version >= 6 { 3 } else { -1 };
-        for version in 1..=8 {
+        for version in 1..=9 {
             let (error, found) =
                 fetch_offsets(&mut client, version, "readers", Some(("flights", &[0, 1]))).await;
             let epoch = if version >= 5 { epoch } else { -1 };

@@ -29,6 +29,8 @@ const RACK_BYTES_MAX: usize = 255;
 
 /// Default rebalance timeout of Kafka clients.
 const GROUP_REBALANCE_DELAY_MAX: Duration = Duration::from_secs(300);
+const GROUP_HEARTBEAT_INTERVAL_MIN: Duration = Duration::from_millis(100);
+const GROUP_SESSION_TIMEOUT_MAX: Duration = Duration::from_secs(1_800);
 
 impl NodeSettings {
     /// Checks bounds and dependencies between keys.
@@ -223,6 +225,17 @@ impl PyramidSettings {
             self.scrub_bytes_per_second > 0,
             "scrub_rate is 0 bytes".into(),
             "to disable scans, set scrub_interval to 0s",
+        )?;
+        let (interval, timeout) = (self.group_heartbeat_interval, self.group_session_timeout);
+        require(
+            timeout <= GROUP_SESSION_TIMEOUT_MAX,
+            format!("group_session_timeout is {timeout:?}"),
+            "choose at most 30m: the partitions of a dead consumer have no reader for that long",
+        )?;
+        require(
+            (GROUP_HEARTBEAT_INTERVAL_MIN..=timeout / 2).contains(&interval),
+            format!("group_heartbeat_interval is {interval:?}"),
+            "choose at least 100ms, and at most half of group_session_timeout",
         )?;
         require(
             self.group_rebalance_delay <= GROUP_REBALANCE_DELAY_MAX,
