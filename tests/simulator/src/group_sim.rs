@@ -16,6 +16,7 @@ mod broker;
 mod chaos;
 mod checker;
 mod client;
+mod consumers;
 mod link;
 mod quiet;
 mod standalone;
@@ -26,6 +27,7 @@ use crate::tally::tally;
 use broker::Broker;
 use checker::Checker;
 use client::Client;
+pub use consumers::{ConsumerTally, simulate_consumers};
 use link::Link;
 use pyralog_env::{MonotonicTime, WallMillis};
 use pyralog_groups::{

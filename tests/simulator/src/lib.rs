@@ -18,6 +18,7 @@
 //! - [`simulate_lanes`]: lanes of ids that several nodes lease.
 //! - [`simulate_allocation`]: Obelisks with a Raft log, and all nodes that lease from them.
 //! - [`simulate_groups`]: the coordinator of a consumer group and its clients.
+//! - [`simulate_consumers`]: the same coordinator with clients of both group protocols.
 //!
 //! Every simulation follows from its seed, so a failure can be repeated with the seed alone.
 
@@ -38,7 +39,7 @@ mod tally;
 pub use allocation_sim::{AllocationBug, AllocationPlan, AllocationTally, simulate_allocation};
 pub use arena_sim::{ArenaPlan, ArenaTally, simulate_arena};
 pub use durability_sim::{DurabilityPlan, DurabilityTally, simulate_durability};
-pub use group_sim::{GroupPlan, GroupTally, simulate_groups};
+pub use group_sim::{ConsumerTally, GroupPlan, GroupTally, simulate_consumers, simulate_groups};
 pub use lane_sim::{LaneBug, LanePlan, LaneTally, simulate_lanes};
 pub use log_sim::{LogPlan, simulate_log};
 pub use replica_sim::{ReplicaPlan, ReplicaTally, simulate_replicas};

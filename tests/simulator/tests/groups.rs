@@ -5,7 +5,7 @@ use crate::simulations::{
     assert_counted, assert_repeatable, catch_bugs, is_full, print_summary, run_simulations,
 };
 use pyralog_groups::GroupMutation;
-use pyralog_simulator::{GroupPlan, simulate_groups};
+use pyralog_simulator::{GroupPlan, simulate_consumers, simulate_groups};
 
 const SIMULATIONS: u64 = 1_000;
 const SIMULATIONS_FULL: u64 = 30_000;
@@ -51,5 +51,39 @@ fn every_group_mutation_is_caught() {
     ];
     catch_bugs(bugs, SIMULATIONS_TO_CATCH, |bug, seed| {
         simulate_groups(seed, &GroupPlan { mutation: Some(bug), ..GroupPlan::default() })
+    });
+}
+
+#[test]
+fn no_partition_has_two_readers_with_the_consumer_protocol() {
+    let simulations = if is_full() { SIMULATIONS_FULL } else { SIMULATIONS };
+    let plan = GroupPlan::default();
+    let (total, simulations) =
+        run_simulations(simulations, 1, |seed| simulate_consumers(seed, &plan));
+    print_summary(&format!("{total}"));
+    if simulations >= SIMULATIONS {
+        assert_counted(&total.counts(), 50);
+    }
+}
+
+#[test]
+fn a_simulation_of_the_consumer_protocol_is_repeatable() {
+    assert_repeatable(|seed| simulate_consumers(seed, &GroupPlan::default()));
+}
+
+#[test]
+fn every_mutation_of_the_consumer_protocol_is_caught() {
+    use GroupMutation::*;
+    let bugs: [(GroupMutation, &[&str]); 7] = [
+        (ReleaseNotAwaited, &["GROUP"]),
+        (ReleaseNeverTimesOut, &["STUCK"]),
+        (AssignmentSentBeforeDurable, &["GROUP"]),
+        (RevocationNotStored, &["GROUP"]),
+        (RefusedChangesForgotten, &["GROUP"]),
+        (StaleEpochCommits, &["ZOMBIE"]),
+        (ConversionDropsAssignments, &["GROUP"]),
+    ];
+    catch_bugs(bugs, SIMULATIONS_TO_CATCH, |bug, seed| {
+        simulate_consumers(seed, &GroupPlan { mutation: Some(bug), ..GroupPlan::default() })
     });
 }

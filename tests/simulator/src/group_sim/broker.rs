@@ -20,9 +20,9 @@ pub(super) struct Broker {
     /// The number of the current start. Events for earlier starts are ignored.
     pub(super) process_id: u64,
     pub(super) machine: GroupCoordinator,
-    journal: AppendQueue,
-    log: SimulatedLog,
-    in_flight: Option<Vec<EncodedGroupRecord>>,
+    pub(super) journal: AppendQueue,
+    pub(super) log: SimulatedLog,
+    pub(super) in_flight: Option<Vec<EncodedGroupRecord>>,
     caller_next: u64,
     alarm: Option<MonotonicTime>,
     /// The number of the standalone client's log when the coordinator last looked.
@@ -38,6 +38,7 @@ impl Broker {
         let limits = GroupLimits { checkpoint_bytes_min: 6_000, ..GroupLimits::default() };
         let settings = Arc::new(GroupSettings {
             initial_rebalance_delay: Duration::from_millis(rng.below(2) * 300),
+            consumer_session_timeout: super::consumers::TIMEOUT,
             limits,
             ..GroupSettings::default()
         });
@@ -60,7 +61,7 @@ impl Broker {
     }
 
     /// A crash, and a start from the log.
-    fn restart(&mut self, rng: &SimRng, now: CoordinatorTime) -> Result<bool, String> {
+    pub(super) fn restart(&mut self, rng: &SimRng, now: CoordinatorTime) -> Result<bool, String> {
         let in_flight = self.in_flight.take();
         let torn = in_flight.is_some_and(|records| self.log.tear(rng, records));
         let folded = self.log.fold(self.mutation)?;
@@ -177,7 +178,7 @@ impl GroupSimulation {
 /// The log of the coordinator. It can refuse appends, lose the end of an append in a crash, and
 /// have its start removed.
 #[derive(Debug, Default)]
-struct SimulatedLog {
+pub(super) struct SimulatedLog {
     start: u64,
     records: Vec<EncodedGroupRecord>,
 }
