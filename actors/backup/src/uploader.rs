@@ -74,7 +74,7 @@ pub(crate) async fn run_uploader(
         manifest: Arc::default(),
         is_checked: false,
         // These records may have waited under the previous leader.
-        urgent_end: served.log.bounds().1,
+        urgent_end: served.log.stable_end(),
         must_rewrite: false,
         must_cut: false,
         next_commit: now,
@@ -145,7 +145,7 @@ impl Uploader {
         order: Option<UploadOrder>,
     ) -> Result<(), ApiError> {
         if order == Some(UploadOrder::Upload) {
-            (self.urgent_end, self.next_commit) = (self.served.log.bounds().1, Instant::now());
+            (self.urgent_end, self.next_commit) = (self.served.log.stable_end(), Instant::now());
         }
         self.follow_settings()?;
         // A bucket that fails may turn out to be lost.

@@ -32,6 +32,12 @@ pub enum CallServiceId {
     Backup = 17,
     /// The kinds, triggers and waiting messages of a Pyramid: `pyralog_durable`.
     DurableReport = 18,
+    /// A request for some coordinators of transactions: `pyralog_groups`.
+    TransactionCoordinators = 19,
+    /// The marker of a transaction, for the participants on a Pyramid: `pyralog_groups`.
+    TransactionMarkers = 20,
+    /// The batches that a query must leave out: `pyralog_shen`.
+    HiddenBatches = 21,
 }
 
 /// A service that has connections of its own, so that its data does not delay other calls.

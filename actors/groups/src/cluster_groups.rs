@@ -161,7 +161,7 @@ fn is_earlier_release(error: &ApiError) -> bool {
 }
 
 /// The error that the other Pyramid gets.
-fn api_error(error: GroupError) -> ApiError {
+pub(crate) fn api_error(error: GroupError) -> ApiError {
     match error {
         GroupError::Loading => ApiError::unavailable("the group's coordinator"),
         GroupError::Unavailable(cause) => cause,

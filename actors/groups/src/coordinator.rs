@@ -23,8 +23,9 @@ use crate::group_log::{GroupLog, GroupLogs, LogNumbers};
 use crate::groups::Groups;
 use crate::protocol::GroupError;
 use crate::settings::GroupSettings;
-use crate::state_machine::{GroupRequest, GroupResponse};
+use crate::state_machine::{CoordinatorInput, GroupRequest, GroupResponse};
 use crate::stored_state::{ReplayError, ReplayedLog};
+use crate::transactions::Transactions;
 use pyralog_behaviour::{ActorSnapshot, ChildSpec, Observe, Vitals};
 use pyralog_env::{Clock, Entropy};
 use pyralog_model::ErrorCode;
@@ -78,6 +79,8 @@ pub enum CoordinatorMessage {
     LogLost,
     /// An append has ended; with the term of its coordinator and the offset of its first record.
     Appended(u64, Result<u64, FencedAppendError>),
+    /// Markers were written, or ids were leased; with the term of the coordinator that asked for it.
+    Completed(u64, CoordinatorInput),
     /// A timer is due.
     Tick,
     /// Logs were created or deleted.
@@ -101,6 +104,7 @@ pub(crate) struct CoordinatorArguments {
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) entropy: Arc<dyn Entropy>,
     pub(crate) settings: Arc<GroupSettings>,
+    pub(crate) transactions: Option<Transactions>,
     pub(crate) vitals: Vitals,
 }
 
@@ -159,6 +163,7 @@ impl Actor for CoordinatorActor {
                             outcome => outcome?,
                         }
                     }
+                    CoordinatorMessage::Completed(term, input) => running.completed(term, input),
                     CoordinatorMessage::Tick => running.tick(),
                     CoordinatorMessage::LogsChanged => running.logs_changed(),
                     CoordinatorMessage::Replayed(..)

@@ -8,13 +8,15 @@ use crate::group_log::{GroupLogs, ShenLogs, coordinator_of};
 use crate::protocol::*;
 use crate::settings::GroupSettings;
 use crate::state_machine::{GroupRequest, GroupResponse, OffsetLookup, dead_group};
+use crate::transactions::Transactions;
 use futures::future::try_join_all;
 use pyralog_behaviour::Vitals;
 use pyralog_env::{Clock, Entropy};
-use pyralog_model::ErrorCode;
+use pyralog_model::{ErrorCode, TransactionId};
 use pyralog_shen::{SHARDS_MAX, Shen};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::OnceCell;
 
 /// The longest name of a group in bytes.
 const NAME_BYTES_MAX: usize = 249;
@@ -28,6 +30,8 @@ const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 #[derive(Debug, Clone)]
 pub struct Groups {
     shared: Arc<Shared>,
+    /// The coordinators need it for transactions.
+    shen: Option<Shen>,
 }
 
 #[derive(Debug)]
@@ -38,6 +42,8 @@ struct Shared {
     settings: Arc<GroupSettings>,
     /// By the number of the coordinator.
     slots: Vec<Arc<CoordinatorSlot>>,
+    /// Set when a transactional producer has come to this node.
+    first_producer: OnceCell<()>,
 }
 
 type GroupResult<T> = Result<T, GroupError>;
@@ -57,10 +63,11 @@ impl Groups {
         entropy: Arc<dyn Entropy>,
         settings: GroupSettings,
     ) -> Groups {
-        Groups::with_logs(Arc::new(ShenLogs::new(&shen)), clock, entropy, settings)
+        let groups = Groups::with_logs(Arc::new(ShenLogs::new(&shen)), clock, entropy, settings);
+        Groups { shen: Some(shen), ..groups }
     }
 
-    /// Groups that are stored in any [`GroupLogs`].
+    /// Groups that are stored in any [`GroupLogs`]. They have no transactions.
     pub fn with_logs(
         logs: Arc<dyn GroupLogs>,
         clock: Arc<dyn Clock>,
@@ -70,7 +77,17 @@ impl Groups {
         let slot = |_| Arc::new(CoordinatorSlot::new(settings.limits.requests_max));
         let slots = (0..SHARDS_MAX).map(slot).collect();
         let settings = Arc::new(settings);
-        Groups { shared: Arc::new(Shared { logs, clock, entropy, settings, slots }) }
+        Groups {
+            shared: Arc::new(Shared {
+                logs,
+                clock,
+                entropy,
+                settings,
+                slots,
+                first_producer: OnceCell::new(),
+            }),
+            shen: None,
+        }
     }
 
     /// Creates the internal log if it is missing, and waits until the coordinator of this group
@@ -80,11 +97,15 @@ impl Groups {
     /// The name is invalid, the coordinator is on another node, the log cannot be created, or the
     /// wait takes too long.
     pub async fn ensure_coordinator(&self, group: &str) -> GroupResult<()> {
-        check_name(group)?;
+        check_group_name(group)?;
+        self.ensure_running(self.coordinator_of(group)).await
+    }
+
+    pub(crate) async fn ensure_running(&self, number: u32) -> GroupResult<()> {
         if !self.shared.logs.exists().unwrap_or(false) {
             self.shared.logs.create().await.map_err(GroupError::Unavailable)?;
         }
-        self.wait_for_coordinator(self.coordinator_of(group)).await
+        self.wait_for_coordinator(number).await
     }
 
     /// Joins a group. Returns when all members have joined.
@@ -126,9 +147,21 @@ impl Groups {
         results(self.call(&group, GroupRequest::Commit(commit)).await?)
     }
 
+    /// Like `commit`, but the offsets stay pending until the transaction ends.
+    pub async fn commit_in_transaction(
+        &self,
+        commit: CommitOffsets,
+        producer: i64,
+        transaction: TransactionId,
+    ) -> GroupResult<Vec<GroupResult<()>>> {
+        let group = commit.group.clone();
+        let request = GroupRequest::CommitInTransaction { commit, producer, transaction };
+        results(self.call(&group, request).await?)
+    }
+
     /// Returns durable committed offsets.
     pub async fn fetch(&self, fetch: FetchOffsets) -> GroupResult<Vec<PartitionOffset>> {
-        check_name(&fetch.group)?;
+        check_group_name(&fetch.group)?;
         if !self.log_exists()? {
             let partitions = fetch.partitions.unwrap_or_default().into_iter();
             let uncommitted = |partition| PartitionOffset { partition, committed: None };
@@ -208,7 +241,7 @@ impl Groups {
 
     /// Describes a group. A missing group has the state `Dead`.
     pub async fn describe(&self, group: &str) -> GroupResult<GroupDescription> {
-        check_name(group)?;
+        check_group_name(group)?;
         if !self.log_exists()? {
             return Ok(dead_group(group.to_owned()));
         }
@@ -244,6 +277,18 @@ impl Groups {
         &*self.shared.logs
     }
 
+    pub(crate) fn clock(&self) -> &dyn Clock {
+        &*self.shared.clock
+    }
+
+    pub(crate) fn settings(&self) -> &GroupSettings {
+        &self.shared.settings
+    }
+
+    pub(crate) fn first_producer(&self) -> &OnceCell<()> {
+        &self.shared.first_producer
+    }
+
     pub(crate) fn coordinator_arguments(
         &self,
         number: u32,
@@ -258,13 +303,14 @@ impl Groups {
             clock: Arc::clone(&shared.clock),
             entropy: Arc::clone(&shared.entropy),
             settings: Arc::clone(&shared.settings),
+            transactions: self.shen.as_ref().map(|shen| Transactions::new(self, shen)),
             vitals,
         }
     }
 
     /// Without the internal log there is no group.
     fn check_log_exists(&self, group: &str) -> GroupResult<()> {
-        check_name(group)?;
+        check_group_name(group)?;
         self.log_exists()?.then_some(()).ok_or(GroupError::NotFound)
     }
 
@@ -273,11 +319,11 @@ impl Groups {
     }
 
     async fn call(&self, group: &str, request: GroupRequest) -> GroupResult<GroupResponse> {
-        check_name(group)?;
+        check_group_name(group)?;
         self.call_coordinator(self.coordinator_of(group), request).await
     }
 
-    async fn call_coordinator(
+    pub(crate) async fn call_coordinator(
         &self,
         number: u32,
         request: GroupRequest,
@@ -297,12 +343,19 @@ impl Groups {
         group: &str,
         request: GroupRequest,
     ) -> GroupResult<GroupResponse> {
-        check_name(group)?;
-        let number = self.coordinator_of(group);
+        check_group_name(group)?;
+        self.call_confirmed(self.coordinator_of(group), request).await
+    }
+
+    pub(crate) async fn call_confirmed(
+        &self,
+        number: u32,
+        request: GroupRequest,
+    ) -> GroupResult<GroupResponse> {
         self.wait_for_coordinator(number).await?;
         // A coordinator that was paused may not know yet that another one has taken over.
         self.shared.logs.confirm_leader(number).await.map_err(GroupError::Unavailable)?;
-        self.call(group, request).await
+        self.call_coordinator(number, request).await
     }
 
     async fn wait_for_coordinator(&self, number: u32) -> GroupResult<()> {
@@ -328,7 +381,8 @@ impl Groups {
     }
 }
 
-fn check_name(group: &str) -> GroupResult<()> {
+/// Fails if no group can have this name.
+pub fn check_group_name(group: &str) -> GroupResult<()> {
     let is_valid = (1..=NAME_BYTES_MAX).contains(&group.len());
     is_valid.then_some(()).ok_or(GroupError::InvalidGroup)
 }
@@ -341,7 +395,7 @@ fn results(response: GroupResponse) -> GroupResult<Vec<GroupResult<()>>> {
 }
 
 /// A bug in the coordinator. The caller gets an error instead of a panic.
-fn unexpected_response(response: &GroupResponse) -> GroupError {
+pub(crate) fn unexpected_response(response: &impl std::fmt::Debug) -> GroupError {
     tracing::error!(?response, "a coordinator sent an unexpected response; please report it");
     unavailable()
 }

@@ -1,7 +1,7 @@
 //! Bugs that can be planted, to prove that the tests catch them. A build without the feature
 //! `mutants` contains none of them.
 
-/// A bug of consumer groups.
+/// A bug of consumer groups or of transactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum GroupMutation {
     /// A refused commit is written again later, after the caller got an error.
@@ -51,6 +51,30 @@ pub enum GroupMutation {
     StaleEpochCommits,
     /// The conversion of a classic group treats the partitions of its members as free.
     ConversionDropsAssignments,
+    /// A partition gets the consent although the transaction does not have it.
+    ConsentIgnoresParticipants,
+    /// Markers are sent before the decision is durable.
+    MarkersBeforeDecision,
+    /// A transaction begins while the previous one lacks markers.
+    NextBeginsBeforeMarkers,
+    /// A new instance of a producer gets the epoch of the old one.
+    InitKeepsEpoch,
+    /// A producer keeps its epoch after its transaction has timed out.
+    TimeoutKeepsEpoch,
+    /// A producer of the new protocol keeps its epoch after a transaction.
+    EndKeepsEpoch,
+    /// An EndTxn from an abandoned connection ends the next transaction.
+    LateEndCounts,
+    /// Offsets from an abandoned connection join the next transaction.
+    LateOffsetsCount,
+    /// An AddPartitionsToTxn from an abandoned connection begins a transaction.
+    LateAddBegins,
+    /// A group takes the offsets and markers of an earlier transaction for those of the open one.
+    LateGroupMessagesCount,
+    /// A repeated InitProducerId aborts a transaction that has begun after it.
+    LateInitAborts,
+    /// A repeated EndTxn gets an error.
+    RepeatedEndFails,
 }
 
 /// The planted bug, if there is one.

@@ -2,12 +2,15 @@
 //! versions. `consumer` has those of the consumer protocol.
 
 mod consumer;
+mod transactions;
 
 use bytes::Bytes;
 pub use consumer::*;
 use pyralog_model::{ApiError, LogNumber};
+use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use thiserror::Error;
+pub use transactions::*;
 
 /// JoinGroup.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -129,7 +132,7 @@ pub struct LeavingMember {
 }
 
 /// A partition by the name of its log.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TopicPartition {
     /// The name of the log.
     pub topic: String,

@@ -2,8 +2,9 @@
 //!
 //! ```text
 //!  key    version u16 ─ Group{group} │ Offset{group, topic, partition} │ Checkpoint{edge}
-//!                       │ ConsumerGroup{group} │ Consumer{group, member}
+//!                       │ ConsumerGroup{group} │ Consumer{group, member} │ Transaction
 //!  value  version u16 ─ the generation, the offset, the number of records, the epoch, or the member
+//!                       or a `TransactionRecord`
 //!         null: the group, the offset or the member is deleted
 //!
 //!  an offset   version 1: offset, epoch, metadata, time     version 2: and the number of its log
@@ -16,6 +17,7 @@ mod codec;
 mod consumer;
 #[cfg(test)]
 mod tests;
+mod transactions;
 
 use crate::protocol::{CommittedOffset, TopicPartition};
 pub use codec::{ByteString, EncodedGroupRecord, GroupRecordError};
@@ -24,6 +26,7 @@ pub use consumer::{
 };
 use pyralog_model::LogNumber;
 use serde::{Deserialize, Serialize};
+pub use transactions::*;
 
 /// A change of the stored state.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,6 +63,8 @@ pub enum GroupRecord {
         /// The member; `None` if it is removed.
         value: Option<Box<StoredConsumer>>,
     },
+    /// A change of the transactions, or of the pending offsets of a group.
+    Transaction(TransactionRecord),
     /// The start of a checkpoint, which contains the whole state.
     CheckpointBegins,
     /// The end of a checkpoint.
@@ -70,14 +75,17 @@ pub enum GroupRecord {
 }
 
 impl GroupRecord {
-    /// The group that the record changes. The ends of a checkpoint have none.
+    /// The group that the record changes, if there is one.
     pub(crate) fn group(&self) -> Option<&str> {
         match self {
             GroupRecord::Group { group, .. }
             | GroupRecord::Offset { group, .. }
             | GroupRecord::ConsumerGroup { group, .. }
+            | GroupRecord::Transaction(TransactionRecord::Pending(group, ..))
             | GroupRecord::Consumer { group, .. } => Some(group),
-            GroupRecord::CheckpointBegins | GroupRecord::CheckpointEnds { .. } => None,
+            GroupRecord::Transaction(_)
+            | GroupRecord::CheckpointBegins
+            | GroupRecord::CheckpointEnds { .. } => None,
         }
     }
 }
@@ -123,7 +131,7 @@ pub struct StoredMember {
 }
 
 /// A committed offset.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredOffset {
     /// The next offset to read.
     pub offset: i64,

@@ -25,6 +25,8 @@ pub struct GroupSettings {
     pub retention_check_interval: Duration,
     /// The limits of each coordinator.
     pub limits: GroupLimits,
+    /// The settings of transactions.
+    pub transactions: TransactionSettings,
 }
 
 impl Default for GroupSettings {
@@ -39,6 +41,7 @@ impl Default for GroupSettings {
             offsets_retention: Duration::from_secs(7 * 24 * 60 * 60),
             retention_check_interval: Duration::from_secs(600),
             limits: GroupLimits::default(),
+            transactions: TransactionSettings::default(),
         }
     }
 }
@@ -87,6 +90,36 @@ impl Default for GroupLimits {
             queue_bytes_max: 16 << 20,
             requests_max: 4_096,
             checkpoint_bytes_min: 1 << 20,
+        }
+    }
+}
+
+/// The settings of transactions. The limits are those of one coordinator.
+#[derive(Debug, Clone)]
+pub struct TransactionSettings {
+    /// The longest timeout that a producer may ask for.
+    pub timeout_max: Duration,
+    /// An idle transactional id is forgotten after this time.
+    pub id_expiration: Duration,
+    /// The interval between searches for transactions that no coordinator knows.
+    pub check_interval: Duration,
+    /// The most transactional ids.
+    pub ids_max: usize,
+    /// The most partitions and groups in one transaction.
+    pub participants_max: usize,
+    /// The most bytes of transactions and pending offsets. They count as part of the stored state.
+    pub state_bytes_max: usize,
+}
+
+impl Default for TransactionSettings {
+    fn default() -> TransactionSettings {
+        TransactionSettings {
+            timeout_max: Duration::from_secs(3_600),
+            id_expiration: Duration::from_secs(7 * 24 * 60 * 60),
+            check_interval: Duration::from_secs(30),
+            ids_max: 100_000,
+            participants_max: 10_000,
+            state_bytes_max: 32 << 20,
         }
     }
 }

@@ -33,6 +33,7 @@ mod static_members;
 #[cfg(test)]
 mod tests;
 mod timers;
+mod transactions;
 
 use crate::protocol::FetchOffsets;
 use crate::stored_state::StoredState;
@@ -45,11 +46,13 @@ pub use input::{
 };
 use pyralog_env::MonotonicTime;
 use std::collections::{BTreeMap, VecDeque};
+use transactions::TransactionCoordinator;
 
-/// The coordinator of some groups.
+/// The coordinator of some groups and transactional ids.
 #[derive(Debug)]
 pub struct GroupCoordinator {
     groups: BTreeMap<String, Group>,
+    transactions: TransactionCoordinator,
     stored: StoredState,
     /// Fetches that wait for earlier commits of their group, each with the last of these.
     waiting_fetches: VecDeque<(WriteId, CallerId, FetchOffsets)>,
@@ -75,6 +78,10 @@ impl GroupCoordinator {
             }
             CoordinatorInput::Catalog(catalog) => self.set_catalog(catalog),
             CoordinatorInput::LogsDeleted(logs) => self.delete_offsets_of_logs(&logs),
+            CoordinatorInput::MarkersWritten { name, transaction } => {
+                self.markers_written(&name, transaction)
+            }
+            CoordinatorInput::IdsLeased(blocks) => self.ids_leased(blocks),
         }
         std::mem::swap(effects, &mut self.context.effects);
     }
@@ -126,6 +133,10 @@ impl GroupCoordinator {
             GroupRequest::CheckFetchingMember(member) => self.check_fetch(caller, &member),
             GroupRequest::Leave(leave) => self.leave(caller, leave),
             GroupRequest::Commit(commit) => self.commit(caller, commit),
+            GroupRequest::CommitInTransaction { commit, producer, transaction } => {
+                self.commit_in_transaction(caller, commit, producer, transaction);
+            }
+            GroupRequest::Transaction(request) => self.handle_transaction_request(caller, request),
             GroupRequest::Fetch(fetch) => self.fetch(caller, fetch),
             GroupRequest::List(states) => self.list(caller, &states),
             GroupRequest::Describe(group) => self.describe(caller, group),

@@ -1,6 +1,8 @@
 //! The durable state of a coordinator, and how it is rebuilt from the log. The running coordinator
 //! holds the same state, and changes it only by durable records.
 
+mod transactions;
+
 use crate::protocol::TopicPartition;
 use crate::record::{
     GroupRecord, GroupRecordError, StoredConsumer, StoredConsumerGroup, StoredGeneration,
@@ -8,15 +10,17 @@ use crate::record::{
 };
 use std::collections::BTreeMap;
 use thiserror::Error;
+pub(crate) use transactions::StoredTransactions;
 
 /// The approximate bytes of an entry without its strings.
 const ENTRY_BYTES: usize = 48;
 
-/// All groups of a coordinator, as far as they are durable.
+/// All groups and transactions of a coordinator, as far as they are durable.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct StoredState {
     groups: BTreeMap<String, StoredGroup>,
     bytes: usize,
+    pub(crate) transactions: StoredTransactions,
 }
 
 /// A group, as far as it is durable.
@@ -110,6 +114,9 @@ impl StoredState {
                 self.count_bytes(previous.as_ref().map(bytes), value.as_deref().map(bytes));
                 self.remove_if_empty(group);
             }
+            GroupRecord::Transaction(record) => {
+                self.transactions.apply(record).iter().for_each(|committed| self.apply(committed));
+            }
             GroupRecord::CheckpointBegins | GroupRecord::CheckpointEnds { .. } => {}
         }
     }
@@ -126,16 +133,20 @@ impl StoredState {
 
     /// The approximate bytes of a checkpoint.
     pub fn bytes(&self) -> usize {
-        self.bytes
+        self.bytes + self.transactions.bytes
     }
 
     /// The records of a checkpoint. They are created one by one, because a copy of the whole state
     /// would double its memory.
     pub fn checkpoint(&self) -> impl Iterator<Item = GroupRecord> {
         let records = self.groups.values().map(StoredGroup::record_count).sum::<usize>() as u64;
+        let records = records + self.transactions.records().count() as u64;
         let groups = self.groups.iter().flat_map(|(name, group)| group.records(name));
         let end = GroupRecord::CheckpointEnds { records };
-        std::iter::once(GroupRecord::CheckpointBegins).chain(groups).chain(std::iter::once(end))
+        std::iter::once(GroupRecord::CheckpointBegins)
+            .chain(groups)
+            .chain(self.transactions.records())
+            .chain(std::iter::once(end))
     }
 
     fn count_bytes(&mut self, previous: Option<usize>, new: Option<usize>) {
@@ -276,6 +287,7 @@ impl LogReplay {
         self.checkpoint_records = match record {
             GroupRecord::CheckpointBegins if count == 0 => Some(1),
             GroupRecord::CheckpointEnds { records } if count > 0 && *records == count - 1 => None,
+            GroupRecord::Transaction(_) if count > 0 => Some(count + 1),
             _ if count > 0 && record.group().is_some() => Some(count + 1),
             _ => return Err(ReplayError::NoCheckpoint { start: self.start }),
         };

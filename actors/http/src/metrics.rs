@@ -15,6 +15,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use pyralog_api::Readiness;
 use pyralog_behaviour::TreeNode;
+use pyralog_groups::Transactions;
 use pyralog_model::PartitionId;
 use pyralog_pharaoh::{DirectoryCopyState, ObeliskRequest, ObeliskResponse};
 use std::fmt::{Display, Write};
@@ -32,12 +33,24 @@ pub async fn metrics(context: HttpContext) -> Response {
     write_partitions(&context, &mut page);
     replicas::write_replicas(&context, &mut page).await;
     lag::write_group_lags(&context, &mut page).await;
+    write_transactions(&context, &mut page).await;
     if let Some(tree) = context.tree.get() {
         write_actors(&tree.snapshot(SNAPSHOT_TIMEOUT).await, &mut page);
     }
     context.route_metrics.write(&mut page);
     (context.additional_metrics)(&mut page);
     ([(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], page.0).into_response()
+}
+
+#[rustfmt::skip]
+async fn write_transactions(context: &HttpContext, page: &mut PrometheusPage) {
+    let Some((groups, shen)) = context.groups.as_ref().zip(context.shen.as_ref()) else { return };
+    let ages = Transactions::new(groups, shen).unfinished_ages().await;
+    let oldest = ages.iter().max().copied().unwrap_or_default().as_secs_f64();
+    page.metrics(&[
+        ("pyralog_transactions_open", "gauge", "Transactions of this node's coordinators that are open or lack markers.", &ages.len()),
+        ("pyralog_transaction_oldest_seconds", "gauge", "The age of the oldest of them.", &oldest),
+    ]);
 }
 
 #[rustfmt::skip]

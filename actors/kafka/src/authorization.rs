@@ -4,7 +4,7 @@
 use crate::context::KafkaContext;
 use crate::kafka_errors::{CLUSTER_AUTHORIZATION_FAILED, KafkaError, kafka_error};
 use crate::request::KafkaRequest;
-use pyralog_groups::GroupError;
+use pyralog_groups::{GroupError, TransactionResult};
 use pyralog_model::{ApiError, CLUSTER_NAME, ErrorCode, Operation, ResourceType};
 use pyralog_shen::LogMetadata;
 use std::sync::Arc;
@@ -20,6 +20,8 @@ pub(crate) enum ApiPermission {
     Log(Operation),
     /// This operation on each group of the request.
     Group(Operation),
+    /// This operation on each transactional id of the request.
+    TransactionalId(Operation),
     /// This operation on the cluster.
     Cluster(Operation),
 }
@@ -51,6 +53,7 @@ impl KafkaRequest {
         match self.api.permission {
             ApiPermission::Log(operation)
             | ApiPermission::Group(operation)
+            | ApiPermission::TransactionalId(operation)
             | ApiPermission::Cluster(operation) => operation,
             ApiPermission::Nothing | ApiPermission::Login => {
                 unreachable!("the API has no resources")
@@ -83,6 +86,10 @@ impl KafkaRequest {
         self.caller
             .check(self.operation(), ResourceType::Group, name)
             .map_err(GroupError::Unavailable)
+    }
+
+    pub(crate) fn authorize_transactional_id(&self, name: &str) -> TransactionResult<()> {
+        Ok(self.caller.check(self.operation(), ResourceType::TransactionalId, name)?)
     }
 
     pub(crate) fn authorize_cluster(&self) -> Result<(), KafkaError> {

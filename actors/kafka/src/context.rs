@@ -7,7 +7,7 @@ use crate::kafka_errors::UNKNOWN_TOPIC_OR_PARTITION;
 use crate::metrics::KafkaMetrics;
 use crate::settings::{KafkaSettings, NamedListener};
 use pyralog_access::Access;
-use pyralog_groups::Groups;
+use pyralog_groups::{Groups, Transactions};
 use pyralog_shen::{BrokerAddress, Shen};
 use std::net::SocketAddr;
 use std::num::NonZero;
@@ -31,6 +31,7 @@ pub(crate) struct KafkaContext {
     pub shen: Shen,
     pub access: Access,
     pub groups: Groups,
+    pub transactions: Transactions,
     pub producer_ids: Arc<dyn ProducerIdSource>,
     pub settings: KafkaSettings,
     pub metrics: KafkaMetrics,
@@ -67,6 +68,7 @@ impl KafkaContext {
     ) -> KafkaContext {
         let bytes = settings.global_bytes_max;
         KafkaContext {
+            transactions: Transactions::new(&groups, &shen),
             shen,
             access,
             groups,

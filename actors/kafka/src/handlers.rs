@@ -35,6 +35,7 @@ pub(crate) mod offset_for_leader_epoch;
 pub(crate) mod produce;
 pub(crate) mod scram_credentials;
 pub(crate) mod sync_group;
+pub(crate) mod transactions;
 
 mod admin;
 mod authorized_operations;

@@ -4,7 +4,7 @@
 //! since 0.11 retries. A permanent error must have a code that is not retriable: otherwise the client
 //! retries for ever.
 
-use pyralog_groups::GroupError;
+use pyralog_groups::{GroupError, TransactionError};
 use pyralog_model::{BatchError, CompressionError, ErrorCode, RecordsError};
 
 /// Kafka's error code and a message.
@@ -47,11 +47,17 @@ pub(crate) const INVALID_REPLICA_ASSIGNMENT: i16 = 39;
 pub(crate) const INVALID_CONFIG: i16 = 40;
 pub(crate) const INVALID_REQUEST: i16 = 42;
 pub(crate) const UNSUPPORTED_FOR_MESSAGE_FORMAT: i16 = 43;
+pub(crate) const POLICY_VIOLATION: i16 = 44;
 pub(crate) const OUT_OF_ORDER_SEQUENCE_NUMBER: i16 = 45;
 pub(crate) const DUPLICATE_SEQUENCE_NUMBER: i16 = 46;
 pub(crate) const INVALID_PRODUCER_EPOCH: i16 = 47;
+pub(crate) const INVALID_TXN_STATE: i16 = 48;
+pub(crate) const INVALID_PRODUCER_ID_MAPPING: i16 = 49;
+pub(crate) const INVALID_TRANSACTION_TIMEOUT: i16 = 50;
+pub(crate) const CONCURRENT_TRANSACTIONS: i16 = 51;
 pub(crate) const TRANSACTIONAL_ID_AUTHORIZATION_FAILED: i16 = 53;
 pub(crate) const SECURITY_DISABLED: i16 = 54;
+pub(crate) const OPERATION_NOT_ATTEMPTED: i16 = 55;
 pub(crate) const KAFKA_STORAGE_ERROR: i16 = 56;
 pub(crate) const SASL_AUTHENTICATION_FAILED: i16 = 58;
 pub(crate) const UNKNOWN_PRODUCER_ID: i16 = 59;
@@ -70,10 +76,13 @@ pub(crate) const ELECTION_NOT_NEEDED: i16 = 84;
 pub(crate) const NO_REASSIGNMENT_IN_PROGRESS: i16 = 85;
 pub(crate) const GROUP_SUBSCRIBED_TO_TOPIC: i16 = 86;
 pub(crate) const INVALID_RECORD: i16 = 87;
+pub(crate) const UNSTABLE_OFFSET_COMMIT: i16 = 88;
+pub(crate) const PRODUCER_FENCED: i16 = 90;
 pub(crate) const RESOURCE_NOT_FOUND: i16 = 91;
 pub(crate) const DUPLICATE_RESOURCE: i16 = 92;
 pub(crate) const UNACCEPTABLE_CREDENTIAL: i16 = 93;
 pub(crate) const UNKNOWN_TOPIC_ID: i16 = 100;
+pub(crate) const TRANSACTIONAL_ID_NOT_FOUND: i16 = 105;
 pub(crate) const FENCED_MEMBER_EPOCH: i16 = 110;
 pub(crate) const UNRELEASED_INSTANCE_ID: i16 = 111;
 pub(crate) const UNSUPPORTED_ASSIGNOR: i16 = 112;
@@ -180,6 +189,35 @@ pub(crate) fn records_error(error: &RecordsError) -> i16 {
         // Clients split the batch after this error.
         RecordsError::Compression(CompressionError::TooLarge { .. }) => MESSAGE_TOO_LARGE,
         _ => INVALID_RECORD,
+    }
+}
+
+/// Kafka's code for an error of a transaction's coordinator. Early versions lack PRODUCER_FENCED.
+pub(crate) fn transaction_error(error: &TransactionError, has_fenced_code: bool) -> i16 {
+    match error {
+        TransactionError::Unavailable(cause) => match cause.code {
+            // During an upgrade, earlier releases give the same answer. No client retries it.
+            ErrorCode::Forbidden | ErrorCode::NotSupported => TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+            ErrorCode::Elsewhere | ErrorCode::Unavailable => NOT_COORDINATOR,
+            _ => COORDINATOR_NOT_AVAILABLE,
+        },
+        TransactionError::Concurrent => CONCURRENT_TRANSACTIONS,
+        TransactionError::Fenced if has_fenced_code => PRODUCER_FENCED,
+        TransactionError::Fenced => INVALID_PRODUCER_EPOCH,
+        TransactionError::UnknownProducer => INVALID_PRODUCER_ID_MAPPING,
+        TransactionError::InvalidState => INVALID_TXN_STATE,
+        TransactionError::InvalidTimeout => INVALID_TRANSACTION_TIMEOUT,
+        TransactionError::InvalidName => INVALID_REQUEST,
+        TransactionError::Full => POLICY_VIOLATION,
+    }
+}
+
+/// Kafka's code if a partition or a group gets no consent. Clients expect no codes of the coordinator
+/// there, so its temporary errors become `retriable`.
+pub(crate) fn participant_error(error: &TransactionError, retriable: i16) -> i16 {
+    match transaction_error(error, false) {
+        NOT_COORDINATOR | COORDINATOR_NOT_AVAILABLE | CONCURRENT_TRANSACTIONS => retriable,
+        code => code,
     }
 }
 

@@ -42,6 +42,7 @@ enum FieldType {
     NullableStringArray,
     I32Array,
     NullableI32Array,
+    I64Array,
 }
 
 /// A field and the versions that have it, both included.
@@ -115,6 +116,10 @@ impl RequestValidator<'_> {
             FieldType::I32Array => {
                 let count = self.reader.count()?;
                 self.validate_numbers(count)?;
+            }
+            FieldType::I64Array => {
+                let count = self.reader.count()?;
+                self.validate_numbers(count.saturating_mul(2))?;
             }
             FieldType::NullableI32Array => {
                 let count = self.reader.nullable_count()?.unwrap_or(0);

@@ -7,7 +7,9 @@
 //! The versions do not follow the `kafka_protocol` codec, which claims versions that it does not decode
 //! completely.
 
-use crate::authorization::ApiPermission::{self, Cluster, Group, Log, Login, Nothing};
+use crate::authorization::ApiPermission::{
+    self, Cluster, Group, Log, Login, Nothing, TransactionalId,
+};
 use crate::context::{ConnectionAddresses, KafkaContext};
 use crate::handlers::*;
 use crate::request::{CloseReason, KafkaRequest};
@@ -75,7 +77,7 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
         key: ApiKey::Produce,
         permission: Log(Write),
         min_version: 3,
-        max_version: 10,
+        max_version: 12,
         first_flexible_version: 9,
         schema: schemas::PRODUCE,
         handler: ApiHandler::Produce,
@@ -240,7 +242,9 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
         max_version: 4,
         first_flexible_version: 3,
         schema: schemas::API_VERSIONS,
-        handler: ApiHandler::Other(|_, _, request| ready(api_versions::handle(request)).boxed()),
+        handler: ApiHandler::Other(|context, _, request| {
+            ready(api_versions::handle(context, request)).boxed()
+        }),
         decode: |request| request.decode::<ApiVersionsRequest>().map(drop),
     },
     SupportedApi {
@@ -283,13 +287,13 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
         key: ApiKey::InitProducerId,
         permission: Log(Write),
         min_version: 0,
-        max_version: 4,
+        max_version: 5,
         first_flexible_version: 2,
         schema: schemas::INIT_PRODUCER_ID,
-        handler: ApiHandler::Other(|context, _, request| {
-            init_producer_id::handle(context, request).boxed()
+        handler: ApiHandler::Other(|context, addresses, request| {
+            init_producer_id::handle(context, addresses, request).boxed()
         }),
-        decode: |request| Ok(init_producer_id::is_transactional(request).map(drop)?),
+        decode: |request| Ok(init_producer_id::read(request).map(drop)?),
     },
     SupportedApi {
         key: ApiKey::OffsetForLeaderEpoch,
@@ -302,6 +306,54 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
             offset_for_leader_epoch::handle(context, request).boxed()
         }),
         decode: |request| Ok(offset_for_leader_epoch::read(request).map(drop)?),
+    },
+    SupportedApi {
+        key: ApiKey::AddPartitionsToTxn,
+        permission: TransactionalId(Write),
+        min_version: 0,
+        max_version: 3,
+        first_flexible_version: 3,
+        schema: schemas::transactions::ADD_PARTITIONS,
+        handler: ApiHandler::Other(|context, addresses, request| {
+            transactions::add_partitions(context, addresses, request).boxed()
+        }),
+        decode: DECODED_BY_HANDLER,
+    },
+    SupportedApi {
+        key: ApiKey::AddOffsetsToTxn,
+        permission: TransactionalId(Write),
+        min_version: 0,
+        max_version: 4,
+        first_flexible_version: 3,
+        schema: schemas::transactions::ADD_OFFSETS,
+        handler: ApiHandler::Other(|context, addresses, request| {
+            transactions::add_offsets(context, addresses, request).boxed()
+        }),
+        decode: DECODED_BY_HANDLER,
+    },
+    SupportedApi {
+        key: ApiKey::EndTxn,
+        permission: TransactionalId(Write),
+        min_version: 0,
+        max_version: 5,
+        first_flexible_version: 3,
+        schema: schemas::transactions::END,
+        handler: ApiHandler::Other(|context, addresses, request| {
+            transactions::end(context, addresses, request).boxed()
+        }),
+        decode: DECODED_BY_HANDLER,
+    },
+    SupportedApi {
+        key: ApiKey::TxnOffsetCommit,
+        permission: TransactionalId(Write),
+        min_version: 0,
+        max_version: 5,
+        first_flexible_version: 3,
+        schema: schemas::transactions::OFFSET_COMMIT,
+        handler: ApiHandler::Other(|context, addresses, request| {
+            offset_commit::transactional::handle(context, addresses, request).boxed()
+        }),
+        decode: DECODED_BY_HANDLER,
     },
     SupportedApi {
         key: ApiKey::DescribeAcls,
@@ -529,6 +581,42 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
             ready(describe_cluster::handle(context, addresses, request)).boxed()
         }),
         decode: |request| request.decode::<DescribeClusterRequest>().map(drop),
+    },
+    SupportedApi {
+        key: ApiKey::DescribeProducers,
+        permission: Log(Read),
+        min_version: 0,
+        max_version: 0,
+        first_flexible_version: 0,
+        schema: schemas::transactions::DESCRIBE_PRODUCERS,
+        handler: ApiHandler::Other(|context, _, request| {
+            transactions::admin::describe_producers(context, request).boxed()
+        }),
+        decode: DECODED_BY_HANDLER,
+    },
+    SupportedApi {
+        key: ApiKey::DescribeTransactions,
+        permission: TransactionalId(Describe),
+        min_version: 0,
+        max_version: 0,
+        first_flexible_version: 0,
+        schema: schemas::transactions::DESCRIBE,
+        handler: ApiHandler::Other(|context, _, request| {
+            transactions::admin::describe(context, request).boxed()
+        }),
+        decode: DECODED_BY_HANDLER,
+    },
+    SupportedApi {
+        key: ApiKey::ListTransactions,
+        permission: TransactionalId(Describe),
+        min_version: 0,
+        max_version: 1,
+        first_flexible_version: 0,
+        schema: schemas::transactions::LIST,
+        handler: ApiHandler::Other(|context, _, request| {
+            transactions::admin::list(context, request).boxed()
+        }),
+        decode: DECODED_BY_HANDLER,
     },
     SupportedApi {
         key: ApiKey::ConsumerGroupHeartbeat,

@@ -17,4 +17,5 @@ mod offsets;
 mod producing;
 mod requests;
 mod retention;
+mod transactions;
 mod versions;

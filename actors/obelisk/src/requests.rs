@@ -72,6 +72,20 @@ impl ObeliskShared {
                     .await;
                 id.map(ObeliskResponse::TransactionId)
             }
+            ObeliskRequest::NewProducerIds { count, above } => {
+                let (counter, count) =
+                    (CounterNumber::PRODUCER_IDS, check_count(count, CLAIM_MAX)?);
+                let first =
+                    self.claim_internal_above(&self.producer_ids, counter, count, above).await?;
+                Ok(ObeliskResponse::ProducerId(ProducerId(first)))
+            }
+            ObeliskRequest::NewTransactionIds { count, above } => {
+                let (counter, count) =
+                    (CounterNumber::TRANSACTION_IDS, check_count(count, CLAIM_MAX)?);
+                let first =
+                    self.claim_internal_above(&self.transaction_ids, counter, count, above).await?;
+                Ok(ObeliskResponse::TransactionId(first))
+            }
             ObeliskRequest::NewIds(count) => {
                 check_count(count, IDS_MAX)?;
                 self.ids.generate(count, None).await.map(ObeliskResponse::Ids)
@@ -326,6 +340,8 @@ fn needs_issuance_guard(request: &ObeliskRequest) -> bool {
         ObeliskRequest::NewProducerId
             | ObeliskRequest::NewEpochLabels(_)
             | ObeliskRequest::NewTransactionId
+            | ObeliskRequest::NewProducerIds { .. }
+            | ObeliskRequest::NewTransactionIds { .. }
             | ObeliskRequest::NewIds(_)
             | ObeliskRequest::CausalId { .. }
             | ObeliskRequest::ClaimValues { .. }

@@ -17,6 +17,7 @@
 mod offset_allocator;
 mod pending_append;
 mod producer_sequences;
+mod transactions;
 
 pub use pending_append::{AppendResponse, PendingAppend};
 
@@ -28,14 +29,18 @@ use producer_sequences::{
     InFlightSessions, SequenceDecision, refusal, request_to_repeat, session_batch, session_of,
 };
 use pyralog_log::{
-    AppendRequest, Appended, CommitterRequest, CommitterResponse, PartitionGeneration,
-    PartitionLog, ScarabIds, SequenceCheck, SessionBatch, SessionState,
+    AppendRequest, Appended, BatchAdmission, CommitterRequest, CommitterResponse,
+    PartitionGeneration, PartitionLog, ScarabIds, SequenceCheck, SessionBatch, SessionState,
 };
-use pyralog_model::{ApiError, BatchHeader, ClusterBug, ErrorCode, LeaderEpoch, Offset, ScarabId};
+use pyralog_model::{
+    ApiError, BatchHeader, ClusterBug, ErrorCode, LeaderEpoch, Offset, ProducerEpoch, ScarabId,
+    TransactionId, TransactionMarker, TransactionOutcome,
+};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
+use transactions::{InFlightTransactions, MarkerDecision, TransactionStep};
 
 /// Bytes of appends that one partition may have in flight.
 const IN_FLIGHT_BYTES_MAX: usize = 32 << 20;
@@ -79,6 +84,7 @@ pub struct PartitionAppender {
 struct AppendState {
     offsets: OffsetAllocator,
     in_flight: InFlightSessions,
+    transactions: InFlightTransactions,
     last_id: Option<ScarabId>,
 }
 
@@ -115,6 +121,7 @@ impl PartitionAppender {
             state: Mutex::new(AppendState {
                 offsets,
                 in_flight: InFlightSessions::default(),
+                transactions: InFlightTransactions::default(),
                 last_id: inherited_id,
             }),
             reopening: tokio::sync::Mutex::new(()),
@@ -180,6 +187,7 @@ impl PartitionAppender {
         let mut state = self.state();
         state.offsets = OffsetAllocator::begin_epoch(opened, epoch);
         state.in_flight.clear();
+        state.transactions.clear();
         self.paused.send_replace(false);
     }
 
@@ -194,12 +202,64 @@ impl PartitionAppender {
 
     /// Queues the batches. The returned future resolves when they are as durable as the log
     /// promises.
-    pub async fn append(
+    pub fn append(
+        &self,
+        batches: Vec<(BatchHeader, Bytes)>,
+    ) -> impl Future<Output = Result<PendingAppend, ApiError>> {
+        self.append_with_consent(batches, None)
+    }
+
+    /// Like `append`. The first batch of a transaction needs the id that its coordinator has returned.
+    pub fn append_with_consent(
+        &self,
+        batches: Vec<(BatchHeader, Bytes)>,
+        consent: Option<TransactionId>,
+    ) -> impl Future<Output = Result<PendingAppend, ApiError>> {
+        let is_transactional = batches.iter().any(|(header, _)| header.is_transactional());
+        self.queue(batches, is_transactional.then_some(TransactionStep::Batch(consent)))
+    }
+
+    /// True unless the producer has an open transaction here.
+    pub fn needs_consent(&self, producer: ProducerEpoch) -> bool {
+        self.state().transactions.admit_batch(&self.log, producer, None) != BatchAdmission::Accepted
+    }
+
+    /// Queues a marker. The future of a duplicate resolves when the first marker is committed.
+    pub async fn append_marker(
+        &self,
+        marker: TransactionMarker,
+    ) -> Result<PendingAppend, ApiError> {
+        self.queue(vec![marker.encode()], Some(TransactionStep::Marker(marker))).await
+    }
+
+    /// Aborts a transaction that no coordinator knows, if it still begins at `first`. Its id is unknown, so
+    /// the marker repeats that of the last one.
+    pub async fn abort_orphan(
+        &self,
+        producer: ProducerEpoch,
+        first: Offset,
+    ) -> Result<PendingAppend, ApiError> {
+        let state = self.log.transactions_of(producer.id).0;
+        let coordinator = state.last.map_or(0, |last| last.marker.coordinator);
+        let marker = TransactionMarker {
+            producer,
+            transaction: state.last_id(),
+            coordinator,
+            outcome: TransactionOutcome::Abort,
+        };
+        self.queue(vec![marker.encode()], Some(TransactionStep::OrphanMarker(marker, first))).await
+    }
+
+    async fn queue(
         &self,
         mut batches: Vec<(BatchHeader, Bytes)>,
+        step: Option<TransactionStep>,
     ) -> Result<PendingAppend, ApiError> {
         self.check_copies()?;
-        let session_batch = session_batch(&batches)?;
+        let session_batch = match step {
+            None | Some(TransactionStep::Batch(_)) => session_batch(&batches)?,
+            Some(TransactionStep::Marker(_) | TransactionStep::OrphanMarker(..)) => None,
+        };
         let bytes: usize = batches.iter().map(|(_, batch)| batch.len()).sum();
         let admitted = self.acquire_bytes(bytes).await.inspect_err(|_| {
             session_batch.iter().for_each(|batch| self.state().in_flight.add_refused(batch));
@@ -217,7 +277,8 @@ impl PartitionAppender {
             let slot = self.store.reserve(durability).await?;
             let slot = if self.committed.is_some() { slot.delegated() } else { slot };
             self.check_open()?;
-            let attempt = match self.try_queue(slot, &mut batches, session_batch, has_waited) {
+            let attempt = match self.try_queue(slot, &mut batches, session_batch, step, has_waited)
+            {
                 Err(error) if error.code == ErrorCode::SequenceDuplicate => {
                     // The producer takes this answer as an acknowledgement, so all copies must
                     // have the batch. Its offset is unknown, but before the end of the log.
@@ -285,6 +346,7 @@ impl PartitionAppender {
         slot: CommitSlot,
         batches: &mut Vec<(BatchHeader, Bytes)>,
         session_batch: Option<SessionBatch>,
+        step: Option<TransactionStep>,
         has_waited: bool,
     ) -> Result<AppendAttempt, ApiError> {
         let mut state = self.state();
@@ -324,6 +386,32 @@ impl PartitionAppender {
                         false => self.store.gauges.sequence_refused(),
                     }
                     return Err(refusal(&batch, check));
+                }
+            }
+        }
+        let base_offset = state.offsets.next();
+        let marker = match (step, session_batch) {
+            (Some(TransactionStep::Marker(marker)), _) => Some((marker, None)),
+            (Some(TransactionStep::OrphanMarker(marker, first)), _) => Some((marker, Some(first))),
+            (Some(TransactionStep::Batch(consent)), Some(batch)) => {
+                let added = state.transactions.add_batch(
+                    &self.log,
+                    &SessionBatch { base_offset, ..batch },
+                    consent,
+                );
+                added.inspect_err(|_| state.in_flight.add_refused(&batch))?;
+                None
+            }
+            _ => None,
+        };
+        if let Some((marker, orphan)) = marker {
+            match state.transactions.add_marker(&self.log, marker, orphan, base_offset) {
+                MarkerDecision::Append => {}
+                MarkerDecision::StoredBefore(end) => {
+                    return Ok(AppendAttempt::AlreadyStored(Appended { base: end, end }));
+                }
+                MarkerDecision::Wait => {
+                    return Ok(AppendAttempt::Wait(slot.submit(CommitterRequest::Barrier, None)));
                 }
             }
         }
@@ -419,6 +507,7 @@ impl PartitionAppender {
         let mut state = self.state();
         // All earlier appends are decided. Those that the log does not have were refused.
         state.in_flight.clear();
+        state.transactions.clear();
         match state.offsets.resume(opened) {
             true => Ok(()),
             false => Err(ApiError::unavailable("the partition")),

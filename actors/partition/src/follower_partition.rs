@@ -22,7 +22,7 @@ impl FollowerPartition {
     /// The offsets that clients see.
     pub fn watermarks(&self) -> Watermarks {
         let (log_start, high) = (self.log.visible_start(), self.log.bounds().1);
-        Watermarks { log_start, high, epoch: self.epoch }
+        Watermarks { log_start, high, stable: self.log.stable_end().min(high), epoch: self.epoch }
     }
 
     /// A receiver that is notified when consumers may read further, and when the epoch ends.

@@ -5,7 +5,7 @@ use crate::services::PartitionServices;
 use crate::store::{HighWatermark, StartRequest, StoreHandle};
 use pyralog_directory::{Directory, LogEntry};
 use pyralog_log::{CommitterRequest, PartitionGeneration, PartitionLog};
-use pyralog_model::{ApiError, ErrorCode, LeaderEpoch, LogName, LogSettings, Offset};
+use pyralog_model::{ApiError, ErrorCode, Isolation, LeaderEpoch, LogName, LogSettings, Offset};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -67,11 +67,21 @@ pub struct Watermarks {
     pub log_start: Offset,
     /// The end of the acknowledged records.
     pub high: Offset,
+    /// The last stable offset: the start of the oldest open transaction, or else `high`.
+    pub stable: Offset,
     /// The present leader epoch.
     pub epoch: LeaderEpoch,
 }
 
 impl Watermarks {
+    /// The offset at which a read ends.
+    pub fn end(&self, isolation: Isolation) -> Offset {
+        match isolation {
+            Isolation::ReadCommitted => self.stable,
+            Isolation::ReadUncommitted => self.high,
+        }
+    }
+
     /// How many records a consumer that committed this offset still has to read. Records before
     /// the log start do not count.
     pub fn lag(&self, committed: i64) -> u64 {
@@ -145,7 +155,12 @@ impl ServedPartition {
         // The committer shows records to readers a moment before it moves the high watermark. A
         // reader that has seen them must not be told that the next offset is out of range.
         let high = self.committed.as_deref().unwrap_or(self.appender.durable()).get().max(end);
-        Watermarks { log_start, high, epoch: self.appender.epoch() }
+        Watermarks {
+            log_start,
+            high,
+            stable: self.log.stable_end().min(high),
+            epoch: self.appender.epoch(),
+        }
     }
 
     /// Removes the records before an offset, on all copies. Returns the new log start.

@@ -15,6 +15,7 @@ use pyralog_model::{
     LeaseName, LogicalTime, NodeName, ProducerId, ScarabId,
 };
 use ractor::rpc::CallResult;
+use std::ops::Range;
 use std::time::Duration;
 
 /// How long this node's copy of the directory may take to show a change that was just made.
@@ -307,6 +308,32 @@ impl Pharaoh {
     pub async fn new_transaction_id(&self) -> Result<u64, ApiError> {
         match self.call(ObeliskRequest::NewTransactionId, CALL_TIMEOUT).await? {
             ObeliskResponse::TransactionId(id) => Ok(id),
+            other => Err(Pharaoh::unexpected(&other)),
+        }
+    }
+
+    /// `count` consecutive producer ids that are greater than `above`.
+    ///
+    /// # Errors
+    /// `obelisk-away`.
+    pub async fn new_producer_ids(&self, count: u32, above: u64) -> Result<Range<u64>, ApiError> {
+        match self.call(ObeliskRequest::NewProducerIds { count, above }, CALL_TIMEOUT).await? {
+            ObeliskResponse::ProducerId(ProducerId(first)) => Ok(first..first + u64::from(count)),
+            other => Err(Pharaoh::unexpected(&other)),
+        }
+    }
+
+    /// `count` consecutive transaction ids that are greater than `above`.
+    ///
+    /// # Errors
+    /// `obelisk-away`.
+    pub async fn new_transaction_ids(
+        &self,
+        count: u32,
+        above: u64,
+    ) -> Result<Range<u64>, ApiError> {
+        match self.call(ObeliskRequest::NewTransactionIds { count, above }, CALL_TIMEOUT).await? {
+            ObeliskResponse::TransactionId(first) => Ok(first..first + u64::from(count)),
             other => Err(Pharaoh::unexpected(&other)),
         }
     }

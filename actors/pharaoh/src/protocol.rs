@@ -191,6 +191,21 @@ pub enum ObeliskRequest {
         /// The number of counters.
         count: u16,
     },
+    /// Consecutive producer ids for a coordinator of transactions. The response is `ProducerId`, with the
+    /// first one. Needs feature level 6.
+    NewProducerIds {
+        /// The number of ids.
+        count: u32,
+        /// All of them are greater.
+        above: u64,
+    },
+    /// The same for transaction ids. The response is `TransactionId`.
+    NewTransactionIds {
+        /// The number of ids.
+        count: u32,
+        /// All of them are greater.
+        above: u64,
+    },
 }
 
 /// The start of a node.
@@ -274,7 +289,7 @@ pub enum ObeliskResponse {
     TokenRenewed,
     /// To `AllocateTimestamps`: the first timestamp.
     StrictTimestamps(LogicalTime),
-    /// To `NewTransactionId`.
+    /// To `NewTransactionId` and `NewTransactionIds`.
     TransactionId(u64),
     /// To `AcquireLease`, `RenewLease` and `GetLease`. Without a holder, the answer to `GetLease`
     /// is the error `lease-lost`.

@@ -60,6 +60,8 @@ impl RetryPolicy {
             | ObeliskRequest::CausalId { .. }
             | ObeliskRequest::GetCounter(_)
             | ObeliskRequest::NewTransactionId
+            | ObeliskRequest::NewProducerIds { .. }
+            | ObeliskRequest::NewTransactionIds { .. }
             | ObeliskRequest::Status => RetryPolicy::Hedged,
             ObeliskRequest::WithDirectoryVersion { request, .. } => {
                 RetryPolicy::of(request, directory)

@@ -9,6 +9,7 @@ use crate::{ProgramFunctions, QuerySettings, ResultStream, RunOptions, SqlScalar
 use datafusion::catalog::SchemaProvider;
 use futures::future::BoxFuture;
 use pyralog_behaviour::{ChildContext, ChildSpec, Observe, Vitals};
+use pyralog_groups::Transactions;
 use pyralog_model::ApiError;
 use pyralog_partition::ScarabIdSource;
 use pyralog_pharaoh::Pharaoh;
@@ -37,6 +38,8 @@ pub struct QueryEngineArguments {
     pub queries: Queries,
     /// Access to the logs.
     pub shen: Shen,
+    /// The coordinators, which say which transactions a query sees.
+    pub transactions: Transactions,
     /// The client of the Obelisks.
     pub pharaoh: Pharaoh,
     /// The schema `sys`.
@@ -83,9 +86,17 @@ impl Actor for QueryEngine {
         _myself: ActorRef<QueryEngineMessage>,
         (arguments, context): Self::Arguments,
     ) -> Result<QueryEngineState, ActorProcessingErr> {
-        let QueryEngineArguments { queries, shen, pharaoh, system, ids, programs, settings } =
-            arguments;
-        let sources = QuerySources { shen, pharaoh, system, ids, programs };
+        let QueryEngineArguments {
+            queries,
+            shen,
+            transactions,
+            pharaoh,
+            system,
+            ids,
+            programs,
+            settings,
+        } = arguments;
+        let sources = QuerySources { shen, transactions, pharaoh, system, ids, programs };
         let engine = Engine::start(sources, settings, queries.atomic_counters())?;
         let engine = Arc::new(engine);
         queries.set_engine(&engine);

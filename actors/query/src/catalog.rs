@@ -3,15 +3,18 @@
 
 use crate::counters::AtomicQueryCounters;
 use crate::errors::external;
+use crate::partition_snapshot::PartitionSnapshot;
 use crate::table::LogTable;
 use async_trait::async_trait;
 use datafusion::catalog::{CatalogProvider, CatalogProviderList, SchemaProvider, TableProvider};
 use datafusion::error::Result;
 use pyralog_access::Caller;
+use pyralog_groups::Transactions;
 use pyralog_model::{ApiError, Operation, PartitionId, ResourceType};
-use pyralog_shen::{LogMetadata, PartitionView, Shen};
+use pyralog_shen::{HiddenBatches, LogMetadata, PartitionView, Shen};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use tokio::sync::Mutex;
 
 /// The name of the catalog. Queries can leave it out.
 pub(crate) const CATALOG: &str = "pyralog";
@@ -109,15 +112,16 @@ pub(crate) struct QuerySnapshot {
     caller: Caller,
     logs: BTreeMap<String, Arc<LogMetadata>>,
     /// The state of each partition, from when the query first used it.
-    partitions: Mutex<BTreeMap<PartitionId, PartitionView>>,
+    partitions: Mutex<PartitionSnapshot>,
 }
 
 impl QuerySnapshot {
     /// Takes the logs that the directory lists now, and that the caller may see.
-    pub(crate) fn new(shen: Shen, caller: Caller) -> QuerySnapshot {
+    pub(crate) fn new(shen: Shen, transactions: Transactions, caller: Caller) -> QuerySnapshot {
         let logs = shen.view().logs().into_iter().map(|log| (log.name.to_string(), log));
         let logs = logs.filter(|(name, _)| caller.may_see(ResourceType::Log, name)).collect();
-        QuerySnapshot { shen, caller, logs, partitions: Mutex::default() }
+        let partitions = Mutex::new(PartitionSnapshot::new(shen.clone(), transactions));
+        QuerySnapshot { shen, caller, logs, partitions }
     }
 
     pub(crate) fn check_read(&self, log: &str) -> Result<(), ApiError> {
@@ -138,26 +142,12 @@ impl QuerySnapshot {
         of(false).chain(of(true)).map(|log| log.name.to_string()).collect()
     }
 
-    /// The state of partitions, in the order of `ids`. It stays the same for the whole query.
+    /// The state of partitions, in the order of `ids`, and the batches to leave out. Both stay the same for the whole query.
     pub(crate) async fn partitions(
         &self,
         ids: &[PartitionId],
-    ) -> Result<Vec<PartitionView>, ApiError> {
-        let new: Vec<_> = {
-            let known = self.lock_partitions();
-            ids.iter().copied().filter(|id| !known.contains_key(id)).collect()
-        };
-        let views = self.shen.records().partitions(&new).await;
-        let mut known = self.lock_partitions();
-        for (id, view) in new.into_iter().zip(views) {
-            // Another table of the query may have been planned meanwhile.
-            known.entry(id).or_insert(view?);
-        }
-        Ok(ids.iter().map(|id| known[id]).collect())
-    }
-
-    fn lock_partitions(&self) -> MutexGuard<'_, BTreeMap<PartitionId, PartitionView>> {
-        self.partitions.lock().unwrap_or_else(PoisonError::into_inner)
+    ) -> Result<(Vec<PartitionView>, HiddenBatches), ApiError> {
+        self.partitions.lock().await.get(ids).await
     }
 }
 

@@ -23,6 +23,7 @@ use datafusion::execution::session_state::{SessionState, SessionStateBuilder};
 use datafusion::prelude::SessionConfig;
 use memory::QueryMemory;
 use pyralog_access::Caller;
+use pyralog_groups::Transactions;
 use pyralog_model::{ApiError, Operation, ResourceType};
 use pyralog_partition::ScarabIdSource;
 use pyralog_pharaoh::Pharaoh;
@@ -34,6 +35,7 @@ use threads::QueryThreads;
 #[derive(Clone)]
 pub(crate) struct QuerySources {
     pub(crate) shen: Shen,
+    pub(crate) transactions: Transactions,
     pub(crate) pharaoh: Pharaoh,
     pub(crate) system: Arc<dyn SchemaProvider>,
     pub(crate) ids: Option<Arc<dyn ScarabIdSource>>,
@@ -107,7 +109,11 @@ impl EngineContext {
             .with_memory_pool(Arc::new(memory))
             .with_disk_manager_builder(no_files)
             .build_arc()?;
-        let snapshot = Arc::new(QuerySnapshot::new(self.sources.shen.clone(), caller.clone()));
+        let snapshot = Arc::new(QuerySnapshot::new(
+            self.sources.shen.clone(),
+            self.sources.transactions.clone(),
+            caller.clone(),
+        ));
         let (system, counters) = (Arc::clone(&self.sources.system), Arc::clone(&self.counters));
         let catalog = Arc::new(QueryCatalog::new(snapshot, system, counters));
         let mut session = SessionStateBuilder::new_from_existing(self.session_template.clone())

@@ -29,6 +29,7 @@ mod functions;
 mod offset_set;
 mod parameters;
 mod parsing;
+mod partition_snapshot;
 mod predicate;
 mod programs;
 mod ranges;

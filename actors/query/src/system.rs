@@ -10,6 +10,7 @@
 //! | `sys.groups` | a consumer group |
 //! | `sys.group_members` | a member of a consumer group |
 //! | `sys.group_offsets` | an offset that a group has committed |
+//! | `sys.transactions` | a transactional id |
 //! | `sys.actors` | a supervisor or a worker of this node |
 //! | `sys.programs` | a Batuta program |
 //! | `sys.processes` | a process of a program |
@@ -38,6 +39,7 @@ mod nodes;
 mod partitions;
 mod programs;
 mod replicas;
+mod transactions;
 
 #[cfg(test)]
 mod tests;
@@ -89,7 +91,7 @@ pub struct SystemSchema {
 }
 
 /// All tables, in the order in which they are listed.
-static TABLES: [&SystemTableDefinition; 17] = [
+static TABLES: [&SystemTableDefinition; 18] = [
     &nodes::NODES,
     &logs::LOGS,
     &logs::LOG_SETTINGS,
@@ -98,6 +100,7 @@ static TABLES: [&SystemTableDefinition; 17] = [
     &groups::GROUPS,
     &groups::GROUP_MEMBERS,
     &group_offsets::GROUP_OFFSETS,
+    &transactions::TRANSACTIONS,
     &actors::ACTORS,
     &programs::PROGRAMS,
     &programs::PROCESSES,

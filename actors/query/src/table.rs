@@ -16,8 +16,8 @@ use datafusion::logical_expr::{Expr, TableProviderFilterPushDown, TableType};
 use datafusion::physical_plan::ExecutionPlan;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use pyralog_columns::{SystemColumn, table_schema};
-use pyralog_model::{ApiError, BatchHeader, Offset, PartitionId};
-use pyralog_shen::{FindKey, LogMetadata, Watermarks};
+use pyralog_model::{ApiError, BatchHeader, Isolation, Offset, PartitionId};
+use pyralog_shen::{FindKey, HiddenBatches, LogMetadata, Watermarks};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
@@ -40,6 +40,15 @@ pub(crate) struct LogTable {
     counters: Arc<AtomicQueryCounters>,
 }
 
+/// What a scan reads.
+struct PlannedRead {
+    ranges: Vec<OffsetRange>,
+    /// Offsets may be missing in the ranges now, or after a compaction during the query.
+    has_gaps: bool,
+    isolation: Isolation,
+    hidden: HiddenBatches,
+}
+
 impl LogTable {
     pub(crate) fn new(
         log: Arc<LogMetadata>,
@@ -50,23 +59,26 @@ impl LogTable {
         LogTable { log, schema, snapshot, counters }
     }
 
-    /// The ranges of offsets to read for `filters`, in order. Also returns whether offsets may be
-    /// missing in them now, or after a compaction during the query.
+    /// The ranges of offsets to read for `filters`, in order.
     async fn ranges(
         &self,
         filters: &[Expr],
         time: &TimeBounds,
         keys: Option<&BTreeSet<Bytes>>,
-    ) -> Result<(Vec<OffsetRange>, bool), ApiError> {
+    ) -> Result<PlannedRead, ApiError> {
         let wanted = (0..self.log.partitions).filter_map(|partition| {
             let sets = filters.iter().filter_map(|filter| offsets(filter, partition));
             let wanted = sets.fold(OffsetSet::all(), |all, set| all.intersection(&set));
             (wanted.len() > 0).then_some((PartitionId::new(self.log.number.0, partition), wanted))
         });
         let (ids, wanted): (Vec<_>, Vec<_>) = wanted.unzip();
-        let views = self.snapshot.partitions(&ids).await?;
+        let (views, hidden) = self.snapshot.partitions(&ids).await?;
+        let has_transactions = views.iter().any(|view| view.has_transactions);
+        // Nodes of earlier releases have no transactions, and know only one isolation.
+        let isolation =
+            if has_transactions { Isolation::ReadUncommitted } else { Isolation::ReadCommitted };
         let compacts = self.log.settings.cleanup.policy.compacts();
-        let has_gaps = compacts || views.iter().any(|view| view.has_gaps);
+        let has_gaps = compacts || has_transactions || views.iter().any(|view| view.has_gaps);
         let partitions = ids.into_iter().zip(wanted).zip(views);
         let narrowed: Vec<_> = partitions
             .map(|((id, wanted), view)| {
@@ -75,7 +87,7 @@ impl LogTable {
             .collect();
         let ranges = stream::iter(narrowed).buffered(PARTITIONS_AT_ONCE);
         let ranges: Vec<Vec<OffsetRange>> = ranges.try_collect().await?;
-        Ok((ranges.concat(), has_gaps))
+        Ok(PlannedRead { ranges: ranges.concat(), has_gaps, isolation, hidden })
     }
 
     /// The ranges of one partition, after its indexes were asked.
@@ -91,7 +103,11 @@ impl LogTable {
             wanted = wanted.intersection(&self.offsets_since(id, time.from_ms).await?);
         }
         if let Some(keys) = keys {
-            wanted = wanted.intersection(&self.offsets_of_keys(id, watermarks.high, keys).await);
+            // The index ends at the last stable offset.
+            let unindexed = OffsetSet::range(watermarks.stable.0.into()..i128::MAX);
+            wanted = wanted.intersection(
+                &self.offsets_of_keys(id, watermarks.stable, keys).await.union(unindexed),
+            );
         }
         Ok(ranges::of_partition(id.partition.0, watermarks, &wanted).collect())
     }
@@ -101,7 +117,7 @@ impl LogTable {
     async fn offsets_of_keys(
         &self,
         id: PartitionId,
-        high: Offset,
+        end: Offset,
         keys: &BTreeSet<Bytes>,
     ) -> OffsetSet {
         let mut set = OffsetSet::none();
@@ -109,7 +125,7 @@ impl LogTable {
             let wanted = FindKey {
                 key: key.clone(),
                 partition: Some(id.partition.0),
-                before: Some(high),
+                before: Some(end),
                 records_max: RECORDS_PER_KEY_MAX,
                 timeout: KEY_LOOKUP_TIMEOUT,
             };
@@ -178,7 +194,7 @@ impl TableProvider for LogTable {
         let time = TimeBounds::of(filters);
         let keys = keys(filters);
         let ranges = self.ranges(filters, &time, keys.as_ref()).await;
-        let (mut ranges, has_gaps) = ranges.map_err(external)?;
+        let PlannedRead { mut ranges, has_gaps, isolation, hidden } = ranges.map_err(external)?;
         if let Some(limit) = limit
             && time.is_none()
             && keys.is_none()
@@ -189,7 +205,8 @@ impl TableProvider for LogTable {
         let threads = session.config().target_partitions();
         let groups = ranges::divide(&ranges, threads, RECORDS_PER_GROUP_MIN);
         let work = ScanContext {
-            shen: self.snapshot.shen().clone(),
+            shen: self.snapshot.shen().with_isolation(isolation),
+            hidden,
             log: Arc::clone(&self.log),
             schema: Arc::new(self.schema.project(&projection)?),
             projection,

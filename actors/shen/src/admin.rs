@@ -3,6 +3,7 @@
 //! Each change is checked against this node's copy of the directory, and then proposed to the Obelisks.
 //! The listeners only translate their requests into these calls.
 
+mod id_blocks;
 mod log_changes;
 mod logs;
 mod placement;

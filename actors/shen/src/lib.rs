@@ -38,12 +38,12 @@ pub use peers::{
     ForwardedRequest, ForwardedResponse, HttpHandler, MessageBody, PeerResponseBody, PeerSendError,
     PeerService, PeerTransport, Peers,
 };
-pub use pyralog_log::RetentionTime;
+pub use pyralog_log::{ActiveProducer, RetentionTime};
 pub use pyralog_partition::{AppendResponse, FoundRecord, PendingAppend, Watermarks};
 pub use records::{
-    BatchRefusal, FindKey, Follower, Leadership, PartitionView, ProducedBatches, ReadResponse,
-    ReaderBatch, RecordReader, Records, StartedRead, ValidatedAppend, ValidatedBatches,
-    VisibleRecord,
+    BatchRefusal, FindKey, Follower, HiddenBatches, Leadership, PartitionTransaction,
+    PartitionView, ProducedBatches, ReadResponse, ReaderBatch, RecordReader, Records, StartedRead,
+    ValidatedAppend, ValidatedBatches, VisibleRecord,
 };
 pub use shen::{NodeIdentity, Shen, ShenSettings};
 pub use tier::{

@@ -5,6 +5,7 @@
 //! - `cold`, `cold_keys`: the same for records that are only in the bucket.
 //! - `follower`: reads from a replica that does not lead.
 //! - `reader`: turns batches into the records that a reader may see.
+//! - `transactions`: markers and open transactions. `hidden`: those that a query must not see.
 //! - `leadership`: whether this node leads a partition, and may answer a read.
 //! - `all_nodes`, `failover`: partitions of other nodes, and requests while their leaders change.
 
@@ -16,10 +17,12 @@ mod failover;
 mod find_key;
 mod follower;
 mod following;
+mod hidden;
 mod leadership;
 mod reader;
 mod reads;
 mod record_keys;
+mod transactions;
 mod validation;
 
 pub use all_nodes::StartedRead;
@@ -27,9 +30,11 @@ pub use appends::ValidatedAppend;
 pub(crate) use failover::after_queueing;
 pub use find_key::FindKey;
 pub use follower::Follower;
+pub use hidden::HiddenBatches;
 pub use leadership::Leadership;
 pub use reader::{ReaderBatch, RecordReader, VisibleRecord};
 pub use reads::ReadResponse;
+pub use transactions::PartitionTransaction;
 pub use validation::{BatchRefusal, ProducedBatches, ValidatedBatches};
 
 use crate::shen::check_changeable;
@@ -37,7 +42,9 @@ use crate::view::ClusterView;
 use all_nodes::PartitionHost;
 use pyralog_env::WallMillis;
 use pyralog_log::PartitionSizes;
-use pyralog_model::{ApiError, BatchHeader, ErrorCode, LeaderEpoch, Offset, PartitionId};
+use pyralog_model::{
+    ApiError, BatchHeader, ErrorCode, Isolation, LeaderEpoch, Offset, PartitionId,
+};
 use pyralog_ouroboros::is_epoch_gap;
 use pyralog_partition::{ServedPartition, Watermarks};
 use std::sync::Arc;
@@ -51,6 +58,7 @@ pub struct Records {
     pub(crate) for_cluster: bool,
     /// True if requests for partitions of other nodes are sent there.
     pub(crate) is_for_all_nodes: bool,
+    pub(crate) isolation: Isolation,
 }
 
 /// The state of a partition, for operators.
@@ -64,8 +72,10 @@ pub struct PartitionView {
     pub epoch_label: Option<u64>,
     /// How many producer sessions it knows.
     pub sessions: usize,
-    /// Compaction has removed records, so offsets may be missing.
+    /// Offsets may have no record, because of compaction or transactions.
     pub has_gaps: bool,
+    /// The partition has markers or records of transactions.
+    pub has_transactions: bool,
 }
 
 impl PartitionView {
@@ -76,12 +86,18 @@ impl PartitionView {
             epoch_label: served.epoch_label(),
             sessions: served.log.session_count(),
             has_gaps: served.log.has_gaps(),
+            has_transactions: served.log.has_transactions(),
         }
     }
 }
 
 /// The state of partitions.
 impl Records {
+    /// The same handle, whose reads of batches end where `isolation` says.
+    pub fn with_isolation(&self, isolation: Isolation) -> Records {
+        Records { isolation, ..self.clone() }
+    }
+
     /// The time by the clock of the store that has this partition of this node.
     pub fn wall_time(&self, partition: PartitionId) -> Result<WallMillis, ApiError> {
         Ok(self.view.served(partition)?.store.clock().wall())
@@ -120,7 +136,7 @@ impl Records {
     /// Returns the new log start.
     ///
     /// # Errors
-    /// `offset-out-of-range` past the high watermark.
+    /// `offset-out-of-range` past the last stable offset.
     pub async fn delete_records(
         &self,
         partition: PartitionId,
@@ -134,12 +150,16 @@ impl Records {
                     return self.view.peer(node)?.delete_records(partition, before).await;
                 }
             };
-            let Watermarks { log_start, high, .. } = served.watermarks();
+            let Watermarks { log_start, high, stable, .. } = served.watermarks();
             if before > high {
                 let message = format!("offset {before} is outside {log_start}..{high}");
                 return Err(ApiError::new(ErrorCode::OffsetOutOfRange, message));
             }
-            match self.view.log_by_number(partition.log)?.settings.is_tiered() {
+            if before > stable {
+let message = format!("a transaction is open from offset {stable} on; delete the records before it, or wait for its end");
+return Err(ApiError::new(ErrorCode::OffsetOutOfRange, message));
+}
+match self.view.log_by_number(partition.log)?.settings.is_tiered() {
                 true => Box::pin(self.delete_tiered(&served, before)).await,
                 false => served.remove_before(before).await,
             }

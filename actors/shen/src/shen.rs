@@ -7,7 +7,7 @@ use crate::records::Records;
 use crate::tier::Tier;
 use crate::view::ClusterView;
 use pyralog_cluster::Links;
-use pyralog_model::{ApiError, ErrorCode, LogName, LogSettings, NodeName, StoreId};
+use pyralog_model::{ApiError, ErrorCode, Isolation, LogName, LogSettings, NodeName, StoreId};
 use pyralog_partition::{Circles, PartitionRegistry};
 use pyralog_pharaoh::Pharaoh;
 use std::sync::Arc;
@@ -71,6 +71,11 @@ impl Shen {
         shen
     }
 
+    /// The same façade, whose reads of batches end where `isolation` says.
+    pub fn with_isolation(&self, isolation: Isolation) -> Shen {
+        Shen { records: self.records.with_isolation(isolation), admin: self.admin.clone() }
+    }
+
     /// The same façade, allowed to change internal logs. Not for requests of users.
     pub fn for_cluster(&self) -> Shen {
         let mut shen = self.clone();
@@ -123,6 +128,7 @@ impl Shen {
         self.admin.offer_change_service(links);
         self.view().offer_planner_services(links);
         self.offer_backup_service();
+        self.offer_hidden_batches();
     }
 
     /// Lets other nodes lead the partitions of this one, which is about to stop. Returns when they do,
@@ -137,7 +143,15 @@ impl Shen {
     fn of(view: ClusterView, altering: Arc<tokio::sync::Mutex<()>>) -> Shen {
         let view = Arc::new(view);
         let admin = Administration { view: Arc::clone(&view), altering, for_cluster: false };
-        Shen { records: Records { view, for_cluster: false, is_for_all_nodes: false }, admin }
+        Shen {
+            records: Records {
+                view,
+                for_cluster: false,
+                is_for_all_nodes: false,
+                isolation: Isolation::ReadCommitted,
+            },
+            admin,
+        }
     }
 }
 

@@ -13,7 +13,7 @@ use pyralog_datadir::{DataDirectory, host_name};
 use pyralog_directory::{FeatureLevel, NodeEntry, Roles};
 use pyralog_disk::DiskHealth;
 use pyralog_env::{Clock, Disk, Entropy};
-use pyralog_groups::GroupSettings;
+use pyralog_groups::{GroupSettings, TransactionSettings};
 use pyralog_http::{NodeInfo, Readiness};
 use pyralog_kafka::{KafkaSettings, NamedListener};
 use pyralog_log::{LogOptions, SegmentCache};
@@ -418,6 +418,10 @@ fn pyramid_arguments(
             consumer_heartbeat_interval: pyramid.group_heartbeat_interval,
             consumer_session_timeout: pyramid.group_session_timeout,
             offsets_retention: pyramid.group_offsets_retention,
+            transactions: TransactionSettings {
+                timeout_max: pyramid.transaction_timeout_max,
+                ..Default::default()
+            },
             ..GroupSettings::default()
         },
         tier,

@@ -29,6 +29,8 @@
 //! In a log with deltas, a delta does not enter the map. So a key keeps its last record that is not a
 //! delta, and all deltas after it.
 //!
+//! Aborted records are removed, and supersede nothing. `kept_markers` says which markers stay.
+//!
 //! Records without a key and batches that cannot be read are kept.
 //!
 //! This module decides and writes. A [`CompactionHost`] controls when and how fast it runs, and
@@ -36,6 +38,7 @@
 
 mod batch_filter;
 mod compacted_file;
+mod kept_markers;
 mod key_offset_map;
 mod planning;
 mod replacement;

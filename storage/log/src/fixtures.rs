@@ -8,12 +8,13 @@
 
 use crate::tests::sessions::in_session;
 use crate::tests::test_store::{MemoryCheckpoints, P, TestStore, batch, pyramid, small};
+use crate::tests::transactions::store_with_transactions;
 use crate::{LogOptions, SessionState, paths};
 use pyralog_env::sim::SimDisk;
 use pyralog_env::{Disk, MonotonicTime};
 use pyralog_model::{
-    BatchBuilder, CleanupPolicy, CleanupSettings, Durability, LeaderEpoch, Offset, PartitionId,
-    split_stored_batches,
+    BatchBuilder, CleanupPolicy, CleanupSettings, Durability, Isolation, LeaderEpoch, Offset,
+    PartitionId, split_stored_batches,
 };
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -63,6 +64,20 @@ fn the_format_of_session_files_is_unchanged() {
     let log = store.reboot(1).logs[&P].clone();
     assert_eq!(log.session_count(), 2);
     assert_eq!(log.session(7).0, SessionState::Unknown);
+}
+
+#[test]
+fn the_formats_of_transactions_are_unchanged() {
+    let store = store_with_transactions();
+    for (name, suffix) in [("v2.sessions", ".sessions"), ("v1-transactions.segment", ".segment")] {
+        let path = store.file(suffix, 2);
+        replace(
+            &store.disk,
+            &path,
+            &assert_matches_fixture(name, &store.disk.read_file(&path).unwrap()),
+        );
+    }
+    assert_eq!(store.reopen().unwrap().visible(Isolation::ReadCommitted), "b=committed");
 }
 
 #[test]

@@ -27,9 +27,9 @@
 //!
 //! Version history: 1, the first.
 
-use crate::SessionBatch;
 use crate::keyed_crc::keyed_crc;
 use crate::little_endian::{array_at, u32_at, u64_at};
+use crate::transactions::ProducerFrame;
 use bytes::Bytes;
 use pyralog_model::{
     BATCH_HEADER_BYTES, BatchHeader, BatchPrefix, LeaderEpoch, Lsn, Offset, PartitionId, StoreId,
@@ -199,8 +199,6 @@ pub(crate) struct Frame {
     pub(crate) header: FrameHeader,
     /// The newest timestamp of the batch in milliseconds.
     pub(crate) max_timestamp: i64,
-    /// Epoch of the producer's session.
-    producer_epoch: i16,
     prefix: BatchPrefix,
     batch: Bytes,
     /// The batch has memory of its own.
@@ -234,8 +232,8 @@ impl Frame {
             synced_before: 0,
         };
         let prefix = prefix_with_offset(&batch, base, epoch);
-        let BatchHeader { max_timestamp, producer_epoch, .. } = *batch_header;
-        Frame { header, max_timestamp, producer_epoch, prefix, batch, is_detached: false }
+        let max_timestamp = batch_header.max_timestamp;
+        Frame { header, max_timestamp, prefix, batch, is_detached: false }
     }
 
     /// A frame that truncates the partition to `end`. `epoch` is that of the record before `end`.
@@ -261,7 +259,6 @@ impl Frame {
         Frame {
             header,
             max_timestamp: i64::MIN,
-            producer_epoch: -1,
             prefix: [0; PREFIX_BYTES],
             batch: Bytes::new(),
             is_detached: false,
@@ -271,18 +268,17 @@ impl Frame {
     /// A frame that was read from the WAL. Its batch already has the right first 21 bytes.
     pub(crate) fn recovered(header: FrameHeader, batch: Bytes) -> Frame {
         let mut prefix = [0; PREFIX_BYTES];
-        let (mut max_timestamp, mut producer_epoch) = (i64::MIN, -1);
+        let mut max_timestamp = i64::MIN;
         if header.kind == FrameKind::Append {
             prefix.copy_from_slice(&batch[..PREFIX_BYTES]);
             max_timestamp = stored_max_timestamp(&batch);
-            producer_epoch = batch_producer_epoch(&batch);
         }
-        Frame { header, max_timestamp, producer_epoch, prefix, batch, is_detached: false }
+        Frame { header, max_timestamp, prefix, batch, is_detached: false }
     }
 
-    /// The batch as part of a producer's session. `None` without a session.
-    pub(crate) fn session_batch(&self) -> Option<SessionBatch> {
-        SessionBatch::from_frame(&self.header, self.producer_epoch)
+    /// What the frame means for its producer. `None` without a producer id.
+    pub(crate) fn producer_frame(&self) -> Option<ProducerFrame> {
+        ProducerFrame::of(&self.header, &self.batch)
     }
 
     /// True if the batch has fewer records than offsets, because compaction has removed some.

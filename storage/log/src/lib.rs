@@ -66,6 +66,7 @@ mod sessions;
 mod sparse_index;
 #[cfg(test)]
 mod tests;
+mod transactions;
 mod unsynced_committer;
 mod wal;
 
@@ -87,7 +88,8 @@ pub use frame::{FrameHeader, FrameKind};
 pub use mutation::LogMutation;
 pub use options::LogOptions;
 pub use partition_log::{
-    LogReadResult, PartitionLog, PartitionSizes, ReplicaMarks, ReplicaRead, StoredBatch,
+    ActiveProducer, LogReadResult, PartitionLog, PartitionSizes, ReplicaMarks, ReplicaRead,
+    StoredBatch,
 };
 pub use paths::record_dirs;
 pub use recovery::{RecoveredStore, RecoveryReport, recover};
@@ -98,6 +100,9 @@ pub use scrub::{ScrubReport, Scrubber};
 pub use segment_cache::SegmentCache;
 pub use segment_writer::{SegmentWriter, WriterReport, WriterTask, for_each_in_parallel};
 pub use sessions::{ProducerSession, SequenceCheck, SessionBatch, SessionState, SessionTable};
+pub use transactions::{
+    BatchAdmission, OpenTransaction, ProducerTransactions, StoredMarker, TransactionRules,
+};
 pub use unsynced_committer::{UnsyncedCommitter, UnsyncedCommitterCounts};
 
 pub(crate) use frame::Frame;

@@ -70,6 +70,22 @@ pub enum LogMutation {
     DeletedFramesReplayed,
     /// Release a WAL file without writing a partition that was deleted and created again.
     RecreatedPartitionNotWritten,
+    /// Let a batch open a transaction without asking its coordinator.
+    BatchOpensWithoutConsent,
+    /// Accept the consent for a transaction whose marker is stored.
+    LateConsentOpens,
+    /// Add a batch to the open transaction of another epoch.
+    OtherEpochJoins,
+    /// Append a marker again.
+    LateMarkerEnds,
+    /// Leave out the marker of a transaction without batches.
+    MarkerNeedsBatch,
+    /// Search for an abort only in the segment of the batch.
+    AbortInLaterSegmentIgnored,
+    /// Let compaction keep only the last marker of each producer.
+    MarkerRemovedBeforeOtherOutcome,
+    /// Let an aborted record supersede the earlier records of its key.
+    AbortedRecordsSupersede,
 }
 
 pyralog_model::active_mutation!(LogMutation);

@@ -14,14 +14,17 @@ mod durability;
 mod epochs;
 mod marks;
 mod memory;
+mod read_filter;
 mod replication;
 mod staging;
 mod tier;
 mod timestamps;
+mod transactions;
 
 pub(crate) use cleanup::SegmentFacts;
 pub use marks::ReplicaMarks;
 pub use replication::ReplicaRead;
+pub use transactions::ActiveProducer;
 
 use crate::error::io_error;
 use crate::mutation::ActiveMutation;
@@ -30,13 +33,15 @@ use crate::segment::Segment;
 use crate::segment_cache::SegmentCache;
 use crate::segment_file_writer::SegmentFileWriter;
 use crate::sessions::{PartitionFiles, SessionState, SessionTable};
-use crate::{Frame, FrameHeader, LogError};
+use crate::transactions::ProducerFrame;
+use crate::{Frame, FrameHeader, LogError, StoredMarker};
 use bytes::Bytes;
 use cleanup::CleanupState;
 use durability::DurabilityState;
 use marks::MarkState;
 use pyralog_env::{Disk, MonotonicTime};
-use pyralog_model::{BatchHeader, LeaderEpoch, Lsn, Offset, PartitionId, StoreId};
+use pyralog_model::{BatchHeader, Isolation, LeaderEpoch, Lsn, Offset, PartitionId, StoreId};
+use read_filter::LogRevision;
 use staging::Staging;
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -88,6 +93,9 @@ pub(crate) struct LogView {
     pub(crate) epoch_floor: LeaderEpoch,
     /// The sessions as of `end`.
     pub(crate) sessions: SessionTable,
+    /// The last markers that this process has appended, the oldest first.
+    pub(crate) recent_markers: VecDeque<StoredMarker>,
+    pub(crate) revision: LogRevision,
     pub(crate) marks: MarkState,
     pub(crate) tier: TierOffsets,
     pub(crate) staging: Staging,
@@ -104,7 +112,7 @@ pub struct LogReadResult {
     pub bytes: usize,
     /// The first offset that is kept.
     pub log_start: Offset,
-    /// The end of the committed records at the time of the read.
+    /// The end of the records that the read could return.
     pub end: Offset,
 }
 
@@ -269,19 +277,15 @@ impl PartitionLog {
     /// Reads complete, committed batches. Begins with the batch that contains `from`, or the next batch if
     /// compaction has removed it. Returns at least one batch if there is any, and more up to
     /// `bytes_max`. It may return fewer than exist: continue where they end. Returns nothing if the
-    /// records from `from` on are not committed yet.
+    /// records from `from` on are not committed yet, or lie at or after the last stable offset. Markers and
+    /// aborted batches are empty.
     pub fn read(&self, from: Offset, bytes_max: usize) -> Result<LogReadResult, LogError> {
-        let view = self.view.read().expect("no panic while holding the lock");
-        let (start, end) = (view.log_start, view.committed_end());
-        if from < start || from > view.end {
-            return Err(self.out_of_range(from, start, end));
-        }
-        read_up_to(view, end, from, bytes_max)
+        self.read_isolated(from, bytes_max, Isolation::ReadCommitted)
     }
 
     /// Passes the batch that contains `offset` to `look`, or the next batch in the same part of the
     /// segment. Returns `None` if there is none. Suited to reading single records: it reads as
-    /// little as possible and copies nothing.
+    /// little as possible and copies nothing. It does not filter, so `read` must have returned the record.
     ///
     /// # Errors
     /// The errors of `read`.
@@ -354,7 +358,9 @@ impl PartitionLog {
         let mut sealed = self.view(|view| view.segments.clone());
         let first = sealed.first().map_or(last.base(), |segment| segment.base());
         sealed.retain(|segment| segment.base() < last.base());
-        self.files().sessions_after(first, &sealed)
+        let mut sessions = self.files().sessions_after(first, &sealed)?;
+        sessions.begin_segment(last.base());
+        Ok(sessions)
     }
 
     pub(crate) fn files(&self) -> PartitionFiles<'_> {
@@ -453,8 +459,12 @@ impl LogView {
         self.end = header.next_offset();
         self.last_epoch = header.epoch;
         self.marks.add_frame(frame);
-        if let Some(batch) = frame.session_batch() {
-            self.sessions.apply(&batch);
+        let Some(frame) = frame.producer_frame() else { return };
+        self.sessions.apply_frame(&frame);
+        if let ProducerFrame::Marker(marker, _) = frame
+            && let Some(stored) = self.transactions_of(marker.producer.id).last
+        {
+            self.remember_marker(stored);
         }
     }
 

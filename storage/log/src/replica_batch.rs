@@ -16,7 +16,9 @@
 use crate::frame::{BATCH_BYTES_MAX, stored_max_timestamp};
 use crate::{LogError, SessionBatch};
 use bytes::Bytes;
-use pyralog_model::{BATCH_HEADER_BYTES, BatchHeader, LeaderEpoch, Offset, batch_crc};
+use pyralog_model::{
+    BATCH_HEADER_BYTES, BatchHeader, LeaderEpoch, Offset, TransactionMarker, batch_crc,
+};
 use std::ops::Range;
 
 /// Kafka's number for an unknown leader epoch.
@@ -60,6 +62,16 @@ impl ReplicaBatch {
         bytes[0..8].copy_from_slice(&base.0.to_be_bytes());
         bytes[12..16].copy_from_slice(&epoch.0.to_be_bytes());
         ReplicaBatch::receive(bytes.into(), 0)
+    }
+
+    /// A marker whose segment was removed.
+    pub(crate) fn marker(
+        marker: &TransactionMarker,
+        offset: Offset,
+        epoch: Option<LeaderEpoch>,
+    ) -> Result<ReplicaBatch, LogError> {
+        let epoch = epoch.unwrap_or(LeaderEpoch(UNKNOWN_EPOCH.cast_unsigned()));
+        ReplicaBatch::placed(&marker.encode().1, offset, epoch)
     }
 
     /// A batch that was read from this log.

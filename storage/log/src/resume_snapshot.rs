@@ -128,7 +128,8 @@ impl SegmentFileWriter {
     pub(crate) fn resume_snapshot(&self, bytes_min: u64) -> Option<PendingResumeSnapshot> {
         let segment = self.active.clone().filter(|_| !self.is_empty())?;
         let entries = segment.extent(|extent| extent.index.len() as u64);
-        let written = entries * ENTRY_BYTES + self.sessions.len() as u64 * SESSION_BYTES;
+        let sessions = self.sessions.len() + self.sessions.transactions.entries();
+        let written = entries * ENTRY_BYTES + sessions as u64 * SESSION_BYTES;
         let grown = self.position.saturating_sub(self.resume_position);
         if grown < bytes_min.max(GROWTH_PER_SNAPSHOT_BYTE * written) {
             return None;

@@ -25,16 +25,17 @@ pub(crate) use scan::{SegmentScan, SegmentScanRequest, continue_scan, scan};
 use crate::error::io_error;
 use crate::frame::FRAME_HEADER_BYTES;
 use crate::paths::SegmentName;
-use crate::segment_cache::MappedSegment;
+use crate::segment_cache::{CachedOutcomes, MappedSegment};
 use crate::sparse_index::SparseIndex;
-use crate::{CompactedSegment, FrameHeader, LogError, LogReadResult, SessionBatch};
+use crate::transactions::ProducerFrame;
+use crate::{CompactedSegment, FrameHeader, LogError, LogReadResult};
 use bytes::Bytes;
 use pyralog_env::DiskFile;
 use pyralog_model::{LeaderEpoch, Offset, PartitionId, StoreId};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, RwLock};
+use std::sync::{Arc, Mutex, RwLock};
 
 /// Length of a segment's header.
 pub(crate) const SEGMENT_HEADER_BYTES: usize = 128;
@@ -56,6 +57,8 @@ pub(crate) struct Segment {
     mapping: RwLock<Option<Arc<MappedSegment>>>,
     /// The mapping was used since the cache last wanted to release it.
     was_read: AtomicBool,
+    /// Loaded by the first read of a transaction after the segment was sealed.
+    pub(crate) outcomes: Mutex<Option<CachedOutcomes>>,
 }
 
 /// The part of a segment that readers may see.
@@ -92,7 +95,16 @@ impl Segment {
         extent: SegmentExtent,
     ) -> Segment {
         let (extent, mapping) = (RwLock::new(extent), RwLock::default());
-        Segment { name, path, file, store, extent, mapping, was_read: AtomicBool::new(false) }
+        Segment {
+            name,
+            path,
+            file,
+            store,
+            extent,
+            mapping,
+            was_read: AtomicBool::new(false),
+            outcomes: Mutex::default(),
+        }
     }
 
     /// The base offset. In a compacted segment, the first record may have a higher offset.
@@ -219,11 +231,11 @@ impl Segment {
         self.extent_below_with(end, |_| {})
     }
 
-    /// Like `extent_below`. Also calls `visit` for each batch of a session, in order.
+    /// Like `extent_below`. Also calls `visit` for each frame with a producer id, in order.
     pub(crate) fn extent_below_with(
         &self,
         end: Offset,
-        mut visit: impl FnMut(&SessionBatch),
+        mut visit: impl FnMut(&ProducerFrame),
     ) -> Result<SegmentExtent, LogError> {
         let mut kept = Segment::empty_extent(self.base());
         self.extend_to(&mut kept, end, &mut visit)?;
@@ -254,7 +266,7 @@ impl Segment {
         &self,
         kept: &mut SegmentExtent,
         end: Offset,
-        visit: &mut dyn FnMut(&SessionBatch),
+        visit: &mut dyn FnMut(&ProducerFrame),
     ) -> Result<(), LogError> {
         let bytes = self.extent(|extent| extent.bytes);
         let mut cursor = FrameCursor::for_read(self, bytes, 256 << 10);
@@ -264,8 +276,8 @@ impl Segment {
                 break;
             }
             let time = cursor.max_timestamp_at(kept.bytes)?;
-            if let Some(batch) = cursor.session_batch_at(kept.bytes, &header)? {
-                visit(&batch);
+            if let Some(frame) = cursor.producer_frame_at(kept.bytes, &header)? {
+                visit(&frame);
             }
             kept.extend(&header, time);
         }

@@ -5,7 +5,12 @@
 //! limited for each process, and they count as memory of this process. So their total size is
 //! limited. Above the limit, mappings that were not used recently are released.
 
+mod outcomes;
+
+pub(crate) use outcomes::CachedOutcomes;
+
 use crate::segment::Segment;
+use outcomes::OutcomeCache;
 use pyralog_env::{FileMapping, SecondChanceQueue};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -21,6 +26,7 @@ pub struct SegmentCache {
     mappings: AtomicUsize,
     /// A segment that was mapped again may be in the queue more than once.
     segments: Mutex<SecondChanceQueue<Segment>>,
+    pub(crate) outcomes: OutcomeCache,
 }
 
 /// A mapping that counts towards the limit. `None` if the segment could not be mapped.
@@ -39,6 +45,7 @@ impl SegmentCache {
             bytes: AtomicU64::new(0),
             mappings: AtomicUsize::new(0),
             segments: Mutex::default(),
+            outcomes: OutcomeCache::default(),
         }
     }
 

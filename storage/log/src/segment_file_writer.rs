@@ -288,8 +288,8 @@ impl SegmentFileWriter {
             }
             assert_eq!(extent.bytes, self.position, "readers see what was written");
         });
-        for batch in frames.iter().filter_map(Frame::session_batch) {
-            self.sessions.apply(&batch);
+        for frame in frames.iter().filter_map(Frame::producer_frame) {
+            self.sessions.apply_frame(&frame);
         }
         if let Some(last) = frames.last() {
             self.lsn = last.header.lsn;

@@ -29,8 +29,9 @@ pub(crate) use partition_files::PartitionFiles;
 pub use producer_session::{ProducerSession, SequenceCheck, SessionBatch};
 pub(crate) use snapshot::{SNAPSHOT_EXTENSION, SnapshotIdentity, write_snapshot};
 
+use crate::transactions::{ProducerFrame, TransactionTable};
 use pyralog_env::MonotonicTime;
-use pyralog_model::Offset;
+use pyralog_model::{Offset, ProducerEpoch};
 use std::collections::HashMap;
 use std::time::Duration;
 
@@ -73,6 +74,7 @@ pub struct SessionTable {
     entries: HashMap<i64, SessionEntry>,
     expired: ExpiredSessions,
     sessions_max: usize,
+    pub(crate) transactions: TransactionTable,
 }
 
 /// A summary of expired sessions. It does not affect the check of batches. It tells a leader which
@@ -119,6 +121,7 @@ impl PartialEq for SessionTable {
     fn eq(&self, other: &SessionTable) -> bool {
         let of_other = |id: &i64| other.entries.get(id).map(|entry| &entry.session);
         self.expired == other.expired
+            && self.transactions == other.transactions
             && self.entries.len() == other.entries.len()
             && self.entries.iter().all(|(id, entry)| of_other(id) == Some(&entry.session))
     }
@@ -127,7 +130,12 @@ impl PartialEq for SessionTable {
 impl SessionTable {
     /// An empty table with a maximum number of sessions.
     pub(crate) fn with_max(sessions_max: usize) -> SessionTable {
-        SessionTable { entries: HashMap::new(), expired: ExpiredSessions::NONE, sessions_max }
+        SessionTable {
+            entries: HashMap::new(),
+            expired: ExpiredSessions::NONE,
+            sessions_max,
+            transactions: TransactionTable::default(),
+        }
     }
 
     /// Number of known sessions.
@@ -135,9 +143,11 @@ impl SessionTable {
         self.entries.len()
     }
 
-    /// True if there was never a session.
+    /// True if there was never a session or a marker.
     pub fn is_empty(&self) -> bool {
-        self.entries.is_empty() && self.expired == ExpiredSessions::NONE
+        self.entries.is_empty()
+            && self.expired == ExpiredSessions::NONE
+            && self.transactions.is_unused()
     }
 
     /// The state of a session.
@@ -182,6 +192,30 @@ impl SessionTable {
         }
     }
 
+    /// Adds a frame that is in the log.
+    pub(crate) fn apply_frame(&mut self, frame: &ProducerFrame) {
+        match frame {
+            ProducerFrame::Idempotent(batch) => self.apply(batch),
+            ProducerFrame::Transactional(batch) => {
+                let (producer, base) =
+                    (ProducerEpoch { id: batch.session, epoch: batch.epoch }, batch.base_offset);
+                self.transactions.add_batch(producer, base, base.plus(batch.records.into()));
+                self.apply(batch);
+            }
+            ProducerFrame::Marker(marker, offset) => self.transactions.add_marker(*marker, *offset),
+        }
+    }
+
+    /// Forgets what only the files of the segments before `base` need.
+    pub(crate) fn begin_segment(&mut self, base: Offset) {
+        self.transactions.aborted.forget_before(base);
+    }
+
+    /// All sessions with their ids, in no order.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (i64, &ProducerSession)> {
+        self.entries.iter().map(|(id, entry)| (*id, &entry.session))
+    }
+
     /// The last batches of all sessions, in the order of their offsets. The same sessions result
     /// from them.
     pub(crate) fn recent_batches(&self) -> Vec<SessionBatch> {
@@ -195,11 +229,13 @@ impl SessionTable {
     /// The idle time begins with the first call after the last batch. Timestamps of producers do
     /// not matter.
     pub(crate) fn expire_idle(&mut self, now: MonotonicTime, expiration: Duration) -> usize {
+        self.transactions.expire_idle(now, expiration);
         let before = self.entries.len();
         let expired = &mut self.expired;
         self.entries.retain(|&id, entry| {
             let since = *entry.idle_since.get_or_insert(now);
-            let is_active = now.since(since) < expiration;
+            let is_active =
+                now.since(since) < expiration || self.transactions.open.contains_key(&id);
             if !is_active {
                 *expired = expired.merge(entry.as_expired(id));
             }
@@ -215,13 +251,14 @@ impl SessionTable {
     }
 
     /// If there are too many sessions, removes the eighth of them whose last batches are the
-    /// oldest. Finding them takes a scan of all sessions.
+    /// oldest. Those with an open transaction count as the newest. Finding them takes a scan of all sessions.
     fn enforce_limit(&mut self) {
         if self.entries.len() <= self.sessions_max {
             return;
         }
-        let mut by_age: Vec<(Offset, i64)> =
-            self.entries.iter().map(|(&id, entry)| (entry.session.last_offset(), id)).collect();
+        let is_open = |id| self.transactions.open.contains_key(&id);
+        let mut by_age: Vec<_> =
+            self.iter().map(|(id, session)| ((is_open(id), session.last_offset()), id)).collect();
         let removed = (self.sessions_max / 8).max(1);
         by_age.select_nth_unstable(removed - 1);
         for (_, id) in &by_age[..removed] {
@@ -237,6 +274,10 @@ impl SessionTable {
     /// session expired. `None` if it can. The table may have fewer sessions than the log, because
     /// expiry leaves no trace there, but never different ones.
     pub(crate) fn contradiction(&self, from_log: &SessionTable) -> Option<String> {
+        let (own, logged) = (&self.transactions, &from_log.transactions);
+        if own.open != logged.open || own.aborted != logged.aborted {
+            return Some("its open or aborted transactions differ from the log".to_owned());
+        }
         // Sessions up to this id may have expired and started again.
         let expired = self.expired.session;
         for (id, entry) in &self.entries {

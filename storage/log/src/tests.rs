@@ -21,6 +21,7 @@ pub(crate) mod sessions;
 mod staging;
 pub(crate) mod test_store;
 mod times;
+pub(crate) mod transactions;
 mod unsynced;
 
 use crate::*;

@@ -26,7 +26,7 @@
 //! timestamp is the delete horizon: the time after which compaction may remove the batch's
 //! tombstones.
 
-use crate::{LeaderEpoch, Offset};
+use crate::{LeaderEpoch, Offset, ProducerEpoch};
 use bytes::Bytes;
 use std::ops::Range;
 use thiserror::Error;
@@ -61,9 +61,9 @@ const UNCHECKED_BYTES: usize = field::CRC.end;
 /// Attribute bits: the number of the compression type.
 pub(crate) const COMPRESSION_BITS: i16 = 0x07;
 /// Attribute bit: the batch is part of a transaction.
-const TRANSACTIONAL: i16 = 0x10;
+pub(crate) const TRANSACTIONAL: i16 = 0x10;
 /// Attribute bit: the batch is a control batch.
-const CONTROL: i16 = 0x20;
+pub(crate) const CONTROL: i16 = 0x20;
 /// Attribute bit: the base timestamp is a delete horizon.
 pub(crate) const DELETE_HORIZON: i16 = 0x40;
 
@@ -247,6 +247,11 @@ impl BatchHeader {
         }
     }
 
+    /// The producer id and its epoch.
+    pub fn producer(&self) -> ProducerEpoch {
+        ProducerEpoch { id: self.producer_id, epoch: self.producer_epoch }
+    }
+
     /// True if the batch is part of a transaction.
     pub fn is_transactional(&self) -> bool {
         self.attributes & TRANSACTIONAL != 0
@@ -285,6 +290,29 @@ pub fn with_max_timestamp(
     bytes[field::MAX_TIMESTAMP].copy_from_slice(&max_timestamp.to_be_bytes());
     let crc = write_crc(&mut bytes);
     (BatchHeader { max_timestamp, crc, ..header }, Bytes::from(bytes))
+}
+
+/// A copy of the batch that is part of a transaction, or is not.
+pub fn with_transactional_bit(batch: &[u8], is_set: bool) -> Bytes {
+    let others = i16::from_be_bytes(read(batch, field::ATTRIBUTES)) & !TRANSACTIONAL;
+    with_attributes(batch, if is_set { others | TRANSACTIONAL } else { others })
+}
+
+/// A batch with the same offsets and leader epoch, without records, timestamps and producer. A control
+/// batch stays a control batch.
+pub fn without_records(batch: &[u8]) -> Bytes {
+    let mut header: [u8; BATCH_HEADER_BYTES] = read(batch, 0..BATCH_HEADER_BYTES);
+    write_length(&mut header);
+    header[field::BASE_TIMESTAMP.start..field::BASE_SEQUENCE.end].fill(0xff);
+    header[field::RECORD_COUNT].fill(0);
+    with_attributes(&header, i16::from_be_bytes(read(batch, field::ATTRIBUTES)) & CONTROL)
+}
+
+pub(crate) fn with_attributes(batch: &[u8], attributes: i16) -> Bytes {
+    let mut bytes = batch.to_vec();
+    bytes[field::ATTRIBUTES].copy_from_slice(&attributes.to_be_bytes());
+    write_crc(&mut bytes);
+    Bytes::from(bytes)
 }
 
 /// CRC-32C of the part of a batch that its checksum covers.

@@ -79,6 +79,12 @@ pub enum ClusterBug {
     GrantsOutliveRules,
     /// A login stays valid after its user has got another password.
     LoginOutlivesPassword,
+    /// Reads return the records of aborted transactions from sealed segments.
+    SealedAbortsAreForgotten,
+    /// A query reads each partition up to its last stable offset, without asking the coordinators.
+    QueryStopsAtStableOffset,
+    /// A coordinator does not send a marker again after a failure.
+    FailedMarkerCounts,
 }
 
 impl ClusterBug {

@@ -18,6 +18,7 @@ mod partitioner;
 mod records;
 mod scarab;
 mod schema;
+mod transaction;
 
 pub use access::{
     ACTORS_DEAD_LOG, ADMIN, ANONYMOUS, AccessRule, CLUSTER_NAME, MAINTENANCE_LEASE, Operation,
@@ -27,6 +28,7 @@ pub use api_error::{ApiError, ErrorCode, Remedy};
 pub use batch::{
     BATCH_HEADER_BYTES, BatchError, BatchHeader, BatchPrefix, Compression, batch_crc,
     prefix_with_offset, split_produced_batches, split_stored_batches, with_max_timestamp,
+    with_transactional_bit, without_records,
 };
 pub use cluster_bug::ClusterBug;
 pub use compression::{CompressionError, compress, decompress};
@@ -54,3 +56,7 @@ pub use records::{
 };
 pub use scarab::{Lane, LogicalTime, SCARAB_EPOCH_MS, ScarabId};
 pub use schema::{COLUMNS_MAX, ColumnKind, Schema, SchemaColumn, SchemaError};
+pub use transaction::{
+    IdBlocks, Isolation, MARKER_BYTES, ProducerEpoch, TransactionId, TransactionMarker,
+    TransactionOutcome, TransactionSnapshot,
+};

@@ -15,7 +15,7 @@ use pyralog_durable::{
     DurableActors, DurableArguments, DurableSettings, OutboundClient, durable_child,
 };
 use pyralog_env::{Clock, Disk, Entropy};
-use pyralog_groups::{ClusterGroups, GroupSettings, Groups, groups_child};
+use pyralog_groups::{ClusterGroups, GroupSettings, Groups, Transactions, groups_child};
 use pyralog_kafka::{KafkaArguments, KafkaMetrics, KafkaSettings, kafka_children};
 use pyralog_log::LogOptions;
 use pyralog_messaging::Messaging;
@@ -143,6 +143,8 @@ pub(crate) fn pyramid_child(
     let (clock, entropy) = (Arc::clone(&node.clock), Arc::clone(&node.entropy));
     let groups = Groups::new(shen.clone(), clock, entropy, arguments.group_settings);
     ClusterGroups::new(&groups, &shen).offer_services();
+    let transactions = Transactions::new(&groups, &shen);
+    transactions.offer_services();
     let durable_settings = DurableSettings {
         idle_timeout: arguments.actor_idle_timeout,
         producer_id_expiration: arguments.producer_id_expiration,
@@ -194,6 +196,7 @@ pub(crate) fn pyramid_child(
         shen: shen.for_all_nodes(),
         pharaoh: pharaoh.clone(),
         system: Arc::new(system),
+        transactions: transactions.clone(),
         ids: Some(Arc::new(LaneIdSource(pharaoh.lane()))),
         programs: Some(programs_in_sql),
         settings: arguments.query_settings,
@@ -224,6 +227,7 @@ pub(crate) fn pyramid_child(
         programs_child(&programs),
         shen.admin().internal_logs_child(),
         shen.admin().planner_child(),
+        transactions.child(),
         ChildSpec::supervisor("doors", move |_| SupervisorSpec::one_for_one(doors.clone())),
     ];
     // It comes last, so that its failure closes no connection.

@@ -20,6 +20,7 @@ mod consumers;
 mod link;
 mod quiet;
 mod standalone;
+mod transactions;
 
 use crate::checker::CheckResult;
 use crate::rng::{SimRng, run_seed};
@@ -36,6 +37,7 @@ use pyralog_groups::{
 use standalone::StandaloneClient;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+pub use transactions::{TransactionBug, TransactionTally, simulate_transactions};
 
 /// The partitions of the log that the clients read.
 const PARTITIONS: u32 = 3;

@@ -39,7 +39,10 @@ mod tally;
 pub use allocation_sim::{AllocationBug, AllocationPlan, AllocationTally, simulate_allocation};
 pub use arena_sim::{ArenaPlan, ArenaTally, simulate_arena};
 pub use durability_sim::{DurabilityPlan, DurabilityTally, simulate_durability};
-pub use group_sim::{ConsumerTally, GroupPlan, GroupTally, simulate_consumers, simulate_groups};
+pub use group_sim::{
+    ConsumerTally, GroupPlan, GroupTally, TransactionBug, TransactionTally, simulate_consumers,
+    simulate_groups, simulate_transactions,
+};
 pub use lane_sim::{LaneBug, LanePlan, LaneTally, simulate_lanes};
 pub use log_sim::{LogPlan, simulate_log};
 pub use replica_sim::{ReplicaPlan, ReplicaTally, simulate_replicas};

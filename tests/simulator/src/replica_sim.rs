@@ -16,6 +16,7 @@
 
 mod committed_log;
 mod replica;
+mod transactions;
 
 use crate::checker::CheckResult;
 use crate::rng::{SimRng, run_seed};
@@ -37,11 +38,13 @@ pub struct ReplicaPlan {
     pub operations: u32,
     /// A planted bug of all stores.
     pub mutation: Option<LogMutation>,
+    /// The sessions write transactions.
+    pub has_transactions: bool,
 }
 
 impl Default for ReplicaPlan {
     fn default() -> ReplicaPlan {
-        ReplicaPlan { operations: 400, mutation: None }
+        ReplicaPlan { operations: 400, mutation: None, has_transactions: false }
     }
 }
 
@@ -90,6 +93,7 @@ struct ReplicaSimulation {
     /// The start of the log that the head has decided.
     start: Offset,
     is_compacted: bool,
+    has_transactions: bool,
     next_store: u128,
     next_id: u64,
     /// The next sequence number of each producer session.
@@ -109,6 +113,7 @@ impl ReplicaSimulation {
             committed: CommittedLog::default(),
             start: Offset::ZERO,
             is_compacted: seed.is_multiple_of(2),
+            has_transactions: plan.has_transactions,
             next_store: 1,
             next_id: 1,
             sequences: [0; SESSIONS],
@@ -158,7 +163,10 @@ impl ReplicaSimulation {
 
     /// Appends up to three batches at the head.
     fn append(&mut self) -> CheckResult {
-        let batches = (0..=self.rng.below(3)).map(|_| self.batch()).collect();
+        let batches = match self.has_transactions {
+            true => vec![self.transactional_batch()],
+            false => (0..=self.rng.below(3)).map(|_| self.batch()).collect(),
+        };
         let scarab_ids = match self.rng.percent(80) {
             true => ScarabIds::From(Some(ScarabId(self.next_id << 30))),
             false => ScarabIds::From(None),
@@ -280,7 +288,7 @@ impl ReplicaSimulation {
 
     /// Deletes committed records. The head decides the new start and applies it last.
     fn move_start(&mut self) -> CheckResult {
-        let kept = self.committed.end().0 - self.start.0;
+        let kept = self.committed.stable_end().0 - self.start.0;
         let start = self.start.plus(self.rng.below(kept / 2 + 1));
         for &replica in self.chain.iter().rev() {
             let replica = &mut self.replicas[replica];
@@ -391,6 +399,13 @@ impl ReplicaSimulation {
             self.replicas[replica].log().advance_committed(end);
             self.check(replica)?;
             self.committed.check_sessions(self.replicas[replica].log())?;
+            let (found, expected) =
+                (self.replicas[replica].log().stable_end(), self.committed.stable_end());
+            if found != expected {
+                return Err(format!(
+                    "copy {replica} has the stable offset {found} instead of {expected}"
+                ));
+            }
         }
         Ok(())
     }

@@ -42,3 +42,26 @@ fn every_replication_mutation_is_caught() {
         simulate_replicas(seed, &ReplicaPlan { mutation: Some(bug), ..ReplicaPlan::default() })
     });
 }
+
+fn with_transactions(mutation: Option<LogMutation>) -> ReplicaPlan {
+    ReplicaPlan { operations: 800, mutation, has_transactions: true }
+}
+
+#[test]
+fn copies_show_the_same_transactions() {
+    let simulations = if is_full() { SIMULATIONS_FULL } else { SIMULATIONS };
+    let (total, simulations) =
+        run_simulations(simulations, 1, |seed| simulate_replicas(seed, &with_transactions(None)));
+    print_summary(&format!("{total}"));
+    if simulations >= SIMULATIONS {
+        assert_counted(&total.counts(), 50);
+    }
+}
+
+#[test]
+fn a_copy_that_misses_an_outcome_is_caught() {
+    use LogMutation::*;
+    let bugs =
+        [AbortInLaterSegmentIgnored, MarkerRemovedBeforeOtherOutcome, AbortedRecordsSupersede];
+    catch_mutations(bugs, |bug, seed| simulate_replicas(seed, &with_transactions(Some(bug))));
+}

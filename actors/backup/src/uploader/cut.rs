@@ -38,7 +38,7 @@ impl Uploader {
             self.manifest = Arc::new(readable);
         }
         let known = self.backups.directory().known_manifest(id);
-        let (mut next, (start, committed)) = (self.successor(), self.served.log.bounds());
+        let (mut next, start) = (self.successor(), self.served.log.bounds().0);
         let listed = self.folder.objects().await?;
         // Later objects must have higher names than all that are given up.
         let highest = highest.max(listed.keys().next_back().map_or(0, |name| name.manifest));
@@ -51,7 +51,7 @@ impl Uploader {
             false => next.restart_at(start),
         }
         tracing::warn!(partition = self.name(), from = %start, "the backup is cut, and uploaded again");
-        self.urgent_end = committed;
+        self.urgent_end = self.served.log.stable_end();
         self.commit(next).await?;
         self.folder.put_end_mark(self.manifest.number, start).await
     }

@@ -40,7 +40,7 @@ impl Uploader {
             builder = self.push_all(builder, batches).await;
             if self.settings.cleanup.policy.compacts() {
                 // Compaction may have removed a record of this read for one in any sealed segment.
-                round.end = round.end.max(log.sealed_end().min(log.bounds().1));
+                round.end = round.end.max(log.sealed_end().min(log.stable_end()));
             }
         }
         if round.is_atomic && from < round.end {
@@ -59,12 +59,10 @@ impl Uploader {
         bytes_max: usize,
     ) -> Result<Vec<ReplicaBatch>, ApiError> {
         let (log, bytes_max) = (&self.served.log, bytes_max.min(self.backups.options.block_bytes));
-        // Later records can be truncated during the read.
-        let committed = log.bounds().1;
-        let mut read = self
+        let read = self
             .served
             .store
-            .read_log(log, move |log| log.read_for_replica(from, bytes_max))
+            .read_log(log, move |log| log.read_for_backup(from, bytes_max))
             .await?;
         let lacks_tombstones = log.tombstones_removed_below()
             > from.max(round.tombstones_removed_below)
@@ -74,7 +72,6 @@ impl Uploader {
                 "retention or compaction has removed records during their upload; trying again";
             return Err(ApiError::new(ErrorCode::Unavailable, message));
         }
-        read.batches.retain(|batch| batch.end() <= committed);
         match read.batches.first() {
             // The log start can lie within a batch.
             Some(first) if first.base() == from || from == round.next.start => Ok(read.batches),

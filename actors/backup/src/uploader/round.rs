@@ -68,8 +68,8 @@ impl Uploader {
 
     fn plan_round(&mut self, begins_tiering: bool) -> Option<UploadRound> {
         let (log, manifest, options) = (&self.served.log, &self.manifest, &self.backups.options);
-        let (tombstones_removed_below, (start, end)) =
-            (log.tombstones_removed_below(), log.bounds());
+        let (tombstones_removed_below, start, end) =
+            (log.tombstones_removed_below(), log.bounds().0, log.stable_end());
         let pending_since = self.slot.state.borrow().pending_since;
         if pending_since.is_some_and(|since| since.elapsed() + options.tick() >= options.interval) {
             self.urgent_end = end;
@@ -127,7 +127,7 @@ impl Uploader {
     }
 
     fn fills_object(&self, from: Offset) -> bool {
-        from < self.served.log.bounds().1
+        from < self.served.log.stable_end()
             && self.served.log.estimated_bytes_from(from) >= self.object_bytes()
     }
 

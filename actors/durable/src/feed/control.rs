@@ -80,7 +80,7 @@ impl FeedTurn {
         }
         extras.replays.resize(ids.len(), 0..0);
         for (replay, offsets) in extras.replays.iter_mut().zip(shen.records().offsets(&ids).await) {
-            replay.end = offsets?.high.0;
+            replay.end = offsets?.stable.0;
         }
         Ok(())
     }

@@ -246,7 +246,7 @@ impl DriverState {
             loop {
                 sleep(CHECK_INTERVAL).await;
                 if let Ok(offsets) = shen.records().offsets(&[partition]).await.remove(0) {
-                    notify(&driver, DriverMessage::End(offsets.high.0));
+                    notify(&driver, DriverMessage::End(offsets.stable.0));
                 }
             }
         });

@@ -197,7 +197,7 @@ impl FeedTurn {
         let offsets = records.offsets(&[self.partition]).await.remove(0)?;
         let next = match start {
             StartPosition::Start => offsets.log_start,
-            StartPosition::End => offsets.high,
+            StartPosition::End => offsets.stable,
             StartPosition::Offset(offset)
                 if (offsets.log_start.0..=offsets.high.0).contains(&offset) =>
             {
@@ -214,7 +214,7 @@ impl FeedTurn {
             StartPosition::Time(time_ms) => records
                 .offset_at_time(self.partition, time_ms)
                 .await?
-                .unwrap_or(offsets.high)
+                .unwrap_or(offsets.stable)
                 .max(offsets.log_start),
         };
         (self.feed.next, self.feed.epoch) = (next.0, Some(offsets.epoch));
@@ -230,12 +230,12 @@ impl FeedTurn {
         self.replayed = replays.iter().position(|offsets| !offsets.is_empty());
         if let Some(replayed) = self.replayed {
             (self.from, self.first) = (replays[replayed].start, replays[replayed].start);
-            self.end = records.offsets(&[self.partition]).await.remove(0)?.high.0;
+            self.end = records.offsets(&[self.partition]).await.remove(0)?.stable.0;
             return self.reopen().await;
         }
         let reader =
             resume(records, self.partition, Offset(self.feed.next), self.feed.epoch).await?;
-        (self.first, self.end) = (reader.position().0, reader.watermarks().high.0);
+        (self.first, self.end) = (reader.position().0, reader.watermarks().stable.0);
         self.from = self.feed.next.min(self.first);
         self.feed.epoch =
             (view.directory().level() > FeatureLevel::FIRST).then_some(reader.watermarks().epoch);
@@ -381,7 +381,8 @@ impl FeedTurn {
     }
 
     pub(super) async fn decide_without_records(mut self) -> Result<DurableDecision, ApiError> {
-        self.end = self.actors.0.shen.records().offsets(&[self.partition]).await.remove(0)?.high.0;
+        self.end =
+            self.actors.0.shen.records().offsets(&[self.partition]).await.remove(0)?.stable.0;
         self.decide(FeedProgress::default())
     }
 

@@ -5,7 +5,9 @@ use crate::DurableActors;
 use crate::outbox::{DeliveryJob, DeliveryResult};
 use crate::protocol::MessageBatch;
 use crate::record::StoredOutput;
-use pyralog_model::{ApiError, BatchBuilder, BatchHeader, ErrorCode, Offset, PartitionId};
+use pyralog_model::{
+    ApiError, BatchBuilder, BatchHeader, ErrorCode, Isolation, Offset, PartitionId,
+};
 use pyralog_shen::Shen;
 use std::time::Duration;
 
@@ -119,9 +121,14 @@ async fn search(
     };
     let offsets = shen.records().offsets(&[target]).await.remove(0)?;
     let mut from = Offset(start).max(offsets.log_start);
+    // The outputs may lie behind an open transaction. Earlier releases have none, and know only one isolation.
+    let records = match offsets.stable < offsets.high {
+        true => &shen.records().with_isolation(Isolation::ReadUncommitted),
+        false => shen.records(),
+    };
     let mut found = 0;
     while from < offsets.high {
-        let batches = shen.records().read(target, from, READ_BYTES).await?.batches;
+        let batches = records.read(target, from, READ_BYTES).await?.batches;
         if batches.is_empty() {
             return Err(ApiError::unavailable("the partition"));
         }

@@ -10,6 +10,7 @@ use crate::state_machine::{
     CallerId, CoordinatorEffect, CoordinatorInput, CoordinatorTime, GroupCoordinator, GroupResponse,
 };
 use crate::stored_state::ReplayedLog;
+use crate::transactions::Transactions;
 use pyralog_env::MonotonicTime;
 use pyralog_model::{ApiError, LogNumber};
 use pyralog_shen::FencedAppendError;
@@ -17,7 +18,7 @@ use ractor::ActorRef;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use tokio::sync::oneshot;
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, JoinSet};
 
 pub(super) struct RunningCoordinator {
     arguments: CoordinatorArguments,
@@ -32,6 +33,8 @@ pub(super) struct RunningCoordinator {
     /// The logs at the time of the last `LogsChanged`.
     log_numbers: LogNumbers,
     next_tick: Option<NextTick>,
+    /// These send markers and lease ids. The next coordinator repeats what they leave undone.
+    tasks: JoinSet<()>,
 }
 
 /// A task that sends `Tick` at a given time.
@@ -57,7 +60,8 @@ impl RunningCoordinator {
         let ReplayedLog { state, bytes } = replayed;
         let now = current_time(arguments);
         let state_machine =
-            GroupCoordinator::new(Arc::clone(settings), Arc::clone(entropy), state, now);
+            GroupCoordinator::new(Arc::clone(settings), Arc::clone(entropy), state, now)
+                .with_number(arguments.number);
         let mut running = RunningCoordinator {
             arguments: arguments.clone(),
             log,
@@ -69,6 +73,7 @@ impl RunningCoordinator {
             next_caller: 0,
             log_numbers: LogNumbers::default(),
             next_tick: None,
+            tasks: JoinSet::new(),
         };
         running.start_append();
         running.schedule_tick();
@@ -90,6 +95,12 @@ impl RunningCoordinator {
         self.next_caller += 1;
         self.callers.insert(caller, call.response);
         self.step(CoordinatorInput::Request { caller, request: call.request });
+    }
+
+    pub(super) fn completed(&mut self, term: u64, input: CoordinatorInput) {
+        if term == self.term {
+            self.step(input);
+        }
     }
 
     pub(super) fn tick(&mut self) {
@@ -169,6 +180,15 @@ impl RunningCoordinator {
         for effect in effects {
             match effect {
                 CoordinatorEffect::Write { id, records } => self.append_queue.push(id, &records),
+                CoordinatorEffect::SendMarkers { name, marker, participants } => {
+                    self.start_task(|transactions| async move {
+                        transactions.deliver_markers(marker, participants).await;
+                        CoordinatorInput::MarkersWritten { name, transaction: marker.transaction }
+                    })
+                }
+                CoordinatorEffect::LeaseIds(last) => self.start_task(|transactions| async move {
+                    CoordinatorInput::IdsLeased(transactions.lease_ids(&last).await)
+                }),
                 CoordinatorEffect::Respond { caller, response } => {
                     // Another node may have changed the groups since the log was lost. The caller gets
                     // an error when its channel is dropped.
@@ -183,6 +203,18 @@ impl RunningCoordinator {
         }
         self.start_append();
         self.schedule_tick();
+    }
+
+    fn start_task<F>(&mut self, task: impl FnOnce(Transactions) -> F)
+    where
+        F: Future<Output = CoordinatorInput> + Send + 'static,
+    {
+        let Some(task) = self.arguments.transactions.clone().map(task) else { return };
+        while self.tasks.try_join_next().is_some() {}
+        let (myself, term) = (self.myself.clone(), self.term);
+        self.tasks.spawn(async move {
+            let _ = myself.cast(CoordinatorMessage::Completed(term, task.await));
+        });
     }
 
     /// Appends the queued records, unless an append is in progress.

@@ -1,6 +1,6 @@
 //! The requests of the consumer protocol (KIP-848).
 
-use super::{GroupResult, Groups, check_name, unexpected_response};
+use super::{GroupResult, Groups, check_group_name, unexpected_response};
 use crate::protocol::*;
 use crate::state_machine::{GroupRequest, GroupResponse};
 
@@ -13,7 +13,7 @@ impl Groups {
     ) -> GroupResult<ConsumerHeartbeatResult> {
         let group = heartbeat.group.clone();
         if heartbeat.epoch == ConsumerHeartbeat::JOIN {
-            check_name(&group)?;
+            check_group_name(&group)?;
             heartbeat.check()?;
             self.ensure_coordinator(&group).await?;
             self.logs().enable_consumer_protocol().await.map_err(GroupError::Unavailable)?;

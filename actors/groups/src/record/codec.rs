@@ -48,6 +48,7 @@ enum Key<'a> {
     Checkpoint { ends: bool },
     ConsumerGroup { group: &'a str },
     Consumer { group: &'a str, member: &'a str },
+    Transaction,
 }
 
 /// The fields of an offset in version 1: offset, leader epoch, metadata, time.
@@ -78,6 +79,7 @@ impl GroupRecord {
             GroupRecord::Consumer { group, member, value } => {
                 (Key::Consumer { group, member }, value.as_ref().map(encode))
             }
+            GroupRecord::Transaction(record) => (Key::Transaction, Some(encode(record))),
             GroupRecord::CheckpointBegins => {
                 (Key::Checkpoint { ends: false }, Some(encode(&0_u64)))
             }
@@ -112,6 +114,9 @@ impl GroupRecord {
             Key::Consumer { group, member } => {
                 let value = value.map(|value| decode_owned(value, "member")).transpose()?;
                 GroupRecord::Consumer { group: group.to_owned(), member: member.to_owned(), value }
+            }
+            Key::Transaction => {
+                GroupRecord::Transaction(decode_owned(value.unwrap_or_default(), "transaction")?)
             }
             Key::Checkpoint { ends } => {
                 let value = value.ok_or(GroupRecordError::Malformed("checkpoint"))?;

@@ -1,8 +1,11 @@
 //! The encoding of every record, which must never change, and bytes that are not a record.
 
 use super::*;
+use crate::protocol::Participant;
 use crate::{ServerAssignor, TopicId, TopicIdPartition};
 use bytes::Bytes;
+use pyralog_model::TransactionOutcome::Commit;
+use pyralog_model::{IdBlocks, PartitionId, ProducerEpoch, TransactionId};
 
 fn group() -> GroupRecord {
     let member = StoredMember {
@@ -68,7 +71,38 @@ fn consumer() -> GroupRecord {
     GroupRecord::Consumer { group: "g".into(), member: "m".into(), value: Some(Box::new(member)) }
 }
 
-fn all_records() -> [GroupRecord; 10] {
+fn transaction() -> GroupRecord {
+    let (producer, next) = (ProducerEpoch { id: 3, epoch: 1 }, ProducerEpoch { id: 3, epoch: 2 });
+    let participants =
+        [Participant::Partition(PartitionId::new(7, 8)), Participant::Group("g".into())].into();
+    let stored = StoredTransaction {
+        producer: next,
+        previous: Some(producer),
+        timeout_ms: 9,
+        changed_ms: 5,
+        state: TransactionState::Ending(Commit),
+        unfinished: Some(UnfinishedTransaction {
+            id: TransactionId(11),
+            producer,
+            started_ms: 4,
+            participants,
+        }),
+        last_decision: Some(TransactionDecision { producer, outcome: Commit, next }),
+    };
+    GroupRecord::Transaction(TransactionRecord::Transaction("t".into(), Some(Box::new(stored))))
+}
+
+fn all_records() -> [GroupRecord; 16] {
+    let pending =
+        |change| GroupRecord::Transaction(TransactionRecord::Pending("g".into(), 3, change));
+    let partition = TopicPartition { topic: "l".into(), partition: 8 };
+    let sent = StoredOffset {
+        offset: 1,
+        leader_epoch: 2,
+        metadata: "m".into(),
+        at_ms: 4,
+        log: Some(LogNumber(7)),
+    };
     [
         group(),
         GroupRecord::Group { group: "g".into(), value: None },
@@ -83,6 +117,15 @@ fn all_records() -> [GroupRecord; 10] {
         },
         consumer(),
         GroupRecord::Consumer { group: "g".into(), member: "m".into(), value: None },
+        transaction(),
+        GroupRecord::Transaction(TransactionRecord::Ids(IdBlocks {
+            producers: 1..2,
+            transactions: 3..4,
+        })),
+        pending(PendingChange::Add(TransactionId(11), [(partition.clone(), sent)].into())),
+        pending(PendingChange::End(TransactionId(11), Commit, 5)),
+        pending(PendingChange::Supersede(vec![partition])),
+        pending(PendingChange::Expire),
     ]
 }
 
@@ -115,6 +158,12 @@ fn the_encoding_does_not_change() {
             ),
         ),
         ("01040167016d", None),
+        ("0105", Some("01000174010604010602090a0201010b06020802000708010167010602010604")),
+        ("0105", Some("010101020304")),
+        ("0105", Some("0102016706000b01016c080204016d080107")),
+        ("0105", Some("0102016706010b010a")),
+        ("0105", Some("01020167060201016c08")),
+        ("0105", Some("010201670603")),
     ];
     for (record, (key, value)) in all_records().iter().zip(expected) {
         let encoded = record.encode();
@@ -171,6 +220,7 @@ fn random_bytes_and_wrong_lengths_are_harmless() {
         let _ = GroupRecord::decode(&bytes, Some(&bytes));
         let _ = GroupRecord::decode(&group().encode().key, Some(&bytes));
         let _ = GroupRecord::decode(&consumer().encode().key, Some(&bytes));
+        let _ = GroupRecord::decode(&transaction().encode().key, Some(&bytes));
         let _ = GroupRecord::decode(&offset(true).encode().key, Some(&bytes));
         if let Some(first) = bytes.first_mut() {
             *first = 2;

@@ -6,6 +6,7 @@ use super::input::{CallerId, CoordinatorEffect, CoordinatorTime, GroupResponse, 
 use super::member::ProtocolBytes;
 use super::static_members::StaticRejoin;
 use super::timers::{Timer, Timers};
+use super::transactions::AfterTransactionWrite;
 use crate::log_catalog::LogCatalog;
 use crate::mutation::{GroupMutation, PlantedMutation};
 use crate::protocol::GroupError;
@@ -48,6 +49,7 @@ pub(super) struct PendingWrite {
 #[derive(Debug)]
 pub(super) enum AfterWrite {
     Nothing,
+    Transaction(AfterTransactionWrite),
     /// Send the new generation to its members.
     AnnounceGeneration {
         group: String,
@@ -139,6 +141,7 @@ impl GroupCoordinator {
         }
         match then {
             AfterWrite::Nothing => {}
+            AfterWrite::Transaction(then) => self.transaction_written(then, stored),
             AfterWrite::AnnounceGeneration { group } => {
                 if let Some(group) = self.groups.get_mut(&group) {
                     group.generation_written(&mut self.context, id, stored);

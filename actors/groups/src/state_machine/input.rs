@@ -4,7 +4,7 @@ use crate::log_catalog::LogCatalog;
 use crate::protocol::*;
 use crate::record::{GroupRecord, StoredOffset};
 use pyralog_env::MonotonicTime;
-use pyralog_model::LogNumber;
+use pyralog_model::{IdBlocks, LogNumber, TransactionId, TransactionMarker};
 use pyralog_shen::RetentionTime;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -57,6 +57,17 @@ pub enum GroupRequest {
     DescribeConsumers(String),
     /// The response is `Done`.
     CheckFetchingMember(FetchingMember),
+    /// The response is `Results`, when the offsets are durable. They stay pending until the marker.
+    CommitInTransaction {
+        /// The offsets.
+        commit: CommitOffsets,
+        /// The producer id.
+        producer: i64,
+        /// The consent of the producer's coordinator.
+        transaction: TransactionId,
+    },
+    /// The response is `Transaction`.
+    Transaction(TransactionRequest),
 }
 
 impl GroupRequest {
@@ -69,6 +80,8 @@ impl GroupRequest {
             self,
             GroupRequest::Join(_)
                 | GroupRequest::Commit(_)
+                | GroupRequest::CommitInTransaction { .. }
+                | GroupRequest::Transaction(TransactionRequest::Producer(_))
                 | GroupRequest::Delete(_)
                 | GroupRequest::DeleteOffsets(..)
         )
@@ -96,6 +109,8 @@ pub enum GroupResponse {
     Reconciled(ConsumerHeartbeatResult),
     /// A group of the type `consumer`.
     ConsumersDescribed(ConsumerGroupDescription),
+    /// The result of a request about transactions.
+    Transaction(TransactionResult),
 }
 
 /// The stored offset of a partition.
@@ -144,6 +159,15 @@ pub enum CoordinatorInput {
     LogsDeleted(BTreeSet<LogIdentity>),
     /// The current logs. It must be the first input if there are groups of the type `consumer`.
     Catalog(Arc<LogCatalog>),
+    /// All participants have committed the marker of `SendMarkers`.
+    MarkersWritten {
+        /// The transactional id.
+        name: String,
+        /// The transaction.
+        transaction: TransactionId,
+    },
+    /// The answer to `LeaseIds`.
+    IdsLeased(IdBlocks),
 }
 
 /// An effect that the caller of the state machine must carry out.
@@ -163,4 +187,15 @@ pub enum CoordinatorEffect {
         /// The records.
         records: Arc<[GroupRecord]>,
     },
+    /// Send a marker until all participants have committed it.
+    SendMarkers {
+        /// The transactional id.
+        name: String,
+        /// The marker.
+        marker: TransactionMarker,
+        /// Those that need it.
+        participants: Vec<Participant>,
+    },
+    /// Ask the Obelisks for blocks of ids above these, until they answer.
+    LeaseIds(IdBlocks),
 }

@@ -7,13 +7,16 @@ use super::group::Group;
 use super::input::CoordinatorTime;
 use super::member::{GroupMemberState, ProtocolBytes};
 use super::timers::{Timer, Timers};
+use super::transactions::TransactionCoordinator;
 use crate::mutation::PlantedMutation;
 use crate::protocol::GroupState;
 use crate::settings::GroupSettings;
 use crate::stored_state::{StoredGroup, StoredState};
 use pyralog_env::{Entropy, WallMillis};
+use pyralog_model::IdBlocks;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 
 impl GroupCoordinator {
     /// Creates the coordinator of the groups in `stored`.
@@ -45,8 +48,12 @@ impl GroupCoordinator {
         };
         let groups: BTreeMap<String, Group> = stored.groups().map(load).collect();
         context.set_timer(Timer::Retention, context.settings.retention_check_interval);
+        if stored.transactions.ids != IdBlocks::default() {
+            context.set_timer(Timer::ResumeTransactions, Duration::ZERO);
+        }
+        let transactions = TransactionCoordinator::default();
         let waiting_fetches = VecDeque::new();
-        GroupCoordinator { groups, stored, waiting_fetches, context, timers_fired: 0 }
+        GroupCoordinator { groups, transactions, stored, waiting_fetches, context, timers_fired: 0 }
     }
 
     /// Plants a bug.

@@ -16,30 +16,23 @@ use crate::record::{GroupRecord, StoredOffset};
 use crate::stored_state::{StoredGroup, offset_bytes};
 use std::collections::{BTreeSet, VecDeque};
 
+type AcceptedOffsets = Vec<(TopicPartition, StoredOffset)>;
+
 impl GroupCoordinator {
     pub(super) fn commit(&mut self, caller: CallerId, commit: CommitOffsets) {
         if let Err(error) = self.check_commit(&commit) {
             return self.context.respond_error(caller, error);
         }
-        let mut quota = self.offset_quota(&commit.group, &commit.offsets);
-        let (at_ms, group) = (self.context.now.wall.latest.0, &commit.group);
-        let metadata_max = self.context.settings.limits.offset_metadata_bytes_max;
-        let (mut records, mut results) = (Vec::new(), Vec::with_capacity(commit.offsets.len()));
-        for OffsetToCommit { partition, log, committed } in commit.offsets {
-            results.push(if committed.metadata.len() > metadata_max {
-                Err(GroupError::MetadataTooLarge)
-            } else if !quota.try_take(&partition, &committed) {
-                Err(GroupError::Full)
-            } else {
-                let mut offset = StoredOffset::new(committed, at_ms, log);
-                if self.context.has(GroupMutation::RecreatedLogInheritsOffsets) {
-                    offset.log = None;
-                }
-                let value = Some(offset);
-                records.push(GroupRecord::Offset { group: group.clone(), partition, value });
-                Ok(())
-            });
-        }
+        let group = &commit.group;
+        let (offsets, results) = self.accept_offsets(group, commit.offsets);
+        let superseded = self
+            .supersede_pending(group, |it| offsets.iter().any(|(partition, _)| partition == it));
+        let record = |(partition, offset)| GroupRecord::Offset {
+            group: group.clone(),
+            partition,
+            value: Some(offset),
+        };
+        let records: Vec<_> = offsets.into_iter().map(record).chain(superseded).collect();
         if records.is_empty() {
             return self.context.respond(caller, Ok(GroupResponse::Results(results)));
         }
@@ -49,6 +42,32 @@ impl GroupCoordinator {
             return;
         }
         self.context.write(records, AfterWrite::Respond { caller, results });
+    }
+
+    /// Returns the offsets that are within the limits, and a result for each of `offsets`.
+    pub(super) fn accept_offsets(
+        &self,
+        group: &str,
+        offsets: Vec<OffsetToCommit>,
+    ) -> (AcceptedOffsets, Vec<Result<(), GroupError>>) {
+        let mut quota = self.offset_quota(group, &offsets);
+        let metadata_max = self.context.settings.limits.offset_metadata_bytes_max;
+        let (mut accepted, mut results) = (Vec::new(), Vec::with_capacity(offsets.len()));
+        for OffsetToCommit { partition, log, committed } in offsets {
+            results.push(if committed.metadata.len() > metadata_max {
+                Err(GroupError::MetadataTooLarge)
+            } else if !quota.try_take(&partition, &committed) {
+                Err(GroupError::Full)
+            } else {
+                let mut offset = StoredOffset::new(committed, self.context.now.wall.latest.0, log);
+                if self.context.has(GroupMutation::RecreatedLogInheritsOffsets) {
+                    offset.log = None;
+                }
+                accepted.push((partition, offset));
+                Ok(())
+            });
+        }
+        (accepted, results)
     }
 
     /// Checks the member and its generation or epoch, in both types of groups. Creates a missing

@@ -10,6 +10,7 @@ mod offsets;
 mod random_histories;
 mod static_members;
 mod timers;
+mod transactions;
 
 use super::*;
 use crate::coordinator_slot::overloaded;
@@ -37,6 +38,8 @@ pub(super) struct Fixture {
     pub(super) now: CoordinatorTime,
     pub(super) settings: Arc<GroupSettings>,
     pub(super) writes: VecDeque<(WriteId, Arc<[GroupRecord]>)>,
+    /// The markers and leases that the coordinator has asked for.
+    pub(super) tasks: Vec<CoordinatorEffect>,
     /// The durable records.
     pub(super) log: Vec<GroupRecord>,
     responses: BTreeMap<CallerId, Result<GroupResponse, GroupError>>,
@@ -65,6 +68,7 @@ impl Fixture {
             settings,
             writes: VecDeque::new(),
             log: Vec::new(),
+            tasks: Vec::new(),
             responses: BTreeMap::new(),
             next_caller: 0,
             completes_writes: true,
@@ -85,6 +89,7 @@ impl Fixture {
                     let previous = self.responses.insert(caller, response);
                     assert_eq!(previous, None, "{caller:?} got two responses");
                 }
+                task => self.tasks.push(task),
             }
         }
         if self.completes_writes {

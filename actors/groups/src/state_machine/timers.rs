@@ -27,8 +27,12 @@ pub(super) enum Timer {
     Release(String, String),
     /// A group of the type `consumer` repeats a refused write.
     RepeatWrite(String),
-    /// The next search for expired offsets.
+    /// The next search for expired offsets and transactional ids.
     Retention,
+    /// The coordinator has loaded transactions.
+    ResumeTransactions,
+    /// A transactional id has a timeout or a delayed write.
+    Transaction(String),
 }
 
 /// The timers that are set, each at most once.
@@ -130,7 +134,12 @@ impl GroupCoordinator {
             Timer::RepeatWrite(group) => {
                 self.change_consumer_group(&group, |group, _| group.end_write_delay());
             }
-            Timer::Retention => self.delete_expired_offsets(),
+            Timer::Retention => {
+                self.delete_expired_offsets();
+                self.expire_transactions();
+            }
+            Timer::ResumeTransactions => self.resume_transactions(),
+            Timer::Transaction(name) => self.advance_transaction(&name),
         }
     }
 

@@ -92,10 +92,10 @@ async fn target_offset(
     let (start, end) = (offsets.log_start.0, offsets.high.0);
     let offset = match target {
         ResetTarget::End(ResetLogEnd::Earliest) => start,
-        ResetTarget::End(ResetLogEnd::Latest) => end,
+        ResetTarget::End(ResetLogEnd::Latest) => offsets.stable.0,
         ResetTarget::Offset(offset) => offset,
         ResetTarget::Lookup(ResetLookup::Timestamp(time)) => {
-            offset_at_time(&context.shen, id, time).await?.unwrap_or(end)
+            offset_at_time(&context.shen, id, time).await?.unwrap_or(offsets.stable.0)
         }
         ResetTarget::Lookup(ResetLookup::Shift(records)) => {
             let Some(committed) = committed else {

@@ -23,7 +23,7 @@ pub struct ReadQuery {
     /// Replaces `from`. The read starts at the first record with this timestamp or a later one, in
     /// milliseconds since 1970.
     from_time: Option<i64>,
-    /// Ends the read at the high watermark of the moment when the request arrives.
+    /// Ends the read at the last stable offset of the moment when the request arrives.
     #[serde(default)]
     until_end: bool,
     /// The most records to send.
@@ -43,7 +43,7 @@ pub struct PartitionCursor {
 pub enum ReadEnd {
     /// Before this offset.
     Before(Offset),
-    /// Never. The receiver has the high watermark.
+    /// Never. The receiver has the last stable offset.
     Never(watch::Receiver<Offset>),
 }
 
@@ -51,7 +51,7 @@ impl PartitionCursor {
     pub fn has_records(&self) -> bool {
         match &self.end {
             ReadEnd::Before(end) => self.next < *end,
-            ReadEnd::Never(high_watermark) => self.next < *high_watermark.borrow(),
+            ReadEnd::Never(stable_end) => self.next < *stable_end.borrow(),
         }
     }
 
@@ -85,12 +85,12 @@ pub async fn open_cursors(
         .map(|(id, offsets)| first_offset(&context.shen, *id, offsets, query).boxed())
         .collect();
     let starts: Vec<_> = stream::iter(starts).buffered(LOOKUPS_AT_ONCE).try_collect().await?;
-    let high_watermarks = ids.iter().zip(&offsets).map(|(id, offsets)| (*id, offsets.high));
+    let stable_ends = ids.iter().zip(&offsets).map(|(id, offsets)| (*id, offsets.stable));
     let ends: Vec<_> = match query.until_end {
-        true => high_watermarks.map(|(_, high)| ReadEnd::Before(high)).collect(),
+        true => stable_ends.map(|(_, stable)| ReadEnd::Before(stable)).collect(),
         false => {
-            let high_watermarks: Vec<_> = high_watermarks.collect();
-            let receivers = context.shen.records().watch_all(&high_watermarks)?;
+            let stable_ends: Vec<_> = stable_ends.collect();
+            let receivers = context.shen.records().watch_all(&stable_ends)?;
             receivers.into_iter().map(ReadEnd::Never).collect()
         }
     };
@@ -109,10 +109,10 @@ async fn first_offset(
     match (query.from.as_deref(), query.from_time) {
         (None, Some(time)) => {
             let found = offset_at_time(shen, id, time).await?;
-            Ok(found.map_or(high, |found| Offset(found.clamp(start.0, high.0))))
+            Ok(found.map_or(offsets.stable, |found| Offset(found.clamp(start.0, high.0))))
         }
         (None | Some("start"), _) => Ok(start),
-        (Some("end"), _) => Ok(high),
+        (Some("end"), _) => Ok(offsets.stable),
         (Some(text), _) => {
             let invalid =
                 || HttpError::invalid(format!("from={text}: expected 'start', 'end' or an offset"));

@@ -34,6 +34,7 @@ async fn server() -> TestServer {
     };
     let shen = Shen::new(identity, settings, pharaoh.clone(), PartitionRegistry::default());
     let groups = Groups::new(shen.clone(), clock.clone(), entropy, GroupSettings::default());
+    let transactions = pyralog_groups::Transactions::new(&groups, &shen);
     let tree = Arc::default();
     let config = Arc::new([]);
     let system = SystemSources {
@@ -50,6 +51,7 @@ async fn server() -> TestServer {
         programs: None,
         queries: queries.clone(),
         shen,
+        transactions,
         pharaoh,
         system: Arc::new(SystemSchema::new(system)),
         ids: None,

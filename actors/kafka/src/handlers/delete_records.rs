@@ -16,7 +16,7 @@ use pyralog_model::{Offset, PartitionId};
 use std::collections::BTreeSet;
 use tokio::time::Instant;
 
-/// The offset that stands for the high watermark.
+/// The offset that stands for the high watermark. Open transactions and later records stay.
 const HIGH_WATERMARK: i64 = -1;
 
 pub(crate) struct DeleteRecordsRequest<'a> {
@@ -89,7 +89,7 @@ async fn delete_before(
     let before = match before {
         HIGH_WATERMARK => {
             let watermarks = context.shen.records().watermarks(id);
-            watermarks.map_err(|error| kafka_error(error.code))?.high
+            watermarks.map_err(|error| kafka_error(error.code))?.stable
         }
         _ => Offset(u64::try_from(before).map_err(|_| OFFSET_OUT_OF_RANGE)?),
     };

@@ -20,7 +20,9 @@ mod response;
 mod session;
 
 pub(crate) use pass::check_leader_epoch;
-pub(crate) use request::{FetchPartition, FetchRequest, FetchTopic, ForgottenTopic};
+pub(crate) use request::{
+    FetchPartition, FetchRequest, FetchTopic, ForgottenTopic, read_isolation,
+};
 
 use crate::context::{ConnectionAddresses, KafkaContext};
 use crate::handlers::partition_id;

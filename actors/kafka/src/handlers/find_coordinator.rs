@@ -1,22 +1,23 @@
-//! FindCoordinator: the node that coordinates a group. It is the node that has the group's
+//! FindCoordinator: the node that coordinates a group or a transactional id. It is the node that has its
 //! partition of the internal log `__groups`. The first search for a coordinator creates that
 //! log. While no node leads the partition, its groups have no coordinator, and clients search again.
 //!
-//! Transactions are not supported. They are refused with the only error after which every client
-//! gives up. All other errors tell the client to retry, because librdkafka searches for a
+//! While a node of an earlier release prevents transactions, they are refused with the only error after
+//! which every client gives up.
+//! All other errors tell the client to retry, because librdkafka searches for a
 //! coordinator also for consumers that only assign partitions to themselves, and reports an
 //! error that is not retriable to the application.
 
 use crate::context::{ConnectionAddresses, KafkaContext};
 use crate::handlers::admin::KafkaError;
 use crate::kafka_errors::{
-    COORDINATOR_NOT_AVAILABLE, INVALID_REQUEST, NONE, NOT_COORDINATOR,
-    TRANSACTIONAL_ID_AUTHORIZATION_FAILED, group_error,
+    COORDINATOR_NOT_AVAILABLE, INVALID_REQUEST, NONE, NOT_COORDINATOR, group_error,
+    transaction_error,
 };
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::{MalformedRequest, WireWriter};
-use pyralog_groups::{GROUPS_LOG, GroupError};
+use pyralog_groups::{GROUPS_LOG, GroupError, TransactionError};
 use pyralog_model::{ErrorCode, PartitionId};
 use pyralog_shen::BrokerAddress;
 
@@ -70,10 +71,7 @@ pub(crate) async fn handle(
     }
     let others = context.shen.view().other_brokers(context.listener_name(addresses));
     for key in keys {
-        let coordinator = match (key_type == GROUP).then(|| request.authorize_group(key)) {
-            Some(Err(error)) => Err((group_error(&error), error.to_string())),
-            _ => find_coordinator(context, &others, key_type, key).await,
-        };
+        let coordinator = find_coordinator(context, request, &others, key_type, key).await;
         if version < MANY_KEYS_SINCE {
             write_error(version, &coordinator, &mut out);
             write_node(context, addresses, &coordinator, &mut out);
@@ -90,51 +88,60 @@ pub(crate) async fn handle(
 
 async fn find_coordinator(
     context: &KafkaContext,
+    request: &KafkaRequest,
     others: &[BrokerAddress],
     key_type: i8,
     key: &str,
 ) -> CoordinatorResult {
-    match key_type {
-        GROUP => match context.groups.ensure_coordinator(key).await {
-            Ok(()) => Ok(None),
-            Err(GroupError::Unavailable(error)) if error.code == ErrorCode::Elsewhere => {
-                remote_coordinator(context, others, key).map(Some)
-            }
-            Err(error) => {
-                let code = match group_error(&error) {
-                    // No node is the coordinator at the moment.
-                    NOT_COORDINATOR => COORDINATOR_NOT_AVAILABLE,
-                    code => code,
-                };
-                Err((code, error.to_string()))
-            }
-        },
-        TRANSACTION => {
-            let message = "transactions are not supported";
-            Err((TRANSACTIONAL_ID_AUTHORIZATION_FAILED, message.into()))
+    let remote = || remote_coordinator(context, others, key).map(Some);
+    let (code, message) = match key_type {
+        GROUP => match async {
+            request.authorize_group(key)?;
+            context.groups.ensure_coordinator(key).await
         }
-        other => Err((INVALID_REQUEST, format!("there is no coordinator type {other}"))),
-    }
+        .await
+        {
+            Ok(()) => return Ok(None),
+            Err(GroupError::Unavailable(error)) if error.code == ErrorCode::Elsewhere => {
+                return remote();
+            }
+            Err(error) => (group_error(&error), error.to_string()),
+        },
+        TRANSACTION => match async {
+            request.authorize_transactional_id(key)?;
+            context.transactions.ensure_coordinator(key).await
+        }
+        .await
+        {
+            Ok(()) => return Ok(None),
+            Err(TransactionError::Unavailable(error)) if error.code == ErrorCode::Elsewhere => {
+                return remote();
+            }
+            Err(error) => (transaction_error(&error, true), error.to_string()),
+        },
+        other => (INVALID_REQUEST, format!("there is no coordinator type {other}")),
+    };
+    // No node is the coordinator at the moment.
+    Err((if code == NOT_COORDINATOR { COORDINATOR_NOT_AVAILABLE } else { code }, message))
 }
 
-/// The coordinator of a group that another node coordinates.
+/// The coordinator of a name that another node coordinates.
 fn remote_coordinator(
     context: &KafkaContext,
     others: &[BrokerAddress],
-    group: &str,
+    name: &str,
 ) -> Result<BrokerAddress, KafkaError> {
     let log = context.shen.view().log(GROUPS_LOG);
     let partition =
-        log.map(|log| PartitionId::new(log.number.0, context.groups.coordinator_of(group)));
+        log.map(|log| PartitionId::new(log.number.0, context.groups.coordinator_of(name)));
     let node = partition.and_then(|partition| context.shen.view().served_elsewhere(partition));
     let broker = others.iter().find(|broker| Some(broker.node) == node);
     broker.cloned().ok_or_else(|| {
         let message = match node {
-            Some(node) => format!(
-                "node {} coordinates this group, and is down or lacks this listener",
-                node.0
-            ),
-            None => "the coordinator of this group is being chosen".to_owned(),
+            Some(node) => {
+                format!("node {} is the coordinator, and is down or lacks this listener", node.0)
+            }
+            None => "the coordinator is being chosen".to_owned(),
         };
         (COORDINATOR_NOT_AVAILABLE, message)
     })

@@ -6,56 +6,73 @@
 //!
 //! While no Obelisk answers, the error is COORDINATOR_LOAD_IN_PROGRESS, as of Kafka's brokers
 //! when they have no more producer ids: every client retries. COORDINATOR_NOT_AVAILABLE would
-//! make some clients search for the coordinator of a transaction that they do not have. A
-//! transactional id is refused with an error that is not retriable.
+//! make some clients search for the coordinator of a transaction that they do not have.
+//!
+//! A request with a transactional id goes to its coordinator, which needs no Obelisk for it.
 
 use crate::authorization::cluster_error;
-use crate::context::KafkaContext;
-use crate::kafka_errors::{
-    COORDINATOR_LOAD_IN_PROGRESS, NONE, TRANSACTIONAL_ID_AUTHORIZATION_FAILED, kafka_error,
-};
+use crate::context::{ConnectionAddresses, KafkaContext};
+use crate::handlers::transactions::{NO_PRODUCER, write_producer};
+use crate::kafka_errors::{COORDINATOR_LOAD_IN_PROGRESS, NONE, kafka_error, transaction_error};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
-use crate::wire::{MalformedRequest, WireWriter};
-use pyralog_model::{ApiError, CLUSTER_NAME, ErrorCode, Operation, ProducerId, ResourceType};
+use crate::wire::{MalformedRequest, WireElement, WireWriter};
+use pyralog_groups::{ProducerAction, ProducerRequest};
+use pyralog_model::{
+    ApiError, CLUSTER_NAME, ErrorCode, Operation, ProducerEpoch, ProducerId, ResourceType,
+};
 use std::time::Duration;
 
 /// How long to wait for a producer id before the client is told to retry.
 const ALLOCATION_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Reads the request, of which only one fact matters: whether it has a transactional id.
-pub(crate) fn is_transactional(request: &KafkaRequest) -> Result<bool, MalformedRequest> {
+/// The first version with the error PRODUCER_FENCED.
+const FENCED_SINCE: i16 = 4;
+
+/// The transactional id and its request, if the producer has one.
+pub(crate) fn read(
+    request: &KafkaRequest,
+) -> Result<Option<(&str, ProducerAction)>, MalformedRequest> {
     let mut reader = request.reader();
-    let is_transactional = reader.nullable_string()?.is_some();
-    reader.i32()?; // transaction timeout
-    if request.version >= 3 {
-        reader.i64()?; // previous producer id
-        reader.i16()?; // previous producer epoch
-    }
+    let (name, timeout_ms) = (reader.nullable_string()?, reader.i32()?);
+    let previous = if request.version >= 3 {
+        ProducerEpoch::read(&mut reader, request.version)?
+    } else {
+        NO_PRODUCER
+    };
     reader.skip_tagged_fields()?;
-    Ok(is_transactional)
+    // No producer has the id 0. @platformatic/kafka sends it instead of -1.
+    let recovering = (previous.id > 0).then_some(previous);
+    Ok(name.map(|name| (name, ProducerAction::Init { timeout_ms, recovering })))
 }
 
 pub(crate) async fn handle(
     context: &KafkaContext,
+    addresses: ConnectionAddresses,
     request: &KafkaRequest,
 ) -> Result<KafkaResponse, CloseReason> {
-    let producer_id = match is_transactional(request)? {
-        true => Err(TRANSACTIONAL_ID_AUTHORIZATION_FAILED),
-        false => match authorize(request) {
-            Ok(()) => allocate_producer_id(context).await,
+    let producer = match read(request)? {
+        Some((name, action)) => {
+            let init = async {
+                request.authorize_transactional_id(name)?;
+                let (name, connection) = (name.to_owned(), Some(addresses.client));
+                context.transactions.init_or_end(ProducerRequest { name, connection, action }).await
+            };
+            Box::pin(init)
+                .await
+                .map_err(|error| transaction_error(&error, request.version >= FENCED_SINCE))
+        }
+        None => match authorize(request) {
+            Ok(()) => allocate_producer_id(context)
+                .await
+                .map(|id| ProducerEpoch { id: id.0 as i64, epoch: 0 }),
             Err(error) => Err(cluster_error(error).0),
         },
     };
-    let (error, producer_id, epoch) = match producer_id {
-        Ok(ProducerId(id)) => (NONE, id as i64, 0),
-        Err(error) => (error, -1, -1),
-    };
     let mut out = WireWriter::new(request.is_flexible(), 24);
     out.i32(0); // throttle time
-    out.error_code(error);
-    out.i64(producer_id);
-    out.i16(epoch);
+    out.error_code(producer.err().unwrap_or(NONE));
+    write_producer(producer.unwrap_or(NO_PRODUCER), &mut out);
     out.end_struct();
     Ok(KafkaResponse::written(request, &mut out))
 }

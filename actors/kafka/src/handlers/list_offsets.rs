@@ -1,10 +1,10 @@
-//! ListOffsets: the first offset of a partition, its high watermark, the first record of a time,
+//! ListOffsets: the first offset of a partition, its end, the first record of a time,
 //! or the record with the latest time.
 //!
 //! The request is read in place, and the response is written as offsets are found.
 
 use crate::context::KafkaContext;
-use crate::handlers::fetch::check_leader_epoch;
+use crate::handlers::fetch::{check_leader_epoch, read_isolation};
 use crate::handlers::partition_id;
 use crate::kafka_errors::{
     INVALID_REQUEST, NONE, NOT_LEADER_OR_FOLLOWER, UNKNOWN_SERVER_ERROR, UNSUPPORTED_VERSION,
@@ -15,7 +15,8 @@ use crate::response::KafkaResponse;
 use crate::wire::{MalformedRequest, WireReader, WireWriter};
 use bytes::Bytes;
 use pyralog_model::{
-    BATCH_RECORDS_BYTES_MAX, BatchHeader, Compression, Offset, PartitionId, decode_records,
+    BATCH_RECORDS_BYTES_MAX, BatchHeader, Compression, Isolation, Offset, PartitionId,
+    decode_records,
 };
 use std::collections::BTreeSet;
 
@@ -53,9 +54,8 @@ pub(crate) async fn handle(
         out.i32(0); // throttle time
     }
     reader.i32()?; // replica id
-    if version >= 2 {
-        reader.i8()?; // isolation level: without transactions both levels are the same
-    }
+    let isolation =
+        if version >= 2 { read_isolation(&mut reader)? } else { Isolation::ReadUncommitted };
     let topics = reader.count()?;
     out.count(topics);
     for _ in 0..topics {
@@ -70,7 +70,7 @@ pub(crate) async fn handle(
                 None => Err(log.error(context, NOT_LEADER_OR_FOLLOWER)),
                 // A search by time reads a batch, so it is done once for each partition.
                 Some(id) if !handled.insert(id) => Err(INVALID_REQUEST),
-                Some(id) => find_offset(context, version, id, &partition).await,
+                Some(id) => find_offset(context, version, isolation, id, &partition).await,
             };
             write_partition(version, partition.index, found, &mut out);
         }
@@ -95,6 +95,7 @@ fn read_partition(
 async fn find_offset(
     context: &KafkaContext,
     version: i16,
+    isolation: Isolation,
     id: PartitionId,
     partition: &ListOffsetsPartition,
 ) -> Result<FoundOffset, i16> {
@@ -113,8 +114,11 @@ async fn find_offset(
     let leader_epoch = watermarks.epoch.0 as i32;
     let found =
         |offset: Offset| Ok(FoundOffset { offset: offset.0 as i64, timestamp: -1, leader_epoch });
+    let is_readable = |found: &FoundOffset| {
+        isolation == Isolation::ReadUncommitted || found.offset < watermarks.stable.0 as i64
+    };
     match partition.timestamp {
-        LATEST => found(watermarks.high),
+        LATEST => found(watermarks.end(isolation)),
         EARLIEST if watermarks.log_start == watermarks.high => found(watermarks.log_start),
         EARLIEST => {
             // A consumer needs the offset also if the first batch is damaged. -1 is an unknown epoch.
@@ -124,13 +128,13 @@ async fn find_offset(
         }
         MAX_TIMESTAMP if version >= MAX_TIMESTAMP_SINCE => {
             let found = find_max_timestamp(context, id, watermarks.log_start).await?;
-            Ok(found.unwrap_or(NOT_FOUND))
+            Ok(found.filter(is_readable).unwrap_or(NOT_FOUND))
         }
         // Kafka defines other negative timestamps in later versions.
         ..0 => Err(UNSUPPORTED_VERSION),
         timestamp => {
             let found = find_by_time(context, id, timestamp, watermarks.log_start).await?;
-            Ok(found.unwrap_or(NOT_FOUND))
+            Ok(found.filter(is_readable).unwrap_or(NOT_FOUND))
         }
     }
 }

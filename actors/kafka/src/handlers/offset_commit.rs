@@ -5,6 +5,8 @@
 //! more memory than its own bytes. A chunk is durable before the next one starts. So an error can
 //! leave some partitions committed and others not, as at Kafka; the client commits again.
 
+pub(crate) mod transactional;
+
 use crate::context::KafkaContext;
 use crate::handlers::partition_id;
 use crate::kafka_errors::{COORDINATOR_LOAD_IN_PROGRESS, NONE, UNKNOWN_SERVER_ERROR, group_error};
@@ -14,10 +16,12 @@ use crate::wire::{
     MalformedRequest, TopicPartitions, WireArray, WireElement, WireReader, WireWriter,
 };
 use pyralog_groups::{CommitOffsets, CommittedOffset, OffsetToCommit, TopicPartition};
-use pyralog_model::{LogNumber, Operation};
+use pyralog_model::{LogNumber, Operation, TransactionId};
 
 /// The partitions of a chunk.
 const CHUNK_PARTITIONS: usize = 256;
+/// The first version with the leader epoch of an offset.
+const LEADER_EPOCH_SINCE: i16 = 6;
 
 pub(crate) struct OffsetCommitRequest<'a> {
     group: &'a str,
@@ -25,6 +29,8 @@ pub(crate) struct OffsetCommitRequest<'a> {
     member: &'a str,
     instance: Option<&'a str>,
     topics: WireArray<'a, TopicPartitions<'a, OffsetCommitPartition<'a>>>,
+    /// The producer id and the transaction, if the offsets are part of one.
+    transaction: Option<(i64, TransactionId)>,
 }
 
 struct OffsetCommitPartition<'a> {
@@ -47,14 +53,14 @@ impl<'a> OffsetCommitRequest<'a> {
             reader.i64()?; // retention time: here offsets are kept as long as their group
         }
         let topics = WireArray::read(&mut reader, version)?;
-        Ok(OffsetCommitRequest { group, generation, member, instance, topics })
+        Ok(OffsetCommitRequest { group, generation, member, instance, topics, transaction: None })
     }
 }
 
 impl<'a> WireElement<'a> for OffsetCommitPartition<'a> {
     fn read(reader: &mut WireReader<'a>, version: i16) -> Result<Self, MalformedRequest> {
         let (index, offset) = (reader.i32()?, reader.i64()?);
-        let leader_epoch = if version >= 6 { reader.i32()? } else { -1 };
+        let leader_epoch = if version >= LEADER_EPOCH_SINCE { reader.i32()? } else { -1 };
         let metadata = reader.nullable_string()?.unwrap_or_default();
         reader.skip_tagged_fields()?;
         Ok(OffsetCommitPartition { index, offset, leader_epoch, metadata })
@@ -74,10 +80,27 @@ pub(crate) async fn handle(
     request: &KafkaRequest,
 ) -> Result<KafkaResponse, CloseReason> {
     let body = OffsetCommitRequest::read(request)?;
-    let mut errors = commit_offsets(context, request, &body).await.into_iter();
+    let errors = match request.authorize_group(body.group) {
+        Ok(()) => commit_offsets(context, request, &body).await,
+        Err(error) => for_all_partitions(&body, group_error(&error)),
+    };
+    Ok(respond(request, body, errors, request.version >= 3))
+}
+
+fn for_all_partitions(body: &OffsetCommitRequest<'_>, error: i16) -> Vec<i16> {
+    vec![error; body.topics.clone().map(|topic| topic.partitions.len()).sum()]
+}
+
+fn respond(
+    request: &KafkaRequest,
+    body: OffsetCommitRequest<'_>,
+    errors: Vec<i16>,
+    has_throttle_time: bool,
+) -> KafkaResponse {
+    let mut errors = errors.into_iter();
     let mut out = WireWriter::new(request.is_flexible(), 64 + request.body.len());
-    if request.version >= 3 {
-        out.i32(0); // throttle time
+    if has_throttle_time {
+        out.i32(0);
     }
     out.count(body.topics.len());
     for topic in body.topics {
@@ -91,7 +114,7 @@ pub(crate) async fn handle(
         out.end_struct();
     }
     out.end_struct();
-    Ok(KafkaResponse::written(request, &mut out))
+    KafkaResponse::written(request, &mut out)
 }
 
 /// Returns the error code of every partition, in order.
@@ -100,12 +123,6 @@ async fn commit_offsets(
     request: &KafkaRequest,
     body: &OffsetCommitRequest<'_>,
 ) -> Vec<i16> {
-    if let Err(error) = request.authorize_group(body.group) {
-        return vec![
-            group_error(&error);
-            body.topics.clone().map(|topic| topic.partitions.len()).sum()
-        ];
-    }
     let (mut errors, mut chunk) = (Vec::new(), CommitChunk::default());
     for topic in body.topics.clone() {
         let log = request.find_log_for(Operation::Read, context, topic.name);
@@ -157,7 +174,11 @@ async fn commit_chunk(
         instance: body.instance.map(str::to_owned),
         offsets: chunk.offsets,
     };
-    match context.groups.commit(commit).await {
+    let committed = match body.transaction {
+        None => context.groups.commit(commit).await,
+        Some((producer, id)) => context.groups.commit_in_transaction(commit, producer, id).await,
+    };
+    match committed {
         Ok(results) => {
             for (position, result) in chunk.positions.into_iter().zip(results) {
                 errors[position] = result.as_ref().map_or_else(group_error, |()| NONE);

@@ -1,5 +1,6 @@
 //! OffsetFetch: the committed offsets of groups. A partition without one, or a missing partition,
-//! has offset −1 and no error.
+//! has offset −1 and no error. With `require_stable`, a partition gets a retriable error while an open
+//! transaction has an offset for it (KIP-447).
 //!
 //! The response is written as offsets are found, so that a request with thousands of partitions
 //! takes little more memory than its response. A duplicate group or partition is refused, so that
@@ -8,8 +9,8 @@
 use crate::context::KafkaContext;
 use crate::handlers::partition_id;
 use crate::kafka_errors::{
-    COORDINATOR_LOAD_IN_PROGRESS, INVALID_REQUEST, NONE, UNKNOWN_SERVER_ERROR, group_error,
-    kafka_error,
+    COORDINATOR_LOAD_IN_PROGRESS, INVALID_REQUEST, NONE, UNKNOWN_SERVER_ERROR,
+    UNSTABLE_OFFSET_COMMIT, group_error, kafka_error,
 };
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
@@ -17,7 +18,8 @@ use crate::wire::{
     MalformedRequest, TopicPartitions, WireArray, WireElement, WireReader, WireWriter,
 };
 use pyralog_groups::{
-    CommittedOffset, FetchOffsets, FetchingMember, GROUPS_LOG, PartitionOffset, TopicPartition,
+    CommittedOffset, FetchOffsets, FetchingMember, GROUPS_LOG, GroupError, PartitionOffset,
+    TopicPartition,
 };
 use pyralog_model::{Operation, ResourceType};
 use std::collections::BTreeSet;
@@ -29,6 +31,8 @@ const DIRECTORY_TIMEOUT: Duration = Duration::from_secs(1);
 /// Partitions whose offsets are fetched together.
 const CHUNK_PARTITIONS: usize = 256;
 
+/// The first version with `require_stable`.
+const STABLE_SINCE: i16 = 7;
 /// The first version with several groups in a request.
 const MANY_GROUPS_SINCE: i16 = 8;
 
@@ -70,16 +74,16 @@ impl<'a> WireElement<'a> for OffsetFetchGroup<'a> {
     }
 }
 
-/// Reads the groups of a request: one before version 8.
+/// Reads the groups of a request, which is one before version 8, and `require_stable`.
 pub(crate) fn read(
     request: &KafkaRequest,
-) -> Result<WireArray<'_, OffsetFetchGroup<'_>>, MalformedRequest> {
+) -> Result<(WireArray<'_, OffsetFetchGroup<'_>>, bool), MalformedRequest> {
     let (version, mut reader) = (request.version, request.reader());
-    // From version 7 on a flag follows that only matters with transactions.
-    match version < MANY_GROUPS_SINCE {
-        true => WireArray::read_elements(&mut reader, version, 1),
-        false => WireArray::read(&mut reader, version),
-    }
+    let groups = match version < MANY_GROUPS_SINCE {
+        true => WireArray::read_elements(&mut reader, version, 1)?,
+        false => WireArray::read(&mut reader, version)?,
+    };
+    Ok((groups, version >= STABLE_SINCE && reader.bool()?))
 }
 
 pub(crate) async fn handle(
@@ -87,7 +91,7 @@ pub(crate) async fn handle(
     request: &KafkaRequest,
 ) -> Result<KafkaResponse, CloseReason> {
     let version = request.version;
-    let groups = read(request)?;
+    let (groups, requires_stable) = read(request)?;
     let topics = groups.clone().filter_map(|group| group.topics).flatten();
     let partitions = topics.map(|topic| topic.partitions.len()).sum::<usize>();
     let knows_logs = has_logs(context, &groups) || is_directory_current(context).await;
@@ -114,7 +118,7 @@ pub(crate) async fn handle(
                 Err(group_error(&error))
             }
             false if !knows_logs => Err(COORDINATOR_LOAD_IN_PROGRESS),
-            false => write_offsets(context, request, &group, &mut out).await,
+            false => write_offsets(context, request, &group, requires_stable, &mut out).await,
         };
         let error = match written {
             Ok(()) => NONE,
@@ -169,6 +173,7 @@ async fn write_offsets(
     context: &KafkaContext,
     request: &KafkaRequest,
     group: &OffsetFetchGroup<'_>,
+    requires_stable: bool,
     out: &mut WireWriter,
 ) -> Result<(), i16> {
     if let Some(member) = group.member.filter(|_| group.member_epoch >= 0) {
@@ -176,8 +181,18 @@ async fn write_offsets(
         let member = FetchingMember { group, member: member.to_owned(), epoch };
         context.groups.check_fetching_member(member).await.map_err(|error| group_error(&error))?;
     }
+    // In the other order, a transaction could commit between both calls, and its offset be missed.
+    let unstable = match requires_stable {
+        true => context.transactions.unstable_offsets(group.group).await,
+        false => Ok(BTreeSet::new()),
+    };
+    let unstable = unstable.map_err(|error| group_error(&GroupError::Unavailable(error.into())))?;
     let Some(topics) = group.topics.clone() else {
         let mut offsets = fetch_offsets(context, group.group, None).await?;
+        offsets.retain(|it| it.committed.is_some() && !unstable.contains(&it.partition));
+        offsets.extend(
+            unstable.into_iter().map(|partition| PartitionOffset { partition, committed: None }),
+        );
         offsets.retain(|it| {
             request.caller.may(Operation::Describe, ResourceType::Log, &it.partition.topic)
         });
@@ -186,7 +201,7 @@ async fn write_offsets(
     };
     out.count(topics.len());
     for topic in topics {
-        write_topic(context, request, group.group, topic, out).await?;
+        write_topic(context, request, group.group, topic, &unstable, out).await?;
     }
     Ok(())
 }
@@ -196,6 +211,7 @@ async fn write_topic(
     request: &KafkaRequest,
     group: &str,
     topic: TopicPartitions<'_, i32>,
+    unstable: &BTreeSet<TopicPartition>,
     out: &mut WireWriter,
 ) -> Result<(), i16> {
     let TopicPartitions { name, mut partitions } = topic;
@@ -212,7 +228,10 @@ async fn write_topic(
         let mut offsets = offsets.into_iter().peekable();
         for index in chunk {
             let is_same = |offset: &PartitionOffset| offset.partition.partition == index as u32;
-            let committed = offsets.next_if(is_same).and_then(|offset| offset.committed);
+            let (committed, error) = match offsets.next_if(is_same) {
+                Some(it) if unstable.contains(&it.partition) => (None, UNSTABLE_OFFSET_COMMIT),
+                offset => (offset.and_then(|it| it.committed), error),
+            };
             write_partition(request.version, index, committed.as_ref(), error, out);
         }
         if offsets.peek().is_some() {
@@ -232,9 +251,8 @@ async fn fetch_offsets(
     context.groups.fetch(fetch).await.map_err(|error| group_error(&error))
 }
 
-/// Writes all committed offsets of a group.
+/// Writes all offsets of a group. A partition without one is unstable.
 fn write_all_offsets(version: i16, mut offsets: Vec<PartitionOffset>, out: &mut WireWriter) {
-    offsets.retain(|offset| offset.committed.is_some());
     offsets.sort_unstable_by(|a, b| a.partition.cmp(&b.partition));
     let topics = || offsets.chunk_by(|a, b| a.partition.topic == b.partition.topic);
     out.count(topics().count());
@@ -243,7 +261,8 @@ fn write_all_offsets(version: i16, mut offsets: Vec<PartitionOffset>, out: &mut 
         out.count(topic.len());
         for PartitionOffset { partition, committed } in topic {
             let index = partition.partition as i32;
-            write_partition(version, index, committed.as_ref(), NONE, out);
+            let error = if committed.is_some() { NONE } else { UNSTABLE_OFFSET_COMMIT };
+            write_partition(version, index, committed.as_ref(), error, out);
         }
         out.end_struct();
     }

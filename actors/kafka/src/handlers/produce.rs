@@ -8,6 +8,7 @@
 //! With acks=1 the batch is then as durable on the leader as the log promises, with acks=all on all
 //! copies that are in sync. With acks=0 there is no response, and an error closes the connection.
 
+mod consent;
 mod refused_batches;
 mod response;
 
@@ -17,7 +18,7 @@ use crate::authorization::NamedLog;
 use crate::context::{ConnectionAddresses, KafkaContext};
 use crate::handlers::partition_id;
 use crate::kafka_errors::{
-    INVALID_RECORD, INVALID_REQUEST, INVALID_REQUIRED_ACKS, INVALID_TIMESTAMP, MESSAGE_TOO_LARGE,
+    INVALID_RECORD, INVALID_REQUIRED_ACKS, INVALID_TIMESTAMP, MESSAGE_TOO_LARGE,
     NOT_LEADER_OR_FOLLOWER, OUT_OF_ORDER_SEQUENCE_NUMBER, REQUEST_TIMED_OUT, UNKNOWN_PRODUCER_ID,
     UNKNOWN_SERVER_ERROR, batch_error, kafka_error, records_error,
 };
@@ -25,6 +26,7 @@ use crate::request::{CloseReason, KafkaRequest};
 use crate::request_timer::RequestTimer;
 use crate::response::KafkaResponse;
 use bytes::Bytes;
+use consent::RequestConsent;
 use pyralog_access::QuotaKind;
 use pyralog_model::{ApiError, BatchHeader, ErrorCode};
 use pyralog_shen::{
@@ -106,6 +108,8 @@ impl From<BatchRefusal> for ProduceError {
             BatchRefusal::TooLarge { .. } => (MESSAGE_TOO_LARGE, None),
             BatchRefusal::AppendTime => (INVALID_TIMESTAMP, None),
             BatchRefusal::Transactional
+            | BatchRefusal::Control
+            | BatchRefusal::NotDurable
             | BatchRefusal::NoSequence
             | BatchRefusal::SeveralIdempotent => (INVALID_RECORD, None),
         };
@@ -123,11 +127,17 @@ pub(crate) async fn start(
     refused: &mut RefusedBatches,
 ) -> Result<PendingProduce, CloseReason> {
     let mut reader = request.reader();
-    let is_transactional = reader.nullable_string()?.is_some();
+    let transactional_id = reader.nullable_string()?;
     let acks = reader.i16()?;
     let timeout = Duration::from_millis(reader.i32()?.max(0) as u64);
     let deadline = Instant::now() + timeout.clamp(TIMEOUT_MIN, TIMEOUT_MAX);
-    let request_error = request_error(is_transactional, acks);
+    let request_error = request_error(transactional_id.is_some(), acks);
+    let consent = match transactional_id.filter(|_| request_error.is_none()) {
+        Some(name) => {
+            Some(Box::pin(RequestConsent::ask(context, &request, name, reader.clone())).await?)
+        }
+        None => None,
+    };
     let count = reader.count()?;
     let mut topics = Vec::with_capacity(count.min(reader.remaining()));
     for _ in 0..count {
@@ -148,7 +158,9 @@ pub(crate) async fn start(
                     let sent = || SentBatch::parse(name, index, records);
                     let earlier = refused.find(sent);
                     let batches = request.body.slice_ref(records);
-                    let append = append(context, &log, index, batches, acks, earlier).await;
+                    let append =
+                        append(context, &log, index, batches, acks, earlier, consent.as_ref())
+                            .await;
                     match &append {
                         Ok(_) if earlier.is_none() => {}
                         Ok(_) => refused.remove(sent()),
@@ -169,8 +181,9 @@ pub(crate) async fn start(
 /// The error that all partitions of an invalid request get.
 fn request_error(is_transactional: bool, acks: i16) -> Option<(i16, &'static str)> {
     match acks {
-        _ if is_transactional => Some((INVALID_REQUEST, "transactions are not supported")),
-        -1..=1 => None,
+        ALL => None,
+        _ if is_transactional => Some((INVALID_REQUIRED_ACKS, "a transaction needs acks=all")),
+        0 | 1 => None,
         _ => Some((INVALID_REQUIRED_ACKS, "acks must be 0, 1 or -1 (all)")),
     }
 }
@@ -183,7 +196,9 @@ async fn append(
     records: Bytes,
     acks: i16,
     refused: Option<BatchHeader>,
+    consent: Option<&RequestConsent>,
 ) -> Result<PendingAppend, ProduceError> {
+    consent.map_or(Ok(()), RequestConsent::check_allowed)?;
     let unknown =
         |message| ProduceError::with_message(context.unknown_log(NOT_LEADER_OR_FOLLOWER), message);
     if let Some(error) = log.denial() {
@@ -192,14 +207,20 @@ async fn append(
     let log = log.get().ok_or_else(|| unknown("no log has this name"))?;
     let id = partition_id(Some(log), index);
     let id = id.ok_or_else(|| unknown("the log has no partition with this number"))?;
-    let batches = validate(context, ProducedBatches::split(records, &log.settings)?).await?;
+    let batches = ProducedBatches::split(records, &log.settings)?;
+    let consent = match (batches.transactional_producer(), consent) {
+        (None, None) => None,
+        (Some(producer), Some(consent)) => consent.of_batch(id, producer)?,
+        _ => return Err(BatchRefusal::Transactional.into()),
+    };
+    let batches = validate(context, batches).await?;
     let (first_without_key, timestamps) = (batches.first_without_key, batches.timestamps);
     let limits = log.settings.timestamp_limits();
     if let Some((min, max)) = timestamps.filter(|_| limits.is_set()) {
         let now = context.shen.records().wall_time(id)?.0;
         limits.check(min, now).and(limits.check(max, now))?;
     }
-    let append = ValidatedAppend { batches, waits_for_copies: acks == ALL, refused };
+    let append = ValidatedAppend { batches, waits_for_copies: acks == ALL, refused, consent };
     let append = context.shen.records().append_validated(id, append).await;
     append.map_err(|error| {
         let is_key_missing = error.code == ErrorCode::KeyMissing;

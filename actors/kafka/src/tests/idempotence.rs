@@ -29,25 +29,11 @@ fn init_producer_id(version: i16) -> InitProducerIdRequest {
 async fn every_version_returns_a_new_producer_id() {
     let harness = Harness::start().await;
     let mut client = harness.connect().await;
-    for version in 0..=4 {
+    for version in 0..=5 {
         let response = client.call(version, &init_producer_id(version)).await;
         let given = (response.error_code, response.producer_id.0, response.producer_epoch);
         assert_eq!(given, (0, 1_000 + i64::from(version), 0));
     }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn transactions_get_an_error_that_is_not_retriable() {
-    let harness = Harness::start().await;
-    let mut client = harness.connect().await;
-    for version in 0..=4 {
-        let transactional =
-            init_producer_id(version).with_transactional_id(Some(TransactionalId("t".into())));
-        let response = client.call(version, &transactional).await;
-        assert_eq!((response.error_code, response.producer_id.0), (53, -1));
-    }
-    let search = FindCoordinatorRequest::default().with_key("t".into()).with_key_type(1);
-    assert_eq!(client.call(2, &search).await.error_code, 53);
 }
 
 struct UnavailableSource;

@@ -5,7 +5,7 @@ use pyralog_behaviour::{ChildContext, ChildSpec, SupervisorMessage, SupervisorSp
 use pyralog_disk::HealthLatch;
 use pyralog_env::sim::SimDisk;
 use pyralog_env::{Disk, RealClock, RealEntropy};
-use pyralog_groups::{GroupSettings, Groups, groups_child};
+use pyralog_groups::{GroupSettings, Groups, TransactionSettings, Transactions, groups_child};
 use pyralog_log::LogOptions;
 use pyralog_model::{ClusterId, LogSettings, NodeName, StoreId};
 use pyralog_partition::{
@@ -22,6 +22,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const STORE_TIMEOUT_MS: u64 = 10_000;
+pub const ORPHAN_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// An Obelisk for a new cluster.
 pub fn cluster() -> SimObelisk {
@@ -44,8 +45,14 @@ pub fn children(obelisk: &SimObelisk, id: StoreId) -> (Vec<ChildSpec>, Shen, Gro
     };
     let shen = Shen::new(identity, settings, pharaoh, registry.clone());
     // Without the delay for further members the tests are faster.
-    let settings =
-        GroupSettings { initial_rebalance_delay: Duration::ZERO, ..GroupSettings::default() };
+    let settings = GroupSettings {
+        initial_rebalance_delay: Duration::ZERO,
+        transactions: TransactionSettings {
+            check_interval: ORPHAN_CHECK_INTERVAL,
+            ..Default::default()
+        },
+        ..GroupSettings::default()
+    };
     let clock = Arc::new(RealClock::default());
     let groups = Groups::new(shen.clone(), clock, Arc::new(RealEntropy), settings);
     let children = vec![
@@ -54,6 +61,7 @@ pub fn children(obelisk: &SimObelisk, id: StoreId) -> (Vec<ChildSpec>, Shen, Gro
         directory,
         reconciler(hub, registry, id),
         groups_child(&groups),
+        Transactions::new(&groups, &shen).child(),
     ];
     (children, shen, groups)
 }

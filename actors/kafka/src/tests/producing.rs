@@ -78,7 +78,7 @@ async fn each_error_has_its_code() {
     let mut transactional = produce("flights", 0, -1, Some(good));
     transactional.transactional_id = Some(TransactionalId("t".into()));
     let refused = client.call(8, &transactional).await;
-    assert_eq!(refused.responses[0].partition_responses[0].error_code, 42);
+    assert_eq!(refused.responses[0].partition_responses[0].error_code, 87);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -5,6 +5,8 @@
 mod admin;
 #[path = "groups.rs"]
 mod groups;
+#[path = "transactions.rs"]
+mod transactions;
 
 use bytes::BytesMut;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
@@ -121,6 +123,7 @@ fn frame(key: ApiKey, version: i16, size: usize) -> Vec<u8> {
         ApiKey::InitProducerId => encode(&init_producer_id(version, size), version),
         other => groups::body(other, version, size)
             .or_else(|| admin::body(other, version, size))
+            .or_else(|| transactions::body(other, version, size))
             .unwrap_or_else(|| panic!("{other:?} is served and has no recording")),
     };
     [header(key, version), body].concat()

@@ -61,8 +61,19 @@ impl ObeliskShared {
         counter: CounterNumber,
         count: u64,
     ) -> Result<u64, ApiError> {
+        self.claim_internal_above(allocator, counter, count, 0).await
+    }
+
+    /// The Obelisks have different ranges, so values increase only for a caller that names its last one.
+    pub(super) async fn claim_internal_above(
+        &self,
+        allocator: &CounterAllocator,
+        counter: CounterNumber,
+        count: u64,
+        above: u64,
+    ) -> Result<u64, ApiError> {
         let floor = self.group.state().read().directory.counter_floor(counter);
-        claim_above(floor, count, |count| allocator.claim(counter, count)).await
+        claim_above(floor.max(above), count, |count| allocator.claim(counter, count)).await
     }
 
     pub(super) async fn counter_bounds(

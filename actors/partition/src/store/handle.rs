@@ -22,7 +22,7 @@ use pyralog_log::{
     AppendRequest, CommitterRequest, CommitterResponse, LogError, LogReadResult, PartitionLog,
     RetentionAction, RetentionTime, ScrubReport,
 };
-use pyralog_model::{Durability, LeaderEpoch, LogNumber, Offset, PartitionId};
+use pyralog_model::{Durability, Isolation, LeaderEpoch, LogNumber, Offset, PartitionId};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
@@ -351,10 +351,22 @@ impl StoreHandle {
         from: Offset,
         bytes_max: usize,
     ) -> Result<LogReadResult, LogError> {
+        self.read_isolated(log, from, bytes_max, Isolation::ReadCommitted).await
+    }
+
+    /// Like `read`, up to the end that `isolation` names.
+    pub async fn read_isolated(
+        &self,
+        log: &Arc<PartitionLog>,
+        from: Offset,
+        bytes_max: usize,
+        isolation: Isolation,
+    ) -> Result<LogReadResult, LogError> {
+        let read = move |log: &PartitionLog| log.read_isolated(from, bytes_max, isolation);
         if log.is_in_memory(from) {
-            return log.read(from, bytes_max);
+            return read(log);
         }
-        self.read_log(log, move |log| log.read(from, bytes_max)).await
+        self.read_log(log, read).await
     }
 
     /// The first batch that ends after `from` and has a record at `time` or later, in

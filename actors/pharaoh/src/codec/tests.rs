@@ -102,6 +102,8 @@ fn requests() -> Vec<(ObeliskRequest, &'static str)> {
         (ObeliskRequest::ListObelisks, "0118"),
         (ObeliskRequest::AddObelisk { name: NodeName("b".to_owned()) }, "01190162"),
         (ObeliskRequest::RemoveObelisk { name: NodeName("b".to_owned()) }, "011a0162"),
+        (ObeliskRequest::NewProducerIds { count: 2, above: 3 }, "011c0203"),
+        (ObeliskRequest::NewTransactionIds { count: 2, above: 3 }, "011d0203"),
     ]
 }
 

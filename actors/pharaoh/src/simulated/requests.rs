@@ -25,6 +25,13 @@ impl SimObelisk {
             ObeliskRequest::NewEpochLabels(count) => {
                 Ok(ObeliskResponse::EpochLabels(self.allocate(CounterNumber::EPOCHS, count)))
             }
+            // One ledger issues all values in order.
+            ObeliskRequest::NewProducerIds { count, .. } => Ok(ObeliskResponse::ProducerId(
+                ProducerId(self.allocate(CounterNumber::PRODUCER_IDS, count)),
+            )),
+            ObeliskRequest::NewTransactionIds { count, .. } => Ok(ObeliskResponse::TransactionId(
+                self.allocate(CounterNumber::TRANSACTION_IDS, count),
+            )),
             ObeliskRequest::NewTransactionId => {
                 Ok(ObeliskResponse::TransactionId(self.allocate(CounterNumber::TRANSACTION_IDS, 1)))
             }

@@ -156,7 +156,7 @@ impl EffectHost {
                 records.push(map);
             }
             offset = reader.position().0;
-            let is_at_end = offset >= reader.watermarks().high.0;
+            let is_at_end = offset >= reader.watermarks().stable.0;
             if records.len() >= limit || bytes >= RESULT_BYTES_MAX || is_at_end {
                 return Ok(Value::vector(records));
             }

@@ -149,7 +149,7 @@ impl ForwardReader {
         self.ahead = read.map(|read| ReadAhead { partition, from, bytes_max, read });
     }
 
-    /// Opens a batch, unless it is outside the range or too old.
+    /// Opens a batch, unless it is outside the range, too old, hidden or empty.
     fn open_batch(&mut self, batch: ReaderBatch) -> Result<()> {
         let Some(range) = self.range else { return Ok(()) };
         let (header, base, end) = (batch.header, batch.base.0, batch.end.0);
@@ -166,7 +166,8 @@ impl ForwardReader {
         }
         let is_old =
             header.max_timestamp < self.scan.work.time.from_ms && !header.lacks_max_timestamp();
-        if wanted.is_empty() || is_old {
+        let is_hidden = self.scan.work.hidden.contains(self.scan.partition(&range), &header);
+        if wanted.is_empty() || is_old || is_hidden || header.records() == 0 {
             self.scan.metrics.count_records(wanted.end - wanted.start);
             return Ok(());
         }

@@ -12,7 +12,7 @@ use datafusion::physical_plan::metrics::{
 };
 use pyralog_columns::{QueryWarnings, RowDecoder};
 use pyralog_model::PartitionId;
-use pyralog_shen::{LogMetadata, Shen};
+use pyralog_shen::{HiddenBatches, LogMetadata, Shen};
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -28,9 +28,11 @@ pub(crate) struct ScanContext {
     pub(crate) projection: Vec<usize>,
     /// Records outside these bounds can be skipped.
     pub(crate) time: TimeBounds,
-    /// The log is or was compacted, so offsets may be missing. The ranges then only limit the
+    /// The log was compacted or has transactions, so offsets may be missing. The ranges then only limit the
     /// number of records.
     pub(crate) has_gaps: bool,
+    /// The batches of transactions that were not committed when the query began.
+    pub(crate) hidden: HiddenBatches,
     pub(crate) counters: Arc<AtomicQueryCounters>,
 }
 

@@ -36,6 +36,7 @@ pub static PARTITIONS: SystemTableDefinition = SystemTableDefinition {
         ("uploaded_end", Number, "the bucket has the records before this offset"),
         ("upload_lag_ms", Number, "for how long the oldest record that is not uploaded has waited"),
         ("upload_error", Text, "why the last upload has failed; else NULL"),
+        ("stable", Number, "the start of the oldest open transaction; else the high watermark"),
     ],
     read,
 };
@@ -125,5 +126,6 @@ fn row(
         optional_number(backup.uploaded_end.map(|offset| offset.0)),
         optional_number(backup.lag_ms),
         backup.error.map(|error| error.message).into(),
+        optional_number(serving.map(|view| view.watermarks.stable.0)),
     ]
 }

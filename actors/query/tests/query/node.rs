@@ -8,7 +8,8 @@ use pyralog_behaviour::{
 };
 use pyralog_disk::HealthLatch;
 use pyralog_env::sim::SimDisk;
-use pyralog_env::{RealClock, RealDisk};
+use pyralog_env::{RealClock, RealDisk, RealEntropy};
+use pyralog_groups::{GroupSettings, Groups, Transactions};
 use pyralog_log::LogOptions;
 use pyralog_model::{
     BatchBuilder, ClusterId, LogName, LogSettings, NodeName, PartitionId, ScarabId, StoreId,
@@ -98,7 +99,14 @@ impl Node {
         };
         let shen = Shen::new(identity, shen_settings, pharaoh.clone(), registry.clone());
         let queries = Queries::default();
+        let groups = Groups::new(
+            shen.clone(),
+            Arc::new(RealClock::new()),
+            Arc::new(RealEntropy),
+            GroupSettings::default(),
+        );
         let arguments = QueryEngineArguments {
+            transactions: Transactions::new(&groups, &shen),
             queries: queries.clone(),
             shen: shen.clone(),
             pharaoh,

@@ -9,7 +9,9 @@ use crate::records::{FindKey, PartitionView, ReadResponse};
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use hyper::Request;
-use pyralog_model::{ApiError, ErrorCode, LeaderEpoch, LogNumber, NodeName, Offset, PartitionId};
+use pyralog_model::{
+    ApiError, ErrorCode, Isolation, LeaderEpoch, LogNumber, NodeName, Offset, PartitionId,
+};
 use pyralog_partition::{AppendResponse, FoundRecord};
 use std::future::Future;
 use std::pin::Pin;
@@ -204,18 +206,21 @@ impl PeerNode {
         partition: PartitionId,
         from: Offset,
         bytes_max: usize,
+        isolation: Isolation,
     ) -> Result<ReadResponse, ApiError> {
         let bytes_max = u32::try_from(bytes_max).unwrap_or(u32::MAX);
-        let request = PeerRequest::Read { partition, from, bytes_max };
-        let (PeerResponse::Read { scarab_bases, offsets }, payload) =
-            self.call(request, Vec::new()).await?
-        else {
-            return Err(self.unexpected());
+        let request = match isolation {
+            Isolation::ReadCommitted => PeerRequest::Read { partition, from, bytes_max },
+            Isolation::ReadUncommitted => {
+                PeerRequest::ReadUncommitted { partition, from, bytes_max }
+            }
         };
+        let (response, payload) = self.call(request, Vec::new()).await?;
+        let (scarab_bases, watermarks) = response.into_read().ok_or_else(|| self.unexpected())?;
         let bytes = payload.len();
         let batches = split_batches(payload)?;
         match batches.len() == scarab_bases.len() {
-            true => Ok(ReadResponse { batches, scarab_bases, bytes, watermarks: offsets.into() }),
+            true => Ok(ReadResponse { batches, scarab_bases, bytes, watermarks }),
             false => Err(self.unexpected()),
         }
     }
@@ -226,26 +231,23 @@ impl PeerNode {
         partitions: Vec<PartitionId>,
     ) -> Result<Vec<Result<PartitionView, ApiError>>, ApiError> {
         let count = partitions.len();
-        match self.call(PeerRequest::Describe(partitions), Vec::new()).await? {
-            (PeerResponse::Described(views), _) if views.len() == count => {
-                let view = |view: Result<_, ApiError>| {
-                    view.map(PartitionView::from).map_err(|error| self.explain(error))
-                };
-                Ok(views.into_iter().map(view).collect())
-            }
-            _ => Err(self.unexpected()),
-        }
+        let (response, _) = self.call(PeerRequest::Describe(partitions), Vec::new()).await?;
+        let views = response
+            .into_views()
+            .filter(|views| views.len() == count)
+            .ok_or_else(|| self.unexpected())?;
+        Ok(views.into_iter().map(|view| view.map_err(|error| self.explain(error))).collect())
     }
 
     /// Waits until one of the partitions has a record at its offset, or a while has passed. Returns
-    /// the high watermarks, in the order of `ends`.
+    /// the last stable offsets, in the order of `ends`.
     pub(crate) async fn wait_for_records(
         &self,
         ends: Vec<(PartitionId, Offset)>,
     ) -> Result<Vec<Offset>, ApiError> {
         let count = ends.len();
         match self.call(PeerRequest::WaitForRecords(ends), Vec::new()).await? {
-            (PeerResponse::HighWatermarks(offsets), _) if offsets.len() == count => Ok(offsets),
+            (PeerResponse::StableEnds(offsets), _) if offsets.len() == count => Ok(offsets),
             _ => Err(self.unexpected()),
         }
     }

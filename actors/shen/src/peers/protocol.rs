@@ -68,6 +68,13 @@ pub(super) enum PeerRequest {
     AppendInternal(PartitionId),
     /// A request for the service with this `CallServiceId`. The payload is the request.
     Call(u16),
+    /// Like `Read`, up to the high watermark. It is sent only for logs with transactions, which all nodes
+    /// of their cluster know.
+    ReadUncommitted {
+        partition: PartitionId,
+        from: Offset,
+        bytes_max: u32,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -85,8 +92,8 @@ pub(super) enum PeerResponse {
     },
     /// In the order of the request.
     Described(Vec<Result<PeerPartition, ApiError>>),
-    /// The high watermarks, in the order of the request.
-    HighWatermarks(Vec<Offset>),
+    /// The last stable offsets, in the order of the request.
+    StableEnds(Vec<Offset>),
     /// The payload has the values and the values of the headers, one after the other.
     Found(Vec<PeerRecord>),
     /// The payload is the batch. It is empty if there is none.
@@ -103,6 +110,14 @@ pub(super) enum PeerResponse {
     Copies(Vec<(PartitionId, CopyOffsets)>),
     /// The payload is the response.
     Called,
+    /// Stands for `Read` while a transaction is open.
+    ReadWithStableEnd {
+        scarab_bases: Vec<u64>,
+        offsets: PeerOffsets,
+        stable: Offset,
+    },
+    /// Stands for `Described` if a partition has transactions. Each such partition has its last stable offset.
+    DescribedWithStableEnds(Vec<Result<(PeerPartition, Option<Offset>), ApiError>>),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -224,6 +239,70 @@ pub(super) fn decode_found(
     Ok(found)
 }
 
+/// Earlier releases know only the responses without a last stable offset.
+impl PeerResponse {
+    pub(super) fn read(scarab_bases: Vec<u64>, watermarks: Watermarks) -> PeerResponse {
+        let (offsets, stable) = (watermarks.into(), watermarks.stable);
+        match stable < watermarks.high {
+            true => PeerResponse::ReadWithStableEnd { scarab_bases, offsets, stable },
+            false => PeerResponse::Read { scarab_bases, offsets },
+        }
+    }
+
+    pub(super) fn described(views: Vec<Result<PartitionView, ApiError>>) -> PeerResponse {
+        if !views.iter().flatten().any(|view| view.has_transactions) {
+            return PeerResponse::Described(
+                views.into_iter().map(|view| view.map(Into::into)).collect(),
+            );
+        }
+        let with_stable = |view: PartitionView| {
+            (view.into(), view.has_transactions.then_some(view.watermarks.stable))
+        };
+        PeerResponse::DescribedWithStableEnds(
+            views.into_iter().map(|view| view.map(with_stable)).collect(),
+        )
+    }
+
+    /// The arguments of `read`.
+    pub(super) fn into_read(self) -> Option<(Vec<u64>, Watermarks)> {
+        match self {
+            PeerResponse::Read { scarab_bases, offsets } => Some((scarab_bases, offsets.into())),
+            PeerResponse::ReadWithStableEnd { scarab_bases, offsets, stable } => {
+                Some((scarab_bases, offsets.with_stable(stable)))
+            }
+            _ => None,
+        }
+    }
+
+    /// The argument of `described`.
+    pub(super) fn into_views(self) -> Option<Vec<Result<PartitionView, ApiError>>> {
+        let with_stable = |(partition, stable): (PeerPartition, Option<Offset>)| match stable {
+            Some(stable) => PartitionView {
+                watermarks: partition.offsets.with_stable(stable),
+                has_transactions: true,
+                ..partition.into()
+            },
+            None => partition.into(),
+        };
+        match self {
+            PeerResponse::Described(views) => {
+                Some(views.into_iter().map(|view| view.map(Into::into)).collect())
+            }
+            PeerResponse::DescribedWithStableEnds(views) => {
+                Some(views.into_iter().map(|view| view.map(with_stable)).collect())
+            }
+            _ => None,
+        }
+    }
+}
+
+impl PeerOffsets {
+    fn with_stable(self, stable: Offset) -> Watermarks {
+        let watermarks = Watermarks::from(self);
+        Watermarks { stable: stable.min(watermarks.high), ..watermarks }
+    }
+}
+
 impl From<AppendResponse> for PeerResponse {
     fn from(appended: AppendResponse) -> PeerResponse {
         let AppendResponse { base_offset, log_start, durability, append_time } = appended;
@@ -233,7 +312,7 @@ impl From<AppendResponse> for PeerResponse {
 
 impl From<Watermarks> for PeerOffsets {
     fn from(watermarks: Watermarks) -> PeerOffsets {
-        let Watermarks { log_start, high, epoch } = watermarks;
+        let Watermarks { log_start, high, epoch, .. } = watermarks;
         PeerOffsets { log_start, high, epoch }
     }
 }
@@ -243,7 +322,7 @@ impl From<PeerOffsets> for Watermarks {
         let PeerOffsets { log_start, high, epoch } = offsets;
         // Offsets are signed numbers in other parts, and the start is not after the end.
         let high = high.min(Offset(i64::MAX as u64));
-        Watermarks { log_start: log_start.min(high), high, epoch }
+        Watermarks { log_start: log_start.min(high), high, stable: high, epoch }
     }
 }
 
@@ -274,6 +353,7 @@ impl From<PeerPartition> for PartitionView {
             epoch_label: partition.epoch_label,
             sessions: count(partition.sessions),
             has_gaps: partition.has_gaps,
+            has_transactions: false,
         }
     }
 }

@@ -7,7 +7,7 @@ use super::protocol::{PeerRequest, PeerResponse};
 use crate::shen::Shen;
 use crate::view::ClusterView;
 use pyralog_cluster::{NodeMessage, NodeRequest, request_service};
-use pyralog_model::{ApiError, NodeNumber};
+use pyralog_model::{ApiError, NodeNumber, PartitionId};
 
 impl Shen {
     /// Lets `handler` answer the requests of this type that other nodes send with [`Shen::ask`].
@@ -32,6 +32,19 @@ impl Shen {
         request: R,
     ) -> Result<R::Response, ApiError> {
         self.view().ask(node, request).await
+    }
+
+    /// Like `ask`, but gives up when the node ceases to lead the partition.
+    ///
+    /// # Errors
+    /// As `ask`.
+    pub async fn ask_leader<R: NodeRequest>(
+        &self,
+        partition: PartitionId,
+        node: NodeNumber,
+        request: R,
+    ) -> Result<R::Response, ApiError> {
+        self.records().while_leader(partition, node, self.ask(node, request)).await
     }
 }
 

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use http_body_util::BodyExt;
 use hyper::body::Body;
 use hyper::{Request, Response};
-use pyralog_model::{ApiError, ErrorCode, PartitionId};
+use pyralog_model::{ApiError, ErrorCode, Isolation, Offset, PartitionId};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -152,21 +152,19 @@ pub(super) async fn handle(shen: &Shen, request: PeerRequest, payload: Bytes) ->
             append(&shen.for_cluster(), partition, payload).await
         }
         PeerRequest::Read { partition, from, bytes_max } => {
-            let bytes_max = (bytes_max as usize).min(READ_BYTES_MAX);
-            let read = shen.records().read(partition, from, bytes_max).await?;
-            let (scarab_bases, offsets) = (read.scarab_bases, read.watermarks.into());
-            Ok((PeerResponse::Read { scarab_bases, offsets }, read.batches))
+            read(shen, partition, from, bytes_max).await
+        }
+        PeerRequest::ReadUncommitted { partition, from, bytes_max } => {
+            read(&shen.with_isolation(Isolation::ReadUncommitted), partition, from, bytes_max).await
         }
         PeerRequest::Describe(partitions) => {
             check_count(partitions.len())?;
-            let views = shen.records().partitions(&partitions).await.into_iter();
-            let views = views.map(|view| view.map(Into::into));
-            Ok((PeerResponse::Described(views.collect()), Vec::new()))
+            Ok((PeerResponse::described(shen.records().partitions(&partitions).await), Vec::new()))
         }
         PeerRequest::WaitForRecords(ends) => {
             check_count(ends.len())?;
-            let high_watermarks = shen.records().wait_for_records(ends).await?;
-            Ok((PeerResponse::HighWatermarks(high_watermarks), Vec::new()))
+            let stable_ends = shen.records().wait_for_records(ends).await?;
+            Ok((PeerResponse::StableEnds(stable_ends), Vec::new()))
         }
         PeerRequest::FindKey { log, partitions, key, before, records_max, timeout_ms } => {
             check_count(partitions.len())?;
@@ -219,13 +217,19 @@ pub(super) async fn handle(shen: &Shen, request: PeerRequest, payload: Bytes) ->
     }
 }
 
+async fn read(shen: &Shen, partition: PartitionId, from: Offset, bytes_max: u32) -> Answer {
+    let read =
+        shen.records().read(partition, from, (bytes_max as usize).min(READ_BYTES_MAX)).await?;
+    Ok((PeerResponse::read(read.scarab_bases, read.watermarks), read.batches))
+}
+
 async fn append(shen: &Shen, partition: PartitionId, payload: Bytes) -> Answer {
     let log = shen.view().log_by_number(partition.log)?;
     // Checksums and decompression would block other requests.
     let validate = move || ProducedBatches::split(payload, &log.settings)?.validate();
     let batches = tokio::task::spawn_blocking(validate).await;
     let batches = batches.map_err(|_| ApiError::unavailable("the validation of batches"))??;
-    let append = ValidatedAppend { batches, waits_for_copies: true, refused: None };
+    let append = ValidatedAppend { batches, waits_for_copies: true, refused: None, consent: None };
     let append = shen.records().append_validated(partition, append).await?;
     Ok((append.await.map_err(after_queueing)?.into(), Vec::new()))
 }

@@ -5,7 +5,9 @@ use super::record_keys::{check_keys, check_keys_known};
 use super::{Leadership, Records, ValidatedBatches, after_queueing};
 use crate::shen::check_changeable;
 use bytes::Bytes;
-use pyralog_model::{ApiError, BatchHeader, ErrorCode, PartitionId, with_append_time};
+use pyralog_model::{
+    ApiError, BatchHeader, ErrorCode, PartitionId, TransactionId, with_append_time,
+};
 use pyralog_partition::{PendingAppend, ServedPartition};
 use std::sync::Arc;
 
@@ -19,6 +21,8 @@ pub struct ValidatedAppend {
     /// A batch of the same producer that was refused before it reached the partition. The producer
     /// will send it again, so no later batch may begin its session.
     pub refused: Option<BatchHeader>,
+    /// The transaction that a batch may open, as its coordinator has returned it.
+    pub consent: Option<TransactionId>,
 }
 
 impl Records {
@@ -68,7 +72,7 @@ impl Records {
         if self.is_compacted(partition) {
             check_keys(&batches)?;
         }
-        self.append_to(&served, batches).await
+        self.append_to(&served, batches, None).await
     }
 
     /// Starts a task that sends the batches to the leader.
@@ -117,7 +121,7 @@ impl Records {
         partition: PartitionId,
         append: ValidatedAppend,
     ) -> Result<PendingAppend, ApiError> {
-        let ValidatedAppend { batches, waits_for_copies, refused } = append;
+        let ValidatedAppend { batches, waits_for_copies, refused, consent } = append;
         let ValidatedBatches { batches, first_without_key, .. } = batches;
         // The boxes keep this future small, because it is moved for each batch.
         let served = self.writable(match self.view.registry.get(partition) {
@@ -136,7 +140,7 @@ impl Records {
         if let Some(refused) = refused {
             served.appender.remember_refused(&refused);
         }
-        let pending = match self.append_to(&served, batches).await {
+        let pending = match self.append_to(&served, batches, consent).await {
             Err(error) if error.code == ErrorCode::SequenceGap => {
                 // A deposed leader lacks the batches that its successor has stored. This refusal
                 // can end a producer, so only a confirmed leader gives it.
@@ -153,13 +157,14 @@ impl Records {
         &self,
         served: &ServedPartition,
         batches: Vec<(BatchHeader, Bytes)>,
+        consent: Option<TransactionId>,
     ) -> Result<PendingAppend, ApiError> {
         if !self.has_append_time(served.log.id()) {
-            return served.appender.append(batches).await;
+            return served.appender.append_with_consent(batches, consent).await;
         }
         let now = served.store.clock().wall().0;
         let stamped = batches.iter().map(|(header, batch)| with_append_time(header, batch, now));
-        let pending = served.appender.append(stamped.collect()).await?;
+        let pending = served.appender.append_with_consent(stamped.collect(), consent).await?;
         Ok(pending.with_append_time(now))
     }
 

@@ -76,7 +76,7 @@ impl Records {
 
     /// Waits for the response of a node, but only while it leads the partition. A node that is frozen
     /// or disconnected closes no connection.
-    pub(super) async fn while_leader<T>(
+    pub(crate) async fn while_leader<T>(
         &self,
         id: PartitionId,
         node: NodeNumber,

@@ -93,7 +93,7 @@ impl Records {
         }
     }
 
-    /// One lookup for each partition, up to its present high watermark.
+    /// One lookup for each partition, up to its last stable offset.
     fn lookups(
         &self,
         log: &LogMetadata,
@@ -103,10 +103,10 @@ impl Records {
     ) -> Result<Vec<(PartitionId, KeyLookup)>, ApiError> {
         let lookups = partitions.iter().map(|partition| {
             let id = PartitionId::new(log.number.0, *partition);
-            let high = self.view.served(id)?.watermarks().high;
+            let stable = self.view.served(id)?.watermarks().stable;
             let lookup = KeyLookup {
                 key: find.key.clone(),
-                below: find.before.map_or(high, |before| before.min(high)),
+                below: find.before.map_or(stable, |before| before.min(stable)),
                 records_max: find.records_max,
                 bytes_max: VALUES_BYTES_MAX,
                 deadline,

@@ -1,7 +1,7 @@
 //! Reads from a replica that does not lead, for consumers in its rack.
 
 use super::{ReadResponse, Records};
-use pyralog_model::{ApiError, Offset, PartitionId};
+use pyralog_model::{ApiError, Isolation, Offset, PartitionId};
 use pyralog_partition::{FollowerPartition, Watermarks};
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -34,8 +34,13 @@ impl Follower {
     }
 
     /// As [`Records::read`].
-    pub async fn read(&self, from: Offset, bytes_max: usize) -> Result<ReadResponse, ApiError> {
-        let read = self.0.store.read(&self.0.log, from, bytes_max).await?;
+    pub async fn read(
+        &self,
+        from: Offset,
+        bytes_max: usize,
+        isolation: Isolation,
+    ) -> Result<ReadResponse, ApiError> {
+        let read = self.0.store.read_isolated(&self.0.log, from, bytes_max, isolation).await?;
         Ok(ReadResponse::new(read, self.watermarks()))
     }
 }

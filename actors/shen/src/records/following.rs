@@ -1,4 +1,4 @@
-//! Follows the high watermarks of partitions, wherever their leaders are.
+//! Follows the last stable offsets of partitions, wherever their leaders are.
 
 use super::Records;
 use super::all_nodes::PartitionHost;
@@ -14,11 +14,11 @@ use tokio::time::{Instant, sleep, timeout};
 /// How long a request for new records waits.
 const RECORDS_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A partition and the sender of its high watermark.
+/// A partition and the sender of its last stable offset.
 type FollowedPartition = (PartitionId, watch::Sender<Offset>);
 
 impl Records {
-    /// Receivers that are notified when the high watermarks of these partitions pass the given
+    /// Receivers that are notified when the last stable offsets of these partitions pass the given
     /// offsets. They go on when another copy takes over. If a partition or its node stops, the
     /// sender is dropped.
     pub fn watch_all(
@@ -28,14 +28,7 @@ impl Records {
         let mut receivers = Vec::with_capacity(partitions.len());
         let mut followed = Vec::new();
         for (id, known) in partitions {
-            let host = self.host(*id);
-            if let Ok(PartitionHost::Here(served)) = &host
-                && !self.has_several_copies(*id)
-            {
-                receivers.push(served.watch_high_watermark());
-                continue;
-            }
-            if let Err(error) = host
+            if let Err(error) = self.host(*id)
                 && !self.is_failover(*id, &error)
             {
                 return Err(error);
@@ -69,7 +62,7 @@ impl Records {
         }
     }
 
-    /// Sends the high watermarks of partitions that one node leads, until the receivers are gone.
+    /// Sends the last stable offsets of partitions that one node leads, until the receivers are gone.
     /// `node` is `None` for this node.
     async fn follow_on(
         self,
@@ -82,7 +75,7 @@ impl Records {
             let Some((first, _)) = partitions.first() else { return };
             let known = partitions.iter().map(|(id, sender)| (*id, *sender.borrow())).collect();
             let all_closed = join_all(partitions.iter().map(|(_, sender)| sender.closed()));
-            let high_watermarks = async {
+            let stable_ends = async {
                 match node {
                     None => self.wait_for_records(known).await,
                     Some(node) => {
@@ -93,9 +86,9 @@ impl Records {
             };
             let error = tokio::select! {
                 _ = all_closed => return,
-                high_watermarks = high_watermarks => match high_watermarks {
-                    Ok(high_watermarks) => {
-                        send_all(&partitions, high_watermarks);
+                stable_ends = stable_ends => match stable_ends {
+                    Ok(stable_ends) => {
+                        send_all(&partitions, stable_ends);
                         failing_since = None;
                         continue;
                     }
@@ -114,7 +107,7 @@ impl Records {
     }
 
     /// Waits until one of these partitions of this node has a record at its offset, or a while has
-    /// passed. Returns the high watermarks, in the order of `ends`.
+    /// passed. Returns the last stable offsets, in the order of `ends`.
     ///
     /// # Errors
     /// This node does not lead one of the partitions, or has ceased to lead it.
@@ -124,10 +117,16 @@ impl Records {
     ) -> Result<Vec<Offset>, ApiError> {
         let leaderships = ends.iter().map(|(id, _)| self.leadership(*id));
         let leaderships = leaderships.collect::<Result<Vec<_>, _>>()?;
-        let high_watermarks = ends.iter().map(|(id, _)| self.watch(*id));
-        let mut high_watermarks = high_watermarks.collect::<Result<Vec<_>, _>>()?;
-        let changes = high_watermarks.iter_mut().zip(&ends).map(|(high, (_, end))| {
-            Box::pin(async move { high.wait_for(|high| high > end).await.map(|_| ()) })
+        let served = leaderships.iter().map(Leadership::served).collect::<Result<Vec<_>, _>>()?;
+        let changes = served.iter().zip(&ends).map(|(served, (_, end))| {
+            Box::pin(async move {
+                // The last stable offset moves only together with the high watermark.
+                let mut high_watermark = served.watch_high_watermark();
+                while served.log.stable_end() <= *end {
+                    high_watermark.changed().await?;
+                }
+                Ok::<(), watch::error::RecvError>(())
+            })
         });
         let is_lost = tokio::select! {
             changed = timeout(RECORDS_TIMEOUT, select_all(changes)) => {
@@ -137,16 +136,16 @@ impl Records {
         };
         match is_lost {
             true => Err(ApiError::unavailable("the partition")),
-            false => Ok(high_watermarks.iter().map(|high| *high.borrow()).collect()),
+            false => Ok(served.iter().map(|served| served.log.stable_end()).collect()),
         }
     }
 }
 
-fn send_all(partitions: &[FollowedPartition], high_watermarks: Vec<Offset>) {
-    for ((_, sender), high) in partitions.iter().zip(high_watermarks) {
+fn send_all(partitions: &[FollowedPartition], stable_ends: Vec<Offset>) {
+    for ((_, sender), stable) in partitions.iter().zip(stable_ends) {
         sender.send_if_modified(|known| {
-            let moves = high > *known;
-            *known = high.max(*known);
+            let moves = stable > *known;
+            *known = stable.max(*known);
             moves
         });
     }

@@ -62,8 +62,8 @@ pub struct ReaderBatch {
 }
 
 impl Records {
-    /// Reads about `bytes_max` of records from an offset on. The reader advances, unless `from` is the
-    /// high watermark.
+    /// Reads about `bytes_max` of records from an offset on. The reader advances, unless `from` is at
+    /// or after the last stable offset.
     ///
     /// # Errors
     /// As [`read`](Records::read).
@@ -74,7 +74,7 @@ impl Records {
         bytes_max: usize,
     ) -> Result<RecordReader, ApiError> {
         let mut read = self.read(partition, from, bytes_max).await?;
-        if read.batches.is_empty() && read.watermarks.high > from {
+        if read.batches.is_empty() && read.watermarks.end(self.isolation) > from {
             // A record may have arrived just after the read.
             read = self.read(partition, from, bytes_max).await?;
             if read.batches.is_empty() {
@@ -316,6 +316,7 @@ mod tests {
             scarab_bases: vec![0; batches.len()],
             bytes: batches.iter().map(Bytes::len).sum(),
             watermarks: Watermarks {
+                stable: Offset::ZERO,
                 log_start: Offset(0),
                 high: Offset(99),
                 epoch: LeaderEpoch(1),

@@ -36,8 +36,8 @@ impl ReadResponse {
 
 impl Records {
     /// Whole batches, beginning with the one that holds `from`, or with the next one if compaction
-    /// has removed that. Returns at least one batch if there is any below the high watermark, and
-    /// more until `bytes_max`.
+    /// has removed that. Returns at least one batch if there is any below the last stable offset, and
+    /// more until `bytes_max`. Markers and aborted batches are empty. See also `with_isolation`.
     pub async fn read(
         &self,
         partition: PartitionId,
@@ -48,7 +48,7 @@ impl Records {
             match host {
                 PartitionHost::Here(served) => self.read_here(&served, from, bytes_max).await,
                 PartitionHost::Peer(node) => {
-                    self.view.peer(node)?.read(partition, from, bytes_max).await
+                    self.view.peer(node)?.read(partition, from, bytes_max, self.isolation).await
                 }
             }
         };
@@ -123,7 +123,7 @@ impl Records {
         bytes_max: usize,
     ) -> Result<ReadResponse, ApiError> {
         if !has_cold_records(served, from) {
-            match served.store.read(&served.log, from, bytes_max).await {
+            match served.store.read_isolated(&served.log, from, bytes_max, self.isolation).await {
                 // The records have just left the disk.
                 Err(_) if has_cold_records(served, from) => {}
                 read => return Ok(ReadResponse::new(read?, served.watermarks())),

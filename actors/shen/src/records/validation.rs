@@ -6,8 +6,9 @@
 
 use bytes::Bytes;
 use pyralog_model::{
-    ApiError, BATCH_RECORDS_BYTES_MAX, BatchError, BatchHeader, Compression, ErrorCode,
-    LogSettings, RecordsError, split_produced_batches, validate_records, with_max_timestamp,
+    ApiError, BATCH_RECORDS_BYTES_MAX, BatchError, BatchHeader, Compression, Durability, ErrorCode,
+    LogSettings, ProducerEpoch, RecordsError, split_produced_batches, validate_records,
+    with_max_timestamp,
 };
 use thiserror::Error;
 
@@ -47,9 +48,17 @@ pub enum BatchRefusal {
         /// The limit.
         bytes_max: u32,
     },
-    /// A control batch, or a batch of a transaction.
-    #[error("transactions are not supported")]
+    /// A control batch.
+    #[error("only a server may write a control batch")]
+    Control,
+    /// The batch and its request disagree about whether it is part of a transaction.
+    #[error(
+        "a batch of a transaction needs a producer id, the transactional attribute, and a request with the transactional id"
+    )]
     Transactional,
+    /// The log could lose the marker of a transaction.
+    #[error("transactions need a log with pyralog.durability=fsync")]
+    NotDurable,
     /// Only a server may set this timestamp type.
     #[error(
         "a producer must not send a batch with the timestamp type LogAppendTime; use CreateTime"
@@ -78,6 +87,14 @@ impl ProducedBatches {
             return Err(BatchRefusal::SeveralIdempotent);
         }
         Ok(ProducedBatches(batches))
+    }
+
+    /// The producer, if the batch is part of a transaction. Such a batch comes alone.
+    pub fn transactional_producer(&self) -> Option<ProducerEpoch> {
+        self.0
+            .first()
+            .filter(|(header, _)| header.is_transactional())
+            .map(|(header, _)| header.producer())
     }
 
     /// True if [`validate`](ProducedBatches::validate) may run on a thread that has other tasks.
@@ -115,8 +132,14 @@ fn check_header(header: &BatchHeader, settings: &LogSettings) -> Result<(), Batc
     if bytes > bytes_max as usize {
         return Err(BatchRefusal::TooLarge { bytes, bytes_max });
     }
-    if header.is_control() || header.is_transactional() {
+    if header.is_control() {
+        return Err(BatchRefusal::Control);
+    }
+    if header.is_transactional() && header.producer_id < 0 {
         return Err(BatchRefusal::Transactional);
+    }
+    if header.is_transactional() && settings.durability != Durability::Fsync {
+        return Err(BatchRefusal::NotDurable);
     }
     if header.has_log_append_time() {
         return Err(BatchRefusal::AppendTime);

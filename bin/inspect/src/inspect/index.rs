@@ -134,5 +134,16 @@ pub(super) fn sessions(
                 .with("batches", FieldValue::json_only(all)),
         )?;
     }
+    for (state, transactions) in
+        [("open", &file.open_transactions), ("aborted", &file.aborted_transactions)]
+    {
+        for (session, offsets) in transactions {
+            let fields = FieldList::default().with("session", *session).with("state", state);
+            report.row(
+                "transaction",
+                fields.with("from", offsets.start.0).with("before", offsets.end.0),
+            )?;
+        }
+    }
     report.end(FieldList::default().with("sessions", file.sessions.len()))
 }

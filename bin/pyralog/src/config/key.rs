@@ -201,6 +201,7 @@ pub static KEYS: &[ConfigKey] = &[
     pyramid("group_heartbeat_interval", ValueKind::Duration, "3s", KeyEffect::Now, "How often a consumer with group.protocol=consumer sends heartbeats. It learns of a new assignment within this time."),
     pyramid("group_session_timeout", ValueKind::Duration, "45s", KeyEffect::Now, "A consumer with group.protocol=consumer loses its partitions after this time without a heartbeat."),
     pyramid("group_offsets_retention", ValueKind::Duration, "168h", KeyEffect::Now, "How long committed offsets are kept after a consumer group has lost its last member."),
+    pyramid("transaction_timeout_max", ValueKind::Duration, "1h", KeyEffect::Now, "The longest `transaction.timeout.ms` that a producer may set. An open transaction can delay readers for that long."),
     pyramid("query_memory", ValueKind::Bytes, "512MiB", KeyEffect::Now, "Maximum memory of all SQL queries together. A single query may use half of it."),
     pyramid("query_time_max", ValueKind::Duration, "5m", KeyEffect::Now, "Maximum duration of a SQL query."),
     pyramid("queries_max", ValueKind::Count(1, 1_000), "8", KeyEffect::Now, "Maximum number of SQL queries that run at the same time. Up to eight times as many wait in a queue; further queries are rejected."),

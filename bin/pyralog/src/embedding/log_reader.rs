@@ -105,7 +105,7 @@ impl LogReader {
             let (start, end) = (watermarks.log_start.0, watermarks.high.0);
             let next = match &from {
                 ReadFrom::Start => start,
-                ReadFrom::End => end,
+                ReadFrom::End => watermarks.stable.0,
                 ReadFrom::Offsets(offsets) => offsets.get(&partition).copied().unwrap_or(start),
             };
             if !(start..=end).contains(&next) {
@@ -115,7 +115,7 @@ impl LogReader {
                 );
                 return Err(ApiError::new(ErrorCode::OffsetOutOfRange, message));
             }
-            cursors.push(ReadCursor { returned: next, read: next, end });
+            cursors.push(ReadCursor { returned: next, read: next, end: watermarks.stable.0 });
         }
         if let ReadFrom::Offsets(offsets) = &from
             && let Some((partition, _)) = offsets.range(log.partitions..).next()
@@ -203,16 +203,16 @@ impl LogReader {
         self.cursors.resize(self.present_log()?.partitions as usize, ReadCursor::default());
         let known = self.cursors.iter().enumerate();
         let known: Vec<_> = known.map(|(at, cursor)| (self.id(at), Offset(cursor.read))).collect();
-        let mut high_watermarks = self.shen.records().watch_all(&known)?;
-        let grown = high_watermarks.iter_mut().zip(&known).map(|(high, (_, end))| {
-            async move { high.wait_for(|high| high > end).await.is_ok() }.boxed()
+        let mut stable_ends = self.shen.records().watch_all(&known)?;
+        let grown = stable_ends.iter_mut().zip(&known).map(|(stable, (_, end))| {
+            async move { stable.wait_for(|stable| stable > end).await.is_ok() }.boxed()
         });
         let is_available = tokio::select! {
             (is_available, ..) = select_all(grown) => is_available,
             _ = directory.changed() => true,
         };
-        for (cursor, high) in self.cursors.iter_mut().zip(&high_watermarks) {
-            cursor.end = cursor.end.max(high.borrow().0);
+        for (cursor, stable) in self.cursors.iter_mut().zip(&stable_ends) {
+            cursor.end = cursor.end.max(stable.borrow().0);
         }
         is_available.then_some(()).ok_or_else(|| ApiError::unavailable("the partition"))
     }

@@ -271,6 +271,7 @@ impl Auditor<'_> {
             before,
         };
         let mut applied = progress.sessions.clone().unwrap_or_default();
+        applied.begin_segment(base);
         let Some(audited) = self.audit_segment(&expected, &mut applied) else {
             progress.has_lost_data |= !is_last;
             progress.end = end.unwrap_or(base);

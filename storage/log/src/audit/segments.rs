@@ -185,8 +185,8 @@ impl Auditor<'_> {
         self.report.records += frame.batch_header.records();
         let time = batch_max_timestamp(&frame.batch_header, &frame.batch);
         progress.index.add_frame(header.base_offset, frame.position, time);
-        if let Some(batch) = frame.session_batch() {
-            sessions.apply(&batch);
+        if let Some(frame) = frame.producer_frame() {
+            sessions.apply_frame(&frame);
         }
     }
 

@@ -105,7 +105,7 @@ impl BatchFilter<'_> {
     }
 
     /// Decides about a batch without remaining records.
-    fn filter_emptied(
+    pub(super) fn filter_emptied(
         &self,
         source: &SourceBatch<'_>,
         header: &BatchHeader,

@@ -23,12 +23,12 @@ pub struct DirtyRange {
     pub is_due: bool,
 }
 
-/// The dirty range of a partition before `below`, without records that are not committed. `None` if
+/// The dirty range of a partition before `below` and before the last stable offset. `None` if
 /// its cleanup policy does not include compaction, or nothing may be compacted.
 pub fn dirty_range(log: &PartitionLog, now: WallMillis, below: Offset) -> Option<DirtyRange> {
     let settings = log.cleanup_settings().filter(|settings| settings.policy.compacts())?;
-    let (start, committed) = log.bounds();
-    let (from, below) = (log.first_dirty_offset().max(start), below.min(committed));
+    let (start, stable) = (log.bounds().0, log.stable_end());
+    let (from, below) = (log.first_dirty_offset().max(start), below.min(stable));
     compute_dirty_range(&log.segment_ages(), &settings, now, below, from, log.mutation)
 }
 

@@ -80,6 +80,7 @@ impl SegmentWriter {
                 true => range.start + 1,
                 false => range.end,
             };
+            view.revision.removals += 1;
             view.segments.splice(range.start..end, [Arc::clone(&replacement.segment)]).collect()
         });
         log.retire_segments(old);

@@ -2,15 +2,17 @@
 
 use super::batch_filter::{BatchFilter, FilteredBatch, SourceBatch, readable_records};
 use super::compacted_file::{CompactedFile, discard};
+use super::kept_markers::KeptMarkers;
 use super::key_offset_map::KeyOffsetMap;
 use super::planning::{DirtyRange, dirty_range, groups};
 use super::{CompactionHost, ReplacementOutcome, SegmentReplacement};
 use crate::mutation::{ActiveMutation, LogMutation};
 use crate::paths::SegmentName;
 use crate::segment::{SEGMENT_HEADER_BYTES, Segment};
+use crate::transactions::ProducerFrame;
 use crate::{LogError, PartitionLog, RetentionTime};
 use bytes::Bytes;
-use pyralog_model::{LeaderEpoch, Offset};
+use pyralog_model::{BatchHeader, LeaderEpoch, Offset};
 use std::cell::Cell;
 use std::collections::{BTreeSet, HashMap};
 use std::ops::{ControlFlow, Range};
@@ -51,11 +53,20 @@ pub fn compact(
     below: Offset,
     host: &mut dyn CompactionHost,
 ) -> Result<Option<CompactionReport>, LogError> {
-    let Some(range) = dirty_range(log, now.earliest, below).filter(|range| range.is_due) else {
+    let revision = log.view(|view| view.revision);
+    let range = dirty_range(log, now.earliest, below);
+    let Some(range) = range.filter(|range| range.is_due && !revision.is_truncating()) else {
         return Ok(None);
     };
     let report = CompactionReport { first_dirty_offset: range.from, ..CompactionReport::default() };
-    let mut run = CompactionRun { log, now, host, report };
+    let mut run = CompactionRun {
+        log,
+        now,
+        host,
+        report,
+        markers: KeptMarkers::default(),
+        truncations: revision.truncations,
+    };
     match run.compact(&range, options) {
         Ok(()) => Ok(Some(run.report)),
         // If the log was deleted meanwhile, any error can result.
@@ -69,6 +80,9 @@ struct CompactionRun<'a> {
     now: RetentionTime,
     host: &'a mut dyn CompactionHost,
     report: CompactionReport,
+    markers: KeptMarkers,
+    /// The count of the partition when the run began.
+    truncations: u64,
 }
 
 impl CompactionRun<'_> {
@@ -82,6 +96,9 @@ impl CompactionRun<'_> {
             return Ok(());
         };
         let sessions = self.log.files().sessions_after(first.base(), sources)?;
+        if sessions.transactions.end > first.base() {
+            self.find_markers(sources)?;
+        }
         let epoch_ends = epoch_ends(sources)?;
         let filter = BatchFilter {
             keys: &keys,
@@ -103,9 +120,55 @@ impl CompactionRun<'_> {
                 return Ok(());
             }
         }
+        if self.may_have_lost_markers() {
+            return Ok(());
+        }
         self.host.save_first_dirty_offset(self.log, mapped_end)?;
         self.report.first_dirty_offset = mapped_end;
         Ok(())
+    }
+
+    fn find_markers(&mut self, sources: &[Arc<Segment>]) -> Result<(), LogError> {
+        sources.iter().try_for_each(|segment| {
+            segment.walk(segment.base(), |header, batch| {
+                self.count_read(header.frame_bytes())?;
+                if let Some(ProducerFrame::Marker(marker, offset)) =
+                    ProducerFrame::of(header, batch)
+                {
+                    self.markers.add(&marker, offset, self.log.mutation);
+                }
+                Ok(ControlFlow::Continue(()))
+            })
+        })
+    }
+
+    /// True if a truncation may have removed a marker on which this run relies.
+    fn may_have_lost_markers(&self) -> bool {
+        self.log.view(|view| {
+            view.revision.truncations != self.truncations && !view.sessions.transactions.is_unused()
+        })
+    }
+
+    /// Decides about markers and aborted batches, and leaves the others to `filter`.
+    fn filter_batch(
+        &self,
+        filter: &BatchFilter<'_>,
+        source: &SourceBatch<'_>,
+    ) -> Result<(FilteredBatch, u64), LogError> {
+        if ProducerFrame::is_marker(source.header) {
+            let stays = source.is_last || self.markers.contains(source.header.base_offset);
+            return Ok((if stays { FilteredBatch::Unchanged } else { FilteredBatch::Removed }, 0));
+        }
+        Ok(match BatchHeader::parse(source.batch) {
+            // A restored log has empty control batches in place of its markers.
+            Ok(header) if header.records() == 0 => {
+                (filter.filter_emptied(source, &header, true), 0)
+            }
+            Ok(header) if self.log.is_aborted(&header)? => {
+                (filter.filter_emptied(source, &header, false), header.records())
+            }
+            _ => filter.filter(source),
+        })
     }
 
     /// Reads the keys of the dirty range. Returns their map and the offset where it ends: the end
@@ -125,7 +188,15 @@ impl CompactionRun<'_> {
         for segment in dirty {
             segment.walk(range.from, |header, batch| {
                 self.count_read(header.frame_bytes())?;
-                let records = readable_records(batch).map_or(Vec::new(), |(_, records)| records);
+                let records = match readable_records(batch) {
+                    Some((_, records))
+                        if self.log.mutation.is(LogMutation::AbortedRecordsSupersede) =>
+                    {
+                        records
+                    }
+                    Some((batch, records)) if !self.log.is_aborted(&batch)? => records,
+                    _ => Vec::new(),
+                };
                 for record in records.into_iter().filter(|it| !(skips_deltas && it.is_delta())) {
                     let offset = header.base_offset.plus(record.offset_delta as u64);
                     let Some(key) = record.key.filter(|_| offset >= range.from) else { continue };
@@ -162,6 +233,7 @@ impl CompactionRun<'_> {
         let name = SegmentName { base: group[0].base(), compaction_number };
         let written = self.write_group(filter, name, group, sources_to_end);
         let outcome = match written {
+            Ok(_) if self.may_have_lost_markers() => Ok(ReplacementOutcome::SourcesChanged),
             Ok(replacement) => self.host.replace(self.log, replacement),
             Err(error) => Err(error),
         };
@@ -186,7 +258,7 @@ impl CompactionRun<'_> {
             let is_last = filter.is_last_batch(header, end);
             let is_compacted = segment.is_compacted();
             let source = SourceBatch { header, batch, is_compacted, is_last };
-            changes = filter.filter(&source).0 != FilteredBatch::Unchanged;
+            changes = self.filter_batch(filter, &source)?.0 != FilteredBatch::Unchanged;
             Ok(if changes { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
         })?;
         Ok(changes)
@@ -209,8 +281,8 @@ impl CompactionRun<'_> {
             segment.walk(segment.base(), |header, batch| {
                 self.count_read(header.frame_bytes())?;
                 let is_last = filter.is_last_batch(header, end);
-                let (filtered, removed_here) =
-                    filter.filter(&SourceBatch { header, batch, is_compacted, is_last });
+                let (filtered, removed_here) = self
+                    .filter_batch(filter, &SourceBatch { header, batch, is_compacted, is_last })?;
                 removed += removed_here;
                 let pushed = match &filtered {
                     FilteredBatch::Removed => Ok(0),

@@ -2,10 +2,11 @@
 
 use super::SegmentHeader;
 use super::explain;
+use crate::LogError;
 use crate::error::io_error;
 use crate::frame::{FRAME_HEADER_BYTES, FrameHeader, magic_positions};
 use crate::segment::{FrameCursor, SEGMENT_HEADER_BYTES};
-use crate::{LogError, SessionBatch};
+use crate::transactions::ProducerFrame;
 use bytes::Bytes;
 use pyralog_env::DiskFile;
 use pyralog_model::{BATCH_HEADER_BYTES, BatchHeader, Corruption, LeaderEpoch, Lsn, Offset};
@@ -28,8 +29,8 @@ pub struct SegmentFrame {
 }
 
 impl SegmentFrame {
-    pub(crate) fn session_batch(&self) -> Option<SessionBatch> {
-        SessionBatch::from_frame(&self.header, self.batch_header.producer_epoch)
+    pub(crate) fn producer_frame(&self) -> Option<ProducerFrame> {
+        ProducerFrame::of(&self.header, &self.batch)
     }
 }
 

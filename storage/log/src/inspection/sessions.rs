@@ -4,8 +4,12 @@ use super::explain::hex;
 use crate::keyed_crc::keyed_crc;
 use crate::little_endian::{array_at, u16_at, u32_at, u64_at};
 use crate::sessions::SnapshotIdentity;
-use crate::sessions::snapshot::{BATCH_BYTES, HEADER_BYTES, MAGIC, SESSION_BYTES, VERSION, decode};
+use crate::sessions::snapshot::{
+    BATCH_BYTES, HEADER_BYTES, MAGIC, SESSION_BYTES, VERSION, VERSION_WITH_TRANSACTIONS, decode,
+};
+use crate::transactions::codec;
 use pyralog_model::{Corruption, Lsn, Offset, PartitionId, StoreId};
+use std::ops::Range;
 
 /// The content of a `.sessions` file, as far as it can be decoded.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,6 +26,10 @@ pub struct SessionsFile {
     pub expired_epoch: i16,
     /// The sessions, by id.
     pub sessions: Vec<SnapshotSession>,
+    /// The producer id and the offsets of each transaction that is open at the end of the segment.
+    pub open_transactions: Vec<(i64, Range<Offset>)>,
+    /// The same for each aborted transaction whose marker is in the segment.
+    pub aborted_transactions: Vec<(i64, Range<Offset>)>,
     /// The damage, if any. The checksum is verified only if the store id was given.
     pub damage: Option<Corruption>,
 }
@@ -54,17 +62,36 @@ impl SessionsFile {
             expired_session: u64_at(&header, 48) as i64,
             expired_epoch: i16::from_le_bytes(array_at(&header, 28)),
             sessions: Vec::new(),
+            open_transactions: Vec::new(),
+            aborted_transactions: Vec::new(),
             damage: None,
         };
-        let body_end = file.read_entries(bytes);
+        let body_end = match u16_at(&header, 12) {
+            VERSION_WITH_TRANSACTIONS => {
+                let sessions_end = file.read_entries(bytes, u64_at(&header, 56));
+                file.read_transactions(bytes, sessions_end)
+            }
+            _ => file.read_entries(bytes, u64::MAX),
+        };
         file.damage = file.find_damage(bytes, store, u64_at(&header, 56), body_end);
         file
     }
 
+    /// Returns the position after the transactions, or `at` if they are damaged.
+    fn read_transactions(&mut self, bytes: &[u8], at: usize) -> usize {
+        let Some(table) = bytes.get(at..).and_then(codec::decode) else { return at };
+        self.open_transactions =
+            table.open.iter().map(|(id, open)| (*id, open.first..open.end)).collect();
+        self.aborted_transactions = table.aborted.iter().collect();
+        bytes.len()
+    }
+
     /// Decodes entries as long as they are complete. Returns the position after the last one.
-    fn read_entries(&mut self, bytes: &[u8]) -> usize {
+    fn read_entries(&mut self, bytes: &[u8], count_max: u64) -> usize {
         let mut at = HEADER_BYTES;
-        while let Some(head) = bytes.get(at..at + SESSION_BYTES) {
+        while let Some(head) = bytes.get(at..at + SESSION_BYTES)
+            && (self.sessions.len() as u64) < count_max
+        {
             let count = usize::from(u16_at(head, 18));
             let begin = at + SESSION_BYTES;
             let Some(batches) = bytes.get(begin..begin + count * BATCH_BYTES) else { break };
@@ -96,8 +123,8 @@ impl SessionsFile {
             return Some(Corruption::new(0..8, "PYRASESS", hex(&bytes[0..8])));
         }
         let version = u16_at(bytes, 12);
-        if version != VERSION {
-            let expected = format!("version {VERSION}");
+        if !(VERSION..=VERSION_WITH_TRANSACTIONS).contains(&version) {
+            let expected = format!("version {VERSION} or {VERSION_WITH_TRANSACTIONS}");
             return Some(Corruption::new(12..14, expected, format!("version {version}")));
         }
         let actual = self.sessions.len() as u64;

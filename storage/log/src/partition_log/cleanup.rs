@@ -146,10 +146,11 @@ impl PartitionLog {
     }
 
     /// True if offsets may have no record: a segment is compacted, or batches were copied from a
-    /// compacted log. The records in the bucket count too.
+    /// compacted log, or the log has transactions. The records in the bucket count too.
     pub fn has_gaps(&self) -> bool {
         self.view(|view| {
             view.may_have_copied_gaps()
+                || view.sessions.transactions.end > view.log_start
                 || view.tier.may_have_gaps(view.log_start)
                 || view.segments.iter().any(|segment| segment.is_compacted())
         })
@@ -245,6 +246,7 @@ impl PartitionLog {
             if !view.segments.is_empty() {
                 view.log_start = view.end;
                 view.segments.clear();
+                view.revision.removals += 1;
             }
         });
     }
@@ -311,6 +313,7 @@ impl PartitionLog {
     pub(crate) fn set_start(&self, start: Offset, first: Option<Offset>) {
         self.update_view(|view| {
             view.log_start = start;
+            view.revision.removals += u64::from(first.is_some());
             view.segments.retain(|segment| first.is_none_or(|first| segment.base() >= first));
         });
     }

@@ -15,8 +15,9 @@
 use super::{LogView, PartitionLog, read_up_to};
 use crate::mutation::{ActiveMutation, LogMutation};
 use crate::replica_batch::{EMPTY_BATCH_OFFSETS_MAX, ReplicaBatch};
+use crate::transactions::ProducerFrame;
 use crate::{LogError, LogReadResult};
-use pyralog_model::{Durability, LeaderEpoch, Offset};
+use pyralog_model::{Durability, LeaderEpoch, Offset, TransactionMarker, TransactionOutcome};
 use std::ops::Range;
 
 /// The result of a read for the next copy.
@@ -134,7 +135,7 @@ impl PartitionLog {
     }
 
     /// Covers the offsets from `from` to the first segment. The sessions as of that segment result
-    /// from the empty batches.
+    /// from the empty batches, and from the last marker of each producer.
     fn read_removed(
         &self,
         from: Offset,
@@ -148,8 +149,20 @@ impl PartitionLog {
         // log would otherwise count as older than this one, and could not lead.
         let epoch_until = |until| (until == end && last_epoch.0 > 0).then_some(last_epoch);
         let mut next = from;
-        for batch in self.files().sessions_before(first)?.recent_batches() {
+        let sessions = self.files().sessions_before(first)?;
+        let batches = sessions.recent_batches().into_iter().map(|batch| {
             let offsets = batch.base_offset..batch.base_offset.plus(u64::from(batch.records));
+            (offsets, ProducerFrame::Idempotent(batch))
+        });
+        let markers = sessions.transactions.last_markers().map(|last| {
+            // The follower may have batches of an earlier transaction, with another outcome. They lie
+            // before the log start, so an abort is right for all of them.
+            let marker = TransactionMarker { outcome: TransactionOutcome::Abort, ..last.marker };
+            (last.offset..last.offset.plus(1), ProducerFrame::Marker(marker, last.offset))
+        });
+        let mut frames: Vec<_> = batches.chain(markers).collect();
+        frames.sort_by_key(|(offsets, _)| offsets.start);
+        for (offsets, frame) in frames {
             if offsets.start < next || offsets.end > first {
                 continue;
             }
@@ -157,7 +170,14 @@ impl PartitionLog {
                 return Ok(());
             }
             next = offsets.end;
-            read.push(ReplicaBatch::empty(&offsets, epoch_until(next), Some(&batch)));
+            read.push(match frame {
+                ProducerFrame::Marker(marker, offset) => {
+                    ReplicaBatch::marker(&marker, offset, epoch_until(next))?
+                }
+                ProducerFrame::Idempotent(batch) | ProducerFrame::Transactional(batch) => {
+                    ReplicaBatch::empty(&offsets, epoch_until(next), Some(&batch))
+                }
+            });
         }
         read.cover(next..first, epoch_until(first), bytes_max);
         Ok(())

@@ -100,6 +100,7 @@ impl PartitionOpener<'_> {
                 Some(entry) => self.open_compacted(id, &dir, entry)?,
                 None if is_last => {
                     sessions = self.sessions_after(id, &dir, first, &view.segments)?;
+                    sessions.begin_segment(name.base);
                     self.open_active(id, &dir, name.base, known, file_writer.lsn, &mut sessions)?
                 }
                 None => self.open_sealed(id, &dir, name)?,

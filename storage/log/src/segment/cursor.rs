@@ -2,11 +2,10 @@
 
 use super::Segment;
 use crate::error::io_error;
-use crate::frame::{
-    BATCH_BYTES_MAX, FRAME_HEADER_BYTES, FrameHeader, batch_producer_epoch, stored_max_timestamp,
-};
+use crate::frame::{BATCH_BYTES_MAX, FRAME_HEADER_BYTES, FrameHeader, stored_max_timestamp};
 use crate::sparse_index::INTERVAL_BYTES;
-use crate::{FrameKind, LogError, SessionBatch};
+use crate::transactions::ProducerFrame;
+use crate::{FrameKind, LogError};
 use bytes::Bytes;
 use pyralog_env::DiskFile;
 use pyralog_model::{BATCH_HEADER_BYTES, BatchHeader, StoreId};
@@ -83,18 +82,24 @@ impl<'a> FrameCursor<'a> {
         }
     }
 
-    /// The batch in the frame at `position` as part of a producer's session. `None` without a
-    /// session.
-    pub(crate) fn session_batch_at(
+    /// What the frame at `position` means for its producer. `None` without a producer id.
+    pub(crate) fn producer_frame_at(
         &mut self,
         position: u64,
         header: &FrameHeader,
-    ) -> Result<Option<SessionBatch>, LogError> {
+    ) -> Result<Option<ProducerFrame>, LogError> {
         if header.producer_id < 0 {
             return Ok(None);
         }
-        let head = self.bytes_at(position, HEAD_BYTES)?;
-        Ok(SessionBatch::from_frame(header, batch_producer_epoch(&head[FRAME_HEADER_BYTES..])))
+        let is_marker = ProducerFrame::is_marker(header);
+        let len = if is_marker { header.batch_bytes as usize } else { BATCH_HEADER_BYTES };
+        let batch = self.bytes_at(position + FRAME_HEADER_BYTES as u64, len)?;
+        // A damaged marker would change the outcome of intact batches.
+        if is_marker && !header.batch_is_intact(&batch) {
+            let what = "the marker of a transaction fails its checksum".to_owned();
+            return Err(LogError::Corrupt { path: self.path.to_owned(), position, what });
+        }
+        Ok(ProducerFrame::of(header, &batch))
     }
 
     /// `len` bytes at `position`, which must lie before the end.

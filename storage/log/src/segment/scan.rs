@@ -92,8 +92,8 @@ pub(crate) fn continue_scan(
     while let Some(header) = next_frame(request, &mut cursor, &scanned)? {
         let position = scanned.extent.bytes;
         let time = cursor.max_timestamp_at(position)?;
-        if let Some(batch) = cursor.session_batch_at(position, &header)? {
-            sessions.apply(&batch);
+        if let Some(frame) = cursor.producer_frame_at(position, &header)? {
+            sessions.apply_frame(&frame);
         }
         scanned.extent.extend(&header, time);
         scanned.last_lsn = header.lsn;

@@ -119,7 +119,11 @@ impl SegmentFileWriter {
         }
         let extent = Segment::empty_extent(self.end);
         let segment = Arc::new(Segment::new(name, path, file, log.store, extent));
-        log.update_view(|view| view.segments.push(Arc::clone(&segment)));
+        self.sessions.begin_segment(self.end);
+        log.update_view(|view| {
+            view.segments.push(Arc::clone(&segment));
+            view.sessions.begin_segment(self.end);
+        });
         self.active = Some(segment);
         self.position = SEGMENT_HEADER_BYTES as u64;
         self.synced = self.position;

@@ -16,7 +16,9 @@ impl SegmentFileWriter {
         log: &PartitionLog,
         frame: &FrameHeader,
     ) -> Result<(), LogError> {
+        log.update_view(|view| view.revision.truncations += 1);
         let truncated = self.try_truncate(log, frame);
+        log.update_view(|view| view.revision.truncations += 1);
         self.failure.record(truncated)
     }
 
@@ -38,9 +40,13 @@ impl SegmentFileWriter {
         }
         log.update_view(|view| {
             let mut sessions = self.sessions.clone();
-            view.tail.iter().filter_map(Frame::session_batch).for_each(|b| sessions.apply(&b));
+            view.tail
+                .iter()
+                .filter_map(Frame::producer_frame)
+                .for_each(|it| sessions.apply_frame(&it));
             sessions.merge_expired(&view.sessions);
             view.sessions = sessions;
+            view.recent_markers.retain(|marker| marker.offset < end);
         });
         // A remaining tail is older than the truncation and not yet in segments.
         self.pending_truncation = Some(frame.lsn);
@@ -94,7 +100,7 @@ impl SegmentFileWriter {
     fn truncate_active(&mut self, log: &PartitionLog, end: Offset) -> Result<(), LogError> {
         let Some(active) = self.active.clone() else { return Ok(()) };
         let mut sessions = log.sessions_before(&active)?;
-        let kept = active.extent_below_with(end, |batch| sessions.apply(batch))?;
+        let kept = active.extent_below_with(end, |frame| sessions.apply_frame(frame))?;
         sessions.merge_expired(&self.sessions);
         self.sessions = sessions;
         let truncated = active.file.set_len(kept.bytes).and_then(|()| active.file.sync_all());

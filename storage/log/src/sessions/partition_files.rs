@@ -48,7 +48,8 @@ impl PartitionFiles<'_> {
         };
         for segment in &sealed[known..] {
             let end = segment.extent(|extent| extent.end);
-            segment.extent_below_with(end, |batch| table.apply(batch))?;
+            table.begin_segment(segment.base());
+            segment.extent_below_with(end, |frame| table.apply_frame(frame))?;
         }
         Ok(table)
     }

@@ -143,6 +143,10 @@ impl ProducerSession {
         self.stored = (self.stored + u64::from(batch.records)).min(most);
     }
 
+    pub(crate) fn last_sequence(&self) -> i32 {
+        self.next_sequence().wrapping_sub(1) & i32::MAX
+    }
+
     /// The sequence number after the last record.
     fn next_sequence(&self) -> i32 {
         let last = self.recent.last();

@@ -18,7 +18,8 @@
 //! segments are read instead. If the flag in `.offsets` is not set, the table is empty and there is
 //! no file.
 //!
-//! Version history: 1, the first.
+//! Version history: 2 ends with the transactions of `transactions/codec.rs`, and is written only if the
+//! partition has had one. 1 is the first.
 
 use super::producer_session::{ProducerSession, RECENT_BATCHES_MAX, RecentBatch, RecentBatches};
 use super::{ExpiredSessions, SESSIONS_MAX, SessionEntry, SessionTable};
@@ -26,6 +27,7 @@ use crate::LogError;
 use crate::derived_file::{read_derived_file, write_derived_file};
 use crate::keyed_crc::keyed_crc;
 use crate::little_endian::{array_at, u16_at, u32_at, u64_at};
+use crate::transactions::codec;
 use pyralog_env::Disk;
 use pyralog_model::{Lsn, Offset, PartitionId, StoreId};
 use std::path::Path;
@@ -35,6 +37,7 @@ pub(crate) const SNAPSHOT_EXTENSION: &str = "sessions";
 
 pub(crate) const MAGIC: [u8; 8] = *b"PYRASESS";
 pub(crate) const VERSION: u16 = 1;
+pub(crate) const VERSION_WITH_TRANSACTIONS: u16 = 2;
 pub(crate) const HEADER_BYTES: usize = 64;
 pub(crate) const SESSION_BYTES: usize = 24;
 pub(crate) const BATCH_BYTES: usize = 16;
@@ -74,7 +77,8 @@ pub(crate) fn encode(table: &SessionTable, at: &SnapshotIdentity) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(len);
     bytes.extend_from_slice(&MAGIC);
     bytes.extend_from_slice(&[0; 4]);
-    bytes.extend_from_slice(&VERSION.to_le_bytes());
+    let version = if table.transactions.is_unused() { VERSION } else { VERSION_WITH_TRANSACTIONS };
+    bytes.extend_from_slice(&version.to_le_bytes());
     bytes.extend_from_slice(&[0; 2]);
     bytes.extend_from_slice(&at.partition.log.0.to_le_bytes());
     bytes.extend_from_slice(&at.partition.partition.0.to_le_bytes());
@@ -85,10 +89,12 @@ pub(crate) fn encode(table: &SessionTable, at: &SnapshotIdentity) -> Vec<u8> {
     bytes.extend_from_slice(&table.expired.session.to_le_bytes());
     bytes.extend_from_slice(&(table.len() as u64).to_le_bytes());
     debug_assert_eq!(bytes.len(), HEADER_BYTES);
-    let mut sessions: Vec<(i64, &ProducerSession)> =
-        table.entries.iter().map(|(&id, entry)| (id, &entry.session)).collect();
+    let mut sessions: Vec<(i64, &ProducerSession)> = table.iter().collect();
     sessions.sort_unstable_by_key(|(id, _)| *id);
     sessions.iter().for_each(|(id, session)| encode_session(*id, session, &mut bytes));
+    if version == VERSION_WITH_TRANSACTIONS {
+        codec::encode(&table.transactions, &mut bytes);
+    }
     let crc = keyed_crc(at.store, &[&bytes[12..]]);
     bytes[8..12].copy_from_slice(&crc.to_le_bytes());
     bytes
@@ -110,9 +116,9 @@ fn encode_session(id: i64, session: &ProducerSession, bytes: &mut Vec<u8>) {
 
 pub(crate) fn decode(bytes: &[u8], at: &SnapshotIdentity) -> Option<SessionTable> {
     let (header, mut body) = bytes.split_at_checked(HEADER_BYTES)?;
-    let crc = u32_at(header, 8);
+    let (crc, version) = (u32_at(header, 8), u16_at(header, 12));
     let fits = header[0..8] == MAGIC
-        && header[12..14] == VERSION.to_le_bytes()
+        && (VERSION..=VERSION_WITH_TRANSACTIONS).contains(&version)
         && keyed_crc(at.store, &[&bytes[12..]]) == crc
         && u64_at(header, 16) == at.partition.log.0
         && u32_at(header, 24) == at.partition.partition.0
@@ -141,6 +147,9 @@ pub(crate) fn decode(bytes: &[u8], at: &SnapshotIdentity) -> Option<SessionTable
         }
         last = id;
         table.entries.insert(id, SessionEntry { session, idle_since: None });
+    }
+    if version == VERSION_WITH_TRANSACTIONS {
+        table.transactions = codec::decode(std::mem::take(&mut body))?;
     }
     body.is_empty().then_some(table)
 }

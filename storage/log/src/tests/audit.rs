@@ -338,3 +338,8 @@ fn files_below(disk: &SimDisk, dir: &Path, files: &mut Vec<PathBuf>) {
         }
     }
 }
+
+#[test]
+fn markers_and_aborted_batches_are_no_findings() {
+    assert_eq!(severe_findings(&super::transactions::store_with_transactions()), []);
+}

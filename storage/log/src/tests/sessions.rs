@@ -48,7 +48,7 @@ fn check(store: &TestStore) {
     // The tail has all batches that are not in segments.
     let mut sealed = log.lock_file_writer().sessions.clone();
     log.view(|view| {
-        view.tail.iter().filter_map(Frame::session_batch).for_each(|b| sealed.apply(&b))
+        view.tail.iter().filter_map(Frame::producer_frame).for_each(|it| sealed.apply_frame(&it))
     });
     assert_eq!(sealed, expect, "the sessions of segments and tail match the log");
 }

@@ -24,7 +24,7 @@ pub(super) struct Broker {
     pub(super) log: SimulatedLog,
     pub(super) in_flight: Option<Vec<EncodedGroupRecord>>,
     caller_next: u64,
-    alarm: Option<MonotonicTime>,
+    pub(super) alarm: Option<MonotonicTime>,
     /// The number of the standalone client's log when the coordinator last looked.
     pub(super) listed: Option<LogNumber>,
 }
@@ -143,6 +143,9 @@ impl GroupSimulation {
         for effect in effects {
             match effect {
                 CoordinatorEffect::Write { id, records } => self.broker.journal.push(id, &records),
+                CoordinatorEffect::SendMarkers { .. } | CoordinatorEffect::LeaseIds(_) => {
+                    unreachable!("this simulation has no transactions")
+                }
                 CoordinatorEffect::Respond { caller, response: answer } => {
                     let (sender, number) = self
                         .pending_requests

@@ -193,6 +193,9 @@ impl ConsumerSimulation {
         for effect in effects {
             match effect {
                 CoordinatorEffect::Write { id, records } => self.broker.journal.push(id, &records),
+                CoordinatorEffect::SendMarkers { .. } | CoordinatorEffect::LeaseIds(_) => {
+                    unreachable!("this simulation has no transactions")
+                }
                 CoordinatorEffect::Respond { caller, response } => {
                     self.deliver(caller, response)?
                 }

@@ -1,6 +1,7 @@
 //! The committed batches, as the head had them when they were committed, and the comparison of a
 //! copy with them.
 
+use super::transactions::{check_visible, is_aborted};
 use crate::checker::CheckResult;
 use pyralog_log::{LogError, PartitionLog, ReplicaBatch, SequenceCheck, SessionBatch};
 use pyralog_model::{BatchHeader, Offset, decode_records};
@@ -13,11 +14,17 @@ pub(super) struct CommittedLog {
     latest: BTreeMap<Vec<u8>, Offset>,
     /// The last batch of each session.
     sessions: BTreeMap<i64, SessionBatch>,
+    /// The first offset of each open transaction, by producer id.
+    open: BTreeMap<i64, Offset>,
 }
 
 impl CommittedLog {
     pub(super) fn end(&self) -> Offset {
         self.batches.last().map_or(Offset::ZERO, ReplicaBatch::end)
+    }
+
+    pub(super) fn stable_end(&self) -> Offset {
+        self.open.values().copied().min().unwrap_or(self.end())
     }
 
     /// Adds the batches of the head up to `end`. Returns their number.
@@ -27,8 +34,15 @@ impl CommittedLog {
         for batch in new {
             let header = parse(&batch);
             let key = key(&header, &batch).ok_or("a batch without records was committed")?;
-            self.latest.insert(key, batch.base());
-            if header.producer_id >= 0 {
+            if header.is_control() {
+                self.open.remove(&header.producer_id);
+            } else if header.is_transactional() {
+                self.open.entry(header.producer_id).or_insert(batch.base());
+            }
+            if !is_aborted(&header) {
+                self.latest.insert(key, batch.base());
+            }
+            if header.base_sequence >= 0 {
                 let session = SessionBatch {
                     session: header.producer_id,
                     epoch: header.producer_epoch,
@@ -61,6 +75,7 @@ impl CommittedLog {
             return Err(format!("consumers see {visible}, but {} is committed", self.end()));
         }
         let found = read(log, start, log.end()).map_err(|error| error.to_string())?;
+        check_visible(log, start, &found)?;
         let mut checked = 0;
         for expect in &self.batches {
             if expect.base() < start || expect.end() > log.end() {
@@ -92,7 +107,8 @@ impl CommittedLog {
         let is_reduced = !found.is_empty()
             && (found.base(), found.end()) == (base, expect.end())
             && found.scarab_base() == expect.scarab_base();
-        let is_replaced = self.latest[&key] > base && found.end() >= expect.end();
+        let is_replaced = (is_aborted(expect.header()) || self.latest[&key] > base)
+            && found.end() >= expect.end();
         match is_compacted && (is_reduced || is_replaced) {
             true => Ok(()),
             false => Err(format!("the batch at {base} is not what was committed")),

@@ -15,7 +15,7 @@ use crate::kafka_errors::{
 use crate::request::KafkaRequest;
 use crate::response::KafkaResponse;
 use bytes::Bytes;
-use pyralog_model::{NodeNumber, Offset, PartitionId};
+use pyralog_model::{Isolation, NodeNumber, Offset, PartitionId};
 use pyralog_shen::{Follower, Watermarks};
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -25,6 +25,7 @@ const RESPONSE_BYTES_MAX: usize = 32 << 20;
 pub(super) struct FetchPass<'a> {
     response: FetchResponse<'a>,
     ahead: &'a mut ReadAhead,
+    isolation: Isolation,
     /// Bytes of records that were read.
     pub bytes: usize,
     /// A partition has an error or a preferred read replica. The client should learn that at once.
@@ -63,6 +64,7 @@ impl<'a> FetchPass<'a> {
         let mut pass = FetchPass {
             response,
             ahead,
+            isolation: fetch.isolation,
             bytes: 0,
             must_respond: false,
             bytes_left: fetch.bytes_max.min(RESPONSE_BYTES_MAX),
@@ -121,7 +123,7 @@ impl<'a> FetchPass<'a> {
             return FetchedPartition { preferred_read_replica, ..without_records };
         }
         let is_full = self.bytes_left == 0 && self.bytes > 0;
-        if !without_records.has_records_from(partition.offset) || is_full {
+        if !without_records.has_records_from(partition.offset, self.isolation) || is_full {
             return without_records;
         }
         match is_cold.then(|| cold.is_ready(records, id, offset)) {
@@ -152,7 +154,7 @@ impl<'a> FetchPass<'a> {
             Some(current) => self.ahead.take(id, offset, bytes_max, current).await,
             None => None,
         };
-        match read_records(context, id, follower, offset, bytes_max, ahead).await {
+        match read_records(context, id, follower, offset, bytes_max, self.isolation, ahead).await {
             Ok(read) if self.bytes == 0 || read.bytes <= bytes_max => {
                 if follower.is_none() && read.bytes <= bytes_max {
                     self.ahead.start(context, id, &read, bytes_max);
@@ -237,12 +239,12 @@ impl FetchedPartition {
 
     /// True if all records before this offset are committed.
     fn is_committed_up_to(&self, offset: i64) -> bool {
-        self.has_records_from(offset.saturating_sub(1))
+        self.has_records_from(offset.saturating_sub(1), Isolation::ReadUncommitted)
     }
 
-    fn has_records_from(&self, offset: i64) -> bool {
-        let high = self.watermarks.as_ref().map_or(0, |watermarks| watermarks.high.0 as i64);
-        self.error == NONE && offset < high
+    fn has_records_from(&self, offset: i64, isolation: Isolation) -> bool {
+        let end = self.watermarks.map_or(0, |watermarks| watermarks.end(isolation).0 as i64);
+        self.error == NONE && offset < end
     }
 }
 

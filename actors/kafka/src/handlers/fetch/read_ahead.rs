@@ -68,7 +68,11 @@ impl ReadAhead {
         let (reply, read) = oneshot::channel();
         started.claim.send(reply).ok()?;
         let read = read.await.ok().filter(|read| (1..=bytes_max).contains(&read.bytes))?;
-        let watermarks = Watermarks { high: current.high.max(read.watermarks.high), ..current };
+        let watermarks = Watermarks {
+            high: current.high.max(read.watermarks.high),
+            stable: current.stable.max(read.watermarks.stable),
+            ..current
+        };
         Some(ReadResponse { watermarks, ..read })
     }
 }
@@ -79,5 +83,5 @@ fn next_offset(read: &ReadResponse) -> Option<Offset> {
         BatchHeader::parse(read.batches.first().filter(|_| read.bytes >= BYTES_MIN)?).ok()?;
     let last = BatchHeader::parse(read.batches.last()?).ok()?;
     let next = Offset(last.base_offset as u64).plus(last.offset_count());
-    (next.plus(next.0 - first.base_offset as u64) <= read.watermarks.high).then_some(next)
+    (next.plus(next.0 - first.base_offset as u64) <= read.watermarks.stable).then_some(next)
 }

@@ -8,15 +8,21 @@
 //! If no record follows up to the high watermark, the client still has to learn that it has
 //! reached the end. It gets the control batch of a committed transaction, which every client
 //! skips.
+//!
+//! Markers and aborted batches are read as empty batches too. So a client needs no list of aborted
+//! transactions.
 
 use crate::context::KafkaContext;
 use bytes::Bytes;
 use pyralog_model::{
-    ApiError, BATCH_HEADER_BYTES, BATCH_RECORDS_BYTES_MAX, BatchHeader, Offset, PartitionId,
-    batch_crc, decode_raw_records,
+    ApiError, BATCH_HEADER_BYTES, BATCH_RECORDS_BYTES_MAX, BatchHeader, Isolation, Offset,
+    PartitionId, batch_crc, decode_raw_records,
 };
 use pyralog_shen::{Follower, ReadResponse};
 
+/// After this many reads without a record, the client gets the control batch and fetches again. An aborted
+/// transaction can have gigabytes.
+const EMPTY_READS_MAX: usize = 4;
 /// The attributes of the control batch: transactional and control.
 const CONTROL_ATTRIBUTES: i16 = 0x30;
 
@@ -32,30 +38,38 @@ pub(super) async fn read_records(
     follower: Option<&Follower>,
     offset: Offset,
     bytes_max: usize,
+    isolation: Isolation,
     mut ahead: Option<ReadResponse>,
 ) -> Result<ReadResponse, ApiError> {
-    let mut from = offset;
+    let (records, mut from, mut reads) =
+        (context.shen.records().with_isolation(isolation), offset, 0);
     loop {
         let mut read = match (ahead.take(), follower) {
             (Some(read), _) => read,
-            (None, Some(follower)) => follower.read(from, bytes_max).await?,
-            (None, None) => context.shen.records().read(id, from, bytes_max).await?,
+            (None, Some(follower)) => follower.read(from, bytes_max, isolation).await?,
+            (None, None) => records.read(id, from, bytes_max).await?,
         };
         let Some(last) = read.batches.last().and_then(|batch| BatchHeader::parse(batch).ok())
         else {
             return Ok(read);
         };
         drop_empty_batches(context, &mut read, offset).await;
-        if !read.batches.is_empty() {
-            return Ok(read);
-        }
-        from = Offset(last.base_offset as u64).plus(last.offset_count());
-        if from >= read.watermarks.high {
+        (from, reads) = (Offset(last.base_offset as u64).plus(last.offset_count()), reads + 1);
+        let needs_control_batch = match read.batches.is_empty() {
+            true if from < read.watermarks.end(isolation) && reads < EMPTY_READS_MAX => continue,
+            true => true,
+            // This saves a fetch after each transaction.
+            false => {
+                last.is_control()
+                    && read.bytes + BATCH_HEADER_BYTES + COMMIT_RECORD.len() <= bytes_max
+            }
+        };
+        if needs_control_batch {
             let batch = control_batch(&last);
-            read.bytes = batch.len();
+            read.bytes += batch.len();
             read.batches.push(batch);
-            return Ok(read);
         }
+        return Ok(read);
     }
 }
 

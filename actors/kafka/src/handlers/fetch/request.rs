@@ -5,6 +5,7 @@ use crate::kafka_errors::{NOT_LEADER_OR_FOLLOWER, UNKNOWN_TOPIC_ID};
 use crate::request::KafkaRequest;
 use crate::wire::{MalformedRequest, WireReader, WireWriter};
 use bytes::Bytes;
+use pyralog_model::Isolation;
 use pyralog_shen::LogMetadata;
 use std::sync::Arc;
 
@@ -12,6 +13,7 @@ pub(crate) struct FetchRequest {
     pub max_wait_ms: u64,
     pub bytes_min: usize,
     pub bytes_max: usize,
+    pub isolation: Isolation,
     pub session_id: i32,
     pub session_epoch: i32,
     pub topics: Vec<FetchTopic>,
@@ -115,7 +117,7 @@ impl FetchRequest {
         let max_wait_ms = reader.i32()?.max(0) as u64;
         let bytes_min = reader.i32()?.max(0) as usize;
         let bytes_max = reader.i32()?.max(0) as usize;
-        reader.i8()?; // isolation level: without transactions both levels are the same
+        let isolation = read_isolation(&mut reader)?;
         let (session_id, session_epoch) =
             if version >= 7 { (reader.i32()?, reader.i32()?) } else { (0, -1) };
         let count = reader.count()?;
@@ -149,6 +151,7 @@ impl FetchRequest {
             max_wait_ms,
             bytes_min,
             bytes_max,
+            isolation,
             session_id,
             session_epoch,
             topics,
@@ -162,6 +165,10 @@ impl FetchRequest {
         let partitions = self.topics.iter().flat_map(|topic| &topic.partitions);
         partitions.fold(0, |sum: usize, partition| sum.saturating_add(partition.bytes_max as usize))
     }
+}
+
+pub(crate) fn read_isolation(reader: &mut WireReader<'_>) -> Result<Isolation, MalformedRequest> {
+    Ok(if reader.i8()? == 0 { Isolation::ReadUncommitted } else { Isolation::ReadCommitted })
 }
 
 pub(super) fn has_topic_ids(request: &KafkaRequest) -> bool {

@@ -115,11 +115,11 @@ impl<'a> FetchResponse<'a> {
         out.i32(index);
         out.error_code(fetched.error);
         out.i64(high_watermark);
-        out.i64(high_watermark); // last stable offset: the same without transactions
+        out.i64(fetched.watermarks.map_or(-1, |offsets| offsets.stable.0 as i64));
         if self.version >= 5 {
             out.i64(log_start);
         }
-        out.count(0); // aborted transactions
+        out.count(0); // aborted transactions: the read has left out their batches
         if self.version >= 11 {
             out.i32(fetched.preferred_read_replica.map_or(-1, |node| node.0 as i32));
         }

@@ -32,16 +32,15 @@ async fn every_version_finds_the_coordinator_of_a_group() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn transactions_get_an_error_that_is_not_retriable() {
+async fn transactional_ids_have_coordinators_too() {
     let harness = Harness::start().await;
     let mut client = harness.connect().await;
     for version in 1..=3 {
         let request = FindCoordinatorRequest::default().with_key(text("t")).with_key_type(1);
         let found = client.call(version, &request).await;
-        assert_eq!((found.error_code, found.node_id, found.port), (53, BrokerId(-1), -1));
-        assert!(found.error_message.unwrap().contains("transactions"));
+        assert_eq!((found.error_code, found.port), (0, harness.address.port().into()));
     }
-    for (kind, error) in [(1, 53), (2, 42)] {
+    for (kind, error) in [(1, 0), (2, 42)] {
         let request = FindCoordinatorRequest::default().with_coordinator_keys(vec![text("t")]);
         let found = client.call(4, &request.with_key_type(kind)).await.coordinators;
         assert_eq!((found.len(), found[0].error_code), (1, error));

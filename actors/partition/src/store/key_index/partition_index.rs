@@ -39,10 +39,10 @@ impl PartitionKeyIndex {
         if KeyIndex::discard_untrusted_files(&*indexes.disk, &dir)? {
             tracing::info!(partition = %log.id(), "the key index is from an earlier release and is rebuilt");
         }
-        let (start, committed) = log.bounds();
+        let (start, stable) = (log.bounds().0, log.stable_end());
         let end = match ClusterBug::IndexSkipsUncommitted.is_planted() {
             true => log.unchanged_end(),
-            false => log.unchanged_end().min(committed),
+            false => log.unchanged_end().min(stable),
         };
         let sealed = log.visible_start().min(start)..end.max(start);
         let opened = KeyIndex::open(&indexes.disk, &dir, options, sealed, &indexes.cache)?;
@@ -94,7 +94,7 @@ impl PartitionKeyIndex {
     /// True if the bucket may have records that a read from this offset has not returned.
     pub(super) fn may_lack_cold_keys(&self, read: &[StoredRecords], from: Offset) -> bool {
         self.log.is_tiered()
-            && (from < self.log.bounds().0 || read.iter().any(StoredRecords::is_empty))
+            && (from < self.log.bounds().0 || read.iter().any(StoredRecords::replaces_records))
             && !ClusterBug::ColdKeysAreSkipped.is_planted()
     }
 

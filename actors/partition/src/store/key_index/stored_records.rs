@@ -48,9 +48,9 @@ impl StoredRecords {
         self.header.base_offset as u64
     }
 
-    /// True if the batch only covers offsets.
-    pub(super) fn is_empty(&self) -> bool {
-        self.header.records() == 0
+    /// True if the batch only covers offsets that had records.
+    pub(super) fn replaces_records(&self) -> bool {
+        self.header.records() == 0 && !self.header.is_control()
     }
 
     /// The offset after the batch.

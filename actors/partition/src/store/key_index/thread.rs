@@ -122,7 +122,7 @@ impl KeyIndexThread {
     }
 
     fn update_index(&self, slot: &Arc<PartitionIndexSlot>) -> Result<(), KeyLookupError> {
-        let (start, end) = (slot.log.visible_start(), slot.log.bounds().1);
+        let (start, end) = (slot.log.visible_start(), slot.log.stable_end());
         // The commit offset can move without an append, which would not start another pass.
         if end < slot.log.end() {
             self.indexes.has_work.store(true, Ordering::Release);

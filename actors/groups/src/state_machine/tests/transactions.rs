@@ -1,0 +1,172 @@
+//! The limits of transactions, and what happens after days. The simulator tests their faults.
+
+use super::*;
+use crate::settings::TransactionSettings;
+use pyralog_model::TransactionOutcome::{self, Abort, Commit};
+use pyralog_model::{IdBlocks, ProducerEpoch, TransactionId};
+
+const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+
+impl Fixture {
+    /// Carries out the leases and the markers. All participants must be groups.
+    fn run_tasks(&mut self) {
+        while let Some(task) = self.tasks.pop() {
+            match task {
+                CoordinatorEffect::LeaseIds(last) => {
+                    let block = last.transactions.end + 1
+                        ..last.transactions.end + u64::from(IdBlocks::TRANSACTIONS);
+                    self.step(CoordinatorInput::IdsLeased(IdBlocks {
+                        producers: block.clone(),
+                        transactions: block,
+                    }));
+                }
+                CoordinatorEffect::SendMarkers { name, marker, participants } => {
+                    for participant in participants {
+                        let Participant::Group(group) = participant else {
+                            panic!("{participant:?}")
+                        };
+                        self.call(GroupRequest::Transaction(TransactionRequest::EndOffsets(
+                            group, marker,
+                        )));
+                    }
+                    self.step(CoordinatorInput::MarkersWritten {
+                        name,
+                        transaction: marker.transaction,
+                    });
+                }
+                other => panic!("{other:?}"),
+            }
+        }
+    }
+
+    fn act(&mut self, name: &str, action: ProducerAction) -> TransactionResult {
+        let request = ProducerRequest { name: name.into(), connection: None, action };
+        let caller = self.call(GroupRequest::Transaction(TransactionRequest::Producer(request)));
+        self.run_tasks();
+        match self.take_response(caller) {
+            Some(Ok(GroupResponse::Transaction(result))) => result,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    fn init_producer(&mut self, name: &str) -> TransactionResult<ProducerEpoch> {
+        self.act(name, ProducerAction::Init { timeout_ms: 60_000, recovering: None })
+            .map(producer_in)
+    }
+
+    fn add_group(
+        &mut self,
+        producer: ProducerEpoch,
+        group: &str,
+    ) -> TransactionResult<TransactionId> {
+        match self
+            .act("t", ProducerAction::Add(producer, [Participant::Group(group.into())].into()))?
+        {
+            TransactionResponse::Consent(id) => Ok(id),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    fn send_offsets(
+        &mut self,
+        producer: ProducerEpoch,
+        commit: CommitOffsets,
+    ) -> Result<(), GroupError> {
+        let transaction = self.add_group(producer, "g").unwrap();
+        self.respond_now(GroupRequest::CommitInTransaction {
+            commit,
+            producer: producer.id,
+            transaction,
+        })
+        .map(drop)
+    }
+
+    fn end_transaction(
+        &mut self,
+        producer: ProducerEpoch,
+        outcome: TransactionOutcome,
+    ) -> TransactionResult<ProducerEpoch> {
+        self.act("t", ProducerAction::End { producer, outcome, raises_epoch: true })
+            .map(producer_in)
+    }
+}
+
+fn producer_in(response: TransactionResponse) -> ProducerEpoch {
+    let TransactionResponse::Producer(producer) = response else { panic!("{response:?}") };
+    producer
+}
+
+#[test]
+fn a_producer_gets_a_new_id_after_its_last_epoch() {
+    let mut fixture = Fixture::new();
+    let last = (0..i16::MAX).map(|_| fixture.init_producer("t").unwrap()).max().unwrap();
+    assert_eq!(last.epoch, 32_766);
+    fixture.send_offsets(last, commit_without_member(7)).unwrap();
+    let next = fixture.end_transaction(last, Commit).unwrap();
+    assert!(next.id != last.id && next.epoch == 0);
+    assert_eq!((fixture.end_transaction(last, Commit), fixture.committed()), (Ok(next), Some(7)));
+    assert_eq!(fixture.add_group(last, "g"), Err(TransactionError::Fenced));
+}
+
+#[test]
+fn known_producers_go_on_at_the_limits() {
+    let transactions =
+        TransactionSettings { ids_max: 1, participants_max: 1, ..Default::default() };
+    let mut fixture = Fixture::with(GroupSettings { transactions, ..settings() });
+    let producer = fixture.init_producer("t").unwrap();
+    assert_eq!(fixture.init_producer("other"), Err(TransactionError::Full));
+    fixture.add_group(producer, "g").unwrap();
+    assert_eq!(fixture.add_group(producer, "other"), Err(TransactionError::Full));
+    fixture.end_transaction(producer, Commit).unwrap();
+    assert_eq!(fixture.init_producer("t").unwrap().id, producer.id);
+}
+
+#[test]
+fn an_idle_transactional_id_is_forgotten_after_a_week() {
+    let mut fixture = Fixture::new();
+    let first = fixture.init_producer("t").unwrap();
+    fixture.advance(6 * DAY);
+    fixture.send_offsets(first, commit_without_member(7)).unwrap();
+    let next = fixture.end_transaction(first, Abort).unwrap();
+    fixture.advance(8 * DAY);
+    assert_eq!(fixture.coordinator.stored().bytes(), 0);
+    assert_eq!(fixture.add_group(next, "g"), Err(TransactionError::UnknownProducer));
+    assert_ne!(fixture.init_producer("t").unwrap().id, first.id);
+}
+
+#[test]
+fn a_later_plain_commit_wins_over_a_pending_offset() {
+    let mut fixture = Fixture::new();
+    let producer = fixture.init_producer("t").unwrap();
+    fixture.send_offsets(producer, commit_without_member(7)).unwrap();
+    fixture.respond_now(GroupRequest::Commit(commit_without_member(3))).unwrap();
+    fixture.restart();
+    fixture.end_transaction(producer, Commit).unwrap();
+    assert_eq!(fixture.committed(), Some(3));
+}
+
+#[test]
+fn offsets_in_a_transaction_need_the_current_generation_or_no_member() {
+    let mut fixture = Fixture::new();
+    let (producer, (member, _)) =
+        (fixture.init_producer("t").unwrap(), fixture.two_stable_members());
+    let stale = CommitOffsets { generation: member.generation - 1, ..commit(&member, 1) };
+    assert_eq!(fixture.send_offsets(producer, stale), Err(GroupError::IllegalGeneration));
+    let stranger = CommitOffsets { member: "gone".into(), ..commit(&member, 1) };
+    assert_eq!(fixture.send_offsets(producer, stranger), Err(GroupError::UnknownMember));
+    assert_eq!(fixture.send_offsets(producer, commit_without_member(2)), Ok(()));
+    assert_eq!(fixture.send_offsets(producer, commit(&member, 3)), Ok(()));
+}
+
+#[test]
+fn a_checkpoint_keeps_an_open_transaction_with_its_offsets() {
+    let mut fixture = Fixture::new();
+    let producer = fixture.init_producer("t").unwrap();
+    fixture.send_offsets(producer, commit_without_member(7)).unwrap();
+    let before = fixture.coordinator.stored().clone();
+    fixture.log = before.checkpoint().collect();
+    fixture.restart();
+    assert_eq!((fixture.committed(), fixture.coordinator.stored()), (None, &before));
+    fixture.end_transaction(producer, Commit).unwrap();
+    assert_eq!(fixture.committed(), Some(7));
+}

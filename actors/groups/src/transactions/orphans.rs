@@ -1,0 +1,110 @@
+//! Aborts *orphans*: open transactions that no coordinator will end. They exist only after an operator
+//! has accepted a loss of data, which took a marker or the record of a coordinator.
+//!
+//! A node asks all coordinators about the transactions that were open at two checks in a row. If none has
+//! the participant, the transaction is aborted, provided that the same one is still open.
+
+use super::{Transactions, unexpected};
+use crate::protocol::*;
+use pyralog_behaviour::{ChildSpec, Vitals};
+use pyralog_model::{ApiError, ProducerEpoch, TransactionMarker, TransactionOutcome};
+use pyralog_shen::PartitionTransaction;
+use ractor::ActorProcessingErr;
+use std::collections::BTreeSet;
+
+/// An open transaction, as a participant on this node knows it.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum LocalTransaction {
+    InPartition(PartitionTransaction),
+    InGroup(GroupTransaction),
+}
+
+impl LocalTransaction {
+    fn producer_and_participant(&self) -> (i64, Participant) {
+        match self {
+            LocalTransaction::InPartition(open) => {
+                (open.producer.id, Participant::Partition(open.partition))
+            }
+            LocalTransaction::InGroup(open) => {
+                (open.producer, Participant::Group(open.group.clone()))
+            }
+        }
+    }
+}
+
+impl Transactions {
+    /// The task that looks for orphans, and for coordinators without ids.
+    pub fn child(&self) -> ChildSpec {
+        let this = self.clone();
+        ChildSpec::task("transactions", "transactions", move |context| {
+            Ok(this.clone().run_checks(context.vitals()))
+        })
+    }
+
+    async fn run_checks(self, vitals: Vitals) -> Result<(), ActorProcessingErr> {
+        let (mut earlier, mut all_have_ids) = (BTreeSet::new(), false);
+        loop {
+            tokio::time::sleep(self.groups.settings().transactions.check_interval).await;
+            vitals.handled();
+            if !all_have_ids && self.groups.first_producer().initialized() {
+                all_have_ids = self.call_all(&TransactionRequest::LeaseIds).await.is_ok();
+            }
+            let open = self.local_transactions().await;
+            if let Err(error) = self.abort_orphans(open.intersection(&earlier).collect()).await {
+                vitals.set_last_error(&error.to_string());
+            }
+            earlier = open;
+        }
+    }
+
+    async fn local_transactions(&self) -> BTreeSet<LocalTransaction> {
+        let in_partitions = self.shen.records().open_transactions().into_iter();
+        let mut open: BTreeSet<_> = in_partitions.map(LocalTransaction::InPartition).collect();
+        for response in self.call_running(&TransactionRequest::ListPending).await {
+            if let TransactionResponse::Pending(pending) = response {
+                open.extend(pending.into_iter().map(LocalTransaction::InGroup));
+            }
+        }
+        open
+    }
+
+    async fn abort_orphans(&self, old: Vec<&LocalTransaction>) -> Result<(), ApiError> {
+        if old.is_empty() {
+            return Ok(());
+        }
+        let producers = old.iter().map(|it| it.producer_and_participant().0).collect();
+        let mut known = BTreeSet::new();
+        for response in self.call_all(&TransactionRequest::FindParticipants(producers)).await? {
+            let TransactionResponse::Participants(found) = response else {
+                return Err(unexpected(&response).into());
+            };
+            known.extend(found);
+        }
+        let (still_open, mut result) = (self.local_transactions().await, Ok(()));
+        for orphan in old
+            .into_iter()
+            .filter(|it| still_open.contains(it) && !known.contains(&it.producer_and_participant()))
+        {
+            tracing::warn!(?orphan, "no coordinator knows this transaction, so it is aborted");
+            result = result.and(self.abort_orphan(orphan).await);
+        }
+        result
+    }
+
+    async fn abort_orphan(&self, orphan: &LocalTransaction) -> Result<(), ApiError> {
+        match orphan {
+            LocalTransaction::InPartition(open) => self.shen.records().abort_orphan(*open).await,
+            LocalTransaction::InGroup(GroupTransaction { group, producer, transaction }) => {
+                // A group stores neither the epoch nor the coordinator.
+                let producer = ProducerEpoch { id: *producer, epoch: 0 };
+                let marker = TransactionMarker {
+                    producer,
+                    transaction: *transaction,
+                    coordinator: 0,
+                    outcome: TransactionOutcome::Abort,
+                };
+                self.write_marker(marker, &Participant::Group(group.clone())).await
+            }
+        }
+    }
+}

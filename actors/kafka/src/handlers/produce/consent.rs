@@ -1,0 +1,109 @@
+//! Asks the coordinator before a batch opens a transaction in a partition. One call serves all partitions
+//! of a request, and further batches of the transaction need none.
+
+use super::ProduceError;
+use crate::context::KafkaContext;
+use crate::handlers::transactions::participant;
+use crate::kafka_errors::{NOT_ENOUGH_REPLICAS, participant_error};
+use crate::request::KafkaRequest;
+use crate::wire::{MalformedRequest, TopicPartitions, WireArray, WireElement, WireReader};
+use pyralog_groups::{
+    Participant, ProducerAction, ProducerRequest, TransactionError, TransactionResult,
+};
+use pyralog_model::{BatchHeader, PartitionId, ProducerEpoch, TransactionId};
+use std::collections::BTreeSet;
+
+/// From this version on, the request adds its partitions to the transaction (KIP-890).
+const ADDS_PARTITIONS_SINCE: i16 = 12;
+
+/// The coordinator's answer for the partitions of a request.
+pub(super) enum RequestConsent {
+    /// The caller may not use the transactional id.
+    Denied(TransactionError),
+    NotNeeded,
+    Asked {
+        producer: ProducerEpoch,
+        partitions: BTreeSet<Participant>,
+        answer: TransactionResult<TransactionId>,
+    },
+}
+
+/// A partition of the request, and the producer of its batch if that is part of a transaction.
+struct SentPartition(i32, Option<ProducerEpoch>);
+
+impl WireElement<'_> for SentPartition {
+    fn read(reader: &mut WireReader<'_>, _: i16) -> Result<SentPartition, MalformedRequest> {
+        let (index, records) = (reader.i32()?, reader.nullable_bytes()?.unwrap_or_default());
+        reader.skip_tagged_fields()?;
+        let header = BatchHeader::parse(records).ok().filter(BatchHeader::is_transactional);
+        Ok(SentPartition(index, header.map(|header| header.producer())))
+    }
+}
+
+impl RequestConsent {
+    /// `topics` reads the topics of the request.
+    pub(super) async fn ask(
+        context: &KafkaContext,
+        request: &KafkaRequest,
+        name: &str,
+        mut topics: WireReader<'_>,
+    ) -> Result<RequestConsent, MalformedRequest> {
+        if let Err(denial) = request.authorize_transactional_id(name) {
+            return Ok(RequestConsent::Denied(denial));
+        }
+        let (mut first, mut partitions) = (None, BTreeSet::new());
+        for topic in
+            WireArray::<TopicPartitions<'_, SentPartition>>::read(&mut topics, request.version)?
+        {
+            let log = request.find_log(context, topic.name);
+            for SentPartition(index, producer) in topic.partitions {
+                if let (Some(producer), Ok(Participant::Partition(id))) =
+                    (producer, participant(context, &log, index))
+                    && context.shen.records().needs_consent(id, producer)
+                    && *first.get_or_insert(producer) == producer
+                {
+                    partitions.insert(Participant::Partition(id));
+                }
+            }
+        }
+        let Some(producer) = first else { return Ok(RequestConsent::NotNeeded) };
+        let action = match request.version {
+            ..ADDS_PARTITIONS_SINCE => ProducerAction::Verify(producer, partitions.clone()),
+            _ => ProducerAction::Add(producer, partitions.clone()),
+        };
+        let answer = context
+            .transactions
+            .consent(ProducerRequest { name: name.to_owned(), connection: None, action })
+            .await;
+        Ok(RequestConsent::Asked { producer, partitions, answer })
+    }
+
+    /// Fails if the caller may not use the transactional id.
+    pub(super) fn check_allowed(&self) -> Result<(), ProduceError> {
+        match self {
+            RequestConsent::Denied(denial) => Err(refusal(denial)),
+            _ => Ok(()),
+        }
+    }
+
+    /// The transaction that a batch may open. `None` if the coordinator was not asked for it.
+    pub(super) fn of_batch(
+        &self,
+        id: PartitionId,
+        sender: ProducerEpoch,
+    ) -> Result<Option<TransactionId>, ProduceError> {
+        match self {
+            RequestConsent::Asked { producer, partitions, answer }
+                if *producer == sender && partitions.contains(&Participant::Partition(id)) =>
+            {
+                answer.as_ref().map(|id| Some(*id)).map_err(refusal)
+            }
+            _ => Ok(None),
+        }
+    }
+}
+
+fn refusal(error: &TransactionError) -> ProduceError {
+    let cause = super::ProduceErrorCause::Api(Box::new(error.clone().into()));
+    ProduceError::new(participant_error(error, NOT_ENOUGH_REPLICAS), cause)
+}

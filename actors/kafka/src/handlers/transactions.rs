@@ -1,0 +1,197 @@
+//! AddPartitionsToTxn, AddOffsetsToTxn and EndTxn: the requests of a producer to its coordinator.
+//!
+//! The version of a request selects the protocol. In the new one (KIP-890), Produce and TxnOffsetCommit
+//! add their participants, and EndTxn raises the epoch.
+
+pub(crate) mod admin;
+
+use crate::authorization::NamedLog;
+use crate::context::{ConnectionAddresses, KafkaContext};
+use crate::handlers::partition_id;
+use crate::kafka_errors::{
+    COORDINATOR_LOAD_IN_PROGRESS, INVALID_TOPIC, NONE, OPERATION_NOT_ATTEMPTED, group_error,
+    transaction_error,
+};
+use crate::request::{CloseReason, KafkaRequest};
+use crate::response::KafkaResponse;
+use crate::wire::{
+    MalformedRequest, TopicPartitions, WireArray, WireElement, WireReader, WireWriter,
+};
+use pyralog_groups::{
+    GroupError, Participant, ProducerAction, ProducerRequest, TransactionError, check_group_name,
+};
+use pyralog_model::{Operation, ProducerEpoch, ResourceType, TransactionOutcome};
+use std::collections::BTreeSet;
+
+/// The first version of all three requests with the error PRODUCER_FENCED.
+const FENCED_SINCE: i16 = 2;
+/// The first version of EndTxn in the new protocol.
+const NEW_END_SINCE: i16 = 5;
+/// The producer in a response with an error.
+pub(super) const NO_PRODUCER: ProducerEpoch = ProducerEpoch { id: -1, epoch: -1 };
+
+impl WireElement<'_> for ProducerEpoch {
+    fn read(reader: &mut WireReader<'_>, _: i16) -> Result<ProducerEpoch, MalformedRequest> {
+        Ok(ProducerEpoch { id: reader.i64()?, epoch: reader.i16()? })
+    }
+}
+
+/// A request and the fields with which it begins.
+struct ProducerCall<'a> {
+    request: &'a KafkaRequest,
+    addresses: ConnectionAddresses,
+    name: &'a str,
+    producer: ProducerEpoch,
+}
+
+impl<'a> ProducerCall<'a> {
+    fn read(
+        request: &'a KafkaRequest,
+        addresses: ConnectionAddresses,
+    ) -> Result<(Self, WireReader<'a>), MalformedRequest> {
+        let mut reader = request.reader();
+        let (name, producer) =
+            (reader.string()?, ProducerEpoch::read(&mut reader, request.version)?);
+        Ok((ProducerCall { request, addresses, name, producer }, reader))
+    }
+
+    fn authorize(&self) -> Result<(), i16> {
+        self.request.authorize_transactional_id(self.name).map_err(|error| self.code(&error))
+    }
+
+    fn with(&self, action: ProducerAction) -> ProducerRequest {
+        ProducerRequest {
+            name: self.name.to_owned(),
+            connection: Some(self.addresses.client),
+            action,
+        }
+    }
+
+    async fn add(
+        &self,
+        context: &KafkaContext,
+        participants: BTreeSet<Participant>,
+    ) -> Result<(), i16> {
+        let added = context
+            .transactions
+            .add_participants(self.with(ProducerAction::Add(self.producer, participants)));
+        added.await.map_err(|error| self.code(&error))
+    }
+
+    fn code(&self, error: &TransactionError) -> i16 {
+        transaction_error(error, self.request.version >= FENCED_SINCE)
+    }
+}
+
+/// Adds all partitions or none.
+pub(crate) async fn add_partitions(
+    context: &KafkaContext,
+    addresses: ConnectionAddresses,
+    request: &KafkaRequest,
+) -> Result<KafkaResponse, CloseReason> {
+    let (call, mut reader) = ProducerCall::read(request, addresses)?;
+    let topics = WireArray::<TopicPartitions<'_, i32>>::read(&mut reader, request.version)?;
+    let (allowed, mut participants, mut errors) = (call.authorize(), BTreeSet::new(), Vec::new());
+    for topic in topics.clone().take_while(|_| allowed.is_ok()) {
+        let log = request.find_log(context, topic.name);
+        let checked = topic
+            .partitions
+            .map(|index| participant(context, &log, index).map(|it| participants.insert(it)));
+        errors.extend(checked.map(|checked| checked.err().unwrap_or(NONE)));
+    }
+    let added = match allowed {
+        Ok(()) if errors.iter().any(|error| *error != NONE) => Err(OPERATION_NOT_ATTEMPTED),
+        Ok(()) if !participants.is_empty() => call.add(context, participants).await,
+        other => other,
+    };
+    let (mut out, mut errors) = (
+        WireWriter::new(request.is_flexible(), 64 + request.body.len() * 7 / 4),
+        errors.into_iter(),
+    );
+    out.i32(0); // throttle time
+    out.count(topics.len());
+    for topic in topics {
+        out.string(topic.name);
+        out.count(topic.partitions.len());
+        for index in topic.partitions {
+            out.i32(index);
+            out.error_code(
+                errors.next().filter(|error| *error != NONE).or(added.err()).unwrap_or(NONE),
+            );
+            out.end_struct();
+        }
+        out.end_struct();
+    }
+    out.end_struct();
+    Ok(KafkaResponse::written(request, &mut out))
+}
+
+/// A partition that may get a marker.
+pub(super) fn participant(
+    context: &KafkaContext,
+    log: &NamedLog,
+    index: i32,
+) -> Result<Participant, i16> {
+    match partition_id(log.get(), index) {
+        None => Err(log.error(context, COORDINATOR_LOAD_IN_PROGRESS)),
+        Some(_) if log.get().is_some_and(|log| log.name.is_internal()) => Err(INVALID_TOPIC),
+        Some(id) => Ok(Participant::Partition(id)),
+    }
+}
+
+pub(crate) async fn add_offsets(
+    context: &KafkaContext,
+    addresses: ConnectionAddresses,
+    request: &KafkaRequest,
+) -> Result<KafkaResponse, CloseReason> {
+    let (call, mut reader) = ProducerCall::read(request, addresses)?;
+    let group = reader.string()?;
+    let added = async {
+        call.authorize()?;
+        call.add(context, [group_participant(request, group)?].into()).await
+    };
+    let mut out = WireWriter::new(request.is_flexible(), 8);
+    out.i32(0); // throttle time
+    out.error_code(added.await.err().unwrap_or(NONE));
+    out.end_struct();
+    Ok(KafkaResponse::written(request, &mut out))
+}
+
+/// A group that may get offsets from the caller.
+pub(super) fn group_participant(request: &KafkaRequest, group: &str) -> Result<Participant, i16> {
+    let allowed = request
+        .caller
+        .check(Operation::Read, ResourceType::Group, group)
+        .map_err(GroupError::Unavailable);
+    allowed.and(check_group_name(group)).map_err(|error| group_error(&error))?;
+    Ok(Participant::Group(group.to_owned()))
+}
+
+pub(crate) async fn end(
+    context: &KafkaContext,
+    addresses: ConnectionAddresses,
+    request: &KafkaRequest,
+) -> Result<KafkaResponse, CloseReason> {
+    let (call, mut reader) = ProducerCall::read(request, addresses)?;
+    let outcome =
+        if reader.bool()? { TransactionOutcome::Commit } else { TransactionOutcome::Abort };
+    let raises_epoch = request.version >= NEW_END_SINCE;
+    let ended = async {
+        call.authorize()?;
+        let end = call.with(ProducerAction::End { producer: call.producer, outcome, raises_epoch });
+        context.transactions.init_or_end(end).await.map_err(|error| call.code(&error))
+    };
+    let (ended, mut out) = (ended.await, WireWriter::new(request.is_flexible(), 24));
+    out.i32(0); // throttle time
+    out.error_code(ended.err().unwrap_or(NONE));
+    if raises_epoch {
+        write_producer(ended.unwrap_or(NO_PRODUCER), &mut out);
+    }
+    out.end_struct();
+    Ok(KafkaResponse::written(request, &mut out))
+}
+
+pub(super) fn write_producer(producer: ProducerEpoch, out: &mut WireWriter) {
+    out.i64(producer.id);
+    out.i16(producer.epoch);
+}
