@@ -12,3 +12,4 @@ mod lanes;
 mod power;
 mod replicas;
 mod simulations;
+mod transactions;

@@ -4,7 +4,7 @@ use crate::bucket::SimBucket;
 use crate::model::{LogKind, PartitionModel, RETENTION};
 use crate::random::Random;
 use crate::report::{count, fail, note, require};
-use crate::workload::{self, AccessModel, ActorModel, GroupModel};
+use crate::workload::{self, AccessModel, ActorModel, GroupModel, TransferModel};
 use crate::world::{Network, Node, NodeProcess, ProcessPhase};
 use pyralog_directory::Directory;
 use pyralog_model::{LogNumber, NodeNumber, PartitionId};
@@ -28,6 +28,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 pub struct RunShape {
     pub pyramids: usize,
     pub has_groups: bool,
+    pub has_transactions: bool,
     pub has_actors: bool,
     pub has_logins: bool,
     pub has_sql: bool,
@@ -43,6 +44,7 @@ pub struct Cluster {
     pub network: Network,
     pub obelisk: Rc<Node>,
     pub group: GroupModel,
+    pub transfers: TransferModel,
     pub actors: ActorModel,
     pub access: AccessModel,
     /// No fault is in effect, and the cluster was whole after the last one.
@@ -72,6 +74,7 @@ impl Cluster {
             random,
             network,
             group: GroupModel::default(),
+            transfers: TransferModel::default(),
             actors: ActorModel::default(),
             access: AccessModel::default(),
             is_calm: Cell::new(false),

@@ -59,7 +59,10 @@ async fn check_whole(cluster: &Cluster) -> Result<(), String> {
     Ok(())
 }
 
-async fn nodes_of(cluster: &Cluster, id: PartitionId) -> Result<Vec<std::rc::Rc<Node>>, String> {
+pub async fn nodes_of(
+    cluster: &Cluster,
+    id: PartitionId,
+) -> Result<Vec<std::rc::Rc<Node>>, String> {
     let numbers = cluster.replicas(id).await.ok_or("the replicas are not known")?.nodes;
     let node = |number| cluster.pyramid(number).ok_or_else(|| format!("{id} is on a lost node"));
     numbers.into_iter().map(node).collect()
@@ -81,6 +84,7 @@ pub async fn expect_service(cluster: &Cluster, absent: NodeNumber) {
         .await;
     let needs_absent = |nodes: &[NodeNumber]| nodes.len() < 3 && nodes.contains(&absent);
     let (commits, deposits) = (cluster.group.acknowledged.get(), cluster.actors.deposits());
+    let transfers = cluster.transfers.committed().len();
     let sent: Vec<_> =
         cluster.partitions().into_iter().map(|model| (model.sent(), model)).collect();
     for (sent, model) in sent {
@@ -107,6 +111,9 @@ pub async fn expect_service(cluster: &Cluster, absent: NodeNumber) {
         shape if shape.has_groups && cluster.group.acknowledged.get() == commits => {
             Err("no commit".to_owned())
         }
+        shape if shape.has_transactions && cluster.transfers.committed().len() == transfers => {
+            Err("no transfer".to_owned())
+        }
         shape if shape.has_actors && cluster.actors.deposits() == deposits => {
             Err("no deposit".to_owned())
         }
@@ -131,10 +138,11 @@ async fn check_reads(cluster: &Cluster, model: &PartitionModel) -> Result<(), St
 }
 
 /// The committed records of one replica.
-struct ReplicaContent {
-    start: u64,
-    end: u64,
-    records: Vec<StoredRecord>,
+pub struct ReplicaContent {
+    pub start: u64,
+    pub end: u64,
+    pub stable_end: u64,
+    pub records: Vec<StoredRecord>,
     /// The newest record of each key, by the key index.
     newest: Vec<Option<StoredRecord>>,
     /// Where the key index would search the bucket for each key.
@@ -156,7 +164,7 @@ impl ReplicaContent {
     }
 }
 
-async fn read_replica(node: &Node, id: PartitionId) -> Result<ReplicaContent, String> {
+pub async fn read_replica(node: &Node, id: PartitionId) -> Result<ReplicaContent, String> {
     let process = node.process().ok_or("the node does not run")?;
     let store = process.store().ok_or("the store is not open")?;
     let content = process.call(|_| read_store(store, id)).await.ok_or("no answer")?;
@@ -203,6 +211,7 @@ async fn read_store(
     let (has_gaps, epoch) = (log.has_gaps(), log.highest_epoch().0);
     Ok(ReplicaContent {
         start: start.0,
+        stable_end: log.stable_end().0,
         end: end.0,
         records,
         newest,
@@ -222,6 +231,10 @@ pub async fn check_end_of_run(cluster: &Cluster) {
         };
         cluster.eventually(format_args!("all records of {model} are acknowledged"), attempt).await;
         check_partition(cluster, &model).await;
+    }
+    if cluster.shape.has_transactions {
+        let attempt = async || cluster.transfers.check_end(cluster).await;
+        cluster.eventually("all transactions have ended", attempt).await;
     }
     let attempt = async || {
         let process = cluster.free_process().ok_or("no node runs")?;

@@ -77,6 +77,9 @@ pub fn decode_batches(batches: Bytes) -> (Vec<StoredRecord>, Option<u64>) {
     for (header, batch) in split_stored_batches(batches).expect("batches are whole") {
         let base = header.base_offset as u64;
         end = Some(base + header.offset_count());
+        if header.is_control() {
+            continue;
+        }
         for record in decode_records(&header, &batch, usize::MAX).expect("a batch is intact") {
             let record = record.expect("a record is intact");
             let offset = base + record.offset_delta as u64;

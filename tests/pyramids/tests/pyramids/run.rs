@@ -31,11 +31,13 @@ async fn run_cluster(seed: u64) {
     let shape = RunShape {
         pyramids: [3, 3, 3, 4, 4, 4, 4, 5][random.below(8)],
         has_groups: random.chance(12),
+        has_transactions: Series::of(seed).has_transactions,
         has_actors: random.chance(Series::of(seed).actors_percent),
         has_logins: random.chance(Series::of(seed).actors_percent),
         has_sql: random.chance(25),
         has_planner: random.chance(35),
-        has_bucket: Series::of(seed).has_bucket,
+        has_bucket: Series::of(seed).has_bucket
+            || Series::of(seed).has_transactions && random.chance(25),
     };
     note(format_args!("{shape:?}"));
     let cluster = Cluster::new(shape, random);

@@ -1,5 +1,5 @@
-//! The series of seeds, and what each one must achieve: the general one, one with a bucket, and one with
-//! actors and logins.
+//! The series of seeds, and what each one must achieve: the general one, one with a bucket, one with
+//! actors and logins, and one with transactions.
 
 use crate::faults::FAULT_COUNTS;
 use pyralog_model::ClusterBug;
@@ -7,6 +7,8 @@ use pyralog_model::ClusterBug;
 pub struct Series {
     pub first_seed: u64,
     pub has_bucket: bool,
+    /// A quarter of these runs also have a bucket.
+    pub has_transactions: bool,
     /// The share of the runs that have durable actors. The same share has logins.
     pub actors_percent: u64,
     pub runs: u64,
@@ -18,10 +20,11 @@ pub struct Series {
     pub bugs_found_min: usize,
 }
 
-pub static SERIES: [Series; 3] = [
+pub static SERIES: [Series; 4] = [
     Series {
         first_seed: 1,
         has_bucket: false,
+        has_transactions: false,
         actors_percent: 6,
         runs: 36,
         runs_full: 2_000,
@@ -32,6 +35,7 @@ pub static SERIES: [Series; 3] = [
     Series {
         first_seed: 1_000_001,
         has_bucket: true,
+        has_transactions: false,
         actors_percent: 12,
         runs: 16,
         runs_full: 500,
@@ -42,12 +46,24 @@ pub static SERIES: [Series; 3] = [
     Series {
         first_seed: 2_000_001,
         has_bucket: false,
+        has_transactions: false,
         actors_percent: 100,
         runs: 4,
         runs_full: 200,
         counts: &[&ACTOR_AND_LOGIN_COUNTS],
         bugs: &ACTOR_AND_LOGIN_BUGS,
         bugs_found_min: 6,
+    },
+    Series {
+        first_seed: 3_000_001,
+        has_bucket: false,
+        has_transactions: true,
+        actors_percent: 0,
+        runs: 6,
+        runs_full: 300,
+        counts: &[&TRANSACTION_COUNTS],
+        bugs: &TRANSACTION_BUGS,
+        bugs_found_min: 3,
     },
 ];
 
@@ -141,4 +157,19 @@ const ACTOR_AND_LOGIN_BUGS: [ClusterBug; 6] = [
     ClusterBug::TimersAreForgotten,
     ClusterBug::GrantsOutliveRules,
     ClusterBug::LoginOutlivesPassword,
+];
+
+const TRANSACTION_COUNTS: [&str; 6] = [
+    "checked fetches of transfers",
+    "checked queries of transfers",
+    "transfers: abandoned",
+    "transfers: aborted",
+    "transfers: committed",
+    "transfers: timed out",
+];
+
+const TRANSACTION_BUGS: [ClusterBug; 3] = [
+    ClusterBug::SealedAbortsAreForgotten,
+    ClusterBug::QueryStopsAtStableOffset,
+    ClusterBug::FailedMarkerCounts,
 ];

@@ -7,11 +7,13 @@ pub mod kafka;
 pub mod messages;
 mod producer;
 pub mod reads;
+mod transfers;
 
 pub use access::AccessModel;
 pub use actors::{Account, ActorModel};
 pub use groups::GroupModel;
 pub use producer::produce;
+pub use transfers::TransferModel;
 
 use crate::cluster::Cluster;
 use crate::model::PartitionModel;
@@ -25,6 +27,9 @@ pub fn start(cluster: &Rc<Cluster>) {
     spawn_local(read_randomly(cluster.clone()));
     if cluster.shape.has_bucket {
         spawn_local(read_tiered_logs(cluster.clone()));
+    }
+    if cluster.shape.has_transactions {
+        spawn_local(transfers::transfer_and_read(cluster.clone()));
     }
     if cluster.shape.has_logins {
         spawn_local(access::change_rules(cluster.clone()));

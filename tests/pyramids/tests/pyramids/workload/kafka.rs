@@ -1,6 +1,8 @@
 //! A small Kafka client. It reaches the real listener of a node on the loopback interface, and uses the
 //! oldest versions of the requests, which are the simplest.
 
+pub mod transactions;
+
 use crate::world::NodeProcess;
 use bytes::{Buf, BufMut, Bytes};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -151,7 +153,7 @@ pub async fn produce(
     offsets
 }
 
-/// Waits up to `wait_ms` for a record.
+/// Waits up to `wait_ms` for a record, with `read_committed`.
 pub async fn fetch(
     process: &NodeProcess,
     from: TopicPartition<'_>,
@@ -159,7 +161,7 @@ pub async fn fetch(
     wait_ms: i32,
 ) -> KafkaResult<Bytes> {
     let request = Request::new(1, 4).int(-1).int(wait_ms).int(wait_ms.min(1));
-    let request = request.int(1 << 20).bytes(&[0]).only(from);
+    let request = request.int(1 << 20).bytes(&[1]).only(from);
     let mut response = request.long(offset as i64).int(2_000).send(process).await?;
     response.advance(4);
     skip_to_partition(&mut response);

@@ -79,26 +79,29 @@ pub async fn list_offsets(process: &NodeProcess, model: &PartitionModel) -> Resu
 }
 
 pub async fn get(process: &NodeProcess, model: &PartitionModel, key: usize) -> Result<(), String> {
-    let (acknowledged, log, key) = (model.acknowledged.get(), model.log.clone(), key_name(key));
+    let (acknowledged, key) = (model.acknowledged.get(), key_name(key));
     let local_start = process.local_start(model.id);
-    let find = FindKey {
-        key: key.clone(),
-        partition: Some(model.id.partition.0),
-        before: None,
-        records_max: 1,
-        timeout: Duration::from_secs(2),
-    };
-    let found = process.ask(|shen| async move {
-        let log = shen.view().log(&log).ok_or_else(|| ApiError::unavailable("the log"))?;
-        shen.records().find_key(&log, &find).await
-    });
-    let found = answered(found.await)?.into_iter().next().map(StoredRecord::from);
+    let found = find_newest(process, partition(model), key.clone()).await?;
     model.check_lookup("get", &key, acknowledged, found.as_ref());
     count("checked lookups");
     if found.is_some_and(|found| model.kind.is_tiered() && found.offset < local_start) {
         count("checked cold lookups");
     }
     Ok(())
+}
+
+pub async fn find_newest(
+    process: &NodeProcess,
+    TopicPartition(log, partition): TopicPartition<'_>,
+    key: Bytes,
+) -> Result<Option<StoredRecord>, String> {
+    let (log, timeout) = (log.to_owned(), Duration::from_secs(2));
+    let find = FindKey { key, partition: Some(partition), before: None, records_max: 1, timeout };
+    let found = process.ask(|shen| async move {
+        let log = shen.view().log(&log).ok_or_else(|| ApiError::unavailable("the log"))?;
+        shen.records().find_key(&log, &find).await
+    });
+    Ok(answered(found.await)?.into_iter().next().map(StoredRecord::from))
 }
 
 /// Runs a query for the newest record of a key, or one for the extent of the partition.
@@ -136,7 +139,7 @@ pub async fn count_rows(process: &NodeProcess, sql: String) -> Result<u64, Strin
     Ok(integer(&run_sql(process, sql).await?[0][0]).expect("a count is not null"))
 }
 
-async fn run_sql(
+pub async fn run_sql(
     process: &NodeProcess,
     sql: String,
 ) -> Result<Vec<Vec<SqlScalar<'static>>>, String> {
@@ -147,14 +150,14 @@ async fn run_sql(
     answered(rows.await)
 }
 
-fn integer(value: &SqlScalar<'_>) -> Option<u64> {
+pub fn integer(value: &SqlScalar<'_>) -> Option<u64> {
     match value {
         SqlScalar::Integer(number) => Some(*number as u64),
         _ => None,
     }
 }
 
-fn bytes(value: &SqlScalar<'_>) -> Option<Bytes> {
+pub fn bytes(value: &SqlScalar<'_>) -> Option<Bytes> {
     match value {
         SqlScalar::Bytes(bytes) => Some(Bytes::copy_from_slice(bytes)),
         SqlScalar::Text(text) => Some(Bytes::copy_from_slice(text.as_bytes())),

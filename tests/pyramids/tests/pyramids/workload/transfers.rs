@@ -1,0 +1,208 @@
+//! What the readers of transactions may see.
+//!
+//! A *transfer* is a transaction that writes its number to both partitions of `ledger`, to its producer's
+//! key in the compacted log `balances`, and as the offset of its producer's group.
+
+mod producer;
+
+use super::GroupModel;
+use super::kafka::{self, TopicPartition};
+use super::reads::{self, kafka_error};
+use crate::cluster::Cluster;
+use crate::expectations::{nodes_of, read_replica};
+use crate::model::{LogKind, StoredRecord, decode_batches, key_name};
+use crate::report::{count, require};
+use crate::world::NodeProcess;
+use pyralog_model::PartitionId;
+use std::cell::{Cell, OnceCell, RefCell};
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use tokio::task::spawn_local;
+
+const PRODUCERS: usize = 2;
+const PARTITIONS: [TopicPartition<'static>; 3] =
+    [TopicPartition("ledger", 0), TopicPartition("ledger", 1), TopicPartition("balances", 0)];
+/// The index of `balances` in `PARTITIONS`.
+const BALANCES: usize = 2;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum TransferState {
+    /// Open or aborted.
+    Hidden,
+    /// The producer has sent its commit.
+    Committing,
+    /// The commit was acknowledged, or a reader has seen the transfer.
+    Committed,
+}
+
+#[derive(Default)]
+pub struct TransferModel {
+    /// The producer and the state of each transfer, by its number.
+    transfers: RefCell<Vec<(usize, TransferState)>>,
+    /// The ids of `PARTITIONS`.
+    ids: OnceCell<[PartitionId; 3]>,
+    stopped_producers: Cell<usize>,
+}
+
+pub async fn transfer_and_read(cluster: Rc<Cluster>) {
+    let kind = if cluster.shape.has_bucket { LogKind::Tiered } else { LogKind::Plain };
+    let ledger = cluster.create_unused_log("ledger", kind, 2).await;
+    let balances = cluster.create_unused_log("balances", LogKind::Compacted, 1).await;
+    let model = &cluster.transfers;
+    model.ids.get_or_init(|| [ledger, PartitionId::new(ledger.log.0, 1), balances]);
+    (0..PRODUCERS)
+        .for_each(|number| drop(spawn_local(producer::transfer(cluster.clone(), number))));
+    while !cluster.is_ending.get() {
+        cluster.pause_client(50..500).await;
+        let (Some(process), producer) = (cluster.any_process(), cluster.random.below(PRODUCERS))
+        else {
+            continue;
+        };
+        // A read that gets an error proves nothing.
+        let _ = match cluster.random.below(5) {
+            0 => model.fetch(&process, cluster.random.below(PARTITIONS.len())).await.map(drop),
+            1 => model.get(&process, producer).await.map(drop),
+            2 => model.group_offset(&process, producer).await.map(drop),
+            _ => model.query(&process).await,
+        };
+    }
+}
+
+fn group_of(producer: usize) -> String {
+    format!("readers-{producer}")
+}
+
+fn number_in(value: Option<&[u8]>) -> usize {
+    String::from_utf8_lossy(value.expect("no tombstone is written")).parse().expect("a number")
+}
+
+impl TransferModel {
+    pub fn committed(&self) -> BTreeSet<usize> {
+        let transfers = self.transfers.borrow();
+        (0..transfers.len()).filter(|it| transfers[*it].1 == TransferState::Committed).collect()
+    }
+
+    fn last_of(&self, producer: usize, numbers: &BTreeSet<usize>) -> Option<usize> {
+        numbers.iter().copied().rfind(|it| self.transfers.borrow()[*it].0 == producer)
+    }
+
+    fn id(&self, partition: usize) -> PartitionId {
+        self.ids.get().expect("the logs exist")[partition]
+    }
+
+    fn replace_state(&self, number: usize, state: TransferState) -> TransferState {
+        std::mem::replace(&mut self.transfers.borrow_mut()[number].1, state)
+    }
+
+    fn check_seen(&self, reader: &str, number: usize) -> usize {
+        let state = self.replace_state(number, TransferState::Committed);
+        require!(state != TransferState::Hidden, "{reader} has the uncommitted transfer {number}");
+        number
+    }
+
+    fn check_records(&self, reader: &str, records: &[StoredRecord]) -> BTreeSet<usize> {
+        let seen: BTreeSet<_> = records
+            .iter()
+            .map(|it| self.check_seen(reader, number_in(it.value.as_deref())))
+            .collect();
+        require!(seen.len() == records.len(), "{reader} has a transfer twice: {records:?}");
+        seen
+    }
+
+    async fn query(&self, process: &NodeProcess) -> Result<(), String> {
+        let mut missing = self.committed();
+        for row in
+            reads::run_sql(process, "SELECT _value, count(*) FROM ledger GROUP BY _value".into())
+                .await?
+        {
+            let number = self.check_seen("SQL", number_in(reads::bytes(&row[0]).as_deref()));
+            let records = reads::integer(&row[1]);
+            require!(records == Some(2), "SQL has {records:?} records of transfer {number}");
+            missing.remove(&number);
+        }
+        require!(missing.is_empty(), "SQL lacks the committed transfers {missing:?}");
+        count("checked queries of transfers");
+        Ok(())
+    }
+
+    async fn fetch(
+        &self,
+        process: &NodeProcess,
+        partition: usize,
+    ) -> Result<BTreeSet<usize>, String> {
+        let (mut next, mut records) = (0, Vec::new());
+        loop {
+            let batches = kafka::fetch(process, PARTITIONS[partition], next, 200).await;
+            let (more, Some(end)) = decode_batches(batches.map_err(kafka_error)?) else { break };
+            records.extend(more.into_iter().filter(|it| it.offset >= next));
+            next = end;
+        }
+        count("checked fetches of transfers");
+        Ok(self.check_records("a fetch", &records))
+    }
+
+    async fn get(&self, process: &NodeProcess, producer: usize) -> Result<Option<usize>, String> {
+        let found = reads::find_newest(process, PARTITIONS[BALANCES], key_name(producer)).await?;
+        Ok(self.check_records("get", found.as_slice()).pop_last())
+    }
+
+    async fn group_offset(
+        &self,
+        process: &NodeProcess,
+        producer: usize,
+    ) -> Result<Option<usize>, String> {
+        let offset = kafka::fetch_offset(process, &group_of(producer), PARTITIONS[0]).await;
+        Ok(usize::try_from(offset.map_err(kafka_error)?)
+            .ok()
+            .map(|it| self.check_seen("a group", it)))
+    }
+
+    /// Fails until the producers have stopped, and all readers and replicas have all committed transfers.
+    pub async fn check_end(&self, cluster: &Cluster) -> Result<(), String> {
+        if self.stopped_producers.get() < PRODUCERS {
+            return Err("a producer still waits for an answer".to_owned());
+        }
+        let any = cluster.free_process().ok_or("no node runs")?;
+        for producer in 0..PRODUCERS {
+            let node = GroupModel::coordinator_of(cluster, &group_of(producer)).await;
+            let coordinator = node.and_then(|it| it.process()).ok_or("there is no coordinator")?;
+            let found =
+                [self.get(&any, producer).await?, self.group_offset(&coordinator, producer).await?];
+            let last = self.last_of(producer, &self.committed());
+            if found != [last; 2] {
+                return Err(format!("get and the group have {found:?} instead of {last:?}"));
+            }
+        }
+        for partition in 0..PARTITIONS.len() {
+            self.check_partition(cluster, partition).await?;
+        }
+        self.query(&any).await
+    }
+
+    async fn check_partition(&self, cluster: &Cluster, partition: usize) -> Result<(), String> {
+        let (id, mut expected) = (self.id(partition), self.committed());
+        if partition == BALANCES {
+            expected = (0..PRODUCERS).filter_map(|it| self.last_of(it, &expected)).collect();
+        }
+        let require_all =
+            |reader: &str, found: BTreeSet<usize>| match expected.difference(&found).next() {
+                Some(missing) => Err(format!("{reader} of {id} lacks transfer {missing}")),
+                None => Ok(()),
+            };
+        let leader =
+            cluster.leader(id).await.and_then(|it| it.process()).ok_or("there is no leader")?;
+        require_all("a fetch", self.fetch(&leader, partition).await?)?;
+        for node in nodes_of(cluster, id).await? {
+            let (reader, replica) =
+                (format!("the replica on {node}"), read_replica(&node, id).await?);
+            let found = self.check_records(&reader, &replica.records);
+            if replica.stable_end < replica.end {
+                return Err(format!("{reader} of {id} has an open transaction"));
+            }
+            if replica.start == 0 {
+                require_all(&reader, found)?;
+            }
+        }
+        Ok(())
+    }
+}
