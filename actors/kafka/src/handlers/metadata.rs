@@ -103,6 +103,8 @@ impl MetadataRequest<'_> {
         for _ in 0..count.unwrap_or(0) {
             let topic_id = if version >= 10 { reader.uuid()? } else { NO_TOPIC_ID };
             match reader.nullable_string()? {
+                // Java sends an empty name with an id.
+                Some("") if topic_id != NO_TOPIC_ID => topic_ids.push(topic_id),
                 Some(name) => names.push(name),
                 None if version >= 10 => topic_ids.push(topic_id),
                 None => return Err(MalformedRequest("a topic without a name")),

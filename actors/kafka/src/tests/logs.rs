@@ -59,6 +59,17 @@ async fn by_id(client: &mut Client, version: i16, ids: &[Uuid]) -> Vec<(i16, Str
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_topic_id_with_an_empty_name_finds_its_log() {
+    let harness = Harness::start().await;
+    let mut client = harness.with_log("flights", 1).await;
+    let id = Uuid::from_bytes(harness.shen.view().log("flights").unwrap().topic_id);
+    let topic = MetadataRequestTopic::default().with_name(Some(TopicName::default()));
+    let request = MetadataRequest::default().with_topics(Some(vec![topic.with_topic_id(id)]));
+    let found = &client.call(12, &request).await.topics[0];
+    assert_eq!((found.error_code, found.topic_id, found.partitions.len()), (0, id, 1));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_recreated_log_has_another_topic_id() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
