@@ -41,6 +41,8 @@ pub struct FakeLog {
     records: Mutex<Vec<EncodedGroupRecord>>,
     pub appends: Mutex<Vec<usize>>,
     pub fate: Mutex<AppendFate>,
+    /// Whether the other replicas confirm the leader.
+    pub confirmation: Mutex<Result<(), ApiError>>,
     /// An append waits for a permit.
     append_permits: Semaphore,
     /// The leader, and the number of changes so far.
@@ -53,6 +55,7 @@ impl FakeLog {
             records: Mutex::default(),
             appends: Mutex::default(),
             fate: Mutex::new(AppendFate::Stored),
+            confirmation: Mutex::new(Ok(())),
             append_permits: Semaphore::new(0),
             leader: watch::Sender::new((Leader::Node(0), 0)),
         })
@@ -178,7 +181,7 @@ impl GroupLogs for FakeLogs {
     }
 
     fn confirm_leader(&self, _: u32) -> BoxFuture<'_, Result<(), ApiError>> {
-        Box::pin(std::future::ready(Ok(())))
+        Box::pin(std::future::ready(self.log.confirmation.lock().unwrap().clone()))
     }
 
     fn check_leader(&self, _: u32) -> Result<(), ApiError> {

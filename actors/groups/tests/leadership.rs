@@ -3,7 +3,7 @@
 use crate::fake_log::{FakeLog, Fixture, Leader};
 use crate::members::*;
 use pyralog_groups::*;
-use pyralog_model::ErrorCode;
+use pyralog_model::{ApiError, ErrorCode};
 use std::sync::Arc;
 
 fn code<T>(result: Result<T, GroupError>) -> Option<ErrorCode> {
@@ -38,6 +38,29 @@ async fn a_deposed_coordinator_answers_no_request() {
     assert_eq!(code(groups.describe("g").await), elsewhere);
     assert_eq!(code(groups.list().await), elsewhere);
     assert_eq!(groups.list_local(&GroupState::ALIVE).await, Ok(Vec::new()));
+    fixture.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_coordinator_that_is_not_confirmed_neither_assigns_nor_fences() {
+    let fixture = Fixture::start(settings()).await;
+    fixture.allow_appends(usize::MAX >> 4);
+    let heartbeat = |epoch| {
+        fixture.groups.consumer_heartbeat(ConsumerHeartbeat {
+            group: "g".into(),
+            member: "a".into(),
+            epoch,
+            rebalance_timeout: Some(std::time::Duration::from_secs(60)),
+            topics: Some(Vec::new()),
+            ..ConsumerHeartbeat::default()
+        })
+    };
+    assert_eq!(heartbeat(0).await.unwrap().epoch, 1);
+    assert_eq!(heartbeat(2).await, Err(GroupError::FencedMemberEpoch));
+    *fixture.log.confirmation.lock().unwrap() = Err(ApiError::unavailable("the lease"));
+    for epoch in [1, 2] {
+        assert_eq!(code(heartbeat(epoch).await), Some(ErrorCode::Unavailable));
+    }
     fixture.stop().await;
 }
 

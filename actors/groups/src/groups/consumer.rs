@@ -12,13 +12,19 @@ impl Groups {
         heartbeat: ConsumerHeartbeat,
     ) -> GroupResult<ConsumerHeartbeatResult> {
         let group = heartbeat.group.clone();
+        check_group_name(&group)?;
         if heartbeat.epoch == ConsumerHeartbeat::JOIN {
-            check_group_name(&group)?;
             heartbeat.check()?;
             self.ensure_coordinator(&group).await?;
             self.logs().enable_consumer_protocol().await.map_err(GroupError::Unavailable)?;
         }
-        match self.call(&group, GroupRequest::ConsumerHeartbeat(Box::new(heartbeat))).await? {
+        // A coordinator that was replaced must neither confirm an assignment nor fence a member. It
+        // still gets the heartbeat, so that no session expires if it turns out to be the leader.
+        let confirmed = self.logs().confirm_leader(self.coordinator_of(&group)).await;
+        let response =
+            self.call(&group, GroupRequest::ConsumerHeartbeat(Box::new(heartbeat))).await;
+        confirmed.map_err(GroupError::Unavailable)?;
+        match response? {
             GroupResponse::Reconciled(result) => Ok(result),
             other => Err(unexpected_response(&other)),
         }

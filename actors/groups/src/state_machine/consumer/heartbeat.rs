@@ -79,6 +79,9 @@ fn update_profile(
         profile.rebalance_timeout_ms = millis(timeout);
     }
     if let Some(topics) = heartbeat.topics.take() {
+        if size_of_val(&topics[..]) > context.settings.limits.member_bytes_max {
+            return Err(GroupError::Full);
+        }
         profile.topics = topics.into_iter().collect();
     }
     profile.pattern = heartbeat.pattern.take().or(profile.pattern).filter(|it| !it.is_empty());
