@@ -73,9 +73,10 @@ impl Series {
     }
 }
 
-const EFFECT_COUNTS: [&str; 13] = [
+const EFFECT_COUNTS: [&str; 14] = [
     "acknowledged records",
     "checked actor states",
+    "checked assignments",
     "checked fetches",
     "checked group offsets",
     "checked lists of offsets",

@@ -4,6 +4,7 @@ mod access;
 mod actors;
 mod groups;
 pub mod kafka;
+mod members;
 pub mod messages;
 mod producer;
 pub mod reads;
@@ -37,6 +38,7 @@ pub fn start(cluster: &Rc<Cluster>) {
     }
     if cluster.shape.has_groups {
         spawn_local(groups::commit_offsets(cluster.clone()));
+        spawn_local(members::join_and_leave(cluster.clone()));
     }
     if cluster.shape.has_actors {
         spawn_local(actors::deposit(cluster.clone()));

@@ -34,7 +34,11 @@ impl GroupModel {
     }
 
     pub async fn coordinator(&self, cluster: &Cluster) -> Option<Rc<Node>> {
-        let number = kafka::find_coordinator(&*cluster.free_process()?, GROUP).await.ok()?;
+        GroupModel::coordinator_of(cluster, GROUP).await
+    }
+
+    pub async fn coordinator_of(cluster: &Cluster, group: &str) -> Option<Rc<Node>> {
+        let number = kafka::find_coordinator(&*cluster.free_process()?, group).await.ok()?;
         cluster.pyramid(NodeNumber(number))
     }
 }

@@ -57,6 +57,15 @@ impl Request {
         self.short(text.len() as i16).bytes(text.as_bytes())
     }
 
+    /// The compact length of a list or a text with fewer than 127 elements.
+    fn compact_length(self, length: usize) -> Request {
+        self.bytes(&[length as u8 + 1])
+    }
+
+    fn compact_text(self, text: &str) -> Request {
+        self.compact_length(text.len()).bytes(text.as_bytes())
+    }
+
     /// A list of one topic with one partition. The fields of the partition follow.
     fn only(self, TopicPartition(topic, partition): TopicPartition<'_>) -> Request {
         self.int(1).text(topic).int(1).int(partition as i32)
@@ -240,6 +249,44 @@ pub async fn fetch_offset(
 pub async fn find_coordinator(process: &NodeProcess, group: &str) -> KafkaResult<u32> {
     let mut response = Request::new(10, 0).text(group).send(process).await?;
     check_error(&mut response).map(|()| response.get_u32())
+}
+
+/// The epoch of a member, and its partitions by topic id and number.
+#[derive(Default)]
+pub struct MemberAssignment {
+    pub epoch: i32,
+    pub partitions: Vec<(u128, i32)>,
+}
+
+/// ConsumerGroupHeartbeat with all fields, so that the response has the assignment.
+pub async fn consumer_heartbeat(
+    process: &NodeProcess,
+    group: &str,
+    member: &str,
+    logs: &[&str],
+    current: &MemberAssignment,
+) -> KafkaResult<MemberAssignment> {
+    // Each zero is a null text, or the end of a structure.
+    let mut request = Request::new(68, 0).bytes(&[0]).compact_text(group).compact_text(member);
+    request = request.int(current.epoch).bytes(&[0, 0]).int(i32::MAX).compact_length(logs.len());
+    request = logs.iter().copied().fold(request, Request::compact_text);
+    request = request.bytes(&[0]).compact_length(current.partitions.len());
+    for (topic, partition) in &current.partitions {
+        request = request.bytes(&topic.to_be_bytes()).compact_length(1).int(*partition).bytes(&[0]);
+    }
+    let mut response = request.bytes(&[0]).send(process).await?;
+    response.advance(5); // the end of the header, and the throttle time
+    check_error(&mut response)?;
+    response.advance(2 + member.len()); // no message, and the member id
+    let (epoch, _interval, mut partitions) = (response.get_i32(), response.get_i32(), Vec::new());
+    if response.get_i8() > 0 {
+        for _ in 1..response.get_u8() {
+            let topic = response.get_u128();
+            partitions.extend((1..response.get_u8()).map(|_| (topic, response.get_i32())));
+            response.advance(1);
+        }
+    }
+    Ok(MemberAssignment { epoch, partitions })
 }
 
 pub async fn new_producer_id(process: &NodeProcess) -> KafkaResult<i64> {

@@ -169,7 +169,10 @@ fn pyramid_arguments(
         // An idle actor is loaded from its log again.
         actor_idle_timeout: Duration::from_millis(700),
         outbound: Arc::new(EchoService(SimEntropy::new(entropy.next_u64()))),
-        group_settings: GroupSettings::default(),
+        group_settings: GroupSettings {
+            consumer_session_timeout: Duration::from_secs(1_800),
+            ..GroupSettings::default()
+        },
         query_settings: QuerySettings { threads: Some(1), ..QuerySettings::default() },
         config: Arc::new([]),
         timing: TIMING,
