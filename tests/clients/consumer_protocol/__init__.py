@@ -1,0 +1,1 @@
+"""Scenarios of the consumer protocol (KIP-848) with real clients."""

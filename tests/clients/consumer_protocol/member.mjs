@@ -1,0 +1,48 @@
+// A member by @platformatic/kafka. It prints the same events as `member.py`.
+
+// `group.py` copies this file from `node/platformatic`.
+import './node20.mjs'
+import { Consumer } from '@platformatic/kafka'
+
+const [servers, groupId, topic] = process.argv.slice(2)
+
+function report(kind, text, offset = null) {
+  console.log(JSON.stringify([Number(process.hrtime.bigint()) / 1e9, kind, text, offset]))
+}
+
+function names(assignments) {
+  return (assignments ?? []).flatMap(one => one.partitions.map(at => `${one.topic}/${at}`))
+}
+
+const consumer = new Consumer({
+  clientId: 'platformatic',
+  bootstrapBrokers: servers.split(','),
+  groupId,
+  groupProtocol: 'consumer',
+  maxWaitTime: 100,
+  autocommit: 200,
+  retries: 100,
+  retryDelay: 200
+})
+
+// The library has no event for a changed assignment.
+let current = null
+Object.defineProperty(consumer, 'assignments', {
+  get: () => current,
+  set(next) {
+    const [before, after] = [names(current), names(next)]
+    before.filter(one => !after.includes(one)).forEach(one => report('released', one))
+    after.filter(one => !before.includes(one)).forEach(one => report('assigned', one))
+    current = next
+  }
+})
+
+const modes = { mode: 'committed', fallbackMode: 'earliest' }
+const stream = await consumer.consume({ topics: [topic], ...modes })
+stream.on('data', one => report('read', `${one.topic}/${one.partition}`, Number(one.offset)))
+process.on('SIGTERM', async () => {
+  await stream.close()
+  consumer.assignments = []
+  await consumer.close()
+  process.exit(0)
+})
