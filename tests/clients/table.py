@@ -13,7 +13,7 @@ CLIENTS = [
     "kafkajs",
     "@platformatic/kafka",
 ]
-SIGNS = {"ok": "✓", "unsupported-by-client": "–", "not-served": "✗"}
+SIGNS = {"ok": "✓", "unsupported-by-client": "–"}
 BEGIN = "<!-- The run of tests/clients/run.py --write begins here. -->\n"
 END = "<!-- It ends here. -->\n"
 

@@ -2,8 +2,8 @@
 //
 // A suite is made of named checks. The names are the rows of the compatibility
 // table (`features.json`), and a suite says something about every row of its
-// theme: the check passes, or the client does not offer it, or the node does
-// not serve it. What is said goes to the terminal and, as a line of JSON, to
+// theme: the check passes, or the client does not offer it.
+// What is said goes to the terminal and, as a line of JSON, to
 // the file that `CLIENTS_REPORT` names. `CLIENTS_CHECKS` names the only checks
 // to run, separated by commas.
 
@@ -13,9 +13,6 @@ import { appendFileSync, readFileSync } from 'node:fs'
 export const PATIENCE_MS = 30_000
 const NODES = Number(process.env.CLIENTS_NODES ?? 1)
 export const FEATURES = JSON.parse(readFileSync(new URL('../features.json', import.meta.url)))
-
-/** The node refuses what is asked, at once and clearly. Carries the refusal. */
-export class NotServed extends Error {}
 
 /** The checks of one client and one theme. */
 export class Suite {
@@ -69,12 +66,8 @@ export class Suite {
     try {
       await within(this.#checks.get(name)(), 'the check')
     } catch (error) {
-      if (error instanceof NotServed) {
-        ;[outcome, note] = ['not-served', error.message]
-      } else {
-        ;[outcome, note] = ['failed', `${error.name}: ${error.message}`]
-        console.log(error)
-      }
+      ;[outcome, note] = ['failed', `${error.name}: ${error.message}`]
+      console.log(error)
     }
     this.#report(name, outcome, note, Math.round(performance.now() - begun))
     return outcome

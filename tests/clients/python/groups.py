@@ -11,6 +11,8 @@ from members import until
 from records import Record
 
 ASSIGNORS = ["range", "roundrobin", "sticky", "cooperative-sticky"]
+# Stands for the assignor in the consumer protocol (KIP-848).
+BY_SERVER = "server"
 
 
 def values(partition, numbers):
@@ -27,6 +29,7 @@ class GroupChecks:
         self.prefix = suite.client
         for name in ASSIGNORS:
             suite.add(f"assignor-{name.removesuffix('-sticky')}", self.shared_by, name)
+        suite.add("consumer-protocol", self.shared_by, BY_SERVER)
         suite.add_all(self)
 
     def subscribe(self):
@@ -47,7 +50,7 @@ class GroupChecks:
             for member in [first, second]:
                 equal({read.partition for read in member.reads}, member.partitions, "read from")
             equal(sorted(first.values() + second.values()), group.values(range(10)), "values")
-            if assignor == "cooperative-sticky":
+            if assignor in ("cooperative-sticky", BY_SERVER):
                 kept = first.partitions
                 assert not kept & first.revoked, "a partition that stayed was taken away"
 

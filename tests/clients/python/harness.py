@@ -2,8 +2,8 @@
 
 A suite is made of named checks. The names are the rows of the compatibility
 table (`features.json`), and a suite says something about every row of its
-theme: the check passes, or the client does not offer it, or the node does not
-serve it. What is said goes to the terminal and, as a line of JSON, to the file
+theme: the check passes, or the client does not offer it.
+What is said goes to the terminal and, as a line of JSON, to the file
 that `CLIENTS_REPORT` names. `CLIENTS_CHECKS` names the only checks to run,
 separated by commas.
 """
@@ -22,12 +22,7 @@ FEATURES = json.loads((Path(__file__).parent.parent / "features.json").read_text
 
 OK = "ok"
 NOT_OFFERED = "unsupported-by-client"
-NOT_SERVED = "not-served"
 FAILED = "failed"
-
-
-class NotServed(Exception):
-    """The node refuses what is asked, at once and clearly. Carries the refusal."""
 
 
 class Suite:
@@ -80,8 +75,6 @@ class Suite:
         signal.alarm(PATIENCE_S)
         try:
             self._checks[name]()
-        except NotServed as refusal:
-            outcome, note = NOT_SERVED, str(refusal)
         except Exception as error:  # whatever a client throws is a failed check
             signal.alarm(0)
             outcome, note = FAILED, f"{type(error).__name__}: {error}"

@@ -96,5 +96,6 @@ if (import.meta.filename === process.argv[1]) {
     suite.notOffered(name, own)
   }
   suite.notOffered('static-member')
+  suite.notOffered('consumer-protocol')
   await suite.run()
 }

@@ -13,6 +13,21 @@ const ASSIGNORS = {
   'cooperative-sticky': { partitionAssigner: cooperativeStickyAssigner, version: 3 }
 }
 
+// Stands for the assignor in the consumer protocol (KIP-848).
+const BY_SERVER = 'server'
+
+function protocolSettings(assignor) {
+  if (assignor === BY_SERVER) return { groupProtocol: 'consumer' }
+  const { partitionAssigner, version } = ASSIGNORS[assignor]
+  return {
+    protocols: [{ name: assignor, version }],
+    partitionAssigner,
+    sessionTimeout: SESSION_MS,
+    rebalanceTimeout: SESSION_MS,
+    heartbeatInterval: HEARTBEAT_MS
+  }
+}
+
 /** A member by the library. */
 export class Member {
   partitions = []
@@ -23,17 +38,12 @@ export class Member {
 
   static async join(address, group, topic, { assignor, autoCommit, instance, news }) {
     const member = new Member()
-    const { partitionAssigner, version } = ASSIGNORS[assignor]
-    Object.assign(member, { address, group, topic, news })
+    Object.assign(member, { address, group, topic, assignor, news })
     member.consumer = new Consumer({
       ...settings(address),
       groupId: group,
       groupInstanceId: instance,
-      protocols: [{ name: assignor, version }],
-      partitionAssigner,
-      sessionTimeout: SESSION_MS,
-      rebalanceTimeout: SESSION_MS,
-      heartbeatInterval: HEARTBEAT_MS,
+      ...protocolSettings(assignor),
       maxWaitTime: 50,
       autocommit: autoCommit ? AUTO_COMMIT_MS : false
     })
@@ -44,6 +54,9 @@ export class Member {
   async #listen() {
     const { consumer, topic, news } = this
     consumer.on('consumer:group:join', ({ assignments }) => this.#own(assignments))
+    if (this.assignor === BY_SERVER) {
+      consumer.on('consumer:heartbeat:end', () => this.#own(consumer.assignments))
+    }
     // A consumer that is closed while it joins again reports the end of its own connection.
     consumer.on('error', error => this.closing || news.fail(error))
     const modes = { mode: 'committed', fallbackMode: 'earliest' }
@@ -118,6 +131,13 @@ async function takeOver(group) {
   await second.close().catch(() => {})
 }
 
+async function consumerProtocol(group) {
+  await group.join(2)
+  await group.settled(2, 2)
+  await group.produce(range(10))
+  await group.readAll(range(10))
+}
+
 /** kafka-python joins, and stays when the library's member goes. */
 async function mixed(group) {
   const [own] = await group.join(1)
@@ -136,6 +156,7 @@ if (import.meta.filename === process.argv[1]) {
   const check = addGroupChecks(suite, new Client(process.argv[2]), Member.join)
   check('pause', 2, pause)
   check('static-member', 4, takeOver)
+  check('consumer-protocol', 4, consumerProtocol, BY_SERVER)
   check('mixed', 4, mixed)
   suite.remark('pause', 'a stream as a whole, not a partition of it')
   suite.remark('static-member', 'it leaves when it is closed; one that died is taken over from')

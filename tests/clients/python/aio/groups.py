@@ -122,4 +122,5 @@ if __name__ == "__main__":
     suite = Suite(NAME, VERSION, "groups")
     GroupChecks(suite, Client(sys.argv[1]), AioMember, other=ConfluentMember)
     suite.not_offered("assignor-cooperative")
+    suite.not_offered("consumer-protocol")
     suite.run()

@@ -3,7 +3,7 @@
 import sys
 
 from confluent_kafka import Consumer, TopicPartition
-from groups import GroupChecks
+from groups import BY_SERVER, GroupChecks
 from harness import PATIENCE_S, Suite
 from members import AUTO_COMMIT_MS, HEARTBEAT_MS, SESSION_MS, Member, Place
 
@@ -19,13 +19,16 @@ class ConfluentMember(Member):
             "bootstrap.servers": self.address,
             "group.id": self.group,
             "auto.offset.reset": "earliest",
-            "partition.assignment.strategy": self.assignor,
-            "session.timeout.ms": SESSION_MS,
-            "heartbeat.interval.ms": HEARTBEAT_MS,
             "enable.auto.commit": self.auto_commit,
             "auto.commit.interval.ms": AUTO_COMMIT_MS,
             "fetch.wait.max.ms": 50,
         }
+        classic = {
+            "partition.assignment.strategy": self.assignor,
+            "session.timeout.ms": SESSION_MS,
+            "heartbeat.interval.ms": HEARTBEAT_MS,
+        }
+        settings |= {"group.protocol": "consumer"} if self.assignor == BY_SERVER else classic
         if self.instance:
             settings["group.instance.id"] = self.instance
         if not self.auto_commit:

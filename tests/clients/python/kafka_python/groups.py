@@ -116,4 +116,5 @@ if __name__ == "__main__":
 
     suite = Suite(NAME, VERSION, "groups")
     GroupChecks(suite, Client(sys.argv[1]), KafkaPythonMember, other=ConfluentMember)
+    suite.not_offered("consumer-protocol")
     suite.run()

@@ -92,4 +92,5 @@ if __name__ == "__main__":
     suite.not_offered("assignor-sticky", "librdkafka has `cooperative-sticky` only")
     for feature in ["commit-sync", "commit-async", "commit-metadata", "seek", "pause"]:
         suite.not_offered(feature)
+    suite.not_offered("consumer-protocol")
     suite.run()
