@@ -17,6 +17,7 @@ from . import (
     no_rights,
     programs,
     revocation,
+    transactional_ids,
 )
 
 SCENARIOS = {
@@ -27,6 +28,7 @@ SCENARIOS = {
     "programs": programs.effects_need_rights,
     "revocation": revocation.rights_end_on_open_connections,
     "management": management.changes_reach_the_audit_log_and_stopped_nodes,
+    "transactional-ids": transactional_ids.transactions_need_rights,
     "quotas": revocation.quotas_limit_rates,
     "logins": logins.all_methods_work_without_obelisks,
     "own-certificate": logins.own_certificates_are_reloaded,

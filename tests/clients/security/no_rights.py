@@ -10,6 +10,8 @@ import subprocess
 from pathlib import Path
 from typing import Any
 
+from confluent_kafka import Producer
+from nodes import TIMEOUT_S
 from scenario.checks import equal, eventually
 from scenario.site import Site
 
@@ -44,9 +46,10 @@ LISTS = {
     "/v1/triggers",
     "/v1/actors/{*name}",
 }
-DENIED = {29, 30, 31}
+TRANSACTIONAL_ID_DENIED = 53
+DENIED = {29, 30, 31, TRANSACTIONAL_ID_DENIED}
 UNKNOWN_TOPIC_ID = 100
-KAFKA_WITHOUT_RIGHTS = {"ApiVersions", "DescribeCluster", "ListGroups"}
+KAFKA_WITHOUT_RIGHTS = {"ApiVersions", "DescribeCluster", "ListGroups", "ListTransactions"}
 TABLES_WITHOUT_RIGHTS = {"tables", "columns"}
 TABLES_OF_THE_CLUSTER = {"nodes", "actors", "config"}
 
@@ -56,6 +59,7 @@ def nothing_changes_or_leaks(site: Site) -> None:
     plant(cluster, "secret")
     plant(cluster, "target")
     cluster.add_user("guest")
+    equal(cluster.sql("SELECT state FROM sys.transactions"), ["Ongoing"] * 2)
     before = state(cluster)
     for node in cluster.nodes:
         try_routes(cluster, node.host)
@@ -75,11 +79,22 @@ def plant(cluster: Cluster, name: str) -> None:
     cluster.run("counter", "create", name)
     cluster.run("lease", "acquire", name, "--ttl=10m")
     cluster.add_user(name, f"--consume --log {name}")
+    cluster.run("grant", name, "--produce", f"--log={name}", f"--transactional-id={name}")
     cluster.run("quota", "set", name, "--produce=1GB")
     Path(f"{name}.ba").write_text(PROGRAM.replace("NAME", name))
     cluster.run("grant", f"Program:{name}", "--consume", f"--log={name}")
     cluster.run("batuta", "deploy", f"{name}.ba")
     cluster.run("actors", "call", f"{name}.account/one", '["add", 5]')
+    leave_transaction_open(cluster, name)
+
+
+def leave_transaction_open(cluster: Cluster, name: str) -> None:
+    own = {"transactional.id": name, "transaction.timeout.ms": 900_000}
+    producer = Producer({**cluster.kafka_settings(name), **own})
+    producer.init_transactions(TIMEOUT_S)
+    producer.begin_transaction()
+    producer.produce(name, "secret value", partition=0)
+    equal(producer.flush(TIMEOUT_S), 0)
 
 
 def state(cluster: Cluster) -> list[Any]:
@@ -89,6 +104,7 @@ def state(cluster: Cluster) -> list[Any]:
         "SELECT log, partition, log_start, generation FROM sys.partitions WHERE log IN ('secret', 'target')",
         "SELECT group_name, state, members FROM sys.groups",
         "SELECT * FROM sys.group_offsets",
+        "SELECT transactional_id, state, producer_epoch, partitions, groups FROM sys.transactions",
         "SELECT name, value FROM sys.counters",
         "SELECT name, state, version FROM sys.programs",
         "SELECT kind, key, state FROM sys.durable_actors",
@@ -156,7 +172,7 @@ def try_routes(cluster: Cluster, host: str) -> None:
 
 def kafka_fields(api: str, name: str) -> Fields:
     """The values of a request that would succeed with the right."""
-    names = {"topicName": name, "groupId": name, "transactionalId": None, "ResourceName": name}
+    names = {"topicName": name, "groupId": name, "transactionalId": name, "ResourceName": name}
     config = {"ResourceType": 2, "Name": "retention.ms", "Value": "1", "ConfigurationKeys": None}
     rule = {
         "ResourceType": 2,
@@ -187,6 +203,13 @@ def kafka_fields(api: str, name: str) -> Fields:
         "FindCoordinator": {"Key": name, "CoordinatorKeys": name},
         "JoinGroup": {"SessionTimeoutMs": 10_000, "MemberId": "", "GroupInstanceId": None},
         "ListGroups": {"StatesFilter": "Empty", "TypesFilter": "classic"},
+        "InitProducerId": {"transactionalId": None, "TransactionTimeoutMs": 60_000},
+        "ListTransactions": {"StateFilters": [], "ProducerIdFilters": []},
+        "ConsumerGroupHeartbeat": {
+            "RebalanceTimeoutMs": 10_000,
+            "ServerAssignor": "uniform",
+            "TopicPartitions": [],
+        },
         "CreatePartitions": {"Count": 4, "Assignments": None},
         "DeleteRecords": {"Offset": -1},
         "DescribeConfigs": config,
@@ -243,6 +266,10 @@ def try_kafka(cluster: Cluster, host: str) -> None:
                 **dict.fromkeys(["Topics", "Users", "TopicPartitions"]),
             }
             answer(api, version, everything)
+            if api == "InitProducerId" or (api == "FindCoordinator" and version > 0):
+                for name in ("target", "absent"):
+                    fields = {**kafka_fields(api, name), "transactionalId": name, "KeyType": 1}
+                    equal(error_codes(answer(api, version, fields)), {TRANSACTIONAL_ID_DENIED})
     for name in ("secret", "target"):
         by_id = {
             "Name": None,

@@ -14,6 +14,7 @@ import kafka
 from nodes import TIMEOUT_S
 
 from .cluster import PASSWORD
+from .group_schemas import GROUP_SCHEMAS
 
 SCHEMAS = Path(kafka.__file__).parent / "protocol/schemas/resources"
 NUMBERS = {
@@ -30,11 +31,14 @@ Fields = dict[str, Any]
 
 @cache
 def schema(name: str) -> Any:
+    if name in GROUP_SCHEMAS:
+        return GROUP_SCHEMAS[name]
     return json.loads(re.sub(r"(?m)^\s*//.*$", "", (SCHEMAS / f"{name}.json").read_text()))
 
 
 def api_names() -> dict[int, str]:
-    names = [file.stem.removesuffix("Request") for file in SCHEMAS.glob("*Request.json")]
+    messages = [*GROUP_SCHEMAS, *(file.stem for file in SCHEMAS.glob("*.json"))]
+    names = [name.removesuffix("Request") for name in messages if name.endswith("Request")]
     return {schema(f"{name}Request")["apiKey"]: name for name in names}
 
 
@@ -51,16 +55,24 @@ class Codec:
     def __init__(self, api: str, version: int) -> None:
         self.api, self.version = api, version
         self.is_flexible = is_in(version, schema(f"{api}Request")["flexibleVersions"])
+        self.common = {
+            f"[]{one['name']}": one
+            for message in ("Request", "Response")
+            for one in schema(api + message).get("commonStructs", [])
+        }
 
     def fields(self, structure: Any) -> list[Any]:
         return [
             one
-            for one in structure["fields"]
+            for one in self.common.get(structure.get("type"), structure)["fields"]
             if is_in(self.version, one["versions"]) and "tag" not in one
         ]
 
     def request(self, values: Fields) -> bytes:
-        """A field takes the value with its name, or else with its entity type. An array gets one element."""
+        """A field takes the value with its name, or else with its entity type.
+
+        An array gets one element, unless its value is a list.
+        """
         structure = schema(f"{self.api}Request")
         head = (
             struct.pack(">hhih", structure["apiKey"], self.version, 7, -1)
@@ -83,8 +95,11 @@ class Codec:
         if value is None and is_in(self.version, field.get("nullableVersions", "none")):
             return self.length(-1, code)
         if kind.startswith("[]"):
-            return self.length(1, code) + self.encode(
-                {**field, "nullableVersions": "none"}, kind[2:], values
+            items = value if isinstance(value, list) else [{}]
+            element = {**field, "nullableVersions": "none"}
+            overrides = (one if isinstance(one, dict) else {field["name"]: one} for one in items)
+            return self.length(len(items), code) + b"".join(
+                self.encode(element, kind[2:], values | one) for one in overrides
             )
         if kind in NUMBERS:
             default = field.get("default", 0)
@@ -189,9 +204,10 @@ class KafkaConnection:
         return codec.response(self.receive())
 
 
-def record_batch(value: bytes) -> bytes:
+def record_batch(value: bytes, transaction: tuple[int, int, int] | None = None) -> bytes:
+    """`transaction` has the producer id, the epoch and the sequence number."""
     builder = kafka.record.default_records.DefaultRecordBatchBuilder(
-        2, 0, False, -1, -1, -1, 1 << 20
+        2, 0, bool(transaction), *(transaction or (-1, -1, -1)), 1 << 20
     )
     builder.append(0, None, b"key", value, [])
     return bytes(builder.build())
