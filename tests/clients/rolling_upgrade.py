@@ -3,6 +3,7 @@
     rolling_upgrade.py EARLIER_BINARY BINARY
 
 Fails if a record is lost, doubled or reordered, or if a partition acknowledges nothing for a second.
+The earlier release has no transactions, so they must be refused until the last node is upgraded.
 """
 
 import sys
@@ -13,6 +14,7 @@ from functools import partial
 
 from confluent_kafka import Consumer, KafkaError, Message, Producer, TopicPartition
 from nodes import TIMEOUT_S, Node, three_pyramids, wait_until
+from transactions.upgrade import check_mixed_cluster, check_upgraded_cluster, prepare
 
 LOG = "upgraded"
 PARTITIONS = 6
@@ -83,11 +85,16 @@ def upgrade(node: Node, binary: str, load: Load) -> float:
 def main(earlier: str, binary: str) -> None:
     with tempfile.TemporaryDirectory() as folder, three_pyramids(earlier, folder) as pyramids:
         pyramids[0].request("/v1/logs", {"name": LOG, "partitions": PARTITIONS})
+        prepare(pyramids[0])
         servers = ",".join(pyramid.kafka for pyramid in pyramids)
         load = Load(servers)
         load.start()
         wait_until(lambda: len(load.acknowledged_at) == PARTITIONS, "the first records")
-        gaps_s = [upgrade(node, binary, load) for node in [pyramids[0].obelisk, *pyramids]]
+        gaps_s = [upgrade(pyramids[0].obelisk, binary, load)]
+        for pyramid in pyramids:
+            check_mixed_cluster(pyramids)
+            gaps_s.append(upgrade(pyramid, binary, load))
+        check_upgraded_cluster(pyramids)
         load.stopped.set()
         load.join(2 * TIMEOUT_S)
         assert not load.errors, load.errors[:5]

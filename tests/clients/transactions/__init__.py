@@ -1,0 +1,1 @@
+"""Transactions with real clients and real processes."""

@@ -1,0 +1,1 @@
+"""Transfers between accounts under faults, and their checker."""

@@ -1,0 +1,1 @@
+"""A consume-transform-produce loop under faults."""

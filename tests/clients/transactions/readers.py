@@ -1,0 +1,79 @@
+"""Kafka, HTTP, the command line, lookups and SQL show no aborted or open record."""
+
+import subprocess
+import time
+from contextlib import closing
+
+from nodes import TIMEOUT_S
+from scenario.checks import equal, eventually, note
+from scenario.site import Site
+from tiering.cluster import Cluster
+
+from .clients import LONG_TIMEOUT_MS, Reader
+from .faults import wait_until_none_is_open
+from .known_log import KnownLog, Writer, interleave
+
+
+def only_committed_records_are_read(site: Site) -> None:
+    cluster = Cluster(site, None, 3)
+    log = KnownLog(cluster, "events", 1000).create({"segment.bytes": "65536"})
+    first, second = Writer(log, "first"), Writer(log, "second")
+    note("an open transaction in a log without markers")
+    log.write("shared")
+    first.write("shared", "open")
+    log.check()
+    columns = "state, producer_epoch, timeout_ms, partitions, groups"
+    rows = cluster.sql(f"SELECT {columns} FROM sys.transactions ORDER BY transactional_id")
+    equal(rows, [f"Ongoing,0,{LONG_TIMEOUT_MS},1,0", f"Empty,0,{LONG_TIMEOUT_MS},0,0"])
+    first.abort()
+    interleave(first, second, 40)
+    log.check()
+
+    note("an open transaction in the middle of a committed one")
+    second.write("shared")
+    first.write("shared", "open")
+    second.write("shared", "delayed").commit()
+    log.write("plain")
+    log.check()
+    cluster.kill(leader := log.leader())
+    log.check()
+    cluster.start(leader)
+    for name in cluster.pyramids:
+        cluster.kill(name)
+    cluster.start(*cluster.pyramids)
+    log.check()
+    first.write("shared").commit()
+    log.check()
+
+    note("a clean restart with only plain records in the active segment")
+    log.write(*["plain"] * 150)
+    cluster.restart()
+    log.check()
+    wait_until_none_is_open(cluster)
+
+
+def a_commit_wakes_readers(site: Site) -> None:
+    cluster = Cluster(site, None)
+    log = KnownLog(cluster, "events").create({})
+    first, second = Writer(log, "first"), Writer(log, "second")
+    log.write("plain")
+    first.write("aborted")
+    second.write("committed")
+    output = cluster.folder / "consumed"
+    with output.open("w") as file:
+        command = subprocess.Popen(cluster.command("consume", log.name, "--limit=2"), stdout=file)
+    # The Fetch would wait longer than the scenario does.
+    with closing(Reader(cluster.bootstrap(), [log.name], 1, wait_ms=2000 * TIMEOUT_S)) as reader:
+
+        def check() -> None:
+            expected = [one.value for one in log.stable()]
+            eventually(lambda: [one.value for one in reader.poll()], expected.__eq__, "Fetch")
+            eventually(lambda: output.read_text().split(), expected.__eq__, "consume")
+
+        check()
+        first.abort()
+        time.sleep(1)
+        check()
+        second.commit()
+        check()
+    equal(command.wait(TIMEOUT_S), 0)

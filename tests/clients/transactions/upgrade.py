@@ -1,0 +1,74 @@
+"""The checks of `rolling_upgrade.py` for an earlier release without transactions."""
+
+from contextlib import closing
+
+from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
+from nodes import TIMEOUT_S, Node
+from scenario.checks import equal, eventually
+from tiering.servers.web import send
+
+from .clients import read_all, repeat, settings, transactional_producer
+
+LOG = "orders"
+PARTITIONS = 3
+# The names have different coordinators.
+NAMES = [f"name-{number}" for number in range(6)]
+
+
+def prepare(pyramid: Node) -> None:
+    pyramid.request("/v1/logs", {"name": LOG, "partitions": PARTITIONS})
+    for partition in range(PARTITIONS):
+        record = b'{"value": "plain", "partition": %d}' % partition
+        equal(send(pyramid.http, "POST", f"/v1/logs/{LOG}/records", record).status, 200)
+
+
+def sql(pyramid: Node, query: str) -> list[str]:
+    response = eventually(
+        lambda: send(pyramid.http, "POST", "/v1/sql", query.encode(), {"accept": "text/csv"}),
+        lambda one: one.status == 200,
+        f"{query} on {pyramid.name}",
+    )
+    return response.body.decode().splitlines()[1:]
+
+
+def check_readers(pyramids: list[Node], values: list[str]) -> None:
+    """Each partition must have the `values`."""
+    expected = sorted(values * PARTITIONS)
+    for pyramid in pyramids:
+        equal(sorted(sql(pyramid, f"SELECT _value FROM {LOG}")), expected)
+        equal(sql(pyramid, f"SELECT count(*) FROM {LOG}"), [str(len(expected))])
+        served = f"SELECT count(high) FROM sys.partitions WHERE log = '{LOG}'"
+        eventually(lambda: sql(pyramid, served), [str(PARTITIONS)].__eq__, "sys.partitions")
+        for table in sql(pyramid, "SELECT name FROM sys.tables"):
+            sql(pyramid, f"SELECT * FROM sys.{table}")
+        equal(sorted(one.value for one in read_all(pyramid.kafka, [LOG], PARTITIONS)), expected)
+
+
+def check_mixed_cluster(pyramids: list[Node]) -> None:
+    """Transactions are refused. Groups, consumers and SQL work through old and new nodes."""
+    for name, pyramid in zip(NAMES, pyramids * 2):
+        try:
+            transactional_producer(pyramid.kafka, name)
+        except KafkaException as error:
+            equal(error.args[0].code(), KafkaError.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
+        else:
+            raise AssertionError(f"{pyramid.name} has accepted a transactional id")
+        with closing(Consumer({**settings(pyramid.kafka), "group.id": name})) as consumer:
+            consumer.commit(offsets=[TopicPartition(LOG, 0, 1)], asynchronous=False)
+            equal(consumer.committed([TopicPartition(LOG, 0)], TIMEOUT_S)[0].offset, 1)
+    check_readers(pyramids, ["plain"])
+
+
+def check_upgraded_cluster(pyramids: list[Node]) -> None:
+    for name, pyramid in zip(NAMES, pyramids * 2):
+        producer = transactional_producer(pyramid.kafka, name)
+        for value, end in [
+            (name, producer.commit_transaction),
+            ("aborted", producer.abort_transaction),
+        ]:
+            producer.begin_transaction()
+            for partition in range(PARTITIONS):
+                producer.produce(LOG, value, partition=partition)
+            equal(producer.flush(TIMEOUT_S), 0)
+            repeat(end)
+    check_readers(pyramids, ["plain", *NAMES])
