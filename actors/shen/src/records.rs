@@ -136,7 +136,7 @@ impl Records {
     /// Returns the new log start.
     ///
     /// # Errors
-    /// `offset-out-of-range` past the last stable offset.
+    /// `offset-out-of-range` past the high watermark, or past the last stable offset of a tiered log.
     pub async fn delete_records(
         &self,
         partition: PartitionId,
@@ -155,11 +155,11 @@ impl Records {
                 let message = format!("offset {before} is outside {log_start}..{high}");
                 return Err(ApiError::new(ErrorCode::OffsetOutOfRange, message));
             }
-            if before > stable {
-let message = format!("a transaction is open from offset {stable} on; delete the records before it, or wait for its end");
-return Err(ApiError::new(ErrorCode::OffsetOutOfRange, message));
-}
-match self.view.log_by_number(partition.log)?.settings.is_tiered() {
+            match self.view.log_by_number(partition.log)?.settings.is_tiered() {
+                true if before > stable => {
+                    let message = format!("a transaction is open from offset {stable} on");
+                    Err(ApiError::new(ErrorCode::OffsetOutOfRange, message))
+                }
                 true => Box::pin(self.delete_tiered(&served, before)).await,
                 false => served.remove_before(before).await,
             }

@@ -32,7 +32,7 @@ def retention_frees_a_full_disk(site: Site) -> None:
     note("the disk fills up")
 
     def append() -> dict[str, str]:
-        body = {"records": [{"value": "x" * VALUE_BYTES}]}
+        body = {"value": "x" * VALUE_BYTES}
         return error_of(cluster.request_once("POST", f"{log.path}/records", body))
 
     errors = filter(None, (append() for _ in range(1_100)))

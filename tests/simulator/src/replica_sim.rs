@@ -223,6 +223,7 @@ impl ReplicaSimulation {
         let read = read.map_err(|error| format!("reading for {follower}: {error}"))?;
         let is_empty = |header: &BatchHeader| header.record_count == 0;
         let appends = replica.receive(&read, &mut position)?;
+        replica.source_start = replica.source_start.max(read.log_start);
         for append in appends {
             let headers = append.batches.iter().map(|(header, _)| header);
             self.tally.empty_batches += headers.filter(|header| is_empty(header)).count() as u64;
@@ -232,7 +233,7 @@ impl ReplicaSimulation {
                 return Ok(());
             }
         }
-        replica.source_start = replica.source_start.max(read.log_start);
+
         if read.log_start <= replica.log().end() && !replica.move_start(read.log_start)? {
             return Ok(());
         }
@@ -288,8 +289,12 @@ impl ReplicaSimulation {
 
     /// Deletes committed records. The head decides the new start and applies it last.
     fn move_start(&mut self) -> CheckResult {
-        let kept = self.committed.stable_end().0 - self.start.0;
-        let start = self.start.plus(self.rng.below(kept / 2 + 1));
+        let kept = self.committed.end().0 - self.start.0;
+        // The start may also pass open transactions.
+        let start = match self.has_transactions && self.rng.percent(20) {
+            true => self.start.plus(kept.saturating_sub(self.rng.below(8))),
+            false => self.start.plus(self.rng.below(kept / 2 + 1)),
+        };
         for &replica in self.chain.iter().rev() {
             let replica = &mut self.replicas[replica];
             if replica.log().end() >= start && !replica.move_start(start)? {
@@ -349,12 +354,11 @@ impl ReplicaSimulation {
 
     /// Restarts the stores whose power failed.
     fn restart_stopped(&mut self) -> CheckResult {
-        for replica in 0..self.replicas.len() {
-            if self.replicas[replica].disk.is_off() {
-                self.tally.power_cuts += 1;
-                self.tally.met += &self.replicas[replica].disk.crash(self.rng.next());
-                self.restart(replica)?;
-            }
+        // The epoch that follows a restart can meet the power cut of another store.
+        while let Some(replica) = self.replicas.iter().position(|it| it.disk.is_off()) {
+            self.tally.power_cuts += 1;
+            self.tally.met += &self.replicas[replica].disk.crash(self.rng.next());
+            self.restart(replica)?;
         }
         Ok(())
     }
@@ -399,13 +403,7 @@ impl ReplicaSimulation {
             self.replicas[replica].log().advance_committed(end);
             self.check(replica)?;
             self.committed.check_sessions(self.replicas[replica].log())?;
-            let (found, expected) =
-                (self.replicas[replica].log().stable_end(), self.committed.stable_end());
-            if found != expected {
-                return Err(format!(
-                    "copy {replica} has the stable offset {found} instead of {expected}"
-                ));
-            }
+            self.committed.check_stable_end(self.replicas[replica].log())?;
         }
         Ok(())
     }

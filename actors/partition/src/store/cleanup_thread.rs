@@ -243,7 +243,9 @@ impl CleanupThread {
 
     fn remove_expired(&self, log: &Arc<PartitionLog>) -> Result<(), LogError> {
         let (start, end) = log.bounds();
-        let action = retention_action(log, self.time.now().earliest, end);
+        // On a full disk, an open transaction cannot end until retention has freed space.
+        let below = if self.gauges.is_disk_full() { end } else { log.stable_end() };
+        let action = retention_action(log, self.time.now().earliest, below);
         let Some(action) = action.filter(|action| action.start > start) else { return Ok(()) };
         let request = StartRequest { start: action.start, reply: None };
         if self.start_handlers.send(log.id(), request).is_ok() {

@@ -77,9 +77,11 @@ impl SessionsFile {
         file
     }
 
-    /// Returns the position after the transactions, or `at` if they are damaged.
+    /// Returns the position after the transactions, or one within the file if they are damaged or missing.
     fn read_transactions(&mut self, bytes: &[u8], at: usize) -> usize {
-        let Some(table) = bytes.get(at..).and_then(codec::decode) else { return at };
+        let Some(table) = bytes.get(at..).and_then(codec::decode) else {
+            return at.min(bytes.len() - 1);
+        };
         self.open_transactions =
             table.open.iter().map(|(id, open)| (*id, open.first..open.end)).collect();
         self.aborted_transactions = table.aborted.iter().collect();

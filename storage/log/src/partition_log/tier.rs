@@ -68,8 +68,8 @@ impl PartitionLog {
     pub(crate) fn removable_end(&self) -> Offset {
         self.view(|view| {
             match view.tier.is_tiered && !ClusterBug::RemovalBeforeUpload.is_planted() {
-                true => view.tier.uploaded_end.min(view.stable_end()),
-                false => view.stable_end(),
+                true => view.tier.uploaded_end.min(view.committed_end()),
+                false => view.committed_end(),
             }
         })
     }

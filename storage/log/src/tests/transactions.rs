@@ -3,7 +3,7 @@
 use super::test_store::{P, STORE, TestStore, small};
 use crate::inspection::SessionsFile;
 use crate::*;
-use pyralog_env::{Disk, MonotonicTime, WallMillis};
+use pyralog_env::{Disk, MonotonicTime};
 use pyralog_model::TransactionOutcome::{self, Abort, Commit};
 use pyralog_model::*;
 use std::time::Duration;
@@ -111,14 +111,10 @@ fn the_stable_offset_waits_until_the_marker_is_committed() {
 }
 
 #[test]
-fn an_open_transaction_outlasts_retention_and_the_expiry_of_sessions() {
+fn an_open_transaction_outlasts_the_expiry_of_sessions() {
     let store = store_with_transactions();
     let log = &store.logs[&P];
-    log.set_cleanup_settings(CleanupSettings {
-        retention_ms: Some(1),
-        ..CleanupSettings::default()
-    });
-    assert_eq!(retention_action(log, WallMillis(1_000), log.end()).unwrap().start, Offset(3));
+
     for days in 0..2 {
         log.expire_idle_sessions(
             MonotonicTime(0) + Duration::from_secs(days * 86_400),

@@ -23,10 +23,6 @@ impl CommittedLog {
         self.batches.last().map_or(Offset::ZERO, ReplicaBatch::end)
     }
 
-    pub(super) fn stable_end(&self) -> Offset {
-        self.open.values().copied().min().unwrap_or(self.end())
-    }
-
     /// Adds the batches of the head up to `end`. Returns their number.
     pub(super) fn extend(&mut self, head: &PartitionLog, end: Offset) -> CheckResult<u64> {
         let new = read(head, self.end(), end).map_err(|error| error.to_string())?;
@@ -112,6 +108,24 @@ impl CommittedLog {
         match is_compacted && (is_reduced || is_replaced) {
             true => Ok(()),
             false => Err(format!("the batch at {base} is not what was committed")),
+        }
+    }
+
+    /// Checks that a complete log is stable up to its first open batch. Compaction may have removed earlier
+    /// ones, by a marker that was truncated later. The coordinator would send that marker again.
+    pub(super) fn check_stable_end(&self, log: &PartitionLog) -> CheckResult {
+        let start = log.bounds().0;
+        let first = self.open.values().copied().min().unwrap_or(self.end()).max(start);
+        let stored = read(log, first, self.end()).map_err(|error| error.to_string())?;
+        let is_open = |it: &&ReplicaBatch| {
+            let first = self.open.get(&it.header().producer_id);
+            !it.is_empty() && first.is_some_and(|first| *first <= it.base())
+        };
+        let possible =
+            first..=stored.iter().find(is_open).map_or(self.end(), |it| it.base().max(start));
+        match log.stable_end() {
+            found if possible.contains(&found) => Ok(()),
+            found => Err(format!("the stable offset {found} is not in {possible:?}")),
         }
     }
 
