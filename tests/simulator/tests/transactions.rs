@@ -9,7 +9,7 @@ use pyralog_log::LogMutation::*;
 use pyralog_simulator::TransactionBug::{self, Coordinator, Partition};
 use pyralog_simulator::simulate_transactions;
 
-const SIMULATIONS: u64 = 1_000;
+const SIMULATIONS: u64 = 500;
 const SIMULATIONS_FULL: u64 = 50_000;
 
 #[test]

@@ -98,8 +98,8 @@ pub enum TransactionResponse {
     Described(Option<Box<StoredTransaction>>),
     /// The decisions so far.
     Snapshot(TransactionSnapshot),
-    /// Producer ids with their participants.
-    Participants(Vec<(i64, Participant)>),
+    /// Producers with their participants.
+    Participants(Vec<(ProducerEpoch, Participant)>),
     /// Partitions.
     Unstable(BTreeSet<TopicPartition>),
     /// The transactions that have pending offsets in the groups of this coordinator.

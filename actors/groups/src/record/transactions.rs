@@ -26,7 +26,7 @@ pub enum PendingChange {
     Add(TransactionId, BTreeMap<TopicPartition, StoredOffset>),
     /// The marker, with its time in milliseconds since 1970. A commit turns the offsets into committed ones.
     End(TransactionId, TransactionOutcome, i64),
-    /// A plain commit has replaced the offsets of these partitions.
+    /// A later commit or a deletion has replaced the offsets of these partitions.
     Supersede(Vec<TopicPartition>),
     /// Forgets the last marker, unless offsets are pending.
     Expire,

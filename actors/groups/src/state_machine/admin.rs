@@ -47,6 +47,8 @@ impl GroupCoordinator {
         let offsets = self.partitions_with_offset(name).into_iter();
         let mut records: Vec<GroupRecord> =
             offsets.map(|partition| deleted_offset(name, partition)).collect();
+        // Pending offsets do not expire.
+        records.extend(self.supersede_pending(name, |_| caller.is_some()));
         records.push(GroupRecord::Group { group: name.to_owned(), value: None });
         let then = AfterWrite::RemoveGroup { group: name.to_owned(), caller };
         self.context.write(records, then);
@@ -79,7 +81,9 @@ impl GroupCoordinator {
             return self.context.respond_error(caller, GroupError::NotEmpty);
         }
         let present = self.partitions_with_offset(name);
-        let (mut results, mut records) = (Vec::new(), Vec::new());
+        let is_deleted =
+            |it: &TopicPartition| partitions.contains(it) && !group.is_subscribed_to(&it.topic);
+        let (mut results, mut records) = (Vec::new(), self.supersede_pending(name, is_deleted));
         for partition in partitions {
             if group.is_subscribed_to(&partition.topic) {
                 results.push(Err(GroupError::Subscribed));

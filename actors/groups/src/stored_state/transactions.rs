@@ -42,13 +42,16 @@ impl StoredTransactions {
                 raise_block(&mut self.ids.transactions, &ids.transactions);
             }
             TransactionRecord::Pending(group, producer, change) => {
-                let committed = self.change_pending(group, *producer, change).into_iter();
+                let committed = self.change_pending(group, *producer, change);
+                if !committed.is_empty() {
+                    self.supersede_older(group, &committed);
+                }
                 let record = |(partition, offset)| GroupRecord::Offset {
                     group: group.clone(),
                     partition,
                     value: Some(offset),
                 };
-                return committed.map(record).collect();
+                return committed.into_iter().map(record).collect();
             }
         }
         Vec::new()
@@ -95,6 +98,21 @@ impl StoredTransactions {
         }
         self.bytes += transaction_bytes(name, value);
         self.by_name.insert(name.to_owned(), value.clone());
+    }
+
+    /// Of the offsets of two transactions, the one that was sent later stays.
+    fn supersede_older(&mut self, group: &str, committed: &Offsets) {
+        let is_older = |(partition, offset): &(&TopicPartition, &StoredOffset)| {
+            committed.get(*partition).is_some_and(|it| offset.at_ms < it.at_ms)
+        };
+        let changes = self.pending_of(group).filter_map(|(producer, pending)| {
+            let older = pending.open.as_ref()?.1.iter().filter(is_older);
+            let partitions: Vec<_> = older.map(|(partition, _)| partition.clone()).collect();
+            (!partitions.is_empty()).then_some((producer, PendingChange::Supersede(partitions)))
+        });
+        for (producer, change) in changes.collect::<Vec<_>>() {
+            self.change_pending(group, producer, &change);
+        }
     }
 
     fn change_pending(&mut self, group: &str, producer: i64, change: &PendingChange) -> Offsets {

@@ -20,13 +20,27 @@ enum LocalTransaction {
 }
 
 impl LocalTransaction {
-    fn producer_and_participant(&self) -> (i64, Participant) {
+    fn producer_id(&self) -> i64 {
+        match self {
+            LocalTransaction::InPartition(open) => open.producer.id,
+            LocalTransaction::InGroup(open) => open.producer,
+        }
+    }
+
+    /// In a partition, an orphan blocks the later epochs of its producer. In a group they replace it.
+    fn is_among(&self, known: &BTreeSet<(Participant, ProducerEpoch)>) -> bool {
         match self {
             LocalTransaction::InPartition(open) => {
-                (open.producer.id, Participant::Partition(open.partition))
+                known.contains(&(Participant::Partition(open.partition), open.producer))
             }
             LocalTransaction::InGroup(open) => {
-                (open.producer, Participant::Group(open.group.clone()))
+                let with_epoch = |epoch| {
+                    (
+                        Participant::Group(open.group.clone()),
+                        ProducerEpoch { id: open.producer, epoch },
+                    )
+                };
+                known.range(with_epoch(0)..=with_epoch(i16::MAX)).next().is_some()
             }
         }
     }
@@ -72,19 +86,16 @@ impl Transactions {
         if old.is_empty() {
             return Ok(());
         }
-        let producers = old.iter().map(|it| it.producer_and_participant().0).collect();
+        let producers = old.iter().map(|it| it.producer_id()).collect();
         let mut known = BTreeSet::new();
         for response in self.call_all(&TransactionRequest::FindParticipants(producers)).await? {
             let TransactionResponse::Participants(found) = response else {
                 return Err(unexpected(&response).into());
             };
-            known.extend(found);
+            known.extend(found.into_iter().map(|(producer, participant)| (participant, producer)));
         }
         let (still_open, mut result) = (self.local_transactions().await, Ok(()));
-        for orphan in old
-            .into_iter()
-            .filter(|it| still_open.contains(it) && !known.contains(&it.producer_and_participant()))
-        {
+        for orphan in old.into_iter().filter(|it| still_open.contains(it) && !it.is_among(&known)) {
             tracing::warn!(?orphan, "no coordinator knows this transaction, so it is aborted");
             result = result.and(self.abort_orphan(orphan).await);
         }

@@ -170,3 +170,49 @@ fn a_checkpoint_keeps_an_open_transaction_with_its_offsets() {
     fixture.end_transaction(producer, Commit).unwrap();
     assert_eq!(fixture.committed(), Some(7));
 }
+
+#[test]
+fn a_new_instance_is_not_fenced_by_epochs_that_the_coordinator_has_lost() {
+    let mut fixture = Fixture::new();
+    let (first, backup) = (fixture.init_producer("t").unwrap(), fixture.log.clone());
+    let lost = fixture.init_producer("t").unwrap();
+    fixture.log = backup;
+    fixture.restart();
+    let new = fixture.init_producer("t").unwrap();
+    assert!(lost.id == first.id && new.id != first.id && new.epoch > 0);
+    assert_eq!(fixture.add_group(lost, "g"), Err(TransactionError::Fenced));
+}
+
+#[test]
+fn the_offset_that_was_sent_later_wins_whichever_transaction_commits_last() {
+    let mut fixture = Fixture::new();
+    let (slow, fast) =
+        (fixture.init_producer("t").unwrap(), fixture.init_producer("fast").unwrap());
+    fixture.send_offsets(slow, commit_without_member(5)).unwrap();
+    fixture.advance(Duration::from_secs(1));
+    let added =
+        fixture.act("fast", ProducerAction::Add(fast, [Participant::Group("g".into())].into()));
+    let Ok(TransactionResponse::Consent(transaction)) = added else { panic!("{added:?}") };
+    let commit = commit_without_member(10);
+    fixture.call(GroupRequest::CommitInTransaction { commit, producer: fast.id, transaction });
+    fixture
+        .act("fast", ProducerAction::End { producer: fast, outcome: Commit, raises_epoch: true })
+        .unwrap();
+    fixture.end_transaction(slow, Commit).unwrap();
+    assert_eq!(fixture.committed(), Some(10));
+}
+
+#[test]
+fn a_deletion_takes_the_pending_offsets_too() {
+    for deletion in [
+        GroupRequest::Delete("g".into()),
+        GroupRequest::DeleteOffsets("g".into(), vec![partition("log", 0)]),
+    ] {
+        let mut fixture = Fixture::new();
+        let producer = fixture.init_producer("t").unwrap();
+        fixture.send_offsets(producer, commit_without_member(7)).unwrap();
+        fixture.respond_now(deletion).unwrap();
+        fixture.end_transaction(producer, Commit).unwrap();
+        assert_eq!(fixture.committed(), None);
+    }
+}

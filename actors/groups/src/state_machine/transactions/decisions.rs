@@ -127,6 +127,7 @@ impl DecisionContext<'_> {
                     _ if is_repeated || self.context.has(GroupMutation::InitKeepsEpoch) => {
                         return Ok(Decision::Answer(Ok(Producer(current.producer))));
                     }
+                    _ if recovering.is_none() => (self.next_instance(current.producer)?, None),
                     _ => (self.next_epoch(current.producer)?, recovering),
                 }
             }
@@ -257,6 +258,16 @@ impl DecisionContext<'_> {
         })
     }
 
+    /// If an operator has recovered the coordinator's log, partitions may know later epochs of an inherited
+    /// producer id. So a new instance gets a new id. Its epoch goes on, because 0 means "unused" to Flink.
+    fn next_instance(&mut self, producer: ProducerEpoch) -> TransactionResult<ProducerEpoch> {
+        let next = self.next_epoch(producer)?;
+        match self.ids.is_inherited(next.id) {
+            true => Ok(ProducerEpoch { id: self.new_producer()?.id, ..next }),
+            false => Ok(next),
+        }
+    }
+
     fn next_epoch(&mut self, producer: ProducerEpoch) -> TransactionResult<ProducerEpoch> {
         match producer.epoch {
             ..EPOCH_MAX => Ok(ProducerEpoch { epoch: producer.epoch + 1, ..producer }),
@@ -293,10 +304,10 @@ impl StoredTransaction {
     }
 
     fn check_producer(&self, producer: ProducerEpoch) -> TransactionResult<()> {
-        let has_id = |known: ProducerEpoch| known.id == producer.id;
         match producer == self.producer {
             true => Ok(()),
-            false if has_id(self.producer) || self.previous.is_some_and(has_id) => Err(Fenced),
+            // The producer ids of one coordinator increase.
+            false if (0..=self.producer.id).contains(&producer.id) => Err(Fenced),
             false => Err(UnknownProducer),
         }
     }

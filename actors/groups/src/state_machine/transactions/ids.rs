@@ -12,6 +12,8 @@ pub(super) struct IdSupply {
     /// Writes in flight may have the ids before these.
     next_producer: u64,
     next_transaction: u64,
+    /// The first producer id that was given out after loading.
+    first_producer: Option<i64>,
     /// A coordinator writes nothing about transactions before their first use, which raises the feature
     /// level.
     is_used: bool,
@@ -21,7 +23,14 @@ pub(super) struct IdSupply {
 impl IdSupply {
     pub(super) fn take_producer(&mut self, blocks: &IdBlocks) -> Option<i64> {
         self.is_used = true;
-        i64::try_from(take(&mut self.next_producer, &blocks.producers)?).ok()
+        let id = i64::try_from(take(&mut self.next_producer, &blocks.producers)?).ok()?;
+        self.first_producer.get_or_insert(id);
+        Some(id)
+    }
+
+    /// True if an earlier coordinator has given out this producer id.
+    pub(super) fn is_inherited(&self, producer: i64) -> bool {
+        self.first_producer.is_none_or(|first| producer < first)
     }
 
     pub(super) fn take_transaction(&mut self, blocks: &IdBlocks) -> Option<TransactionId> {

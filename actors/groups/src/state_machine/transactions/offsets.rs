@@ -96,15 +96,14 @@ impl GroupCoordinator {
         self.context.respond_transaction(caller, Ok(TransactionResponse::Done));
     }
 
-    /// The records that keep older pending offsets from replacing a plain commit of these partitions.
+    /// The records that keep older pending offsets from undoing a plain commit or a deletion.
     pub(in crate::state_machine) fn supersede_pending(
         &self,
         group: &str,
-        is_committed: impl Fn(&TopicPartition) -> bool,
+        is_changed: impl Fn(&TopicPartition) -> bool,
     ) -> Vec<GroupRecord> {
         let mut superseded: BTreeMap<i64, Vec<TopicPartition>> = BTreeMap::new();
-        for (producer, partition) in
-            self.pending_partitions(group).filter(|(_, it)| is_committed(it))
+        for (producer, partition) in self.pending_partitions(group).filter(|(_, it)| is_changed(it))
         {
             superseded.entry(producer).or_default().push(partition.clone());
         }

@@ -86,7 +86,7 @@ impl GroupCoordinator {
             self.unfinished().map(|(_, it)| it).filter(|it| producers.contains(&it.producer.id));
         let found = asked
             .flat_map(|it| {
-                it.participants.iter().map(|participant| (it.producer.id, participant.clone()))
+                it.participants.iter().map(|participant| (it.producer, participant.clone()))
             })
             .collect();
         self.context.respond_transaction(caller, Ok(TransactionResponse::Participants(found)));

@@ -8,7 +8,8 @@ use pyralog_model::{PartitionId, ProducerEpoch};
 use std::collections::VecDeque;
 
 pub(super) const GROUP: &str = "workers";
-const REQUEST_TIMEOUT_MS: u64 = 400;
+/// The longer one outlasts the coordinator's wait for markers.
+const REQUEST_TIMEOUTS_MS: [u64; 2] = [400, 1_300];
 pub(super) const TRANSACTION_TIMEOUT_MS: u64 = 4_000;
 
 #[derive(Debug, Clone, PartialEq)]
@@ -77,7 +78,8 @@ impl TransactionSimulation {
             self.checker.commit_sent(sender.transaction);
         }
         self.transmit(Event::Request(SentStep { step, index, sender }));
-        self.after(REQUEST_TIMEOUT_MS, Event::Timeout { producer: index, attempt: sender.attempt });
+        let timeout_ms = REQUEST_TIMEOUTS_MS[usize::from(self.rng.percent(25))];
+        self.after(timeout_ms, Event::Timeout { producer: index, attempt: sender.attempt });
     }
 
     pub(super) fn time_out(&mut self, index: usize, attempt: u64) {
@@ -152,8 +154,10 @@ impl TransactionSimulation {
         }
         let mut steps = VecDeque::new();
         for participant in &participants {
-            // A faulty client forgets to add a participant.
-            if !self.producers[index].state.has_new_protocol && !self.fails(2) {
+            // A faulty client forgets to add a participant. It must add the first one: only that request waits
+            // for the markers of the previous transaction, which has the same epoch.
+            if !self.producers[index].state.has_new_protocol && (!self.fails(2) || steps.is_empty())
+            {
                 steps.push_back(Step::Add(participant.clone()));
             }
             steps.push_back(Step::Write(participant.clone()));

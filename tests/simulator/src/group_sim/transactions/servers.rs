@@ -251,7 +251,8 @@ impl TransactionSimulation {
                         marker.transaction,
                         MarkerDelivery { name, marker, missing: participants },
                     );
-                    self.send_markers(marker.transaction);
+                    let delay_ms = if self.fails(4) { self.rng.below(3_000) } else { 0 };
+                    self.after(delay_ms, Event::SendMarkers(start, marker.transaction));
                 }
             }
         }
