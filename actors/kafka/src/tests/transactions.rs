@@ -228,21 +228,30 @@ async fn a_fetch_passes_a_huge_aborted_transaction_in_steps() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_batch_does_not_overtake_one_that_got_no_consent() {
-    let (_harness, mut reader, mut producer) = start().await;
-    assert_eq!(producer.produce(9, "0").await, 48);
-    assert_eq!(producer.add(3, "flights", &[0]).await, [0]);
-    producer.sequence = 1;
-    assert_ne!(producer.produce(9, "1").await, 0);
+    let (harness, mut reader, mut producer) = start().await;
+    // The nodes have no link, so markers are missing until their log is deleted.
+    let second = harness.second_node().await;
+    second.with_log("far", 2).await;
+    eventually("the log", || async { harness.shen.view().log("far").is_some() }).await;
+    assert_eq!(producer.add(3, "far", &[0, 1]).await, [0, 0]);
+    assert_eq!((producer.commit(5).await, producer.produce(12, "0").await), (0, 19));
+    harness.shen.admin().delete_log(harness.partition_id("far").log).await.unwrap();
+    for sequence in 1..5 {
+        producer.sequence = sequence;
+        assert_eq!(producer.produce(12, "early").await, 19);
+    }
     producer.sequence = 0;
-    assert_eq!((producer.produce(9, "0").await, producer.produce(9, "1").await), (0, 0));
-    assert_eq!((producer.commit(3).await, reader.committed_values().await), (0, "0 1".into()));
+    assert_eq!((producer.produce(12, "0").await, producer.produce(12, "1").await), (0, 0));
+    assert_eq!((producer.commit(5).await, reader.committed_values().await), (0, "0 1".into()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn five_batches_in_flight_keep_their_order_while_the_coordinator_fails() {
     let (harness, _, mut producer) = start().await;
-    let coordinator =
-        format!("groups/{}", pyralog_groups::coordinator_of("t", pyralog_shen::SHARDS_DEFAULT));
+    let coordinator = format!(
+        "root/groups/{}",
+        pyralog_groups::coordinator_of("t", pyralog_shen::SHARDS_DEFAULT)
+    );
     for attempt in 0..100 {
         let (sequences, mut errors) = (producer.sequence..5, Vec::new());
         for sequence in sequences.clone() {
@@ -332,7 +341,9 @@ async fn tools_see_an_open_transaction() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_a_transaction_that_no_coordinator_knows_is_aborted() {
     let (harness, mut reader, mut producer) = start().await;
-    let orphan = with_transactional_bit(&with_producer(&batch(&["orphan"]), 1 << 50, 0, 0), true);
+    let orphan =
+        with_transactional_bit(&with_producer(&batch(&["orphan"]), producer.id.0, 0, 0), true);
+    assert_eq!((producer.recover().await, producer.add(3, "flights", &[0]).await[0]), (0, 0));
     let batches =
         ProducedBatches::split(orphan, &LogSettings::default()).unwrap().validate().unwrap();
     let append = ValidatedAppend {
@@ -350,8 +361,8 @@ async fn only_a_transaction_that_no_coordinator_knows_is_aborted() {
         .await
         .unwrap();
     reader.append("flights", batch(&["plain"])).await;
-    assert_eq!((producer.produce(12, "known").await, producer.send_offset(5, 7).await), (0, 0));
     wait_for_values(&harness, "plain").await;
+    assert_eq!((producer.produce(12, "known").await, producer.send_offset(5, 7).await), (0, 0));
     tokio::time::sleep(3 * super::node::ORPHAN_CHECK_INTERVAL).await;
     assert_eq!((producer.commit(5).await, reader.group_offset(true).await), (0, (0, 7)));
     assert_eq!(reader.committed_values().await, "plain known");

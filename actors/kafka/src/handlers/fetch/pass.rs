@@ -3,7 +3,7 @@
 use super::cold_reads::ColdReads;
 use super::racks::RackRouting;
 use super::read_ahead::ReadAhead;
-use super::read_records::read_records;
+use super::read_records::{ends_in_skipped_records, read_records};
 use super::request::{FetchPartition, FetchRequest};
 use super::response::FetchResponse;
 use crate::context::KafkaContext;
@@ -28,7 +28,8 @@ pub(super) struct FetchPass<'a> {
     isolation: Isolation,
     /// Bytes of records that were read.
     pub bytes: usize,
-    /// A partition has an error or a preferred read replica. The client should learn that at once.
+    /// A partition has an error, a preferred read replica, or records behind skipped ones. The client should
+    /// learn that at once.
     pub must_respond: bool,
     /// Bytes that may still be read.
     bytes_left: usize,
@@ -160,6 +161,7 @@ impl<'a> FetchPass<'a> {
                     self.ahead.start(context, id, &read, bytes_max);
                 }
                 self.bytes_left = self.bytes_left.saturating_sub(read.bytes);
+                self.must_respond |= ends_in_skipped_records(&read, self.isolation);
                 FetchedPartition {
                     watermarks: Some(read.watermarks),
                     batches: read.batches,

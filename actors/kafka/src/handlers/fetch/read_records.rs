@@ -73,6 +73,14 @@ pub(super) async fn read_records(
     }
 }
 
+/// True if more records follow the control batch of a read. Waiting would not make this read larger.
+pub(super) fn ends_in_skipped_records(read: &ReadResponse, isolation: Isolation) -> bool {
+    let last = read.batches.last().and_then(|batch| BatchHeader::parse(batch).ok());
+    last.filter(BatchHeader::is_control).is_some_and(|last| {
+        Offset(last.base_offset as u64).plus(last.offset_count()) < read.watermarks.end(isolation)
+    })
+}
+
 /// Drops batches that have no record at or after `offset`.
 async fn drop_empty_batches(context: &KafkaContext, read: &mut ReadResponse, offset: Offset) {
     let mut kept = Vec::with_capacity(read.batches.len());
