@@ -54,6 +54,12 @@ impl Backups {
         let start = log.visible_start();
         let keys = match from {
             _ if from < start => KeySection::until(start),
+            // A new replica can have empty batches for deleted records before it learns the log start.
+            _ if reader.manifest.is_tiered
+                && (log.bounds().0..reader.manifest.start).contains(&from) =>
+            {
+                KeySection::until(reader.manifest.start)
+            }
             // If the manifest lacks cold records, the gap in the index must stay.
             _ if from < log.bounds().0 => reader.keys(from).await?,
             _ if !reader.manifest.is_tiered
