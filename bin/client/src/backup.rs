@@ -18,6 +18,8 @@ use waiting::{Remaining, wait_for};
 
 /// Names or errors that a text lists. JSON has all of them.
 const LISTED_MAX: usize = 8;
+/// After this many answers without progress, an upload names open transactions as a possible cause.
+const IDLE_POLLS_MAX: usize = 20;
 
 #[derive(Debug, Subcommand)]
 pub enum BackupCommand {
@@ -101,6 +103,7 @@ fn note_tiered_logs(api: &ApiFlags, log: Option<&str>) -> Result<(), Failure> {
 /// Waits until the bucket has what a log, or each log, has now.
 fn upload(api: &ApiFlags, log: Option<&str>) -> Result<(), Failure> {
     let (client, mut ends) = (api.client()?, BTreeMap::new());
+    let (mut earlier_offsets, mut idle_polls) = (0, 0);
     let remaining = |status: &BackupResponse| {
         let (mut behind, mut offsets, mut error) = (0, 0, None);
         for partition in status
@@ -117,8 +120,15 @@ fn upload(api: &ApiFlags, log: Option<&str>) -> Result<(), Failure> {
             offsets += lacking.unwrap_or(0);
             error = error.or_else(|| waiting::error_of(partition));
         }
+        let is_idle =
+            std::mem::replace(&mut earlier_offsets, offsets) == offsets && error.is_none();
+        idle_polls = if is_idle { idle_polls + 1 } else { 0 };
+        let hint = match idle_polls > IDLE_POLLS_MAX {
+            true => "; an open transaction can delay them, see sys.transactions",
+            false => "",
+        };
         let text = format!(
-            "waiting for {} in {}",
+            "waiting for {} in {}{hint}",
             format_count(offsets, "record"),
             format_count(behind, "partition")
         );

@@ -38,6 +38,7 @@ SCENARIOS: Scenarios = {
     "compacted": storage.compaction_keeps_committed_values,
     "tiered": storage.cold_records_keep_their_outcomes,
     "restored": storage.a_restore_keeps_outcomes,
+    "restored-cluster": storage.a_restored_cluster_aborts_open_transactions,
     "full-disk": full_disk.retention_frees_a_full_disk,
     **FURTHER_SEEDS,
 }

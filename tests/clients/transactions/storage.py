@@ -2,12 +2,14 @@
 
 from dataclasses import replace
 
+from confluent_kafka import Consumer, TopicPartition
 from scenario.checks import equal, eventually, note
 from scenario.site import Site
 from tiering.cluster import Cluster
-from tiering.log import BACKED_UP, TIERED
+from tiering.log import BACKED_UP, TIERED, Log
 from tiering.servers.folder import Folder
 
+from .clients import settings
 from .known_log import KnownLog, Outcome, Writer, interleave
 
 COMPACTED = {
@@ -116,4 +118,30 @@ def a_restore_keeps_outcomes(site: Site) -> None:
     interleave(first, second)
     cluster.restart()
     restored.check()
+    log.check()
+
+
+def a_restored_cluster_aborts_open_transactions(site: Site) -> None:
+    old = Cluster(site, store := Folder(site.folder))
+    log = KnownLog(old, "events").create(BACKED_UP)
+    writer = Writer(log, "worker")
+    group = Consumer({**settings(old.bootstrap()), "group.id": "readers"}).consumer_group_metadata()
+    for offset, key in enumerate(["committed", "open"]):
+        writer.write(key).producer.send_offsets_to_transaction(
+            [TopicPartition(log.name, 0, offset)], group
+        )
+        if key == "committed":
+            writer.commit()
+            old.run("backup", "now")
+    Log(old, "__groups").wait_uploaded()
+    log.wait_backup(lambda one: one["lag_ms"] > 1_000, "the lag behind the open transaction")
+    old.destroy()
+
+    log.cluster = new = Cluster(site, store)
+    new.run("restore", "--from", old.id)
+    states = new.sql("SELECT state FROM sys.transactions")
+    assert states in (["PrepareAbort"], ["CompleteAbort"]), states
+    equal(new.sql("SELECT committed FROM sys.group_offsets"), ["0"])
+    log.records.pop()
+    Writer(log, "worker").write("next").commit()
     log.check()

@@ -1,7 +1,7 @@
 //! Writes the records of a backup to the replica, as a follower does.
 
 use super::PartitionRestore;
-use super::group_offsets::lowered_offsets;
+use super::group_offsets::group_corrections;
 use futures::TryStreamExt;
 use pyralog_directory::FilledPartition;
 use pyralog_groups::GROUPS_LOG;
@@ -50,7 +50,7 @@ impl PartitionRestore<'_> {
             .remove_before(&log, if manifest.is_tiered { manifest.end } else { manifest.start })
             .await?;
         if self.log.name.as_str() == GROUPS_LOG {
-            writer.append(lowered_offsets(&store, &log, self.directory).await?).await?;
+            writer.append(group_corrections(&store, &log, self.directory).await?).await?;
         }
         Ok(filled)
     }

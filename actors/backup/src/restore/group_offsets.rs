@@ -1,12 +1,15 @@
 //! Lowers the committed offsets that lie after the end of a restored partition. Their consumers would otherwise
-//! skip the next records.
+//! skip the next records. Also aborts the open transactions, because no backup has their records.
 
 use pyralog_directory::Directory;
-use pyralog_groups::{GroupRecord, LogReplay, StoredOffset, StoredState};
+use pyralog_groups::{
+    GroupRecord, LogReplay, PendingChange, StoredOffset, StoredState, TransactionRecord,
+    TransactionState,
+};
 use pyralog_log::{PartitionLog, ReplicaBatch};
 use pyralog_model::{
     ApiError, BATCH_RECORDS_BYTES_MAX, BatchBuilder, ErrorCode, Offset, PartitionNumber,
-    decode_records,
+    TransactionOutcome, decode_records,
 };
 use pyralog_partition::StoreHandle;
 use std::fmt::Display;
@@ -15,21 +18,41 @@ use std::sync::Arc;
 const READ_BYTES: usize = 1 << 20;
 
 /// The batches that continue a restored partition of `__groups`. All other logs must be filled.
-pub(super) async fn lowered_offsets(
+pub(super) async fn group_corrections(
     store: &StoreHandle,
     log: &Arc<PartitionLog>,
     directory: &Directory,
 ) -> Result<Vec<ReplicaBatch>, ApiError> {
     let (state, mut batches) = (replay(store, log).await?, Vec::new());
-    for (base, record) in
-        (log.end().0..).zip(state.checkpoint().filter_map(|it| lowered(it, directory)))
-    {
+    let corrections = state.checkpoint().filter_map(|record| match record {
+        GroupRecord::Transaction(it) => aborted(it).map(GroupRecord::Transaction),
+        _ => lowered(record, directory),
+    });
+    for (base, record) in (log.end().0..).zip(corrections) {
         let (encoded, mut builder) = (record.encode(), BatchBuilder::new());
         builder.push(store.clock().wall().0, Some(&encoded.key), encoded.value.as_deref(), &[]);
         let batch = builder.finish().expect("it has a record");
         batches.push(ReplicaBatch::placed(&batch, Offset(base), log.last_epoch())?);
     }
     Ok(batches)
+}
+
+fn aborted(record: TransactionRecord) -> Option<TransactionRecord> {
+    match record {
+        TransactionRecord::Transaction(name, Some(mut open))
+            if open.state == TransactionState::Ongoing =>
+        {
+            (open.state, open.last_decision) =
+                (TransactionState::Ending(TransactionOutcome::Abort), None);
+            open.producer.epoch = open.producer.epoch.saturating_add(1);
+            Some(TransactionRecord::Transaction(name, Some(open)))
+        }
+        TransactionRecord::Pending(group, producer, PendingChange::Add(id, _)) => {
+            let marker = PendingChange::End(id, TransactionOutcome::Abort, 0);
+            Some(TransactionRecord::Pending(group, producer, marker))
+        }
+        _ => None,
+    }
 }
 
 fn lowered(record: GroupRecord, directory: &Directory) -> Option<GroupRecord> {

@@ -108,10 +108,10 @@ impl Backups {
             return Err(ApiError::new(ErrorCode::RequestInvalid, message));
         }
         let last_log = LogNumber(catalog.next_log.0.saturating_add(SKIPPED_LOGS));
-        self.shen
-            .admin()
-            .change_backup(BackupCommand::BeginClusterRestore { source, last_log })
-            .await
+        let (admin, level) = (self.shen.admin(), self.directory().supported_level());
+        admin.change_backup(BackupCommand::BeginClusterRestore { source, last_log }).await?;
+        // The internal logs may have records that only the latest release can read.
+        admin.require_level(level, "a restore").await
     }
 
     /// Adds the logs and counters that the restore of a cluster still lacks.
