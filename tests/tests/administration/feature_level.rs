@@ -100,6 +100,15 @@ fn a_new_cluster_raises_the_level_with_its_first_log() {
     wait_for_format(&node, 10);
 }
 
+fn start_fixture(name: &str, folder: &Path) -> ServerProcess {
+    let plan = NodePlan::new(&folder.join("data"), &folder.join("output"));
+    unpack_fixture(
+        &Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures").join(name),
+        &plan.data_dir,
+    );
+    NodePlan { role: Role::Both, ..plan }.start().unwrap()
+}
+
 #[test]
 fn the_data_directory_of_each_format_opens_and_keeps_its_level() {
     for (fixture, expect) in [
@@ -109,12 +118,10 @@ fn the_data_directory_of_each_format_opens_and_keeps_its_level() {
         ("format-7", 3),
         ("format-8", 4),
         ("format-9", 5),
+        ("format-10", 6),
     ] {
         let folder = tempfile::tempdir().unwrap();
-        let plan = NodePlan::new(&folder.path().join("data"), &folder.path().join("output"));
-        let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures");
-        unpack_fixture(&fixtures.join(fixture), &plan.data_dir);
-        let node = NodePlan { role: Role::Both, ..plan }.start().unwrap();
+        let node = start_fixture(fixture, folder.path());
         let mut client = KafkaClient::connect(node.plan.kafka()).unwrap();
         let lines = read_values(&mut client, "rides", 0).unwrap().into_iter().map(|(_, line)| line);
         assert!(lines.eq((1..=300).map(|number| format!("old-{number}"))), "{fixture}");
@@ -126,16 +133,33 @@ fn the_data_directory_of_each_format_opens_and_keeps_its_level() {
     }
 }
 
+/// The fixture has a static member that has stopped. Its session begins anew at the start.
+#[test]
+fn a_stored_group_of_the_consumer_protocol_of_format_10_is_read() {
+    let folder = tempfile::tempdir().unwrap();
+    let node = start_fixture("format-10", folder.path());
+    let group = run(node.plan.http(), &["group", "describe", "readers"]);
+    for expected in ["Stable, consumer protocol, epoch 1", "reader-1", "rides 0"] {
+        assert!(group.contains(expected), "{group}");
+    }
+}
+
+/// The last transaction of the fixture is open, and times out after the start.
+#[test]
+fn stored_transactions_of_format_10_keep_their_outcomes() {
+    let folder = tempfile::tempdir().unwrap();
+    let node = start_fixture("format-10-transactions", folder.path());
+    let client = ProgramClient(node.plan.http());
+    client.wait_for_rows("SELECT state FROM sys.transactions", &json!([["CompleteAbort"]]));
+    client.wait_for_rows("SELECT _offset FROM rides ORDER BY 1", &json!([[0], [5]]));
+    client.wait_for_rows("SELECT committed FROM sys.group_offsets", &json!([[1]]));
+}
+
 /// The fixture has a timer that was due when its program was stopped.
 #[test]
 fn stored_messages_and_timers_of_format_9_are_read() {
     let folder = tempfile::tempdir().unwrap();
-    let plan = NodePlan::new(&folder.path().join("data"), &folder.path().join("output"));
-    unpack_fixture(
-        &Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/format-9"),
-        &plan.data_dir,
-    );
-    let node = NodePlan { role: Role::Both, ..plan }.start().unwrap();
+    let node = start_fixture("format-9", folder.path());
     let client = ProgramClient(node.plan.http());
     client.deploy(
         "t",
@@ -151,10 +175,7 @@ fn stored_users_rules_and_quotas_of_format_9_are_read() {
     const RIGHT: &str = "Basic c2hvcDpjb3JyZWN0IGhvcnNl";
     const WRONG: &str = "Basic c2hvcDp3cm9uZyBob3JzZQ==";
     let folder = tempfile::tempdir().unwrap();
-    let plan = NodePlan::new(&folder.path().join("data"), &folder.path().join("output"));
-    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/format-9-users");
-    unpack_fixture(&fixture, &plan.data_dir);
-    let node = NodePlan { role: Role::Both, ..plan }.start().unwrap();
+    let node = start_fixture("format-9-users", folder.path());
     let get = |path, login| {
         http::get_with_header(node.plan.http(), path, ("Authorization", login)).unwrap()
     };
