@@ -460,6 +460,9 @@ impl LogView {
         self.last_epoch = header.epoch;
         self.marks.add_frame(frame);
         let Some(frame) = frame.producer_frame() else { return };
+        if let ProducerFrame::Transactional(batch) = frame {
+            self.forget_removed_transaction(batch.session);
+        }
         self.sessions.apply_frame(&frame);
         if let ProducerFrame::Marker(marker, _) = frame
             && let Some(stored) = self.transactions_of(marker.producer.id).last

@@ -83,7 +83,9 @@ impl Records {
             // A newer record of the key may have arrived after the lookup began, and compaction
             // may have removed the older one before it was read. Then look again.
             let is_compacted = |(id, below): &(PartitionId, Offset)| {
-                store.partition(*id).is_some_and(|log| log.first_dirty_offset() > *below)
+                store
+                    .partition(*id)
+                    .is_some_and(|log| log.first_dirty_offset().min(log.stable_end()) > *below)
             };
             let is_empty = found.iter().all(Vec::is_empty);
             if is_empty && find.before.is_none() && searched.iter().any(is_compacted) {

@@ -117,7 +117,15 @@ impl LogView {
         ProducerTransactions { open: state.open.filter(|open| self.has_records_of(open)), ..state }
     }
 
-    /// A transaction before the log start has ended. Its marker was removed before this replica copied it.
+    /// Keeps the last stable offset from going back when a transaction without records gets a new one.
+    pub(super) fn forget_removed_transaction(&mut self, producer: i64) {
+        if self.transactions_of(producer).open.is_none() {
+            self.sessions.transactions.open.remove(&producer);
+        }
+    }
+
+    /// A transaction before the log start holds no reader. Its marker may have been removed before this
+    /// replica copied it.
     fn has_records_of(&self, open: &OpenTransaction) -> bool {
         open.end > self.log_start
     }

@@ -182,3 +182,15 @@ fn a_snapshot_hides_the_transactions_that_were_not_committed_in_it() {
     (20..1_100).for_each(|transaction| store.end_transaction(1, transaction, Commit));
     assert_eq!(hidden(&store, &open), None);
 }
+
+#[test]
+fn the_stable_offset_stays_when_a_transaction_continues_after_its_records_were_deleted() {
+    let mut store = TestStore::new(small());
+    store.write_in_transaction(1, "a", Some("deleted"));
+    store.write_in_transaction(2, "b", Some("committed"));
+    store.end_transaction(2, 10, Commit);
+    store.seal_segment();
+    store.move_start(P, 1).unwrap();
+    store.write_in_transaction(1, "a", Some("open"));
+    assert_eq!(store.visible(Isolation::ReadCommitted), "b=committed");
+}
