@@ -140,7 +140,7 @@ impl StoredState {
     /// would double its memory.
     pub fn checkpoint(&self) -> impl Iterator<Item = GroupRecord> {
         let records = self.groups.values().map(StoredGroup::record_count).sum::<usize>() as u64;
-        let records = records + self.transactions.records().count() as u64;
+        let records = records + self.transactions.record_count() as u64;
         let groups = self.groups.iter().flat_map(|(name, group)| group.records(name));
         let end = GroupRecord::CheckpointEnds { records };
         std::iter::once(GroupRecord::CheckpointBegins)

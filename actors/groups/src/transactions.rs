@@ -7,6 +7,7 @@ mod routing;
 use crate::groups::Groups;
 use crate::protocol::*;
 use crate::record::StoredTransaction;
+use pyralog_behaviour::Backoff;
 use pyralog_directory::FeatureLevel;
 use pyralog_model::{ApiError, IdBlocks, ProducerEpoch, TransactionId, TransactionSnapshot};
 use pyralog_shen::Shen;
@@ -15,6 +16,8 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 const NAME_BYTES_MAX: usize = 4_096;
+const RETRY_BACKOFF: Backoff =
+    Backoff { first: Duration::from_millis(10), max: Duration::from_millis(500) };
 /// How long the first producer on a node waits until all coordinators have ids.
 const FIRST_LEASE_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -55,12 +58,19 @@ impl Transactions {
             .map_err(routing::unavailable)
     }
 
-    /// Sends `Init` or `End` to a coordinator on this node. Returns the epoch to go on with.
-    pub async fn init_or_end(&self, request: ProducerRequest) -> TransactionResult<ProducerEpoch> {
-        if matches!(request.action, ProducerAction::Init { .. }) {
-            self.ensure_coordinator(&request.name).await?;
-            self.lease_ids_everywhere().await;
-        }
+    /// Sends `Init` to a coordinator on this node. Returns the producer's id and epoch.
+    pub async fn init(&self, request: ProducerRequest) -> TransactionResult<ProducerEpoch> {
+        self.ensure_coordinator(&request.name).await?;
+        self.lease_ids_everywhere().await;
+        self.call_for_epoch(request).await
+    }
+
+    /// Sends `End` to a coordinator on this node. Returns the id and epoch for the next transaction.
+    pub async fn end(&self, request: ProducerRequest) -> TransactionResult<ProducerEpoch> {
+        self.call_for_epoch(request).await
+    }
+
+    async fn call_for_epoch(&self, request: ProducerRequest) -> TransactionResult<ProducerEpoch> {
         match self
             .call_here(self.coordinator_of(&request.name)?, TransactionRequest::Producer(request))
             .await?
@@ -164,7 +174,7 @@ impl Transactions {
 
     /// Asks the Obelisks until they answer.
     pub(crate) async fn lease_ids(&self, last: &IdBlocks) -> IdBlocks {
-        let mut pauses = RetryPauses::default();
+        let mut failures = 0;
         loop {
             match self.shen.admin().lease_id_blocks(last).await {
                 Ok(blocks) => return blocks,
@@ -172,7 +182,8 @@ impl Transactions {
                     tracing::debug!(%error, "a coordinator of transactions gets no new ids for now")
                 }
             }
-            pauses.pause().await;
+            failures += 1;
+            sleep(RETRY_BACKOFF.delay(failures)).await;
         }
     }
 
@@ -193,19 +204,8 @@ impl Transactions {
         check_name(name)?;
         match self.may_have_transactions()? {
             true => Ok(self.groups.coordinator_of(name)),
-            false => Err(routing::away().into()),
+            false => Err(routing::coordinator_unavailable().into()),
         }
-    }
-}
-
-/// The pauses between attempts, which double up to half a second.
-#[derive(Default)]
-struct RetryPauses(Duration);
-
-impl RetryPauses {
-    async fn pause(&mut self) {
-        self.0 = (self.0 * 2).clamp(Duration::from_millis(10), Duration::from_millis(500));
-        sleep(self.0).await;
     }
 }
 

@@ -58,7 +58,7 @@ impl RestartStrategy {
     }
 }
 
-/// The delay before a restart: `first`, doubled with each consecutive failure, at most `max`.
+/// The delay before a restart or a retry: `first`, doubled with each consecutive failure, at most `max`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Backoff {
     /// The delay after the first failure.
@@ -77,7 +77,7 @@ impl Default for Backoff {
 
 impl Backoff {
     /// The delay after `failures` consecutive failures; `failures` counts from 1.
-    pub(crate) fn delay(&self, failures: u32) -> Duration {
+    pub fn delay(&self, failures: u32) -> Duration {
         let doublings = failures.saturating_sub(1).min(31);
         self.first.saturating_mul(1 << doublings).min(self.max)
     }

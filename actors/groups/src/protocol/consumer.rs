@@ -187,7 +187,7 @@ pub struct DescribedConsumer {
     pub member: String,
     /// The member epoch.
     pub epoch: i32,
-    /// What the client has sent.
+    /// The member's identity, settings and subscription.
     pub profile: crate::record::ConsumerProfile,
     /// The partitions that the member may read.
     pub assignment: Vec<AssignedTopic>,

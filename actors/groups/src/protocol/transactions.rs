@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use thiserror::Error;
 
-/// What a transaction writes to.
+/// A partition or a group that takes part in a transaction.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Participant {
     /// A partition gets records.
@@ -28,11 +28,11 @@ pub struct ProducerRequest {
     pub name: String,
     /// The client's end of its connection. Only the requests of the old protocol need it.
     pub connection: Option<SocketAddr>,
-    /// What the producer wants.
+    /// The requested operation.
     pub action: ProducerAction,
 }
 
-/// What a producer wants.
+/// An operation on a transactional id.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ProducerAction {
     /// Aborts the open transaction and fences earlier instances. The response is `Producer`.
@@ -147,7 +147,7 @@ pub enum TransactionError {
     /// The request must be sent again.
     #[error("the coordinator is not ready for this request; send it again")]
     Concurrent,
-    /// The epoch is over.
+    /// A later epoch has replaced that of the producer.
     #[error("another producer has this transactional id now, or the transaction has timed out")]
     Fenced,
     /// The transactional id is unknown, or has another producer id.

@@ -29,7 +29,7 @@ pub struct StoredConsumer {
     pub previous_epoch: i32,
     /// True for a static member that has left and may return.
     pub is_away: bool,
-    /// What the client has sent.
+    /// The member's identity, settings and subscription.
     pub profile: ConsumerProfile,
     /// The partitions that the member may read.
     #[serde(serialize_with = "encode_partitions", deserialize_with = "decode_partitions")]

@@ -26,6 +26,7 @@ mod reconciliation;
 
 use super::GroupCoordinator;
 use super::context::CoordinatorContext;
+use super::member::millis;
 use crate::log_catalog::{LogCatalog, TopicIdPartition};
 use crate::protocol::GroupState;
 use crate::record::StoredConsumer;
@@ -33,7 +34,6 @@ use persistence::Changes;
 use pyralog_env::MonotonicTime;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
 /// The protocol type of consumers in the classic protocol.
 pub(super) const PROTOCOL_TYPE: &str = "consumer";
@@ -110,8 +110,4 @@ impl GroupCoordinator {
             group.save(&mut self.context);
         }
     }
-}
-
-fn millis(duration: Duration) -> u32 {
-    u32::try_from(duration.as_millis()).unwrap_or(u32::MAX)
 }

@@ -126,6 +126,12 @@ impl CoordinatorContext {
         self.timers.set(timer, self.now.monotonic + after);
     }
 
+    /// An entry has expired if its time, in milliseconds since 1970, is at most the result.
+    pub(super) fn expiry_cutoff_ms(&self, retention: Duration) -> i64 {
+        let retention_ms = i64::try_from(retention.as_millis()).unwrap_or(i64::MAX);
+        self.now.wall.earliest.0.saturating_sub(retention_ms)
+    }
+
     /// True if this bug is planted.
     pub(super) fn has(&self, mutation: GroupMutation) -> bool {
         self.mutation.is(mutation)

@@ -193,7 +193,7 @@ pub enum CoordinatorEffect {
         name: String,
         /// The marker.
         marker: TransactionMarker,
-        /// Those that need it.
+        /// The partitions and groups of the transaction.
         participants: Vec<Participant>,
     },
     /// Ask the Obelisks for blocks of ids above these, until they answer.

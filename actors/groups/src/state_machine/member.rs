@@ -118,7 +118,6 @@ impl GroupMemberState {
     }
 
     pub(super) fn to_stored(&self, member: &str) -> StoredMember {
-        let millis = |duration: Duration| u32::try_from(duration.as_millis()).unwrap_or(u32::MAX);
         let protocols = self.protocols.iter().cloned();
         StoredMember {
             member: member.to_owned(),
@@ -199,4 +198,9 @@ impl Deref for MemberProtocols {
 
 pub(super) fn protocol_bytes(protocols: &[(String, Bytes)]) -> usize {
     protocols.iter().map(|(name, metadata)| name.len() + metadata.len()).sum()
+}
+
+/// A timeout in milliseconds, as records store it.
+pub(super) fn millis(duration: Duration) -> u32 {
+    u32::try_from(duration.as_millis()).unwrap_or(u32::MAX)
 }

@@ -163,9 +163,7 @@ impl GroupCoordinator {
             self.groups.remove(name);
             return;
         };
-        let retention = self.context.settings.offsets_retention.as_millis();
-        let retention_ms = i64::try_from(retention).unwrap_or(i64::MAX);
-        let oldest = self.context.now.wall.earliest.0.saturating_sub(retention_ms);
+        let oldest = self.context.expiry_cutoff_ms(self.context.settings.offsets_retention);
         let expired =
             group.offsets.iter().filter(|(_, offset)| offset.at_ms.max(since_ms) <= oldest);
         let expired: Vec<_> = expired.map(|(partition, _)| partition.clone()).collect();

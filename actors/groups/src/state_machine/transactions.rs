@@ -178,10 +178,8 @@ impl GroupCoordinator {
 
     /// Forgets the transactional ids and the markers of groups that have been idle for too long.
     pub(super) fn expire_transactions(&mut self) {
-        let expiration_ms =
-            i64::try_from(self.context.settings.transactions.id_expiration.as_millis());
         let oldest_ms =
-            self.context.now.wall.earliest.0.saturating_sub(expiration_ms.unwrap_or(i64::MAX));
+            self.context.expiry_cutoff_ms(self.context.settings.transactions.id_expiration);
         let idle = self
             .stored
             .transactions
@@ -196,7 +194,7 @@ impl GroupCoordinator {
         self.expire_markers(oldest_ms);
     }
 
-    /// Does what is due, and decides the waiting requests in their order.
+    /// Handles a timeout or a delayed write. Then decides the waiting requests in their order.
     pub(super) fn advance_transaction(&mut self, name: &str) {
         let now = self.context.now.monotonic;
         while !self.transactions.running(name).is_writing {

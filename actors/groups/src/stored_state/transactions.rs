@@ -20,7 +20,7 @@ pub(crate) struct StoredTransactions {
     pub(crate) bytes: usize,
 }
 
-/// What a group knows about the transactions of one producer.
+/// The last marker and the pending offsets of one producer in a group.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct PendingOffsets {
     pub(crate) last_marker: TransactionId,
@@ -62,6 +62,21 @@ impl StoredTransactions {
         let producers =
             self.pending.range((group.to_owned(), i64::MIN)..=(group.to_owned(), i64::MAX));
         producers.map(|((_, producer), pending)| (*producer, pending))
+    }
+
+    /// The transaction in which a producer has pending offsets for a group.
+    pub(crate) fn open_in_group(&self, group: &str, producer: i64) -> Option<TransactionId> {
+        let (id, _) = self.pending.get(&(group.to_owned(), producer))?.open.as_ref()?;
+        Some(*id)
+    }
+
+    /// The number of records that `records` returns.
+    pub(super) fn record_count(&self) -> usize {
+        let open = self.pending.values().filter(|it| it.open.is_some()).count();
+        usize::from(self.ids != IdBlocks::default())
+            + self.by_name.len()
+            + self.pending.len()
+            + open
     }
 
     /// The records for a checkpoint. Each one leaves this state unchanged, as an incomplete checkpoint must.

@@ -1,6 +1,6 @@
 //! Sends the marker of a transaction to its participants, in one call for each node.
 
-use super::{RetryPauses, Transactions};
+use super::{RETRY_BACKOFF, Transactions};
 use crate::protocol::{Participant, TransactionRequest};
 use futures::future::join_all;
 use pyralog_cluster::{CallServiceId, NodeRequest};
@@ -8,7 +8,7 @@ use pyralog_model::{ApiError, ClusterBug, NodeNumber, PartitionId, TransactionMa
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 /// After this time a participant counts as failed, so that it does not delay the next attempt for others.
 const MARKER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -40,7 +40,7 @@ impl Transactions {
         marker: TransactionMarker,
         mut participants: Vec<Participant>,
     ) {
-        let mut pauses = RetryPauses::default();
+        let mut failures = 0;
         loop {
             let mut by_node: BTreeMap<Option<NodeNumber>, Vec<Participant>> = BTreeMap::new();
             for participant in participants.into_iter().filter(|it| self.needs_marker(it)) {
@@ -58,7 +58,8 @@ impl Transactions {
             if participants.is_empty() || ClusterBug::FailedMarkerCounts.is_planted() {
                 return;
             }
-            pauses.pause().await;
+            failures += 1;
+            sleep(RETRY_BACKOFF.delay(failures)).await;
         }
     }
 

@@ -1,6 +1,6 @@
 //! Sends requests to the coordinators of transactions, on this node and on others.
 
-use super::{RetryPauses, Transactions, unexpected};
+use super::{RETRY_BACKOFF, Transactions, unexpected};
 use crate::GROUPS_LOG;
 use crate::cluster_groups::api_error;
 use crate::protocol::*;
@@ -11,7 +11,7 @@ use pyralog_model::{ApiError, ErrorCode, NodeNumber, PartitionId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 /// How long a request to all coordinators is repeated. A failover usually takes a second.
 const FAILOVER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -45,7 +45,7 @@ impl Transactions {
         request: TransactionRequest,
     ) -> TransactionResult {
         if number >= self.groups.logs().coordinators() {
-            return Err(away().into());
+            return Err(coordinator_unavailable().into());
         }
         match self
             .groups
@@ -65,7 +65,10 @@ impl Transactions {
     ) -> TransactionResult {
         let node = self.shen.view().served_elsewhere(self.partition_of(number)?);
         let responses = timeout(CONSENT_TIMEOUT, self.call_on(node, vec![number], &request)).await;
-        responses.or(Err(away()))??.pop().ok_or_else(|| away().into())
+        responses
+            .or(Err(coordinator_unavailable()))??
+            .pop()
+            .ok_or_else(|| coordinator_unavailable().into())
     }
 
     /// The responses of the coordinators that this node has.
@@ -110,7 +113,7 @@ impl Transactions {
         &self,
         request: &TransactionRequest,
     ) -> TransactionResult<Vec<TransactionResponse>> {
-        let (began, mut pauses) = (Instant::now(), RetryPauses::default());
+        let (began, mut failures) = (Instant::now(), 0);
         loop {
             let mut by_node: BTreeMap<Option<NodeNumber>, Vec<u32>> = BTreeMap::new();
             for number in 0..self.groups.logs().coordinators() {
@@ -124,7 +127,10 @@ impl Transactions {
             )
             .await
             {
-                Err(_) if began.elapsed() < FAILOVER_TIMEOUT => pauses.pause().await,
+                Err(_) if began.elapsed() < FAILOVER_TIMEOUT => {
+                    failures += 1;
+                    sleep(RETRY_BACKOFF.delay(failures)).await;
+                }
                 responses => return Ok(responses?.into_iter().flatten().collect()),
             }
         }
@@ -132,7 +138,10 @@ impl Transactions {
 
     /// The partition of `__groups` that a coordinator has.
     pub(super) fn partition_of(&self, number: u32) -> Result<PartitionId, ApiError> {
-        Ok(PartitionId::new(self.groups.logs().log_number(GROUPS_LOG).ok_or_else(away)?.0, number))
+        Ok(PartitionId::new(
+            self.groups.logs().log_number(GROUPS_LOG).ok_or_else(coordinator_unavailable)?.0,
+            number,
+        ))
     }
 
     /// `node` is `None` for this node.
@@ -155,6 +164,6 @@ pub(super) fn unavailable(error: GroupError) -> TransactionError {
     api_error(error).into()
 }
 
-pub(super) fn away() -> ApiError {
+pub(super) fn coordinator_unavailable() -> ApiError {
     ApiError::unavailable("the coordinator of the transaction")
 }

@@ -106,11 +106,11 @@ impl ConsumeStream {
 
     async fn wait_for_records(&mut self) -> Result<(), HttpError> {
         let waiting = self.partitions.iter_mut().filter_map(|partition| match &mut partition.end {
-            ReadEnd::Never(high_watermark) => Some((partition.id, high_watermark)),
+            ReadEnd::Never(stable_end) => Some((partition.id, stable_end)),
             ReadEnd::Before(_) => None,
         });
-        let changes = waiting.map(|(id, high_watermark)| {
-            async move { high_watermark.changed().await.map_err(|_| id) }.boxed()
+        let changes = waiting.map(|(id, stable_end)| {
+            async move { stable_end.changed().await.map_err(|_| id) }.boxed()
         });
         let (outcome, ..) = select_all(changes).await;
         let Err(stopped) = outcome else { return Ok(()) };

@@ -56,7 +56,7 @@ pub(crate) async fn handle(
             let init = async {
                 request.authorize_transactional_id(name)?;
                 let (name, connection) = (name.to_owned(), Some(addresses.client));
-                context.transactions.init_or_end(ProducerRequest { name, connection, action }).await
+                context.transactions.init(ProducerRequest { name, connection, action }).await
             };
             Box::pin(init)
                 .await

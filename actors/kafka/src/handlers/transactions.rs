@@ -179,7 +179,7 @@ pub(crate) async fn end(
     let ended = async {
         call.authorize()?;
         let end = call.with(ProducerAction::End { producer: call.producer, outcome, raises_epoch });
-        context.transactions.init_or_end(end).await.map_err(|error| call.code(&error))
+        context.transactions.end(end).await.map_err(|error| call.code(&error))
     };
     let (ended, mut out) = (ended.await, WireWriter::new(request.is_flexible(), 24));
     out.i32(0); // throttle time

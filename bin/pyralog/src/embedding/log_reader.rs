@@ -86,7 +86,7 @@ struct ReadCursor {
     returned: u64,
     /// Where the next read of the partition begins.
     read: u64,
-    /// The high watermark, as far as it is known.
+    /// The last stable offset, as far as it is known.
     end: u64,
 }
 

@@ -61,10 +61,8 @@ impl GroupCoordinator {
         results: Option<Vec<Result<(), GroupError>>>,
     ) {
         self.transactions.offset_writes -= 1;
-        let pending = self.stored.transactions.pending.get(&(added.group, added.producer));
-        let is_open = pending
-            .and_then(|it| it.open.as_ref())
-            .is_some_and(|(open, _)| *open == added.transaction);
+        let open = self.stored.transactions.open_in_group(&added.group, added.producer);
+        let is_open = open == Some(added.transaction);
         // If the marker came first, the producer repeats the request, and its coordinator names the cause.
         self.context.respond(
             caller,
@@ -150,17 +148,7 @@ impl GroupCoordinator {
 
     /// `LateGroupMessagesCount` takes any message for one of the open transaction.
     fn with_planted_bug(&self, group: &str, producer: i64, sent: TransactionId) -> TransactionId {
-        let open = || {
-            Some(
-                self.stored
-                    .transactions
-                    .pending
-                    .get(&(group.to_owned(), producer))?
-                    .open
-                    .as_ref()?
-                    .0,
-            )
-        };
+        let open = || self.stored.transactions.open_in_group(group, producer);
         self.context.has(GroupMutation::LateGroupMessagesCount).then(open).flatten().unwrap_or(sent)
     }
 

@@ -21,7 +21,7 @@ pub(super) struct SimPartition {
     stored: BTreeSet<usize>,
 }
 
-/// Who waits for a response of the coordinator.
+/// The sender of a request that the coordinator has not answered yet.
 #[derive(Debug)]
 pub(super) enum Caller {
     Producer(SentStep),
