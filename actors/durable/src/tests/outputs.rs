@@ -11,8 +11,12 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
 use pyralog_directory::DirectoryCommand;
 use pyralog_messaging::{BodyFormat, Envelope};
-use pyralog_model::{ApiError, CleanupPolicy, ErrorCode, PartitionId, partition_of};
+use pyralog_model::{
+    ApiError, BatchBuilder, CleanupPolicy, ErrorCode, LogSettings, PartitionId, TransactionId,
+    partition_of, with_transactional_bit,
+};
 use pyralog_pharaoh::simulated::SimBehaviour;
+use pyralog_shen::{ProducedBatches, ValidatedAppend};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -138,6 +142,39 @@ async fn outputs_are_not_appended_again_to_a_log_that_forgot_their_session() {
     node.kill().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn outputs_behind_an_open_transaction_are_not_appended_again() {
+    let mut machine = Machine::new(1);
+    machine.settings.producer_id_expiration = Duration::from_millis(10);
+    let node = machine.start_bank().await;
+    let (ada, records) = (node.actors.durable::<Account>("ada"), node.shen.records());
+    let id =
+        PartitionId::new(node.shen.view().log("ledger").unwrap().number.0, partition_of(b"ada", 2));
+    open_transaction(&node, id).await;
+    let deposit = async |id| {
+        ada.call(Transfer { id, cents: 1 }, TIMEOUT).await.unwrap();
+        eventually("outputs", async || node.actors.metrics().outputs_waiting == 0).await;
+    };
+    deposit(1).await;
+    deposit(2).await;
+    restart_with_expired_session(&node, id, machine.settings.producer_id_expiration).await;
+    deposit(3).await;
+    records.abort_orphan(records.open_transactions()[0]).await.unwrap();
+    assert_eq!(node.delivered("ledger").await, ["1 1 1", "2 2 1", "3 3 1"]);
+    node.kill().await;
+}
+
+async fn open_transaction(node: &TestNode, id: PartitionId) {
+    let mut batch = BatchBuilder::new();
+    batch.push(node.store.clock().wall().0, None, Some(b"open"), &[]);
+    let batch = with_transactional_bit(&batch.finish_for(1 << 50, 0, 0).unwrap(), true);
+    let batches =
+        ProducedBatches::split(batch, &LogSettings::default()).unwrap().validate().unwrap();
+    let consent = Some(TransactionId(1));
+    let append = ValidatedAppend { batches, waits_for_copies: true, refused: None, consent };
+    node.shen.records().append_validated(id, append).await.unwrap().await.unwrap();
+}
+
 /// Appends one record to `copies`, with the command as its timestamp.
 struct Copier;
 
@@ -185,7 +222,8 @@ async fn restart_with_expired_session(node: &TestNode, id: PartitionId, expirati
     let target = node.store.partition(id).unwrap();
     eventually("the session expires", async || {
         target.expire_idle_sessions(node.store.clock().monotonic(), expiration);
-        target.session_count() == 0
+        // The session of an open transaction never expires.
+        target.session_count() == target.open_transactions().len()
     })
     .await;
     node.kill_shards().await;
