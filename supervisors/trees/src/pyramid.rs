@@ -44,9 +44,8 @@ use tokio::sync::watch;
 /// For the store to return its handle, and to stop.
 const STORE_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// More than the default, because the Pyramid has more children than the default has restarts.
-const INTENSITY: RestartIntensity =
-    RestartIntensity { restarts_max: 12, period: Duration::from_secs(10) };
+/// Within this time, the Pyramid allows as many restarts as it has children.
+const RESTART_PERIOD: Duration = Duration::from_secs(10);
 
 /// The settings of the Pyramid on this node.
 pub struct PyramidArguments {
@@ -232,8 +231,10 @@ pub(crate) fn pyramid_child(
     ];
     // It comes last, so that its failure closes no connection.
     children.extend(backups.as_ref().map(Backups::child));
+    let intensity =
+        RestartIntensity { restarts_max: children.len() as u32, period: RESTART_PERIOD };
     let child = ChildSpec::supervisor("pyramid", move |_| {
-        SupervisorSpec::rest_for_one(children.clone()).intensity(INTENSITY)
+        SupervisorSpec::rest_for_one(children.clone()).intensity(intensity)
     });
     (child, PyramidHandles { shen, groups, durable, queries, programs, backups, gauges, kafka })
 }
