@@ -7,6 +7,7 @@ use crate::server::HttpArguments;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use pyralog_access::{Caller, QuotaKind};
+use pyralog_api::Readiness;
 use pyralog_model::ErrorCode;
 use pyralog_shen::Shen;
 use std::convert::Infallible;
@@ -52,6 +53,12 @@ impl HttpContext {
             caller: Caller::default(),
             stopping,
         }
+    }
+
+    /// A copy of the readiness. A `borrow` holds a lock to the end of its statement, so a second
+    /// one there can deadlock with a writer.
+    pub fn current_readiness(&self) -> Readiness {
+        *self.readiness.borrow()
     }
 
     /// Waits until the server is stopped. Returns the error that ends open streams.

@@ -12,7 +12,7 @@ pub async fn live() -> &'static str {
 
 /// `GET /startupz`: 200 after the recovery, also if the node has failed since.
 pub async fn started(State(context): State<HttpContext>) -> (StatusCode, String) {
-    let readiness = *context.readiness.borrow();
+    let readiness = context.current_readiness();
     check_response(readiness != Readiness::Starting, &context)
 }
 
@@ -22,13 +22,13 @@ pub async fn ready(State(context): State<HttpContext>) -> (StatusCode, String) {
         let reason = format!("not ready: the disk has not answered for {} s\n", hang.as_secs());
         return (StatusCode::SERVICE_UNAVAILABLE, reason);
     }
-    let readiness = *context.readiness.borrow();
+    let readiness = context.current_readiness();
     check_response(readiness == Readiness::Ready, &context)
 }
 
 fn check_response(is_ok: bool, context: &HttpContext) -> (StatusCode, String) {
     let status = if is_ok { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-    let readiness = *context.readiness.borrow();
+    let readiness = context.current_readiness();
     // The reason names other nodes, and probes have no login.
     match waits_for(context).filter(|_| !context.access.is_secure()) {
         None => (status, format!("{readiness}\n")),
@@ -38,13 +38,13 @@ fn check_response(is_ok: bool, context: &HttpContext) -> (StatusCode, String) {
 
 /// Returns what a starting node waits for. `None` if it is only the recovery of its own data.
 pub fn waits_for(context: &HttpContext) -> Option<String> {
-    if *context.readiness.borrow() == Readiness::Copying {
+    if context.current_readiness() == Readiness::Copying {
         return Some(
             "the copies of this node are not in sync yet; see `pyralog status`".to_owned(),
         );
     }
     let state = context.pharaoh.state();
-    if *context.readiness.borrow() != Readiness::Starting || state.membership.is_some() {
+    if context.current_readiness() != Readiness::Starting || state.membership.is_some() {
         return None;
     }
     let names: Vec<_> = state.endpoints.iter().map(|endpoint| endpoint.name.as_str()).collect();

@@ -58,7 +58,7 @@ fn write_node(context: &HttpContext, page: &mut PrometheusPage) {
     let info = &context.node_info;
     page.family("pyralog_build_info", "gauge", "Always 1. The labels have version and role.");
     page.value("pyralog_build_info", &[("version", &info.version), ("role", &info.role)], 1);
-    let is_ready = *context.readiness.borrow() == Readiness::Ready;
+    let is_ready = context.current_readiness() == Readiness::Ready;
     let uptime = context.clock.monotonic().since(info.started).as_secs_f64();
     page.metrics(&[
         ("pyralog_ready", "gauge", "1 while the node serves.", &u8::from(is_ready)),

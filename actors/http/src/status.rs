@@ -62,7 +62,7 @@ pub async fn status(context: HttpContext) -> Json<StatusResponse> {
     Json(StatusResponse {
         version: info.version.clone(),
         role: info.role.clone(),
-        readiness: *context.readiness.borrow(),
+        readiness: context.current_readiness(),
         waits_for: health::waits_for(&context),
         node: info.name.clone(),
         number: number.map(|number| number.0),

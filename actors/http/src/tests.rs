@@ -242,6 +242,25 @@ async fn unreachable_obelisk_is_reported() {
     assert!(page.contains("pyralog_sessions_total 0"), "{page}");
 }
 
+#[test]
+fn the_status_does_not_deadlock_with_a_change_of_the_readiness() {
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let (done, finished) = std::sync::mpsc::channel();
+    runtime.spawn(async move {
+        let server = TestServer::new();
+        let readiness = server.readiness.clone();
+        tokio::task::spawn_blocking(move || while readiness.send(Readiness::Ready).is_ok() {});
+        for _ in 0..500 {
+            assert_eq!(server.text("GET", "/v1/status", "").await.0, 200);
+        }
+        done.send(()).unwrap();
+    });
+    let outcome = finished.recv_timeout(std::time::Duration::from_secs(60));
+    // A plain drop would wait for blocked threads.
+    runtime.shutdown_background();
+    outcome.unwrap();
+}
+
 #[tokio::test]
 async fn strict_timestamps_and_transaction_ids_increase() {
     let server = TestServer::new();
