@@ -13,7 +13,7 @@ pub async fn live() -> &'static str {
 /// `GET /startupz`: 200 after the recovery, also if the node has failed since.
 pub async fn started(State(context): State<HttpContext>) -> (StatusCode, String) {
     let readiness = context.current_readiness();
-    check_response(readiness != Readiness::Starting, &context)
+    check_response(readiness != Readiness::Starting, readiness, &context)
 }
 
 /// `GET /readyz`: 200 while the node serves.
@@ -23,28 +23,31 @@ pub async fn ready(State(context): State<HttpContext>) -> (StatusCode, String) {
         return (StatusCode::SERVICE_UNAVAILABLE, reason);
     }
     let readiness = context.current_readiness();
-    check_response(readiness == Readiness::Ready, &context)
+    check_response(readiness == Readiness::Ready, readiness, &context)
 }
 
-fn check_response(is_ok: bool, context: &HttpContext) -> (StatusCode, String) {
+fn check_response(
+    is_ok: bool,
+    readiness: Readiness,
+    context: &HttpContext,
+) -> (StatusCode, String) {
     let status = if is_ok { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-    let readiness = context.current_readiness();
     // The reason names other nodes, and probes have no login.
-    match waits_for(context).filter(|_| !context.access.is_secure()) {
+    match waits_for(readiness, context).filter(|_| !context.access.is_secure()) {
         None => (status, format!("{readiness}\n")),
         Some(reason) => (status, format!("{readiness}: {reason}\n")),
     }
 }
 
 /// Returns what a starting node waits for. `None` if it is only the recovery of its own data.
-pub fn waits_for(context: &HttpContext) -> Option<String> {
-    if context.current_readiness() == Readiness::Copying {
+pub fn waits_for(readiness: Readiness, context: &HttpContext) -> Option<String> {
+    if readiness == Readiness::Copying {
         return Some(
             "the copies of this node are not in sync yet; see `pyralog status`".to_owned(),
         );
     }
     let state = context.pharaoh.state();
-    if context.current_readiness() != Readiness::Starting || state.membership.is_some() {
+    if readiness != Readiness::Starting || state.membership.is_some() {
         return None;
     }
     let names: Vec<_> = state.endpoints.iter().map(|endpoint| endpoint.name.as_str()).collect();

@@ -59,11 +59,12 @@ pub async fn status(context: HttpContext) -> Json<StatusResponse> {
         up: endpoint.up,
         error: endpoint.last_error,
     };
+    let readiness = context.current_readiness();
     Json(StatusResponse {
         version: info.version.clone(),
         role: info.role.clone(),
-        readiness: context.current_readiness(),
-        waits_for: health::waits_for(&context),
+        readiness,
+        waits_for: health::waits_for(readiness, &context),
         node: info.name.clone(),
         number: number.map(|number| number.0),
         cluster: directory.cluster().map(|cluster| cluster.to_string()),
