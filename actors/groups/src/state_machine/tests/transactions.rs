@@ -40,7 +40,10 @@ impl Fixture {
     }
 
     fn act(&mut self, name: &str, action: ProducerAction) -> TransactionResult {
-        let request = ProducerRequest { name: name.into(), connection: None, action };
+        self.send(ProducerRequest { name: name.into(), connection: None, action })
+    }
+
+    fn send(&mut self, request: ProducerRequest) -> TransactionResult {
         let caller = self.call(GroupRequest::Transaction(TransactionRequest::Producer(request)));
         self.run_tasks();
         match self.take_response(caller) {
@@ -215,4 +218,24 @@ fn a_deletion_takes_the_pending_offsets_too() {
         fixture.end_transaction(producer, Commit).unwrap();
         assert_eq!(fixture.committed(), None);
     }
+}
+
+#[test]
+fn an_abort_after_a_commit_succeeds_only_if_its_client_has_tried_to_begin_again() {
+    let mut fixture = Fixture::new();
+    let producer = fixture.init_producer("t").unwrap();
+    let mut send = |port: u16, action| {
+        let connection = Some(([127, 0, 0, 1], port).into());
+        fixture.send(ProducerRequest { name: "t".into(), connection, action }).err()
+    };
+    let add = || ProducerAction::Add(producer, [Participant::Group("g".into())].into());
+    let end = |outcome| ProducerAction::End { producer, outcome, raises_epoch: false };
+    assert_eq!(
+        [send(1, add()), send(1, add()), send(1, end(Commit))],
+        [Some(TransactionError::Concurrent), None, None]
+    );
+    assert_eq!(send(1, end(Abort)), Some(TransactionError::InvalidState));
+    assert_eq!(send(2, add()), Some(TransactionError::Concurrent));
+    assert_eq!(send(1, end(Abort)), Some(TransactionError::InvalidState));
+    assert_eq!(send(2, end(Abort)), None);
 }

@@ -12,6 +12,7 @@ use crate::protocol::{
     Participant, ProducerAction, ProducerRequest, TransactionError, TransactionResult,
 };
 use crate::state_machine::context::CoordinatorContext;
+use pyralog_model::TransactionOutcome;
 use std::net::SocketAddr;
 
 /// A producer usually sends offsets to one group.
@@ -20,6 +21,8 @@ const GROUPS_MAX: usize = 8;
 #[derive(Debug, Default)]
 pub(super) struct ProducerConnections {
     to_coordinator: Option<SocketAddr>,
+    /// The connection whose `Add` was refused, until the next `Add` or commit.
+    of_refused_add: Option<SocketAddr>,
     /// The most recent one is the last.
     to_groups: Vec<(Participant, SocketAddr)>,
     /// No other group has got offsets in this epoch. A coordinator that has taken over cannot know that.
@@ -54,12 +57,25 @@ impl ProducerConnections {
         }
     }
 
+    /// True if the client has tried in vain to begin its next transaction. librdkafka aborts without waiting
+    /// for that answer. Such an abort does not contradict the last commit.
+    pub(super) fn follows_refused_add(&self, request: &ProducerRequest) -> bool {
+        request.connection.is_some() && request.connection == self.of_refused_add
+    }
+
     pub(super) fn remember(&mut self, request: &ProducerRequest, result: &TransactionResult) {
         let (Some(connection), Ok(_) | Err(TransactionError::Concurrent)) =
             (request.connection, result)
         else {
             return;
         };
+        match &request.action {
+            ProducerAction::Add(..) => self.of_refused_add = result.is_err().then_some(connection),
+            ProducerAction::End { outcome: TransactionOutcome::Commit, .. } => {
+                self.of_refused_add = None
+            }
+            _ => {}
+        }
         match &request.action {
             ProducerAction::Verify(_, groups) => {
                 self.to_groups.retain(|(group, _)| !groups.contains(group));
@@ -73,6 +89,7 @@ impl ProducerConnections {
             ProducerAction::Init { .. } if result.is_ok() => {
                 *self = ProducerConnections {
                     to_coordinator: Some(connection),
+                    of_refused_add: None,
                     to_groups: Vec::new(),
                     knows_all_groups: true,
                 };

@@ -69,6 +69,15 @@ impl DecisionContext<'_> {
             (ProducerAction::Verify(producer, participants), Some(current)) => {
                 self.verify(current, *producer, participants)
             }
+            (
+                ProducerAction::End { producer, outcome: Abort, raises_epoch: false },
+                Some(current),
+            ) if connections.follows_refused_add(request)
+                && current.producer == *producer
+                && matches!(current.state, Ending(Commit) | Ended(Commit)) =>
+            {
+                Ok(Decision::Answer(Ok(Producer(*producer))))
+            }
             (ProducerAction::End { producer, outcome, raises_epoch }, Some(current)) => {
                 self.end(current, *producer, *outcome, *raises_epoch)
             }
