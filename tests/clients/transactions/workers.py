@@ -9,6 +9,7 @@ from itertools import count
 from pathlib import Path
 
 from nodes import TIMEOUT_S
+from scenario.runner import tail
 from tiering.cluster import Cluster
 
 # A worker ends with this code after an error that the faults explain.
@@ -43,7 +44,9 @@ class Workers:
         with self.lock:
             for name, process in self.current.items():
                 if (code := process.poll()) is not None:
-                    assert code in (EXIT_RESTART, -signal.SIGKILL), f"{name} has ended with {code}"
+                    assert code in (EXIT_RESTART, -signal.SIGKILL), (
+                        f"{name} has ended with {code}: {tail(self.folder / f'{name}.log', 1)}"
+                    )
                     self.current[name] = self.spawn(name)
 
     def kill(self, name: str) -> None:

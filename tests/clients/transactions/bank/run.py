@@ -41,8 +41,12 @@ def transfers_are_atomic(seed: int, site: Site) -> None:
         Log(cluster, name).create(settings, partitions=PARTITIONS, schema=SCHEMA) for name in LOGS
     ]
     transfers = [deposit(cluster)]
+    names = [f"teller-{seed}-{at}" for at in range(TELLERS)]
+    # On a busy machine, the first producer does not wait until all coordinators have their ids.
+    for name in names:
+        transactional_producer(cluster.bootstrap(), name)
     kill_obelisk_if_even(cluster, seed)
-    tellers = Workers(cluster, teller.__name__, [f"teller-{seed}-{at}" for at in range(TELLERS)])
+    tellers = Workers(cluster, teller.__name__, names)
     auditors = [Auditor(node) for node in cluster.running()]
     with closing(Reader(cluster.bootstrap(), LOGS, PARTITIONS)) as reader:
         with repeating(0.3, reader.poll, *(auditor.query for auditor in auditors)):
