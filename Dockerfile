@@ -2,7 +2,7 @@
 #
 #   docker build --tag pyralog .
 #   docker run --volume pyralog:/var/lib/pyralog \
-#       --publish 127.0.0.1:9092:9092 --publish 127.0.0.1:8080:8080 \
+#       --publish 127.0.0.1:9092:9092 --publish 127.0.0.1:8080:8080 --publish 127.0.0.1:5433:5433 \
 #       --env PYRALOG_PYRAMID_ADVERTISED_ADDR=127.0.0.1:9092 pyralog
 #
 # The advertised address is the address at which Kafka clients reach the published port.
@@ -31,10 +31,10 @@ ENV HOME=/var/lib/pyralog
 USER 10001:10001
 WORKDIR /var/lib/pyralog
 VOLUME /var/lib/pyralog
-# Kafka and HTTP.
-EXPOSE 9092 8080
+# Kafka, HTTP and PostgreSQL.
+EXPOSE 9092 8080 5433
 
 ENTRYPOINT ["pyralog"]
 # A published port cannot reach the container's loopback address. Without --insecure, clients need TLS and a login.
 CMD ["--data-dir", "/var/lib/pyralog/node", \
-     "--listen-addr", "0.0.0.0:9092", "--http-addr", "0.0.0.0:8080", "--insecure"]
+     "--listen-addr", "0.0.0.0:9092", "--http-addr", "0.0.0.0:8080", "--sql-addr", "0.0.0.0:5433", "--insecure"]

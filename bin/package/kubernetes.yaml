@@ -184,11 +184,13 @@ spec:
             - --listen-addr=0.0.0.0:9092
             - --link-addr=0.0.0.0:9093
             - --http-addr=0.0.0.0:8080
+            - --sql-addr=0.0.0.0:5433
             - --insecure
           ports:
             - { name: kafka, containerPort: 9092 }
             - { name: link, containerPort: 9093 }
             - { name: http, containerPort: 8080 }
+            - { name: sql, containerPort: 5433 }
           readinessProbe:
             httpGet: { path: /readyz, port: http }
             periodSeconds: 2
@@ -218,3 +220,4 @@ spec:
   ports:
     - { name: kafka, port: 9092 }
     - { name: http, port: 8080 }
+    - { name: sql, port: 5433 }

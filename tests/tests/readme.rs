@@ -91,7 +91,9 @@ fn run_beside_demo(typed: &str) -> String {
 fn the_readme_examples_work() {
     require_unshare();
     let said = run_beside_demo(&readme("Try it").join("\n"));
-    for expected in ["hello\nworld\nhello\nworld\n", "EWR", "Bergen", "  1815\n", "invoices"] {
+    for expected in
+        ["hello\nworld\nhello\nworld\n", "EWR", "Bergen", "  1815\n", "invoices", "public.flights"]
+    {
         assert!(said.contains(expected), "{expected:?} is missing from:\n{said}");
     }
 }
@@ -101,7 +103,7 @@ fn the_readme_examples_work() {
 fn the_examples_in_docs_work() {
     require_unshare();
     let mut typed = String::new();
-    for page in ["clients.md", "http.md", "logs.md", "sql.md"] {
+    for page in ["clients.md", "http.md", "logs.md", "sql.md", "postgres.md", "column-files.md"] {
         let page = fs::read_to_string(repository().join("docs").join(page)).unwrap();
         typed += &blocks(&page).join("\n").replace("curl ", "curl --fail-with-body -sS ");
     }

@@ -37,6 +37,7 @@ impl ClientInfo {
         }
         let remedy = match self.protocol {
             "http" => "use https://",
+            "postgres" => "connect with sslmode=verify-full or sslmode=require",
             _ => "set security.protocol=SASL_SSL; `pyralog client-config` prints all settings",
         };
         Err(ApiError::new(
@@ -57,8 +58,22 @@ impl Access {
         incoming: IncomingConnection,
         protocol: &'static str,
     ) -> io::Result<(Connection, ClientInfo)> {
-        let (address, local) = (incoming.peer().ip().to_canonical(), incoming.local().ip());
-        let mut connection = incoming.open().await?;
+        let (peer, local) = (incoming.peer().ip(), incoming.local().ip());
+        self.identify(incoming.open().await?, peer, local, protocol).await
+    }
+
+    /// Like `open`, for a protocol that has exchanged some bytes before its TLS handshake.
+    ///
+    /// # Errors
+    /// As `open`.
+    pub async fn identify(
+        &self,
+        mut connection: Connection,
+        peer: IpAddr,
+        local: IpAddr,
+        protocol: &'static str,
+    ) -> io::Result<(Connection, ClientInfo)> {
+        let address = peer.to_canonical();
         if let Some(trust) = self.trust()
             && connection.begins_with_tls().await?
         {

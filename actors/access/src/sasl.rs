@@ -19,7 +19,8 @@ pub struct SaslExchange(ExchangeState);
 enum ExchangeState {
     Plain,
     Bearer,
-    ScramFirst(ScramMechanism),
+    /// The name replaces the one in the client's message.
+    ScramFirst(ScramMechanism, Option<String>),
     /// `generation` is `None` if the user or its verifier does not exist.
     ScramFinal {
         challenge: Box<ScramChallenge>,
@@ -44,8 +45,14 @@ impl SaslExchange {
             "OAUTHBEARER" => ExchangeState::Bearer,
             _ => ExchangeState::ScramFirst(
                 ScramMechanism::ALL.into_iter().find(|it| it.as_str() == mechanism)?,
+                None,
             ),
         }))
+    }
+
+    /// SCRAM-SHA-256 as in PostgreSQL, whose clients name their user before the exchange.
+    pub fn scram_sha_256_of(user: &str) -> SaslExchange {
+        SaslExchange(ExchangeState::ScramFirst(ScramMechanism::Sha256, Some(user.to_owned())))
     }
 
     /// Takes a message of the client.
@@ -80,9 +87,10 @@ impl SaslExchange {
                     return Ok(SaslStep::Done(caller, String::new()));
                 }
             }
-            ExchangeState::ScramFirst(mechanism)
-                if let Some(first) = ClientFirst::parse(message) =>
+            ExchangeState::ScramFirst(mechanism, user)
+                if let Some(mut first) = ClientFirst::parse(message) =>
             {
+                first.user = user.unwrap_or(first.user);
                 access.wait_for_rules().await?;
                 let state = access.state();
                 let found = state

@@ -46,6 +46,8 @@ pub struct StatusResponse {
     pub data_dir: String,
     /// The address for Kafka clients.
     pub kafka_address: Option<String>,
+    /// The address for PostgreSQL clients.
+    pub sql_address: Option<String>,
     /// The address for other nodes.
     pub link_address: Option<String>,
     /// The address of the HTTP server.

@@ -3,6 +3,7 @@
 use crate::bucket::Bucket;
 use crate::partition_folder::PartitionFolder;
 use crate::series::DocumentSeries;
+use crate::table_folder::TableFolder;
 use object_store::PutMode;
 use pyralog_directory::BucketId;
 use pyralog_model::{ApiError, ClusterId, ErrorCode, LogNumber, NodeNumber, PartitionId};
@@ -38,6 +39,14 @@ impl ClusterFolder {
     /// The folder of a partition, which need not exist.
     pub fn partition(&self, id: PartitionId) -> PartitionFolder {
         PartitionFolder::new(&self.bucket, self.path(&format!("logs/{id}")))
+    }
+
+    /// The folder with the column files of a log, which need not exist.
+    pub fn table(&self, log: LogNumber) -> TableFolder {
+        TableFolder {
+            bucket: self.bucket.clone(),
+            folder: self.path(&format!("logs/{}/table", log.0)),
+        }
     }
 
     /// The logs that have a folder.

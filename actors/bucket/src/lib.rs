@@ -3,6 +3,7 @@
 //! - `settings`, `key_file`: choose the store and its credentials.
 //! - `bucket`: requests with deadlines, and errors that name their cause. `folder` cleans up local stores.
 //! - `cluster_folder`, `series`, `partition_folder`: the id, manifests, catalogs and objects.
+//! - `table_folder`: column files and Iceberg metadata.
 //! - `cache`, `cold_reader`: reads of records that have left the disks.
 
 mod key_file;
@@ -14,6 +15,7 @@ mod folder;
 mod cluster_folder;
 mod partition_folder;
 mod series;
+mod table_folder;
 
 mod cache;
 mod cold_reader;
@@ -25,3 +27,4 @@ pub use cold_reader::ColdReader;
 pub use partition_folder::PartitionFolder;
 pub use series::DocumentSeries;
 pub use settings::{BucketCredentials, BucketSettings, BucketSettingsError};
+pub use table_folder::TableFolder;

@@ -38,6 +38,12 @@ pub enum CallServiceId {
     TransactionMarkers = 20,
     /// The batches that a query must leave out: `pyralog_shen`.
     HiddenBatches = 21,
+    /// The column files of a partition: `pyralog_query`.
+    ListColumnFiles = 22,
+    /// Bytes of a column file: `pyralog_query`.
+    ReadColumnFile = 23,
+    /// Tells a leader that one of its column files is damaged: `pyralog_query`.
+    DiscardColumnFile = 24,
 }
 
 /// A service that has connections of its own, so that its data does not delay other calls.

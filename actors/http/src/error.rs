@@ -100,9 +100,10 @@ fn status_of_code(code: ErrorCode) -> StatusCode {
         ErrorCode::DiskFull | ErrorCode::TierFull | ErrorCode::CountersExhausted => {
             StatusCode::INSUFFICIENT_STORAGE
         }
-        ErrorCode::QueryOutOfMemory | ErrorCode::QueryFailed | ErrorCode::ProgramFault => {
-            StatusCode::UNPROCESSABLE_ENTITY
-        }
+        ErrorCode::QueryOutOfMemory
+        | ErrorCode::QueryFailed
+        | ErrorCode::SchemaNotFound
+        | ErrorCode::ProgramFault => StatusCode::UNPROCESSABLE_ENTITY,
         ErrorCode::ActorFailed => StatusCode::BAD_GATEWAY,
         ErrorCode::Timeout | ErrorCode::QueryOutOfTime => StatusCode::GATEWAY_TIMEOUT,
         ErrorCode::Unavailable

@@ -16,6 +16,7 @@ use pyralog_directory::LogEntry;
 use pyralog_model::{
     ApiError, ErrorCode, LogName, Operation, PartitionId, ResourceType, Schema, SchemaError,
 };
+use pyralog_query::SchemaRegistry;
 use pyralog_shen::{CreateLog, LogChanges, LogMetadata, PartitionReplicas, PartitionView, Shen};
 use std::sync::Arc;
 
@@ -35,12 +36,13 @@ pub async fn create(
     let name = LogName::for_user(&request.name)
         .map_err(|error| HttpError::new(ErrorCode::LogNameInvalid, error.to_string()))?;
     let validate_only = request.validate_only;
+    let schema = schema_of_new_log(&context, &request).await?;
     let create = CreateLog {
         name,
         partitions: request.partitions,
         replication_factor: request.replication_factor,
         settings: request.settings.into_iter().collect(),
-        schema: request.schema.as_deref().map(parse_schema).transpose()?,
+        schema,
         validate_only,
     };
     let log = context.shen.admin().create_log(create).await?;
@@ -162,6 +164,22 @@ fn parse_changes(request: AlterLogRequest) -> Result<LogChanges, HttpError> {
     }
     let schema = schema.as_deref().map(parse_schema).transpose()?;
     Ok(LogChanges { settings, schema, partitions, replication_factor: copies, cancel_moves })
+}
+
+async fn schema_of_new_log(
+    context: &LogContext,
+    request: &CreateLogRequest,
+) -> Result<Option<Schema>, HttpError> {
+    let Some(subject) = &request.schema_from else {
+        return request.schema.as_deref().map(parse_schema).transpose();
+    };
+    if request.schema.is_some() {
+        return Err(HttpError::invalid("give either schema or schema_from"));
+    }
+    context.caller.check(Operation::Read, ResourceType::Log, SchemaRegistry::LOG)?;
+    let queries =
+        context.queries.as_ref().ok_or_else(|| ApiError::unavailable("the query engine"))?;
+    Ok(Some(queries.schema_of_subject(&context.shen, subject).await?))
 }
 
 fn parse_schema(text: &str) -> Result<Schema, HttpError> {

@@ -28,6 +28,8 @@ pub struct NodeInfo {
     pub data_dir: PathBuf,
     /// The address for Kafka clients; `None` on a node without logs.
     pub kafka_address: Option<SocketAddr>,
+    /// The address for PostgreSQL clients; `None` if they cannot connect.
+    pub sql_address: Option<SocketAddr>,
     /// The address for other nodes; `None` if they cannot connect.
     pub link_address: Option<SocketAddr>,
     /// The address of the HTTP server.
@@ -80,6 +82,7 @@ pub async fn status(context: HttpContext) -> Json<StatusResponse> {
         boot: info.boot.0,
         data_dir: info.data_dir.display().to_string(),
         kafka_address: info.kafka_address.map(|address| address.to_string()),
+        sql_address: info.sql_address.map(|address| address.to_string()),
         link_address: info.link_address.map(|address| address.to_string()),
         http_address: info.http_address.to_string(),
         uptime_ms: u64::try_from(uptime.as_millis()).unwrap_or(u64::MAX),

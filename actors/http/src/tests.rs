@@ -137,6 +137,7 @@ fn node_info(clock: &dyn Clock) -> NodeInfo {
         data_dir: "data".into(),
         kafka_address: None,
         link_address: None,
+        sql_address: None,
         http_address: "127.0.0.1:7071".parse().unwrap(),
         http_hosts: Vec::new(),
         started: clock.monotonic(),

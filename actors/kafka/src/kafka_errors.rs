@@ -163,6 +163,7 @@ pub(crate) fn kafka_error(code: ErrorCode) -> i16 {
         | ErrorCode::QueryFailed
         | ErrorCode::QueryOutOfMemory
         | ErrorCode::QueryOutOfTime
+        | ErrorCode::SchemaNotFound
         | ErrorCode::KeyNotFound
         | ErrorCode::KeyIndexOff
         | ErrorCode::LeaseLost

@@ -4,13 +4,18 @@
 //! the [`Queries`] handle. Queries go directly to the engine, not through this actor.
 
 use crate::counters::{AtomicQueryCounters, QueryCounters};
-use crate::engine::{Engine, QuerySources, QueryText};
-use crate::{ProgramFunctions, QuerySettings, ResultStream, RunOptions, SqlScalar};
+use crate::engine::{Engine, QueryGoal, QuerySources, QueryText};
+use crate::registry_log::RegistryLog;
+use crate::{
+    ColumnFiles, PostgresQuery, PostgresType, ProgramFunctions, QuerySettings, ResultStream,
+    RunOptions, SqlScalar,
+};
+use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::catalog::SchemaProvider;
 use futures::future::BoxFuture;
 use pyralog_behaviour::{ChildContext, ChildSpec, Observe, Vitals};
 use pyralog_groups::Transactions;
-use pyralog_model::ApiError;
+use pyralog_model::{ApiError, Schema};
 use pyralog_partition::ScarabIdSource;
 use pyralog_pharaoh::Pharaoh;
 use pyralog_shen::Shen;
@@ -48,6 +53,8 @@ pub struct QueryEngineArguments {
     pub ids: Option<Arc<dyn ScarabIdSource>>,
     /// The source of the functions that programs define.
     pub programs: Option<Arc<dyn ProgramFunctions>>,
+    /// Without them, every scan reads the records.
+    pub column_files: Option<Arc<ColumnFiles>>,
     /// The limits of the engine.
     pub settings: QuerySettings,
 }
@@ -94,9 +101,20 @@ impl Actor for QueryEngine {
             system,
             ids,
             programs,
+            column_files,
             settings,
         } = arguments;
-        let sources = QuerySources { shen, transactions, pharaoh, system, ids, programs };
+        let registry = queries.registry();
+        let sources = QuerySources {
+            shen,
+            transactions,
+            pharaoh,
+            system,
+            ids,
+            programs,
+            column_files,
+            registry,
+        };
         let engine = Engine::start(sources, settings, queries.atomic_counters())?;
         let engine = Arc::new(engine);
         queries.set_engine(&engine);
@@ -147,6 +165,7 @@ impl Drop for QueryEngineState {
 pub struct Queries {
     engine: Arc<RwLock<Option<Arc<Engine>>>>,
     counters: Arc<AtomicQueryCounters>,
+    registry: RegistryLog,
 }
 
 impl Queries {
@@ -161,7 +180,7 @@ impl Queries {
         sql: &str,
         options: RunOptions,
     ) -> BoxFuture<'static, Result<ResultStream, ApiError>> {
-        self.start(QueryText { sql: sql.to_owned(), parameters: None }, options)
+        self.start(QueryText::Plain { sql: sql.to_owned(), parameters: None }, options)
     }
 
     /// Like `run`, with the values of the placeholders `$1`, `$2`, ….
@@ -174,7 +193,65 @@ impl Queries {
         parameters: Vec<SqlScalar<'static>>,
         options: RunOptions,
     ) -> BoxFuture<'static, Result<ResultStream, ApiError>> {
-        self.start(QueryText { sql, parameters: Some(parameters) }, options)
+        self.start(QueryText::Plain { sql, parameters: Some(parameters) }, options)
+    }
+
+    /// Like `run`, with the syntax and the catalog of PostgreSQL.
+    ///
+    /// # Errors
+    /// As `run`.
+    pub async fn run_postgres(
+        &self,
+        query: PostgresQuery,
+        options: RunOptions,
+    ) -> Result<ResultStream, ApiError> {
+        self.start(QueryText::Postgres(query, QueryGoal::Rows), options).await
+    }
+
+    /// The columns that `run_postgres` would return. It reads no log.
+    ///
+    /// # Errors
+    /// As `run`.
+    pub async fn describe(
+        &self,
+        query: PostgresQuery,
+        options: RunOptions,
+    ) -> Result<SchemaRef, ApiError> {
+        self.columns(QueryText::Postgres(query, QueryGoal::Columns), options).await
+    }
+
+    /// The type of each placeholder, as far as the statement shows it. Otherwise it is text.
+    ///
+    /// # Errors
+    /// The statement cannot be parsed, or cannot run now.
+    pub async fn infer_parameters(
+        &self,
+        query: PostgresQuery,
+        options: RunOptions,
+    ) -> Result<Vec<PostgresType>, ApiError> {
+        let columns =
+            self.columns(QueryText::Postgres(query, QueryGoal::Parameters), options).await?;
+        Ok(columns.fields().iter().map(|field| PostgresType::of(field.data_type())).collect())
+    }
+
+    /// The columns for the newest Avro schema of a subject in the log `_schemas`.
+    ///
+    /// # Errors
+    /// `schema-not-found`, `schema-invalid`, or the log is not available.
+    pub async fn schema_of_subject(&self, shen: &Shen, subject: &str) -> Result<Schema, ApiError> {
+        self.registry.catch_up(shen).await;
+        self.registry.schemas().columns_of(subject)
+    }
+
+    async fn columns(&self, text: QueryText, options: RunOptions) -> Result<SchemaRef, ApiError> {
+        let mut result = self.start(text, options).await?;
+        // Otherwise the query would count as cancelled.
+        result.next().await.transpose()?;
+        Ok(Arc::clone(result.schema()))
+    }
+
+    pub(crate) fn registry(&self) -> RegistryLog {
+        self.registry.clone()
     }
 
     fn start(

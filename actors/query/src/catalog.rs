@@ -1,33 +1,41 @@
 //! The names that a query can use: `log.<name>` or `<name>` for a log, and `sys.<name>` for a
 //! system table. A query sees one snapshot of the logs.
 
+use crate::ColumnFiles;
 use crate::counters::AtomicQueryCounters;
+use crate::engine::QuerySources;
 use crate::errors::external;
+use crate::latest::LatestSchema;
 use crate::partition_snapshot::PartitionSnapshot;
+use crate::postgres::{CatalogSchema, PUBLIC, PostgresSession};
 use crate::table::LogTable;
 use async_trait::async_trait;
 use datafusion::catalog::{CatalogProvider, CatalogProviderList, SchemaProvider, TableProvider};
 use datafusion::error::Result;
 use pyralog_access::Caller;
-use pyralog_groups::Transactions;
+use pyralog_columns::SchemaRegistry;
 use pyralog_model::{ApiError, Operation, PartitionId, ResourceType};
 use pyralog_shen::{HiddenBatches, LogMetadata, PartitionView, Shen};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::Mutex;
 
 /// The name of the catalog. Queries can leave it out.
 pub(crate) const CATALOG: &str = "pyralog";
 /// The schema of the logs, which is the default schema.
 pub(crate) const LOGS: &str = "log";
+/// The schema with the newest record of each key. `SHOW TABLES` does not list it.
+pub(crate) const LATEST: &str = "latest";
 /// The schema of the system tables.
 pub(crate) const SYSTEM: &str = "sys";
 const TABLE_FUNCTIONS: [&str; 2] = ["generate_series", "range"];
 
 #[derive(Debug)]
 pub(crate) struct QueryCatalog {
-    logs: Arc<dyn SchemaProvider>,
+    logs: Arc<LogSchema>,
     system: Arc<dyn SchemaProvider>,
+    connection: Option<Arc<PostgresSession>>,
 }
 
 impl QueryCatalog {
@@ -35,8 +43,9 @@ impl QueryCatalog {
         snapshot: Arc<QuerySnapshot>,
         system: Arc<dyn SchemaProvider>,
         counters: Arc<AtomicQueryCounters>,
+        connection: Option<Arc<PostgresSession>>,
     ) -> QueryCatalog {
-        QueryCatalog { logs: Arc::new(LogSchema { snapshot, counters }), system }
+        QueryCatalog { logs: Arc::new(LogSchema { snapshot, counters }), system, connection }
     }
 }
 
@@ -47,9 +56,14 @@ impl CatalogProvider for QueryCatalog {
 
     fn schema(&self, name: &str) -> Option<Arc<dyn SchemaProvider>> {
         match name {
-            LOGS => Some(Arc::clone(&self.logs)),
+            LOGS | PUBLIC => Some(self.logs.clone()),
+            LATEST => Some(Arc::new(LatestSchema(self.logs.clone()))),
             SYSTEM => Some(Arc::clone(&self.system)),
-            _ => None,
+            _ => Some(Arc::new(CatalogSchema::named(
+                name,
+                &self.logs.snapshot,
+                self.connection.as_ref()?,
+            )?)),
         }
     }
 }
@@ -113,15 +127,41 @@ pub(crate) struct QuerySnapshot {
     logs: BTreeMap<String, Arc<LogMetadata>>,
     /// The state of each partition, from when the query first used it.
     partitions: Mutex<PartitionSnapshot>,
+    reads_values: AtomicBool,
+    pub(crate) registry: SchemaRegistry,
+    pub(crate) column_files: Option<Arc<ColumnFiles>>,
 }
 
 impl QuerySnapshot {
     /// Takes the logs that the directory lists now, and that the caller may see.
-    pub(crate) fn new(shen: Shen, transactions: Transactions, caller: Caller) -> QuerySnapshot {
+    pub(crate) fn new(sources: &QuerySources, caller: Caller) -> QuerySnapshot {
+        let (shen, transactions) = (sources.shen.clone(), sources.transactions.clone());
         let logs = shen.view().logs().into_iter().map(|log| (log.name.to_string(), log));
         let logs = logs.filter(|(name, _)| caller.may_see(ResourceType::Log, name)).collect();
         let partitions = Mutex::new(PartitionSnapshot::new(shen.clone(), transactions));
-        QuerySnapshot { shen, caller, logs, partitions }
+        let (registry, column_files) = (sources.registry.schemas(), sources.column_files.clone());
+        QuerySnapshot {
+            shen,
+            caller,
+            logs,
+            partitions,
+            reads_values: false.into(),
+            registry,
+            column_files,
+        }
+    }
+
+    /// True if a scan reads the values of records, which may be Avro.
+    pub(crate) fn reads_values(&self) -> bool {
+        self.reads_values.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn note_read_of_values(&self) {
+        self.reads_values.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn logs(&self) -> impl Iterator<Item = &Arc<LogMetadata>> {
+        self.logs.values()
     }
 
     pub(crate) fn check_read(&self, log: &str) -> Result<(), ApiError> {

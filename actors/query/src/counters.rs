@@ -35,6 +35,8 @@ counters! {
     batches_read: "Batches that were read from logs.",
     records_read: "Records in the ranges that were read.",
     records_decoded: "Records whose value was decoded.",
+    column_bytes_read: "Bytes that were read from column files.",
+    column_rows_read: "Rows that came from column files.",
     values_coerced_to_null: "Fields and values that did not match the schema and became NULL.",
 }
 

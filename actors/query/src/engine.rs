@@ -4,15 +4,20 @@
 mod admission;
 mod memory;
 mod optimizer;
+mod planning;
 mod running;
 mod threads;
 mod time_slices;
 
+pub(crate) use planning::QueryGoal;
+
 use crate::catalog::{CATALOG, LOGS, QueryCatalog, QuerySnapshot, SingleCatalogList};
 use crate::counters::AtomicQueryCounters;
 use crate::functions::{self, FunctionMemory, SubstringPlanner, ZonedTypePlanner};
+use crate::postgres::{self, PostgresQuery, PostgresSession};
+use crate::registry_log::RegistryLog;
 use crate::result_stream::ResultStream;
-use crate::{ProgramFunctions, QuerySettings, QueryWarnings, RunOptions, SqlScalar};
+use crate::{ColumnFiles, ProgramFunctions, QuerySettings, QueryWarnings, RunOptions, SqlScalar};
 use admission::QueryAdmission;
 use datafusion::catalog::SchemaProvider;
 use datafusion::error::Result;
@@ -40,12 +45,21 @@ pub(crate) struct QuerySources {
     pub(crate) system: Arc<dyn SchemaProvider>,
     pub(crate) ids: Option<Arc<dyn ScarabIdSource>>,
     pub(crate) programs: Option<Arc<dyn ProgramFunctions>>,
+    pub(crate) column_files: Option<Arc<ColumnFiles>>,
+    pub(crate) registry: RegistryLog,
 }
 
 /// The text of a statement, and the values of its placeholders.
-pub(crate) struct QueryText {
-    pub(crate) sql: String,
-    pub(crate) parameters: Option<Vec<SqlScalar<'static>>>,
+pub(crate) enum QueryText {
+    Plain { sql: String, parameters: Option<Vec<SqlScalar<'static>>> },
+    Postgres(PostgresQuery, QueryGoal),
+}
+
+/// The state of one query while it is planned.
+struct QuerySession {
+    state: SessionState,
+    snapshot: Arc<QuerySnapshot>,
+    function_memory: Arc<FunctionMemory>,
 }
 
 /// One run of the engine. Its threads end when it is dropped.
@@ -100,7 +114,8 @@ impl EngineContext {
         &self,
         caller: &Caller,
         warnings: &QueryWarnings,
-    ) -> Result<(SessionState, Arc<FunctionMemory>)> {
+        connection: Option<&Arc<PostgresSession>>,
+    ) -> Result<QuerySession> {
         let settings = &self.settings;
         let memory =
             QueryMemory::new(Arc::clone(&self.memory), settings, Arc::clone(&self.counters));
@@ -109,20 +124,26 @@ impl EngineContext {
             .with_memory_pool(Arc::new(memory))
             .with_disk_manager_builder(no_files)
             .build_arc()?;
-        let snapshot = Arc::new(QuerySnapshot::new(
-            self.sources.shen.clone(),
-            self.sources.transactions.clone(),
-            caller.clone(),
-        ));
+        let snapshot = Arc::new(QuerySnapshot::new(&self.sources, caller.clone()));
         let (system, counters) = (Arc::clone(&self.sources.system), Arc::clone(&self.counters));
-        let catalog = Arc::new(QueryCatalog::new(snapshot, system, counters));
+        let catalog = Arc::new(QueryCatalog::new(
+            Arc::clone(&snapshot),
+            system,
+            counters,
+            connection.cloned(),
+        ));
         let mut session = SessionStateBuilder::new_from_existing(self.session_template.clone())
             .with_runtime_env(Arc::clone(&environment))
             .with_catalog_list(Arc::new(SingleCatalogList(catalog)))
             .build();
         // The system tables find the caller there.
         session.config_mut().set_extension(Arc::new(caller.clone()));
-        functions::collect_warnings(&mut session, warnings);
+        functions::collect_warnings(&mut session, &snapshot.registry, warnings);
+        if connection.is_some() {
+            let names = &mut session.config_mut().options_mut().catalog;
+            (names.information_schema, names.default_schema) = (false, postgres::PUBLIC.to_owned());
+            postgres::register(&mut session);
+        }
         let function_memory = functions::guard(&mut session, &environment.memory_pool);
         if let Some(programs) = &self.sources.programs {
             let mut allowed = programs.functions();
@@ -131,7 +152,7 @@ impl EngineContext {
             });
             functions::register_programs(&mut session, allowed, &function_memory);
         }
-        Ok((session, function_memory))
+        Ok(QuerySession { state: session, snapshot, function_memory })
     }
 }
 

@@ -1,7 +1,7 @@
 //! SQL functions of Pyralog, and memory limits for functions whose output can be much larger than
 //! their input.
 //!
-//! - `ids`, `text`: functions that only Pyralog has.
+//! - `ids`, `text`: functions that only Pyralog has. `json`: nested JSON.
 //! - `substring`, `time_zones`: replace what DataFusion does with bytes and with zones.
 //! - `programs`: functions that Batuta programs define.
 //! - `arithmetic`, `sum`: as in DataFusion, but an overflow is an error.
@@ -12,6 +12,7 @@ mod arithmetic;
 mod function_memory;
 mod guarded;
 mod ids;
+mod json;
 mod programs;
 mod rewriting;
 mod substring;
@@ -36,7 +37,7 @@ use guarded::GuardedFunction;
 pub(crate) use ids::StrictTimestamp;
 use ids::{SCARAB_ID, ScarabIdFunction};
 pub(crate) use programs::register_programs;
-use pyralog_columns::QueryWarnings;
+use pyralog_columns::{QueryWarnings, SchemaRegistry};
 use pyralog_partition::ScarabIdSource;
 use rewriting::RewriteExpressions;
 use std::sync::Arc;
@@ -63,9 +64,14 @@ pub(crate) fn register(state: &mut SessionState, ids: Option<Arc<dyn ScarabIdSou
 }
 
 /// Lets the scans and functions of one query add to its warnings.
-pub(crate) fn collect_warnings(state: &mut SessionState, warnings: &QueryWarnings) {
+pub(crate) fn collect_warnings(
+    state: &mut SessionState,
+    registry: &SchemaRegistry,
+    warnings: &QueryWarnings,
+) {
     state.config_mut().set_extension(Arc::new(warnings.clone()));
-    let _ = state.register_udf(text::json_text(warnings.clone()));
+    let _ = state.register_udf(text::json_text(registry.clone(), warnings.clone()));
+    json::register(state, registry, warnings);
 }
 
 /// Creates a function whose result depends only on its arguments. `signatures` are the accepted

@@ -15,25 +15,31 @@
 //! - `catalog`, `table`: logs as tables. [`SystemSchema`]: the `sys` tables.
 //! - `predicate`, `offset_set`, `ranges`: which records a query can skip.
 //! - `scan`: reads records. `pyralog_columns` decodes them.
+//! - [`ColumnFiles`]: Parquet copies that a scan prefers. `registry_log`: the schemas of Avro values.
+//! - `latest`: the newest record of each key. `postgres`: what PostgreSQL's clients expect.
 //! - `engine`: plans and runs queries. `functions`: SQL functions.
 //! - `programs`, `parameters`: functions and queries of Batuta programs.
 //! - `column_names`, `sql_types`, `errors`, `unknown_table`: what users see of DataFusion.
 
 mod actor;
 mod catalog;
+mod column_files;
 mod column_names;
 mod counters;
 mod engine;
 mod errors;
 mod functions;
+mod latest;
 mod offset_set;
 mod parameters;
 mod parsing;
 mod partition_snapshot;
+mod postgres;
 mod predicate;
 mod programs;
 mod ranges;
 mod read_only;
+mod registry_log;
 mod result_encoder;
 mod result_stream;
 mod scan;
@@ -45,13 +51,17 @@ mod unknown_table;
 mod unsupported_clauses;
 
 pub use actor::{Queries, QueryEngine, QueryEngineArguments, QueryEngineMessage, queries_child};
+pub use column_files::{ColumnFileArguments, ColumnFileSettings, ColumnFiles};
 pub use counters::QueryCounters;
+pub use postgres::{
+    PostgresParameter, PostgresQuery, PostgresScalar, PostgresSession, PostgresType, PostgresValue,
+};
 pub use programs::{
     CollectedRows, ProgramFunction, ProgramFunctionCalls, ProgramFunctions, ProgramTable,
     SqlScalar, SqlScalarType,
 };
-pub use pyralog_columns::QueryWarnings;
-pub use result_encoder::{ResultEncoder, ResultFormat};
+pub use pyralog_columns::{QueryWarnings, SchemaRegistry};
+pub use result_encoder::{ResultEncoder, ResultFormat, json_texts};
 pub use result_stream::ResultStream;
 pub use settings::{QuerySettings, RunOptions};
 pub use system::{ConfigRow, SystemSchema, SystemSources};

@@ -10,7 +10,7 @@ use pyralog_model::{ApiError, ErrorCode};
 use std::ops::ControlFlow;
 
 /// The most bytes of all literals. A parameter that is used twice counts twice.
-const LITERALS_BYTES_MAX: usize = 8 << 20;
+pub(crate) const LITERALS_BYTES_MAX: usize = 8 << 20;
 
 /// # Errors
 /// `query-invalid` if a placeholder has no parameter, or a parameter has no placeholder.
@@ -55,8 +55,10 @@ fn literal(parameter: &SqlScalar) -> Value {
         SqlScalar::Float(number) => Value::Number(format!("{number:?}"), false),
         SqlScalar::Text(text) => Value::SingleQuotedString(text.to_string()),
         SqlScalar::Json(text) => Value::SingleQuotedString(text.clone()),
-        SqlScalar::Bytes(bytes) => {
-            Value::HexStringLiteral(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
-        }
+        SqlScalar::Bytes(bytes) => hex_literal(bytes),
     }
+}
+
+pub(crate) fn hex_literal(bytes: &[u8]) -> Value {
+    Value::HexStringLiteral(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
 }

@@ -10,7 +10,7 @@ use datafusion::sql::parser::{DFParserBuilder, Statement};
 use datafusion::sql::sqlparser::ast::{
     GroupByExpr, OrderByKind, Query, Select, SetExpr, TableFactor, Visit, Visitor,
 };
-use datafusion::sql::sqlparser::dialect::GenericDialect;
+use datafusion::sql::sqlparser::dialect::{Dialect, GenericDialect, PostgreSqlDialect};
 use datafusion::sql::sqlparser::keywords::Keyword;
 use datafusion::sql::sqlparser::parser::ParserError;
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer, Whitespace};
@@ -24,13 +24,46 @@ const OPERATORS_MAX: usize = 2_000;
 /// The most nested parentheses and subqueries.
 const DEPTH_MAX: usize = 50;
 
+/// The dialect that a client expects.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SqlDialect {
+    Generic,
+    Postgres,
+}
+
 /// Parses a text that must contain exactly one statement.
-pub(crate) fn parse(sql: &str, failures: &ErrorTranslator<'_>) -> Result<Statement, ApiError> {
+pub(crate) fn parse(
+    sql: &str,
+    dialect: SqlDialect,
+    failures: &ErrorTranslator<'_>,
+) -> Result<Statement, ApiError> {
     if sql.len() > SQL_BYTES_MAX {
         let bytes = sql.len();
         return invalid(format!("the query has {bytes} bytes, more than {SQL_BYTES_MAX}"));
     }
-    let tokenize = |sql: &str| Tokenizer::new(&GenericDialect {}, sql).tokenize_with_location();
+    let postgres = || parse_in(sql, &PostgreSqlDialect {}, failures);
+    let generic = || parse_in(sql, &GenericDialect {}, failures);
+    match dialect {
+        // The generic dialect would read `a ->> 'b' = 'c'` as `a ->> ('b' = 'c')`.
+        _ if has_json_operator(sql) => postgres(),
+        // Only the generic dialect has extensions such as `* EXCLUDE`.
+        SqlDialect::Postgres => postgres().or_else(|error| generic().map_err(|_| error)),
+        SqlDialect::Generic => generic(),
+    }
+}
+
+fn has_json_operator(sql: &str) -> bool {
+    let tokens = || Tokenizer::new(&GenericDialect {}, sql).tokenize().unwrap_or_default();
+    sql.contains("->")
+        && tokens().iter().any(|token| matches!(token, Token::Arrow | Token::LongArrow))
+}
+
+fn parse_in(
+    sql: &str,
+    dialect: &dyn Dialect,
+    failures: &ErrorTranslator<'_>,
+) -> Result<Statement, ApiError> {
+    let tokenize = |sql: &str| Tokenizer::new(dialect, sql).tokenize_with_location();
     let tokens = tokenize(sql).and_then(|tokens| match tokens.iter().any(hides_lines) {
         true => tokenize(&sql.replace("\r\n", "\n").replace('\r', "\n")),
         false => Ok(tokens),
@@ -43,10 +76,8 @@ pub(crate) fn parse(sql: &str, failures: &ErrorTranslator<'_>) -> Result<Stateme
              write long chains of OR as IN (…)"
         ));
     }
-    let parser = DFParserBuilder::new(tokens)
-        .with_dialect(&GenericDialect {})
-        .with_recursion_limit(DEPTH_MAX)
-        .build();
+    let parser =
+        DFParserBuilder::new(tokens).with_dialect(dialect).with_recursion_limit(DEPTH_MAX).build();
     let statements = parser.and_then(|mut parser| parser.parse_statements());
     let mut statements = statements.map_err(|error| failures.to_api_error(&error))?;
     match (statements.pop_front(), statements.len()) {
@@ -86,6 +117,7 @@ fn adds_depth(token: &TokenWithSpan) -> bool {
         | Token::RParen
         | Token::Number(..)
         | Token::SingleQuotedString(_)
+        | Token::Placeholder(_)
         | Token::Period => false,
         _ => true,
     }

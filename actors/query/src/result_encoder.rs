@@ -26,6 +26,7 @@ mod tests;
 use crate::{QueryWarnings, ResultStream};
 use bytes::Bytes;
 pub(crate) use cells::Cells;
+pub use cells::json_texts;
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::SchemaRef;
 use futures::StreamExt;

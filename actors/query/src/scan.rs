@@ -5,10 +5,14 @@
 //! rows is known in advance. The ranges are divided into groups, which are read in parallel.
 
 mod backward;
+mod files;
 mod forward;
 mod properties;
+mod pruning;
 mod work;
 
+pub(crate) use files::FileSource;
+pub(crate) use pruning::GroupFilter;
 pub(crate) use work::ScanContext;
 
 use crate::ranges::OffsetRange;
@@ -84,9 +88,10 @@ impl PartitionScanExec {
         let baseline = BaselineMetrics::new(&self.metrics, group);
         let metrics = ScanMetrics::new(&self.metrics, &baseline, group, &self.work.counters);
         let scan = work::GroupScan::new(&self.work, ranges, self.fetch, metrics, context, group);
-        let batches = match self.backward {
-            false => forward::batches(scan).boxed(),
-            true => backward::batches(scan).boxed(),
+        let batches = match (self.backward, &self.work.files) {
+            (false, Some(source)) => files::batches(scan, Arc::clone(source)).boxed(),
+            (false, None) => forward::batches(scan).boxed(),
+            (true, _) => backward::batches(scan).boxed(),
         };
         let counted = batches.map_ok(move |batch| batch.record_output(&baseline));
         let schema = Arc::clone(&self.work.schema);
@@ -138,7 +143,10 @@ impl ExecutionPlan for PartitionScanExec {
         _inputs: &[Arc<Statistics>],
         arguments: &StatisticsArgs,
     ) -> Result<Arc<Statistics>> {
-        let exact = self.work.time.is_none() && self.fetch.is_none() && !self.work.has_gaps;
+        let exact = self.work.time.is_none()
+            && self.fetch.is_none()
+            && !self.work.has_gaps
+            && self.work.files.as_ref().is_none_or(|source| source.filter.is_none());
         let ranges = match arguments.partition() {
             Some(group) => self.groups.get(group).cloned().unwrap_or_default(),
             None => self.groups.concat(),

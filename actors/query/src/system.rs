@@ -7,6 +7,7 @@
 //! | `sys.log_settings` | a setting of a log |
 //! | `sys.partitions` | a partition of a log |
 //! | `sys.replicas` | a copy of a partition |
+//! | `sys.column_files` | a partition that can have column files |
 //! | `sys.groups` | a consumer group |
 //! | `sys.group_members` | a member of a consumer group |
 //! | `sys.group_offsets` | an offset that a group has committed |
@@ -28,6 +29,7 @@
 mod table;
 
 mod actors;
+mod column_files;
 mod config;
 mod counters;
 mod durable_actors;
@@ -46,8 +48,9 @@ mod tests;
 
 pub use config::ConfigRow;
 
-use crate::ProgramFunctions;
+use crate::{ColumnFiles, ProgramFunctions};
 use async_trait::async_trait;
+use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::catalog::{SchemaProvider, TableProvider};
 use datafusion::error::Result;
 use pyralog_behaviour::SupervisionTree;
@@ -74,6 +77,8 @@ pub struct SystemSources {
     pub programs: Option<Arc<dyn ProgramFunctions>>,
     /// The durable actors and the subscriptions of all nodes.
     pub durable: Option<DurableActors>,
+    /// The column files.
+    pub column_files: Option<Arc<ColumnFiles>>,
     /// The node's configuration.
     pub config: Arc<[ConfigRow]>,
 }
@@ -91,12 +96,13 @@ pub struct SystemSchema {
 }
 
 /// All tables, in the order in which they are listed.
-static TABLES: [&SystemTableDefinition; 18] = [
+static TABLES: [&SystemTableDefinition; 19] = [
     &nodes::NODES,
     &logs::LOGS,
     &logs::LOG_SETTINGS,
     &partitions::PARTITIONS,
     &replicas::REPLICAS,
+    &column_files::COLUMN_FILES,
     &groups::GROUPS,
     &groups::GROUP_MEMBERS,
     &group_offsets::GROUP_OFFSETS,
@@ -111,6 +117,11 @@ static TABLES: [&SystemTableDefinition; 18] = [
     &help::TABLES,
     &help::COLUMNS,
 ];
+
+/// The name and the columns of each table.
+pub(crate) fn table_schemas() -> impl Iterator<Item = (&'static str, SchemaRef)> {
+    TABLES.iter().map(|it| (it.name, table::schema(it.columns)))
+}
 
 impl SystemSchema {
     /// Creates the tables, which read from `sources`.

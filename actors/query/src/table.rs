@@ -6,7 +6,7 @@ use crate::errors::external;
 use crate::offset_set::OffsetSet;
 use crate::predicate::{TimeBounds, keys, offsets};
 use crate::ranges::{self, OffsetRange};
-use crate::scan::{PartitionScanExec, ScanContext};
+use crate::scan::{FileSource, GroupFilter, PartitionScanExec, ScanContext};
 use async_trait::async_trait;
 use bytes::Bytes;
 use datafusion::arrow::datatypes::SchemaRef;
@@ -57,6 +57,12 @@ impl LogTable {
     ) -> LogTable {
         let schema = table_schema(log.schema.as_ref());
         LogTable { log, schema, snapshot, counters }
+    }
+
+    /// `None` if the log has no column files.
+    fn file_source(&self) -> Option<FileSource> {
+        let files = self.snapshot.column_files.clone()?;
+        Some(FileSource { fingerprint: files.fingerprint(&self.log)?, files, filter: None })
     }
 
     /// The ranges of offsets to read for `filters`, in order.
@@ -169,10 +175,14 @@ impl TableProvider for LogTable {
         &self,
         filters: &[&Expr],
     ) -> Result<Vec<TableProviderFilterPushDown>> {
+        let has_files = self.file_source().is_some();
         let support = |filter: &&Expr| {
             if offsets(filter, 0).is_some() {
                 TableProviderFilterPushDown::Exact
-            } else if TimeBounds::is_in(filter) || keys(&[(*filter).clone()]).is_some() {
+            } else if TimeBounds::is_in(filter)
+                || keys(&[(*filter).clone()]).is_some()
+                || (has_files && GroupFilter::supports(filter))
+            {
                 TableProviderFilterPushDown::Inexact
             } else {
                 TableProviderFilterPushDown::Unsupported
@@ -204,7 +214,19 @@ impl TableProvider for LogTable {
         }
         let threads = session.config().target_partitions();
         let groups = ranges::divide(&ranges, threads, RECORDS_PER_GROUP_MIN);
+        let has_value = projection.contains(&(SystemColumn::Value as usize));
+        if has_value || projection.iter().any(|column| *column >= SystemColumn::ALL.len()) {
+            self.snapshot.note_read_of_values();
+        }
+        let with_filter = |source| {
+            Arc::new(FileSource {
+                filter: GroupFilter::new(session, &self.schema, filters),
+                ..source
+            })
+        };
         let work = ScanContext {
+            files: self.file_source().filter(|_| !has_value).map(with_filter),
+            registry: self.snapshot.registry.clone(),
             shen: self.snapshot.shen().with_isolation(isolation),
             hidden,
             log: Arc::clone(&self.log),

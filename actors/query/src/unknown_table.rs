@@ -1,6 +1,7 @@
 //! Explains errors about missing tables, and suggests a similar name.
 
-use crate::catalog::{CATALOG, LOGS};
+use crate::catalog::{CATALOG, LATEST, LOGS};
+use crate::postgres::PUBLIC;
 use datafusion::catalog::CatalogProviderList;
 use datafusion::common::utils::datafusion_strsim::levenshtein;
 use pyralog_model::{ApiError, ErrorCode};
@@ -20,7 +21,7 @@ pub(crate) fn with_suggestion(error: ApiError, catalogs: &dyn CatalogProviderLis
     };
     let names = provider.table_names();
     let what = match schema {
-        LOGS => format!("there is no log '{table}'"),
+        LOGS | LATEST | PUBLIC => format!("there is no log '{table}'"),
         _ => format!("there is no table '{schema}.{table}'"),
     };
     invalid(match nearest(table, &names) {

@@ -11,6 +11,8 @@ mod text;
 mod bytes;
 #[path = "query/clauses.rs"]
 mod clauses;
+#[path = "query/column_files.rs"]
+mod column_files;
 #[path = "query/columns.rs"]
 mod columns;
 #[path = "query/gaps.rs"]
@@ -21,6 +23,10 @@ mod guards;
 mod heavy;
 #[path = "query/joins.rs"]
 mod joins;
+#[path = "query/json.rs"]
+mod json;
+#[path = "query/latest.rs"]
+mod latest;
 #[path = "query/layouts.rs"]
 mod layouts;
 #[path = "query/limits.rs"]

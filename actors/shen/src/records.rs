@@ -132,6 +132,29 @@ impl Records {
         Ok(PartitionView::of(&*self.view.served(partition)?))
     }
 
+    /// The first offset on the disk of a partition of this node.
+    pub fn local_start(&self, partition: PartitionId) -> Result<Offset, ApiError> {
+        Ok(self.view.served(partition)?.log.bounds().0)
+    }
+
+    /// True if compaction may have removed some of the records of a partition of this node.
+    pub fn was_compacted(&self, partition: PartitionId) -> Result<bool, ApiError> {
+        Ok(self.view.served(partition)?.log.has_compacted_segments())
+    }
+
+    /// What a leader had committed in `epoch` is unchanged before the returned offset. It is 0 after a
+    /// recovery or a restore, which can reuse offsets and reopen transactions.
+    pub async fn unchanged_end(
+        &self,
+        partition: PartitionId,
+        epoch: LeaderEpoch,
+    ) -> Result<Offset, ApiError> {
+        if is_epoch_gap(epoch, self.watermarks(partition)?.epoch) {
+            return Ok(Offset::ZERO);
+        }
+        Ok(self.epoch_end(partition, epoch).await?.map_or(Offset::ZERO, |(_, end)| end))
+    }
+
     /// Deletes the records before an offset, durably. Their files are removed segment by segment.
     /// Returns the new log start.
     ///

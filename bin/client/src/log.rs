@@ -36,6 +36,9 @@ pub enum LogCommand {
         /// Columns of the JSON values for SQL: 'carrier TEXT, dep_delay BIGINT', or @FILE
         #[arg(long, value_name = "COLUMNS", allow_hyphen_values = true)]
         schema: Option<String>,
+        /// Take the columns from the newest Avro schema of this subject in the log _schemas
+        #[arg(long, value_name = "SUBJECT", conflicts_with = "schema")]
+        schema_from: Option<String>,
         /// Validate the request without creating the log
         #[arg(long)]
         validate_only: bool,
@@ -124,6 +127,7 @@ pub fn run(command: LogCommand) -> Result<(), Failure> {
             replication_factor,
             settings,
             schema,
+            schema_from,
             validate_only,
             api,
         } => {
@@ -135,6 +139,7 @@ pub fn run(command: LogCommand) -> Result<(), Failure> {
                 replication_factor,
                 settings,
                 schema,
+                schema_from,
                 validate_only,
             };
             create(&api, &request)

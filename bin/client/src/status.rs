@@ -96,6 +96,7 @@ fn rows(status: StatusResponse, scheme: &str) -> Vec<(&'static str, Option<Strin
         ("store", Some(format!("{} (boot {})", status.store, status.boot))),
         ("data", Some(status.data_dir)),
         ("kafka", status.kafka_address),
+        ("sql", status.sql_address),
         ("link", status.link_address),
         ("http", Some(format!("{scheme}://{}", status.http_address))),
         ("up", whole_seconds(status.uptime_ms)),

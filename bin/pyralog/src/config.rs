@@ -16,7 +16,7 @@ mod value;
 
 pub use error::{ConfigError, ErrorLocation};
 pub use kafka_listener::KafkaListener;
-pub use key::{ConfigKey, ConfigSection, KEYS, KeyEffect, ValueKind};
+pub use key::{ConfigKey, ConfigSection, KEYS, ValueKind};
 pub use layers::{ConfigLayers, MergedConfig, Setting, SettingOrigin, process_environment};
 pub use setting_rows::ConfigSettingRow;
 pub use settings::{NodeSettings, PyramidSettings};

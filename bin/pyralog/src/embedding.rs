@@ -50,6 +50,7 @@ struct EmbeddedNode {
     running: Arc<RunningNode>,
     name: String,
     kafka_address: Option<SocketAddr>,
+    sql_address: Option<SocketAddr>,
     http_address: SocketAddr,
     link_address: SocketAddr,
     clock: Arc<dyn Clock>,
@@ -76,6 +77,11 @@ impl Pyralog {
     /// The address for Kafka clients. `None` without the role of a Pyramid.
     pub fn kafka_address(&self) -> Option<SocketAddr> {
         self.0.kafka_address
+    }
+
+    /// The address for PostgreSQL clients. `None` if the node does not listen for them.
+    pub fn sql_address(&self) -> Option<SocketAddr> {
+        self.0.sql_address
     }
 
     /// The address of the HTTP API.

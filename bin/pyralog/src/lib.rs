@@ -72,7 +72,7 @@ pub use ractor;
 pub use cli::main;
 // The tests compare these tables with the documentation and with a running node.
 #[doc(hidden)]
-pub use config::{ConfigSection, KEYS, KeyEffect};
+pub use config::{ConfigSection, KEYS};
 #[cfg(feature = "cli")]
 #[doc(hidden)]
 pub use demo::{DEMO_TABLES, EXAMPLE_QUERIES};

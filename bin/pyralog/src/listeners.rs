@@ -17,6 +17,8 @@ pub struct Listeners {
     /// An entry for each of the other sockets in `kafka`.
     pub named_kafka: Vec<NamedListener>,
     pub http: Arc<TcpListener>,
+    /// Socket for PostgreSQL clients.
+    pub sql: Option<Arc<TcpListener>>,
     /// Socket for other nodes.
     pub link: Arc<TcpListener>,
 }
@@ -53,13 +55,14 @@ impl Listeners {
             named_kafka,
             http: Arc::new(bind("http_addr", &settings.http_addr, random_ports, help)?),
             link: Arc::new(bind(settings.link_key(), &settings.link_addr, random_ports, help)?),
+            sql: bind_sql(settings, random_ports, help)?.map(Arc::new),
         })
     }
 
     /// Frees the ports, although handles of the stopped node may still hold the sockets.
     pub fn close(&self) {
         let kafka = self.kafka.as_deref().unwrap_or_default();
-        for listener in kafka.iter().chain([&*self.http, &*self.link]) {
+        for listener in kafka.iter().chain([&*self.http, &*self.link]).chain(self.sql.as_deref()) {
             // Where this is not supported, the port is free when the last handle is dropped.
             let _ = rustix::net::shutdown(listener, rustix::net::Shutdown::Both);
         }
@@ -67,6 +70,10 @@ impl Listeners {
 
     pub fn kafka_address(&self) -> Option<SocketAddr> {
         self.kafka.as_deref().and_then(<[TcpListener]>::first).map(address)
+    }
+
+    pub fn sql_address(&self) -> Option<SocketAddr> {
+        self.sql.as_deref().map(address)
     }
 
     pub fn http_address(&self) -> SocketAddr {
@@ -95,6 +102,26 @@ fn bind_kafka(
     let first = bind(key, configured, random_port, help)?;
     let other = other_loopback(address(&first)).and_then(|other| listen(other).ok());
     Ok([first].into_iter().chain(other).collect())
+}
+
+/// Earlier releases did not open this port, so several nodes on one machine may share its default.
+fn bind_sql(
+    settings: &NodeSettings,
+    random_port: bool,
+    help: AddressHelp,
+) -> Result<Option<TcpListener>, Failure> {
+    let (Some(pyramid), Some(configured)) = (&settings.pyramid, settings.safe_sql_addr()) else {
+        return Ok(None);
+    };
+    match bind("sql_addr", configured, random_port, help) {
+        Err(_) if pyramid.is_sql_addr_default => {
+            tracing::warn!(
+                "cannot listen on {configured}, the default of sql_addr; choose another port if PostgreSQL clients are to reach this node"
+            );
+            Ok(None)
+        }
+        bound => bound.map(Some),
+    }
 }
 
 /// Returns the other loopback address with the same port, if `address` is 127.0.0.1 or `::1`.

@@ -20,7 +20,7 @@ use pyralog_log::{LogOptions, SegmentCache};
 use pyralog_model::{BootNumber, ErrorCode, LogSettings, NodeName, StartToken};
 use pyralog_partition::{CleanupOptions, KeyIndexSettings, groups_file, mark_restored};
 use pyralog_pharaoh::{NodeMembership, NodeStart};
-use pyralog_query::{ConfigRow, QuerySettings};
+use pyralog_query::{ColumnFileSettings, ConfigRow, QuerySettings};
 use pyralog_shen::ShenSettings;
 use pyralog_text::failure::{Failure, FailureStatus};
 use pyralog_trees::{LocalObeliskSettings, NodeArguments, NodeTree, PyramidArguments, start_node};
@@ -330,6 +330,7 @@ fn node_arguments(options: &NodeStartOptions<'_>, tier: Option<TierOptions>) -> 
             boot: data.boot(),
             data_dir: data.path().to_owned(),
             kafka_address: options.listeners.kafka_address(),
+            sql_address: options.listeners.sql_address(),
             link_address: Some(options.listeners.link_address()),
             http_address: options.listeners.http_address(),
             http_hosts: http_hosts(settings),
@@ -424,6 +425,8 @@ fn pyramid_arguments(
             },
             ..GroupSettings::default()
         },
+        column_file_settings: column_file_settings(pyramid, tier.as_ref()),
+        sql_listener: options.listeners.sql.clone(),
         tier,
         query_settings: query_settings(pyramid),
         timing: ElectionTiming {
@@ -451,6 +454,21 @@ fn pyramid_arguments(
 fn open_files_max(configured: u64) -> usize {
     let allowed = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     usize::try_from(configured.min(allowed / 2)).unwrap_or(usize::MAX)
+}
+
+fn column_file_settings(
+    pyramid: &PyramidSettings,
+    tier: Option<&TierOptions>,
+) -> ColumnFileSettings {
+    let defaults = ColumnFileSettings::default();
+    ColumnFileSettings {
+        is_enabled: pyramid.column_files,
+        delay: pyramid.column_files_delay,
+        delete_delay: tier
+            .map_or(Duration::MAX, |tier| tier.delete_delay)
+            .min(defaults.delete_delay),
+        ..defaults
+    }
 }
 
 fn query_settings(pyramid: &PyramidSettings) -> QuerySettings {

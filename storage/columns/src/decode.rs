@@ -18,15 +18,16 @@ mod time_numbers;
 pub use document::json_field;
 pub use field::JsonValue;
 pub use field::{column_accepts, is_doubtful_time};
-pub(crate) use framing::probable_format;
+pub(crate) use framing::{probable_format, unframed};
 
+use crate::avro::{SchemaRegistry, ValueReader};
 use crate::table::SystemColumn;
 use crate::warnings::QueryWarnings;
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
 use arrow::datatypes::SchemaRef;
 use arrow::error::ArrowError;
 use document::DocumentDecoder;
-use pyralog_model::{Record, ScarabId, Schema};
+use pyralog_model::{ApiError, Record, ScarabId, Schema};
 use system::SystemColumnBuilder;
 
 /// A batch of columns is finished when it holds this many bytes, even if it has few rows.
@@ -58,6 +59,7 @@ pub struct RowDecoder {
     sources: Vec<ColumnSource>,
     system: Vec<SystemColumnBuilder>,
     document: Option<DocumentDecoder>,
+    values: ValueReader,
     needs_records: bool,
     rows: usize,
     rows_max: usize,
@@ -72,6 +74,7 @@ impl RowDecoder {
         projection: &[usize],
         log_schema: Option<&Schema>,
         rows_max: usize,
+        registry: SchemaRegistry,
     ) -> RowDecoder {
         let (mut sources, mut system, mut wanted) = (Vec::new(), Vec::new(), Vec::new());
         let mut needs_records = false;
@@ -93,8 +96,18 @@ impl RowDecoder {
             wanted.into_iter().filter_map(|position| columns.get(position)).collect();
         let document = (!wanted.is_empty()).then(|| DocumentDecoder::new(&wanted));
         needs_records |= document.is_some();
-        let (rows, bytes) = (0, 0);
-        RowDecoder { schema, sources, system, document, needs_records, rows, rows_max, bytes }
+        let (rows, bytes, values) = (0, 0, ValueReader::new(registry));
+        RowDecoder {
+            schema,
+            sources,
+            system,
+            document,
+            values,
+            needs_records,
+            rows,
+            rows_max,
+            bytes,
+        }
     }
 
     /// False if a [`BatchRecordFields`] is enough for all columns. Then batches are not even
@@ -133,16 +146,19 @@ impl RowDecoder {
     }
 
     /// Adds a row. Returns the number of its fields that do not fit their column.
-    pub fn push(&mut self, position: &BatchRecordFields, record: &Record) -> u64 {
+    ///
+    /// # Errors
+    /// The schema of an Avro value is not available. The decoder cannot be used after that.
+    pub fn push(&mut self, position: &BatchRecordFields, record: &Record) -> Result<u64, ApiError> {
         self.bytes += self.sources.len() * size_of::<u64>();
         for builder in &mut self.system {
             self.bytes += builder.push(position, record);
         }
         self.rows += 1;
-        let Some(document) = &mut self.document else { return 0 };
-        let value = record.value.as_deref();
+        let Some(document) = &mut self.document else { return Ok(0) };
+        let value = record.value.as_deref().map(|value| self.values.convert(value)).transpose()?;
         self.bytes += value.map_or(0, <[u8]>::len);
-        document.push(value)
+        Ok(document.push(value))
     }
 
     /// Hands over what the records of this log have caused since the last call.

@@ -4,14 +4,25 @@
 //! - `table`: the columns of a log.
 //! - `decode`: turns records and their JSON into these columns.
 //! - `warnings`: the values that did not fit.
+//! - `avro`: converts Avro values to JSON first.
+//! - `file`: stores these columns in Parquet. `iceberg` describes such files as a table.
 
+mod avro;
 mod decode;
+mod file;
+mod iceberg;
 mod table;
 mod warnings;
 
+pub use avro::{SchemaRegistry, ValueReader};
 pub use decode::time::local_offset_seconds;
 pub use decode::{
     BatchRecordFields, JsonValue, RowDecoder, column_accepts, is_doubtful_time, json_field,
 };
+pub use file::{
+    ColumnFileFooter, ColumnFileName, ColumnFileWriter, RowGroupRead, columns_fingerprint,
+    stored_columns,
+};
+pub use iceberg::{IcebergDataFile, IcebergSnapshot};
 pub use table::{SystemColumn, UTC, table_schema};
 pub use warnings::{QueryWarnings, Tally, WarningSubject};

@@ -2,6 +2,7 @@
 
 use crate::decode::probable_format;
 use pyralog_model::{ColumnKind, SchemaColumn};
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -10,7 +11,7 @@ const WARNINGS_MAX: usize = 20;
 const EXAMPLE_CHARS_MAX: usize = 40;
 
 /// How often something has happened, with a description of the first time.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Tally {
     count: u64,
     first: String,
@@ -30,6 +31,10 @@ impl Tally {
         });
     }
 
+    pub(crate) fn count(&self) -> u64 {
+        self.count
+    }
+
     fn add(&mut self, describe: impl FnOnce() -> String) {
         if self.count == 0 {
             self.first = describe();
@@ -38,17 +43,31 @@ impl Tally {
     }
 }
 
-/// What a [`Tally`] counts.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+/// What a [`Tally`] counts. Column files store it.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum WarningSubject {
     /// Values of this log that are not JSON objects.
     Records(String),
     /// Arguments of `json_text` that are not JSON objects.
     JsonText,
-    /// Fields of a column, as `log.column`, that do not fit this type.
-    Unfit(String, String),
+    /// Bytes in the other JSON functions and operators that are no JSON.
+    JsonArgument,
+    /// Fields that do not fit their column.
+    Unfit {
+        /// The name of the log.
+        log: String,
+        /// The name of the column.
+        column: String,
+        /// The type of the column, with advice.
+        kind: String,
+    },
     /// Numbers in a column of times whose unit is in doubt.
-    Doubtful(String),
+    Doubtful {
+        /// The name of the log.
+        log: String,
+        /// The name of the column.
+        column: String,
+    },
 }
 
 impl WarningSubject {
@@ -57,7 +76,23 @@ impl WarningSubject {
             ColumnKind::SmallInt | ColumnKind::Integer => " (`log alter --schema` can widen it)",
             _ => "",
         };
-        WarningSubject::Unfit(format!("{log}.{name}"), format!("{kind}{hint}"))
+        WarningSubject::Unfit {
+            log: log.to_owned(),
+            column: name.clone(),
+            kind: format!("{kind}{hint}"),
+        }
+    }
+
+    /// True if a query that reads this column gets the warning.
+    pub(crate) fn concerns(&self, name: &str) -> bool {
+        match self {
+            WarningSubject::Unfit { column, .. } | WarningSubject::Doubtful { column, .. } => {
+                column == name
+            }
+            // Only system columns begin with `_`.
+            WarningSubject::Records(_) => !name.starts_with('_'),
+            WarningSubject::JsonText | WarningSubject::JsonArgument => false,
+        }
     }
 }
 
@@ -74,6 +109,13 @@ impl QueryWarnings {
         let Tally { count, first } = std::mem::take(tally);
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         all.entry(subject()).or_insert(Tally { count: 0, first }).count += count;
+    }
+
+    /// Removes and returns all warnings.
+    pub(crate) fn drain(&self) -> Vec<(WarningSubject, Tally)> {
+        std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner))
+            .into_iter()
+            .collect()
     }
 
     /// One sentence for each warning. They are complete when the query has ended.
@@ -99,12 +141,16 @@ fn message((subject, Tally { count, first }): (&WarningSubject, &Tally)) -> Stri
             "{} of json_text got no JSON object and gave NULL; the first value is probably {first}",
             counted("call")
         ),
-        WarningSubject::Unfit(column, kind) => format!(
-            "{} of {column} did not fit {kind} and gave NULL; the first is {first}",
+        WarningSubject::JsonArgument => format!(
+            "{} of a JSON operator or function got no JSON and gave NULL; the first value is probably {first}",
+            counted("call")
+        ),
+        WarningSubject::Unfit { log, column, kind } => format!(
+            "{} of {log}.{column} did not fit {kind} and gave NULL; the first is {first}",
             counted("value")
         ),
-        WarningSubject::Doubtful(column) => format!(
-            "{} of {column} gave a time near 1970 or after the year 2500, and may not be in \
+        WarningSubject::Doubtful { log, column } => format!(
+            "{} of {log}.{column} gave a time near 1970 or after the year 2500, and may not be in \
              milliseconds; the first is {first}",
             counted("number")
         ),

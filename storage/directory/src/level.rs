@@ -11,8 +11,9 @@
 //! | 3 | properties; the commands of the planner; repeated assignments; more than 16 shards; slow heartbeats |
 //! | 4 | the bucket, tiered logs and restores |
 //! | 5 | known manifests; restores that change their node; messages, timers and requests of durable actors; users, rules and quotas |
-//! | 6 | transactions; groups of the consumer protocol |
+//! | 6 | transactions; groups of the consumer protocol; `pyralog.iceberg` |
 
+use crate::BackupCommand;
 use crate::command::DirectoryCommand;
 use crate::directory::Directory;
 use crate::entry::NodeEntry;
@@ -48,6 +49,8 @@ impl FeatureLevel {
     pub const TRANSACTIONS: FeatureLevel = FeatureLevel(6);
     /// The level that adds the records of `__groups` for the consumer protocol (KIP-848).
     pub const CONSUMER_PROTOCOL: FeatureLevel = FeatureLevel(6);
+    /// The level of the setting `pyralog.iceberg`.
+    pub const ICEBERG: FeatureLevel = FeatureLevel(6);
     /// The key under which a node advertises its level, beside its addresses.
     pub const KEY: &str = "level";
 
@@ -58,7 +61,9 @@ impl FeatureLevel {
 
     /// The level that a log with these settings needs.
     pub fn of_settings(settings: &LogSettings) -> FeatureLevel {
-        if settings.is_tiered() {
+        if settings.has_iceberg_setting() {
+            FeatureLevel::ICEBERG
+        } else if settings.is_tiered() {
             FeatureLevel::BUCKET
         } else if settings.fit_first_level() {
             FeatureLevel::FIRST
@@ -91,7 +96,9 @@ impl DirectoryCommand {
     /// The level that the cluster must have before this command is proposed.
     pub fn required_level(&self) -> FeatureLevel {
         match self {
-            DirectoryCommand::Backup(command) => command.required_level(),
+            _ if self.settings().is_some_and(LogSettings::has_iceberg_setting) => FeatureLevel::ICEBERG,
+DirectoryCommand::Backup(BackupCommand::RestoreLog { entry, .. }) if entry.settings.has_iceberg_setting() => FeatureLevel::ICEBERG,
+DirectoryCommand::Backup(command) => command.required_level(),
             DirectoryCommand::Access(_) => FeatureLevel::ACCESS,
             _ if self.settings().is_some_and(LogSettings::is_tiered) => FeatureLevel::BUCKET,
             DirectoryCommand::SetProperties { .. }

@@ -124,6 +124,7 @@ error_codes! {
     TlsRequired, "tls-required", GiveUp, "The node accepts this request only over TLS.";
     UserNotFound, "user-not-found", GiveUp, "No user has this name.";
     UserExists, "user-exists", GiveUp, "A user of this name exists already.";
+    SchemaNotFound, "schema-not-found", GiveUp, "The log `_schemas` has no usable schema for an Avro value or a subject.";
 }
 
 impl fmt::Display for ErrorCode {

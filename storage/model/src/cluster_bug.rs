@@ -85,6 +85,8 @@ pub enum ClusterBug {
     QueryStopsAtStableOffset,
     /// A coordinator does not send a marker again after a failure.
     FailedMarkerCounts,
+    /// A column file gets the records of transactions that are still open.
+    ColumnFileHasOpenTransactions,
 }
 
 impl ClusterBug {

@@ -101,6 +101,9 @@ pub enum SettingError {
     /// The other settings do not allow this value of `remote.storage.enable`.
     #[error("'remote.storage.enable' {0}")]
     Tiering(&'static str),
+    /// The other settings do not allow `pyralog.iceberg`.
+    #[error("'pyralog.iceberg' needs a log with pyralog.durability=fsync that is not compacted")]
+    Iceberg,
     /// The durability of a log cannot be changed.
     #[error(
         "'pyralog.durability' is '{from}' and cannot be changed to '{to}': \
@@ -129,6 +132,7 @@ pub struct SettingRow {
 
 /// Kafka's name for [`LogSettings::min_in_sync_replicas`].
 pub const MIN_IN_SYNC_REPLICAS: &str = "min.insync.replicas";
+const ICEBERG: &str = "pyralog.iceberg";
 /// The greatest value of `min.insync.replicas`.
 const MIN_IN_SYNC_REPLICAS_MAX: u8 = 32;
 
@@ -179,6 +183,8 @@ impl LogSettings {
                 Ok(replicas @ 1..=MIN_IN_SYNC_REPLICAS_MAX) => self.min_in_sync_replicas = replicas,
                 _ => return invalid("a number from 1 to the number of copies, at most 32"),
             },
+            ICEBERG if parse_boolean(value).is_none() => return invalid("'true' or 'false'"),
+            ICEBERG => {}
             "pyralog.keys" => match parse_boolean(value) {
                 Some(keys) => self.key_index = keys,
                 None => return invalid("'true' or 'false'"),
@@ -221,9 +227,12 @@ impl LogSettings {
     /// Checks that the settings are compatible with each other.
     ///
     /// # Errors
-    /// `CompactionInMemory`, `Tiering`.
+    /// `CompactionInMemory`, `Tiering`, `Iceberg`.
     pub fn validate(&self) -> Result<(), SettingError> {
         self.validate_tiering()?;
+        if self.is_iceberg_table() && !self.allows_column_files() {
+            return Err(SettingError::Iceberg);
+        }
         match self.durability == Durability::Memory && self.cleanup.policy.compacts() {
             true => {
                 Err(SettingError::CompactionInMemory { policy: self.cleanup.policy.to_string() })
@@ -248,6 +257,21 @@ impl LogSettings {
             ));
         }
         self.validate()
+    }
+
+    /// True if committed records never change, so that a copy of them in columns stays right.
+    pub fn allows_column_files(&self) -> bool {
+        self.durability == Durability::Fsync && !self.cleanup.policy.compacts()
+    }
+
+    /// True if the column files are published as an Iceberg table.
+    pub fn is_iceberg_table(&self) -> bool {
+        self.is_on(ICEBERG)
+    }
+
+    /// True if `pyralog.iceberg` has any value. Releases before feature level 6 do not know the key.
+    pub fn has_iceberg_setting(&self) -> bool {
+        self.given.contains_key(ICEBERG)
     }
 
     /// True if the log has a key index. Logs in memory have none.

@@ -25,7 +25,9 @@
 //! │  ├─ internal-logs   worker         gives internal logs their replicas when the cluster grows
 //! │  ├─ doors           one_for_one
 //! │  │  ├─ kafka-connections  dynamic  one temporary child per connection
-//! │  │  └─ kafka        worker         accepts connections
+//! │  │  ├─ kafka        worker         accepts connections
+//! │  │  └─ postgres     worker         serves PostgreSQL clients
+//! │  ├─ columns         one_for_one    builds column files, and publishes Iceberg tables
 //! │  └─ backup          one_for_one    uploads and restores, if the node has a bucket
 //! ├─ users              dynamic        the actors of an embedding program         role pyramid
 //! ├─ access             worker         writes the audit log; reloads the cookie and certificates

@@ -169,6 +169,8 @@ fn write_queries(queries: &QueryCounters, page: &mut PrometheusPage) {
         ("pyralog_query_batches_read_total", "counter", "Record batches read by SQL queries.", &queries.batches_read),
         ("pyralog_query_records_read_total", "counter", "Records read by SQL queries.", &queries.records_read),
         ("pyralog_query_records_decoded_total", "counter", "Records whose values SQL queries decoded.", &queries.records_decoded),
+        ("pyralog_query_column_bytes_read_total", "counter", "Bytes of column files read by SQL queries.", &queries.column_bytes_read),
+        ("pyralog_query_column_rows_read_total", "counter", "Rows that SQL queries read from column files instead of records.", &queries.column_rows_read),
         ("pyralog_query_values_coerced_to_null_total", "counter", "Fields read as NULL because their values did not match the column's type.", &queries.values_coerced_to_null),
     ]);
 }

@@ -1,5 +1,5 @@
 //! The subtree of a Pyramid: store, partitions, the copy of the directory, consumer groups,
-//! queries and the Kafka listener.
+//! queries, and the listeners for Kafka and PostgreSQL.
 
 use crate::id_sources::{LaneIdSource, ObeliskIdSource};
 use crate::program_sql::{ProgramsInSql, QueriesOfPrograms};
@@ -27,10 +27,11 @@ use pyralog_partition::{
     groups_file, replication_child,
 };
 use pyralog_pharaoh::{DirectoryCopyArguments, Pharaoh, directory_child, read_directory_copy};
+use pyralog_postgres::{PostgresArguments, postgres_child};
 use pyralog_programs::{Programs, ProgramsArguments, programs_child};
 use pyralog_query::{
-    ConfigRow, ProgramFunctions, Queries, QueryEngineArguments, QuerySettings, SystemSchema,
-    SystemSources, queries_child,
+    ColumnFileArguments, ColumnFileSettings, ColumnFiles, ConfigRow, ProgramFunctions, Queries,
+    QueryEngineArguments, QuerySettings, SystemSchema, SystemSources, queries_child,
 };
 use pyralog_shen::{NodeIdentity, Peers, Shen, ShenSettings};
 use ractor::{Actor, ActorRef, SpawnErr, call_t};
@@ -67,6 +68,10 @@ pub struct PyramidArguments {
     pub group_settings: GroupSettings,
     /// The limits of queries.
     pub query_settings: QuerySettings,
+    /// When column files are built.
+    pub column_file_settings: ColumnFileSettings,
+    /// The bound socket for PostgreSQL clients, if the node has one.
+    pub sql_listener: Option<Arc<TcpListener>>,
     /// The rows of `sys.config`.
     pub config: Arc<[ConfigRow]>,
     /// How soon the copies of a partition replace a silent node.
@@ -172,7 +177,7 @@ pub(crate) fn pyramid_child(
     });
     let programs_in_sql: Arc<dyn ProgramFunctions> = Arc::new(ProgramsInSql(programs.clone()));
     let kafka = KafkaMetrics::default();
-    let doors = kafka_children(KafkaArguments {
+    let mut doors = kafka_children(KafkaArguments {
         listeners: arguments.kafka_listeners,
         access: node.access.clone(),
         shen: shen.clone(),
@@ -181,6 +186,19 @@ pub(crate) fn pyramid_child(
         metrics: kafka.clone(),
         producer_ids: Arc::new(ObeliskIdSource(pharaoh.clone())),
     });
+    doors.extend(arguments.sql_listener.map(|listener| {
+        let (access, entropy) = (node.access.clone(), Arc::clone(&node.entropy));
+        postgres_child(PostgresArguments { listener, access, queries: queries.clone(), entropy })
+    }));
+    let column_files = ColumnFiles::new(ColumnFileArguments {
+        shen: shen.clone(),
+        queries: queries.clone(),
+        disk: Arc::clone(&node.disk),
+        folder: node.data_dir.join("pyramid").join("columns"),
+        clock: Arc::clone(&node.clock),
+        entropy: Arc::clone(&node.entropy),
+        settings: arguments.column_file_settings,
+    });
     let system = SystemSchema::new(SystemSources {
         shen: shen.for_all_nodes(),
         pharaoh: pharaoh.clone(),
@@ -188,6 +206,7 @@ pub(crate) fn pyramid_child(
         tree: Arc::clone(&node.tree),
         programs: Some(Arc::clone(&programs_in_sql)),
         durable: Some(durable.clone()),
+        column_files: Some(Arc::clone(&column_files)),
         config: arguments.config,
     });
     let queries_arguments = QueryEngineArguments {
@@ -198,6 +217,7 @@ pub(crate) fn pyramid_child(
         transactions: transactions.clone(),
         ids: Some(Arc::new(LaneIdSource(pharaoh.lane()))),
         programs: Some(programs_in_sql),
+        column_files: Some(Arc::clone(&column_files)),
         settings: arguments.query_settings,
     };
     let store_options =
@@ -229,7 +249,8 @@ pub(crate) fn pyramid_child(
         transactions.child(),
         ChildSpec::supervisor("doors", move |_| SupervisorSpec::one_for_one(doors.clone())),
     ];
-    // It comes last, so that its failure closes no connection.
+    // They come last, so that their failures close no connection.
+    children.push(column_files.child());
     children.extend(backups.as_ref().map(Backups::child));
     let intensity =
         RestartIntensity { restarts_max: children.len() as u32, period: RESTART_PERIOD };

@@ -39,6 +39,7 @@ async fn server() -> TestServer {
     let config = Arc::new([]);
     let system = SystemSources {
         durable: None,
+        column_files: None,
         shen: shen.clone(),
         pharaoh: pharaoh.clone(),
         groups,
@@ -55,6 +56,7 @@ async fn server() -> TestServer {
         pharaoh,
         system: Arc::new(SystemSchema::new(system)),
         ids: None,
+        column_files: None,
         settings: QuerySettings::default(),
     });
     Supervisor::start("test", SupervisorSpec::one_for_one(vec![engine]), clock, None)

@@ -1,23 +1,17 @@
-//! Plans one query and runs it as a task on the engine's threads. The task ends at the deadline, or
+//! Runs one query as a task on the engine's threads. The task ends at the deadline, or
 //! when the client has left.
 
 use super::admission::QueryPermit;
+use super::planning::{PlannedQuery, plan};
 use super::threads::QueryThreads;
-use super::{EngineContext, QueryText, time_slices};
+use super::{EngineContext, QueryText};
 use crate::counters::{AtomicQueryCounters, GaugeGuard};
 use crate::errors::ErrorTranslator;
-use crate::functions::StrictTimestamp;
-use crate::parsing::parse;
 use crate::result_stream::{Deadline, ResultStream};
-use crate::{
-    QueryWarnings, RunOptions, column_names, functions, parameters, read_only, unknown_table,
-    unsupported_clauses,
-};
+use crate::{QueryWarnings, RunOptions};
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::SchemaRef;
-use datafusion::execution::TaskContext;
-use datafusion::logical_expr::LogicalPlan;
-use datafusion::physical_plan::{ExecutionPlan, execute_stream};
+use datafusion::physical_plan::execute_stream;
 use futures::StreamExt;
 use pyralog_access::Caller;
 use pyralog_model::ApiError;
@@ -103,10 +97,11 @@ async fn send_results(
     caller: &Caller,
     ResultSenders { schema, batches, warnings }: ResultSenders,
 ) -> Result<QueryEnd, ApiError> {
-    let PlannedQuery { plan, context, columns } = plan(inner, text, caller, &warnings).await?;
+    let PlannedQuery { columns, execution } = plan(inner, text, caller, &warnings).await?;
     if schema.send(columns).is_err() {
         return Ok(QueryEnd::Abandoned);
     }
+    let Some((plan, context)) = execution else { return Ok(QueryEnd::Complete) };
     let failures = ErrorTranslator::running(&inner.settings);
     let rows = execute_stream(plan, context);
     let mut rows = rows.map_err(|error| failures.to_api_error(&error))?;
@@ -131,66 +126,5 @@ impl Drop for OutcomeCounter<'_> {
         let panicked = std::thread::panicking();
         let counter = if panicked { &self.counters.failed } else { self.counter };
         counter.fetch_add(1, Ordering::Relaxed);
-    }
-}
-
-/// A physical plan and the context to run it in.
-pub(super) struct PlannedQuery {
-    pub(super) plan: Arc<dyn ExecutionPlan>,
-    pub(super) context: Arc<TaskContext>,
-    /// The columns of the result, with the names that users see.
-    pub(super) columns: SchemaRef,
-}
-
-/// Plans one read-only statement.
-async fn plan(
-    inner: &EngineContext,
-    text: &QueryText,
-    caller: &Caller,
-    warnings: &QueryWarnings,
-) -> Result<PlannedQuery, ApiError> {
-    let failures = ErrorTranslator::planning(&inner.settings);
-    let mut statement = parse(&text.sql, &failures)?;
-    read_only::check_statement(&statement)?;
-    unsupported_clauses::check(&statement)?;
-    column_names::deduplicate_names(&mut statement);
-    let names = column_names::expression_texts(&statement);
-    column_names::add_needed_aliases(&mut statement);
-    if let Some(values) = &text.parameters {
-        parameters::bind(&mut statement, values)?;
-    }
-    let (mut session, function_memory) =
-        inner.new_session(caller, warnings).map_err(|error| failures.to_api_error(&error))?;
-    let strict = StrictTimestamp::of(&mut session);
-    session.mark_start_execution();
-    let logical = match session.statement_to_plan(statement).await {
-        Ok(logical) => logical,
-        Err(error) => {
-            let failure = failures.to_api_error(&error);
-            return Err(unknown_table::with_suggestion(failure, session.catalog_list().as_ref()));
-        }
-    };
-    read_only::check_plan(&logical)?;
-    await_ids(inner, &logical).await;
-    let pharaoh = &inner.sources.pharaoh;
-    let first = async { pharaoh.strict_timestamps(1).await };
-    strict.fetch_if_used(&logical, first).await?;
-    let plan = session.create_physical_plan(&logical).await;
-    let plan = plan
-        .and_then(time_slices::with_time_slices)
-        .map_err(|error| failures.to_api_error(&error))?;
-    function_memory.finish_planning();
-    let columns = column_names::with_names(plan.schema(), names);
-    Ok(PlannedQuery { plan, context: session.task_ctx(), columns })
-}
-
-/// If the plan calls `scarab_id()`, waits for a lease that is being renewed. Otherwise the query
-/// could fail for that reason.
-async fn await_ids(inner: &EngineContext, logical: &LogicalPlan) {
-    let ids = inner.sources.ids.as_ref();
-    if let Some(ids) = ids.filter(|_| functions::makes_ids(logical))
-        && let Some(prepared) = ids.prepare()
-    {
-        prepared.await;
     }
 }

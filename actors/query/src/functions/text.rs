@@ -7,7 +7,9 @@
 //! - `||` joins two texts or byte strings. It is a function, so that its output is limited like that
 //!   of other functions.
 
+use super::json::append_within_limit;
 use super::simple_function;
+use crate::errors::external;
 use datafusion::arrow::array::{ArrayRef, AsArray, StringArray, StringBuilder};
 use datafusion::arrow::compute::cast;
 use datafusion::arrow::compute::kernels::concat_elements::concat_elements_dyn;
@@ -20,7 +22,9 @@ use datafusion::logical_expr::{
     ColumnarValue, Expr, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
     TypeSignature, Volatility,
 };
-use pyralog_columns::{JsonValue, QueryWarnings, Tally, WarningSubject, json_field};
+use pyralog_columns::{
+    JsonValue, QueryWarnings, SchemaRegistry, Tally, ValueReader, WarningSubject, json_field,
+};
 use std::sync::{Arc, LazyLock};
 
 /// The types of byte strings and texts.
@@ -44,7 +48,7 @@ pub(super) static TEXT: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
 });
 
 /// `json_text(value, field)`: a field of a JSON object as text, or NULL if it is missing.
-pub(super) fn json_text(warnings: QueryWarnings) -> Arc<ScalarUDF> {
+pub(super) fn json_text(registry: SchemaRegistry, warnings: QueryWarnings) -> Arc<ScalarUDF> {
     let pair = |value: DataType| {
         let name = [DataType::Utf8, DataType::Utf8View];
         name.map(|name| TypeSignature::Exact(vec![value.clone(), name]))
@@ -54,7 +58,9 @@ pub(super) fn json_text(warnings: QueryWarnings) -> Arc<ScalarUDF> {
         let values = cast(&arguments[0], &DataType::Binary)?;
         let names = cast(&arguments[1], &DataType::Utf8)?;
         let (mut texts, mut unreadable) = (StringBuilder::new(), Tally::default());
+        let mut reader = ValueReader::new(registry.clone());
         for (value, name) in values.as_binary::<i32>().iter().zip(names.as_string::<i32>()) {
+            let value = value.map(|value| reader.convert(value)).transpose().map_err(external)?;
             let field = value.zip(name).and_then(|(value, name)| {
                 json_field(value, name).unwrap_or_else(|| {
                     unreadable.add_document(value);
@@ -62,7 +68,7 @@ pub(super) fn json_text(warnings: QueryWarnings) -> Arc<ScalarUDF> {
                 })
             });
             let json = field.and_then(JsonValue::of);
-            texts.append_option(json.as_ref().map(JsonValue::as_text));
+            append_within_limit(&mut texts, json.as_ref().map(JsonValue::as_text))?;
         }
         warnings.take(&mut unreadable, || WarningSubject::JsonText);
         Ok(Arc::new(texts.finish()))

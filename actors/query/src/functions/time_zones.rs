@@ -24,11 +24,15 @@ use std::sync::Arc;
 const SEARCH_STEPS_MAX: usize = 500;
 
 /// Gives the type `TIMESTAMPTZ` a zone. In DataFusion it has none unless `now()` has one, too.
+/// A session has only one type planner, so this one also makes `JSON` a name of `TEXT`.
 #[derive(Debug)]
 pub(crate) struct ZonedTypePlanner;
 
 impl TypePlanner for ZonedTypePlanner {
     fn plan_type_field(&self, sql_type: &ast::DataType) -> Result<Option<FieldRef>> {
+        if matches!(sql_type, ast::DataType::JSON | ast::DataType::JSONB) {
+            return Ok(Some(Arc::new(Field::new("", DataType::Utf8, true))));
+        }
         let ast::DataType::Timestamp(digits, TimezoneInfo::Tz | TimezoneInfo::WithTimeZone) =
             sql_type
         else {

@@ -17,7 +17,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use datafusion::arrow::array::{Array, ArrayRef, AsArray};
+use datafusion::arrow::array::{Array, ArrayRef, AsArray, StringArray};
 use datafusion::arrow::datatypes::{DataType, Float16Type, Float32Type, Float64Type};
 use datafusion::arrow::error::ArrowError;
 use datafusion::arrow::util::display::{ArrayFormatter, FormatOptions};
@@ -130,6 +130,19 @@ impl<'a> Cells<'a> {
             }
         }
     }
+}
+
+/// The JSON of each value that is not NULL.
+///
+/// # Errors
+/// `query-failed` for a value that cannot be displayed.
+pub fn json_texts(array: &dyn Array) -> Result<StringArray, ApiError> {
+    let cells = Cells::of(array)?;
+    let text = |row| {
+        let mut json = Vec::new();
+        cells.write_json(&mut json, row).map(|()| String::from_utf8(json).expect("JSON is UTF-8"))
+    };
+    (0..array.len()).map(|row| array.is_valid(row).then(|| text(row)).transpose()).collect()
 }
 
 fn write_displayed(

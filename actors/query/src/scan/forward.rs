@@ -12,8 +12,8 @@ use datafusion::error::Result;
 use futures::Stream;
 use open::OpenBatch;
 use pyralog_columns::{BatchRecordFields, RowDecoder};
-use pyralog_model::{ApiError, BatchHeader, ErrorCode, Offset, PartitionId};
-use pyralog_shen::{ReaderBatch, RecordReader, StartedRead};
+use pyralog_model::{ApiError, BatchHeader, ErrorCode, Isolation, Offset, PartitionId};
+use pyralog_shen::{Follower, ReadResponse, ReaderBatch, RecordReader, StartedRead};
 
 mod open;
 
@@ -80,6 +80,10 @@ impl ForwardReader {
         &self.scan
     }
 
+    pub(super) fn scan_mut(&mut self) -> &mut GroupScan {
+        &mut self.scan
+    }
+
     /// The next rows; `None` at the end.
     pub(super) async fn next(&mut self) -> Result<Option<RecordBatch>> {
         while !self.decoder.is_full() && self.decoder.rows() < self.scan.rows_left {
@@ -120,7 +124,7 @@ impl ForwardReader {
         let timer = self.scan.metrics.time_reading.timer();
         let read = match self.ahead.take() {
             Some(ahead) if (ahead.partition, ahead.from) == (partition, from) => ahead.read.await,
-            _ => self.scan.work.shen.records().read(partition, from, self.read_bytes).await,
+            _ => read_nearest(&self.scan, range, self.read_bytes).await,
         };
         timer.done();
         let slice = read.map_err(|error| external(self.explain_error(error)))?;
@@ -140,7 +144,9 @@ impl ForwardReader {
     /// Starts to read the records from `next` on, if the query needs them and another node has them.
     fn read_ahead(&mut self, range: &OffsetRange, next: u64) {
         let rows_ahead = usize::try_from(next.saturating_sub(range.from)).unwrap_or(usize::MAX);
-        if rows_ahead >= self.scan.rows_left {
+        if rows_ahead >= self.scan.rows_left
+            || own_replica(&self.scan, OffsetRange { from: next, ..*range }).is_some()
+        {
             return;
         }
         let (partition, from) = (self.scan.partition(range), Offset(next));
@@ -243,6 +249,35 @@ impl ForwardReader {
         );
         ApiError::new(ErrorCode::OffsetOutOfRange, message)
     }
+}
+
+/// This node's replica, if another node leads, and the replica knows that the first record is committed.
+fn own_replica(scan: &GroupScan, range: OffsetRange) -> Option<Follower> {
+    // Each replica compacts at its own time, so a mix of two could miss a tombstone.
+    if scan.work.log.settings.cleanup.policy.compacts() {
+        return None;
+    }
+    let replica = scan.work.shen.records().follower(scan.partition(&range))?;
+    let marks = replica.watermarks();
+    (marks.epoch.0 == range.epoch
+        && range.from < marks.stable.0
+        && replica.has_offset(Offset(range.from)))
+    .then_some(replica)
+}
+
+async fn read_nearest(
+    scan: &GroupScan,
+    range: OffsetRange,
+    bytes_max: usize,
+) -> Result<ReadResponse, ApiError> {
+    if let Some(replica) = own_replica(scan, range)
+        && let Ok(read) =
+            replica.read(Offset(range.from), bytes_max, Isolation::ReadCommitted).await
+        && !read.batches.is_empty()
+    {
+        return Ok(read);
+    }
+    scan.work.shen.records().read(scan.partition(&range), Offset(range.from), bytes_max).await
 }
 
 /// The offset after the last of these batches.

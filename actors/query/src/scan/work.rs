@@ -1,5 +1,6 @@
 //! The state of a scan: what all groups share, and what each group has.
 
+use super::FileSource;
 use crate::counters::AtomicQueryCounters;
 use crate::predicate::TimeBounds;
 use crate::ranges::OffsetRange;
@@ -10,7 +11,7 @@ use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use datafusion::physical_plan::metrics::{
     BaselineMetrics, Count, ExecutionPlanMetricsSet, MetricBuilder, ScopedTimerGuard, Time,
 };
-use pyralog_columns::{QueryWarnings, RowDecoder};
+use pyralog_columns::{QueryWarnings, RowDecoder, SchemaRegistry};
 use pyralog_model::PartitionId;
 use pyralog_shen::{HiddenBatches, LogMetadata, Shen};
 use std::fmt;
@@ -33,6 +34,9 @@ pub(crate) struct ScanContext {
     pub(crate) has_gaps: bool,
     /// The batches of transactions that were not committed when the query began.
     pub(crate) hidden: HiddenBatches,
+    pub(crate) registry: SchemaRegistry,
+    /// `None` if all rows must come from records.
+    pub(crate) files: Option<Arc<FileSource>>,
     pub(crate) counters: Arc<AtomicQueryCounters>,
 }
 
@@ -84,7 +88,13 @@ impl GroupScan {
     pub(super) fn decoder(&self) -> RowDecoder {
         let work = &self.work;
         let (schema, log_schema) = (Arc::clone(&work.schema), work.log.schema.as_ref());
-        RowDecoder::new(schema, &work.projection, log_schema, self.batch_rows)
+        RowDecoder::new(
+            schema,
+            &work.projection,
+            log_schema,
+            self.batch_rows,
+            work.registry.clone(),
+        )
     }
 
     pub(super) fn partition(&self, range: &OffsetRange) -> PartitionId {
@@ -105,6 +115,8 @@ pub(super) struct ScanMetrics {
     batches_read: Count,
     records_read: Count,
     records_decoded: Count,
+    column_bytes_read: Count,
+    column_rows_read: Count,
     values_coerced_to_null: Count,
     time_decoding: Time,
     /// The time spent waiting for storage.
@@ -127,6 +139,8 @@ impl ScanMetrics {
             batches_read: count("batches_read"),
             records_read: count("records_read"),
             records_decoded: count("records_decoded"),
+            column_bytes_read: count("column_bytes_read"),
+            column_rows_read: count("column_rows_read"),
             values_coerced_to_null: count("values_coerced_to_null"),
             time_decoding: time("time_decoding"),
             time_reading: time("time_reading"),
@@ -141,6 +155,14 @@ impl ScanMetrics {
     pub(super) fn count_read(&self, bytes: usize, batches: usize) {
         add(&self.bytes_read, &self.counters.bytes_read, bytes as u64);
         add(&self.batches_read, &self.counters.batches_read, batches as u64);
+    }
+
+    pub(super) fn count_file_bytes(&self, bytes: usize) {
+        add(&self.column_bytes_read, &self.counters.column_bytes_read, bytes as u64);
+    }
+
+    pub(super) fn count_file_rows(&self, rows: usize) {
+        add(&self.column_rows_read, &self.counters.column_rows_read, rows as u64);
     }
 
     pub(super) fn count_records(&self, records: u64) {

@@ -53,6 +53,7 @@ impl Fixture {
         };
         let sources = SystemSources {
             durable: None,
+            column_files: None,
             programs: None,
             shen,
             pharaoh: pharaoh.clone(),

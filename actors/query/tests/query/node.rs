@@ -22,8 +22,8 @@ use pyralog_partition::{
 };
 use pyralog_pharaoh::simulated::SimObelisk;
 use pyralog_query::{
-    Queries, QueryCounters, QueryEngineArguments, QuerySettings, ResultStream, RunOptions,
-    queries_child,
+    ColumnFileArguments, ColumnFileSettings, ColumnFiles, Queries, QueryCounters,
+    QueryEngineArguments, QuerySettings, ResultStream, RunOptions, queries_child,
 };
 use pyralog_shen::{CreateLog, NodeIdentity, Shen, ShenSettings};
 use ractor::concurrency::JoinHandle;
@@ -39,7 +39,7 @@ const STORE: StoreId = StoreId(1);
 /// Appends that are in flight at the same time.
 const APPENDS_AHEAD: usize = 64;
 /// The time limit of [`until`].
-const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 const STORE_MS_MAX: u64 = 10_000;
 
 /// Returns ids from a counter until a limit.
@@ -70,7 +70,7 @@ pub struct Node {
     pub shen: Shen,
     pub queries: Queries,
     pub tree: SupervisionTree,
-    _directory: TempDir,
+    pub directory: TempDir,
 }
 
 impl Node {
@@ -84,6 +84,31 @@ impl Node {
 
     /// `ids` is the source for `scarab_id()`. Records get their ids from another source.
     pub async fn with_ids(settings: QuerySettings, ids: Arc<dyn ScarabIdSource>) -> Node {
+        Node::new(settings, ids, ColumnFileSettings { is_enabled: false, ..Default::default() })
+            .await
+    }
+
+    /// A full file has 800 offsets, in row groups of 100.
+    pub async fn with_column_files() -> Node {
+        let files = ColumnFileSettings {
+            delay: Duration::ZERO,
+            offsets_min: 40,
+            offsets_max: 800,
+            ..Default::default()
+        };
+        Node::new(
+            QuerySettings { threads: Some(2), ..Default::default() },
+            CountedIds::new(1, 0),
+            files,
+        )
+        .await
+    }
+
+    async fn new(
+        settings: QuerySettings,
+        ids: Arc<dyn ScarabIdSource>,
+        files: ColumnFileSettings,
+    ) -> Node {
         let directory = tempfile::tempdir().unwrap();
         let obelisk = SimObelisk::new(ClusterId(7), Arc::new(RealClock::default()));
         let (pharaoh, copy) = obelisk.member_client(Arc::new(SimDisk::new(7)), STORE);
@@ -105,7 +130,17 @@ impl Node {
             Arc::new(RealEntropy),
             GroupSettings::default(),
         );
+        let column_files = ColumnFiles::new(ColumnFileArguments {
+            shen: shen.clone(),
+            queries: queries.clone(),
+            disk: Arc::new(RealDisk),
+            folder: directory.path().join("columns"),
+            clock: Arc::new(RealClock::new()),
+            entropy: Arc::new(RealEntropy),
+            settings: files,
+        });
         let arguments = QueryEngineArguments {
+            column_files: Some(Arc::clone(&column_files)),
             transactions: Transactions::new(&groups, &shen),
             queries: queries.clone(),
             shen: shen.clone(),
@@ -121,13 +156,14 @@ impl Node {
             ChildSpec::supervisor("partitions", |_| SupervisorSpec::dynamic()),
             copy,
             ChildSpec::new::<ReconcilerMessage, _, _>("reconciler", "reconciler", reconciler),
+            column_files.child(),
             queries_child(arguments),
         ];
         let (clock, spec) =
             (Arc::new(RealClock::default()), SupervisorSpec::rest_for_one(children));
         let (root, _) = Supervisor::start("root", spec, clock, None).await.unwrap();
         shen.view().wait_until_joined().await;
-        Node { shen, queries, tree: SupervisionTree::new(root), _directory: directory }
+        Node { shen, queries, tree: SupervisionTree::new(root), directory }
     }
 
     /// Creates a log. An empty `schema` means none.
@@ -197,6 +233,7 @@ impl Node {
             records_read: after.records_read - before.records_read,
             records_decoded: after.records_decoded - before.records_decoded,
             values_coerced_to_null: after.values_coerced_to_null - before.values_coerced_to_null,
+            column_rows_read: after.column_rows_read - before.column_rows_read,
             ..QueryCounters::default()
         };
         (rows, cost)

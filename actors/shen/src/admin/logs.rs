@@ -8,6 +8,7 @@ mod other_pyramids;
 pub(super) use feature_level::{MinimumOrigin, apply_on_trial};
 
 use super::placement::{Copies, NewPartitions, copies_of_new_log, place, undrained_pyramids};
+use super::settings::check_iceberg_schema;
 use super::settings::check_min_in_sync;
 use super::{Administration, CreateLog};
 use crate::shen::check_changeable;
@@ -65,6 +66,7 @@ impl Administration {
         }
         let possible = settings.validate();
         possible.map_err(|error| ApiError::new(ErrorCode::SettingInvalid, error.to_string()))?;
+        check_iceberg_schema(&settings, schema.as_ref())?;
         self.check_bucket_for(&settings).await?;
         let copies = self.copies(create.replication_factor, nodes.as_deref(), &settings)?;
         let origin = match create.settings.iter().any(|(key, _)| key == MIN_IN_SYNC_REPLICAS) {

@@ -3,7 +3,7 @@
 use super::Administration;
 use super::logs::{MinimumOrigin, apply_on_trial};
 use pyralog_directory::{Directory, DirectoryCommand};
-use pyralog_model::{ApiError, ErrorCode, LogNumber, LogSettings, MIN_IN_SYNC_REPLICAS};
+use pyralog_model::{ApiError, ErrorCode, LogNumber, LogSettings, MIN_IN_SYNC_REPLICAS, Schema};
 
 /// A key and its new value. `None` restores the node's default.
 type Change = (String, Option<String>);
@@ -57,7 +57,9 @@ impl Administration {
             };
             changed.map_err(|error| ApiError::new(ErrorCode::SettingInvalid, error.to_string()))?;
         }
-        if !self.view.log_by_number(number)?.settings.is_tiered() {
+        let log = self.view.log_by_number(number)?;
+        check_iceberg_schema(&settings, log.schema.as_ref())?;
+        if !log.settings.is_tiered() {
             self.check_bucket_for(&settings).await?;
         }
         let given =
@@ -109,4 +111,16 @@ pub(super) fn check_min_in_sync<'a>(
             Err(ApiError::new(ErrorCode::SettingInvalid, message))
         }
     }
+}
+
+pub(super) fn check_iceberg_schema(
+    settings: &LogSettings,
+    schema: Option<&Schema>,
+) -> Result<(), ApiError> {
+    if settings.is_iceberg_table() && schema.is_none() {
+        let message =
+            "'pyralog.iceberg' needs a log with a schema; give it one with --schema first";
+        return Err(ApiError::new(ErrorCode::SettingInvalid, message));
+    }
+    Ok(())
 }

@@ -34,6 +34,11 @@ impl HiddenBatches {
             .is_some_and(|from| from.0 as i64 <= batch.base_offset)
     }
 
+    /// The lowest offset of a hidden batch in the partition.
+    pub fn first(&self, partition: PartitionId) -> Option<Offset> {
+        self.0.range((partition, i64::MIN)..=(partition, i64::MAX)).map(|(_, from)| *from).min()
+    }
+
     /// Adds the batches of other partitions.
     pub fn merge(&mut self, other: HiddenBatches) {
         self.0.extend(other.0);

@@ -24,6 +24,7 @@ const KNOWN_FILES: [(&str, &[&str]); 3] = [
             "wal",
             "logs",
             "damaged",
+            "columns",
         ],
     ),
 ];

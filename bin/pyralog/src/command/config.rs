@@ -23,14 +23,10 @@ pub fn check(flags: &NodeFlags, format: OutputFormat) -> Result<(), Failure> {
     let configuration = flags.config_layers(false).read()?;
     let rows = configuration.check_rows();
     let cells = |row: &ConfigSettingRow| {
-        let ConfigSettingRow { key, value, origin, takes_effect_with } = row;
-        let waits =
-            takes_effect_with.map(|feature| format!("not supported yet: requires {feature}"));
-        vec![key.clone(), or_dash(value.as_ref()), origin.clone(), waits.unwrap_or_default()]
+        vec![row.key.clone(), or_dash(row.value.as_ref()), row.origin.clone()]
     };
-    format.print(&rows, || {
-        output::table(&["key", "value", "from", ""], &[], rows.iter().map(cells))
-    })?;
+    format
+        .print(&rows, || output::table(&["key", "value", "from"], &[], rows.iter().map(cells)))?;
     let settings = NodeSettings::of(&configuration, flags.roles());
     settings.check()?;
     // Checks that depend on the role or on the host are only warnings without --role: the

@@ -1,6 +1,6 @@
 //! Settings as rows for `config check`, and settings that have no effect.
 
-use super::{ConfigKey, ConfigSection, KeyEffect, MergedConfig, Setting, SettingOrigin};
+use super::{ConfigKey, ConfigSection, MergedConfig, Setting, SettingOrigin};
 use pyralog_directory::Roles;
 use serde::Serialize;
 
@@ -12,7 +12,7 @@ pub struct ConfigSettingRow {
     pub value: Option<String>,
     /// Origin of the value: `default`, a file with line, a variable or a flag.
     pub origin: String,
-    /// The missing feature that the key requires.
+    /// Always `null`, because all keys are supported. Scripts may still read the field.
     pub takes_effect_with: Option<&'static str>,
 }
 
@@ -22,10 +22,7 @@ impl From<&Setting> for ConfigSettingRow {
             key: setting.key.path(),
             value: Some(setting.raw_text.clone()).filter(|text| !text.is_empty()),
             origin: setting.origin.to_string(),
-            takes_effect_with: match setting.key.effect {
-                KeyEffect::Now => None,
-                KeyEffect::With(feature) => Some(feature),
-            },
+            takes_effect_with: None,
         }
     }
 }
@@ -63,8 +60,5 @@ fn ignored_reason(key: &ConfigKey, roles: Roles) -> Option<String> {
             return Some(format!("both roles share this process, which uses {}", acting.path()));
         }
     }
-    match key.effect {
-        KeyEffect::Now => None,
-        KeyEffect::With(feature) => Some(format!("it is not supported yet: it requires {feature}")),
-    }
+    None
 }

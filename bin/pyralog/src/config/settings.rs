@@ -84,6 +84,10 @@ pub struct PyramidSettings {
     pub query_memory_bytes: u64,
     pub query_time_max: Duration,
     pub queries_max: u64,
+    pub sql_addr: String,
+    pub is_sql_addr_default: bool,
+    pub column_files: bool,
+    pub column_files_delay: Duration,
     pub idle_priority: bool,
     pub scrub_interval: Duration,
     pub scrub_bytes_per_second: u64,
@@ -197,6 +201,10 @@ impl PyramidSettings {
             query_memory_bytes: keys.number("query_memory"),
             query_time_max: keys.duration("query_time_max"),
             queries_max: keys.number("queries_max"),
+            sql_addr: keys.listen_address("sql_addr"),
+            is_sql_addr_default: keys.is_default("sql_addr"),
+            column_files: keys.switch("column_files"),
+            column_files_delay: keys.duration("column_files_delay"),
             idle_priority: keys.switch("idle_priority"),
             scrub_interval: keys.duration("scrub_interval"),
             scrub_bytes_per_second: keys.number("scrub_rate"),
@@ -258,12 +266,14 @@ impl SectionValues<'_> {
         }
     }
 
+    fn is_default(&self, name: &str) -> bool {
+        self.configuration.get(self.section, name).origin == SettingOrigin::Default
+    }
+
     /// The key `host` replaces the host of a default.
     fn listen_address(&self, name: &str) -> String {
         let address = self.text(name).unwrap_or_default();
-        let is_default =
-            self.configuration.get(self.section, name).origin == SettingOrigin::Default;
-        match (self.text("host").filter(|_| is_default), address.rsplit_once(':')) {
+        match (self.text("host").filter(|_| self.is_default(name)), address.rsplit_once(':')) {
             (Some(host), Some((_, port))) if host.parse::<Ipv6Addr>().is_ok() => {
                 format!("[{host}]:{port}")
             }

@@ -86,6 +86,7 @@ impl NodeLaunch<'_> {
             running: Arc::clone(&running),
             name: data.node().name.clone(),
             kafka_address: listeners.kafka_address(),
+            sql_address: listeners.sql_address(),
             http_address: listeners.http_address(),
             link_address: listeners.link_address(),
             clock,

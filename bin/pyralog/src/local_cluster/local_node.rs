@@ -27,6 +27,8 @@ pub struct LocalNode {
     pub role: &'static str,
     /// Address for Kafka clients, of a Pyramid.
     pub kafka: Option<String>,
+    /// Address for PostgreSQL clients, of a Pyramid.
+    sql: Option<String>,
     /// Address for other nodes.
     pub link: String,
     pub http: String,
@@ -39,7 +41,7 @@ pub struct LocalNode {
 
 impl LocalNode {
     /// Column names of `row`.
-    pub const HEAD: &[&str] = &["node", "http", "kafka", "nodes", "process"];
+    pub const HEAD: &[&str] = &["node", "http", "kafka", "nodes", "process", "sql"];
 
     pub fn row(&self, process: u32) -> Vec<String> {
         vec![
@@ -48,6 +50,11 @@ impl LocalNode {
             self.kafka.clone().unwrap_or_default(),
             self.link.clone(),
             process.to_string(),
+            self.sql
+                .as_deref()
+                .and_then(|it| it.strip_prefix("127.0.0.1"))
+                .unwrap_or_default()
+                .to_owned(),
         ]
     }
 
@@ -72,6 +79,7 @@ impl LocalNode {
         arguments.extend(["--data-dir".into(), self.folder.clone().into()]);
         if self.kafka.is_some() {
             arguments.extend(["--link-addr".into(), self.link.clone().into()]);
+            arguments.extend(self.sql.iter().map(|address| format!("--sql-addr={address}").into()));
             arguments.extend(self.tier_url.iter().map(|url| format!("--tier-url={url}").into()));
         }
         if let Some(format) = self.log_format.and_then(|format| format.to_possible_value()) {
@@ -83,10 +91,10 @@ impl LocalNode {
 
 /// Plans the Obelisks and as many Pyramids. Their ports do not change when they are restarted.
 ///
-/// | node | other nodes | HTTP | Kafka |
-/// |---|---|---|---|
-/// | `obelisk-1`, `obelisk-2`, … | 7070, 7072, … | 7071, 7073, … | |
-/// | `pyramid-1`, `pyramid-2`, … | 9093, 9095, … | 8080, 8081, … | 9092, 9094, … |
+/// | node | other nodes | HTTP | Kafka | PostgreSQL |
+/// |---|---|---|---|---|
+/// | `obelisk-1`, `obelisk-2`, … | 7070, 7072, … | 7071, 7073, … | | |
+/// | `pyramid-1`, `pyramid-2`, … | 9093, 9095, … | 8080, 8081, … | 9092, 9094, … | 5433, 5434, … |
 pub(super) fn plan_nodes(
     options: &LocalClusterOptions,
     folder: &Path,
@@ -102,6 +110,7 @@ pub(super) fn plan_nodes(
         obelisks: links.clone(),
         tier_url: options.tier_url.clone(),
         log_format: options.log_format,
+        sql: None,
         name,
         role,
         kafka,
@@ -117,7 +126,12 @@ pub(super) fn plan_nodes(
     for at in 0..options.nodes {
         let kafka = ports.take(9092 + 2 * at)?;
         let (link, http) = (ports.take(9093 + 2 * at)?, ports.take(8080 + at)?);
-        nodes.push(node(format!("pyramid-{}", at + 1), "pyramid", Some(kafka), link, http));
+        // A PostgreSQL server on this machine may have the port.
+        let sql = Some(ports.take(5433 + at).or_else(|_| ports.take(0))?);
+        nodes.push(LocalNode {
+            sql,
+            ..node(format!("pyramid-{}", at + 1), "pyramid", Some(kafka), link, http)
+        });
     }
     Ok(nodes)
 }

@@ -139,6 +139,9 @@ fn greeting(parameters: &RunParameters, node: &Pyralog, cluster: ClusterId) -> S
     if let Some(kafka) = node.kafka_address() {
         let _ = writeln!(text, "  Kafka  {kafka}");
     }
+    if let Some(sql) = node.sql_address() {
+        let _ = writeln!(text, "  SQL    postgresql://{sql}");
+    }
     let _ = write!(
         text,
         "  HTTP   {scheme}://{http}\n  nodes  {}\n  data   {}{removal_note}\n\n",

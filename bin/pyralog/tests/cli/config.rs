@@ -55,14 +55,9 @@ fn check_shows_every_key_with_its_origin() {
     assert_eq!(row("pyramid.segment_size")["origin"], format!("{}:2", path.display()));
     assert_eq!(row("pyramid.http_addr")["origin"], "PYRALOG_PYRAMID_HTTP_ADDR");
     assert_eq!(row("pyramid.node_id")["origin"], "--node-id");
-    assert_eq!(row("pyramid.sql_addr")["takes_effect_with"], "PostgreSQL support");
-    assert_eq!(row("obelisk.counter_file_size")["takes_effect_with"], Value::Null);
-    assert_eq!(row("pyramid.data_dir")["takes_effect_with"], Value::Null);
+    assert_eq!(row("pyramid.sql_addr").get("takes_effect_with"), Some(&Value::Null));
     let table = run_ok(&["config", "check"]);
-    assert!(
-        table.contains("pyramid.sql_addr") && table.contains("requires PostgreSQL support"),
-        "{table}"
-    );
+    assert!(table.contains("pyramid.sql_addr") && table.contains("127.0.0.1:5433"), "{table}");
 }
 
 #[test]

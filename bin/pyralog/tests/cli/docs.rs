@@ -1,7 +1,7 @@
 //! Checks that two pages of the documentation match the tables in the code. `PYRALOG_WRITE_DOCS=1
 //! cargo test --workspace --test cli docs` updates them.
 
-use pyralog::{ConfigSection, KEYS, KeyEffect};
+use pyralog::{ConfigSection, KEYS};
 use pyralog_model::{ErrorCode, Remedy};
 use std::fmt::Write;
 use std::path::Path;
@@ -72,9 +72,7 @@ fn every_key_is_documented() {
          only the keys that `[pyramid]` does not have, and its Obelisk listens on `link_addr`.\n\n\
          Sizes: `1GB` is 10⁹ bytes, `1GiB` is 2³⁰, a number without a unit is bytes. Outside of a file, lists are\n\
          comma-separated. A node that other machines can reach demands TLS and logins\n\
-         ([security.md](security.md)). Links to other machines also require a `cookie_file`.\n\n\
-         Keys marked *Requires …* are validated, but have no effect until that feature exists. A node logs a\n\
-         warning at startup for each of them that was changed.\n",
+         ([security.md](security.md)). Links to other machines also require a `cookie_file`.\n",
     );
     for section in ConfigSection::ALL {
         write!(page, "\n## `[{section}]`\n\n| key | default | meaning |\n|---|---|---|\n").unwrap();
@@ -84,11 +82,7 @@ fn every_key_is_documented() {
             } else {
                 format!("`{}`", key.default)
             };
-            let effect = match key.effect {
-                KeyEffect::Now => String::new(),
-                KeyEffect::With(feature) => format!(" *Requires {feature}.*"),
-            };
-            writeln!(page, "| `{}` | {default} | {}{effect} |", key.name, key.meaning).unwrap();
+            writeln!(page, "| `{}` | {default} | {} |", key.name, key.meaning).unwrap();
         }
     }
     check_page("configuration.md", &page);

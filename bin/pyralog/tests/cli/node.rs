@@ -92,8 +92,7 @@ fn settings_without_effect_are_logged_at_startup() {
     let node = TestNode::dev(&["--config", path.to_str().unwrap()]);
     let errors = node.errors();
     let warnings: Vec<_> = errors.lines().filter(|line| line.contains("no effect")).collect();
-    let [sql, obelisk] = warnings[..] else { panic!("{errors}") };
-    assert!(sql.contains("pyramid.sql_addr") && sql.contains("requires PostgreSQL support"));
+    let [obelisk] = warnings[..] else { panic!("{errors}") };
     assert!(obelisk.contains("obelisk.node_id = o") && obelisk.contains("uses pyramid.node_id"));
 }
 

@@ -83,7 +83,10 @@ impl DocumentDecoder {
         warnings.take(&mut self.unreadable, || WarningSubject::Records(log.to_owned()));
         for ColumnProblems { column, unfit, doubtful } in &mut self.problems {
             warnings.take(unfit, || WarningSubject::unfit(log, column));
-            warnings.take(doubtful, || WarningSubject::Doubtful(format!("{log}.{}", column.name)));
+            warnings.take(doubtful, || WarningSubject::Doubtful {
+                log: log.to_owned(),
+                column: column.name.clone(),
+            });
         }
     }
 

@@ -4,7 +4,7 @@
 const CONFLUENT_BYTES: usize = 5;
 
 /// The value without Confluent's framing and without a byte-order mark. JSON begins with neither.
-pub(super) fn unframed(value: &[u8]) -> &[u8] {
+pub(crate) fn unframed(value: &[u8]) -> &[u8] {
     match value {
         [0, _, _, _, _, json @ ..] | [0xef, 0xbb, 0xbf, json @ ..] => json,
         _ => value,

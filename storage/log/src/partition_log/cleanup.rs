@@ -156,6 +156,11 @@ impl PartitionLog {
         })
     }
 
+    /// True if compaction has rewritten a segment that the partition still has.
+    pub fn has_compacted_segments(&self) -> bool {
+        self.view(|view| view.segments.iter().any(|segment| segment.is_compacted()))
+    }
+
     /// The offset after the last sealed segment, or the start if there is none.
     pub fn sealed_end(&self) -> Offset {
         self.view(|view| match view.segments.split_last() {

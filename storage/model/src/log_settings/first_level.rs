@@ -16,7 +16,9 @@ impl LogSettings {
     /// Names a setting with an effect that feature level 1 lacks, apart from
     /// `min.insync.replicas=1`.
     pub fn later_feature(&self) -> Option<&'static str> {
-        if self.is_tiered() {
+        if self.has_iceberg_setting() {
+            Some("pyralog.iceberg")
+        } else if self.is_tiered() {
             Some("tiered storage")
         } else if self.max_message_bytes > BATCH_BYTES_MAX {
             Some("max.message.bytes above 16000000")

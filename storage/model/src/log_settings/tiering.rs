@@ -50,7 +50,7 @@ impl LogSettings {
         Err(SettingError::Tiering(why))
     }
 
-    fn is_on(&self, key: &str) -> bool {
+    pub(super) fn is_on(&self, key: &str) -> bool {
         self.given.get(key).and_then(|value| parse_boolean(value)).unwrap_or(false)
     }
 }

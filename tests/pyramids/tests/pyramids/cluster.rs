@@ -283,7 +283,8 @@ impl Cluster {
             partitions: Some(partitions),
             replication_factor: self.random.chance(30).then_some(3),
             settings: log_settings(kind),
-            schema: None,
+            // Only a log with a schema gets column files.
+            schema: (name == "ledger").then(|| "transfer BIGINT".parse().expect("a valid schema")),
             validate_only: false,
         };
         let attempt = async || {

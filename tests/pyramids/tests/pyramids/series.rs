@@ -1,5 +1,5 @@
 //! The series of seeds, and what each one must achieve: the general one, one with a bucket, one with
-//! actors and logins, and one with transactions.
+//! actors and logins, and one with transactions and column files.
 
 use crate::faults::FAULT_COUNTS;
 use pyralog_model::ClusterBug;
@@ -63,7 +63,7 @@ pub static SERIES: [Series; 4] = [
         runs_full: 300,
         counts: &[&TRANSACTION_COUNTS],
         bugs: &TRANSACTION_BUGS,
-        bugs_found_min: 3,
+        bugs_found_min: 4,
     },
 ];
 
@@ -160,17 +160,19 @@ const ACTOR_AND_LOGIN_BUGS: [ClusterBug; 6] = [
     ClusterBug::LoginOutlivesPassword,
 ];
 
-const TRANSACTION_COUNTS: [&str; 6] = [
+const TRANSACTION_COUNTS: [&str; 7] = [
     "checked fetches of transfers",
     "checked queries of transfers",
+    "queries of nodes that read column files",
     "transfers: abandoned",
     "transfers: aborted",
     "transfers: committed",
     "transfers: timed out",
 ];
 
-const TRANSACTION_BUGS: [ClusterBug; 3] = [
+const TRANSACTION_BUGS: [ClusterBug; 4] = [
     ClusterBug::SealedAbortsAreForgotten,
     ClusterBug::QueryStopsAtStableOffset,
     ClusterBug::FailedMarkerCounts,
+    ClusterBug::ColumnFileHasOpenTransactions,
 ];

@@ -33,6 +33,8 @@ pub(super) fn output_bound(function: &str) -> Option<OutputBound> {
         "||" | "concat" => arguments_bytes,
         "levenshtein" | "array_has_all" | "array_has_any" => linear,
         "concat_ws" => separated,
+        "json_get_json" | "json_as_text" => arguments_bytes,
+        "json_get_array" | "json_object_keys" | "quote_ident" => linear,
         _ if LINEAR.contains(&function) => linear,
         _ => return None,
     })

@@ -94,7 +94,10 @@ impl OpenBatch {
             }
             let Some((offset, record)) = self.wanted_record()? else { break };
             if time.contains(record.timestamp) {
-                done.coerced += decoder.push(&self.position(offset), &record);
+                let position = self.position(offset);
+                done.coerced += decoder
+                    .push(&position, &record)
+                    .map_err(|error| undecodable(&position, error))?;
                 done.rows += 1;
             }
             self.wanted.start = offset + 1;
@@ -174,6 +177,17 @@ fn decompressed(
     let whole = [&batch[..BATCH_HEADER_BYTES], &records].concat();
     let attributes = header.attributes & !COMPRESSION_BITS;
     Ok((BatchHeader { attributes, batch_bytes: whole.len(), ..*header }, Bytes::from(whole)))
+}
+
+fn undecodable(
+    BatchRecordFields { partition, offset, .. }: &BatchRecordFields,
+    error: ApiError,
+) -> ApiError {
+    let message = format!(
+        "the record at offset {offset} of partition {partition} cannot be decoded: {error}; conditions on \
+         _offset and _partition can exclude it"
+    );
+    ApiError::new(error.code, message)
 }
 
 /// The batch has a valid checksum, so the producer sent it like this.

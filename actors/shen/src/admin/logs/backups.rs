@@ -50,17 +50,17 @@ impl Administration {
         self.change_backup(BackupCommand::RestoreLog { entry, assignment, source }).await
     }
 
-    /// Tiering cannot be turned off, so it needs a bucket that has worked at least once.
+    /// Tiering cannot be turned off, so it needs a bucket that has worked at least once. So does an Iceberg table.
     pub(in crate::admin) async fn check_bucket_for(
         &self,
         settings: &LogSettings,
     ) -> Result<(), ApiError> {
-        if !settings.is_tiered() {
-            return Ok(());
-        }
-        let explain = |code, error| {
-            ApiError::new(code, format!("'remote.storage.enable' needs a bucket: {error}"))
+        let key = match (settings.is_tiered(), settings.is_iceberg_table()) {
+            (true, _) => "remote.storage.enable",
+            (_, true) => "pyralog.iceberg",
+            _ => return Ok(()),
         };
+        let explain = |code, error| ApiError::new(code, format!("'{key}' needs a bucket: {error}"));
         let tier = self.view.tier().map_err(|error| explain(ErrorCode::SettingInvalid, error))?;
         if self.view.directory().bucket().is_none() {
             tier.connection().await.map_err(|error| explain(error.code, error))?;

@@ -1,7 +1,7 @@
 //! Tests for files, variables and flags, and for errors in each of them.
 
 use super::*;
-use crate::config::{KeyEffect, NodeSettings};
+use crate::config::NodeSettings;
 use std::io::Write;
 
 /// A file with both sections.
@@ -82,9 +82,6 @@ fn a_file_with_both_sections_is_parsed() {
         "obelisk-3:7070".into(),
     ]);
     assert_eq!(configuration.get(ConfigSection::Pyramid, "pharaoh_endpoints").value, endpoints);
-    let waits = |section, name| configuration.get(section, name).key.effect != KeyEffect::Now;
-    assert!(waits(ConfigSection::Pyramid, "sql_addr"));
-    assert!(!waits(ConfigSection::Obelisk, "raft_heartbeat_interval_ms"));
     let pyramid = NodeSettings::of(&configuration, Roles { obelisk: false, pyramid: true });
     assert_eq!(pyramid.pharaoh_endpoints.len(), 3);
     assert_eq!(pyramid.pyramid.unwrap().segment_bytes, 1_000_000_000);

@@ -88,6 +88,13 @@ impl NodeSettings {
         self.security.secure || (!self.security.insecure && self.reachable_listener().is_some())
     }
 
+    /// The address for PostgreSQL clients, unless other machines could reach it without a login by mistake.
+    /// Earlier releases ignored `sql_addr`, so it alone does not make a node secure.
+    pub fn safe_sql_addr(&self) -> Option<&String> {
+        let address = &self.pyramid.as_ref()?.sql_addr;
+        (self.is_secure() || self.security.insecure || is_loopback(address)).then_some(address)
+    }
+
     /// Checks that a node which connects to other machines can share their secret.
     pub fn check_reach(&self) -> Result<(), ConfigError> {
         match self.needs_cookie().filter(|_| self.cookie_file.is_none()) {
@@ -115,6 +122,10 @@ impl NodeSettings {
                 "{name} = \"{address}\" can be reached from other machines without encryption \
                  (insecure); {consequence}"
             ));
+        }
+        if let (Some(pyramid), None) = (&self.pyramid, self.safe_sql_addr()) {
+            warnings.push(format!("sql_addr = \"{}\" stays closed, because other machines could read all logs without a \
+                 login; start the node with --secure or --insecure", pyramid.sql_addr));
         }
         if self.obelisk.is_some()
             && is_loopback(&self.link_addr)

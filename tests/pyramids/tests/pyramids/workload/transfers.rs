@@ -73,7 +73,8 @@ fn group_of(producer: usize) -> String {
 }
 
 fn number_in(value: Option<&[u8]>) -> usize {
-    String::from_utf8_lossy(value.expect("no tombstone is written")).parse().expect("a number")
+    let json = String::from_utf8_lossy(value.expect("no tombstone is written"));
+    json.trim_matches(|character: char| !character.is_ascii_digit()).parse().expect("a number")
 }
 
 impl TransferModel {
@@ -112,16 +113,22 @@ impl TransferModel {
     async fn query(&self, process: &NodeProcess) -> Result<(), String> {
         let mut missing = self.committed();
         for row in
-            reads::run_sql(process, "SELECT _value, count(*) FROM ledger GROUP BY _value".into())
+            reads::run_sql(process, "SELECT transfer, count(*) FROM ledger GROUP BY 1".into())
                 .await?
         {
-            let number = self.check_seen("SQL", number_in(reads::bytes(&row[0]).as_deref()));
+            let number =
+                self.check_seen("SQL", reads::integer(&row[0]).expect("a number") as usize);
             let records = reads::integer(&row[1]);
             require!(records == Some(2), "SQL has {records:?} records of transfer {number}");
             missing.remove(&number);
         }
         require!(missing.is_empty(), "SQL lacks the committed transfers {missing:?}");
         count("checked queries of transfers");
+        let counters =
+            process.call(|tree| async move { tree.queries.expect("a Pyramid").counters() }).await;
+        if counters.is_some_and(|it| it.column_rows_read > 0) {
+            count("queries of nodes that read column files");
+        }
         Ok(())
     }
 

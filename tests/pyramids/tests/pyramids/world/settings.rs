@@ -19,7 +19,7 @@ use pyralog_log::LogOptions;
 use pyralog_model::{BootNumber, ClusterId, LogSettings, NodeName};
 use pyralog_partition::{CleanupOptions, KeyIndexSettings};
 use pyralog_pharaoh::NodeStart;
-use pyralog_query::QuerySettings;
+use pyralog_query::{ColumnFileSettings, QuerySettings};
 use pyralog_shen::ShenSettings;
 use pyralog_trees::{LocalObeliskSettings, NodeArguments, PyramidArguments};
 use std::collections::BTreeMap;
@@ -110,6 +110,7 @@ pub fn node_arguments(start: &ProcessStart, kafka: TcpListener) -> NodeArguments
             boot: BootNumber(file.boot),
             data_dir: DATA_DIRECTORY.into(),
             kafka_address: None,
+            sql_address: None,
             link_address: None,
             http_address: http.local_addr().expect("it is bound"),
             http_hosts: Vec::new(),
@@ -174,6 +175,14 @@ fn pyramid_arguments(
             ..GroupSettings::default()
         },
         query_settings: QuerySettings { threads: Some(1), ..QuerySettings::default() },
+        column_file_settings: ColumnFileSettings {
+            is_enabled: true,
+            delay: Duration::from_millis(400),
+            delete_delay: Duration::from_secs(2),
+            offsets_min: 2,
+            offsets_max: 32,
+        },
+        sql_listener: None,
         config: Arc::new([]),
         timing: TIMING,
         kafka_listeners: Arc::new([kafka]),

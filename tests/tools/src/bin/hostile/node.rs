@@ -46,6 +46,7 @@ pub async fn start(folder: &Path, sockets: &Sockets) -> Result<NodeTree> {
             data_dir: folder.to_owned(),
             kafka_address: Some(sockets.kafka.local_addr()?),
             link_address: Some(sockets.link.local_addr()?),
+            sql_address: None,
             http_address: sockets.http.local_addr()?,
             http_hosts: Vec::new(),
             started: clock.monotonic(),
@@ -111,6 +112,8 @@ pub async fn start(folder: &Path, sockets: &Sockets) -> Result<NodeTree> {
                 ..GroupSettings::default()
             },
             query_settings: QuerySettings::default(),
+            column_file_settings: Default::default(),
+            sql_listener: None,
             config: Arc::default(),
             kafka_listeners: Arc::from([sockets.kafka.try_clone()?]),
             // Logs that mutations create by accident would use memory.

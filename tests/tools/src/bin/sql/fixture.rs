@@ -23,6 +23,8 @@ impl SqlFixture {
     /// Starts a node and loads each table into a log with one partition.
     pub fn start(folder: &Path) -> Result<SqlFixture> {
         let plan = NodePlan::new(&folder.join("data"), &folder.join("output"));
+        // These checks count the records that a query reads. `tests/clients/analytics` has column files.
+        let plan = plan.variable("PYRALOG_PYRAMID_COLUMN_FILES", "false");
         let files = TableFiles::unpack(&folder.join("files"))?;
         let fixture = SqlFixture { node: plan.start()?, files };
         for table in TABLES {

@@ -54,7 +54,7 @@ impl TransferProducer {
 
     async fn write(&mut self, transfer: usize) -> Result<(), Restart> {
         let (mut batch, producer) = (BatchBuilder::new(), self.client.producer);
-        let (key, value) = (key_name(self.number), transfer.to_string());
+        let (key, value) = (key_name(self.number), format!(r#"{{"transfer":{transfer}}}"#));
         batch.push(RealClock::new().wall().0, Some(&key), Some(value.as_bytes()), &[]);
         let batch =
             batch.finish_for(producer.id, producer.epoch, self.sequence).expect("it has a record");

@@ -1,0 +1,132 @@
+//! Sends the rows of a result, until the client cancels the query, leaves, or loses its rights.
+
+use crate::error::{CANCELLED, LIMIT_EXCEEDED, SqlError, SqlResult};
+use crate::requests::Formats;
+use crate::rows::RowEncoder;
+use crate::wire::Wire;
+use arrow::array::RecordBatch;
+use arrow::datatypes::SchemaRef;
+use pyralog_access::{Caller, QuotaKind};
+use pyralog_query::{PostgresType, ResultStream};
+use std::ops::Range;
+use std::sync::Arc;
+use tokio::sync::watch;
+
+/// As in PostgreSQL.
+const COLUMNS_MAX: usize = 1_664;
+
+pub(super) struct Client {
+    pub(super) wire: Wire,
+    pub(super) caller: Caller,
+    pub(super) cancelled: watch::Receiver<()>,
+}
+
+/// The rows that the client has not got yet.
+pub(super) struct OpenResult {
+    pub(super) columns: SchemaRef,
+    batch: Option<(RowEncoder, Range<usize>)>,
+    stream: Option<ResultStream>,
+}
+
+impl OpenResult {
+    pub(super) fn of_query(stream: ResultStream) -> OpenResult {
+        OpenResult { columns: Arc::clone(stream.schema()), batch: None, stream: Some(stream) }
+    }
+
+    pub(super) fn of_batch(batch: &RecordBatch) -> SqlResult<OpenResult> {
+        Ok(OpenResult {
+            columns: batch.schema(),
+            batch: Some((RowEncoder::new(batch)?, 0..batch.num_rows())),
+            stream: None,
+        })
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        self.stream.is_some()
+    }
+}
+
+pub(super) fn column_types(columns: &SchemaRef) -> SqlResult<Arc<[PostgresType]>> {
+    if columns.fields().len() > COLUMNS_MAX {
+        return Err(SqlError::new(
+            LIMIT_EXCEEDED,
+            format!("the result has more than {COLUMNS_MAX} columns"),
+        ));
+    }
+    Ok(columns.fields().iter().map(|field| PostgresType::of(field.data_type())).collect())
+}
+
+impl Client {
+    /// Returns the number of rows. It is less than `rows_max` only at the end of the result.
+    pub(super) async fn send_rows(
+        &mut self,
+        result: &mut OpenResult,
+        rows_max: usize,
+        formats: &Formats,
+    ) -> SqlResult<usize> {
+        let (mut sent, mut uncharged) = (0, 0);
+        while sent < rows_max {
+            let Some((encoder, row)) =
+                result.batch.as_mut().and_then(|(encoder, rows)| Some((encoder, rows.next()?)))
+            else {
+                if self.next_batch(result).await? { continue } else { break }
+            };
+            let start = self.wire.out.0.len();
+            encoder.write(&mut self.wire.out, row, formats)?;
+            (sent, uncharged) = (sent + 1, uncharged + self.wire.out.0.len() - start);
+            if self.wire.needs_flush() {
+                self.throttle(std::mem::take(&mut uncharged)).await?;
+                self.end_step().await?;
+            }
+        }
+        self.throttle(uncharged).await.map(|()| sent)
+    }
+
+    /// Returns false at the end of the result.
+    async fn next_batch(&mut self, result: &mut OpenResult) -> SqlResult<bool> {
+        result.batch = None;
+        let Some(stream) = &mut result.stream else { return Ok(false) };
+        match self.wait_for(stream.next()).await?.transpose()? {
+            Some(batch) => result.batch = Some((RowEncoder::new(&batch)?, 0..batch.num_rows())),
+            None => {
+                stream
+                    .warnings()
+                    .messages()
+                    .iter()
+                    .for_each(|message| self.wire.out.warning(message));
+                result.stream = None;
+            }
+        }
+        Ok(result.batch.is_some())
+    }
+
+    async fn throttle(&mut self, bytes: usize) -> SqlResult<()> {
+        let pause = self.caller.charge(QuotaKind::Consume, bytes);
+        self.wait_for(async {
+            if !pause.is_zero() {
+                tokio::time::sleep(pause).await;
+            }
+        })
+        .await
+    }
+
+    /// Bounds the responses in memory, and lets the other tasks of this thread run.
+    pub(super) async fn end_step(&mut self) -> SqlResult<()> {
+        if self.wire.needs_flush() {
+            self.wire.flush().await?;
+            tokio::task::yield_now().await;
+        }
+        tokio::task::consume_budget().await;
+        Ok(())
+    }
+
+    pub(super) async fn wait_for<T>(&mut self, work: impl Future<Output = T>) -> SqlResult<T> {
+        tokio::select! {
+            biased;
+            Ok(()) = self.cancelled.changed() => Err(SqlError::new(CANCELLED, "the client has cancelled the query")),
+            error = self.caller.wait_until_revoked(), if self.caller.can_lose_rights() => Err(SqlError::from(error).fatal()),
+            done = work => Ok(done),
+            error = self.wire.closed() => Err(error),
+        }
+    }
+}

@@ -1,0 +1,204 @@
+//! The settings of a session. Only `statement_timeout` has an effect. A value that would change results in
+//! PostgreSQL is refused or gets a warning.
+
+use crate::error::{INVALID_VALUE, NOT_SUPPORTED, SqlError, SqlResult, UNKNOWN_OBJECT};
+use crate::responses::Responses;
+use pyralog_query::PostgresSession;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+const VALUE_BYTES_MAX: usize = 1_000;
+const STATEMENT_TIMEOUT: &str = "statement_timeout";
+
+/// A client gets these at its start. They never change. Tools choose their catalog queries by the version.
+const REPORTED: [(&str, &str); 9] = [
+    ("server_version", concat!("14.0 (Pyralog ", env!("CARGO_PKG_VERSION"), ")")),
+    ("server_encoding", "UTF8"),
+    ("client_encoding", "UTF8"),
+    ("DateStyle", "ISO, MDY"),
+    ("IntervalStyle", "postgres"),
+    ("TimeZone", "UTC"),
+    ("integer_datetimes", "on"),
+    ("standard_conforming_strings", "on"),
+    ("is_superuser", "off"),
+];
+
+const FIXED: [(&str, &str); 9] = [
+    ("server_version_num", "140000"),
+    ("search_path", "public"),
+    ("bytea_output", "hex"),
+    ("max_identifier_length", "255"),
+    ("max_index_keys", "32"),
+    ("transaction_isolation", "read committed"),
+    ("default_transaction_isolation", "read committed"),
+    ("transaction_read_only", "on"),
+    ("default_table_access_method", "log"),
+];
+
+const CHANGEABLE: [(&str, &str); 10] = [
+    (STATEMENT_TIMEOUT, "0"),
+    ("application_name", ""),
+    ("client_min_messages", "notice"),
+    ("default_transaction_read_only", "on"),
+    ("extra_float_digits", "1"),
+    ("idle_in_transaction_session_timeout", "0"),
+    ("jit", "off"),
+    ("lock_timeout", "0"),
+    ("row_security", "on"),
+    ("work_mem", "4MB"),
+];
+
+type Values = BTreeMap<String, String>;
+
+pub(crate) struct SessionSettings {
+    pub(crate) session: Arc<PostgresSession>,
+    /// What `RESET` restores.
+    initial: Values,
+    /// What the end of the transaction restores, after `SET LOCAL`.
+    outside_transaction: Values,
+}
+
+impl SessionSettings {
+    /// Applies the parameters of a startup packet, and reports the settings.
+    pub(crate) fn new(
+        user: &str,
+        parameters: &[(&str, &str)],
+        out: &mut Responses,
+    ) -> SqlResult<SessionSettings> {
+        let defaults = REPORTED.iter().chain(&FIXED).chain(&CHANGEABLE);
+        let initial: Values = defaults
+            .map(|(name, value)| (name.to_ascii_lowercase(), (*value).to_owned()))
+            .collect();
+        let session = PostgresSession {
+            database: user.into(),
+            user: user.into(),
+            process_id: 0,
+            settings: initial.clone(),
+        };
+        let mut settings = SessionSettings {
+            session: Arc::new(session),
+            initial,
+            outside_transaction: Values::new(),
+        };
+        for (name, value) in parameters {
+            match *name {
+                "user" => {}
+                "database" => Arc::make_mut(&mut settings.session).database = (*value).to_owned(),
+                "options" => settings.set_options(value, out)?,
+                _ => settings.set(&name.to_ascii_lowercase(), Some(value), false, out)?,
+            }
+        }
+        settings.initial = settings.session.settings.clone();
+        REPORTED.iter().for_each(|(name, value)| out.setting(name, value));
+        Ok(settings)
+    }
+
+    pub(crate) fn get(&self, name: &str) -> SqlResult<&str> {
+        let unknown = || {
+            SqlError::new(
+                UNKNOWN_OBJECT,
+                format!("there is no setting {name:?}; SHOW ALL lists them"),
+            )
+        };
+        self.session.settings.get(name).map(String::as_str).ok_or_else(unknown)
+    }
+
+    /// Without a value, the setting is reset.
+    pub(crate) fn set(
+        &mut self,
+        name: &str,
+        value: Option<&str>,
+        is_local: bool,
+        out: &mut Responses,
+    ) -> SqlResult<()> {
+        let current = self.get(name)?.to_owned();
+        let value = value.unwrap_or(&self.initial[name]).to_owned();
+        if value.len() > VALUE_BYTES_MAX
+            || (name == STATEMENT_TIMEOUT && parse_duration(&value).is_none())
+        {
+            return Err(SqlError::new(
+                INVALID_VALUE,
+                format!("'{value:.100}' is not a valid value of {name}"),
+            ));
+        }
+        if CHANGEABLE.iter().any(|(changeable, _)| *changeable == name) {
+            match is_local {
+                true => _ = self.outside_transaction.entry(name.to_owned()).or_insert(current),
+                false => _ = self.outside_transaction.remove(name),
+            }
+            self.values().insert(name.to_owned(), value);
+        } else if !means_the_same(name, &current, &value) {
+            if name != "timezone" {
+                return Err(SqlError::new(
+                    NOT_SUPPORTED,
+                    format!("{name} is always '{current}', and cannot be '{value}'"),
+                ));
+            }
+            out.warning(
+                "the time zone of a session is always UTC; use AT TIME ZONE for local times",
+            );
+        }
+        Ok(())
+    }
+
+    pub(crate) fn reset_all(&mut self) {
+        self.outside_transaction.clear();
+        *self.values() = self.initial.clone();
+    }
+
+    pub(crate) fn end_transaction(&mut self) {
+        for (name, value) in std::mem::take(&mut self.outside_transaction) {
+            self.values().insert(name, value);
+        }
+    }
+
+    pub(crate) fn statement_timeout(&self) -> Option<Duration> {
+        parse_duration(self.get(STATEMENT_TIMEOUT).ok()?).filter(|limit| !limit.is_zero())
+    }
+
+    /// Reads `-c name=value` and `--name=value`. A backslash protects a space.
+    fn set_options(&mut self, options: &str, out: &mut Responses) -> SqlResult<()> {
+        for option in
+            options.replace("\\ ", "\0").split_whitespace().filter(|option| *option != "-c")
+        {
+            let option =
+                option.trim_start_matches("-c").trim_start_matches("--").replace('\0', " ");
+            let (name, value) = option.split_once('=').unwrap_or((&option, ""));
+            self.set(&name.replace('-', "_").to_ascii_lowercase(), Some(value), false, out)?;
+        }
+        Ok(())
+    }
+
+    fn values(&mut self) -> &mut Values {
+        &mut Arc::make_mut(&mut self.session).settings
+    }
+}
+
+fn means_the_same(name: &str, current: &str, wanted: &str) -> bool {
+    let plain = |text: &str| text.to_ascii_lowercase().replace([' ', '-', '"', '\''], "");
+    match (name, plain(wanted).as_str()) {
+        ("client_encoding", "unicode" | "sql_ascii")
+        | ("timezone", "etc/utc" | "gmt" | "z" | "0" | "+00:00") => true,
+        ("datestyle", style) => style.starts_with("iso"),
+        ("search_path", path) => path
+            .split(',')
+            .all(|schema| matches!(schema, "public" | "$user" | "pg_catalog" | "log")),
+        (_, wanted) => wanted == plain(current),
+    }
+}
+
+/// A number without a unit has milliseconds.
+fn parse_duration(text: &str) -> Option<Duration> {
+    let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
+    let seconds = match unit.trim() {
+        "us" => 1e-6,
+        "" | "ms" => 1e-3,
+        "s" => 1.0,
+        "min" => 60.0,
+        "h" => 3_600.0,
+        "d" => 86_400.0,
+        _ => return None,
+    };
+    Duration::try_from_secs_f64(number.trim().parse::<f64>().ok()? * seconds).ok()
+}

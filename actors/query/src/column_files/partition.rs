@@ -1,0 +1,333 @@
+//! Checks, builds, uploads and removes the files of one partition. It runs on the thread of the builder.
+
+use super::coverage::{FILE_BYTES_MAX, PlannedFile, first_gap, plan_file, without_overlaps};
+use super::{ColumnFile, ColumnFiles, FileList, is_uploaded};
+use crate::QuerySettings;
+use crate::counters::AtomicQueryCounters;
+use crate::errors::ErrorTranslator;
+use crate::predicate::TimeBounds;
+use crate::ranges::OffsetRange;
+use crate::scan::{PartitionScanExec, ScanContext};
+use datafusion::error::DataFusionError;
+use datafusion::execution::TaskContext;
+use datafusion::physical_plan::ExecutionPlan;
+use datafusion::prelude::SessionConfig;
+use futures::TryStreamExt;
+use pyralog_columns::{
+    ColumnFileFooter, ColumnFileName, ColumnFileWriter, IcebergDataFile, QueryWarnings,
+    stored_columns, table_schema,
+};
+use pyralog_model::{ApiError, ClusterBug, ErrorCode, Isolation, LeaderEpoch, PartitionId};
+use pyralog_shen::{HiddenBatches, LogMetadata};
+use std::ops::Range;
+use std::sync::Arc;
+use tokio::time::Instant;
+
+/// With less free space, no file is built.
+const FREE_BYTES_MIN: u64 = 256 << 20;
+/// A file is full when its records have this size.
+const RECORD_BYTES_MAX: u64 = 512 << 20;
+const GROUPS_PER_FILE: u64 = 8;
+const BATCH_ROWS_MAX: usize = 8_192;
+/// A partition without new records waits only this part of the delay, so an import soon has its files.
+const IDLE_DIVISOR: u32 = 12;
+/// The pause after a failure doubles up to this number of ticks.
+const BACKOFF_TICKS_MAX: u32 = 256;
+
+/// If any of this changes, the files are checked again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct FileBasis {
+    epoch: LeaderEpoch,
+    fingerprint: u64,
+    is_uploaded: bool,
+    is_table: bool,
+    was_compacted: bool,
+    has_room: bool,
+}
+
+impl FileBasis {
+    pub(super) fn of(
+        files: &ColumnFiles,
+        log: &LogMetadata,
+        id: PartitionId,
+        fingerprint: u64,
+        has_room: bool,
+    ) -> Result<FileBasis, ApiError> {
+        Ok(FileBasis {
+            epoch: files.shen.records().watermarks(id)?.epoch,
+            was_compacted: files.shen.records().was_compacted(id)?,
+            is_uploaded: is_uploaded(log),
+            is_table: log.settings.is_iceberg_table(),
+            fingerprint,
+            has_room,
+        })
+    }
+}
+
+pub(super) struct PartitionFiles {
+    node: Arc<ColumnFiles>,
+    log: Arc<LogMetadata>,
+    id: PartitionId,
+    pub(super) basis: FileBasis,
+    list: FileList,
+    /// From the first offset that gets a file, to the end that a complete list must reach.
+    required: Range<u64>,
+    waiting: Option<WaitingRecords>,
+    retry_at: Instant,
+    backoff_ticks: u32,
+}
+
+/// The records after the last file.
+struct WaitingRecords {
+    since: Instant,
+    end: u64,
+    grown_at: Instant,
+}
+
+impl PartitionFiles {
+    pub(super) fn new(
+        node: Arc<ColumnFiles>,
+        log: Arc<LogMetadata>,
+        id: PartitionId,
+        basis: FileBasis,
+    ) -> PartitionFiles {
+        node.shared().lists.remove(&id);
+        let (list, retry_at) = (FileList::default(), Instant::now());
+        PartitionFiles {
+            node,
+            log,
+            id,
+            basis,
+            list,
+            required: 0..0,
+            waiting: None,
+            retry_at,
+            backoff_ticks: 1,
+        }
+    }
+
+    pub(super) fn is_loaded(&self) -> bool {
+        self.list.epoch.is_some()
+    }
+
+    /// Loads the list, or builds at most one file. Returns true if it has built one.
+    pub(super) async fn step(&mut self) -> bool {
+        if Instant::now() < self.retry_at {
+            return false;
+        }
+        let result = match self.is_loaded() {
+            true => self.maintain().await,
+            false => self.load().await.map(|()| false),
+        };
+        match &result {
+            Ok(_) => (self.list.error, self.backoff_ticks) = (None, 1),
+            Err(error) => {
+                // A single failure is usual when the leader changes.
+                if self.backoff_ticks == 4 {
+                    let (log, partition) = (&self.log.name, self.id.partition.0);
+                    tracing::warn!(%log, partition, %error, "column files are delayed; queries read the records");
+                }
+                self.list.error = Some(error.to_string());
+                self.retry_at = Instant::now() + self.node.settings.tick() * self.backoff_ticks;
+                self.backoff_ticks = BACKOFF_TICKS_MAX.min(2 * self.backoff_ticks);
+            }
+        }
+        self.publish();
+        result == Ok(true)
+    }
+
+    /// Finds the files on the disk and in the bucket that still have the records of the log.
+    async fn load(&mut self) -> Result<(), ApiError> {
+        let (records, id) = (self.node.shen.records(), self.id);
+        if self.basis.was_compacted {
+            self.node.folder.retain_files(id, &[])?;
+            return Err(ApiError::new(
+                ErrorCode::NotSupported,
+                "the partition still has compacted segments",
+            ));
+        }
+        let (mut found, mut valid) = (self.node.folder.files(id)?, Vec::new());
+        if self.basis.is_uploaded {
+            records.confirm_log_start(id).await?;
+            let table = self.node.connected_folder(id.log).await?;
+            for object in table.list(&IcebergDataFile::folder(id.partition.0)).await? {
+                let Some(name) = ColumnFileName::parse(&object.name).filter(|_| object.bytes > 0)
+                else {
+                    continue;
+                };
+                match found.iter_mut().find(|file| file.name == name) {
+                    Some(local) => local.is_uploaded = local.bytes == object.bytes,
+                    None => found.push(ColumnFile {
+                        name,
+                        bytes: object.bytes,
+                        is_local: false,
+                        is_uploaded: true,
+                    }),
+                }
+            }
+        }
+        for file in found.into_iter().filter(|file| file.name.fingerprint == self.basis.fingerprint)
+        {
+            if file.name.to <= records.unchanged_end(id, file.name.epoch).await?.0 {
+                valid.push(file);
+            }
+        }
+        // Only an Iceberg table is worth a download of all cold records.
+        let local_start = if self.basis.is_table { 0 } else { records.local_start(id)?.0 };
+        let start = valid.iter().map(|file| file.name.from).fold(local_start, u64::min);
+        self.required = start..records.watermarks(id)?.stable.0;
+        self.list.epoch = Some(self.basis.epoch);
+        self.set_files(valid)
+    }
+
+    async fn maintain(&mut self) -> Result<bool, ApiError> {
+        let marks = self.node.shen.records().watermarks(self.id)?;
+        let log_start = marks.log_start.0;
+        self.remove_unused(log_start)?;
+        let start = self.required.start.max(log_start);
+        let end = if ClusterBug::ColumnFileHasOpenTransactions.is_planted() {
+            marks.high
+        } else {
+            marks.stable
+        };
+        let gap = first_gap(&self.list.files, start..end.0);
+        let mut built = Ok(false);
+        if marks.epoch == self.basis.epoch && self.is_due(&gap) {
+            let planned =
+                plan_file(&self.list.files, gap, log_start, self.node.settings.offsets_max);
+            built = self.build(planned).await.map(|()| true);
+        }
+        self.required.end =
+            self.required.end.max(self.list.files.last().map_or(0, |file| file.name.to));
+        self.list.is_complete = first_gap(&self.list.files, start..self.required.end).is_empty();
+        self.upload().await.and(built)
+    }
+
+    /// Removes expired and damaged files. An uploaded file leaves the disk with its records.
+    fn remove_unused(&mut self, log_start: u64) -> Result<(), ApiError> {
+        let local_start = self.node.shen.records().local_start(self.id)?.0;
+        let damaged = self.node.shared().damaged.remove(&self.id).unwrap_or_default();
+        self.list.is_complete &= damaged.is_empty();
+        let mut files = self.list.files.clone();
+        files.retain(|file| file.name.to > log_start && !damaged.contains(&file.name));
+        files
+            .iter_mut()
+            .for_each(|file| file.is_local &= !file.is_uploaded || file.name.to > local_start);
+        if files == self.list.files { Ok(()) } else { self.set_files(files) }
+    }
+
+    fn is_due(&mut self, gap: &Range<u64>) -> bool {
+        let (settings, now, offsets) = (&self.node.settings, Instant::now(), gap.end - gap.start);
+        if offsets == 0 {
+            self.waiting = None;
+            return false;
+        }
+        let waiting =
+            self.waiting.get_or_insert(WaitingRecords { since: now, end: gap.end, grown_at: now });
+        if waiting.end != gap.end {
+            (waiting.end, waiting.grown_at) = (gap.end, now);
+        }
+        let is_before_file = self.list.files.last().is_some_and(|file| file.name.from > gap.start);
+        let has_waited = now - waiting.since >= settings.delay;
+        let is_idle = now - waiting.grown_at >= settings.delay / IDLE_DIVISOR;
+        is_before_file
+            || offsets >= settings.offsets_max
+            || (offsets >= settings.offsets_min && (has_waited || is_idle))
+            || (self.basis.is_table && has_waited)
+    }
+
+    async fn build(&mut self, planned: PlannedFile) -> Result<(), ApiError> {
+        if self.node.folder.free_bytes()? < FREE_BYTES_MIN {
+            let message = format!("the disk has less than {} MiB free", FREE_BYTES_MIN >> 20);
+            return Err(ApiError::new(ErrorCode::Unavailable, message));
+        }
+        self.node.registry.catch_up(&self.node.shen.for_all_nodes()).await;
+        let encoded = self.encode(planned).await;
+        let (name, bytes) = encoded.map_err(|error| {
+            ErrorTranslator::running(&QuerySettings::default()).to_api_error(&error)
+        })?;
+        self.node.folder.write(self.id, &name, &bytes)?;
+        self.waiting.take_if(|waiting| waiting.end == name.to);
+        let file =
+            ColumnFile { name, bytes: bytes.len() as u64, is_local: true, is_uploaded: false };
+        self.set_files([&self.list.files[..], &[file]].concat())
+    }
+
+    /// Decodes the records with the scan of a query, so that both give the same rows.
+    async fn encode(
+        &self,
+        planned: PlannedFile,
+    ) -> Result<(ColumnFileName, Vec<u8>), DataFusionError> {
+        let (schema, settings) =
+            (self.log.schema.as_ref().expect("the log has a fingerprint"), &self.node.settings);
+        let (Range { start: from, end: to }, FileBasis { epoch, fingerprint, .. }) =
+            (planned.offsets, self.basis);
+        let (projection, counters) =
+            (stored_columns(schema), Arc::<AtomicQueryCounters>::default());
+        let scan = ScanContext {
+            // The range ends at the last stable offset.
+            shen: self.node.shen.with_isolation(Isolation::ReadUncommitted),
+            log: Arc::clone(&self.log),
+            schema: Arc::new(table_schema(Some(schema)).project(&projection)?),
+            projection,
+            time: TimeBounds::of(&[]),
+            has_gaps: true,
+            hidden: HiddenBatches::default(),
+            counters: Arc::clone(&counters),
+            registry: self.node.registry.schemas(),
+            files: None,
+        };
+        let (warnings, group_rows) =
+            (QueryWarnings::default(), settings.offsets_max.div_ceil(GROUPS_PER_FILE) as usize);
+        let config = SessionConfig::new()
+            .with_batch_size(group_rows.min(BATCH_ROWS_MAX))
+            .with_extension(Arc::new(warnings.clone()));
+        let context = Arc::new(TaskContext::default().with_session_config(config));
+        let range = OffsetRange { partition: self.id.partition.0, from, to, epoch: epoch.0 };
+        let mut batches = PartitionScanExec::new(scan, vec![vec![range]]).execute(0, context)?;
+
+        let failed = |error| DataFusionError::External(Box::new(error));
+        let mut writer = ColumnFileWriter::new(schema, group_rows, warnings).map_err(failed)?;
+        let is_full = to - from == settings.offsets_max;
+        let mut name =
+            ColumnFileName { from, to, rows: 0, epoch, fingerprint, checksum: 0, is_full };
+        while let Some(batch) = batches.try_next().await? {
+            let end = writer.push(&batch).map_err(failed)?;
+            name.rows += batch.num_rows() as u64;
+            let is_large = writer.bytes() as u64 >= FILE_BYTES_MAX
+                || counters.snapshot().bytes_read >= RECORD_BYTES_MAX;
+            if is_large && end > planned.replaced_end {
+                (name.to, name.is_full) = (end, true);
+                break;
+            }
+        }
+        let (bytes, checksum) = writer.finish().map_err(failed)?;
+        Ok((ColumnFileName { checksum, ..name }, bytes))
+    }
+
+    async fn upload(&mut self) -> Result<(), ApiError> {
+        let (node, id) = (&self.node, self.id);
+        for file in
+            self.list.files.iter_mut().filter(|file| self.basis.is_uploaded && !file.is_uploaded)
+        {
+            let table = node.connected_folder(id.log).await?;
+            let read = node.folder.read(id, &file.name, 0..file.bytes);
+            let read =
+                read.and_then(|bytes| ColumnFileFooter::verify(&file.name, &bytes).map(|()| bytes));
+            let bytes = read.inspect_err(|_| node.discard_here(id, file.name))?;
+            table.write(&file.in_table(id).path(), bytes.into()).await?;
+            file.is_uploaded = true;
+        }
+        Ok(())
+    }
+
+    fn set_files(&mut self, files: Vec<ColumnFile>) -> Result<(), ApiError> {
+        self.list.files = without_overlaps(files);
+        self.publish();
+        self.node.folder.retain_files(self.id, &self.list.files)
+    }
+
+    fn publish(&self) {
+        self.node.shared().lists.insert(self.id, self.list.clone());
+    }
+}

@@ -1,0 +1,163 @@
+//! Turns the text of one read-only statement into a plan.
+
+use super::{EngineContext, QuerySession, QueryText, time_slices};
+use crate::errors::ErrorTranslator;
+use crate::functions::StrictTimestamp;
+use crate::parsing::{SqlDialect, parse};
+use crate::{
+    QueryWarnings, column_names, functions, parameters, postgres, read_only, unknown_table,
+    unsupported_clauses,
+};
+use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::execution::TaskContext;
+use datafusion::logical_expr::{Cast, Expr, LogicalPlan};
+use datafusion::physical_plan::ExecutionPlan;
+use datafusion::sql::parser::Statement;
+use pyralog_access::Caller;
+use pyralog_model::ApiError;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// What the caller wants to know of a statement.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum QueryGoal {
+    Rows,
+    Columns,
+    /// The result has a column for each placeholder. Its type is `Null` if it cannot be inferred.
+    Parameters,
+}
+
+pub(super) struct PlannedQuery {
+    /// The columns of the result, with the names that users see.
+    pub(super) columns: SchemaRef,
+    /// A physical plan and the context to run it in, if the caller wants rows.
+    pub(super) execution: Option<(Arc<dyn ExecutionPlan>, Arc<TaskContext>)>,
+}
+
+pub(super) async fn plan(
+    inner: &EngineContext,
+    text: &QueryText,
+    caller: &Caller,
+    warnings: &QueryWarnings,
+) -> Result<PlannedQuery, ApiError> {
+    let failures = ErrorTranslator::planning(&inner.settings);
+    let failed = |error| failures.to_api_error(&error);
+    let (sql, dialect, goal, connection) = match text {
+        QueryText::Plain { sql, .. } => (sql, SqlDialect::Generic, QueryGoal::Rows, None),
+        QueryText::Postgres(query, goal) => {
+            (&query.sql, SqlDialect::Postgres, *goal, Some(&query.session))
+        }
+    };
+    let mut statement = parse(sql, dialect, &failures)?;
+    read_only::check_statement(&statement)?;
+    unsupported_clauses::check(&statement)?;
+
+    let mut session = inner.new_session(caller, warnings, connection).map_err(failed)?;
+    let names = prepare(&mut statement, text, &session)?;
+    let state = &mut session.state;
+    let strict = StrictTimestamp::of(state);
+    state.mark_start_execution();
+    let logical = state.statement_to_plan(statement).await;
+    if let QueryText::Postgres(query, QueryGoal::Parameters) = text {
+        // DataFusion cannot plan every statement without the types. A real error returns when they are known.
+        return Ok(PlannedQuery {
+            columns: parameter_types(logical.ok(), query.parameters.len()),
+            execution: None,
+        });
+    }
+    let logical = logical.map_err(|error| {
+        unknown_table::with_suggestion(failed(error), state.catalog_list().as_ref())
+    })?;
+    read_only::check_plan(&logical)?;
+    if goal == QueryGoal::Columns {
+        let analyzed = state
+            .analyzer()
+            .execute_and_check(logical, state.config_options(), |_, _| {})
+            .map_err(failed)?;
+        let columns = column_names::with_names(Arc::clone(analyzed.schema().inner()), names);
+        return Ok(PlannedQuery { columns, execution: None });
+    }
+
+    await_ids(inner, &logical).await;
+    let pharaoh = &inner.sources.pharaoh;
+    strict.fetch_if_used(&logical, async { pharaoh.strict_timestamps(1).await }).await?;
+    let plan = state
+        .create_physical_plan(&logical)
+        .await
+        .and_then(time_slices::with_time_slices)
+        .map_err(failed)?;
+    session.function_memory.finish_planning();
+    if session.snapshot.reads_values() {
+        inner.sources.registry.catch_up(&inner.sources.shen).await;
+    }
+    let columns = column_names::with_names(plan.schema(), names);
+    Ok(PlannedQuery { columns, execution: Some((plan, state.task_ctx())) })
+}
+
+/// Binds the parameters, and adds the aliases that DataFusion needs. Returns the names of the columns.
+fn prepare(
+    statement: &mut Statement,
+    text: &QueryText,
+    session: &QuerySession,
+) -> Result<Vec<Option<String>>, ApiError> {
+    match text {
+        QueryText::Plain { parameters, .. } => {
+            column_names::deduplicate_names(statement);
+            let names = column_names::expression_texts(statement);
+            column_names::add_needed_aliases(statement);
+            parameters.iter().try_for_each(|values| parameters::bind(statement, values))?;
+            Ok(names)
+        }
+        QueryText::Postgres(query, _) => {
+            postgres::bind(statement, &query.parameters)?;
+            let names =
+                postgres::adapt(statement, &session.state, &query.session, &session.snapshot)?;
+            column_names::deduplicate_names(statement);
+            column_names::add_needed_aliases(statement);
+            Ok(names)
+        }
+    }
+}
+
+fn parameter_types(logical: Option<LogicalPlan>, count: usize) -> SchemaRef {
+    let mut types = BTreeMap::new();
+    let mut note = |part: &Expr, kind: &DataType| {
+        if let Expr::Placeholder(placeholder) = part
+            && !kind.is_null()
+        {
+            types.entry(placeholder.id.clone()).or_insert_with(|| kind.clone());
+        }
+    };
+    let mut visit = |plan: &LogicalPlan, part: &Expr| {
+        match part {
+            _ if matches!(plan, LogicalPlan::Limit(_)) => note(part, &DataType::Int64),
+            Expr::Cast(Cast { expr, field }) => note(expr, field.data_type()),
+            Expr::Placeholder(placeholder) => {
+                placeholder.field.iter().for_each(|field| note(part, field.data_type()))
+            }
+            _ => {}
+        }
+        Ok(TreeNodeRecursion::Continue)
+    };
+    if let Some(logical) = logical {
+        let _ = logical.apply_with_subqueries(|plan| {
+            plan.apply_expressions(|it| it.apply(|part| visit(plan, part)))
+        });
+    }
+    let field = |number| {
+        Field::new("", types.remove(&format!("${number}")).unwrap_or(DataType::Null), true)
+    };
+    Arc::new(Schema::new((1..=count).map(field).collect::<Vec<_>>()))
+}
+
+/// If the plan calls `scarab_id()`, waits for a lease that is being renewed. Otherwise the query
+/// could fail for that reason.
+async fn await_ids(inner: &EngineContext, logical: &LogicalPlan) {
+    let ids = inner.sources.ids.as_ref();
+    if let Some(ids) = ids.filter(|_| functions::makes_ids(logical))
+        && let Some(prepared) = ids.prepare()
+    {
+        prepared.await;
+    }
+}

@@ -1,0 +1,126 @@
+//! Binds the parameters of a PostgreSQL client. Each becomes a constant with a cast in the syntax tree.
+
+use super::syntax::{self, expression, inner_statement, placeholder};
+use super::{PostgresScalar, PostgresType};
+use crate::parameters::{LITERALS_BYTES_MAX, hex_literal};
+use datafusion::sql::parser::Statement;
+use datafusion::sql::sqlparser::ast::{Expr, visit_expressions_mut};
+use pyralog_model::{ApiError, ErrorCode};
+use std::ops::ControlFlow;
+
+/// What each value counts against the limit of all parameters, in addition to its bytes.
+const VALUE_BYTES: usize = 128;
+const DECIMAL_DIGITS_MAX: usize = 38;
+
+/// A parameter with its type.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PostgresParameter {
+    /// The type that the client has declared, or that was inferred.
+    pub kind: PostgresType,
+    /// The value.
+    pub value: PostgresValue,
+}
+
+/// The value of a parameter.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum PostgresValue {
+    /// `NULL`.
+    Null,
+    /// The text of a value of any type.
+    Text(String),
+    /// A `bytea`.
+    Bytes(Vec<u8>),
+    /// The items of an array.
+    Array(Vec<PostgresValue>),
+}
+
+impl PostgresValue {
+    /// What it counts against limits of memory.
+    pub fn bytes(&self) -> usize {
+        VALUE_BYTES
+            + match self {
+                PostgresValue::Null => 0,
+                PostgresValue::Text(text) => text.len(),
+                PostgresValue::Bytes(bytes) => bytes.len(),
+                PostgresValue::Array(items) => items.iter().map(PostgresValue::bytes).sum(),
+            }
+    }
+}
+
+/// Replaces the placeholders that have a parameter.
+pub(crate) fn bind(
+    statement: &mut Statement,
+    parameters: &[Option<PostgresParameter>],
+) -> Result<(), ApiError> {
+    let (Some(sql), mut bytes) = (inner_statement(statement), 0) else { return Ok(()) };
+    let visited = visit_expressions_mut(sql, |place| {
+        let Some(name) = placeholder(place) else { return ControlFlow::Continue(()) };
+        let index =
+            name.strip_prefix('$').and_then(|digits| digits.parse::<usize>().ok()?.checked_sub(1));
+        let Some(parameter) = index.and_then(|index| parameters.get(index)) else {
+            return ControlFlow::Break(format!("there is no parameter {name}"));
+        };
+        if let Some(PostgresParameter { kind, value }) = parameter {
+            bytes += value.bytes();
+            if bytes > LITERALS_BYTES_MAX {
+                return ControlFlow::Break("the parameters have more than 8 MiB".to_owned());
+            }
+            *place = constant(*kind, value);
+        }
+        ControlFlow::Continue(())
+    });
+    visited
+        .break_value()
+        .map_or(Ok(()), |message| Err(ApiError::new(ErrorCode::QueryInvalid, message)))
+}
+
+fn constant(kind: PostgresType, value: &PostgresValue) -> Expr {
+    let name = match kind.scalar {
+        PostgresScalar::Varchar
+        | PostgresScalar::Json
+        | PostgresScalar::Jsonb
+        | PostgresScalar::Uuid => "text".to_owned(),
+        PostgresScalar::Oid => "bigint".to_owned(),
+        // Nanoseconds would end in the year 2262.
+        PostgresScalar::Timestamp => "timestamp(6)".to_owned(),
+        PostgresScalar::TimestampTz => "timestamptz(6)".to_owned(),
+        PostgresScalar::Numeric => decimal_type(value),
+        scalar => PostgresType::from(scalar).sql_name(),
+    };
+    match value {
+        // Functions such as `date_trunc` want a plain constant.
+        PostgresValue::Text(_) if name == "text" => literal(value),
+        _ => expression(
+            &format!("CAST($1 AS {name}{})", if kind.is_array { "[]" } else { "" }),
+            [literal(value)],
+        ),
+    }
+}
+
+fn literal(value: &PostgresValue) -> Expr {
+    match value {
+        PostgresValue::Null => syntax::null(),
+        PostgresValue::Text(text) => syntax::text(text),
+        PostgresValue::Bytes(bytes) => Expr::value(hex_literal(bytes)),
+        PostgresValue::Array(items) => syntax::array(items.iter().map(literal).collect()),
+    }
+}
+
+/// The smallest type that keeps all digits. DataFusion refuses it if there are too many.
+fn decimal_type(value: &PostgresValue) -> String {
+    let items = if let PostgresValue::Array(items) = value {
+        &items[..]
+    } else {
+        std::slice::from_ref(value)
+    };
+    let (mut whole_max, mut scale) = (1, 0);
+    for item in items {
+        if let PostgresValue::Text(text) = item {
+            let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
+            (whole_max, scale) =
+                (whole_max.max(whole.trim_start_matches('-').len()), scale.max(fraction.len()));
+        }
+    }
+    let limit = 2 * DECIMAL_DIGITS_MAX + 1;
+    format!("decimal({}, {})", limit.min(whole_max + scale), limit.min(scale))
+}

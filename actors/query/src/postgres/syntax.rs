@@ -1,0 +1,91 @@
+//! Builds and inspects parts of a syntax tree. Only fixed texts are parsed here, never those of a client.
+
+use datafusion::sql::parser::Statement;
+use datafusion::sql::sqlparser::ast::{
+    self, Expr, Ident, ObjectName, Query, Value, visit_expressions_mut,
+};
+use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
+use datafusion::sql::sqlparser::parser::Parser;
+use std::ops::ControlFlow;
+
+fn parser(sql: &str) -> Parser<'static> {
+    Parser::new(&PostgreSqlDialect {}).try_with_sql(sql).expect("the text is fixed")
+}
+
+/// Parses an expression, and replaces each `$1` by the next argument, or by NULL if none is left.
+pub(super) fn expression(template: &str, arguments: impl IntoIterator<Item = Expr>) -> Expr {
+    let (mut parsed, mut arguments) =
+        (parser(template).parse_expr().expect("the text is fixed"), arguments.into_iter());
+    let _ = visit_expressions_mut(&mut parsed, |part| {
+        if placeholder(part).is_some() {
+            *part = arguments.next().unwrap_or_else(null);
+        }
+        ControlFlow::<()>::Continue(())
+    });
+    parsed
+}
+
+pub(super) fn query(sql: &str) -> Query {
+    *parser(sql).parse_query().expect("the text is fixed")
+}
+
+pub(super) fn null() -> Expr {
+    Expr::value(Value::Null)
+}
+
+pub(super) fn text(text: &str) -> Expr {
+    Expr::value(Value::SingleQuotedString(text.to_owned()))
+}
+
+pub(super) fn number(number: impl ToString) -> Expr {
+    Expr::value(Value::Number(number.to_string(), false))
+}
+
+pub(super) fn array(items: Vec<Expr>) -> Expr {
+    Expr::Array(ast::Array { elem: items, named: true })
+}
+
+pub(super) fn take(expression: &mut Expr) -> Expr {
+    std::mem::replace(expression, null())
+}
+
+pub(super) fn placeholder(expression: &Expr) -> Option<&str> {
+    match expression {
+        Expr::Value(ast::ValueWithSpan { value: Value::Placeholder(name), .. }) => Some(name),
+        _ => None,
+    }
+}
+
+/// The content of a text constant.
+pub(super) fn constant_text(expression: &Expr) -> Option<String> {
+    match expression {
+        Expr::Value(value) => value.clone().into_string(),
+        Expr::Nested(inner)
+        | Expr::Cast {
+            expr: inner,
+            data_type: ast::DataType::Text | ast::DataType::Varchar(_),
+            ..
+        } => constant_text(inner),
+        _ => None,
+    }
+}
+
+/// A name as SQL resolves it.
+pub(super) fn normalized(name: &Ident) -> String {
+    if name.quote_style.is_some() { name.value.clone() } else { name.value.to_ascii_lowercase() }
+}
+
+/// The parts of a name with dots between them, without a leading `pg_catalog`.
+pub(super) fn short_name(name: &ObjectName) -> String {
+    let parts = name.0.iter().filter_map(|part| part.as_ident()).map(normalized);
+    parts.skip_while(|part| part == "pg_catalog").collect::<Vec<_>>().join(".")
+}
+
+/// The statement itself, or the one after `EXPLAIN`.
+pub(super) fn inner_statement(statement: &mut Statement) -> Option<&mut ast::Statement> {
+    match statement {
+        Statement::Statement(sql) => Some(sql),
+        Statement::Explain(explain) => inner_statement(&mut explain.statement),
+        _ => None,
+    }
+}

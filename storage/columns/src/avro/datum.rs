@@ -1,0 +1,211 @@
+//! Converts Avro's binary encoding to JSON.
+//!
+//! No length or count of the data causes an allocation. Each value writes at least one byte, so the
+//! limit of the output also limits the time.
+
+use super::schema::{AvroSchema, AvroType};
+use arrow::datatypes::i256;
+use base64::display::Base64Display;
+use base64::prelude::BASE64_STANDARD;
+use chrono::{DateTime, NaiveDateTime};
+use std::fmt::Display;
+use std::io::Write;
+
+const DEPTH_MAX: usize = 100;
+/// The JSON repeats the names of the fields, and a field that is `null` takes one byte of data.
+const JSON_BYTES_PER_BYTE: usize = 512;
+const JSON_BYTES_MIN: usize = 16 << 10;
+const JSON_BYTES_MAX: usize = 48 << 20;
+
+/// Replaces the content of `json`. Returns `None` if the data does not fit the schema or a limit.
+pub(super) fn to_json(schema: &AvroSchema, data: &[u8], json: &mut Vec<u8>) -> Option<()> {
+    json.clear();
+    let bytes_max =
+        data.len().saturating_mul(JSON_BYTES_PER_BYTE).clamp(JSON_BYTES_MIN, JSON_BYTES_MAX);
+    let mut conversion = Conversion { schema, data, json: LimitedJson { bytes: json, bytes_max } };
+    conversion.value(schema.root, DEPTH_MAX)?;
+    conversion.data.is_empty().then_some(())
+}
+
+struct LimitedJson<'a> {
+    bytes: &'a mut Vec<u8>,
+    bytes_max: usize,
+}
+
+impl Write for LimitedJson<'_> {
+    fn write(&mut self, more: &[u8]) -> std::io::Result<usize> {
+        match self.bytes.len() + more.len() <= self.bytes_max {
+            true => self.bytes.write(more),
+            false => Err(std::io::ErrorKind::OutOfMemory.into()),
+        }
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        Ok(())
+    }
+}
+
+struct Conversion<'a> {
+    schema: &'a AvroSchema,
+    /// The data that is not read yet.
+    data: &'a [u8],
+    json: LimitedJson<'a>,
+}
+
+impl Conversion<'_> {
+    fn value(&mut self, index: usize, depth_left: usize) -> Option<()> {
+        let (depth_left, data) = (depth_left.checked_sub(1)?, &mut self.data);
+        let json = &mut self.json;
+        match &self.schema.types[index] {
+            AvroType::Null => json.bare("null"),
+            AvroType::Boolean => {
+                json.bare([false, true].get(usize::from(*data.split_off_first()?))?)
+            }
+            AvroType::Int => json.bare(i32::try_from(long(data)?).ok()?),
+            AvroType::Long => json.bare(long(data)?),
+            AvroType::Float => {
+                json.float(f32::from_le_bytes(data.split_off(..4)?.try_into().ok()?))
+            }
+            AvroType::Double => {
+                json.float(f64::from_le_bytes(data.split_off(..8)?.try_into().ok()?))
+            }
+            AvroType::String => json.text(str::from_utf8(bytes(data, None)?).ok()?),
+            AvroType::Bytes { size } => {
+                json.quoted(Base64Display::new(bytes(data, *size)?, &BASE64_STANDARD))
+            }
+            AvroType::Decimal { size, scale, .. } => {
+                json.bare(decimal(bytes(data, *size)?, usize::from(*scale))?)
+            }
+            AvroType::Date => {
+                let days = long(data)?;
+                json.time(days, time(days.saturating_mul(86_400), 1).map(|time| time.date()))
+            }
+            AvroType::Time { ticks_per_second } => {
+                let ticks = long(data)?;
+                let time = time(ticks, *ticks_per_second).map(|time| time.time());
+                json.time(ticks, time.filter(|_| (0..86_400 * ticks_per_second).contains(&ticks)))
+            }
+            AvroType::Timestamp { ticks_per_second, is_local } => {
+                let (ticks, zone) = (long(data)?, if *is_local { "" } else { "Z" });
+                json.time(
+                    ticks,
+                    time(ticks, *ticks_per_second).map(|time| format!("{time:?}{zone}")),
+                )
+            }
+            AvroType::Enum(symbols) => json.text(symbols.get(count(data)?)?),
+            AvroType::Union(branches) => {
+                let branch = *branches.get(count(data)?)?;
+                self.value(branch, depth_left)
+            }
+            AvroType::Array(item) => self.items(['[', ']'], |this| this.value(*item, depth_left)),
+            AvroType::Map(value) => self.items(['{', '}'], |this| {
+                let name = str::from_utf8(bytes(&mut this.data, None)?).ok()?;
+                this.field(name, *value, depth_left)
+            }),
+            AvroType::Record(fields) => {
+                json.bare('{')?;
+                for (position, (name, field)) in fields.iter().enumerate() {
+                    self.json.bare(if position == 0 { "" } else { "," })?;
+                    self.field(name, *field, depth_left)?;
+                }
+                self.json.bare('}')
+            }
+        }
+    }
+
+    fn field(&mut self, name: &str, index: usize, depth_left: usize) -> Option<()> {
+        self.json.text(name)?;
+        self.json.bare(':')?;
+        self.value(index, depth_left)
+    }
+
+    /// Converts the blocks of an array or a map.
+    fn items(
+        &mut self,
+        [open, close]: [char; 2],
+        item: impl Fn(&mut Self) -> Option<()>,
+    ) -> Option<()> {
+        self.json.bare(open)?;
+        let mut separator = "";
+        loop {
+            let items = long(&mut self.data)?;
+            if items == 0 {
+                return self.json.bare(close);
+            } else if items < 0 {
+                // The size of the block follows a negative count.
+                long(&mut self.data)?;
+            }
+            for _ in 0..items.unsigned_abs() {
+                self.json.bare(std::mem::replace(&mut separator, ","))?;
+                item(self)?;
+            }
+        }
+    }
+}
+
+impl LimitedJson<'_> {
+    fn bare(&mut self, value: impl Display) -> Option<()> {
+        write!(self, "{value}").ok()
+    }
+
+    /// The value must not need escapes.
+    fn quoted(&mut self, value: impl Display) -> Option<()> {
+        write!(self, "\"{value}\"").ok()
+    }
+
+    fn text(&mut self, text: &str) -> Option<()> {
+        serde_json::to_writer(self, text).ok()
+    }
+
+    fn float<F: Copy + Display + Into<f64> + serde::Serialize>(&mut self, number: F) -> Option<()> {
+        match number.into().is_finite() {
+            true => serde_json::to_writer(self, &number).ok(),
+            false => self.quoted(number),
+        }
+    }
+
+    /// A time beyond the calendar becomes a text that no column of times accepts.
+    fn time(&mut self, ticks: i64, time: Option<impl Display>) -> Option<()> {
+        match time {
+            Some(time) => self.quoted(time),
+            None => self.quoted(format_args!("out of range: {ticks}")),
+        }
+    }
+}
+
+/// Reads a varint in zigzag encoding.
+fn long(data: &mut &[u8]) -> Option<i64> {
+    let length = data.iter().take(10).position(|byte| *byte < 0x80)? + 1;
+    let digits = data.split_off(..length)?.iter().rev();
+    let number =
+        u64::try_from(digits.fold(0, |sum, byte| sum << 7 | u128::from(byte & 0x7f))).ok()?;
+    Some((number >> 1) as i64 ^ -((number & 1) as i64))
+}
+
+fn count(data: &mut &[u8]) -> Option<usize> {
+    long(data)?.try_into().ok()
+}
+
+fn bytes<'a>(data: &mut &'a [u8], size: Option<usize>) -> Option<&'a [u8]> {
+    let size = size.or_else(|| count(data))?;
+    data.split_off(..size)
+}
+
+fn time(ticks: i64, per_second: i64) -> Option<NaiveDateTime> {
+    let nanos = ticks.rem_euclid(per_second) * (1_000_000_000 / per_second);
+    Some(DateTime::from_timestamp(ticks.div_euclid(per_second), nanos as u32)?.naive_utc())
+}
+
+/// The text of a big-endian integer of at most 256 bits, with `scale` digits after the point.
+fn decimal(bytes: &[u8], scale: usize) -> Option<String> {
+    let is_negative = bytes.first().is_some_and(|byte| *byte >= 0x80);
+    let mut wide = [if is_negative { 0xff } else { 0 }; 32];
+    wide[32_usize.checked_sub(bytes.len())?..].copy_from_slice(bytes);
+    let number = i256::from_be_bytes(wide).to_string();
+    let (sign, digits) = number.split_at(usize::from(is_negative));
+    let mut text = format!("{sign}{digits:0>width$}", width = scale + 1);
+    if scale > 0 {
+        text.insert(text.len() - scale, '.');
+    }
+    Some(text)
+}

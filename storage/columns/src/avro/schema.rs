@@ -1,0 +1,203 @@
+//! Parses Avro schemas. Types refer to each other by index, because a record may contain itself.
+
+use pyralog_model::{ColumnKind, SchemaColumn};
+use serde_json::Value;
+use std::collections::BTreeMap;
+
+/// The most digits of a `DECIMAL` column.
+const PRECISION_MAX: u8 = 38;
+/// Limits the memory of names, each of which repeats its namespace.
+const NAME_BYTES_MAX: usize = 1_000;
+
+#[derive(Debug, Default)]
+pub(super) struct AvroSchema {
+    pub(super) types: Vec<AvroType>,
+    pub(super) root: usize,
+    names: BTreeMap<String, usize>,
+}
+
+#[derive(Debug)]
+pub(super) enum AvroType {
+    Null,
+    Boolean,
+    Int,
+    Long,
+    Float,
+    Double,
+    String,
+    /// Only a `fixed` has a size.
+    Bytes {
+        size: Option<usize>,
+    },
+    Decimal {
+        size: Option<usize>,
+        precision: u8,
+        scale: u8,
+    },
+    Date,
+    Time {
+        ticks_per_second: i64,
+    },
+    Timestamp {
+        ticks_per_second: i64,
+        is_local: bool,
+    },
+    Enum(Vec<String>),
+    Array(usize),
+    Map(usize),
+    Union(Vec<usize>),
+    Record(Vec<(String, usize)>),
+}
+
+impl AvroSchema {
+    /// Parses a schema, which becomes the root. It may use the names of the schemas before it.
+    pub(super) fn add(&mut self, text: &str) -> Result<(), String> {
+        // serde_json limits the depth, and so the recursion of `parse`.
+        let json = serde_json::from_str(text).map_err(|error| error.to_string())?;
+        self.root = self.parse(&json, "")?;
+        Ok(())
+    }
+
+    fn parse(&mut self, json: &Value, namespace: &str) -> Result<usize, String> {
+        let name = match (json, &json["type"]) {
+            (Value::String(name), _) | (_, Value::String(name)) => name,
+            (Value::Array(branches), _) => {
+                let branches = branches.iter().map(|branch| self.parse(branch, namespace));
+                let union = AvroType::Union(branches.collect::<Result<_, _>>()?);
+                return Ok(self.push(union));
+            }
+            (_, inner @ (Value::Object(_) | Value::Array(_))) => {
+                return self.parse(inner, namespace);
+            }
+            _ => return Err("a type is missing".to_owned()),
+        };
+        let parsed = match name.as_str() {
+            "null" => AvroType::Null,
+            "boolean" => AvroType::Boolean,
+            "int" => time_type(json).unwrap_or(AvroType::Int),
+            "long" => time_type(json).unwrap_or(AvroType::Long),
+            "float" => AvroType::Float,
+            "double" => AvroType::Double,
+            "string" => AvroType::String,
+            "bytes" => bytes_type(json, None),
+            "array" if json.is_object() => AvroType::Array(self.parse(&json["items"], namespace)?),
+            "map" if json.is_object() => AvroType::Map(self.parse(&json["values"], namespace)?),
+            "record" | "error" | "enum" | "fixed" if json.is_object() => {
+                return self.parse_named(json, name, namespace);
+            }
+            _ => {
+                let known = self.names.get(&full_name(name, namespace)).or(self.names.get(name));
+                return known
+                    .copied()
+                    .ok_or_else(|| format!("the type '{name:.100}' is not defined"));
+            }
+        };
+        Ok(self.push(parsed))
+    }
+
+    fn parse_named(&mut self, json: &Value, kind: &str, namespace: &str) -> Result<usize, String> {
+        let name =
+            full_name(&text(&json["name"])?, json["namespace"].as_str().unwrap_or(namespace));
+        if name.len() > NAME_BYTES_MAX {
+            return Err(format!("a name has more than {NAME_BYTES_MAX} bytes"));
+        }
+        let namespace = name.rsplit_once('.').map_or("", |(namespace, _)| namespace);
+        let list = |key: &str| json[key].as_array().ok_or_else(|| format!("{name:?} has no {key}"));
+        // The name is known before the fields are parsed, because they may use it.
+        let index = self.push(AvroType::Null);
+        self.names.insert(name.clone(), index);
+        self.types[index] = match kind {
+            "enum" => AvroType::Enum(list("symbols")?.iter().map(text).collect::<Result<_, _>>()?),
+            "fixed" => {
+                let size = json["size"].as_u64().and_then(|size| size.try_into().ok());
+                bytes_type(json, Some(size.ok_or_else(|| format!("{name:?} has no size"))?))
+            }
+            _ => {
+                let field = |field: &Value| {
+                    Ok((text(&field["name"])?, self.parse(&field["type"], namespace)?))
+                };
+                AvroType::Record(list("fields")?.iter().map(field).collect::<Result<_, String>>()?)
+            }
+        };
+        Ok(index)
+    }
+
+    fn push(&mut self, parsed: AvroType) -> usize {
+        self.types.push(parsed);
+        self.types.len() - 1
+    }
+
+    /// A column for each field. `None` unless the root is a record.
+    pub(super) fn columns(&self) -> Option<Vec<SchemaColumn>> {
+        let AvroType::Record(fields) = self.without_null(self.root) else { return None };
+        let column = |(name, index): &(String, usize)| SchemaColumn {
+            name: name.clone(),
+            kind: match *self.without_null(*index) {
+                AvroType::Boolean => ColumnKind::Boolean,
+                AvroType::Int => ColumnKind::Integer,
+                AvroType::Long => ColumnKind::BigInt,
+                AvroType::Float => ColumnKind::Real,
+                AvroType::Double => ColumnKind::Double,
+                AvroType::Date => ColumnKind::Date,
+                AvroType::Timestamp { is_local: true, .. } => ColumnKind::Timestamp,
+                AvroType::Timestamp { is_local: false, .. } => ColumnKind::TimestampTz,
+                AvroType::Decimal { precision: precision @ ..=PRECISION_MAX, scale, .. } => {
+                    ColumnKind::Decimal { precision, scale }
+                }
+                _ => ColumnKind::Text,
+            },
+        };
+        Some(fields.iter().map(column).collect())
+    }
+
+    /// The other branch of a union with `null`. Any other type stays as it is.
+    fn without_null(&self, index: usize) -> &AvroType {
+        let whole = &self.types[index];
+        let AvroType::Union(branches) = whole else { return whole };
+        let branches = branches.iter().map(|branch| &self.types[*branch]);
+        let mut others = branches.filter(|branch| !matches!(branch, AvroType::Null));
+        others.next().filter(|_| others.next().is_none()).unwrap_or(whole)
+    }
+}
+
+fn text(json: &Value) -> Result<String, String> {
+    json.as_str().map(str::to_owned).ok_or_else(|| "a name is missing".to_owned())
+}
+
+fn full_name(name: &str, namespace: &str) -> String {
+    match name.contains('.') || namespace.is_empty() {
+        true => name.to_owned(),
+        false => format!("{namespace}.{name}"),
+    }
+}
+
+fn time_type(json: &Value) -> Option<AvroType> {
+    let logical = json["logicalType"].as_str()?;
+    if logical == "date" {
+        return Some(AvroType::Date);
+    }
+    let (kind, unit) = logical.rsplit_once('-')?;
+    let ticks_per_second = match unit {
+        "millis" => 1_000,
+        "micros" => 1_000_000,
+        "nanos" => 1_000_000_000,
+        _ => return None,
+    };
+    match kind {
+        "time" => Some(AvroType::Time { ticks_per_second }),
+        "timestamp" => Some(AvroType::Timestamp { ticks_per_second, is_local: false }),
+        "local-timestamp" => Some(AvroType::Timestamp { ticks_per_second, is_local: true }),
+        _ => None,
+    }
+}
+
+/// Avro's specification says to ignore a logical type that is invalid.
+fn bytes_type(json: &Value, size: Option<usize>) -> AvroType {
+    let precision = json["precision"].as_u64().unwrap_or(0).try_into().unwrap_or(u8::MAX);
+    match u8::try_from(json["scale"].as_i64().unwrap_or(0)) {
+        Ok(scale) if json["logicalType"] == "decimal" && precision >= scale.max(1) => {
+            AvroType::Decimal { size, precision, scale }
+        }
+        _ => AvroType::Bytes { size },
+    }
+}
