@@ -69,6 +69,8 @@ pub(crate) async fn run(
             (TLS_REQUEST | GSS_REQUEST, _) => connection.write_all(b"N").await?,
             (CANCEL_REQUEST, key) => {
                 cancel(u64::from_be_bytes(Fields(&key).array()?));
+                // libpq reports an error unless the TLS session is closed.
+                connection.shutdown().await?;
                 return Ok(None);
             }
             startup => break startup,

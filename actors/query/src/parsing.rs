@@ -43,19 +43,22 @@ pub(crate) fn parse(
     }
     let postgres = || parse_in(sql, &PostgreSqlDialect {}, failures);
     let generic = || parse_in(sql, &GenericDialect {}, failures);
+    let has_arrow = has_token(sql, Token::Arrow) || has_token(sql, Token::LongArrow);
     match dialect {
+        SqlDialect::Generic if has_arrow && has_token(sql, Token::Caret) => invalid(
+            "^ is ambiguous in a query with -> or ->>; for a power, write power(a, b)".to_owned(),
+        ),
         // The generic dialect would read `a ->> 'b' = 'c'` as `a ->> ('b' = 'c')`.
-        _ if has_json_operator(sql) => postgres(),
+        _ if has_arrow => postgres(),
         // Only the generic dialect has extensions such as `* EXCLUDE`.
         SqlDialect::Postgres => postgres().or_else(|error| generic().map_err(|_| error)),
         SqlDialect::Generic => generic(),
     }
 }
 
-fn has_json_operator(sql: &str) -> bool {
+fn has_token(sql: &str, token: Token) -> bool {
     let tokens = || Tokenizer::new(&GenericDialect {}, sql).tokenize().unwrap_or_default();
-    sql.contains("->")
-        && tokens().iter().any(|token| matches!(token, Token::Arrow | Token::LongArrow))
+    sql.contains(&token.to_string()) && tokens().contains(&token)
 }
 
 fn parse_in(

@@ -18,7 +18,7 @@ pub(crate) use catalog::{CatalogSchema, PUBLIC};
 pub(crate) use functions::register;
 pub(crate) use parameters::bind;
 pub use parameters::{PostgresParameter, PostgresValue};
-pub(crate) use rewriting::adapt;
+pub(crate) use rewriting::{adapt, item_placeholder};
 pub use wire_type::{PostgresScalar, PostgresType};
 
 use std::collections::BTreeMap;

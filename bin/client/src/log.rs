@@ -282,7 +282,7 @@ fn with_setting_suggestion<'k>(
         return failure;
     }
     let known: Vec<_> = LogSettings::default().rows().into_iter().map(|row| row.key).collect();
-    let unknown = keys.find(|key| !known.contains(key));
+    let unknown = keys.find(|key| !LogSettings::is_key(key));
     match unknown.and_then(|key| suggest::nearest_word(key, known.iter().map(String::as_str))) {
         Some(near) => failure.help(format!("did you mean '{near}'?")),
         None => failure,

@@ -60,18 +60,19 @@ def a_log_is_an_iceberg_table(site: Site) -> None:
     events.append(300)
     equal(set(check("extra")["extra"].to_pylist()), {1})
 
+    def objects() -> list[str]:
+        """A kill can leave an unfinished file in a local bucket. Its name has a `#`."""
+        names = cluster.objects(f"{cluster.prefix}logs/{log.number}/table/")
+        return [name for name in names if "#" not in name]
+
     def surplus() -> int:
         (files,) = cluster.sql("SELECT sum(files) FROM sys.column_files")
-        return len(cluster.objects(f"{cluster.prefix}logs/{log.number}/table/")) - int(files or 0)
+        return len(objects()) - int(files or 0)
 
     eventually(surplus, lambda count: count == 4, "the deletion of old versions")
     check()
     log.alter({"pyralog.iceberg": "false"})
-    eventually(
-        lambda: cluster.objects(f"{cluster.prefix}logs/{log.number}/table/"),
-        lambda it: not it,
-        "the deletion",
-    )
+    eventually(objects, lambda it: not it, "the deletion")
 
 
 def cold_records_keep_their_files(site: Site) -> None:

@@ -146,7 +146,11 @@ fn parameter_types(logical: Option<LogicalPlan>, count: usize) -> SchemaRef {
         });
     }
     let field = |number| {
-        Field::new("", types.remove(&format!("${number}")).unwrap_or(DataType::Null), true)
+        let name = format!("${number}");
+        let array = types
+            .remove(&postgres::item_placeholder(&name))
+            .map(|item| DataType::new_list(item, true));
+        Field::new("", array.or(types.remove(&name)).unwrap_or(DataType::Null), true)
     };
     Arc::new(Schema::new((1..=count).map(field).collect::<Vec<_>>()))
 }

@@ -202,6 +202,15 @@ impl Rewriter<'_> {
             {
                 Some(syntax::null())
             }
+            Expr::InList { expr, list, .. } => {
+                list.iter_mut().for_each(|item| decode_hex_beside(expr, item));
+                None
+            }
+            Expr::BinaryOp { left, op: BinaryOperator::Eq | BinaryOperator::NotEq, right } => {
+                decode_hex_beside(left, right);
+                decode_hex_beside(right, left);
+                None
+            }
             Expr::BinaryOp { op, .. } => {
                 replace_qualified_operator(op);
                 None
@@ -286,6 +295,17 @@ impl Rewriter<'_> {
     }
 }
 
+/// psql shows bytes as `\x6b31`, and users paste that into their conditions.
+fn decode_hex_beside(column: &Expr, constant: &mut Expr) {
+    if matches!(column, Expr::Identifier(_) | Expr::CompoundIdentifier(_))
+        && matches!(&*column_name(column), "_key" | "_value")
+        && let Some(text) = constant_text(constant)
+        && let Some(digits) = text.strip_prefix("\\x")
+    {
+        *constant = Expr::value(Value::HexStringLiteral(digits.to_owned()));
+    }
+}
+
 /// Replaces `OPERATOR(pg_catalog.~)` and the like.
 fn replace_qualified_operator(operator: &mut BinaryOperator) {
     let BinaryOperator::PGCustomBinaryOperator(parts) = operator else { return };
@@ -300,6 +320,11 @@ fn replace_qualified_operator(operator: &mut BinaryOperator) {
 /// `value = ANY (ARRAY[…])` as a list, by which a scan can skip records.
 fn in_list(value: &mut Expr, array: &mut Expr, negated: bool) -> Option<Expr> {
     let list = match array {
+        // Only a parameter whose type is being inferred is still a placeholder.
+        _ if let Some(name) = syntax::placeholder(array) => {
+            let item = Expr::value(Value::Placeholder(item_placeholder(name)));
+            return Some(expression("($1 = $1)", [take(value), item]));
+        }
         Expr::Array(array) => std::mem::take(&mut array.elem),
         Expr::Cast {
             expr,
@@ -324,6 +349,11 @@ fn in_list(value: &mut Expr, array: &mut Expr, negated: bool) -> Option<Expr> {
         true => Expr::value(Value::Boolean(negated)),
         false => Expr::InList { expr: Box::new(take(value)), list, negated },
     })
+}
+
+/// The placeholder that stands for the items of an array parameter.
+pub(crate) fn item_placeholder(array: &str) -> String {
+    format!("{array}_item")
 }
 
 /// DataFusion knows only the backslash as the escape character of `LIKE`.

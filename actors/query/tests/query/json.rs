@@ -31,6 +31,7 @@ async fn operators_read_columns_and_values() {
             "{expression}"
         );
     }
+    assert!(node.error("SELECT 2 ^ 3, '{}' -> 'a'").await.message.contains("ambiguous"));
     let items = "SELECT unnest(json_get_array(items)) AS item FROM orders";
     assert_eq!(
         node.rows(&format!("SELECT sum((item ->> 'n')::BIGINT) FROM ({items})")).await,
