@@ -111,12 +111,14 @@ impl LocalCluster {
         let last = self.nodes.last().expect("there are at least two nodes").node();
         let (pyramid, log) = (&last.name, last.log().display().to_string());
         let list = format!("kcat -b {} -L", last.kafka.as_deref().unwrap_or_default());
+        let sql = last.sql.as_deref().unwrap_or_default();
         let kill = format!("pyralog dev kill {pyramid}");
         output::print_line(format!(
             "\nEach node logs to a file such as\n  {log}\n\n\
              Try in another terminal:\n\
              \x20 {:30} # all nodes, and which are up\n\
              \x20 pyralog log create rides --partitions 6\n\
+             \x20 psql postgresql://{sql}\n\
              \x20 {list:30} # each Kafka address leads to all nodes\n\
              \x20 {kill:30} # kill -9; the other nodes continue\n\
              \x20 pyralog dev restart {pyramid}\n\

@@ -28,7 +28,7 @@ pub struct LocalNode {
     /// Address for Kafka clients, of a Pyramid.
     pub kafka: Option<String>,
     /// Address for PostgreSQL clients, of a Pyramid.
-    sql: Option<String>,
+    pub sql: Option<String>,
     /// Address for other nodes.
     pub link: String,
     pub http: String,
@@ -41,7 +41,7 @@ pub struct LocalNode {
 
 impl LocalNode {
     /// Column names of `row`.
-    pub const HEAD: &[&str] = &["node", "http", "kafka", "nodes", "process", "sql"];
+    pub const HEAD: &[&str] = &["node", "http", "kafka", "nodes", "process"];
 
     pub fn row(&self, process: u32) -> Vec<String> {
         vec![
@@ -50,11 +50,6 @@ impl LocalNode {
             self.kafka.clone().unwrap_or_default(),
             self.link.clone(),
             process.to_string(),
-            self.sql
-                .as_deref()
-                .and_then(|it| it.strip_prefix("127.0.0.1"))
-                .unwrap_or_default()
-                .to_owned(),
         ]
     }
 
