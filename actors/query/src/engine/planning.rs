@@ -132,6 +132,8 @@ fn parameter_types(logical: Option<LogicalPlan>, count: usize) -> SchemaRef {
     let mut visit = |plan: &LogicalPlan, part: &Expr| {
         match part {
             _ if matches!(plan, LogicalPlan::Limit(_)) => note(part, &DataType::Int64),
+            // A pattern is a text, also beside bytes.
+            Expr::Like(like) => note(&like.pattern, &DataType::Utf8),
             Expr::Cast(Cast { expr, field }) => note(expr, field.data_type()),
             Expr::Placeholder(placeholder) => {
                 placeholder.field.iter().for_each(|field| note(part, field.data_type()))
