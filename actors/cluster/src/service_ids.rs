@@ -56,6 +56,8 @@ pub enum StreamServiceId {
     Peers = 1,
     /// The records that the replicas of partitions send to each other: `pyralog_partition`.
     Replication = 4,
+    /// A part of another node's query: `pyralog_query`.
+    QueryTasks = 5,
 }
 
 impl From<CallServiceId> for u16 {

@@ -14,6 +14,7 @@ use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::catalog::SchemaProvider;
 use futures::future::BoxFuture;
 use pyralog_behaviour::{ChildContext, ChildSpec, Observe, Vitals};
+use pyralog_cluster::{Links, PeerStream, ServiceFuture, StreamService, StreamServiceId};
 use pyralog_groups::Transactions;
 use pyralog_model::{ApiError, Schema};
 use pyralog_partition::ScarabIdSource;
@@ -21,7 +22,7 @@ use pyralog_pharaoh::Pharaoh;
 use pyralog_shen::Shen;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::fmt;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, PoisonError, RwLock, Weak};
 
 /// Messages of the query engine's actor.
 #[derive(Debug, ractor_cluster_derive::RactorMessage)]
@@ -55,6 +56,8 @@ pub struct QueryEngineArguments {
     pub programs: Option<Arc<dyn ProgramFunctions>>,
     /// Without them, every scan reads the records.
     pub column_files: Option<Arc<ColumnFiles>>,
+    /// Without them, all tasks of a query run on this node.
+    pub links: Option<Links>,
     /// The limits of the engine.
     pub settings: QuerySettings,
 }
@@ -102,6 +105,7 @@ impl Actor for QueryEngine {
             ids,
             programs,
             column_files,
+            links,
             settings,
         } = arguments;
         let registry = queries.registry();
@@ -115,9 +119,15 @@ impl Actor for QueryEngine {
             column_files,
             registry,
         };
-        let engine = Engine::start(sources, settings, queries.atomic_counters())?;
+        let engine = Engine::start(sources, links.clone(), settings, queries.atomic_counters())?;
         let engine = Arc::new(engine);
         queries.set_engine(&engine);
+        if let Some(links) = links {
+            links.serve_streams(
+                StreamServiceId::QueryTasks,
+                Arc::new(TaskService(Arc::downgrade(&engine))),
+            );
+        }
         Ok(QueryEngineState { queries, engine, vitals: context.vitals() })
     }
 
@@ -157,6 +167,22 @@ impl QueryEngineState {
 impl Drop for QueryEngineState {
     fn drop(&mut self) {
         self.queries.clear_engine(&self.engine);
+    }
+}
+
+/// Gives the tasks of other nodes to the engine. If that fails, the connection ends and they run the task themselves.
+struct TaskService(Weak<Engine>);
+
+impl StreamService for TaskService {
+    fn serve(&self, stream: PeerStream) -> ServiceFuture<()> {
+        let engine = self.0.upgrade();
+        Box::pin(async move {
+            if let Some(engine) = engine
+                && let Ok(task) = engine.accept_task(stream).await
+            {
+                let _ = task.await;
+            }
+        })
     }
 }
 

@@ -6,11 +6,17 @@ use datafusion::common::DataFusionError;
 use datafusion::sql::sqlparser::parser::ParserError;
 use pyralog_model::{ApiError, ErrorCode};
 use std::error::Error;
+use std::io;
 use std::sync::Arc;
 use tokio::task::JoinError;
 
 /// Wraps an API error so that it can pass through DataFusion.
 pub(crate) fn external(error: ApiError) -> DataFusionError {
+    DataFusionError::External(Box::new(error))
+}
+
+/// Wraps the error of another library.
+pub(crate) fn foreign(error: impl Error + Send + Sync + 'static) -> DataFusionError {
     DataFusionError::External(Box::new(error))
 }
 
@@ -36,9 +42,15 @@ impl<'a> ErrorTranslator<'a> {
     /// The problem, its cause, and the remedy.
     pub(crate) fn to_api_error(&self, error: &DataFusionError) -> ApiError {
         let root = error.find_root();
+        if let Some(cause) = file_error(root) {
+            return self.cannot_spill(cause);
+        }
         match root {
             DataFusionError::External(inner) => self.external_error(inner.as_ref()),
-            DataFusionError::ResourcesExhausted(_) => self.out_of_memory(),
+            DataFusionError::ResourcesExhausted(_) => {
+                tracing::debug!(%error, "a query is out of memory");
+                self.out_of_memory()
+            }
             DataFusionError::SQL(error, _) => {
                 ApiError::new(ErrorCode::QueryInvalid, syntax_message(error))
             }
@@ -80,6 +92,24 @@ impl<'a> ErrorTranslator<'a> {
         }
     }
 
+    fn cannot_spill(&self, cause: &io::Error) -> ApiError {
+        let problem = match cause.to_string().contains("max_temp_directory_size") {
+            true => format!(
+                "all queries together may write {} MiB of temporary files (query_spill_size), or half of the \
+             free disk space if that is less",
+                self.settings.spill_bytes_max >> 20
+            ),
+            false => format!(
+                "its temporary files in pyramid/spill failed ({})",
+                clean_message(&cause.to_string())
+            ),
+        };
+        let message = format!(
+            "the query needs more memory than query_memory allows, and {problem}; request fewer rows, groups or columns"
+        );
+        ApiError::new(ErrorCode::QueryOutOfMemory, message)
+    }
+
     fn out_of_memory(&self) -> ApiError {
         let mebibytes = |bytes: usize| bytes as f64 / f64::from(1 << 20);
         let message = format!(
@@ -90,6 +120,15 @@ impl<'a> ErrorTranslator<'a> {
             mebibytes(self.settings.memory_bytes_max),
         );
         ApiError::new(ErrorCode::QueryOutOfMemory, message)
+    }
+}
+
+/// DataFusion uses files only to spill.
+fn file_error(root: &DataFusionError) -> Option<&io::Error> {
+    match root {
+        DataFusionError::IoError(cause) => Some(cause),
+        DataFusionError::ArrowError(error, _) => error.source()?.downcast_ref(),
+        _ => None,
     }
 }
 

@@ -6,6 +6,7 @@
 //! - `programs`: functions that Batuta programs define.
 //! - `arithmetic`, `sum`: as in DataFusion, but an overflow is an error.
 //! - `guarded`, `function_memory`: limit and account for the output of functions.
+//! - `portable`: sends functions to other nodes.
 //! - `rewriting`: the analyzer rule that replaces functions and operators in a plan.
 
 mod arithmetic;
@@ -13,6 +14,7 @@ mod function_memory;
 mod guarded;
 mod ids;
 mod json;
+mod portable;
 mod programs;
 mod rewriting;
 mod substring;
@@ -26,7 +28,6 @@ use datafusion::arrow::datatypes::DataType;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
-use datafusion::execution::memory_pool::MemoryPool;
 use datafusion::execution::session_state::SessionState;
 use datafusion::logical_expr::{
     AggregateUDF, ColumnarValue, Expr, LogicalPlan, ScalarUDF, Signature, SimpleScalarUDF,
@@ -36,6 +37,7 @@ pub(crate) use function_memory::FunctionMemory;
 use guarded::GuardedFunction;
 pub(crate) use ids::StrictTimestamp;
 use ids::{SCARAB_ID, ScarabIdFunction};
+pub(crate) use portable::{from_portable, to_portable};
 pub(crate) use programs::register_programs;
 use pyralog_columns::{QueryWarnings, SchemaRegistry};
 use pyralog_partition::ScarabIdSource;
@@ -91,9 +93,9 @@ pub(crate) fn simple_function(
     Arc::new(ScalarUDF::from(function))
 }
 
-/// Wraps the functions of one query so that `memory` limits their output.
-pub(crate) fn guard(state: &mut SessionState, memory: &Arc<dyn MemoryPool>) -> Arc<FunctionMemory> {
-    let function_memory = Arc::new(FunctionMemory::new(memory));
+/// Wraps the functions of one query so that its memory limits their output.
+pub(crate) fn guard(state: &mut SessionState) -> Arc<FunctionMemory> {
+    let function_memory = Arc::new(FunctionMemory::new(&state.runtime_env().memory_pool));
     let all: Vec<_> = state.scalar_functions().values().map(Arc::clone).collect();
     for function in all {
         let guarded = GuardedFunction::wrap(&function, &function_memory);

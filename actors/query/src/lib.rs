@@ -12,12 +12,14 @@
 //! - [`Queries`]: the handle for callers. The actor behind it starts the engine.
 //! - [`ResultStream`]: the rows of a result. [`ResultEncoder`] encodes them as JSON or CSV.
 //! - `parsing`, `read_only`, `unsupported_clauses`: which statements are refused.
+//! - `corrections`: where DataFusion differs from standard SQL.
 //! - `catalog`, `table`: logs as tables. [`SystemSchema`]: the `sys` tables.
 //! - `predicate`, `offset_set`, `ranges`: which records a query can skip.
 //! - `scan`: reads records. `pyralog_columns` decodes them.
 //! - [`ColumnFiles`]: Parquet copies that a scan prefers. `registry_log`: the schemas of Avro values.
 //! - `latest`: the newest record of each key. `postgres`: what PostgreSQL's clients expect.
 //! - `engine`: plans and runs queries. `functions`: SQL functions.
+//! - `distribution`: runs parts of large queries on other nodes.
 //! - `programs`, `parameters`: functions and queries of Batuta programs.
 //! - `column_names`, `sql_types`, `errors`, `unknown_table`: what users see of DataFusion.
 
@@ -25,7 +27,9 @@ mod actor;
 mod catalog;
 mod column_files;
 mod column_names;
+mod corrections;
 mod counters;
+mod distribution;
 mod engine;
 mod errors;
 mod functions;

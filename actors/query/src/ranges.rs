@@ -2,10 +2,11 @@
 
 use crate::offset_set::OffsetSet;
 use pyralog_shen::Watermarks;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// A range of offsets in one partition, below its high watermark.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct OffsetRange {
     pub(crate) partition: u32,
     pub(crate) from: u64,

@@ -7,6 +7,7 @@
 mod backward;
 mod files;
 mod forward;
+mod portable;
 mod properties;
 mod pruning;
 mod work;
@@ -32,6 +33,7 @@ use datafusion::physical_plan::{
     SortOrderPushdownResult, StatisticsArgs,
 };
 use futures::{StreamExt, TryStreamExt};
+use pyralog_model::NodeNumber;
 use std::fmt;
 use std::sync::Arc;
 use work::ScanMetrics;
@@ -54,6 +56,19 @@ impl PartitionScanExec {
     /// `groups` must contain at least one group.
     pub(crate) fn new(work: ScanContext, groups: Vec<Vec<OffsetRange>>) -> PartitionScanExec {
         PartitionScanExec::ordered(Arc::new(work), Arc::new(groups), false, None)
+    }
+
+    pub(crate) fn context(&self) -> &ScanContext {
+        &self.work
+    }
+
+    pub(crate) fn records(&self) -> u64 {
+        self.groups.iter().map(|group| crate::ranges::records(group)).sum()
+    }
+
+    /// As [`ScanContext::nodes`]. A scan that will probably stop early stays on this node.
+    pub(crate) fn nodes(&self) -> &[Option<NodeNumber>] {
+        if self.backward || self.fetch.is_some() { &[] } else { &self.work.nodes }
     }
 
     fn ordered(

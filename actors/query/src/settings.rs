@@ -1,6 +1,7 @@
 //! Limits of the query engine.
 
 use pyralog_access::Caller;
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// Limits of the query engine on this node.
@@ -18,6 +19,12 @@ pub struct QuerySettings {
     pub waiting_max: usize,
     /// Threads that run queries. The default is one per core.
     pub threads: Option<usize>,
+    /// A scan runs on the leaders of its partitions if other nodes lead this many of its records.
+    pub distribution_records_min: Option<u64>,
+    /// The folder for temporary files. Without it, a query fails when it exceeds its memory.
+    pub spill_folder: Option<PathBuf>,
+    /// Bytes that the temporary files of all queries can use together.
+    pub spill_bytes_max: u64,
 }
 
 impl Default for QuerySettings {
@@ -29,6 +36,9 @@ impl Default for QuerySettings {
             running_max: 8,
             waiting_max: 64,
             threads: None,
+            distribution_records_min: Some(1_000_000),
+            spill_folder: None,
+            spill_bytes_max: 10 << 30,
         }
     }
 }

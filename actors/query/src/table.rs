@@ -2,6 +2,7 @@
 
 use crate::catalog::QuerySnapshot;
 use crate::counters::AtomicQueryCounters;
+use crate::distribution::TaskPlacement;
 use crate::errors::external;
 use crate::offset_set::OffsetSet;
 use crate::predicate::{TimeBounds, keys, offsets};
@@ -16,7 +17,7 @@ use datafusion::logical_expr::{Expr, TableProviderFilterPushDown, TableType};
 use datafusion::physical_plan::ExecutionPlan;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use pyralog_columns::{SystemColumn, table_schema};
-use pyralog_model::{ApiError, BatchHeader, Isolation, Offset, PartitionId};
+use pyralog_model::{ApiError, BatchHeader, Isolation, NodeNumber, Offset, PartitionId};
 use pyralog_shen::{FindKey, HiddenBatches, LogMetadata, Watermarks};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -59,10 +60,27 @@ impl LogTable {
         LogTable { log, schema, snapshot, counters }
     }
 
-    /// `None` if the log has no column files.
     fn file_source(&self) -> Option<FileSource> {
-        let files = self.snapshot.column_files.clone()?;
-        Some(FileSource { fingerprint: files.fingerprint(&self.log)?, files, filter: None })
+        FileSource::of(self.snapshot.column_files.as_ref(), &self.log)
+    }
+
+    /// Returns [`ScanContext::nodes`] and the groups.
+    fn divide(
+        &self,
+        session: &dyn Session,
+        ranges: &[OffsetRange],
+    ) -> (Vec<Option<NodeNumber>>, Vec<Vec<OffsetRange>>) {
+        let (view, threads) = (self.snapshot.shen().view(), session.config().target_partitions());
+        let leader_of =
+            |partition| view.served_elsewhere(PartitionId::new(self.log.number.0, partition));
+        match session
+            .config()
+            .get_extension::<TaskPlacement>()
+            .map(|placement| placement.divide(ranges, threads, leader_of))
+        {
+            Some(placed) if !placed.is_empty() => placed.into_iter().unzip(),
+            _ => (Vec::new(), ranges::divide(ranges, threads, RECORDS_PER_GROUP_MIN)),
+        }
     }
 
     /// The ranges of offsets to read for `filters`, in order.
@@ -212,8 +230,7 @@ impl TableProvider for LogTable {
         {
             ranges = ranges::first_records(ranges, limit as u64);
         }
-        let threads = session.config().target_partitions();
-        let groups = ranges::divide(&ranges, threads, RECORDS_PER_GROUP_MIN);
+        let (nodes, groups) = self.divide(session, &ranges);
         let has_value = projection.contains(&(SystemColumn::Value as usize));
         if has_value || projection.iter().any(|column| *column >= SystemColumn::ALL.len()) {
             self.snapshot.note_read_of_values();
@@ -228,6 +245,8 @@ impl TableProvider for LogTable {
             files: self.file_source().filter(|_| !has_value).map(with_filter),
             registry: self.snapshot.registry.clone(),
             shen: self.snapshot.shen().with_isolation(isolation),
+            isolation,
+            nodes,
             hidden,
             log: Arc::clone(&self.log),
             schema: Arc::new(self.schema.project(&projection)?),

@@ -15,6 +15,8 @@ mod clauses;
 mod column_files;
 #[path = "query/columns.rs"]
 mod columns;
+#[path = "query/corrections.rs"]
+mod corrections;
 #[path = "query/gaps.rs"]
 mod gaps;
 #[path = "query/guards.rs"]
@@ -41,6 +43,8 @@ mod overflow;
 mod pushdown;
 #[path = "query/snapshots.rs"]
 mod snapshots;
+#[path = "query/spilling.rs"]
+mod spilling;
 #[path = "query/time_zones.rs"]
 mod time_zones;
 #[path = "query/warnings.rs"]

@@ -27,6 +27,7 @@ use pyralog_trees::{LocalObeliskSettings, NodeArguments, NodeTree, PyramidArgume
 use rustix::process::{Resource, getrlimit};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -428,7 +429,7 @@ fn pyramid_arguments(
         column_file_settings: column_file_settings(pyramid, tier.as_ref()),
         sql_listener: options.listeners.sql.clone(),
         tier,
-        query_settings: query_settings(pyramid),
+        query_settings: query_settings(pyramid, options.data_directory.path()),
         timing: ElectionTiming {
             election_timeout: pyramid.election_timeout,
             heartbeat_interval: pyramid.heartbeat_interval,
@@ -471,7 +472,7 @@ fn column_file_settings(
     }
 }
 
-fn query_settings(pyramid: &PyramidSettings) -> QuerySettings {
+fn query_settings(pyramid: &PyramidSettings, data_dir: &Path) -> QuerySettings {
     let memory_bytes_max = usize::try_from(pyramid.query_memory_bytes).unwrap_or(usize::MAX);
     let running_max = usize::try_from(pyramid.queries_max).unwrap_or(usize::MAX);
     QuerySettings {
@@ -480,6 +481,10 @@ fn query_settings(pyramid: &PyramidSettings) -> QuerySettings {
         time_max: pyramid.query_time_max,
         running_max,
         waiting_max: 8 * running_max,
+        distribution_records_min: Some(pyramid.query_distribution_records)
+            .filter(|records| *records > 0),
+        spill_folder: Some(data_dir.join("pyramid").join("spill")),
+        spill_bytes_max: pyramid.query_spill_bytes,
         ..QuerySettings::default()
     }
 }

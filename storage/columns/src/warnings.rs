@@ -112,7 +112,7 @@ impl QueryWarnings {
     }
 
     /// Removes and returns all warnings.
-    pub(crate) fn drain(&self) -> Vec<(WarningSubject, Tally)> {
+    pub fn drain(&self) -> Vec<(WarningSubject, Tally)> {
         std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner))
             .into_iter()
             .collect()

@@ -87,6 +87,10 @@ pub enum ClusterBug {
     FailedMarkerCounts,
     /// A column file gets the records of transactions that are still open.
     ColumnFileHasOpenTransactions,
+    /// A query goes on without the rows of a task that failed on another node.
+    FailedTaskHasNoRows,
+    /// The task of a query on another node also reads transactions that the query must not see.
+    TaskIgnoresSnapshot,
 }
 
 impl ClusterBug {

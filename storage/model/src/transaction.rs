@@ -58,7 +58,7 @@ pub enum TransactionOutcome {
 }
 
 /// Where a read ends. No read returns the records of a transaction after its abort marker.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Isolation {
     /// At the last stable offset, before the oldest open transaction.
     #[default]

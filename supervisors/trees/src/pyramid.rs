@@ -218,6 +218,7 @@ pub(crate) fn pyramid_child(
         ids: Some(Arc::new(LaneIdSource(pharaoh.lane()))),
         programs: Some(programs_in_sql),
         column_files: Some(Arc::clone(&column_files)),
+        links: Some(node.links.clone()),
         settings: arguments.query_settings,
     };
     let store_options =

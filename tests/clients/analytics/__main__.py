@@ -12,7 +12,7 @@ from functools import partial
 from scenario.runner import Suite
 from scenario.site import Site
 
-from . import agreement, avro, drivers, hostile, logins, storage, tools
+from . import agreement, avro, distribution, drivers, hostile, logins, storage, tools
 
 Scenarios = dict[str, Callable[[Site], None]]
 
@@ -27,6 +27,8 @@ def seeded(seeds: range) -> Scenarios:
 FURTHER_SEEDS = seeded(range(2, 11))
 SCENARIOS: Scenarios = {
     **seeded(range(1, 2)),
+    "stages": distribution.stages_change_no_result,
+    "failed-tasks": distribution.failed_tasks_are_repeated_or_reported,
     "iceberg": storage.a_log_is_an_iceberg_table,
     "tiered": storage.cold_records_keep_their_files,
     "reused-offsets": storage.a_restore_refuses_later_files,

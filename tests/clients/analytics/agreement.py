@@ -3,12 +3,13 @@
 from collections import Counter
 from random import Random
 
-from scenario.checks import eventually
+from scenario.checks import equal, eventually
 from scenario.site import Site
 from transactions.background import repeating
 
 from . import queries
 from .cluster import (
+    REMOTE_TASKS,
     ROWS_FROM_FILES,
     Connection,
     connect,
@@ -20,6 +21,8 @@ from .events import Events
 
 QUERIES = 50
 PARTITIONS = 3
+# A scan of whole partitions runs on their leaders. With a condition on offsets, it often stays on one node.
+DISTRIBUTED_RECORDS = "7000"
 # The offsets that a query sees, as a condition for DuckDB, and the end of its shortest partition.
 SNAPSHOT = """
     SELECT string_agg('_partition = ' || p || ' AND _offset BETWEEN ' || low || ' AND ' || high, ' OR ') AS visible,
@@ -38,7 +41,7 @@ def compare(
 def all_ways_agree(seed: int, site: Site) -> None:
     events = Events(seed, PARTITIONS, 9_000)
     for pyramids in (1, 3):
-        cluster = start(site, pyramids)
+        cluster = start(site, pyramids, query_distribution_records=DISTRIBUTED_RECORDS)
         log = events.create(cluster, {})
         events.append(8_500)
         wait_for_files(log, 4_400)
@@ -53,9 +56,8 @@ def all_ways_agree(seed: int, site: Site) -> None:
                     lambda: rows_or_none(connection, query), lambda it: it is not None, query
                 )
                 compare(query, found or [], events.expected(query, "true"))
-            assert all(
-                bool(node.metric(ROWS_FROM_FILES)) == has_files for node in cluster.running()
-            )
+            equal(any(node.metric(ROWS_FROM_FILES) for node in cluster.running()), has_files)
+            equal(any(node.metric(REMOTE_TASKS) for node in cluster.running()), pyramids > 1)
         cluster.destroy()
 
 
@@ -83,7 +85,10 @@ class Checker:
 
 
 def faults_change_no_result(seed: int, site: Site) -> None:
-    events, cluster = Events(seed, PARTITIONS, 25_000), start(site, 3)
+    events, cluster = (
+        Events(seed, PARTITIONS, 25_000),
+        start(site, 3, query_distribution_records=DISTRIBUTED_RECORDS),
+    )
     log = events.create(cluster, {"segment.bytes": "200000", "retention.bytes": "1500000"})
     events.append(8_000)
     wait_for_files(log, 4_000)
@@ -97,5 +102,9 @@ def faults_change_no_result(seed: int, site: Site) -> None:
             cluster.start(node.name)
             log.wait_in_sync()
         checker.wait_for_queries()
-    assert checker.log_start > 0 and asked.metric(ROWS_FROM_FILES) > 0
+    assert (
+        checker.log_start > 0
+        and asked.metric(ROWS_FROM_FILES) > 0
+        and asked.metric(REMOTE_TASKS) > 0
+    )
     print(f"       faults-{seed}: {checker.checked} queries checked, {checker.failed} failed")

@@ -13,6 +13,8 @@ from tiering.servers.store import Store
 
 Row = tuple[Any, ...]
 Connection = psycopg.Connection[Row]
+REMOTE_TASKS = "pyralog_query_tasks_remote_total"
+REPEATED_TASKS = "pyralog_query_tasks_repeated_total"
 ROWS_FROM_FILES = "pyralog_query_column_rows_read_total"
 
 

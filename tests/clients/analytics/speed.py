@@ -9,6 +9,7 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Callable, Mapping
+from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 from statistics import median
@@ -22,10 +23,13 @@ from tiering.log import Log
 from tiering.servers.web import send
 
 from .agreement import compare
-from .cluster import connect, rows, start
+from .cluster import REMOTE_TASKS, connect, rows, start
+from .quota import cpu_quota
 
 DATA = Path(__file__).parents[3] / "examples/data"
 YEARS, REPEATS = 3, 10
+# Three such nodes fit on two cores.
+QUOTA_PERCENT = 50
 QUERIES = {
     "group by": "SELECT origin, carrier, count(*), sum(dep_delay) FROM flights GROUP BY 1, 2",
     "filter": "SELECT count(*) FROM flights WHERE dest = 'SFO' AND arr_delay > 60",
@@ -106,6 +110,32 @@ def measure_queries(
         )
 
 
+def measure_distribution(site: Site, flights: Path, rounds: int) -> None:
+    """The log has the flights twice, so that other nodes lead more than a million."""
+    single, cluster = (
+        load(site, count, flights, flights, column_files="false") for count in (1, 3)
+    )
+    query = QUERIES["group by"]
+    alone, together = (partial(rows, connect(one.running()[0]), query) for one in (single, cluster))
+    compare(query, together(), alone())
+    assert cluster.running()[0].metric(REMOTE_TASKS)
+    with ExitStack() as quotas:
+        for node in single.running() + cluster.running():
+            quotas.enter_context(cpu_quota(node, QUOTA_PERCENT))
+        timed = {
+            "one node": partial(growth, time.monotonic, alone),
+            "three nodes": partial(growth, time.monotonic, together),
+        }
+        report("group by over records with quotas, seconds", medians(rounds, timed))
+    segments = sum(one["bytes"] for one in Log(cluster, "flights").partitions())
+    report(
+        "group by over records, bytes",
+        {"segments": segments, "sent": growth(loopback_bytes, together)},
+    )
+    single.destroy()
+    cluster.destroy()
+
+
 def measure_export(cluster: Cluster, rounds: int) -> None:
     (node,), body = cluster.running(), json.dumps({"query": EXPORT, "format": "csv"}).encode()
     connection = connect(node)
@@ -179,6 +209,7 @@ def main(site: Site, rounds: int) -> None:
     )
     for cluster in clusters.values():
         cluster.destroy()
+    measure_distribution(site, flights, rounds)
     measure_produce(site, values, rounds)
 
 

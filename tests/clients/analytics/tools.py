@@ -41,6 +41,10 @@ def psql_describes_logs(site: Site) -> None:
         (r"\df", "(0 rows)"),
         (r"\dx", "(0 rows)"),
         (r"\di", ""),
+        (
+            "SELECT _offset FROM events ORDER BY 1 OFFSET 3 ROWS FETCH FIRST 2 ROWS ONLY",
+            "3\n4\n(2 rows)",
+        ),
         ("SHOW TABLES", "public|events"),
         ("DESCRIBE events", "price|DECIMAL(12, 2)"),
         ("EXPLAIN SELECT max(small) FROM events", "PartitionScanExec"),

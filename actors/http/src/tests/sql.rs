@@ -57,6 +57,7 @@ async fn server() -> TestServer {
         system: Arc::new(SystemSchema::new(system)),
         ids: None,
         column_files: None,
+        links: None,
         settings: QuerySettings::default(),
     });
     Supervisor::start("test", SupervisorSpec::one_for_one(vec![engine]), clock, None)

@@ -265,8 +265,10 @@ impl PartitionFiles {
         let (projection, counters) =
             (stored_columns(schema), Arc::<AtomicQueryCounters>::default());
         let scan = ScanContext {
+            nodes: Vec::new(),
             // The range ends at the last stable offset.
             shen: self.node.shen.with_isolation(Isolation::ReadUncommitted),
+            isolation: Isolation::ReadUncommitted,
             log: Arc::clone(&self.log),
             schema: Arc::new(table_schema(Some(schema)).project(&projection)?),
             projection,

@@ -4,7 +4,9 @@ use crate::QuerySettings;
 use crate::counters::AtomicQueryCounters;
 use datafusion::common::DataFusionError;
 use datafusion::error::Result;
-use datafusion::execution::memory_pool::{MemoryLimit, MemoryPool, MemoryReservation};
+use datafusion::execution::memory_pool::{
+    MemoryConsumer, MemoryLimit, MemoryPool, MemoryReservation,
+};
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -16,6 +18,8 @@ pub(super) struct QueryMemory {
     all_bytes_max: usize,
     bytes: AtomicUsize,
     bytes_max: usize,
+    /// The operators that can spill, if the query has files for that.
+    spillers: Option<AtomicUsize>,
     counters: Arc<AtomicQueryCounters>,
 }
 
@@ -27,7 +31,23 @@ impl QueryMemory {
     ) -> QueryMemory {
         let (all_bytes_max, bytes_max) =
             (settings.memory_bytes_max, settings.memory_bytes_per_query_max);
-        QueryMemory { all, all_bytes_max, bytes: AtomicUsize::new(0), bytes_max, counters }
+        QueryMemory {
+            all,
+            all_bytes_max,
+            bytes: AtomicUsize::new(0),
+            bytes_max,
+            spillers: None,
+            counters,
+        }
+    }
+
+    /// Divides a third of the memory among the operators that can spill. Scans and merges need the rest.
+    pub(super) fn with_shares(self) -> QueryMemory {
+        QueryMemory { spillers: Some(AtomicUsize::new(0)), ..self }
+    }
+
+    fn spillers_with(&self, consumer: &MemoryConsumer) -> Option<&AtomicUsize> {
+        self.spillers.as_ref().filter(|_| consumer.can_spill())
     }
 
     fn grown(&self, by: usize) {
@@ -44,6 +64,14 @@ impl MemoryPool for QueryMemory {
         "query"
     }
 
+    fn register(&self, consumer: &MemoryConsumer) {
+        self.spillers_with(consumer).inspect(|count| _ = count.fetch_add(1, Ordering::Relaxed));
+    }
+
+    fn unregister(&self, consumer: &MemoryConsumer) {
+        self.spillers_with(consumer).inspect(|count| _ = count.fetch_sub(1, Ordering::Relaxed));
+    }
+
     fn grow(&self, reservation: &MemoryReservation, additional: usize) {
         self.all.grow(reservation, additional);
         self.bytes.fetch_add(additional, Ordering::Relaxed);
@@ -57,6 +85,13 @@ impl MemoryPool for QueryMemory {
     }
 
     fn try_grow(&self, reservation: &MemoryReservation, additional: usize) -> Result<()> {
+        if let Some(count) = self.spillers_with(reservation.consumer()) {
+            let share = self.bytes_max / 3 / count.load(Ordering::Relaxed).max(1);
+            // An operator without rows has nothing to spill.
+            if reservation.size() > 0 && reservation.size().saturating_add(additional) > share {
+                return Err(exhausted("one operator", share));
+            }
+        }
         let fits =
             |bytes: usize| bytes.checked_add(additional).filter(|sum| *sum <= self.bytes_max);
         let grown = self.bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, fits);

@@ -1,16 +1,19 @@
 //! Turns the text of one read-only statement into a plan.
 
-use super::{EngineContext, QuerySession, QueryText, time_slices};
+use super::session::QuerySession;
+use super::{EngineContext, QueryText, with_time_slices};
+use crate::distribution::TaskPlacement;
 use crate::errors::ErrorTranslator;
 use crate::functions::StrictTimestamp;
 use crate::parsing::{SqlDialect, parse};
 use crate::{
-    QueryWarnings, column_names, functions, parameters, postgres, read_only, unknown_table,
-    unsupported_clauses,
+    QueryWarnings, column_names, corrections, functions, parameters, postgres, read_only,
+    unknown_table, unsupported_clauses,
 };
 use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
-use datafusion::execution::TaskContext;
+use datafusion::error::Result;
+use datafusion::execution::{DiskManager, SessionState, TaskContext};
 use datafusion::logical_expr::{Cast, Expr, LogicalPlan};
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::sql::parser::Statement;
@@ -36,10 +39,11 @@ pub(super) struct PlannedQuery {
 }
 
 pub(super) async fn plan(
-    inner: &EngineContext,
+    inner: &Arc<EngineContext>,
     text: &QueryText,
     caller: &Caller,
     warnings: &QueryWarnings,
+    spill_files: Option<Arc<DiskManager>>,
 ) -> Result<PlannedQuery, ApiError> {
     let failures = ErrorTranslator::planning(&inner.settings);
     let failed = |error| failures.to_api_error(&error);
@@ -53,7 +57,8 @@ pub(super) async fn plan(
     read_only::check_statement(&statement)?;
     unsupported_clauses::check(&statement)?;
 
-    let mut session = inner.new_session(caller, warnings, connection).map_err(failed)?;
+    let mut session =
+        inner.new_session(caller, warnings, connection, spill_files).map_err(failed)?;
     let names = prepare(&mut statement, text, &session)?;
     let state = &mut session.state;
     let strict = StrictTimestamp::of(state);
@@ -70,6 +75,7 @@ pub(super) async fn plan(
         unknown_table::with_suggestion(failed(error), state.catalog_list().as_ref())
     })?;
     read_only::check_plan(&logical)?;
+    let logical = corrections::apply(logical).map_err(failed)?;
     if goal == QueryGoal::Columns {
         let analyzed = state
             .analyzer()
@@ -82,17 +88,31 @@ pub(super) async fn plan(
     await_ids(inner, &logical).await;
     let pharaoh = &inner.sources.pharaoh;
     strict.fetch_if_used(&logical, async { pharaoh.strict_timestamps(1).await }).await?;
-    let plan = state
-        .create_physical_plan(&logical)
-        .await
-        .and_then(time_slices::with_time_slices)
-        .map_err(failed)?;
+    let plan = physical_plan(state, &logical).await.map_err(failed)?;
     session.function_memory.finish_planning();
     if session.snapshot.reads_values() {
         inner.sources.registry.catch_up(&inner.sources.shen).await;
     }
     let columns = column_names::with_names(plan.schema(), names);
     Ok(PlannedQuery { columns, execution: Some((plan, state.task_ctx())) })
+}
+
+async fn physical_plan(
+    state: &mut SessionState,
+    logical: &LogicalPlan,
+) -> Result<Arc<dyn ExecutionPlan>> {
+    let (optimized, planner) = (state.optimize(logical)?, Arc::clone(state.query_planner()));
+    let mut plan = planner.create_physical_plan(&optimized, state).await?;
+    // One node reads fewer groups with less memory.
+    if state
+        .config()
+        .get_extension::<TaskPlacement>()
+        .is_some_and(|placement| placement.was_useless())
+    {
+        state.config_mut().set_extension(Arc::new(TaskPlacement::new(u64::MAX)));
+        plan = planner.create_physical_plan(&optimized, state).await?;
+    }
+    with_time_slices(plan)
 }
 
 /// Binds the parameters, and adds the aliases that DataFusion needs. Returns the names of the columns.

@@ -4,19 +4,22 @@
 use super::admission::QueryPermit;
 use super::planning::{PlannedQuery, plan};
 use super::threads::QueryThreads;
-use super::{EngineContext, QueryText};
+use super::{EngineContext, QueryText, spilling};
 use crate::counters::{AtomicQueryCounters, GaugeGuard};
 use crate::errors::ErrorTranslator;
 use crate::result_stream::{Deadline, ResultStream};
 use crate::{QueryWarnings, RunOptions};
 use datafusion::arrow::array::RecordBatch;
-use datafusion::arrow::datatypes::SchemaRef;
-use datafusion::physical_plan::execute_stream;
-use futures::StreamExt;
+use datafusion::arrow::datatypes::{DataType, SchemaRef};
+use datafusion::error::Result;
+use datafusion::execution::TaskContext;
+use datafusion::physical_plan::{ExecutionPlan, execute_stream};
+use futures::TryStreamExt;
 use pyralog_access::Caller;
-use pyralog_model::ApiError;
+use pyralog_model::{ApiError, ErrorCode};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
 /// Batches that are computed before the caller requests them.
@@ -92,26 +95,66 @@ async fn execute(
 }
 
 async fn send_results(
-    inner: &EngineContext,
+    inner: &Arc<EngineContext>,
     text: &QueryText,
     caller: &Caller,
     ResultSenders { schema, batches, warnings }: ResultSenders,
 ) -> Result<QueryEnd, ApiError> {
-    let PlannedQuery { columns, execution } = plan(inner, text, caller, &warnings).await?;
-    if schema.send(columns).is_err() {
+    let PlannedQuery { columns, execution } = plan(inner, text, caller, &warnings, None).await?;
+    if schema.send(Arc::clone(&columns)).is_err() {
         return Ok(QueryEnd::Abandoned);
     }
-    let Some((plan, context)) = execution else { return Ok(QueryEnd::Complete) };
-    let failures = ErrorTranslator::running(&inner.settings);
-    let rows = execute_stream(plan, context);
-    let mut rows = rows.map_err(|error| failures.to_api_error(&error))?;
-    while let Some(batch) = rows.next().await {
-        let batch = batch.map_err(|error| failures.to_api_error(&error))?;
-        if batch.num_rows() > 0 && batches.send(batch).await.is_err() {
-            return Ok(QueryEnd::Abandoned);
-        }
+    let Some((first, context)) = execution else { return Ok(QueryEnd::Complete) };
+    let failed = |error| ErrorTranslator::running(&inner.settings).to_api_error(&error);
+    let memory = Arc::downgrade(context.memory_pool());
+    let mut out = RowSender { batches, has_sent: false };
+    let folder = match (out.send_all(Arc::clone(&first), context).await, &inner.spill_folder) {
+        (Err(error), Some(folder)) if !out.has_sent && spilling::may_help(&first, &error) => folder,
+        (result, _) => return result.map_err(failed),
+    };
+
+    // The tasks of the first plan release their memory when they next yield.
+    drop(first);
+    while memory.upgrade().is_some_and(|memory| memory.reserved() > 0) {
+        tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    Ok(QueryEnd::Complete)
+    warnings.drain();
+    inner.counters.spilled.fetch_add(1, Ordering::Relaxed);
+    let files = folder.files(&inner.sources.shen).await.map_err(failed)?;
+    let second = plan(inner, text, caller, &warnings, Some(files)).await?;
+    match second.execution.filter(|_| column_types(&second.columns).eq(column_types(&columns))) {
+        Some((second, context)) => out.send_all(second, context).await.map_err(failed),
+        None => Err(ApiError::new(
+            ErrorCode::Unavailable,
+            "the columns of a log changed during the query; run it again",
+        )),
+    }
+}
+
+fn column_types(columns: &SchemaRef) -> impl Iterator<Item = &DataType> {
+    columns.fields().iter().map(|field| field.data_type())
+}
+
+struct RowSender {
+    batches: mpsc::Sender<RecordBatch>,
+    has_sent: bool,
+}
+
+impl RowSender {
+    async fn send_all(
+        &mut self,
+        plan: Arc<dyn ExecutionPlan>,
+        context: Arc<TaskContext>,
+    ) -> Result<QueryEnd> {
+        let mut rows = execute_stream(plan, context)?;
+        while let Some(batch) = rows.try_next().await? {
+            self.has_sent |= batch.num_rows() > 0;
+            if batch.num_rows() > 0 && self.batches.send(batch).await.is_err() {
+                return Ok(QueryEnd::Abandoned);
+            }
+        }
+        Ok(QueryEnd::Complete)
+    }
 }
 
 /// Counts how a query ended, even if it panics or is aborted.

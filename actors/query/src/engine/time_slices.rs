@@ -38,7 +38,7 @@ const PORTION_TIME_MIN: Duration = Duration::from_millis(2);
 const PORTION_FACTOR: usize = 4;
 
 /// Wraps all operators of a plan.
-pub(super) fn with_time_slices(plan: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
+pub(crate) fn with_time_slices(plan: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
     let wrapped = plan.transform_up(|node| {
         let node = if has_probe_side(&node) { with_portions(node)? } else { node };
         Ok(Transformed::yes(wrap(node, false)))

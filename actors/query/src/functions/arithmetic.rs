@@ -6,6 +6,7 @@
 //! `a + b - c` becomes one function with three arguments. The planner visits everything below a
 //! function repeatedly, so nested functions would take it minutes.
 
+use super::portable::PortableFunction;
 use datafusion::arrow::compute::kernels::numeric::{add, mul, neg, sub};
 use datafusion::arrow::datatypes::{DataType, Field, FieldRef};
 use datafusion::common::tree_node::Transformed;
@@ -20,6 +21,7 @@ use datafusion::logical_expr::{
 use datafusion::physical_expr_common::datum::apply;
 use datafusion::scalar::ScalarValue;
 use datafusion::sql::sqlparser::ast::BinaryOperator;
+use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 /// The longest name that is kept. The planner requests the name of each operator in a chain.
@@ -28,7 +30,7 @@ const NAME_CHARACTERS_MAX: usize = 200;
 
 /// A chain of operators on integers of one type.
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct CheckedArithmetic {
+pub(super) struct CheckedArithmetic {
     /// Applied from left to right, each to the previous result and the next argument.
     operations: Vec<Operation>,
     /// The symbols of the operations.
@@ -39,8 +41,8 @@ struct CheckedArithmetic {
     signature: Signature,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-enum Operation {
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) enum Operation {
     Add,
     Subtract,
     Multiply,
@@ -73,10 +75,7 @@ pub(super) fn checked(expression: Expr, schema: &DFSchema) -> Transformed<Expr> 
     let (mut operations, mut arguments) = chain(left);
     operations.push(operation);
     arguments.extend(right);
-    let name = operations.iter().map(|operation| operation.symbol()).collect();
-    let signature = Signature::any(arguments.len(), Volatility::Immutable);
-    let function =
-        ScalarUDF::from(CheckedArithmetic { operations, name, data_type, schema_name, signature });
+    let function = ScalarUDF::from(CheckedArithmetic::new(operations, data_type, schema_name));
     Transformed::yes(Expr::ScalarFunction(ScalarFunction::new_udf(Arc::new(function), arguments)))
 }
 
@@ -160,6 +159,27 @@ impl Operation {
                 let negated = neg(&value.to_array()?)?;
                 Ok(ColumnarValue::Scalar(ScalarValue::try_from_array(&negated, 0)?))
             }
+        }
+    }
+}
+
+impl CheckedArithmetic {
+    pub(super) fn new(
+        operations: Vec<Operation>,
+        data_type: DataType,
+        schema_name: String,
+    ) -> CheckedArithmetic {
+        let name = operations.iter().map(|operation| operation.symbol()).collect();
+        let arguments =
+            1 + operations.iter().filter(|operation| **operation != Operation::Negate).count();
+        let signature = Signature::any(arguments, Volatility::Immutable);
+        CheckedArithmetic { operations, name, data_type, schema_name, signature }
+    }
+
+    pub(super) fn to_portable(&self) -> PortableFunction {
+        PortableFunction::Arithmetic {
+            operations: self.operations.clone(),
+            data_type: self.data_type.to_string(),
         }
     }
 }

@@ -60,6 +60,14 @@ impl GuardedFunction {
         }
     }
 
+    /// The function without its guard.
+    pub(super) fn unwrap(function: &ScalarUDF) -> &ScalarUDF {
+        function
+            .inner()
+            .downcast_ref::<GuardedFunction>()
+            .map_or(function, |guarded| &guarded.inner)
+    }
+
     fn function(&self) -> &dyn ScalarUDFImpl {
         self.inner.inner().as_ref()
     }

@@ -18,14 +18,19 @@ pub(crate) struct SubstringPlanner;
 
 impl ExprPlanner for SubstringPlanner {
     fn plan_substring(&self, arguments: Vec<Expr>) -> Result<PlannerResult<Vec<Expr>>> {
-        let signature = Signature::user_defined(Volatility::Immutable);
-        Ok(PlannerResult::Planned(ScalarUDF::from(Substring { signature }).call(arguments)))
+        Ok(PlannerResult::Planned(ScalarUDF::from(Substring::new()).call(arguments)))
     }
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct Substring {
+pub(super) struct Substring {
     signature: Signature,
+}
+
+impl Substring {
+    pub(super) fn new() -> Substring {
+        Substring { signature: Signature::user_defined(Volatility::Immutable) }
+    }
 }
 
 impl ScalarUDFImpl for Substring {

@@ -4,12 +4,13 @@
 //! do not exist or occur twice. But `_timestamp` and `now()` are instants in UTC, although their type
 //! has no zone. So the plan is searched for the origin of the value.
 
+use super::portable::PortableFunction;
 use datafusion::arrow::array::timezone::Tz;
 use datafusion::arrow::array::{AsArray, Int64Array};
 use datafusion::arrow::compute::cast;
 use datafusion::arrow::datatypes::{DataType, Field, FieldRef, Int64Type, TimeUnit};
 use datafusion::common::tree_node::{Transformed, TreeNode};
-use datafusion::common::{Column, DFSchema};
+use datafusion::common::{Column, DFSchema, internal_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::planner::TypePlanner;
 use datafusion::logical_expr::{
@@ -57,7 +58,7 @@ pub(super) fn convert(
     schema: &DFSchema,
     inputs: &[LogicalPlan],
 ) -> Option<Expr> {
-    let DataType::Timestamp(unit, Some(zone)) = target else { return None };
+    let DataType::Timestamp(_, Some(zone)) = target else { return None };
     let local_unit = match value.get_type(schema).ok()? {
         _ if matches!(&**zone, UTC | "UTC") => return None,
         DataType::Timestamp(unit, None) => unit,
@@ -71,14 +72,12 @@ pub(super) fn convert(
     Some(match search.is_instant(value, &inputs.iter().collect::<Vec<_>>()) {
         true => logical_expr::cast(as_type(Some(UTC)), target.clone()),
         false => {
-            let signature = Signature::any(1, Volatility::Immutable);
-            let function = LocalTimeInZone {
-                local_unit,
-                unit: *unit,
-                zone: Arc::clone(zone),
-                is_compared: false,
-                signature,
-            };
+            let function = LocalTimeInZone::between(
+                DataType::Timestamp(local_unit, None),
+                target.clone(),
+                false,
+            )
+            .ok()?;
             ScalarUDF::from(function).call(vec![as_type(None)])
         }
     })
@@ -207,13 +206,42 @@ impl OriginSearch {
 
 /// The instant at which the clocks of a zone show a time.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-struct LocalTimeInZone {
+pub(super) struct LocalTimeInZone {
     local_unit: TimeUnit,
     unit: TimeUnit,
     zone: Arc<str>,
     /// A time beyond the range of `unit` becomes the end of that range instead of an error.
     is_compared: bool,
     signature: Signature,
+}
+
+impl LocalTimeInZone {
+    pub(super) fn between(
+        from: DataType,
+        to: DataType,
+        is_compared: bool,
+    ) -> Result<LocalTimeInZone> {
+        let (DataType::Timestamp(local_unit, None), DataType::Timestamp(unit, Some(zone))) =
+            (from, to)
+        else {
+            return internal_err!("only a time without a zone can get one");
+        };
+        Ok(LocalTimeInZone {
+            local_unit,
+            unit,
+            zone,
+            is_compared,
+            signature: Signature::any(1, Volatility::Immutable),
+        })
+    }
+
+    pub(super) fn to_portable(&self) -> PortableFunction {
+        PortableFunction::LocalTimeInZone {
+            from: DataType::Timestamp(self.local_unit, None).to_string(),
+            to: DataType::Timestamp(self.unit, Some(Arc::clone(&self.zone))).to_string(),
+            is_compared: self.is_compared,
+        }
+    }
 }
 
 impl ScalarUDFImpl for LocalTimeInZone {

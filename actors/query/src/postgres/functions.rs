@@ -82,16 +82,6 @@ pub(super) fn replacement(
         ("current_database" | "current_catalog", _) => text(&session.database),
         ("current_user" | "session_user" | "user", _) => text(&session.user),
         // DataFusion would return a pattern of PostgreSQL as it is.
-        ("to_char", _)
-            if arguments
-                .get(1)
-                .and_then(|it| constant_text(it))
-                .is_some_and(|it| !it.contains('%')) =>
-        {
-            return Err(
-                "to_char takes a pattern of strftime here, such as '%Y-%m-%d %H:%M'".to_owned()
-            );
-        }
         ("pg_backend_pid", _) => number(session.process_id),
         ("current_setting", Some(name)) if let Some(value) = setting(name) => text(value),
         ("current_setting", Some(name)) if arguments.len() == 1 => {

@@ -131,6 +131,7 @@ impl VisitorMut for Rewriter<'_> {
     type Break = String;
 
     fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<String> {
+        fetch_as_limit(query);
         if self.empty.contains(&query.body)
             && let Some(empty) = without_rows(query)
         {
@@ -292,6 +293,20 @@ impl Rewriter<'_> {
             }
             _ => return Ok(None),
         }))
+    }
+}
+
+/// Replaces `FETCH FIRST n ROWS ONLY`.
+fn fetch_as_limit(query: &mut Query) {
+    let Some(ast::Fetch { with_ties: false, percent: false, quantity }) = &mut query.fetch else {
+        return;
+    };
+    let empty = ast::LimitClause::LimitOffset { limit: None, offset: None, limit_by: Vec::new() };
+    if let ast::LimitClause::LimitOffset { limit: limit @ None, .. } =
+        query.limit_clause.get_or_insert(empty)
+    {
+        *limit = Some(quantity.take().unwrap_or_else(|| syntax::number(1)));
+        query.fetch = None;
     }
 }
 

@@ -8,7 +8,7 @@ use pyralog_columns::SystemColumn;
 
 /// Inclusive bounds in milliseconds. They can be wider than those in the predicate, by less than a
 /// millisecond.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) struct TimeBounds {
     pub(crate) from_ms: i64,
     pub(crate) to_ms: i64,

@@ -13,6 +13,7 @@ use futures::Stream;
 use futures::future::try_join_all;
 use pyralog_columns::ColumnFileFooter;
 use pyralog_model::{ApiError, ErrorCode, PartitionId};
+use pyralog_shen::LogMetadata;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -24,6 +25,14 @@ pub(crate) struct FileSource {
     pub(crate) files: Arc<ColumnFiles>,
     pub(crate) fingerprint: u64,
     pub(crate) filter: Option<GroupFilter>,
+}
+
+impl FileSource {
+    /// `None` if the log has no column files.
+    pub(crate) fn of(files: Option<&Arc<ColumnFiles>>, log: &LogMetadata) -> Option<FileSource> {
+        let files = Arc::clone(files?);
+        Some(FileSource { fingerprint: files.fingerprint(log)?, files, filter: None })
+    }
 }
 
 /// Returns the rows of all ranges, in order.

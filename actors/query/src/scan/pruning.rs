@@ -8,6 +8,7 @@ use datafusion::common::pruning::PruningStatistics;
 use datafusion::common::{Column, DFSchema, ScalarValue};
 use datafusion::logical_expr::utils::conjunction;
 use datafusion::logical_expr::{BinaryExpr, Expr, Operator};
+use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_optimizer::pruning::{PruningPredicate, PruningPredicateBuilder};
 use pyralog_columns::ColumnFileFooter;
 use std::collections::HashSet;
@@ -42,9 +43,17 @@ impl GroupFilter {
         let all = conjunction(filters.iter().filter(is_useful).cloned())?;
         let physical =
             session.create_physical_expr(all, &DFSchema::try_from(Arc::clone(table)).ok()?).ok()?;
+        GroupFilter::of(physical, table)
+    }
+
+    pub(super) fn condition(&self) -> &Arc<dyn PhysicalExpr> {
+        self.0.orig_expr()
+    }
+
+    pub(super) fn of(condition: Arc<dyn PhysicalExpr>, table: &SchemaRef) -> Option<GroupFilter> {
         PruningPredicateBuilder::new()
             .with_file_schema(Arc::clone(table))
-            .try_build(physical)
+            .try_build(condition)
             .ok()
             .map(GroupFilter)
     }

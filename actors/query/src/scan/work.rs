@@ -12,7 +12,7 @@ use datafusion::physical_plan::metrics::{
     BaselineMetrics, Count, ExecutionPlanMetricsSet, MetricBuilder, ScopedTimerGuard, Time,
 };
 use pyralog_columns::{QueryWarnings, RowDecoder, SchemaRegistry};
-use pyralog_model::PartitionId;
+use pyralog_model::{Isolation, NodeNumber, PartitionId};
 use pyralog_shen::{HiddenBatches, LogMetadata, Shen};
 use std::fmt;
 use std::sync::Arc;
@@ -22,6 +22,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 pub(crate) struct ScanContext {
     /// Access to the logs.
     pub(crate) shen: Shen,
+    /// The isolation of `shen`.
+    pub(crate) isolation: Isolation,
     pub(crate) log: Arc<LogMetadata>,
     /// The requested columns.
     pub(crate) schema: SchemaRef,
@@ -37,6 +39,8 @@ pub(crate) struct ScanContext {
     pub(crate) registry: SchemaRegistry,
     /// `None` if all rows must come from records.
     pub(crate) files: Option<Arc<FileSource>>,
+    /// The node that should read each group, where `None` is this one. It is empty for a small scan.
+    pub(crate) nodes: Vec<Option<NodeNumber>>,
     pub(crate) counters: Arc<AtomicQueryCounters>,
 }
 

@@ -148,6 +148,7 @@ impl Node {
             system: Arc::new(FaultySchema),
             ids: Some(ids),
             programs: None,
+            links: None,
             settings,
         };
         let reconciler = move |context| start_reconciler(context, hub.clone(), registry.clone());

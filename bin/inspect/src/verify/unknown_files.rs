@@ -25,6 +25,7 @@ const KNOWN_FILES: [(&str, &[&str]); 3] = [
             "logs",
             "damaged",
             "columns",
+            "spill",
         ],
     ),
 ];

@@ -190,6 +190,8 @@ pub static KEYS: &[ConfigKey] = &[
     pyramid("group_offsets_retention", ValueKind::Duration, "168h", "How long committed offsets are kept after a consumer group has lost its last member."),
     pyramid("transaction_timeout_max", ValueKind::Duration, "1h", "The longest `transaction.timeout.ms` that a producer may set. An open transaction can delay readers for that long."),
     pyramid("query_memory", ValueKind::Bytes, "512MiB", "Maximum memory of all SQL queries together. A single query may use half of it."),
+    pyramid("query_spill_size", ValueKind::Bytes, "10GiB", "Maximum size of the temporary files of all SQL queries together. With 0, a query fails when it exceeds its memory."),
+    pyramid("query_distribution_records", ValueKind::Count(0, 1_000_000_000), "1000000", "A SQL query runs on the leaders of its partitions if other nodes lead this many of its records. With 0, it never does."),
     pyramid("query_time_max", ValueKind::Duration, "5m", "Maximum duration of a SQL query."),
     pyramid("queries_max", ValueKind::Count(1, 1_000), "8", "Maximum number of SQL queries that run at the same time. Up to eight times as many wait in a queue; further queries are rejected."),
     pyramid("column_files", ValueKind::Switch, "true", "Whether this node builds and reads column files, the Parquet copies that make SQL fast."),

@@ -82,6 +82,9 @@ pub struct PyramidSettings {
     pub group_offsets_retention: Duration,
     pub transaction_timeout_max: Duration,
     pub query_memory_bytes: u64,
+    pub query_spill_bytes: u64,
+    /// 0 keeps all queries on this node.
+    pub query_distribution_records: u64,
     pub query_time_max: Duration,
     pub queries_max: u64,
     pub sql_addr: String,
@@ -199,6 +202,8 @@ impl PyramidSettings {
             group_offsets_retention: keys.duration("group_offsets_retention"),
             transaction_timeout_max: keys.duration("transaction_timeout_max"),
             query_memory_bytes: keys.number("query_memory"),
+            query_spill_bytes: keys.number("query_spill_size"),
+            query_distribution_records: keys.number("query_distribution_records"),
             query_time_max: keys.duration("query_time_max"),
             queries_max: keys.number("queries_max"),
             sql_addr: keys.listen_address("sql_addr"),

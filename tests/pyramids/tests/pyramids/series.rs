@@ -160,19 +160,22 @@ const ACTOR_AND_LOGIN_BUGS: [ClusterBug; 6] = [
     ClusterBug::LoginOutlivesPassword,
 ];
 
-const TRANSACTION_COUNTS: [&str; 7] = [
+const TRANSACTION_COUNTS: [&str; 8] = [
     "checked fetches of transfers",
     "checked queries of transfers",
     "queries of nodes that read column files",
+    "queries of nodes that sent tasks",
     "transfers: abandoned",
     "transfers: aborted",
     "transfers: committed",
     "transfers: timed out",
 ];
 
-const TRANSACTION_BUGS: [ClusterBug; 4] = [
+const TRANSACTION_BUGS: [ClusterBug; 6] = [
     ClusterBug::SealedAbortsAreForgotten,
     ClusterBug::QueryStopsAtStableOffset,
     ClusterBug::FailedMarkerCounts,
     ClusterBug::ColumnFileHasOpenTransactions,
+    ClusterBug::TaskIgnoresSnapshot,
+    ClusterBug::FailedTaskHasNoRows,
 ];

@@ -126,6 +126,9 @@ impl TransferModel {
         count("checked queries of transfers");
         let counters =
             process.call(|tree| async move { tree.queries.expect("a Pyramid").counters() }).await;
+        if counters.is_some_and(|it| it.tasks_remote > 0) {
+            count("queries of nodes that sent tasks");
+        }
         if counters.is_some_and(|it| it.column_rows_read > 0) {
             count("queries of nodes that read column files");
         }

@@ -174,7 +174,11 @@ fn pyramid_arguments(
             consumer_session_timeout: Duration::from_secs(1_800),
             ..GroupSettings::default()
         },
-        query_settings: QuerySettings { threads: Some(1), ..QuerySettings::default() },
+        query_settings: QuerySettings {
+            threads: Some(1),
+            distribution_records_min: Some(4),
+            ..QuerySettings::default()
+        },
         column_file_settings: ColumnFileSettings {
             is_enabled: true,
             delay: Duration::from_millis(400),

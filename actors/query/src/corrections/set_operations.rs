@@ -1,0 +1,33 @@
+//! `EXCEPT ALL` and `INTERSECT ALL`. DataFusion plans them as joins that ignore how often a row occurs.
+
+use datafusion::common::{Column, JoinType, NullEquality};
+use datafusion::error::Result;
+use datafusion::functions_window::expr_fn::row_number;
+use datafusion::logical_expr::{
+    Distinct, Expr, ExprFunctionExt, Join, LogicalPlan, LogicalPlanBuilder,
+};
+
+/// Before a plan is optimized, only set operations have joins in which NULL equals NULL.
+pub(super) fn has_duplicates(join: &Join) -> bool {
+    matches!(join.join_type, JoinType::LeftSemi | JoinType::LeftAnti)
+        && join.null_equality == NullEquality::NullEqualsNull
+        && !matches!(*join.left, LogicalPlan::Distinct(Distinct::All(_)))
+}
+
+/// Numbers the equal rows of each side, so that each one matches at most one row of the other side.
+pub(super) fn count_duplicates(join: &Join) -> Result<LogicalPlan> {
+    let columns = |side: &LogicalPlan| {
+        side.schema().columns().into_iter().map(Expr::Column).collect::<Vec<_>>()
+    };
+    let numbered = |side: &LogicalPlan, name: &str| {
+        let number = row_number().partition_by(columns(side)).build()?.alias(name);
+        LogicalPlanBuilder::from(side.clone()).window([number])?.build()
+    };
+    let (left, right) =
+        (numbered(&join.left, "?left occurrence?")?, numbered(&join.right, "?right occurrence?")?);
+    let keys: (Vec<Column>, Vec<Column>) = (left.schema().columns(), right.schema().columns());
+    LogicalPlanBuilder::from(left)
+        .join_detailed(right, join.join_type, keys, None, join.null_equality)?
+        .project(columns(&join.left))?
+        .build()
+}
