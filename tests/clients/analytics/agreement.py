@@ -56,7 +56,9 @@ def all_ways_agree(seed: int, site: Site) -> None:
                     lambda: rows_or_none(connection, query), lambda it: it is not None, query
                 )
                 compare(query, found or [], events.expected(query, "true"))
-            equal(any(node.metric(ROWS_FROM_FILES) for node in cluster.running()), has_files)
+            assert all(
+                bool(node.metric(ROWS_FROM_FILES)) == has_files for node in cluster.running()
+            )
             equal(any(node.metric(REMOTE_TASKS) for node in cluster.running()), pyramids > 1)
         cluster.destroy()
 

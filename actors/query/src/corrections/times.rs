@@ -59,8 +59,7 @@ pub(super) fn correct(expression: Expr, schema: &DFSchema) -> Result<Transformed
     use Operator::{Eq, Gt, GtEq, Lt, LtEq, NotEq};
     let wanted = match &expression {
         Expr::ScalarFunction(call)
-            if call.name() == "to_char"
-                && call.args.get(1).and_then(text).is_some_and(is_postgres_pattern) =>
+            if call.name() == "to_char" && call.args.get(1).is_some_and(is_postgres_pattern) =>
         {
             return plan_err!("to_char takes a pattern of strftime here, such as '%Y-%m-%d %H:%M'");
         }
@@ -101,10 +100,16 @@ fn readable_time(time: &str, wanted: &DataType) -> Option<Expr> {
 }
 
 /// `to_char` would return such a pattern unchanged.
-fn is_postgres_pattern(pattern: &str) -> bool {
-    !pattern.contains('%')
-        && pattern.contains(char::is_alphanumeric)
-        && !matches!(pattern, "pretty" | "ISO8601")
+fn is_postgres_pattern(pattern: &Expr) -> bool {
+    match pattern {
+        Expr::Cast(cast) => is_postgres_pattern(&cast.expr),
+        // The two names are DataFusion's formats for durations.
+        _ => text(pattern).is_some_and(|pattern| {
+            !pattern.contains('%')
+                && pattern.contains(char::is_alphanumeric)
+                && !matches!(pattern, "pretty" | "ISO8601")
+        }),
+    }
 }
 
 fn text(expression: &Expr) -> Option<&str> {

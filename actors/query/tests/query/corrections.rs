@@ -54,6 +54,9 @@ async fn times_keep_their_parts() {
         ("SELECT count(*) FROM a WHERE to_timestamp_millis(n) < '9999-12-31'", "5"),
     ])
     .await;
-    let error = Node::start().await.error("SELECT to_char(now(), 'YYYY-MM')").await;
-    assert!(error.message.contains("strftime"), "{error}");
+    let node = Node::start().await;
+    for pattern in ["'YYYY-MM'", "'YYYY-MM'::VARCHAR"] {
+        let error = node.error(&format!("SELECT to_char(now(), {pattern})")).await;
+        assert!(error.message.contains("strftime"), "{error}");
+    }
 }

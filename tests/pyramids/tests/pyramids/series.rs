@@ -63,7 +63,7 @@ pub static SERIES: [Series; 4] = [
         runs_full: 300,
         counts: &[&TRANSACTION_COUNTS],
         bugs: &TRANSACTION_BUGS,
-        bugs_found_min: 4,
+        bugs_found_min: 6,
     },
 ];
 
