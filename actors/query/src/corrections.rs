@@ -18,9 +18,9 @@ pub(crate) fn apply(plan: LogicalPlan) -> Result<LogicalPlan> {
     let mut nulls = NullsInLists::default();
     let corrected = plan.transform_up_with_subqueries(|plan| {
         if let LogicalPlan::Join(join) = &plan
-            && set_operations::has_duplicates(join)
+            && set_operations::is_multiset_operation(join)
         {
-            return set_operations::count_duplicates(join).map(Transformed::yes);
+            return set_operations::with_row_numbers(join).map(Transformed::yes);
         }
         let (schema, names) = (merge_schema(&plan.inputs()), NamePreserver::new(&plan));
         let place = if matches!(plan, LogicalPlan::Filter(_)) {

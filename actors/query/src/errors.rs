@@ -10,13 +10,8 @@ use std::io;
 use std::sync::Arc;
 use tokio::task::JoinError;
 
-/// Wraps an API error so that it can pass through DataFusion.
-pub(crate) fn external(error: ApiError) -> DataFusionError {
-    DataFusionError::External(Box::new(error))
-}
-
-/// Wraps the error of another library.
-pub(crate) fn foreign(error: impl Error + Send + Sync + 'static) -> DataFusionError {
+/// Wraps an error so that it can pass through DataFusion. An API error keeps its code.
+pub(crate) fn external(error: impl Error + Send + Sync + 'static) -> DataFusionError {
     DataFusionError::External(Box::new(error))
 }
 

@@ -245,7 +245,6 @@ impl TableProvider for LogTable {
             files: self.file_source().filter(|_| !has_value).map(with_filter),
             registry: self.snapshot.registry.clone(),
             shen: self.snapshot.shen().with_isolation(isolation),
-            isolation,
             nodes,
             hidden,
             log: Arc::clone(&self.log),

@@ -98,6 +98,11 @@ impl Records {
         Records { isolation, ..self.clone() }
     }
 
+    /// Where this handle's reads of batches end.
+    pub fn isolation(&self) -> Isolation {
+        self.isolation
+    }
+
     /// The time by the clock of the store that has this partition of this node.
     pub fn wall_time(&self, partition: PartitionId) -> Result<WallMillis, ApiError> {
         Ok(self.view.served(partition)?.store.clock().wall())

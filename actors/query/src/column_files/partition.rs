@@ -268,7 +268,6 @@ impl PartitionFiles {
             nodes: Vec::new(),
             // The range ends at the last stable offset.
             shen: self.node.shen.with_isolation(Isolation::ReadUncommitted),
-            isolation: Isolation::ReadUncommitted,
             log: Arc::clone(&self.log),
             schema: Arc::new(table_schema(Some(schema)).project(&projection)?),
             projection,

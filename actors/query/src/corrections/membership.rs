@@ -14,10 +14,10 @@ const COPIED_OPERATORS_MAX: usize = 1_000;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum ConditionPlace {
-    /// A filter, or a part of it below `AND`. DataFusion handles `NOT IN (SELECT …)` there.
+    /// A filter, or a part of it below `AND`. DataFusion plans a null-aware anti join for `NOT IN` there.
     Conjunct,
     /// A part of a filter below `AND` and `OR`. NULL and false have the same effect there.
-    Alternative,
+    Disjunct,
     Value,
 }
 
@@ -34,10 +34,10 @@ impl NullsInLists {
         place: ConditionPlace,
         schema: &DFSchema,
     ) -> Result<Transformed<Expr>> {
-        use ConditionPlace::{Alternative, Conjunct, Value};
+        use ConditionPlace::{Conjunct, Disjunct, Value};
         let inner = match &expression {
             Expr::BinaryExpr(BinaryExpr { op: Operator::And, .. }) => place,
-            Expr::BinaryExpr(BinaryExpr { op: Operator::Or, .. }) if place != Value => Alternative,
+            Expr::BinaryExpr(BinaryExpr { op: Operator::Or, .. }) if place != Value => Disjunct,
             // The optimizer turns this into `NOT IN`.
             Expr::Not(inner) if place == Conjunct && matches!(**inner, Expr::InSubquery(_)) => {
                 Conjunct
@@ -51,9 +51,7 @@ impl NullsInLists {
                 {
                     Ok(Transformed::yes(without_null(list)))
                 }
-                Expr::InSubquery(test)
-                    if place == Value || (test.negated && place == Alternative) =>
-                {
+                Expr::InSubquery(test) if place == Value || (test.negated && place == Disjunct) => {
                     self.with_null_check(test, schema)
                 }
                 other => Ok(Transformed::no(other)),

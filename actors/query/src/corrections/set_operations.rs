@@ -8,14 +8,14 @@ use datafusion::logical_expr::{
 };
 
 /// Before a plan is optimized, only set operations have joins in which NULL equals NULL.
-pub(super) fn has_duplicates(join: &Join) -> bool {
+pub(super) fn is_multiset_operation(join: &Join) -> bool {
     matches!(join.join_type, JoinType::LeftSemi | JoinType::LeftAnti)
         && join.null_equality == NullEquality::NullEqualsNull
         && !matches!(*join.left, LogicalPlan::Distinct(Distinct::All(_)))
 }
 
 /// Numbers the equal rows of each side, so that each one matches at most one row of the other side.
-pub(super) fn count_duplicates(join: &Join) -> Result<LogicalPlan> {
+pub(super) fn with_row_numbers(join: &Join) -> Result<LogicalPlan> {
     let columns = |side: &LogicalPlan| {
         side.schema().columns().into_iter().map(Expr::Column).collect::<Vec<_>>()
     };

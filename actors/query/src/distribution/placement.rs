@@ -50,7 +50,7 @@ impl TaskPlacement {
     }
 
     /// True if a scan has groups for other nodes, but the whole plan runs here.
-    pub(crate) fn was_useless(&self) -> bool {
+    pub(crate) fn is_unused(&self) -> bool {
         self.has_divided.load(Ordering::Relaxed) && !self.has_stage.load(Ordering::Relaxed)
     }
 }

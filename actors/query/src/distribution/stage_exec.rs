@@ -15,7 +15,7 @@ use datafusion::physical_plan::metrics::{ExecutionPlanMetricsSet, MetricBuilder,
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties};
 use futures::stream::{self, BoxStream};
-use futures::{StreamExt, TryFutureExt, TryStreamExt};
+use futures::{StreamExt, TryFutureExt};
 use pyralog_model::{ApiError, ClusterBug, ErrorCode, NodeNumber};
 use std::fmt;
 use std::sync::Arc;
@@ -71,9 +71,10 @@ impl RemoteTask {
                 counters.tasks_remote.fetch_add(1, Ordering::Relaxed);
                 let Some(first) = first else { return Ok(stream::empty().boxed()) };
                 let rest = stream::try_unfold((self, outputs), |(task, mut outputs)| async move {
-                    Ok(task.next(&mut outputs).await?.map(|rows| (rows, (task, outputs))))
+                    let next = task.next(&mut outputs).await.map_err(external)?;
+                    Ok(next.map(|rows| (rows, (task, outputs))))
                 });
-                Ok(stream::iter([Ok(first)]).chain(rest.map_err(external)).boxed())
+                Ok(stream::iter([Ok(first)]).chain(rest).boxed())
             }
             Err(_) if ClusterBug::FailedTaskHasNoRows.is_planted() => Ok(stream::empty().boxed()),
             Err(error) => {

@@ -1,12 +1,12 @@
 //! Sends a task to another node with `datafusion-distributed`, which streams the output as Arrow Flight.
 //!
-//! Each task has its own connection and its own `Worker`. So all its state ends with the connection. The library
-//! also has one buffer for all outputs of a task, and a merge of several sorted outputs could wait for good.
+//! Each task has its own connection and its own `Worker`. So all its state ends with the connection. A task has
+//! one output partition, because the library gives all partitions one buffer, on which a sorted merge can deadlock.
 
 use super::codec::decode_message;
 use super::worker::TaskRequest;
 use crate::engine::EngineContext;
-use crate::errors::foreign;
+use crate::errors::external;
 use async_trait::async_trait;
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::common::internal_datafusion_err;
@@ -66,7 +66,7 @@ impl TaskTransport {
         wire: SchemaRef,
         query: &TaskContext,
     ) -> Result<SendableRecordBatchStream> {
-        let url = Url::parse(WORKER_URL).map_err(foreign)?;
+        let url = Url::parse(WORKER_URL).map_err(external)?;
         let route =
             move |_: RouteTasksEvent<'_>| Some(Ok(RouteTasksEventResponse::new(vec![url.clone()])));
         let config = library_config(Weak::new())
@@ -84,14 +84,14 @@ impl TaskTransport {
         let opened = self
             .runtime
             .spawn(async move { links.open_stream(&endpoint, StreamServiceId::QueryTasks).await });
-        let mut stream = Some(TokioIo::new(opened.await.map_err(foreign)?.map_err(foreign)?));
+        let mut stream = Some(TokioIo::new(opened.await.map_err(external)?.map_err(external)?));
         let connector = tower::service_fn(move |_| {
             ready(stream.take().ok_or_else(|| std::io::Error::other("the connection has ended")))
         });
         let worker = Endpoint::from_static(WORKER_URL)
             .http2_keep_alive_interval(PING_INTERVAL)
             .keep_alive_timeout(PING_TIMEOUT);
-        worker.connect_with_connector(connector).await.map_err(foreign)
+        worker.connect_with_connector(connector).await.map_err(external)
     }
 }
 
@@ -219,7 +219,7 @@ impl PhysicalExtensionCodec for TaskCodec {
         _: &dyn PhysicalProtoConverterExtension,
     ) -> Result<Arc<dyn ExecutionPlan>> {
         let (request, wire): (TaskRequest, Vec<u8>) = decode_message(bytes)?;
-        let wire: protobuf::Schema = Message::decode(&wire[..]).map_err(foreign)?;
+        let wire: protobuf::Schema = Message::decode(&wire[..]).map_err(external)?;
         Ok(Arc::new(TaskExec::new(request, Arc::new((&wire).try_into()?), self.0.clone())))
     }
 }

@@ -129,14 +129,16 @@ impl TaskRequest {
 
 impl OutputSender {
     async fn send(&self, output: TaskOutput) -> Result<()> {
-        let warnings = Some(self.warnings.drain()).filter(|warnings| !warnings.is_empty());
-        for output in
-            warnings.map(TaskReport::Warnings).map(TaskOutput::Report).into_iter().chain([output])
-        {
-            let sent = self.batches.send(Ok(output.to_wire(&self.wire)?)).await;
-            sent.map_err(|_| exec_datafusion_err!("the query has ended"))?;
+        let warnings = self.warnings.drain();
+        if !warnings.is_empty() {
+            self.send_batch(TaskOutput::Report(TaskReport::Warnings(warnings))).await?;
         }
-        Ok(())
+        self.send_batch(output).await
+    }
+
+    async fn send_batch(&self, output: TaskOutput) -> Result<()> {
+        let sent = self.batches.send(Ok(output.to_wire(&self.wire)?)).await;
+        sent.map_err(|_| exec_datafusion_err!("the query has ended"))
     }
 }
 

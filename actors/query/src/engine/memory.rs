@@ -65,11 +65,15 @@ impl MemoryPool for QueryMemory {
     }
 
     fn register(&self, consumer: &MemoryConsumer) {
-        self.spillers_with(consumer).inspect(|count| _ = count.fetch_add(1, Ordering::Relaxed));
+        if let Some(count) = self.spillers_with(consumer) {
+            count.fetch_add(1, Ordering::Relaxed);
+        }
     }
 
     fn unregister(&self, consumer: &MemoryConsumer) {
-        self.spillers_with(consumer).inspect(|count| _ = count.fetch_sub(1, Ordering::Relaxed));
+        if let Some(count) = self.spillers_with(consumer) {
+            count.fetch_sub(1, Ordering::Relaxed);
+        }
     }
 
     fn grow(&self, reservation: &MemoryReservation, additional: usize) {

@@ -103,11 +103,11 @@ async fn physical_plan(
 ) -> Result<Arc<dyn ExecutionPlan>> {
     let (optimized, planner) = (state.optimize(logical)?, Arc::clone(state.query_planner()));
     let mut plan = planner.create_physical_plan(&optimized, state).await?;
-    // One node reads fewer groups with less memory.
+    // If no task runs elsewhere, plan again with one group for each thread. That needs less memory.
     if state
         .config()
         .get_extension::<TaskPlacement>()
-        .is_some_and(|placement| placement.was_useless())
+        .is_some_and(|placement| placement.is_unused())
     {
         state.config_mut().set_extension(Arc::new(TaskPlacement::new(u64::MAX)));
         plan = planner.create_physical_plan(&optimized, state).await?;

@@ -81,7 +81,6 @@ pub(super) fn replacement(
         }
         ("current_database" | "current_catalog", _) => text(&session.database),
         ("current_user" | "session_user" | "user", _) => text(&session.user),
-        // DataFusion would return a pattern of PostgreSQL as it is.
         ("pg_backend_pid", _) => number(session.process_id),
         ("current_setting", Some(name)) if let Some(value) = setting(name) => text(value),
         ("current_setting", Some(name)) if arguments.len() == 1 => {

@@ -2,7 +2,7 @@
 
 use super::{FileSource, GroupFilter, PartitionScanExec, ScanContext};
 use crate::engine::EngineContext;
-use crate::errors::foreign;
+use crate::errors::external;
 use crate::predicate::TimeBounds;
 use crate::ranges::OffsetRange;
 use datafusion::common::exec_err;
@@ -52,7 +52,7 @@ impl PartitionScanExec {
             fetch: self.fetch,
             time: work.time,
             has_gaps: work.has_gaps,
-            isolation: work.isolation,
+            isolation: work.shen.records().isolation(),
             hidden: work.hidden.clone(),
             may_read_files: work.files.is_some(),
             filter: filter.map(|filter| filter.encode_to_vec()),
@@ -75,7 +75,7 @@ impl PartitionScanExec {
         let table = table_schema(log.schema.as_ref());
         let parse = |bytes: Vec<u8>| {
             parse_physical_expr(
-                &Message::decode(&bytes[..]).map_err(foreign)?,
+                &Message::decode(&bytes[..]).map_err(external)?,
                 context,
                 &table,
                 codec,
@@ -90,7 +90,6 @@ impl PartitionScanExec {
             FileSource::of(sources.column_files.as_ref(), &log).filter(|_| scan.may_read_files);
         let work = ScanContext {
             shen: sources.shen.with_isolation(scan.isolation),
-            isolation: scan.isolation,
             log,
             schema: Arc::new(table.project(&scan.projection)?),
             projection: scan.projection,

@@ -12,7 +12,7 @@ use datafusion::physical_plan::metrics::{
     BaselineMetrics, Count, ExecutionPlanMetricsSet, MetricBuilder, ScopedTimerGuard, Time,
 };
 use pyralog_columns::{QueryWarnings, RowDecoder, SchemaRegistry};
-use pyralog_model::{Isolation, NodeNumber, PartitionId};
+use pyralog_model::{NodeNumber, PartitionId};
 use pyralog_shen::{HiddenBatches, LogMetadata, Shen};
 use std::fmt;
 use std::sync::Arc;
@@ -22,8 +22,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 pub(crate) struct ScanContext {
     /// Access to the logs.
     pub(crate) shen: Shen,
-    /// The isolation of `shen`.
-    pub(crate) isolation: Isolation,
     pub(crate) log: Arc<LogMetadata>,
     /// The requested columns.
     pub(crate) schema: SchemaRef,
