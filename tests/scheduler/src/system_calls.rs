@@ -12,12 +12,18 @@ use std::sync::atomic::{AtomicPtr, AtomicU32, Ordering};
 #[cfg(target_arch = "x86_64")]
 mod number {
     pub const FUTEX: i64 = 202;
+    pub const GETTID: i64 = 186;
+    pub const TGKILL: i64 = 234;
+    pub const NANOSLEEP: i64 = 35;
     pub const SETPRIORITY: u32 = 141;
     pub const SCHED_SETSCHEDULER: u32 = 144;
 }
 #[cfg(target_arch = "aarch64")]
 mod number {
     pub const FUTEX: i64 = 98;
+    pub const GETTID: i64 = 178;
+    pub const TGKILL: i64 = 131;
+    pub const NANOSLEEP: i64 = 101;
     pub const SETPRIORITY: u32 = 140;
     pub const SCHED_SETSCHEDULER: u32 = 119;
 }
@@ -300,6 +306,23 @@ pub(crate) fn wake_really(word: &AtomicU32) {
     let arguments = [word.as_ptr() as c_long, FUTEX_WAKE | FUTEX_PRIVATE, 1, 0, 0, 0];
     // SAFETY: the word lives during the call.
     unsafe { real_syscall(number::FUTEX, arguments) };
+}
+
+/// The kernel's id of the calling thread.
+pub(crate) fn thread_id() -> i64 {
+    // SAFETY: the call has no arguments.
+    unsafe { real_syscall(number::GETTID, [0; 6]) }
+}
+
+/// Waits in the kernel until this thread of the program has ended.
+pub(crate) fn wait_until_gone(thread_id: i64) {
+    let (process, pause) = (std::process::id().into(), TimeSpec { seconds: 0, nanos: 10_000 });
+    // SAFETY: signal 0 only checks that the thread exists. The pause lives during the calls.
+    unsafe {
+        while real_syscall(number::TGKILL, [process, thread_id, 0, 0, 0, 0]) == 0 {
+            real_syscall(number::NANOSLEEP, [&raw const pause as c_long, 0, 0, 0, 0, 0]);
+        }
+    }
 }
 
 pub(crate) fn poll_now(requests: &mut [PollRequest]) {

@@ -4,7 +4,7 @@
 
 use crate::system_calls::{self, PollRequest};
 use std::cell::Cell;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Each reading of the clock takes this time, so that a loop which only reads the clock ends.
@@ -16,6 +16,9 @@ const SWITCHES_PER_POLL: u64 = 32;
 
 /// Nanoseconds since the start.
 static NOW: AtomicU64 = AtomicU64::new(0);
+/// The thread that has just given its last turn away, or 0. It still frees memory, so the next thread waits for it.
+/// Otherwise addresses would differ between runs, and the fairness of `parking_lot`'s locks depends on them.
+static ENDING_THREAD: AtomicI64 = AtomicI64::new(0);
 static TABLE: Mutex<ThreadTable> = Mutex::new(ThreadTable {
     threads: Vec::new(),
     random: 0,
@@ -52,6 +55,9 @@ impl Turn {
     fn take(self) {
         while self.0.swap(0, Ordering::Acquire) == 0 {
             system_calls::wait_really(self.0, 0);
+        }
+        if let ending @ 1.. = ENDING_THREAD.swap(0, Ordering::Relaxed) {
+            system_calls::wait_until_gone(ending);
         }
     }
 }
@@ -278,6 +284,7 @@ impl Drop for ThreadExit {
             table.wake(WaitReason::Exit(handle), usize::MAX);
             table.choose()
         };
+        ENDING_THREAD.store(system_calls::thread_id(), Ordering::Relaxed);
         next.give();
     }
 }

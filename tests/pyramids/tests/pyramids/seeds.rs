@@ -52,7 +52,12 @@ struct RunOutcome {
 
 fn run_child(seed: u64, bug: Option<ClusterBug>, processor: usize) -> RunOutcome {
     let mut command = Command::new("sh");
-    command.args(["-c", &format!("ulimit -t {PROCESSOR_SECONDS_MAX}; exec \"$0\" \"$@\" 2>&1")]);
+    // `parking_lot` hashes addresses, so a seed repeats only without address randomisation. A container may forbid that.
+    let launcher = "$(setarch -R echo setarch -R)";
+    command.args([
+        "-c",
+        &format!("ulimit -t {PROCESSOR_SECONDS_MAX}; exec {launcher} \"$0\" \"$@\" 2>&1"),
+    ]);
     command.arg(std::env::current_exe().expect("this program has a path"));
     command.args([MAIN_TEST, "--exact", "--nocapture", "--quiet"]).env_remove("PYRALOG_BUG");
     command.env(CHILD_VARIABLE, processor.to_string()).env("PYRALOG_SEED", seed.to_string());
@@ -147,7 +152,9 @@ fn run_series(series: &Series, bug: Option<ClusterBug>) {
 #[test]
 fn a_seed_repeats_its_run() {
     let counts = |series, processor| {
-        let output = run_child(seeds(series, 1).start, None, processor).output;
+        let RunOutcome { seed, output, failure } =
+            run_child(seeds(series, 1).start, None, processor);
+        assert_eq!(failure, None, "seed {seed}:\n{output}");
         output
             .lines()
             .filter(|line| line.starts_with(COUNT_PREFIX))
@@ -159,7 +166,7 @@ fn a_seed_repeats_its_run() {
             let second = scope.spawn(|| counts(series, 1));
             (counts(series, 0), second.join().unwrap())
         });
-        assert!(!first.is_empty(), "the run has failed");
+
         assert_eq!(first, second);
     }
 }
