@@ -21,7 +21,9 @@ use pyralog_model::{ApiError, ClusterBug, ErrorCode, Isolation, LeaderEpoch, Par
 use pyralog_shen::{HiddenBatches, LogMetadata};
 use std::ops::Range;
 use std::sync::Arc;
-use tokio::time::Instant;
+use std::thread::available_parallelism;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
 
 /// With less free space, no file is built.
 const FREE_BYTES_MIN: u64 = 256 << 20;
@@ -33,6 +35,11 @@ const BATCH_ROWS_MAX: usize = 8_192;
 const IDLE_DIVISOR: u32 = 12;
 /// The pause after a failure doubles up to this number of ticks.
 const BACKOFF_TICKS_MAX: u32 = 256;
+
+/// While producers append, a build takes one part in this number of the machine's processor time.
+const PROCESSOR_SHARE_DIVISOR: u32 = 12;
+/// A batch can be slow because it waits for a bucket. That needs no long pause.
+const PAUSE_MAX: Duration = Duration::from_millis(250);
 
 /// If any of this changes, the files are checked again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -292,7 +299,13 @@ impl PartitionFiles {
         let is_full = to - from == settings.offsets_max;
         let mut name =
             ColumnFileName { from, to, rows: 0, epoch, fingerprint, checksum: 0, is_full };
+        let high = || self.node.shen.records().watermarks(self.id).ok().map(|marks| marks.high);
+        let (first_high, mut resumed) = (high(), Instant::now());
         while let Some(batch) = batches.try_next().await? {
+            if high() != first_high {
+                sleep(pause_after(resumed.elapsed())).await;
+            }
+            resumed = Instant::now();
             let end = writer.push(&batch).map_err(failed)?;
             name.rows += batch.num_rows() as u64;
             let is_large = writer.bytes() as u64 >= FILE_BYTES_MAX
@@ -331,4 +344,10 @@ impl PartitionFiles {
     fn publish(&self) {
         self.node.shared().lists.insert(self.id, self.list.clone());
     }
+}
+
+/// A low priority is not enough: a busy thread also slows the other thread of its core.
+fn pause_after(work: Duration) -> Duration {
+    let processors = available_parallelism().map_or(1, |count| count.get() as u32);
+    (work * PROCESSOR_SHARE_DIVISOR / processors).saturating_sub(work).min(PAUSE_MAX)
 }
