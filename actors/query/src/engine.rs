@@ -7,6 +7,7 @@ mod planning;
 mod running;
 mod session;
 mod spilling;
+mod text_views;
 mod threads;
 mod time_slices;
 

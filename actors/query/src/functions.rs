@@ -24,7 +24,8 @@ mod text;
 mod time_zones;
 
 use arithmetic::SignedDifference;
-use datafusion::arrow::array::ArrayRef;
+use datafusion::arrow::array::{ArrayRef, AsArray};
+use datafusion::arrow::compute::and_kleene;
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::error::Result;
@@ -44,11 +45,28 @@ pub(crate) use programs::register_programs;
 use pyralog_columns::{QueryWarnings, SchemaRegistry};
 use pyralog_partition::ScarabIdSource;
 use rewriting::RewriteExpressions;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 pub(crate) use substring::SubstringPlanner;
 use sum::CheckedSum;
 use text::{LengthFunction, TEXT};
 pub(crate) use time_zones::ZonedTypePlanner;
+
+/// `AND` that computes all of its conditions for all rows. Only the planner calls it.
+pub(crate) static ALL_TRUE: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
+    simple_function(
+        "all_true",
+        vec![TypeSignature::Variadic(vec![DataType::Boolean])],
+        DataType::Boolean,
+        |conditions| {
+            let first = conditions[0].as_boolean().clone();
+            Ok(Arc::new(
+                conditions[1..]
+                    .iter()
+                    .try_fold(first, |all, next| and_kleene(&all, next.as_boolean()))?,
+            ))
+        },
+    )
+});
 
 /// Registers the functions. `scarab_id()` takes its ids from `ids`.
 pub(crate) fn register(state: &mut SessionState, ids: Option<Arc<dyn ScarabIdSource>>) {

@@ -10,13 +10,13 @@ use crate::ranges::{self, OffsetRange};
 use crate::scan::{FileSource, GroupFilter, PartitionScanExec, ScanContext};
 use async_trait::async_trait;
 use bytes::Bytes;
-use datafusion::arrow::datatypes::SchemaRef;
+use datafusion::arrow::datatypes::{Schema, SchemaRef};
 use datafusion::catalog::{Session, TableProvider};
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, TableProviderFilterPushDown, TableType};
 use datafusion::physical_plan::ExecutionPlan;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
-use pyralog_columns::{SystemColumn, table_schema};
+use pyralog_columns::{SystemColumn, table_schema, with_text_views};
 use pyralog_model::{ApiError, BatchHeader, Isolation, NodeNumber, Offset, PartitionId};
 use pyralog_shen::{FindKey, HiddenBatches, LogMetadata, Watermarks};
 use std::collections::BTreeSet;
@@ -34,6 +34,7 @@ const PARTITIONS_AT_ONCE: usize = 16;
 /// The time limit for a lookup in the key index.
 const KEY_LOOKUP_TIMEOUT: Duration = Duration::from_millis(200);
 
+#[derive(Clone)]
 pub(crate) struct LogTable {
     log: Arc<LogMetadata>,
     schema: SchemaRef,
@@ -58,6 +59,13 @@ impl LogTable {
     ) -> LogTable {
         let schema = table_schema(log.schema.as_ref());
         LogTable { log, schema, snapshot, counters }
+    }
+
+    /// `None` if a scan of these columns cannot use column files.
+    pub(crate) fn with_text_views(&self, columns: &Schema) -> Option<LogTable> {
+        let has_value = columns.column_with_name(SystemColumn::Value.name()).is_some();
+        let reads_files = !has_value && self.file_source().is_some();
+        reads_files.then(|| LogTable { schema: with_text_views(&self.schema), ..self.clone() })
     }
 
     fn file_source(&self) -> Option<FileSource> {
@@ -237,7 +245,8 @@ impl TableProvider for LogTable {
         }
         let with_filter = |source| {
             Arc::new(FileSource {
-                filter: GroupFilter::new(session, &self.schema, filters),
+                // The filters have no views.
+                filter: GroupFilter::new(session, &table_schema(self.log.schema.as_ref()), filters),
                 ..source
             })
         };

@@ -24,6 +24,7 @@ use crate::avro::{SchemaRegistry, ValueReader};
 use crate::table::SystemColumn;
 use crate::warnings::QueryWarnings;
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
+use arrow::compute::cast;
 use arrow::datatypes::SchemaRef;
 use arrow::error::ArrowError;
 use document::DocumentDecoder;
@@ -171,11 +172,12 @@ impl RowDecoder {
         let system: Vec<ArrayRef> =
             self.system.iter_mut().map(SystemColumnBuilder::finish).collect();
         let fields = self.document.as_mut().map(DocumentDecoder::finish).unwrap_or_default();
-        let column = |source: &ColumnSource| match *source {
-            ColumnSource::System(position) => system[position].clone(),
-            ColumnSource::Document(position) => fields[position].clone(),
-        };
-        let columns = self.sources.iter().map(column).collect();
+        let columns =
+            self.sources.iter().zip(self.schema.fields()).map(|(source, field)| match *source {
+                ColumnSource::System(position) => Ok(system[position].clone()),
+                ColumnSource::Document(position) => cast(&fields[position], field.data_type()),
+            });
+        let columns = columns.collect::<Result<_, _>>()?;
         // A batch without columns must state its number of rows.
         let options = RecordBatchOptions::new().with_row_count(Some(self.rows));
         (self.rows, self.bytes) = (0, 0);

@@ -114,3 +114,12 @@ fn data_type(kind: ColumnKind) -> DataType {
         }
     }
 }
+
+/// The same columns, with Arrow's views for text. Decoders and files return either form.
+pub fn with_text_views(columns: &Schema) -> SchemaRef {
+    let fields = columns.fields().iter().map(|field| match field.data_type() {
+        DataType::Utf8 => Arc::new(Field::clone(field).with_data_type(DataType::Utf8View)),
+        _ => Arc::clone(field),
+    });
+    Arc::new(Schema::new(fields.collect::<Vec<_>>()))
+}

@@ -1,7 +1,7 @@
 //! Turns the text of one read-only statement into a plan.
 
 use super::session::QuerySession;
-use super::{EngineContext, QueryText, with_time_slices};
+use super::{EngineContext, QueryText, text_views, with_time_slices};
 use crate::distribution::TaskPlacement;
 use crate::errors::ErrorTranslator;
 use crate::functions::StrictTimestamp;
@@ -101,7 +101,11 @@ async fn physical_plan(
     state: &mut SessionState,
     logical: &LogicalPlan,
 ) -> Result<Arc<dyn ExecutionPlan>> {
-    let (optimized, planner) = (state.optimize(logical)?, Arc::clone(state.query_planner()));
+    let (mut optimized, planner) = (state.optimize(logical)?, Arc::clone(state.query_planner()));
+    // A plan that spills has no memory to spare.
+    if !state.runtime_env().disk_manager.tmp_files_enabled() {
+        optimized = text_views::apply(optimized)?;
+    }
     let mut plan = planner.create_physical_plan(&optimized, state).await?;
     // If no task runs elsewhere, plan again with one group for each thread. That needs less memory.
     if state

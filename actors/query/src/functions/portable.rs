@@ -1,5 +1,6 @@
 //! A function in the form in which another node gets it. The name is not enough for those that the planner creates.
 
+use super::ALL_TRUE;
 use super::arithmetic::{CheckedArithmetic, Operation};
 use super::function_memory::FunctionMemory;
 use super::guarded::GuardedFunction;
@@ -22,6 +23,7 @@ pub(crate) enum PortableFunction {
     Substring,
     Arithmetic { operations: Vec<Operation>, data_type: String },
     LocalTimeInZone { from: String, to: String, is_compared: bool },
+    AllTrue,
     Opaque,
 }
 
@@ -43,6 +45,8 @@ pub(crate) fn to_portable(function: &ScalarUDF, common: &TaskContext) -> Result<
         Ok(PortableFunction::Substring)
     } else if inner.is::<Opaque>() {
         Ok(PortableFunction::Opaque)
+    } else if function == &**ALL_TRUE {
+        Ok(PortableFunction::AllTrue)
     } else if is_registered && function.signature().volatility != Volatility::Volatile {
         Ok(PortableFunction::Registered)
     } else {
@@ -58,6 +62,7 @@ pub(crate) fn from_portable(
 ) -> Result<Arc<ScalarUDF>> {
     let function: ScalarUDF = match portable {
         PortableFunction::Registered => return common.udf(name),
+        PortableFunction::AllTrue => return Ok(Arc::clone(&ALL_TRUE)),
         PortableFunction::Concatenation => Concatenation::new().into(),
         PortableFunction::Substring => Substring::new().into(),
         PortableFunction::Opaque => Opaque::new().into(),

@@ -5,6 +5,7 @@ use crate::engine::EngineContext;
 use crate::errors::external;
 use crate::predicate::TimeBounds;
 use crate::ranges::OffsetRange;
+use datafusion::arrow::datatypes::DataType;
 use datafusion::common::exec_err;
 use datafusion::error::Result;
 use datafusion::execution::TaskContext;
@@ -12,7 +13,7 @@ use datafusion_proto::physical_plan::PhysicalExtensionCodec;
 use datafusion_proto::physical_plan::from_proto::parse_physical_expr;
 use datafusion_proto::physical_plan::to_proto::serialize_physical_expr;
 use prost::Message;
-use pyralog_columns::table_schema;
+use pyralog_columns::{table_schema, with_text_views};
 use pyralog_model::{ClusterBug, Isolation, LogNumber, Schema};
 use pyralog_shen::HiddenBatches;
 use serde::{Deserialize, Serialize};
@@ -32,6 +33,7 @@ pub(crate) struct PortableScan {
     isolation: Isolation,
     hidden: HiddenBatches,
     may_read_files: bool,
+    has_text_views: bool,
     /// The condition of the [`GroupFilter`], in DataFusion's format.
     filter: Option<Vec<u8>>,
 }
@@ -55,6 +57,11 @@ impl PartitionScanExec {
             isolation: work.shen.records().isolation(),
             hidden: work.hidden.clone(),
             may_read_files: work.files.is_some(),
+            has_text_views: work
+                .schema
+                .fields()
+                .iter()
+                .any(|field| *field.data_type() == DataType::Utf8View),
             filter: filter.map(|filter| filter.encode_to_vec()),
         })
     }
@@ -88,6 +95,7 @@ impl PartitionScanExec {
             .and_then(|condition| GroupFilter::of(condition, &table));
         let files =
             FileSource::of(sources.column_files.as_ref(), &log).filter(|_| scan.may_read_files);
+        let table = if scan.has_text_views { with_text_views(&table) } else { table };
         let work = ScanContext {
             shen: sources.shen.with_isolation(scan.isolation),
             log,

@@ -2,7 +2,7 @@
 
 use super::stored_types::{convert, stored_position};
 use super::{ColumnFileName, GROUPS_KEY, RowGroupFacts, TRAILER_BYTES, damaged};
-use crate::{QueryWarnings, SystemColumn, Tally, WarningSubject};
+use crate::{QueryWarnings, SystemColumn, Tally, WarningSubject, with_text_views};
 use arrow::array::{ArrayRef, AsArray, RecordBatch, RecordBatchOptions};
 use arrow::datatypes::{DataType, Int64Type, SchemaRef};
 use bytes::{Buf, Bytes};
@@ -184,7 +184,8 @@ impl RowGroupRead<'_> {
         let rows = self.wanted_rows(&chunks).map_err(damaged)?;
         let batch_rows =
             (BATCH_BYTES * self.rows() / self.decoded_bytes().max(1)).clamp(1, batch_rows_max);
-        let mut reader = self.reader(chunks, &self.columns).with_batch_size(batch_rows);
+        let mut reader =
+            self.reader(chunks, &self.columns).map_err(damaged)?.with_batch_size(batch_rows);
         if !self.is_whole() {
             reader = reader.with_offset(rows.start).with_limit(rows.len());
         }
@@ -216,7 +217,7 @@ impl RowGroupRead<'_> {
             return Ok((start - first) as usize..self.rows().min((end - first) as usize));
         }
         let mut rows = 0..0;
-        for batch in self.reader(chunks.clone(), &[OFFSET]).build()? {
+        for batch in self.reader(chunks.clone(), &[OFFSET])?.build()? {
             let batch = batch?;
             let offsets = batch.column(0).as_primitive::<Int64Type>().values();
             rows.start += offsets.partition_point(|offset| (*offset as u64) < start);
@@ -229,14 +230,15 @@ impl RowGroupRead<'_> {
         &self,
         chunks: FetchedChunks,
         columns: &[usize],
-    ) -> ParquetRecordBatchReaderBuilder<FetchedChunks> {
-        let parquet = &self.footer.parquet;
-        ParquetRecordBatchReaderBuilder::new_with_metadata(chunks, parquet.clone())
-            .with_row_groups(vec![self.group])
-            .with_projection(ProjectionMask::roots(
-                parquet.parquet_schema(),
-                columns.iter().copied(),
-            ))
+    ) -> Result<ParquetRecordBatchReaderBuilder<FetchedChunks>, ParquetError> {
+        let mut parquet = self.footer.parquet.clone();
+        if self.schema.fields().iter().any(|field| *field.data_type() == DataType::Utf8View) {
+            let options = ArrowReaderOptions::new().with_schema(with_text_views(parquet.schema()));
+            parquet = ArrowReaderMetadata::try_new(Arc::clone(parquet.metadata()), options)?;
+        }
+        let mask = ProjectionMask::roots(parquet.parquet_schema(), columns.iter().copied());
+        let reader = ParquetRecordBatchReaderBuilder::new_with_metadata(chunks, parquet);
+        Ok(reader.with_row_groups(vec![self.group]).with_projection(mask))
     }
 
     fn chunks(&self) -> impl Iterator<Item = ChunkPlace> {
