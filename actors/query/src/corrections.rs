@@ -1,26 +1,21 @@
 //! Replaces forms for which DataFusion returns other rows than standard SQL, before it optimizes the plan.
 
-mod comparisons;
-mod copies;
 mod membership;
 mod set_operations;
-mod subqueries;
 mod times;
 
 pub(crate) use times::DateArithmetic;
 
-use copies::CopyBudget;
-use datafusion::common::DFSchema;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::error::Result;
+use datafusion::logical_expr::LogicalPlan;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::utils::merge_schema;
-use datafusion::logical_expr::{Expr, LogicalPlan};
-use membership::ConditionPlace;
+use membership::{ConditionPlace, NullsInLists};
 
 /// The columns of the plan keep their names and types.
 pub(crate) fn apply(plan: LogicalPlan) -> Result<LogicalPlan> {
-    let mut copies = CopyBudget::default();
+    let mut nulls = NullsInLists::default();
     let corrected = plan.transform_up_with_subqueries(|plan| {
         if let LogicalPlan::Join(join) = &plan
             && set_operations::is_multiset_operation(join)
@@ -33,32 +28,13 @@ pub(crate) fn apply(plan: LogicalPlan) -> Result<LogicalPlan> {
         } else {
             ConditionPlace::Value
         };
-        let mut correct_named = |expression| {
+        plan.map_expressions(|expression| {
             let name = names.save(&expression);
-            Ok(correct(expression, place, &schema, &mut copies)?
-                .update_data(|corrected| name.restore(corrected)))
-        };
-        plan.map_expressions(|expression| match expression {
-            Expr::GroupingSet(_) => expression.map_children(&mut correct_named),
-            _ => correct_named(expression),
+            let corrected = expression.transform_up(|part| times::correct(part, &schema))?;
+            let corrected =
+                corrected.transform_data(|whole| nulls.correct(whole, place, &schema))?;
+            Ok(corrected.update_data(|expression| name.restore(expression)))
         })
     });
     Ok(corrected?.data)
-}
-
-fn correct(
-    expression: Expr,
-    place: ConditionPlace,
-    schema: &DFSchema,
-    copies: &mut CopyBudget,
-) -> Result<Transformed<Expr>> {
-    let expanded = expression.transform_up(|part| {
-        comparisons::keep_lossy_cast(part, schema)
-            .transform_data(|part| comparisons::expand_rows(part, copies))?
-            .transform_data(|part| times::split_far_range(part, copies))?
-            .transform_data(|part| subqueries::correct(part, schema, copies))
-    });
-    expanded?
-        .transform_data(|whole| whole.transform_up(|part| times::correct(part, schema)))?
-        .transform_data(|whole| membership::correct(whole, place, schema, copies))
 }

@@ -39,59 +39,8 @@ async fn null_makes_a_membership_unknown() {
         ("SELECT n FROM a WHERE NOT (n IN (SELECT n FROM b))", ""),
         ("SELECT n FROM a WHERE n NOT IN (1, NULL) AND n IN (1, 2)", ""),
         ("SELECT DISTINCT n IN (1, NULL) FROM a", "NULL true"),
-        ("SELECT count(*) FROM a WHERE 7 NOT IN (SELECT n FROM b)", "0"),
-        ("SELECT n FROM a WHERE n NOT IN (SELECT n FROM b WHERE b.n = a.n)", "3 NULL NULL"),
-        ("SELECT n FROM a WHERE NOT n IN (SELECT n FROM b WHERE b.n >= a.n)", "3 NULL NULL"),
-        ("SELECT count(*) FROM a WHERE n NOT IN (1, 2) OR n NOT IN (3, 4)", "5"),
-        ("SELECT n FROM a WHERE n IN (2, 3) AND n IN (4 - n, 9)", "2"),
     ])
     .await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn comparisons_see_casts_and_null_fields() {
-    check(&[
-        ("SELECT n FROM a WHERE (n + 0.21)::DECIMAL(9, 2)::INT = 3", "3"),
-        ("SELECT count(*) FROM a WHERE try_cast(n * 20000 AS SMALLINT) > 1", "3"),
-        ("SELECT count(*) FROM a GROUP BY ROLLUP (try_cast(n AS INT), (n, 1) < (2, 1)) HAVING count(*) > 3", "7"),
-        ("SELECT count(*) FROM a WHERE (n, 1) < (3, 1)", "4"),
-        ("SELECT n FROM a WHERE (1, n) >= (1, 2)", "2 3"),
-        ("SELECT n FROM a WHERE (n, 1) <> (1, 1)", "2 3"),
-        ("SELECT count(*) FROM a WHERE n<>-1 AND n>-1 AND '[1]' ->> 0 = '1'", "5"),
-    ])
-    .await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_correlated_aggregate_has_a_row_without_input() {
-    check(&[
-        ("SELECT n FROM a WHERE 0 IN (SELECT count(*) FROM b WHERE b.n = a.n)", "3 NULL NULL"),
-        ("SELECT count(*) FROM a WHERE EXISTS (SELECT max(n) FROM b WHERE b.n = a.n)", "7"),
-        (
-            "SELECT n FROM a WHERE EXISTS (SELECT 1 FROM b WHERE b.n = a.n HAVING count(*) < a.n)",
-            "3",
-        ),
-        (
-            "SELECT n FROM a WHERE n IN (SELECT max(n) FROM b WHERE b.n = a.n HAVING count(*) > 1)",
-            "2",
-        ),
-        ("SELECT n FROM a WHERE 1 NOT IN (SELECT max(n) FROM b WHERE b.n = a.n)", "2"),
-    ])
-    .await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn forms_without_a_correction_are_refused() {
-    let node = Node::start().await;
-    let nested =
-        (0..12).fold("n > 1".to_owned(), |inner, _| format!("(({inner})::INT, 1) < (1, 1)"));
-    for (condition, cause) in [
-        ("EXISTS (SELECT 1 FROM b WHERE b.n = a.n OFFSET 1)", "OFFSET"),
-        (&nested, "nests too many"),
-    ] {
-        let error = node.error(&format!("{TABLES} SELECT n FROM a WHERE {condition}")).await;
-        assert!(error.message.contains(cause), "{error}");
-    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -103,10 +52,6 @@ async fn times_keep_their_parts() {
         ("SELECT TIMESTAMP '2024-01-01 12:30'", "2024-01-01T12:30:00"),
         ("SELECT n FROM a WHERE to_timestamp_millis(n * 60000) >= '1970-01-01 00:03'", "3"),
         ("SELECT count(*) FROM a WHERE to_timestamp_millis(n) < '9999-12-31'", "5"),
-("SELECT count(*) FROM a WHERE to_timestamp_millis(n) < DATE '9999-12-31'", "5"),
-("SELECT count(*) FROM a WHERE to_timestamp_millis(n) < TIMESTAMP '9999-12-31 23:59'", "5"),
-("SELECT n FROM a WHERE to_timestamp_millis(n * 60000) BETWEEN '1970-01-01 00:03' AND '9999-12-31'", "3"),
-("SELECT n FROM a WHERE to_timestamp_millis(n * 60000) IN ('1970-01-01 00:03')", "3"),
     ])
     .await;
     let node = Node::start().await;
