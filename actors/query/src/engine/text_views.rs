@@ -1,4 +1,4 @@
-//! Makes filters, aggregates and top rows over column files faster. The types of their results stay.
+//! Makes filters and aggregates over column files faster. The types of their results stay.
 //!
 //! Arrow's views hold a short text in place, so it is neither copied from the dictionary of the file nor compared
 //! byte by byte. But a view keeps a whole page in memory. So views end at the first operator that reduces the rows.
@@ -41,7 +41,7 @@ fn reduces_rows(plan: &LogicalPlan) -> bool {
         LogicalPlan::Aggregate(aggregate) => {
             !matches!(aggregate.group_expr[..], [Expr::GroupingSet(_), ..])
         }
-        LogicalPlan::Sort(sort) => sort.fetch.is_some(),
+        // A sort is left out: DataFusion may run a cast above it in parallel, and lose the order.
         LogicalPlan::Filter(_) => true,
         _ => false,
     }
