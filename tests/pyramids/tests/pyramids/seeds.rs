@@ -166,7 +166,7 @@ fn a_seed_repeats_its_run() {
             let second = scope.spawn(|| counts(series, 1));
             (counts(series, 0), second.join().unwrap())
         });
-
+        assert!(!first.is_empty(), "the run has no counts");
         assert_eq!(first, second);
     }
 }
