@@ -6,7 +6,7 @@
 //! - `programs`: functions that Batuta programs define.
 //! - `arithmetic`, `sum`: as in DataFusion, but an overflow is an error.
 //! - `guarded`, `function_memory`: limit and account for the output of functions.
-//! - `portable`: sends functions to other nodes.
+//! - `portable`: sends functions to other nodes. `opaque`: hides an expression from the optimizer.
 //! - `rewriting`: the analyzer rule that replaces functions and operators in a plan.
 
 mod arithmetic;
@@ -14,6 +14,7 @@ mod function_memory;
 mod guarded;
 mod ids;
 mod json;
+mod opaque;
 mod portable;
 mod programs;
 mod rewriting;
@@ -38,6 +39,7 @@ pub(crate) use function_memory::FunctionMemory;
 use guarded::GuardedFunction;
 pub(crate) use ids::StrictTimestamp;
 use ids::{SCARAB_ID, ScarabIdFunction};
+pub(crate) use opaque::opaque;
 pub(crate) use portable::{from_portable, to_portable};
 pub(crate) use programs::register_programs;
 use pyralog_columns::{QueryWarnings, SchemaRegistry};

@@ -72,6 +72,7 @@ fn parse_in(
         false => Ok(tokens),
     });
     let tokens = tokens.map_err(|error| failures.to_api_error(&ParserError::from(error).into()))?;
+    let tokens: Vec<_> = tokens.into_iter().flat_map(split_sign).collect();
     let operators = tokens.iter().filter(|token| adds_depth(token)).count();
     if operators > OPERATORS_MAX {
         return invalid(format!(
@@ -90,6 +91,20 @@ fn parse_in(
             invalid(format!("these are {} statements; send one at a time", more + 1))
         }
     }
+}
+
+/// The tokenizer takes the `<>-` of `n<>-1` for one operator.
+fn split_sign(whole: TokenWithSpan) -> impl Iterator<Item = TokenWithSpan> {
+    let comparison = match &whole.token {
+        Token::CustomBinaryOperator(text) => {
+            [Token::Neq, Token::Gt, Token::GtEq].into_iter().find(|it| format!("{it}-") == *text)
+        }
+        _ => None,
+    };
+    let sign = comparison.is_some().then_some(Token::Minus);
+    std::iter::once(comparison.unwrap_or(whole.token))
+        .chain(sign)
+        .map(move |token| TokenWithSpan::new(token, whole.span))
 }
 
 /// Visits a statement, also inside `EXPLAIN`. Returns the value with which the visitor stopped.

@@ -1,16 +1,16 @@
 //! `IN` with NULL. DataFusion returns false instead of NULL for a subquery, and drops a NULL when it combines two lists.
 
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
-use datafusion::common::{DFSchema, ScalarValue, plan_err};
+use super::copies::CopyBudget;
+use super::subqueries::subquery_of;
+use crate::functions::opaque;
+use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr::{InList, InSubquery};
 use datafusion::logical_expr::{
-    BinaryExpr, Expr, ExprSchemable, LogicalPlanBuilder, Operator, exists, lit, when,
+    BinaryExpr, Expr, ExprSchemable, LogicalPlanBuilder, Operator, binary_expr, exists, lit, when,
 };
 use std::sync::Arc;
-
-/// A corrected subquery occurs three times, so nested ones grow quickly.
-const COPIED_OPERATORS_MAX: usize = 1_000;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum ConditionPlace {
@@ -21,93 +21,104 @@ pub(super) enum ConditionPlace {
     Value,
 }
 
-/// Corrects the expressions of one plan.
-#[derive(Default)]
-pub(super) struct NullsInLists {
-    copied_operators: usize,
-}
-
-impl NullsInLists {
-    pub(super) fn correct(
-        &mut self,
-        expression: Expr,
-        place: ConditionPlace,
-        schema: &DFSchema,
-    ) -> Result<Transformed<Expr>> {
-        use ConditionPlace::{Conjunct, Disjunct, Value};
-        let inner = match &expression {
-            Expr::BinaryExpr(BinaryExpr { op: Operator::And, .. }) => place,
-            Expr::BinaryExpr(BinaryExpr { op: Operator::Or, .. }) if place != Value => Disjunct,
-            // The optimizer turns this into `NOT IN`.
-            Expr::Not(inner) if place == Conjunct && matches!(**inner, Expr::InSubquery(_)) => {
-                Conjunct
+pub(super) fn correct(
+    expression: Expr,
+    place: ConditionPlace,
+    schema: &DFSchema,
+    copies: &mut CopyBudget,
+) -> Result<Transformed<Expr>> {
+    use ConditionPlace::{Conjunct, Disjunct, Value};
+    let inner = match &expression {
+        Expr::BinaryExpr(BinaryExpr { op: Operator::And, .. }) => place,
+        Expr::BinaryExpr(BinaryExpr { op: Operator::Or, .. }) if place != Value => Disjunct,
+        // The optimizer turns this into `NOT IN`.
+        Expr::Not(inner)
+            if place == Conjunct
+                && matches!(&**inner, Expr::InSubquery(test) if fits_anti_join(test)) =>
+        {
+            Conjunct
+        }
+        _ => Value,
+    };
+    let null_matters = |is_negated| place == Value || (is_negated && place == Disjunct);
+    expression.map_children(|child| correct(child, inner, schema, copies))?.transform_data(
+        |expression| match expression {
+            Expr::InList(list) => {
+                let has_unknown_item =
+                    (list.negated || place == Value) && list.list.iter().any(is_null);
+                let has_unknown_value =
+                    null_matters(list.negated) && list.expr.nullable(schema).unwrap_or(true);
+                Ok(correct_list(list, has_unknown_item || has_unknown_value))
             }
-            _ => Value,
-        };
-        expression.map_children(|child| self.correct(child, inner, schema))?.transform_data(
-            |expression| match expression {
-                Expr::InList(list)
-                    if (list.negated || place == Value) && list.list.iter().any(is_null) =>
-                {
-                    Ok(Transformed::yes(without_null(list)))
-                }
-                Expr::InSubquery(test) if place == Value || (test.negated && place == Disjunct) => {
-                    self.with_null_check(test, schema)
-                }
-                other => Ok(Transformed::no(other)),
-            },
-        )
-    }
-
-    fn with_null_check(
-        &mut self,
-        test: InSubquery,
-        schema: &DFSchema,
-    ) -> Result<Transformed<Expr>> {
-        let (value, rows, is_negated) =
-            (Expr::clone(&test.expr), Arc::clone(&test.subquery.subquery), test.negated);
-        let item = match &rows.schema().columns()[..] {
-            [item]
-                if rows.schema().field(0).is_nullable()
-                    || value.nullable(schema).unwrap_or(true) =>
+            Expr::InSubquery(test)
+                if null_matters(test.negated) || (test.negated && !fits_anti_join(&test)) =>
             {
-                Expr::Column(item.clone())
+                with_null_check(test, schema, copies)
             }
-            _ => return Ok(Transformed::no(Expr::InSubquery(test))),
-        };
-        let mut count = || {
-            self.copied_operators += 1;
-            match self.copied_operators <= COPIED_OPERATORS_MAX {
-                true => Ok(TreeNodeRecursion::Continue),
-                false => plan_err!("the query has too many NOT IN (SELECT …); use NOT EXISTS"),
-            }
-        };
-        value.apply(|_| count())?;
-        rows.apply_with_subqueries(|_| count())?;
-        let has_row = |condition: Expr| -> Result<Expr> {
-            Ok(exists(Arc::new(
-                LogicalPlanBuilder::from(Arc::clone(&rows))
-                    .filter(condition)?
-                    .limit(0, Some(1))?
-                    .build()?,
-            )))
-        };
-        let is_unknown = has_row(item.is_null())?.or(value.is_null().and(has_row(lit(true))?));
-        let is_found = Expr::InSubquery(InSubquery { negated: false, ..test });
-        when(is_found, lit(!is_negated))
-            .when(is_unknown, unknown())
-            .otherwise(lit(is_negated))
-            .map(Transformed::yes)
+            other => Ok(Transformed::no(other)),
+        },
+    )
+}
+
+/// DataFusion combines two lists for the same value as if they were sets of constants, and nothing were NULL.
+fn correct_list(mut list: InList, may_be_unknown: bool) -> Transformed<Expr> {
+    let has_column = |item: &Expr| item.any_column_refs() || item.contains_outer();
+    let has_subquery =
+        |item: &Expr| item.exists(|part| Ok(subquery_of(part).is_some())).unwrap_or(true);
+    match &list.list[..] {
+        // An equality can be the key of a join.
+        [item] if has_column(item) => {
+            let operator = if list.negated { Operator::NotEq } else { Operator::Eq };
+            Transformed::yes(binary_expr(*list.expr, operator, list.list.remove(0)))
+        }
+        // The optimizer turns this into `IN (SELECT …)`.
+        [Expr::ScalarSubquery(_)] => Transformed::no(Expr::InList(list)),
+        items
+            if may_be_unknown
+                || items.iter().any(|item| has_column(item) || has_subquery(item)) =>
+        {
+            Transformed::yes(opaque(Expr::InList(list)))
+        }
+        _ => Transformed::no(Expr::InList(list)),
     }
 }
 
-fn without_null(mut list: InList) -> Expr {
-    list.list.retain(|item| !is_null(item));
-    match (list.list.is_empty(), list.negated) {
-        (true, _) => unknown(),
-        (false, true) => Expr::InList(list).and(unknown()),
-        (false, false) => Expr::InList(list).or(unknown()),
-    }
+/// The null-aware anti join needs exactly one key, and no other condition.
+fn fits_anti_join(test: &InSubquery) -> bool {
+    test.expr.any_column_refs() && test.subquery.outer_ref_columns.is_empty()
+}
+
+fn with_null_check(
+    test: InSubquery,
+    schema: &DFSchema,
+    copies: &mut CopyBudget,
+) -> Result<Transformed<Expr>> {
+    let (rows, is_negated) = (Arc::clone(&test.subquery.subquery), test.negated);
+    let item = match &rows.schema().columns()[..] {
+        [item]
+            if rows.schema().field(0).is_nullable()
+                || test.expr.nullable(schema).unwrap_or(true) =>
+        {
+            Expr::Column(item.clone())
+        }
+        _ => return Ok(Transformed::no(Expr::InSubquery(test))),
+    };
+    let value = copies.copy(&test.expr)?;
+    copies.count_plan(&rows)?;
+    let has_row = |condition: Expr| -> Result<Expr> {
+        Ok(exists(Arc::new(
+            LogicalPlanBuilder::from(Arc::clone(&rows))
+                .filter(condition)?
+                .limit(0, Some(1))?
+                .build()?,
+        )))
+    };
+    let is_unknown = has_row(item.is_null())?.or(value.is_null().and(has_row(lit(true))?));
+    let is_found = Expr::InSubquery(InSubquery { negated: false, ..test });
+    when(is_found, lit(!is_negated))
+        .when(is_unknown, lit(ScalarValue::Boolean(None)))
+        .otherwise(lit(is_negated))
+        .map(Transformed::yes)
 }
 
 fn is_null(item: &Expr) -> bool {
@@ -115,8 +126,4 @@ fn is_null(item: &Expr) -> bool {
         Expr::Cast(cast) => is_null(&cast.expr),
         _ => item.as_literal().is_some_and(ScalarValue::is_null),
     }
-}
-
-fn unknown() -> Expr {
-    lit(ScalarValue::Boolean(None))
 }

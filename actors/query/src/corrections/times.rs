@@ -1,5 +1,6 @@
 //! Dates with intervals, times in text constants, and the patterns of `to_char`.
 
+use super::copies::CopyBudget;
 use datafusion::arrow::datatypes::{DataType, TimeUnit};
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{DFSchema, ScalarValue, plan_err};
@@ -7,6 +8,7 @@ use datafusion::error::Result;
 use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawBinaryExpr};
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, Operator, cast, lit};
 use datafusion::sql::sqlparser::ast::BinaryOperator;
+use pyralog_columns::UTC;
 
 const NANOSECONDS_PER_DAY: i64 = 86_400_000_000_000;
 /// DataFusion compares a time and a text in nanoseconds, which cover only these years.
@@ -65,10 +67,11 @@ pub(super) fn correct(expression: Expr, schema: &DFSchema) -> Result<Transformed
         }
         Expr::Cast(cast) => Some(cast.field.data_type().clone()),
         Expr::Between(between) => between.expr.get_type(schema).ok(),
+        Expr::InList(list) => list.expr.get_type(schema).ok(),
         Expr::BinaryExpr(BinaryExpr { left, op: Eq | NotEq | Lt | LtEq | Gt | GtEq, right }) => {
-            match (text(left), text(right)) {
-                (Some(_), None) => right.get_type(schema).ok(),
-                (None, Some(_)) => left.get_type(schema).ok(),
+            match [left, right].map(|side| text(side).or(far_time(side))) {
+                [Some(_), None] => right.get_type(schema).ok(),
+                [None, Some(_)] => left.get_type(schema).ok(),
                 _ => None,
             }
         }
@@ -78,25 +81,54 @@ pub(super) fn correct(expression: Expr, schema: &DFSchema) -> Result<Transformed
         return Ok(Transformed::no(expression));
     };
     expression.map_children(|side| {
-        Ok(match text(&side).and_then(|time| readable_time(time, &wanted)) {
-            Some(time) => Transformed::yes(time),
-            None => Transformed::no(side),
+        Ok(match far_time(&side) {
+            Some(time) => Transformed::yes(cast(
+                with_seconds(time).unwrap_or_else(|| lit(time)),
+                wanted.clone(),
+            )),
+            None => text(&side)
+                .and_then(with_seconds)
+                .map_or_else(|| Transformed::no(side), Transformed::yes),
         })
     })
 }
 
-/// `None` if DataFusion can read the text as it is.
-fn readable_time(time: &str, wanted: &DataType) -> Option<Expr> {
-    let is_far = !NANOSECOND_YEARS.contains(&time.get(..4)?.parse().ok()?);
-    let completed = time
-        .split_at_checked("2024-01-31 12:30".len())
-        .filter(|(minute, rest)| minute.as_bytes()[13] == b':' && !rest.starts_with(':'))
-        .map(|(minute, zone)| lit(format!("{minute}:00{zone}")));
-    if is_far {
-        Some(cast(completed.unwrap_or_else(|| lit(time)), wanted.clone()))
-    } else {
-        completed
+/// `BETWEEN` gives both bounds the same unit. Two comparisons can each have their own.
+pub(super) fn split_far_range(
+    expression: Expr,
+    copies: &mut CopyBudget,
+) -> Result<Transformed<Expr>> {
+    match expression {
+        Expr::Between(range) if far_time(&range.low).or(far_time(&range.high)).is_some() => {
+            let is_within =
+                copies.copy(&range.expr)?.gt_eq(*range.low).and(range.expr.lt_eq(*range.high));
+            Ok(Transformed::yes(if range.negated { !is_within } else { is_within }))
+        }
+        other => Ok(Transformed::no(other)),
     }
+}
+
+/// The text of a constant date or time that lies outside of `NANOSECOND_YEARS`.
+fn far_time(constant: &Expr) -> Option<&str> {
+    if let Expr::Cast(cast) = constant {
+        return far_time(&cast.expr).filter(|time| match cast.field.data_type() {
+            DataType::Timestamp(TimeUnit::Nanosecond, zone) => {
+                matches!(zone.as_deref(), None | Some(UTC))
+            }
+            DataType::Date32 => time.len() == "9999-12-31".len(),
+            _ => false,
+        });
+    }
+    let time = text(constant)?;
+    let year = time.get(..5)?.strip_suffix('-')?.parse().ok()?;
+    (!NANOSECOND_YEARS.contains(&year)).then_some(time)
+}
+
+/// DataFusion cannot read a time that ends with its minute. `None` for all other texts.
+fn with_seconds(time: &str) -> Option<Expr> {
+    time.split_at_checked("2024-01-31 12:30".len())
+        .filter(|(minute, rest)| minute.as_bytes()[13] == b':' && !rest.starts_with(':'))
+        .map(|(minute, zone)| lit(format!("{minute}:00{zone}")))
 }
 
 /// `to_char` would return such a pattern unchanged.

@@ -4,6 +4,7 @@ use super::ALL_TRUE;
 use super::arithmetic::{CheckedArithmetic, Operation};
 use super::function_memory::FunctionMemory;
 use super::guarded::GuardedFunction;
+use super::opaque::Opaque;
 use super::substring::Substring;
 use super::text::Concatenation;
 use super::time_zones::LocalTimeInZone;
@@ -23,6 +24,7 @@ pub(crate) enum PortableFunction {
     Arithmetic { operations: Vec<Operation>, data_type: String },
     LocalTimeInZone { from: String, to: String, is_compared: bool },
     AllTrue,
+    Opaque,
 }
 
 /// Fails if the function could have another result on another node. `common` has the functions of all nodes.
@@ -41,6 +43,8 @@ pub(crate) fn to_portable(function: &ScalarUDF, common: &TaskContext) -> Result<
         Ok(PortableFunction::Concatenation)
     } else if inner.is::<Substring>() {
         Ok(PortableFunction::Substring)
+    } else if inner.is::<Opaque>() {
+        Ok(PortableFunction::Opaque)
     } else if function == &**ALL_TRUE {
         Ok(PortableFunction::AllTrue)
     } else if is_registered && function.signature().volatility != Volatility::Volatile {
@@ -61,6 +65,7 @@ pub(crate) fn from_portable(
         PortableFunction::AllTrue => return Ok(Arc::clone(&ALL_TRUE)),
         PortableFunction::Concatenation => Concatenation::new().into(),
         PortableFunction::Substring => Substring::new().into(),
+        PortableFunction::Opaque => Opaque::new().into(),
         PortableFunction::Arithmetic { operations, data_type } => {
             CheckedArithmetic::new(operations, data_type.parse()?, String::new()).into()
         }

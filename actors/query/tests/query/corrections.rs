@@ -39,8 +39,63 @@ async fn null_makes_a_membership_unknown() {
         ("SELECT n FROM a WHERE NOT (n IN (SELECT n FROM b))", ""),
         ("SELECT n FROM a WHERE n NOT IN (1, NULL) AND n IN (1, 2)", ""),
         ("SELECT DISTINCT n IN (1, NULL) FROM a", "NULL true"),
+        ("SELECT count(*) FROM a WHERE 7 NOT IN (SELECT n FROM b)", "0"),
+        ("SELECT n FROM a WHERE n NOT IN (SELECT n FROM b WHERE b.n = a.n)", "3 NULL NULL"),
+        ("SELECT n FROM a WHERE NOT n IN (SELECT n FROM b WHERE b.n >= a.n)", "3 NULL NULL"),
+        ("SELECT count(*) FROM a WHERE n NOT IN (1, 2) OR n NOT IN (3, 4)", "5"),
+        ("SELECT n FROM a WHERE n IN (2, 3) AND n IN (4 - n, 9)", "2"),
     ])
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn comparisons_see_casts_and_null_fields() {
+    check(&[
+        ("SELECT n FROM a WHERE (n + 0.21)::DECIMAL(9, 2)::INT = 3", "3"),
+        ("SELECT count(*) FROM a WHERE try_cast(n * 20000 AS SMALLINT) > 1", "3"),
+        ("SELECT count(*) FROM a GROUP BY ROLLUP (try_cast(n AS INT), NOT (n, 1) < (2, 1)) HAVING count(*) > 3", "7"),
+        ("SELECT count(*) FROM a JOIN b ON try_cast(a.n AS INT) = try_cast(b.n AS INT)", "5"),
+        ("SELECT DISTINCT grouping(try_cast(n AS INT), n IN (1, 2)) FROM a GROUP BY ROLLUP (try_cast(n AS INT), n IN (1, 2))", "0 1 3"),
+        ("SELECT count(*) FROM a WHERE (n, 1) < (3, 1)", "4"),
+        ("SELECT n FROM a WHERE (1, n) >= (1, 2)", "2 3"),
+        ("SELECT n FROM a WHERE (n, 1) <> (1, 1)", "2 3"),
+        ("SELECT count(*) FROM a WHERE n<>-1 AND n>-1 AND '[1]' ->> 0 = '1'", "5"),
+    ])
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_correlated_aggregate_has_a_row_without_input() {
+    check(&[
+        ("SELECT n FROM a WHERE 0 IN (SELECT count(*) FROM b WHERE b.n = a.n)", "3 NULL NULL"),
+        ("SELECT count(*) FROM a WHERE EXISTS (SELECT max(n) FROM b WHERE b.n = a.n)", "7"),
+        (
+            "SELECT n FROM a WHERE EXISTS (SELECT 1 FROM b WHERE b.n = a.n HAVING count(*) < a.n)",
+            "3",
+        ),
+        (
+            "SELECT n FROM a WHERE n IN (SELECT max(n) FROM b WHERE b.n = a.n HAVING count(*) > 1)",
+            "2",
+        ),
+        ("SELECT n FROM a WHERE 1 NOT IN (SELECT max(n) FROM b WHERE b.n = a.n)", "2"),
+        ("SELECT (SELECT count(*) FROM b WHERE b.n::BOOLEAN = (a.n = 2)) FROM a WHERE n > 1", "0 3"),
+        ("SELECT count(*) FROM a WHERE EXISTS (SELECT 1 FROM b WHERE b.n::BOOLEAN = (a.n = 2) HAVING count(*) > 0)", "1"),
+    ])
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn forms_without_a_correction_are_refused() {
+    let node = Node::start().await;
+    let nested =
+        (0..12).fold("n > 1".to_owned(), |inner, _| format!("(1, ({inner})::INT, 1) < (1, 1, 1)"));
+    for (condition, cause) in [
+        ("EXISTS (SELECT 1 FROM b WHERE b.n = a.n OFFSET 1)", "OFFSET"),
+        (&nested, "nests too many"),
+    ] {
+        let error = node.error(&format!("{TABLES} SELECT n FROM a WHERE {condition}")).await;
+        assert!(error.message.contains(cause), "{error}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -52,11 +107,36 @@ async fn times_keep_their_parts() {
         ("SELECT TIMESTAMP '2024-01-01 12:30'", "2024-01-01T12:30:00"),
         ("SELECT n FROM a WHERE to_timestamp_millis(n * 60000) >= '1970-01-01 00:03'", "3"),
         ("SELECT count(*) FROM a WHERE to_timestamp_millis(n) < '9999-12-31'", "5"),
+        ("SELECT count(*) FROM a WHERE to_timestamp_millis(n) < DATE '9999-12-31'", "5"),
+        ("SELECT count(*) FROM a WHERE to_timestamp_millis(n) < TIMESTAMP '9999-12-31 23:59'", "5"),
+        ("SELECT n FROM a WHERE to_timestamp_millis(n * 60000) BETWEEN '1970-01-01 00:03' AND '9999-12-31'", "3"),
+        ("SELECT n FROM a WHERE to_timestamp_millis(n * 60000) IN ('1970-01-01 00:03')", "3"),
     ])
     .await;
     let node = Node::start().await;
     for pattern in ["'YYYY-MM'", "'YYYY-MM'::VARCHAR"] {
         let error = node.error(&format!("SELECT to_char(now(), {pattern})")).await;
         assert!(error.message.contains("strftime"), "{error}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_constant_beside_a_decimal_keeps_its_digits() {
+    let node = Node::start().await;
+    let log = node.create("t", 1, "p DECIMAL(12, 2)").await;
+    node.append_values(log, 0, &[r#"{"p": 4321.07}"#, r#"{"p": -1234567.89}"#]).await;
+    for (condition, count) in [
+        ("p = 4321.07", "1"),
+        ("4321.07 < p", "0"),
+        ("p > 4321.069", "1"),
+        ("p BETWEEN -1234567.89 AND 4321.07", "2"),
+        ("p IN (4321.07, -1234567.89, 0.5, 7)", "2"),
+        ("p = 4321.07::DECIMAL(38, 18)", "1"),
+    ] {
+        assert_eq!(
+            node.rows(&format!("SELECT count(*) FROM t WHERE {condition}")).await,
+            [count],
+            "{condition}"
+        );
     }
 }

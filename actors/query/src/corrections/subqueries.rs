@@ -1,0 +1,124 @@
+//! Subqueries that use the outer row. DataFusion turns them into joins, and moves their conditions above operators
+//! whose results depend on them.
+
+use super::copies::CopyBudget;
+use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::{DFSchema, plan_err};
+use datafusion::error::Result;
+use datafusion::logical_expr::{
+    Distinct, Expr, FetchType, Limit, LogicalPlan, LogicalPlanBuilder, SkipType, Subquery, lit,
+    scalar_subquery,
+};
+use std::sync::Arc;
+
+pub(super) fn subquery_of(expression: &Expr) -> Option<&Subquery> {
+    match expression {
+        Expr::Exists(test) => Some(&test.subquery),
+        Expr::InSubquery(test) => Some(&test.subquery),
+        Expr::SetComparison(test) => Some(&test.subquery),
+        Expr::ScalarSubquery(subquery) => Some(subquery),
+        _ => None,
+    }
+}
+
+/// An aggregate without `GROUP BY` has a row even if its input has none. DataFusion knows that only in scalar
+/// subqueries, so `IN` and `EXISTS` use those.
+pub(super) fn correct(
+    expression: Expr,
+    outer: &DFSchema,
+    copies: &mut CopyBudget,
+) -> Result<Transformed<Expr>> {
+    let (subquery, value, is_negated) = match &expression {
+        Expr::Exists(test) => (&test.subquery.subquery, None, test.negated),
+        Expr::InSubquery(test) => (&test.subquery.subquery, Some(&test.expr), test.negated),
+        _ => return Ok(Transformed::no(expression)),
+    };
+    if !is_correlated(subquery) {
+        return Ok(Transformed::no(expression));
+    }
+    let has_offset = |plan: &LogicalPlan| matches!(plan, LogicalPlan::Limit(limit) if skips_rows(limit) && is_correlated(plan));
+    if subquery.exists(|plan| Ok(has_offset(plan)))? {
+        return plan_err!(
+            "a subquery that uses the outer row cannot have OFFSET; compare its count(*) instead"
+        );
+    }
+    let Some(row) = (RowBuilder { outer, copies }).build(subquery)? else {
+        return Ok(Transformed::no(expression));
+    };
+    let test = match (value, &row.columns[..]) {
+        (None, _) => row.exists,
+        (Some(value), [item]) => row.exists.and(Expr::clone(value).eq(item.clone())),
+        _ => return Ok(Transformed::no(expression)),
+    };
+    Ok(Transformed::yes(if is_negated { !test } else { test }))
+}
+
+fn is_correlated(plan: &LogicalPlan) -> bool {
+    !plan.all_out_ref_exprs().is_empty()
+}
+
+fn skips_rows(limit: &Limit) -> bool {
+    !matches!(limit.get_skip_type(), Ok(SkipType::Literal(0)))
+}
+
+/// The only row of a subquery, as expressions of the outer query.
+struct AggregateRow {
+    columns: Vec<Expr>,
+    exists: Expr,
+}
+
+struct RowBuilder<'a> {
+    outer: &'a DFSchema,
+    copies: &'a mut CopyBudget,
+}
+
+impl RowBuilder<'_> {
+    /// `None` unless the rows of the plan come from one correlated aggregate without `GROUP BY`.
+    fn build(&mut self, plan: &LogicalPlan) -> Result<Option<AggregateRow>> {
+        let [input] = plan.inputs()[..] else { return Ok(None) };
+        if matches!(plan, LogicalPlan::Aggregate(aggregate) if aggregate.group_expr.is_empty())
+            && is_correlated(input)
+        {
+            let select = |column| {
+                let value =
+                    LogicalPlanBuilder::from(plan.clone()).project([Expr::Column(column)])?;
+                Ok(scalar_subquery(Arc::new(value.build()?)))
+            };
+            let columns = plan.schema().columns().into_iter().map(select).collect::<Result<_>>()?;
+            return Ok(Some(AggregateRow { columns, exists: lit(true) }));
+        }
+        let Some(mut row) = self.build(input)? else { return Ok(None) };
+        let mut inline = |expression| self.inline(expression, input.schema(), &row.columns);
+        match plan {
+            LogicalPlan::Projection(projection) => {
+                row.columns = projection.expr.iter().map(inline).collect::<Result<_>>()?;
+            }
+            LogicalPlan::Filter(filter) => {
+                row.exists = row.exists.and(inline(&filter.predicate)?.is_true())
+            }
+            LogicalPlan::Limit(limit)
+                if matches!(limit.get_fetch_type()?, FetchType::Literal(None | Some(1..))) => {}
+            LogicalPlan::SubqueryAlias(_)
+            | LogicalPlan::Sort(_)
+            | LogicalPlan::Distinct(Distinct::All(_)) => {}
+            _ => return Ok(None),
+        }
+        Ok(Some(row))
+    }
+
+    /// Replaces the columns of `input` by their `values`.
+    fn inline(&mut self, expression: &Expr, input: &DFSchema, values: &[Expr]) -> Result<Expr> {
+        let inlined = expression.clone().transform_up(|part| {
+            Ok(Transformed::yes(match part {
+                Expr::Column(column) => {
+                    self.copies.copy(&values[input.index_of_column(&column)?])?
+                }
+                Expr::OuterReferenceColumn(_, column) if self.outer.has_column(&column) => {
+                    Expr::Column(column)
+                }
+                other => other.unalias(),
+            }))
+        });
+        Ok(inlined?.data)
+    }
+}
