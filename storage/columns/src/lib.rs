@@ -24,5 +24,5 @@ pub use file::{
     stored_columns,
 };
 pub use iceberg::{IcebergDataFile, IcebergSnapshot};
-pub use table::{SystemColumn, UTC, table_schema, with_text_views};
+pub use table::{SystemColumn, UTC, has_text_views, table_schema, with_text_views};
 pub use warnings::{QueryWarnings, Tally, WarningSubject};

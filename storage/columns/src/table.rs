@@ -115,6 +115,11 @@ fn data_type(kind: ColumnKind) -> DataType {
     }
 }
 
+/// True if a column has Arrow's views for text.
+pub fn has_text_views(columns: &Schema) -> bool {
+    columns.fields().iter().any(|field| *field.data_type() == DataType::Utf8View)
+}
+
 /// The same columns, with Arrow's views for text. Decoders and files return either form.
 pub fn with_text_views(columns: &Schema) -> SchemaRef {
     let fields = columns.fields().iter().map(|field| match field.data_type() {

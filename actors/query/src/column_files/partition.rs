@@ -4,7 +4,7 @@ use super::coverage::{FILE_BYTES_MAX, PlannedFile, first_gap, plan_file, without
 use super::{ColumnFile, ColumnFiles, FileList, is_uploaded};
 use crate::QuerySettings;
 use crate::counters::AtomicQueryCounters;
-use crate::errors::ErrorTranslator;
+use crate::errors::{ErrorTranslator, external};
 use crate::predicate::TimeBounds;
 use crate::ranges::OffsetRange;
 use crate::scan::{PartitionScanExec, ScanContext};
@@ -294,19 +294,19 @@ impl PartitionFiles {
         let range = OffsetRange { partition: self.id.partition.0, from, to, epoch: epoch.0 };
         let mut batches = PartitionScanExec::new(scan, vec![vec![range]]).execute(0, context)?;
 
-        let failed = |error| DataFusionError::External(Box::new(error));
-        let mut writer = ColumnFileWriter::new(schema, group_rows, warnings).map_err(failed)?;
+        let mut writer = ColumnFileWriter::new(schema, group_rows, warnings).map_err(external)?;
         let is_full = to - from == settings.offsets_max;
         let mut name =
             ColumnFileName { from, to, rows: 0, epoch, fingerprint, checksum: 0, is_full };
         let high = || self.node.shen.records().watermarks(self.id).ok().map(|marks| marks.high);
+        let processors = available_parallelism().map_or(1, |count| count.get() as u32);
         let (first_high, mut resumed) = (high(), Instant::now());
         while let Some(batch) = batches.try_next().await? {
             if high() != first_high {
-                sleep(pause_after(resumed.elapsed())).await;
+                sleep(pause_after(resumed.elapsed(), processors)).await;
             }
             resumed = Instant::now();
-            let end = writer.push(&batch).map_err(failed)?;
+            let end = writer.push(&batch).map_err(external)?;
             name.rows += batch.num_rows() as u64;
             let is_large = writer.bytes() as u64 >= FILE_BYTES_MAX
                 || counters.snapshot().bytes_read >= RECORD_BYTES_MAX;
@@ -315,7 +315,7 @@ impl PartitionFiles {
                 break;
             }
         }
-        let (bytes, checksum) = writer.finish().map_err(failed)?;
+        let (bytes, checksum) = writer.finish().map_err(external)?;
         Ok((ColumnFileName { checksum, ..name }, bytes))
     }
 
@@ -347,7 +347,6 @@ impl PartitionFiles {
 }
 
 /// A low priority is not enough: a busy thread also slows the other thread of its core.
-fn pause_after(work: Duration) -> Duration {
-    let processors = available_parallelism().map_or(1, |count| count.get() as u32);
+fn pause_after(work: Duration, processors: u32) -> Duration {
     (work * PROCESSOR_SHARE_DIVISOR / processors).saturating_sub(work).min(PAUSE_MAX)
 }

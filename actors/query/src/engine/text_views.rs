@@ -1,7 +1,7 @@
-//! Makes filters and aggregates over column files faster. The types of their results stay.
+//! Makes filters, aggregates and top rows over column files faster. The types of their results stay.
 //!
 //! Arrow's views hold a short text in place, so it is neither copied from the dictionary of the file nor compared
-//! byte by byte. But a view keeps a whole page in memory. So views end at the first operator that reduces the rows.
+//! byte by byte. But a view keeps a whole page in memory. So only operators that reduce the rows get views.
 
 use crate::functions::ALL_TRUE;
 use crate::scan::GroupFilter;
@@ -19,6 +19,9 @@ use datafusion::logical_expr::{
 };
 use pyralog_columns::with_text_views;
 use std::sync::Arc;
+
+/// The rows of a sort must fit into one batch. DataFusion would cast several batches in parallel, and lose their order.
+const TOP_ROWS_MAX: usize = 4_096;
 
 /// `plan` must be optimized.
 pub(super) fn apply(plan: LogicalPlan) -> Result<LogicalPlan> {
@@ -41,7 +44,7 @@ fn reduces_rows(plan: &LogicalPlan) -> bool {
         LogicalPlan::Aggregate(aggregate) => {
             !matches!(aggregate.group_expr[..], [Expr::GroupingSet(_), ..])
         }
-        // A sort is left out: DataFusion may run a cast above it in parallel, and lose the order.
+        LogicalPlan::Sort(sort) => sort.fetch.is_some_and(|rows| rows <= TOP_ROWS_MAX),
         LogicalPlan::Filter(_) => true,
         _ => false,
     }

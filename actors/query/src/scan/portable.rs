@@ -5,7 +5,6 @@ use crate::engine::EngineContext;
 use crate::errors::external;
 use crate::predicate::TimeBounds;
 use crate::ranges::OffsetRange;
-use datafusion::arrow::datatypes::DataType;
 use datafusion::common::exec_err;
 use datafusion::error::Result;
 use datafusion::execution::TaskContext;
@@ -13,7 +12,7 @@ use datafusion_proto::physical_plan::PhysicalExtensionCodec;
 use datafusion_proto::physical_plan::from_proto::parse_physical_expr;
 use datafusion_proto::physical_plan::to_proto::serialize_physical_expr;
 use prost::Message;
-use pyralog_columns::{table_schema, with_text_views};
+use pyralog_columns::{has_text_views, table_schema, with_text_views};
 use pyralog_model::{ClusterBug, Isolation, LogNumber, Schema};
 use pyralog_shen::HiddenBatches;
 use serde::{Deserialize, Serialize};
@@ -57,11 +56,7 @@ impl PartitionScanExec {
             isolation: work.shen.records().isolation(),
             hidden: work.hidden.clone(),
             may_read_files: work.files.is_some(),
-            has_text_views: work
-                .schema
-                .fields()
-                .iter()
-                .any(|field| *field.data_type() == DataType::Utf8View),
+            has_text_views: has_text_views(&work.schema),
             filter: filter.map(|filter| filter.encode_to_vec()),
         })
     }

@@ -132,3 +132,17 @@ async fn deleted_records_and_compaction_remove_files() {
     assert_eq!(pair.nodes[0].measured("SELECT sum(n) FROM t").await.1.column_rows_read, 0);
     until(|| pair.files().is_empty()).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn top_rows_keep_their_order_in_several_batches() {
+    let node = Node::with_column_files().await;
+    node.append_numbers(node.create("t", 1, "n INTEGER, pad TEXT").await, 0, 12_000, 1_000).await;
+    for (rows, has_views) in [(4_096, true), (8_200, false)] {
+        let sql = format!("SELECT n, pad FROM t ORDER BY n DESC LIMIT {rows}");
+        let plan = node.rows(&format!("EXPLAIN {sql}")).await.concat();
+        assert_eq!(plan.contains("CAST(pad"), has_views, "{plan}");
+        for _ in 0..10 {
+            assert!(node.rows(&sql).await[0].starts_with("11999"), "{plan}");
+        }
+    }
+}

@@ -2,7 +2,7 @@
 
 use super::stored_types::{convert, stored_position};
 use super::{ColumnFileName, GROUPS_KEY, RowGroupFacts, TRAILER_BYTES, damaged};
-use crate::{QueryWarnings, SystemColumn, Tally, WarningSubject, with_text_views};
+use crate::{QueryWarnings, SystemColumn, Tally, WarningSubject, has_text_views, with_text_views};
 use arrow::array::{ArrayRef, AsArray, RecordBatch, RecordBatchOptions};
 use arrow::datatypes::{DataType, Int64Type, SchemaRef};
 use bytes::{Buf, Bytes};
@@ -232,7 +232,7 @@ impl RowGroupRead<'_> {
         columns: &[usize],
     ) -> Result<ParquetRecordBatchReaderBuilder<FetchedChunks>, ParquetError> {
         let mut parquet = self.footer.parquet.clone();
-        if self.schema.fields().iter().any(|field| *field.data_type() == DataType::Utf8View) {
+        if has_text_views(&self.schema) {
             let options = ArrowReaderOptions::new().with_schema(with_text_views(parquet.schema()));
             parquet = ArrowReaderMetadata::try_new(Arc::clone(parquet.metadata()), options)?;
         }
