@@ -6,7 +6,8 @@
     bin/package/build.py --out FOLDER        # default: target/package
 
 Each package contains the program, its documentation, completions for bash, zsh and fish,
-and manual pages. The Debian package also has systemd units. Each package names the oldest glibc that the program runs with: for older systems, build on one.
+manual pages, a dashboard and alert rules. The Debian package also has systemd units.
+Each package names the oldest glibc that the program runs with: for older systems, build on one.
 Needs Python 3.9; the Debian package needs dpkg-deb.
 """
 
@@ -77,6 +78,9 @@ def lay_out(program: Path, prefix: Path) -> None:
     for name in ["LICENSE", "README.md", "CHANGELOG.md", "ARCHITECTURE.md"]:
         shutil.copy(REPOSITORY / name, documents / name)
     shutil.copytree(REPOSITORY / "docs", documents / "docs")
+    licenses = REPOSITORY / "actors/http/console/dist/licenses.txt"
+    shutil.copy(licenses, documents / "console-licenses.txt")
+    shutil.copytree(HERE / "monitoring", prefix / "share" / "pyralog" / "monitoring")
 
 
 def files_below(folder: Path) -> list[Path]:

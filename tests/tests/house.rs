@@ -40,7 +40,7 @@ fn collect(folder: &Path, ending: &str, found: &mut Vec<SourceFile>) {
         fs::read_dir(folder).unwrap_or_else(|error| panic!("{}: {error}", folder.display()))
     {
         let path = entry.unwrap().path();
-        if path.is_dir() {
+        if path.is_dir() && !path.ends_with("node_modules") {
             collect(&path, ending, found);
         } else if path.to_string_lossy().ends_with(ending) {
             let text = fs::read_to_string(&path)

@@ -2,6 +2,7 @@
 //! This crate names no actor, so a change of the server does not rebuild the client.
 
 mod access;
+mod activity;
 mod actor;
 mod backup;
 mod cluster;
@@ -26,6 +27,7 @@ pub use access::{
     ChangeRulesRequest, ChangedUser, LoginDescription, PasswordRequest, QuotaList, RuleList,
     TOKEN_TTL_MS, TOKEN_TTL_MS_MAX, TokenRequest, TokenResponse, UserList, UserQuota, UserSummary,
 };
+pub use activity::{ActivityResponse, MoveDescription, NodeActivity, NodeWithActivity};
 pub use actor::{NamedActorList, NamedActorSummary};
 pub use backup::{
     BackupList, BackupResponse, BackupSummary, ClusterBackupDescription, DiscardBackupRequest,
@@ -75,6 +77,7 @@ pub use program_status::{
 pub use readiness::Readiness;
 pub use record::{
     AppendedPartition, ConsumedRecord, JsonHeader, ProduceProgress, ProduceRecord, ProduceSummary,
+    RecordPage,
 };
 pub use sql::{SqlColumn, SqlFormat, SqlLine, SqlRequest, SqlSummary};
 pub use status::{LaneLease, ObeliskEndpointStatus, StatusResponse};

@@ -88,3 +88,20 @@ pub struct AppendedPartition {
     /// The guarantee of the acknowledgement, such as `synced`.
     pub durability: String,
 }
+
+/// The response of `GET /v1/logs/{name}/page`.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct RecordPage {
+    /// They have no headers, and only the first KiB of each key and value.
+    pub records: Vec<ConsumedRecord>,
+    /// The value of `before` for the previous page.
+    pub start: String,
+    /// The value of `from` for the next page.
+    pub end: String,
+    /// The number of offsets before the page.
+    pub offsets_before: u64,
+    /// The number of offsets after the page.
+    pub offsets_after: u64,
+    /// The number of further offsets that wait for the end of an open transaction.
+    pub offsets_pending: u64,
+}

@@ -4,12 +4,17 @@ pub mod messages;
 
 use crate::context::HttpContext;
 use crate::error::HttpError;
-use crate::request::JsonBody;
+use crate::groups::forward;
+use crate::request::{JsonBody, QueryParameters};
 use axum::Json;
 use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
 use pyralog_api::KillRequest;
-use pyralog_behaviour::{SupervisionTree, TreeNode};
+use pyralog_behaviour::SupervisionTree;
 use pyralog_model::ErrorCode;
+use pyralog_shen::ForwardedRequest;
+use serde::Deserialize;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -19,9 +24,35 @@ pub const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time for a response to leave the process before the HTTP server itself is killed.
 const KILL_DELAY: Duration = Duration::from_millis(50);
 
+#[derive(Deserialize)]
+pub struct TreeQuery {
+    /// The name of a Pyramid. The default is this node.
+    node: Option<String>,
+}
+
 /// `GET /v1/actors`.
-pub async fn tree(context: HttpContext) -> Result<Json<TreeNode>, HttpError> {
-    Ok(Json(supervision_tree(&context)?.snapshot(SNAPSHOT_TIMEOUT).await))
+pub async fn tree(
+    context: HttpContext,
+    QueryParameters(query): QueryParameters<TreeQuery>,
+) -> Result<Response, HttpError> {
+    let Some(name) = query.node.filter(|name| *name != context.node_info.name) else {
+        return Ok(
+            Json(supervision_tree(&context)?.snapshot(SNAPSHOT_TIMEOUT).await).into_response()
+        );
+    };
+    let directory = context.pharaoh.hub().directory();
+    let node = directory.pyramids().find(|node| node.name.0 == name);
+    let unknown = || {
+        HttpError::invalid(format!(
+            "'{name}' is no Pyramid, or runs an earlier release; use `pyralog actors --server` with its address"
+        ))
+    };
+    let (shen, node) = context.shen.as_ref().zip(node).ok_or_else(unknown)?;
+    let request =
+        ForwardedRequest { method: "GET".into(), path: "/v1/actors".into(), body: Bytes::new() };
+    let response = forward(shen, node.number, request).await?;
+    // An earlier release does not serve this path to other nodes.
+    if response.status() == StatusCode::NOT_FOUND { Err(unknown()) } else { Ok(response) }
 }
 
 /// `POST /v1/debug/kill`.

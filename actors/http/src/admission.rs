@@ -4,7 +4,7 @@ use crate::connections::HttpClient;
 use crate::context::HttpContext;
 use crate::error::HttpError;
 use crate::limits::hold_slot;
-use crate::web_origin;
+use crate::{console, web_origin};
 use axum::Extension;
 use axum::extract::{Request, State};
 use axum::http::HeaderMap;
@@ -58,6 +58,10 @@ pub async fn admit(
             request.headers(),
             &context.node_info.http_hosts,
         )?;
+    }
+    if console::has_path(request.uri().path()) {
+        request.extensions_mut().insert(Caller::default());
+        return Ok(next.run(request).await);
     }
     let caller = login(&context.access, &client.info, request.headers()).await?;
     client.has_login.store(true, Ordering::Relaxed);

@@ -1,6 +1,7 @@
 //! `GET /v1/cluster`: all nodes and partitions of the cluster, as this node sees them.
 //! The paths below it have the feature level, the settings and the planner.
 
+pub mod activity;
 mod warnings;
 
 use crate::backups;

@@ -6,6 +6,7 @@
 //! - `admission`: logs a request in, and checks the permission of its route. `context`: what handlers get.
 //! - `request`, `error`: how requests are decoded, and how errors are encoded.
 //! - `limits`, `connections`: what a single client can use.
+//! - `console`: the files of the web console.
 //! - `web_origin`: keeps web pages of other sites from using the API.
 
 mod admission;
@@ -21,6 +22,7 @@ mod web_origin;
 mod actors;
 mod backups;
 mod cluster;
+mod console;
 mod counters;
 mod groups;
 mod health;

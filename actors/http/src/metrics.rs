@@ -6,6 +6,7 @@ mod replicas;
 mod requests;
 mod tier;
 
+pub use lag::total_lag;
 pub use requests::{RequestSeries, RouteMetrics, measure};
 
 use crate::actors::SNAPSHOT_TIMEOUT;
@@ -19,8 +20,14 @@ use pyralog_groups::Transactions;
 use pyralog_model::PartitionId;
 use pyralog_pharaoh::{DirectoryCopyState, ObeliskRequest, ObeliskResponse};
 use std::fmt::{Display, Write};
+use std::str::FromStr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// A disk that hangs must not delay the other metrics.
+const DISK_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// `GET /metrics`.
 pub async fn metrics(context: HttpContext) -> Response {
@@ -31,6 +38,10 @@ pub async fn metrics(context: HttpContext) -> Response {
         write_own_obelisk(&context, &mut page).await;
     }
     write_partitions(&context, &mut page);
+    if let Some(bytes) = free_bytes(&context).await {
+        let help = "Free bytes on the disk of the data directory.";
+        page.metrics(&[("pyralog_disk_free_bytes", "gauge", help, &bytes)]);
+    }
     replicas::write_replicas(&context, &mut page).await;
     lag::write_group_lags(&context, &mut page).await;
     write_transactions(&context, &mut page).await;
@@ -40,6 +51,12 @@ pub async fn metrics(context: HttpContext) -> Response {
     context.route_metrics.write(&mut page);
     (context.additional_metrics)(&mut page);
     ([(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], page.0).into_response()
+}
+
+/// `None` on an Obelisk, and if the disk does not answer.
+pub async fn free_bytes(context: &HttpContext) -> Option<u64> {
+    let space = timeout(DISK_TIMEOUT, context.shen.as_ref()?.view().storage_space()).await;
+    Some(space.ok()?.ok()?.free_bytes)
 }
 
 #[rustfmt::skip]
@@ -171,6 +188,12 @@ impl PrometheusPage {
             self.family(name, kind, help);
             self.value(name, &[], value);
         }
+    }
+
+    /// The value of a metric without labels, or zero if the page lacks it.
+    pub(crate) fn read<T: FromStr + Default>(&self, name: &str) -> T {
+        let value = self.0.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+        value.and_then(|value| value.parse().ok()).unwrap_or_default()
     }
 
     /// Writes the head of a metric.

@@ -5,11 +5,14 @@ mod batch_collector;
 mod consume;
 mod find;
 mod line_reader;
+mod page;
+mod page_source;
 mod produce;
 mod read_query;
 
 pub use consume::consume;
 pub use find::find;
+pub use page::page;
 pub use produce::produce;
 pub use read_query::offset_at_time;
 

@@ -4,7 +4,7 @@ use crate::admission::{Permission, admit, check_permission};
 use crate::context::HttpContext;
 use crate::error::HttpError;
 use crate::{
-    actors, backups, cluster, counters, groups, health, ids, leases, logs, metrics, nodes,
+    actors, backups, cluster, console, counters, groups, health, ids, leases, logs, metrics, nodes,
     obelisks, programs, records, rules, sql, status, triggers, users,
 };
 use axum::extract::DefaultBodyLimit;
@@ -32,12 +32,15 @@ fn routes(context: &HttpContext) -> Vec<Route> {
     let reset_offsets = forwarded(post(groups::reset_offsets))
         .route_layer(from_fn_with_state(context.clone(), groups::check_log_of_reset));
     vec![
+        ("/", get(console::file), Public),
+        ("/console/{file}", get(console::file), Public),
         ("/livez", get(health::live), Public),
         ("/readyz", get(health::ready), Public),
         ("/startupz", get(health::started), Public),
         ("/metrics", get(metrics::metrics), OnCluster(Describe)),
         ("/v1/status", get(status::status), OnCluster(Describe)),
         ("/v1/cluster", get(cluster::describe), OnCluster(Describe)),
+        ("/v1/cluster/activity", get(cluster::activity::of_cluster), OnCluster(Describe)),
         ("/v1/cluster/level", post(cluster::raise_level), OnCluster(Alter)),
         ("/v1/cluster/planner", get(cluster::planner), OnCluster(Describe)),
         ("/v1/cluster/settings", get(cluster::settings), OnCluster(Describe)),
@@ -59,6 +62,7 @@ fn routes(context: &HttpContext) -> Vec<Route> {
         ("/v1/logs/{name}", delete(logs::delete), OnName(Delete, Log)),
         ("/v1/logs/{name}/records", get(records::consume), OnName(Read, Log)),
         ("/v1/logs/{name}/records", post(records::produce), OnName(Write, Log)),
+        ("/v1/logs/{name}/page", get(records::page), OnName(Read, Log)),
         ("/v1/logs/{name}/keys/", get(records::find), OnName(Read, Log)),
         ("/v1/logs/{name}/keys/{*key}", get(records::find), OnName(Read, Log)),
         ("/v1/logs/{name}/backup/verify", post(backups::verify), OnCluster(Alter)),
@@ -144,6 +148,8 @@ pub fn peer_router(mut context: HttpContext) -> Router {
         .route("/v1/groups/{name}", get(groups::describe).delete(groups::delete))
         .route("/v1/groups/{name}/offsets", post(groups::reset_offsets))
         .route("/v1/nodes/{name}/recover", post(nodes::recover))
+        .route("/v1/actors", get(actors::tree))
+        .route(cluster::activity::PEER_PATH, get(cluster::activity::for_peer))
         .layer(Extension(Caller::node()))
         .with_state(context)
 }

@@ -304,6 +304,7 @@ fn dispatch(cli: Cli) -> Result<(), Failure> {
                         random_ports,
                         log_format,
                         tier_url: flags.tier_url,
+                        demo,
                     })
                 }
             }

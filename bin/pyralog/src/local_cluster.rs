@@ -65,7 +65,7 @@ impl LocalCluster {
         let nodes = nodes.into_iter().map(NodeProcess::start).collect::<Result<_, _>>()?;
         let mut cluster = LocalCluster { nodes, control };
         let outcome = tokio::select! {
-            outcome = cluster.serve() => outcome,
+            outcome = cluster.serve(options.demo) => outcome,
             _ = signals.next() => Ok(()),
         };
         systemd::notify_stopping();
@@ -73,11 +73,14 @@ impl LocalCluster {
         outcome
     }
 
-    async fn serve(&mut self) -> Result<(), Failure> {
+    async fn serve(&mut self, demo: bool) -> Result<(), Failure> {
         for node in &mut self.nodes {
             node.wait_until_ready(READY_TIMEOUT).await?;
         }
         self.wait_until_connected().await?;
+        if demo {
+            crate::demo::load(self.first_pyramid().http.parse().map_err(Failure::failed)?).await;
+        }
         self.print_greeting()?;
         systemd::notify_ready().await;
         let mut exit_checks = tokio::time::interval(EXIT_CHECK_INTERVAL);
@@ -105,6 +108,14 @@ impl LocalCluster {
         Ok(())
     }
 
+    fn first_pyramid(&self) -> &LocalNode {
+        self.nodes
+            .iter()
+            .map(NodeProcess::node)
+            .find(|node| node.kafka.is_some())
+            .expect("there is a Pyramid")
+    }
+
     fn print_greeting(&self) -> Result<(), Failure> {
         let rows = self.nodes.iter().map(|node| node.node().row(node.id()));
         output::print_line(output::table(LocalNode::HEAD, &[], rows))?;
@@ -113,8 +124,10 @@ impl LocalCluster {
         let list = format!("kcat -b {} -L", last.kafka.as_deref().unwrap_or_default());
         let sql = last.sql.as_deref().unwrap_or_default();
         let kill = format!("pyralog dev kill {pyramid}");
+        let console = &self.first_pyramid().http;
         output::print_line(format!(
             "\nEach node logs to a file such as\n  {log}\n\n\
+             Open the console in a browser:\n  http://{console}/\n\n\
              Try in another terminal:\n\
              \x20 {:30} # all nodes, and which are up\n\
              \x20 pyralog log create rides --partitions 6\n\

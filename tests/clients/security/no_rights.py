@@ -37,6 +37,8 @@ PROGRAM = """
 (defn report [] 1)
 """
 PROBES = {"/livez", "/readyz", "/startupz"}
+# The files of the console need no login. No file is called "target".
+CONSOLE = {"/": 200, "/console/{file}": 404}
 FOR_ANY_LOGIN = {"/v1/ids", "/v1/login", "/v1/tokens", "/v1/transactions", "/v1/sql"}
 LISTS = {
     "/v1/logs",
@@ -155,6 +157,12 @@ def try_routes(cluster: Cluster, host: str) -> None:
 
     for method, route in routes():
         what = f"{method} {route} on {host}"
+        if route in CONSOLE:
+            equal(
+                answer("", method, route, "target")[0],
+                501 if host == cluster.obelisk.host else CONSOLE[route],
+            )
+            continue
         equal(
             (what, answer("", method, route, "target")[0]), (what, 200 if route in PROBES else 401)
         )

@@ -31,6 +31,14 @@ pub async fn write_group_lags(context: &HttpContext, page: &mut PrometheusPage) 
     write_lags(&lags, is_complete, page);
 }
 
+/// The sum of these lags. `None` if some are missing.
+pub async fn total_lag(context: &HttpContext) -> Option<u64> {
+    let mut lags = Vec::new();
+    let is_complete =
+        collect_lags(context.groups.as_ref()?, context.shen.as_ref()?, &mut lags).await;
+    is_complete.then(|| lags.iter().map(|series| series.lag).sum())
+}
+
 /// An offset that a group has committed.
 struct CommittedOffset {
     group: String,

@@ -19,6 +19,8 @@ pub struct LocalClusterOptions {
     pub log_format: Option<LogFormat>,
     /// The bucket of the Pyramids, if the flag is given.
     pub tier_url: Option<String>,
+    /// Load the example data.
+    pub demo: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -166,6 +168,7 @@ mod tests {
             random_ports: true,
             log_format: None,
             tier_url: None,
+            demo: false,
         };
         let nodes = plan_nodes(&options, Path::new("/d")).unwrap();
         let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();

@@ -170,7 +170,8 @@ fn greeting(parameters: &RunParameters, node: &Pyralog, cluster: ClusterId) -> S
         let server = if is_default { String::new() } else { format!(" --server http://{http}") };
         let _ = write!(
             text,
-            "Try in another terminal:\n\
+            "Open the console in a browser:\n  http://{http}/\n\n\
+             Try in another terminal:\n\
              \x20 pyralog log create greetings --partitions 4{server}\n\
              \x20 echo 'hello' | pyralog produce greetings{server}\n\
              \x20 pyralog consume greetings --until-end{server}\n\

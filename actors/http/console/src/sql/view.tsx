@@ -1,0 +1,159 @@
+// The SQL view. A shared address fills the editor, but runs nothing.
+
+import type { EditorView } from "@codemirror/view";
+import type { VNode } from "preact";
+import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { change, parameter } from "../address";
+import { ONCE, usePolled } from "../api/polling";
+import { cellText, DOWNLOADED, type QueryResult, runQuery } from "../api/queries";
+import { ApiError, toApiError } from "../api/requests";
+import { download } from "../parts/download";
+import { Card, Page } from "../parts/layout";
+import { Empty, Failure } from "../parts/states";
+import { toCsv } from "../text/csv";
+import { count, sentence, size, visible, whole } from "../text/format";
+import { Editor, type SqlTable } from "./editor";
+import { recentQueries, rememberQuery } from "./history";
+import { ResultChart, ResultTable } from "./result";
+
+const TABLES =
+  "SELECT table_schema, table_name, array_agg(column_name) FROM information_schema.columns GROUP BY 1, 2";
+
+interface Outcome extends QueryResult {
+  query: string;
+}
+
+async function loadTables(signal: AbortSignal): Promise<SqlTable[]> {
+  const { rows } = await runQuery<[string, string, unknown]>(TABLES, signal, DOWNLOADED);
+  return rows.map(([schema, name, columns]) => ({ schema, name, columns: JSON.parse(cellText(columns)) }));
+}
+
+async function downloadCsv(outcome: Outcome, signal: AbortSignal): Promise<void> {
+  const all = outcome.done ? outcome : await runQuery(outcome.query, signal, DOWNLOADED);
+  if (!all.done) {
+    throw new ApiError(
+      "too-large",
+      `a download has at most ${whole(DOWNLOADED.rows)} rows and ${size(DOWNLOADED.characters)}; for more, use \`pyralog sql -o csv\``,
+    );
+  }
+  download("result.csv", toCsv(all));
+}
+
+function Result({ outcome, onDownload }: { outcome: Outcome; onDownload: () => void }): VNode {
+  const { rows, done } = outcome;
+  const isChart = parameter("as") === "chart";
+  const actions = (
+    <>
+      <small>
+        {done
+          ? `${count(rows.length, "row")} in ${whole(done.elapsed_ms)} ms`
+          : `Only the first ${count(rows.length, "row")}. The download runs the query again.`}
+      </small>
+      <div class="choice">
+        <button type="button" aria-pressed={!isChart} onClick={() => change({ as: undefined })}>
+          Table
+        </button>
+        <button type="button" aria-pressed={isChart} onClick={() => change({ as: "chart" })}>
+          Chart
+        </button>
+      </div>
+      <button type="button" onClick={onDownload}>
+        Download CSV
+      </button>
+    </>
+  );
+  return (
+    <Card title="Result" actions={actions}>
+      {done?.warnings?.map((text) => (
+        <p key={text} class="notice warning">
+          {visible(sentence(text), Infinity)}
+        </p>
+      ))}
+      {isChart ? <ResultChart {...outcome} /> : <ResultTable {...outcome} />}
+    </Card>
+  );
+}
+
+export function SqlView({ user }: { user: string }): VNode {
+  const editor = useRef<EditorView>(null);
+  const tables = usePolled(TABLES, loadTables, ONCE).data ?? [];
+  const [outcome, setOutcome] = useState<Outcome>();
+  const [{ running, error }, setWork] = useState<{ running?: AbortController; error?: ApiError }>({});
+  const text = (): string => editor.current?.state.doc.toString() ?? "";
+  const fill = (query: string): void => {
+    if (query === text()) return;
+    running?.abort();
+    setOutcome(undefined);
+    editor.current?.dispatch({ changes: { from: 0, to: text().length, insert: query } });
+  };
+  const shared = parameter("query") ?? "";
+  const sent = useRef<string>(null);
+  useLayoutEffect(() => {
+    // After a run, the address follows the editor. The user may have typed more since.
+    if (shared !== sent.current) fill(shared);
+    sent.current = null;
+  }, [shared]);
+  // The node cancels a query when its connection ends.
+  useEffect(() => () => running?.abort(), [running]);
+  const start = (work: (signal: AbortSignal) => Promise<void>): void => {
+    const own = new AbortController();
+    const end = (failure?: ApiError): void =>
+      setWork((now) => (now.running === own ? { error: failure } : now));
+    running?.abort();
+    setWork({ running: own });
+    work(own.signal).then(
+      () => end(),
+      (cause) =>
+        end(own.signal.aborted ? new ApiError("cancelled", "the query was cancelled") : toApiError(cause)),
+    );
+  };
+  const run = (): void =>
+    start(async (signal) => {
+      const query = text();
+      setOutcome(undefined);
+      sent.current = query;
+      change({ query });
+      if (query.trim()) rememberQuery(user, query);
+      setOutcome({ ...(await runQuery(query, signal)), query });
+    });
+  const recent = recentQueries(user);
+  return (
+    <Page title="SQL">
+      <div class="split">
+        <div class="card">
+          <Editor view={editor} tables={tables} onRun={run} />
+          <footer>
+            <span role="status">
+              {running ? "Running…" : "Ctrl+Enter runs the query. Ctrl+Space completes a name."}
+            </span>
+            {running && (
+              <button type="button" onClick={() => running.abort()}>
+                Cancel
+              </button>
+            )}
+            <button type="button" class="primary" onClick={run}>
+              Run
+            </button>
+          </footer>
+        </div>
+        <Card title="History">
+          <div class="history">
+            {recent.map((query) => (
+              <button type="button" key={query} class="bare cut mono" onClick={() => fill(query)}>
+                {visible(query)}
+              </button>
+            ))}
+            {!recent.length && <Empty text="Your queries appear here." />}
+          </div>
+        </Card>
+      </div>
+      <Failure error={error} />
+      {outcome && (
+        <Result outcome={outcome} onDownload={() => start((signal) => downloadCsv(outcome, signal))} />
+      )}
+      {!outcome && !running && !error && (
+        <Empty text="Every log is a table. `SHOW TABLES` lists them, and `DESCRIBE name` shows the columns of one." />
+      )}
+    </Page>
+  );
+}

@@ -1,0 +1,105 @@
+//! Reads the records of one partition for a page, forwards or backwards.
+
+use super::consume::consumed_record;
+use bytes::Bytes;
+use pyralog_api::{ConsumedRecord, Decimal};
+use pyralog_model::{ApiError, Offset, PartitionId};
+use pyralog_shen::{Shen, VisibleRecord};
+use std::collections::VecDeque;
+use std::ops::Range;
+
+/// A page has only the beginning of each key and value.
+const PREVIEW_BYTES: usize = 1_024;
+const SLICE_BYTES: usize = 32 << 10;
+
+pub struct PageSource {
+    id: PartitionId,
+    is_backward: bool,
+    wanted: Range<u64>,
+    unread: Range<u64>,
+    /// Records that are read and not taken, in the order of the page.
+    waiting: VecDeque<ConsumedRecord>,
+}
+
+impl PageSource {
+    pub fn new(id: PartitionId, wanted: Range<u64>, is_backward: bool) -> PageSource {
+        PageSource { id, is_backward, unread: wanted.clone(), wanted, waiting: VecDeque::new() }
+    }
+
+    /// The source with the lowest rank has the next record of the page. `None` if no record waits.
+    pub fn rank(&self) -> Option<i128> {
+        let time = i128::from(self.waiting.front()?.timestamp);
+        Some(if self.is_backward { -time } else { time })
+    }
+
+    pub fn take(&mut self) -> Option<ConsumedRecord> {
+        self.waiting.pop_front()
+    }
+
+    /// The offsets whose records were all taken.
+    pub fn covered(&self) -> Range<u64> {
+        let next = self.waiting.front().map(|record| record.offset);
+        match self.is_backward {
+            true => next.map_or(self.unread.end, |next| next + 1)..self.wanted.end,
+            false => self.wanted.start..next.unwrap_or(self.unread.start),
+        }
+    }
+
+    /// If no record waits, reads up to `count` records.
+    pub async fn fill(&mut self, shen: &Shen, count: usize) -> Result<(), ApiError> {
+        // Compaction and transactions leave gaps, so the width of the last `count` records must be searched.
+        let mut width = count as u64;
+        while self.waiting.is_empty() && !self.unread.is_empty() && count > 0 {
+            if !self.is_backward {
+                self.waiting = read(shen, self.id, &mut self.unread, count).await?.into();
+                continue;
+            }
+            let start = self.unread.end.saturating_sub(width).max(self.unread.start);
+            let mut window = start..self.unread.end;
+            let found = read(shen, self.id, &mut window, count).await?;
+            if window.is_empty() {
+                self.waiting = found.into_iter().rev().collect();
+                (self.unread.end, width) = (start, width.saturating_mul(2));
+            } else {
+                width = (width / 4).max(count as u64);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Reads up to `count` records, and removes their offsets from the start of `range`.
+async fn read(
+    shen: &Shen,
+    id: PartitionId,
+    range: &mut Range<u64>,
+    count: usize,
+) -> Result<Vec<ConsumedRecord>, ApiError> {
+    let mut records = Vec::new();
+    while records.len() < count && !range.is_empty() {
+        let reader =
+            shen.records().reader_of_committed(id, Offset(range.start), SLICE_BYTES).await?;
+        let mut reader = reader.until(Offset(range.end));
+        while records.len() < count
+            && let Some(VisibleRecord { offset, scarab_id, mut record }) = reader.next_record()?
+        {
+            record.key.iter_mut().chain(&mut record.value).for_each(shorten);
+            record.headers.clear();
+            records.push(consumed_record(
+                id.partition.0,
+                offset,
+                scarab_id.map(|id| Decimal(id.0)),
+                &record,
+            ));
+        }
+        range.start = reader.position().0.min(range.end);
+    }
+    Ok(records)
+}
+
+/// A text stays a text.
+fn shorten(bytes: &mut Bytes) {
+    bytes.truncate(
+        str::from_utf8(bytes).map_or(PREVIEW_BYTES, |text| text.floor_char_boundary(PREVIEW_BYTES)),
+    );
+}

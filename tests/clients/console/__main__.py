@@ -1,0 +1,20 @@
+"""Runs the web console in headless Chromium, against real nodes.
+
+PYTHONPATH=tests/clients python -m console BINARY [SCENARIO …]
+"""
+
+from scenario.runner import Suite
+
+from . import failover, logins, markup, monitoring, pages, tour
+
+SCENARIOS = {
+    "tour": tour.each_view_does_its_job,
+    "failover": failover.the_page_shows_a_failover,
+    "markup": markup.text_stays_text,
+    "logins": logins.users_see_what_they_may,
+    "pages": pages.pages_have_each_record_once,
+    "monitoring": monitoring.dashboard_and_alerts_use_real_metrics,
+}
+
+if __name__ == "__main__":
+    Suite("console", __doc__, SCENARIOS, {}).main()
