@@ -13,18 +13,23 @@ use std::sync::Arc;
 pub(super) fn project(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let LogicalPlan::Aggregate(aggregate) = &plan else { return Ok(Transformed::no(plan)) };
     let LogicalPlan::Filter(filter) = &*aggregate.input else { return Ok(Transformed::no(plan)) };
-    let mut conditions = split_conjunction_owned(filter.predicate.clone());
+    // The other conditions come first, because they may exclude rows whose key cannot be computed.
+    let (mut correlated, others): (Vec<_>, _) = split_conjunction_owned(filter.predicate.clone())
+        .into_iter()
+        .partition(Expr::contains_outer);
     let mut keys = Vec::new();
-    for key in conditions.iter_mut().filter_map(computed_key) {
+    for key in correlated.iter_mut().filter_map(computed_key) {
         let name = format!("__correlation_key_{}", keys.len());
         keys.push(std::mem::replace(key, ident(&name)).alias(name));
     }
     if keys.is_empty() {
         return Ok(Transformed::no(plan));
     }
+    let all = |conditions: Vec<Expr>| conjunction(conditions).unwrap_or_else(|| lit(true));
     let input = LogicalPlanBuilder::from(Arc::clone(&filter.input))
+        .filter(all(others))?
         .project(filter.input.schema().iter().map(Expr::from).chain(keys))?
-        .filter(conjunction(conditions).unwrap_or_else(|| lit(true)))?
+        .filter(all(correlated))?
         .build()?;
     let keyed = Aggregate::try_new(
         Arc::new(input),
