@@ -4,6 +4,7 @@ import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from traceback import extract_tb
 
 from nodes import TIMEOUT_S
 from playwright.sync_api import Locator, Page, expect, sync_playwright
@@ -34,8 +35,10 @@ def open_console(address: str) -> Iterator[Page]:
         try:
             yield page
         except Exception as error:
-            error.add_note(f"{page.url} {faults}\n{page.inner_text('body')!r:.3000}")
-            raise
+            # The report has few lines, and Playwright's message lists the whole page.
+            steps = [frame.line for frame in extract_tb(error.__traceback__)[1:4]]
+            report = f"{steps}\n{error!s:.300}\n{page.url} {faults}\n{page.inner_text('body')!r}"
+            raise AssertionError(report) from None
         equal(faults, [])
 
 

@@ -95,7 +95,7 @@ def main(site: Site, seconds: float) -> None:
     print("10,000 partitions")
     cluster = Cluster(site, None, 3)
     Log(cluster, "events").create({}, partitions=10_000)
-    measure(cluster, ["", "logs/events/partitions", "groups/readers", "actors"], seconds)
+    measure(cluster, ["", "logs", "logs/events?follow=1", "groups/readers", "actors"], seconds)
     cluster.destroy()
     print("a busy log")
     cluster, stop = Cluster(site, None, 3), Event()

@@ -96,7 +96,9 @@ export function Records({ log }: { log: LogSummary }): VNode {
     const added = await request<RecordPage>(address({ from: earlier.end }), { signal });
     return { ...added, records: [...added.records, ...earlier.records].slice(0, PAGE_RECORDS) };
   };
-  const polled = usePolled(first + follows, load, () => (follows ? FOLLOW_PAUSE_MS : null));
+  const polled = usePolled(first + follows, load, (page) =>
+    follows || (page.offsets_pending && !page.records.length) ? FOLLOW_PAUSE_MS : null,
+  );
   // The offsets in an address belong to a fixed range of partitions. Following also takes new partitions.
   const show = (range: Parameters): void =>
     go(

@@ -111,7 +111,7 @@ export function* findings(
       node,
       troubled.filter((replica) => replica.node === node.name),
     );
-  for (const error of backup?.errors ?? [])
+  for (const error of backup?.errors.slice(0, 1) ?? [])
     yield ["warning", `The backup fails: ${error}. See \`pyralog backup status\`.`];
   if (backup?.partitions_restoring)
     yield ["warning", `The restore of ${count(backup.partitions_restoring, "partition")} is running.`];

@@ -13,6 +13,9 @@ interface Titled {
 export function Page({ title, parent, actions, children }: Titled & { parent?: string }): VNode {
   useEffect(() => {
     document.title = `${visible(title)} · Pyralog`;
+    // The element that had the focus may have left with the previous view.
+    if (document.activeElement === document.body)
+      document.querySelector("main")?.focus({ preventScroll: true });
   }, [title]);
   return (
     <>
