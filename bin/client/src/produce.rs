@@ -2,6 +2,7 @@
 //!
 //! - `input`: decompresses the input and converts it to UTF-8. `lines`, `csv` and `json` read
 //!   records from it.
+//! - `spelling` and `json_value` convert a field of a CSV file to JSON. `infer` infers a schema.
 //! - `input_warnings`: counts values that SQL will not show as they are in the input.
 //! - `chunk_reader` reads records on a blocking thread. `upload` sends them from the async
 //!   runtime. A bounded queue connects the two.
@@ -12,14 +13,17 @@ mod acknowledged_rows;
 mod arguments;
 mod chunk_reader;
 mod csv;
+mod infer;
 mod input;
 mod input_warnings;
 mod json;
+mod json_value;
 mod lines;
 mod progress;
 mod record;
 mod report;
 mod rewind_reader;
+mod spelling;
 mod target_log;
 mod upload;
 
@@ -105,11 +109,14 @@ fn records(
             skip_rows: arguments.skip_rows,
             nulls: arguments.nulls.clone(),
             key: arguments.key.clone(),
+            spelling: arguments.spelling,
         };
         return Ok(Box::new(CsvRecords::open(input, options, bytes_max)?));
     }
     if arguments.json.is_some() {
-        return Ok(Box::new(JsonRecords::open(input, arguments.key.clone(), bytes_max)?));
+        let mut records = JsonRecords::open(input, arguments.key.clone(), bytes_max)?;
+        records.skip_rows = arguments.skip_rows;
+        return Ok(Box::new(records));
     }
     let separator = arguments.key_separator.as_deref().unwrap_or_default();
     Ok(Box::new(LineRecords::new(input, separator, bytes_max)))
@@ -141,6 +148,7 @@ async fn prepare(
     if let Some(schema) = &schema {
         records.use_schema(schema);
     }
+    records.ambiguities().iter().for_each(|note| output::print_note(note));
     if arguments.strict {
         blocking(|| {
             let mut again = records_again(arguments)?;

@@ -1,5 +1,6 @@
 //! Arguments of `pyralog produce`.
 
+use super::spelling::Spelling;
 use crate::flags::{OutputFlag, ServerFlags};
 use clap::Args;
 use encoding_rs::Encoding;
@@ -49,6 +50,8 @@ pub struct ProduceArguments {
     /// Skip this many lines before the header, such as a title
     #[arg(long, value_name = "N", requires = "csv", conflicts_with = "json")]
     pub skip_lines: Option<u64>,
+    #[command(flatten)]
+    pub spelling: Spelling,
     /// Encoding of the input, such as windows-1252 [default: UTF-8, or according to the byte-order
     /// mark]
     #[arg(long, value_name = "NAME", value_parser = parse_encoding)]
@@ -63,7 +66,7 @@ pub struct ProduceArguments {
     #[arg(long, value_name = "COLUMNS", requires = "create", allow_hyphen_values = true)]
     pub schema: Option<String>,
     /// Infer the schema of a new log from the first 1,000 rows, or from all rows with --strict
-    #[arg(long, requires_all = ["create", "csv"], conflicts_with_all = ["schema", "json"])]
+    #[arg(long, requires = "create", conflicts_with = "schema")]
     pub infer_schema: bool,
     /// Check the whole file first, and append nothing if a value does not match the schema
     #[arg(long, requires = "document")]
@@ -104,13 +107,18 @@ impl ProduceArguments {
             ("--delimiter", self.delimiter.is_some()),
             ("--quote", self.quote.is_some()),
             ("--skip-lines", self.skip_lines.is_some()),
-            ("--infer-schema", self.infer_schema),
+            ("--decimal", self.spelling.decimal.is_some()),
+            ("--date-order", self.spelling.date_order.is_some()),
         ];
         let file = self.file.display();
         if let (None, Some((flag, _))) = (&self.csv, for_csv.iter().find(|(_, given)| *given)) {
             return Err(format!("{flag} needs --csv; write --csv {file}"));
         }
-        let for_documents = [("--key", self.key.is_some()), ("--strict", self.strict)];
+        let for_documents = [
+            ("--key", self.key.is_some()),
+            ("--strict", self.strict),
+            ("--infer-schema", self.infer_schema),
+        ];
         let is_document = self.csv.is_some() || self.json.is_some();
         if let (false, Some((flag, _))) = (is_document, for_documents.iter().find(|(_, g)| *g)) {
             return Err(format!(

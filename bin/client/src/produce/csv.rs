@@ -2,7 +2,6 @@
 //!
 //! - `dialect` detects separators and line ends. `reader` splits rows into fields.
 //! - `header` reads the column names and matches them with the schema of the log.
-//! - `json_value` converts a field to JSON. `infer` infers a schema from fields.
 //!
 //! The schema of the log decides which fields become numbers. Without a schema their spelling
 //! decides. Empty fields and the given null texts become null. The reader is not based on the
@@ -10,24 +9,19 @@
 
 mod dialect;
 mod header;
-mod infer;
-mod json_value;
 mod reader;
 
+use super::infer::{self, ColumnSamples, SAMPLE_BYTES, SAMPLE_ROWS};
 use super::input::check_format;
 use super::input_warnings::InputWarnings;
+use super::json_value;
 use super::record::{InferredSchema, InputError, InputRecord, RecordSource};
 use super::rewind_reader::BufferedInput;
+use super::spelling::{DecimalMark, SpelledField, Spelling, is_numeric};
 use header::CsvColumn;
-use infer::ColumnSamples;
-use pyralog_model::Schema;
+use pyralog_model::{ColumnKind, Schema};
 use reader::{CsvReader, CsvRow, RowResult};
 use std::collections::VecDeque;
-
-/// A schema is inferred from at most this many rows …
-const SAMPLE_ROWS: usize = 1_000;
-/// … and this many bytes.
-const SAMPLE_BYTES: usize = 8 * 1024 * 1024;
 
 /// Options for reading delimited text.
 #[derive(Debug, Clone, Default)]
@@ -45,6 +39,7 @@ pub struct CsvOptions {
     pub nulls: Vec<String>,
     /// Name of the key column.
     pub key: Option<String>,
+    pub spelling: Spelling,
 }
 
 /// Reads records from delimited text.
@@ -56,6 +51,7 @@ pub struct CsvRecords<R> {
     columns: Vec<CsvColumn>,
     key: Option<usize>,
     null_texts: Vec<Vec<u8>>,
+    spelling: Spelling,
     skip_rows: u64,
     warnings: InputWarnings,
     row_bytes_max: usize,
@@ -88,6 +84,7 @@ impl<R: BufferedInput> CsvRecords<R> {
             columns,
             key,
             null_texts: options.nulls.into_iter().map(String::into_bytes).collect(),
+            spelling: options.spelling,
             skip_rows: options.skip_rows,
             warnings: InputWarnings::default(),
             row_bytes_max,
@@ -149,7 +146,11 @@ impl<R: BufferedInput> CsvRecords<R> {
         for (index, samples) in samples.iter_mut().enumerate() {
             let field = row.field(index).filter(|field| !self.is_null(field));
             if let Some(text) = field.and_then(|field| std::str::from_utf8(field).ok()) {
-                samples.add(text, row.line);
+                match self.spelling.read(text, None) {
+                    SpelledField::Unchanged => samples.add(text, row.line),
+                    SpelledField::Converted(standard) => samples.add(&standard, row.line),
+                    SpelledField::WrongMark => samples.add_text(text, row.line),
+                }
             }
         }
     }
@@ -195,6 +196,27 @@ impl<R: BufferedInput> RecordSource for CsvRecords<R> {
             .collect()
     }
 
+    fn ambiguities(&self) -> Vec<String> {
+        let of_column = |(index, column): (usize, &CsvColumn)| {
+            let fields = self.sample().filter_map(|row| Some((row.field(index)?, row.line)));
+            let fields =
+                fields.filter_map(|(field, line)| Some((str::from_utf8(field).ok()?, line)));
+            let mut with_point =
+                fields.filter(|(it, _)| it.contains('.') && json_value::is_number(it));
+            let (field, line) = with_point.next()?;
+            let other = DecimalMark::Comma.number(field)?;
+            let is_ambiguous = self.spelling.decimal.is_none()
+                && column.in_schema.as_ref().is_none_or(|(_, column)| is_numeric(column.kind))
+                && with_point.all(|(field, _)| DecimalMark::Comma.number(field).is_some());
+            is_ambiguous.then(|| format!(
+                "{} is ambiguous: '{field}' (line {line}) is read with a decimal point, and not as \
+                 {other}; choose --decimal point or --decimal comma",
+                column.name()
+            ))
+        };
+        self.columns.iter().enumerate().filter_map(of_column).collect()
+    }
+
     fn next_record(&mut self, record: &mut InputRecord) -> Result<bool, InputError> {
         if !self.read()? {
             return Ok(false);
@@ -232,11 +254,21 @@ impl<R: BufferedInput> RecordSource for CsvRecords<R> {
             };
             let start = record.value.len();
             let in_schema = column.in_schema.as_ref();
-            json_value::write_json(
-                text,
-                in_schema.map(|(_, column)| column.kind),
-                &mut record.value,
-            );
+            let (kind, value) = (in_schema.map(|(_, column)| column.kind), &mut record.value);
+            match self.spelling.read(text, kind) {
+                SpelledField::Unchanged => json_value::write_json(text, kind, value),
+                SpelledField::Converted(standard) => json_value::write_json(&standard, kind, value),
+                SpelledField::WrongMark if kind.is_none() => {
+                    json_value::write_json(text, Some(ColumnKind::Text), value)
+                }
+                SpelledField::WrongMark => {
+                    let name = column.name();
+                    let reason = format!(
+                        "'{text:.40}' in '{name}' has a decimal point, but --decimal is comma"
+                    );
+                    return Err(InputError::Invalid { line, reason });
+                }
+            }
             if let Some((index_in_schema, column)) = in_schema {
                 let json = std::str::from_utf8(&record.value[start..]).unwrap_or_default();
                 self.warnings.check_value(*index_in_schema, column, json, line);

@@ -3,6 +3,7 @@
 //! Queries and this module both call `pyralog_columns::column_accepts` to decide whether a column
 //! accepts a value.
 
+use super::spelling::spelling_advice;
 use indicatif::HumanCount;
 use pyralog_columns::{column_accepts, is_doubtful_time};
 use pyralog_model::{ColumnKind, SchemaColumn};
@@ -204,6 +205,7 @@ impl std::fmt::Display for ChangedValues {
                 "a number in a TIMESTAMP means milliseconds since 1970, not seconds or days"
             }
             (SqlConversion::Changed, _) => "a TEXT column keeps every digit",
+            (_, kind) if let Some(advice) = spelling_advice(first_value, kind) => advice,
             (_, ColumnKind::Boolean) => "a BOOLEAN is written true or false",
             (_, ColumnKind::SmallInt) => "a SMALLINT is a whole number from -32768 to 32767",
             (_, ColumnKind::Integer) => "an INTEGER is a whole number of up to 32 bits",
@@ -295,7 +297,7 @@ mod tests {
             warnings.messages("row"),
             [
                 "1,235 values do not fit their columns and are NULL in SQL:\n  \
-                 day: 1,234, the first is '3/25/2024' in line 2; a DATE is written 2024-01-31\n  \
+                 day: 1,234, the first is '3/25/2024' in line 2; write 2024-01-31, or give a CSV file its --date-order\n  \
                  zip: 1, the first is 'x' in line 10; a BIGINT is a whole number of up to 64 bits",
                 "1 value is not the same in SQL:\n  \
                  zip: 1, the first is '02134' in line 9; a TEXT column keeps every digit",

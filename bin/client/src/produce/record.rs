@@ -31,6 +31,11 @@ pub trait RecordSource: Send {
         Vec::new()
     }
 
+    /// A message for each column of the first records that may mean something else than SQL shows.
+    fn ambiguities(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Reads the next record into `record`. Returns false at the end.
     ///
     /// # Errors

@@ -51,9 +51,6 @@ pub enum CsvHeaderError {
         /// A suggestion such as `; did you mean …?`, or an empty string.
         suggestion: String,
     },
-    /// No column can be part of a schema.
-    #[error("no schema can be inferred: {0}; give one with --schema")]
-    NoSchema(String),
 }
 
 fn skip_lines_hint(names_line: &Option<u64>) -> String {

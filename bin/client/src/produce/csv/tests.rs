@@ -81,8 +81,8 @@ fn values_that_do_not_match_the_schema_are_counted() {
     assert_eq!(
         messages,
         ["6 values do not fit their columns and are NULL in SQL:\n  \
-          day: 2, the first is '3/25/2024' in line 2; a DATE is written 2024-01-31\n  \
-          amount: 2, the first is '1,234.50' in line 2; numbers are written 1234.5\n  \
+          day: 2, the first is '3/25/2024' in line 2; write 2024-01-31, or give a CSV file its --date-order\n  \
+          amount: 2, the first is '1,234.50' in line 2; write 1234.5, or give a CSV file its --decimal mark\n  \
           paid: 2, the first is 'yes' in line 2; a BOOLEAN is written true or false"]
     );
 }
@@ -232,4 +232,29 @@ fn skipped_rows_do_not_affect_the_inferred_schema() {
         let schema = records.infer_schema(from_all).unwrap().unwrap().schema;
         assert_eq!(schema.to_string(), "id BIGINT, name TEXT, name2 TEXT");
     }
+}
+
+#[test]
+fn a_german_file_is_ambiguous_without_its_options() {
+    use crate::produce::spelling::DateOrder;
+    let text = "qty;price;day;version\n1.200;1.234,50;05.03.2024;1.200\n7;0,5;06.03.2024;1.5\n";
+    let read = |spelling| {
+        let mut records = open(text, CsvOptions { spelling, ..CsvOptions::default() });
+        let InferredSchema { schema, notes } = records.infer_schema(false).unwrap().unwrap();
+        records.use_schema(&schema);
+        (schema.to_string(), [notes, records.ambiguities()].concat(), values(&mut records))
+    };
+    let (_, notes, _) = read(Spelling::default());
+    let columns: Vec<_> = notes.iter().filter_map(|note| note.split(' ').next()).collect();
+    assert_eq!(columns, ["price", "day", "qty"], "{notes:?}");
+
+    let spelling = Spelling { decimal: Some(DecimalMark::Comma), date_order: Some(DateOrder::Dmy) };
+    let (schema, _, values) = read(spelling);
+    assert_eq!(schema, "qty BIGINT, price DOUBLE, day DATE, version TEXT");
+    assert_eq!(values[0], r#"{"qty":1200,"price":1234.50,"day":"2024-03-05","version":"1.200"}"#);
+
+    let mut records = open("a;b\n1.5;x\n", CsvOptions { spelling, ..CsvOptions::default() });
+    records.use_schema(&"a DOUBLE".parse().unwrap());
+    let refused = records.next_record(&mut InputRecord::default());
+    assert!(matches!(refused, Err(InputError::Invalid { line: 2, .. })), "{refused:?}");
 }

@@ -2,8 +2,7 @@
 
 use crate::produce::input_warnings::InputWarnings;
 use pyralog_model::{Schema, SchemaColumn};
-use serde::Deserialize;
-use serde::de::{DeserializeSeed, IgnoredAny, MapAccess, Visitor};
+use serde::de::{DeserializeSeed, Error, IgnoredAny, MapAccess, Visitor};
 use serde_json::value::RawValue;
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -163,11 +162,10 @@ struct FieldVisitor<'a, 'de> {
 }
 
 impl<'de> FieldVisitor<'_, 'de> {
-    /// Position of a name in the text. `None` if the name contains escapes.
-    fn position(&self, name: &str) -> Option<Range<usize>> {
-        let start = (name.as_ptr() as usize).checked_sub(self.text.as_ptr() as usize)?;
-        let end = start.checked_add(name.len())?;
-        (end <= self.text.len()).then_some(start..end)
+    /// The position of a part of the text.
+    fn position(&self, part: &'de str) -> Range<usize> {
+        let start = part.as_ptr() as usize - self.text.as_ptr() as usize;
+        start..start + part.len()
     }
 }
 
@@ -189,7 +187,12 @@ impl<'de> Visitor<'de> for FieldVisitor<'_, 'de> {
     fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<Self::Value, A::Error> {
         let ObjectParser { key, columns, columns_by_name, columns_by_lowercase_name } = self.object;
         let mut found = ParsedObject::default();
-        while let Some(FieldName(name)) = fields.next_key()? {
+        while let Some(quoted) = fields.next_key::<&RawValue>()?.map(RawValue::get) {
+            let written = &quoted[1..quoted.len() - 1];
+            let name = match written.contains('\\') {
+                true => Cow::Owned(serde_json::from_str(quoted).map_err(A::Error::custom)?),
+                false => Cow::Borrowed(written),
+            };
             // Most documents of a log have their fields in the order of the schema. Try the next
             // column first.
             let expected_index = found.values.last().map_or(0, |(index, _)| index + 1);
@@ -221,16 +224,12 @@ impl<'de> Visitor<'de> for FieldVisitor<'_, 'de> {
             }
             if let Some(index) = index {
                 found.values.push((index, value));
-            } else if let (Some(index), Some(at)) = (same_but_case, self.position(&name))
+            } else if let Some(index) = same_but_case
                 && found.differently_cased.iter().all(|(other, ..)| *other != index)
             {
-                found.differently_cased.push((index, value, at));
+                found.differently_cased.push((index, value, self.position(written)));
             }
         }
         Ok(found)
     }
 }
-
-/// A field name, which is copied only if it contains escapes.
-#[derive(Deserialize)]
-struct FieldName<'a>(#[serde(borrow)] Cow<'a, str>);

@@ -170,7 +170,7 @@ fn field_names_adopt_the_case_of_their_columns() {
     );
     assert_eq!(messages, "");
     let (values, _) = obeying("{\"A\\\"B\":1,\"b c\":2}", "\"a\"\"b\" BIGINT, \"B c\" BIGINT");
-    assert_eq!(values, ["{\"A\\\"B\":1,\"B c\":2}"]);
+    assert_eq!(values, ["{\"a\\\"b\":1,\"B c\":2}"]);
 }
 
 #[test]
@@ -182,8 +182,8 @@ fn values_that_do_not_match_the_schema_are_counted() {
     assert_eq!(
         messages,
         "3 values do not fit their columns and are NULL in SQL:\n  \
-         day: 2, the first is '3/5/2024' in line 2; a DATE is written 2024-01-31\n  \
-         n: 1, the first is '1,5' in line 2; numbers are written 1234.5"
+         day: 2, the first is '3/5/2024' in line 2; write 2024-01-31, or give a CSV file its --date-order\n  \
+         n: 1, the first is '1,5' in line 2; write 1234.5, or give a CSV file its --decimal mark"
     );
 }
 
@@ -196,4 +196,25 @@ fn fields_without_a_column_are_named() {
     while records.next_record(&mut record).unwrap() {}
     let unknown: Vec<&String> = records.warnings().unknown_fields().iter().collect();
     assert_eq!(unknown, ["town", "x"]);
+}
+
+#[test]
+fn an_inferred_schema_leaves_all_documents_to_be_read() {
+    let text = r#"{"Zip": "10115", "Gr\u00f6\u00dfe": 1, "day": null, "_id": 1}
+        no JSON
+        {"Gr\u00f6\u00dfe": 2.5, "day": "2024-03-05", "tags": [1], "paid": true}"#;
+    let input = std::io::BufReader::new(text.as_bytes());
+    let (mut records, mut record) =
+        (JsonRecords::open(input, None, 999).unwrap(), InputRecord::default());
+    let schema = records.infer_schema(false).unwrap().unwrap().schema;
+    assert_eq!(
+        schema,
+        r#"zip TEXT, "größe" DOUBLE, day DATE, tags TEXT, paid BOOLEAN"#.parse().unwrap()
+    );
+    records.use_schema(&schema);
+    assert!(records.next_record(&mut record).unwrap());
+    assert_eq!(record.value, r#"{"zip": "10115", "größe": 1, "day": null, "_id": 1}"#.as_bytes());
+    assert!(matches!(records.next_record(&mut record), Err(InputError::Invalid { line: 2, .. })));
+    assert!(records.next_record(&mut record).unwrap() && records.line() == 3);
+    assert!(!records.next_record(&mut record).unwrap());
 }

@@ -1,13 +1,19 @@
 //! Infers a schema from rows. Each column gets the narrowest type that represents all of its
 //! fields exactly, or `TEXT`. A message explains which values prevented a narrower type.
 
-use super::header::CsvHeaderError;
+use super::input_warnings::{SqlConversion, convert};
 use super::json_value::{is_boolean, is_number};
-use crate::produce::input_warnings::{SqlConversion, convert};
-use crate::produce::record::InferredSchema;
+use super::record::{InferredSchema, InputError};
+use super::spelling::{DateOrder, DecimalMark};
 use jiff::fmt::strtime::BrokenDownTime;
 use pyralog_model::{ColumnKind, Schema, SchemaColumn};
+use pyralog_text::failure::{Failure, FailureStatus};
 use std::collections::BTreeSet;
+
+/// A schema is inferred from at most this many rows …
+pub const SAMPLE_ROWS: usize = 1_000;
+/// … and this many bytes.
+pub const SAMPLE_BYTES: usize = 8 * 1024 * 1024;
 
 type Fits = fn(&str) -> bool;
 
@@ -32,6 +38,15 @@ const KINDS: [(ColumnKind, Fits); 5] = [
 const LOCALIZED_FORMATS: [(&str, &str, Fits); 2] =
     [("numbers", "1234.5", is_localized_number), ("dates", "2024-01-31", is_localized_date)];
 
+/// The options that read such values in a CSV file.
+const OPTIONS: [(&str, Fits); 5] = [
+    ("--decimal comma", |field| DecimalMark::Comma.number(field).is_some()),
+    ("--decimal point", |field| DecimalMark::Point.number(field).is_some()),
+    ("--date-order dmy", |field| DateOrder::Dmy.time(field).is_some()),
+    ("--date-order mdy", |field| DateOrder::Mdy.time(field).is_some()),
+    ("--date-order ymd", |field| DateOrder::Ymd.time(field).is_some()),
+];
+
 /// A type is no longer checked after this many mismatches, if most fields do not fit.
 const MISMATCHES_MAX: u64 = 100;
 
@@ -43,8 +58,11 @@ fn reads(kind: ColumnKind, field: &str) -> bool {
 #[derive(Debug, Clone, Default)]
 pub struct ColumnSamples {
     seen: u64,
+    is_json: bool,
     kinds: [Mismatches; KINDS.len()],
     spellings: [Mismatches; LOCALIZED_FORMATS.len()],
+    /// For each of `OPTIONS`, true if it cannot read a field.
+    is_useless: [bool; OPTIONS.len()],
 }
 
 /// The fields that do not fit a type.
@@ -80,6 +98,28 @@ impl ColumnSamples {
         for (misses, (_, _, fits)) in self.spellings.iter_mut().zip(LOCALIZED_FORMATS) {
             misses.check(self.seen, field, line, fits);
         }
+        for (is_useless, (_, fits)) in self.is_useless.iter_mut().zip(OPTIONS) {
+            *is_useless = *is_useless || !fits(field);
+        }
+    }
+
+    /// Adds a field that is a text, even if it looks like a number.
+    pub fn add_text(&mut self, field: &str, line: u64) {
+        self.seen += 1;
+        for misses in self.kinds.iter_mut().chain(&mut self.spellings) {
+            misses.check(self.seen, field, line, |_| false);
+        }
+    }
+
+    /// Adds a JSON value. A string can be a time, but neither a number nor a boolean.
+    pub fn add_json(&mut self, json: &str, line: u64) {
+        (self.is_json, self.is_useless) = (true, [true; OPTIONS.len()]);
+        match serde_json::from_str::<Option<String>>(json) {
+            Ok(None) => {}
+            Ok(Some(text)) if is_number(&text) || is_boolean(&text) => self.add_text(json, line),
+            Ok(Some(text)) => self.add(&text, line),
+            Err(_) => self.add(json, line),
+        }
     }
 
     /// Returns true if at least one field was not null.
@@ -103,7 +143,8 @@ impl ColumnSamples {
             if let (0, Some((field, line))) = (misses.count, &double.first) {
                 return Some(format!(
                     "{name} is TEXT: SQL reads {kind_name} in the format {written}, not '{field}' \
-                     (line {line})"
+                     (line {line}){}",
+                    self.useful_options()
                 ));
             }
         }
@@ -114,22 +155,31 @@ impl ColumnSamples {
             // Numbers with leading zeros or many digits are correct as text.
             return None;
         }
-        let mut note = format!("{name} would be {kind} but for '{field}' (line {line})");
+        let mut note = format!("{name} would be {kind} but for '{field:.100}' (line {line})");
         if misses.differ {
             note.push_str(&format!(" and {} more", misses.count - 1));
-        } else if *line == 1 {
+        } else if *line == 1 && !self.is_json {
             // With --columns the first line is data. It may be the header.
             note.push_str("; if that line is the header, skip it with --skip-rows 1");
-        } else if !field.contains(char::is_numeric) {
+        } else if !field.contains(char::is_numeric) && !self.is_json {
             note.push_str(&format!("; --null '{field}' makes that NULL"));
         }
         Some(note)
+    }
+
+    fn useful_options(&self) -> String {
+        let useful = OPTIONS.iter().zip(self.is_useless).filter(|(_, is_useless)| !is_useless);
+        match &useful.map(|((option, _), _)| *option).collect::<Vec<_>>()[..] {
+            [] => String::new(),
+            [only] => format!("; {only} reads them"),
+            several => format!("; they are ambiguous, so choose {}", several.join(" or ")),
+        }
     }
 }
 
 /// Creates a schema from the samples. Columns with invalid names are omitted; their values are
 /// still stored. Names are converted to lower case, so that SQL needs no quotes.
-pub fn schema(columns: Vec<(&str, &ColumnSamples)>) -> Result<InferredSchema, CsvHeaderError> {
+pub fn schema(columns: Vec<(&str, &ColumnSamples)>) -> Result<InferredSchema, InputError> {
     let names = schema_names(columns.iter().map(|(name, _)| *name).collect());
     let (mut found, mut notes) = (Vec::new(), Vec::new());
     for (name, (_, samples)) in names.into_iter().zip(columns) {
@@ -138,7 +188,12 @@ pub fn schema(columns: Vec<(&str, &ColumnSamples)>) -> Result<InferredSchema, Cs
             found.push(SchemaColumn { name, kind: samples.kind() });
         }
     }
-    let schema = Schema::new(found).map_err(|error| CsvHeaderError::NoSchema(error.to_string()))?;
+    let schema = Schema::new(found).map_err(|error| {
+        InputError::Fatal(Failure::new(
+            FailureStatus::Usage,
+            format!("no schema can be inferred: {error}; give one with --schema"),
+        ))
+    })?;
     Ok(InferredSchema { schema, notes })
 }
 
@@ -175,8 +230,17 @@ fn is_localized_number(field: &str) -> bool {
 /// Returns true for `31/01/2024`, `1/31/2024`, `31.01.2024`, `2024/01/31` and `31 Jan 2024`, also
 /// if a time follows.
 fn is_localized_date(field: &str) -> bool {
-    const FORMATS: [&str; 7] =
-        ["%d/%m/%Y", "%m/%d/%Y", "%d.%m.%Y", "%Y/%m/%d", "%d %b %Y", "%d-%b-%Y", "%b %d, %Y"];
+    const FORMATS: [&str; 9] = [
+        "%d/%m/%Y",
+        "%m/%d/%Y",
+        "%d.%m.%Y",
+        "%d-%m-%Y",
+        "%m-%d-%Y",
+        "%Y/%m/%d",
+        "%d %b %Y",
+        "%d-%b-%Y",
+        "%b %d, %Y",
+    ];
     let is_date = |format: &&str| {
         BrokenDownTime::parse_prefix(format, field).is_ok_and(|(time, _)| time.to_date().is_ok())
     };
@@ -224,14 +288,24 @@ mod tests {
             "a would be DOUBLE but for 'NA' (line 3) and 1 more",
         );
         let numbers = "a is TEXT: SQL reads numbers in the format 1234.5, not";
-        check(&["7", "1.234,50"], ColumnKind::Text, &format!("{numbers} '1.234,50' (line 3)"));
+        check(
+            &["7", "1.234,50"],
+            ColumnKind::Text,
+            &format!("{numbers} '1.234,50' (line 3); --decimal comma reads them"),
+        );
         check(&["$99.90", "$1,250"], ColumnKind::Text, &format!("{numbers} '$99.90' (line 2)"));
         let dates = "a is TEXT: SQL reads dates in the format 2024-01-31, not";
-        check(&["3/25/2024"], ColumnKind::Text, &format!("{dates} '3/25/2024' (line 2)"));
         check(
-            &["31.01.2024 10:00"],
+            &["3/25/2024"],
             ColumnKind::Text,
-            &format!("{dates} '31.01.2024 10:00' (line 2)"),
+            &format!("{dates} '3/25/2024' (line 2); --date-order mdy reads them"),
+        );
+        check(
+            &["03.01.2024 10:00"],
+            ColumnKind::Text,
+            &format!(
+                "{dates} '03.01.2024 10:00' (line 2); they are ambiguous, so choose --date-order dmy or --date-order mdy"
+            ),
         );
     }
 
