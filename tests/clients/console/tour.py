@@ -26,6 +26,7 @@ VIEWS = [
     "",
     "logs",
     "logs/events",
+    "logs/events/search",
     "logs/events/partitions",
     "logs/events/settings",
     "sql",
@@ -60,6 +61,7 @@ def each_view_does_its_job(site: Site) -> None:
             ),
         )
         browse(page)
+        search(page)
         query(page, cluster)
         reset_group(page, cluster)
         follow_log(page, log)
@@ -101,8 +103,31 @@ def browse(page: Page) -> None:
     expect(page).not_to_have_url(re.compile("record="))
 
 
+def search(page: Page) -> None:
+    follow(page, "Search")
+    for condition, result in [
+        ("amont = 1", "amont"),
+        ("true", "Only the newest 100 records"),
+        ("amount % 50 = 7 OR _value ->> 'amount' = '7' -- a comment", "3 records"),
+    ]:
+        fill(page, where=condition)
+        press(page, "Search")
+        shows(page, result)
+    expect(values(page)).to_have_text(documents(range(107, 0, -50)))
+    follow(page, "2030-01-01 00:00:57.000")
+    expect(card(page, "Value")).to_contain_text('"amount": 57')
+    page.keyboard.press("Escape")
+
+
 def query(page: Page, cluster: Cluster) -> None:
     follow(page, "SQL")
+    page.get_by_label("Find a table or column").fill("AMOUNT")
+    expect(card(page, "Tables").locator("summary")).to_have_text(["events"])
+    card(page, "Tables").get_by_text("events").click()
+    press(page, "amount BIGINT")
+    expect(page.get_by_role("textbox", name="Query")).to_have_text('"amount"')
+    page.keyboard.press("Control+a")
+    page.keyboard.press("Delete")
     page.get_by_role("textbox", name="Query").press_sequentially("SELECT * FROM events WHERE amo")
 
     def offers() -> list[str]:

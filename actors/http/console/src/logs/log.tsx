@@ -23,9 +23,11 @@ import { KeyVersions } from "./keys";
 import { useLogs } from "./list";
 import { RecordPanel } from "./record";
 import { Records } from "./records";
+import { RecordSearch } from "./search";
 
 const TABS = [
   { id: "records", label: "Records", Content: Records },
+  { id: "search", label: "Search", Content: RecordSearch },
   { id: "keys", label: "Find a key", Content: KeyVersions },
   { id: "partitions", label: "Partitions", Content: Partitions },
   { id: "settings", label: "Settings", Content: Settings },

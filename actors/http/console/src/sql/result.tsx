@@ -8,7 +8,7 @@ import { Dialog } from "../parts/forms";
 import { Empty } from "../parts/states";
 import { Table } from "../parts/table";
 import { ValueCard } from "../parts/values";
-import { oneLine, short, visible } from "../text/format";
+import { oneLine, sentence, short, visible } from "../text/format";
 
 /** A longer cell opens in a panel. */
 const CELL_LENGTH_MAX = 40;
@@ -114,5 +114,17 @@ export function ResultChart({ columns, rows }: QueryResult): VNode {
       height={320}
       x={isTime ? "time" : "number"}
     />
+  );
+}
+
+export function Warnings({ texts = [] }: { texts?: string[] }): VNode {
+  return (
+    <>
+      {texts.map((text) => (
+        <p key={text} class="notice warning">
+          {visible(sentence(text), Infinity)}
+        </p>
+      ))}
+    </>
   );
 }

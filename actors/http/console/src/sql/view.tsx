@@ -2,30 +2,24 @@
 
 import type { EditorView } from "@codemirror/view";
 import type { VNode } from "preact";
-import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { change, parameter } from "../address";
 import { ONCE, usePolled } from "../api/polling";
-import { cellText, DOWNLOAD_LIMITS, type QueryResult, runQuery } from "../api/queries";
-import { ApiError, toApiError } from "../api/requests";
+import { DOWNLOAD_LIMITS, type QueryResult, runQuery } from "../api/queries";
+import { ApiError } from "../api/requests";
 import { download } from "../parts/download";
 import { Card, Page } from "../parts/layout";
 import { Empty, Failure } from "../parts/states";
 import { toCsv } from "../text/csv";
-import { count, sentence, size, visible, whole } from "../text/format";
-import { Editor, type SqlTable } from "./editor";
+import { count, size, visible, whole } from "../text/format";
+import { Editor } from "./editor";
 import { recentQueries, rememberQuery } from "./history";
-import { ResultChart, ResultTable } from "./result";
-
-const TABLES =
-  "SELECT table_schema, table_name, array_agg(column_name) FROM information_schema.columns GROUP BY 1, 2";
+import { ResultChart, ResultTable, Warnings } from "./result";
+import { loadTables, TableList } from "./tables";
+import { useQueryWork } from "./work";
 
 interface Outcome extends QueryResult {
   query: string;
-}
-
-async function loadTables(signal: AbortSignal): Promise<SqlTable[]> {
-  const { rows } = await runQuery<[string, string, unknown]>(TABLES, signal, DOWNLOAD_LIMITS);
-  return rows.map(([schema, name, columns]) => ({ schema, name, columns: JSON.parse(cellText(columns)) }));
 }
 
 async function downloadCsv(outcome: Outcome, signal: AbortSignal): Promise<void> {
@@ -64,11 +58,7 @@ function Result({ outcome, onDownload }: { outcome: Outcome; onDownload: () => v
   );
   return (
     <Card title="Result" actions={actions}>
-      {done?.warnings?.map((text) => (
-        <p key={text} class="notice warning">
-          {visible(sentence(text), Infinity)}
-        </p>
-      ))}
+      <Warnings texts={done?.warnings} />
       {isChart ? <ResultChart {...outcome} /> : <ResultTable {...outcome} />}
     </Card>
   );
@@ -76,9 +66,9 @@ function Result({ outcome, onDownload }: { outcome: Outcome; onDownload: () => v
 
 export function SqlView({ user }: { user: string }): VNode {
   const editor = useRef<EditorView>(null);
-  const tables = usePolled(TABLES, loadTables, ONCE).data ?? [];
+  const tables = usePolled("tables", loadTables, ONCE);
   const [outcome, setOutcome] = useState<Outcome>();
-  const [{ running, error }, setWork] = useState<{ running?: AbortController; error?: ApiError }>({});
+  const { running, error, start } = useQueryWork();
   const text = (): string => editor.current?.state.doc.toString() ?? "";
   const fill = (query: string): void => {
     if (query === text()) return;
@@ -93,19 +83,9 @@ export function SqlView({ user }: { user: string }): VNode {
     if (shared !== sent.current) fill(shared);
     sent.current = null;
   }, [shared]);
-  // The node cancels a query when its connection ends.
-  useEffect(() => () => running?.abort(), [running]);
-  const start = (work: (signal: AbortSignal) => Promise<void>): void => {
-    const own = new AbortController();
-    const end = (failure?: ApiError): void =>
-      setWork((now) => (now.running === own ? { error: failure } : now));
-    running?.abort();
-    setWork({ running: own });
-    work(own.signal).then(
-      () => end(),
-      (cause) =>
-        end(own.signal.aborted ? new ApiError("cancelled", "the query was cancelled") : toApiError(cause)),
-    );
+  const insert = (name: string): void => {
+    editor.current?.dispatch(editor.current.state.replaceSelection(name));
+    editor.current?.focus();
   };
   const run = (): void =>
     start(async (signal) => {
@@ -119,9 +99,9 @@ export function SqlView({ user }: { user: string }): VNode {
   const recent = recentQueries(user);
   return (
     <Page title="SQL">
-      <div class="split">
+      <div class="split query">
         <div class="card">
-          <Editor view={editor} tables={tables} onRun={run} />
+          <Editor view={editor} tables={tables.data ?? []} onRun={run} />
           <footer>
             <span role="status">
               {running ? "Running…" : "Ctrl+Enter runs the query. Ctrl+Space completes a name."}
@@ -136,6 +116,7 @@ export function SqlView({ user }: { user: string }): VNode {
             </button>
           </footer>
         </div>
+        <TableList tables={tables} insert={insert} />
         <Card title="History">
           <div class="history">
             {recent.map((query) => (
@@ -152,7 +133,7 @@ export function SqlView({ user }: { user: string }): VNode {
         <Result outcome={outcome} onDownload={() => start((signal) => downloadCsv(outcome, signal))} />
       )}
       {!outcome && !running && !error && (
-        <Empty text="Every log is a table. `SHOW TABLES` lists them, and `DESCRIBE name` shows the columns of one." />
+        <Empty text="Every log is a table. Open one under Tables to see its columns." />
       )}
     </Page>
   );
