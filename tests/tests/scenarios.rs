@@ -31,7 +31,8 @@ macro_rules! scenarios {
 }
 
 scenarios! { analytics
-    "needs namespaces": agreement, faults, stages, failed_tasks, iceberg, tiered, reused_offsets,
+    "needs namespaces": agreement, faults, stages, failed_tasks, shuffles, iceberg,
+        iceberg_history, iceberg_behind, tiered, reused_offsets,
         transactions, psql, pandas, arrow, grafana, types, sessions, logins, hostile, avro;
 }
 

@@ -57,7 +57,7 @@ pub use lease::{
 };
 pub use log::{
     AlterLogRequest, ColumnDescription, CreateLogRequest, LogDescription, LogList, LogSummary,
-    PartitionDescription, SchemaDescription, ValidatedLog,
+    NewLog, PartitionDescription, SchemaDescription, ValidatedLog,
 };
 pub use node::{
     DrainNodeResponse, LevelResponse, NodeList, NodeSummary, OtherCopy, RecoverNodeRequest,

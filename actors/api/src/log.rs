@@ -134,6 +134,17 @@ pub struct ValidatedLog {
     pub validate_only: bool,
 }
 
+/// The response to `POST /v1/logs`: a [`LogDescription`] or a [`ValidatedLog`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NewLog<T> {
+    /// The fields of the log.
+    #[serde(flatten)]
+    pub log: T,
+    /// The fields of `schema_from` that got no column, because their names begin with `_`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub omitted_fields: Vec<String>,
+}
+
 /// `GET /v1/logs/{name}`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogDescription {

@@ -16,6 +16,9 @@ pub struct SqlRequest {
     /// The most milliseconds that the query may run. The node has a limit, too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time_max_ms: Option<u64>,
+    /// A warning fails the query.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub strict: bool,
 }
 
 /// The format of a response.

@@ -36,6 +36,7 @@ pub struct Bucket(Arc<SharedBucket>);
 struct SharedBucket {
     store: Arc<dyn ObjectStore>,
     url: String,
+    location: String,
     root: Path,
     folder: Option<PathBuf>,
     counters: BucketCounters,
@@ -70,12 +71,13 @@ pub struct ListedObject {
 impl Bucket {
     /// The client of any store. Downloads run on the current runtime.
     pub fn new(store: Arc<dyn ObjectStore>, url: &str) -> std::io::Result<Bucket> {
-        Bucket::with_root(store, url, Path::default(), None)
+        Bucket::with_root(store, url, url, Path::default(), None)
     }
 
     pub(crate) fn with_root(
         store: Arc<dyn ObjectStore>,
         url: &str,
+        location: &str,
         root: Path,
         folder: Option<PathBuf>,
     ) -> std::io::Result<Bucket> {
@@ -88,6 +90,7 @@ impl Bucket {
         Ok(Bucket(Arc::new(SharedBucket {
             store,
             url: url.trim_end_matches('/').to_owned(),
+            location: location.trim_end_matches('/').to_owned(),
             root,
             folder,
             counters: BucketCounters::default(),
@@ -99,6 +102,11 @@ impl Bucket {
     /// `tier_url`.
     pub fn url(&self) -> &str {
         &self.0.url
+    }
+
+    /// The URL in the form that the readers of Iceberg know.
+    pub(crate) fn location(&self) -> &str {
+        &self.0.location
     }
 
     /// What it has done.

@@ -6,7 +6,7 @@
 use crate::bucket::Bucket;
 use crate::key_file::{optional, required};
 use object_store::aws::AmazonS3Builder;
-use object_store::azure::MicrosoftAzureBuilder;
+use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
 use object_store::client::SpawnedReqwestConnector;
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::local::LocalFileSystem;
@@ -113,6 +113,7 @@ impl BucketSettings {
                 )
             };
         }
+        let location = self.location(&builder)?;
         let (store, folder): (Arc<dyn ObjectStore>, _) = match builder {
             StoreBuilder::S3(s3) => (cloud!(s3), None),
             StoreBuilder::Gcs(gcs) => (cloud!(gcs), None),
@@ -125,7 +126,26 @@ impl BucketSettings {
                 )
             }
         };
-        Ok(Bucket::with_root(store, &self.url, prefix, folder)?)
+        Ok(Bucket::with_root(store, &self.url, &location, prefix, folder)?)
+    }
+
+    /// Java and pyiceberg know neither `az://` nor the folder in which the node runs.
+    fn location(&self, builder: &StoreBuilder) -> std::io::Result<String> {
+        let (scheme, rest) = self.url.split_once("://").unwrap_or_default();
+        Ok(match builder {
+            StoreBuilder::Folder(path) => {
+                format!("file://{}", std::path::absolute(path)?.display())
+            }
+            StoreBuilder::Azure(azure) => {
+                let account =
+                    azure.get_config_value(&AzureConfigKey::AccountName).unwrap_or_default();
+                let (container, prefix) = rest.split_once('/').unwrap_or((rest, ""));
+                let endpoint = self.endpoint().and_then(|url| url.split_once(".blob."));
+                let cloud = endpoint.map_or("core.windows.net", |(_, cloud)| cloud);
+                format!("abfss://{container}@{account}.dfs.{cloud}/{prefix}")
+            }
+            _ => format!("{}://{rest}", scheme.to_ascii_lowercase()),
+        })
     }
 
     /// The builder of the store, and the prefix within it.
@@ -316,6 +336,18 @@ mod tests {
         assert_eq!(s3.get_config_value(&AmazonS3ConfigKey::Region).unwrap(), "north");
         assert_eq!(s3.get_config_value(&AmazonS3ConfigKey::Bucket).unwrap(), "b");
         assert_eq!(prefix.as_ref(), "p/q");
+    }
+
+    #[test]
+    fn locations_are_absolute_and_have_known_schemes() {
+        let location = |url, key: Option<&str>| {
+            let settings = settings(url, key.map(|key| BucketCredentials::Key(key.to_owned())));
+            settings.location(&settings.builder().unwrap().0).unwrap()
+        };
+        let key = "account_name = shop\naccount_key = a2V5";
+        assert_eq!(location("az://c/p", Some(key)), "abfss://c@shop.dfs.core.windows.net/p");
+        let here = std::env::current_dir().unwrap();
+        assert_eq!(location("./backup", None), format!("file://{}/backup", here.display()));
     }
 
     #[test]

@@ -16,10 +16,7 @@ pub struct TableFolder {
 impl TableFolder {
     /// The URL under which other programs find it.
     pub fn url(&self) -> String {
-        match self.bucket.local_path(&self.folder) {
-            Some(path) => format!("file://{}", path.display()),
-            None => format!("{}/{}", self.bucket.url(), self.folder),
-        }
+        format!("{}/{}", self.bucket.location(), self.folder)
     }
 
     /// All objects below a path, which may be empty.

@@ -46,6 +46,8 @@ pub enum CallServiceId {
     DiscardColumnFile = 24,
     /// Takes, checks and releases the pins of a reader.
     Pins = 25,
+    /// The Iceberg tables of a Pyramid that are behind: `pyralog_query`.
+    LateTables = 26,
 }
 
 /// A service that has connections of its own, so that its data does not delay other calls.
@@ -60,6 +62,8 @@ pub enum StreamServiceId {
     Replication = 4,
     /// A part of another node's query: `pyralog_query`.
     QueryTasks = 5,
+    /// The stages and rows of a join that runs on several nodes: `pyralog_query`.
+    QueryShuffles = 6,
 }
 
 impl From<CallServiceId> for u16 {

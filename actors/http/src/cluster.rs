@@ -17,6 +17,7 @@ use pyralog_api::{
 };
 use pyralog_directory::{NodeEntry, PropertyChange, Roles};
 use pyralog_durable::DurableActors;
+use pyralog_query::Queries;
 use pyralog_shen::Shen;
 use std::time::Duration;
 
@@ -25,21 +26,24 @@ const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
 /// `GET /v1/cluster`.
 pub async fn describe(context: HttpContext) -> Json<ClusterResponse> {
     let actor_warnings = OptionFuture::from(context.durable.as_ref().map(DurableActors::warnings));
-    let (partitions, planner, backup, actor_warnings) = match &context.shen {
+    let late_tables = OptionFuture::from(context.queries.as_ref().map(Queries::late_tables));
+    let (partitions, planner, backup, actor_warnings, late_tables) = match &context.shen {
         // The replicas are missing only while the node stops.
         Some(shen) => {
             tokio::join!(
                 async { shen.view().replicas(None).await.ok() },
                 describe_planner(shen),
                 backups::summary(shen),
-                actor_warnings
+                actor_warnings,
+                late_tables
             )
         }
-        None => (None, None, None, None),
+        None => (None, None, None, None, None),
     };
     let warnings =
         |shen: &Shen| warnings::of(&shen.view().directory(), &shen.view().pyramids_down());
-    let warnings = context.shen.iter().map(warnings).chain(actor_warnings).flatten();
+    let warnings =
+        context.shen.iter().map(warnings).chain(actor_warnings).chain(late_tables).flatten();
     let days_left = context
         .access
         .trust()

@@ -9,8 +9,8 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use pyralog_access::Caller;
 use pyralog_api::{
-    AlterLogRequest, CreateLogRequest, LogDescription, LogList, LogSummary, PartitionDescription,
-    SchemaDescription, ValidatedLog,
+    AlterLogRequest, CreateLogRequest, LogDescription, LogList, LogSummary, NewLog,
+    PartitionDescription, SchemaDescription, ValidatedLog,
 };
 use pyralog_directory::LogEntry;
 use pyralog_model::{
@@ -36,7 +36,7 @@ pub async fn create(
     let name = LogName::for_user(&request.name)
         .map_err(|error| HttpError::new(ErrorCode::LogNameInvalid, error.to_string()))?;
     let validate_only = request.validate_only;
-    let schema = schema_of_new_log(&context, &request).await?;
+    let (schema, omitted_fields) = schema_of_new_log(&context, &request).await?;
     let create = CreateLog {
         name,
         partitions: request.partitions,
@@ -47,9 +47,11 @@ pub async fn create(
     };
     let log = context.shen.admin().create_log(create).await?;
     if validate_only {
-        return Ok(Json(validated_log(&context.caller, &log)).into_response());
+        let log = validated_log(&context.caller, &log);
+        return Ok(Json(NewLog { log, omitted_fields }).into_response());
     }
-    Ok((StatusCode::CREATED, Json(description(&context, &log).await)).into_response())
+    let log = description(&context, &log).await;
+    Ok((StatusCode::CREATED, Json(NewLog { log, omitted_fields })).into_response())
 }
 
 /// `GET /v1/logs/{name}`.
@@ -166,12 +168,13 @@ fn parse_changes(request: AlterLogRequest) -> Result<LogChanges, HttpError> {
     Ok(LogChanges { settings, schema, partitions, replication_factor: copies, cancel_moves })
 }
 
+/// Also returns the fields of a subject that get no column.
 async fn schema_of_new_log(
     context: &LogContext,
     request: &CreateLogRequest,
-) -> Result<Option<Schema>, HttpError> {
+) -> Result<(Option<Schema>, Vec<String>), HttpError> {
     let Some(subject) = &request.schema_from else {
-        return request.schema.as_deref().map(parse_schema).transpose();
+        return Ok((request.schema.as_deref().map(parse_schema).transpose()?, Vec::new()));
     };
     if request.schema.is_some() {
         return Err(HttpError::invalid("give either schema or schema_from"));
@@ -179,7 +182,8 @@ async fn schema_of_new_log(
     context.caller.check(Operation::Read, ResourceType::Log, SchemaRegistry::LOG)?;
     let queries =
         context.queries.as_ref().ok_or_else(|| ApiError::unavailable("the query engine"))?;
-    Ok(Some(queries.schema_of_subject(&context.shen, subject).await?))
+    let (schema, omitted) = queries.schema_of_subject(&context.shen, subject).await?;
+    Ok((Some(schema), omitted))
 }
 
 fn parse_schema(text: &str) -> Result<Schema, HttpError> {

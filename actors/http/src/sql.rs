@@ -23,6 +23,8 @@ use pyralog_query::{ResultEncoder, ResultFormat, RunOptions};
 use std::time::Duration;
 
 const CSV: &str = "text/csv; charset=utf-8; header=present";
+/// The number of warnings before the first row. CSV has no other place for them.
+const WARNINGS: &str = "pyralog-warnings";
 
 /// `POST /v1/sql`.
 pub async fn run(
@@ -37,6 +39,8 @@ pub async fn run(
         ResultFormat::Ndjson => NDJSON,
         ResultFormat::Csv => CSV,
     };
+    let warnings = query.result.iter().flat_map(ResultEncoder::warnings).count();
+    let warnings = (warnings > 0).then(|| [(WARNINGS, warnings.to_string())]);
     let chunks = stream::try_unfold((query, first), |(mut query, ready)| async {
         let chunk = match ready {
             Some(chunk) => Some(chunk),
@@ -49,7 +53,7 @@ pub async fn run(
             .map_err(|it| it.error)?;
         Ok::<_, ApiError>(chunk.map(|chunk| (chunk, (query, None))))
     });
-    Ok(([(CONTENT_TYPE, media_type)], Body::from_stream(chunks)).into_response())
+    Ok(([(CONTENT_TYPE, media_type)], warnings, Body::from_stream(chunks)).into_response())
 }
 
 /// A body that is either a JSON document, or SQL text. SQL never begins with `{`.
@@ -66,7 +70,12 @@ impl FromRequest<HttpContext> for SqlBody {
         let query = std::str::from_utf8(&body).map_err(|_| {
             HttpError::invalid("the body is not UTF-8; send SQL or a JSON document")
         })?;
-        Ok(SqlBody(SqlRequest { query: query.to_owned(), format: None, time_max_ms: None }))
+        Ok(SqlBody(SqlRequest {
+            query: query.to_owned(),
+            format: None,
+            time_max_ms: None,
+            strict: false,
+        }))
     }
 }
 
@@ -92,7 +101,8 @@ impl RunningQuery {
         let format = self.format;
         let run = async {
             let rows = queries.run(&request.query, options).await?;
-            let mut result = ResultEncoder::new(rows, format, clock, started);
+            let mut result =
+                ResultEncoder::new(rows, format, clock, started).strict(request.strict);
             let first = result.next_chunk().await?;
             Ok((result, first))
         };

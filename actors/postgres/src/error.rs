@@ -7,6 +7,7 @@ pub(crate) const NOT_SUPPORTED: &str = "0A000";
 pub(crate) const DATA_EXCEPTION: &str = "22000";
 pub(crate) const INVALID_ENCODING: &str = "22021";
 pub(crate) const INVALID_VALUE: &str = "22023";
+pub(crate) const UNTRANSLATABLE_CHARACTER: &str = "22P05";
 pub(crate) const ACTIVE_TRANSACTION: &str = "25001";
 pub(crate) const IDLE_TRANSACTION: &str = "25P03";
 pub(crate) const UNKNOWN_STATEMENT: &str = "26000";

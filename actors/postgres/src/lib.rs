@@ -19,6 +19,7 @@ mod requests;
 mod statements;
 mod wire;
 
+mod encoding;
 mod error;
 mod numeric;
 mod responses;

@@ -1,5 +1,6 @@
 //! Decodes the value of a parameter from its text or its binary form.
 
+use crate::encoding::ClientEncoding;
 use crate::numeric;
 use crate::requests::Fields;
 use crate::rows::{EPOCH_DAYS, EPOCH_MICROS};
@@ -14,15 +15,20 @@ pub(crate) fn decode(
     kind: PostgresType,
     is_binary: bool,
     bytes: Option<&[u8]>,
+    encoding: ClientEncoding,
 ) -> Option<PostgresValue> {
     let Some(bytes) = bytes else { return Some(PostgresValue::Null) };
+    use PostgresScalar::{Json, Jsonb, Text, Varchar};
+    let is_text =
+        !is_binary || (!kind.is_array && matches!(kind.scalar, Text | Varchar | Json | Jsonb));
+    let bytes = &*if is_text { encoding.decode(bytes) } else { bytes.into() };
     match (kind.is_array, is_binary) {
         (false, false) => from_text(kind.scalar, str::from_utf8(bytes).ok()?),
         (false, true) => from_binary(kind.scalar, bytes),
         (true, false) => {
             text_array(kind.scalar, str::from_utf8(bytes).ok()?).map(PostgresValue::Array)
         }
-        (true, true) => binary_array(kind.scalar, bytes).map(PostgresValue::Array),
+        (true, true) => binary_array(kind.scalar, bytes, encoding).map(PostgresValue::Array),
     }
 }
 
@@ -103,7 +109,11 @@ fn from_binary(kind: PostgresScalar, bytes: &[u8]) -> Option<PostgresValue> {
     fields.end().ok().map(|()| PostgresValue::Text(text))
 }
 
-fn binary_array(kind: PostgresScalar, bytes: &[u8]) -> Option<Vec<PostgresValue>> {
+fn binary_array(
+    kind: PostgresScalar,
+    bytes: &[u8],
+    encoding: ClientEncoding,
+) -> Option<Vec<PostgresValue>> {
     let mut fields = Fields(bytes);
     let mut next = || fields.u32().ok();
     let (dimensions, _has_nulls, _item_type) = (next()?, next()?, next()?);
@@ -111,7 +121,8 @@ fn binary_array(kind: PostgresScalar, bytes: &[u8]) -> Option<Vec<PostgresValue>
     if dimensions > 1 || count as usize > ITEMS_MAX {
         return None;
     }
-    let items = (0..count).map(|_| decode(kind.into(), true, fields.value().ok()?)).collect();
+    let items =
+        (0..count).map(|_| decode(kind.into(), true, fields.value().ok()?, encoding)).collect();
     fields.end().ok().and(items)
 }
 

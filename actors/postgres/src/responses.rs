@@ -1,5 +1,6 @@
 //! Encodes the messages of the server.
 
+use crate::encoding::ClientEncoding;
 use crate::error::{STALE_STATEMENT, SqlError};
 use crate::requests::Formats;
 use arrow::datatypes::SchemaRef;
@@ -23,18 +24,31 @@ pub(crate) enum Signal {
 
 /// Whole messages that are not sent yet.
 #[derive(Default)]
-pub(crate) struct Responses(pub(crate) Vec<u8>);
+pub(crate) struct Responses {
+    pub(crate) bytes: Vec<u8>,
+    pub(crate) encoding: ClientEncoding,
+}
 
 impl Responses {
     pub(crate) fn of_error(error: &SqlError) -> Vec<u8> {
         let mut responses = Responses::default();
         responses.error(error);
-        responses.0
+        responses.bytes
     }
 
     pub(crate) fn message<T>(&mut self, tag: u8, body: impl FnOnce(&mut Vec<u8>) -> T) -> T {
-        self.0.push(tag);
-        with_length(&mut self.0, 4, body)
+        self.bytes.push(tag);
+        with_length(&mut self.bytes, 4, body)
+    }
+
+    /// Like `message`, for a body that is all text.
+    pub(crate) fn text_message<T>(&mut self, tag: u8, write: impl FnOnce(&mut Vec<u8>) -> T) -> T {
+        let encoding = self.encoding;
+        self.message(tag, |body| {
+            let (start, result) = (body.len(), write(body));
+            encoding.encode(body, start);
+            result
+        })
     }
 
     pub(crate) fn signal(&mut self, signal: Signal) {
@@ -75,11 +89,14 @@ impl Responses {
     /// `None` stands for a statement without a result.
     pub(crate) fn columns(&mut self, schema: Option<&SchemaRef>, formats: &Formats) {
         let Some(schema) = schema else { return self.signal(Signal::NoData) };
+        let encoding = self.encoding;
         self.message(b'T', |body| {
             body.put_u16(schema.fields().len() as u16);
             for (position, field) in schema.fields().iter().enumerate() {
                 let kind = PostgresType::of(field.data_type());
+                let start = body.len();
                 put_text(body, field.name());
+                encoding.encode(body, start);
                 // The table and the position in it are unknown.
                 body.put_bytes(0, 6);
                 body.put_u32(kind.oid());
@@ -110,7 +127,7 @@ impl Responses {
             .take(MESSAGE_CHARS_MAX)
             .map(|c| if c.is_control() { ' ' } else { c })
             .collect();
-        self.message(tag, |body| {
+        self.text_message(tag, |body| {
             for (field, text) in
                 [(b'S', severity), (b'V', severity), (b'C', state), (b'M', &message)]
             {

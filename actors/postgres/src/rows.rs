@@ -5,6 +5,7 @@ mod text;
 
 pub(crate) use copy::CopyWriter;
 
+use crate::encoding::ClientEncoding;
 use crate::error::{DATA_EXCEPTION, SqlError, SqlResult};
 use crate::numeric;
 use crate::requests::Formats;
@@ -70,15 +71,18 @@ impl RowEncoder {
         row: usize,
         form: &mut RowForm<'_>,
     ) -> SqlResult<()> {
-        let start = out.0.len();
+        let (start, encoding) = (out.bytes.len(), out.encoding);
+        encoding.check(self.0.iter().flat_map(|column| column.texts(row)))?;
         let written = match form {
-            RowForm::DataRow(formats) => {
-                out.message(b'D', |body| self.write_values(body, row, |at| formats.is_binary(at)))
+            RowForm::DataRow(formats) => out.message(b'D', |body| {
+                self.write_values(body, row, encoding, |at| formats.is_binary(at))
+            }),
+            RowForm::Copy(writer) => {
+                out.message(b'd', |body| writer.write(self, row, body, encoding))
             }
-            RowForm::Copy(writer) => out.message(b'd', |body| writer.write(self, row, body)),
         };
         written.ok_or_else(|| {
-            out.0.truncate(start);
+            out.bytes.truncate(start);
             SqlError::new(DATA_EXCEPTION, "a time is beyond the calendar; cast it to BIGINT")
         })
     }
@@ -98,13 +102,14 @@ impl RowEncoder {
         &self,
         body: &mut Vec<u8>,
         row: usize,
+        encoding: ClientEncoding,
         is_binary: impl Fn(usize) -> bool,
     ) -> Option<()> {
         body.put_u16(self.0.len() as u16);
         self.0
             .iter()
             .enumerate()
-            .try_for_each(|(at, column)| column.write(body, row, is_binary(at)))
+            .try_for_each(|(at, column)| column.write(body, row, is_binary(at), encoding))
     }
 }
 
@@ -188,29 +193,54 @@ impl Column {
         Ok(Column { kind, nulls: array.logical_nulls(), values })
     }
 
+    fn texts(&self, row: usize) -> Vec<&str> {
+        match &self.values {
+            _ if self.is_null(row) => Vec::new(),
+            Values::Text(texts) => vec![texts.value(row)],
+            Values::Array(offsets, items) => {
+                item_rows(offsets, row).flat_map(|it| items.texts(it)).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
     fn is_null(&self, row: usize) -> bool {
         self.nulls.as_ref().is_some_and(|nulls| nulls.is_null(row))
     }
 
     /// Writes a value with its length. Returns `None` for a time beyond the calendar.
-    fn write(&self, out: &mut Vec<u8>, row: usize, is_binary: bool) -> Option<()> {
+    fn write(
+        &self,
+        out: &mut Vec<u8>,
+        row: usize,
+        is_binary: bool,
+        encoding: ClientEncoding,
+    ) -> Option<()> {
         if self.is_null(row) {
             out.put_i32(-1);
             return Some(());
         }
         with_length(out, 0, |out| {
-            if is_binary { self.write_binary(out, row) } else { self.write_text(out, row) }
+            if is_binary {
+                return self.write_binary(out, row, encoding);
+            }
+            let start = out.len();
+            self.write_text(out, row).map(|()| encoding.encode(out, start))
         })
     }
 
-    fn write_binary(&self, out: &mut Vec<u8>, row: usize) -> Option<()> {
+    fn write_binary(&self, out: &mut Vec<u8>, row: usize, encoding: ClientEncoding) -> Option<()> {
         match &self.values {
             Values::Boolean(values) => out.push(values.value(row).into()),
             Values::Integer(values) => out.put_int(values[row], self.kind.bytes() as usize),
             Values::Real(values) => out.put_f32(values[row]),
             Values::Double(values) => out.put_f64(values[row]),
             Values::Numeric(values) => numeric::write_binary(out, values.value(row)),
-            Values::Text(values) => out.extend(values.value(row).as_bytes()),
+            Values::Text(values) => {
+                let start = out.len();
+                out.extend(values.value(row).as_bytes());
+                encoding.encode(out, start);
+            }
             Values::Bytes(values) => out.extend(values.value(row)),
             Values::Date(values) => out.put_i32(values[row].checked_sub(EPOCH_DAYS)?),
             Values::Time(values) => out.put_i64(values[row]),
@@ -228,7 +258,7 @@ impl Column {
                 let header =
                     [dimensions as u32, has_nulls.into(), items.kind.oid(), rows.len() as u32, 1];
                 header[..3 + 2 * dimensions].iter().for_each(|field| out.put_u32(*field));
-                rows.try_for_each(|row| items.write(out, row, true))?;
+                rows.try_for_each(|row| items.write(out, row, true, encoding))?;
             }
         }
         Some(())

@@ -88,6 +88,7 @@ impl Session {
             };
             self.start_statement_timeout();
             self.client.cancelled.mark_unchanged();
+            let body = self.client.wire.out.encoding.decode_statement(tag, &body);
             let handled = match Request::decode(tag, &body) {
                 Ok(Request::Terminate) => return Ok(self.client.wire.flush().await?),
                 _ if has_failed && tag != b'S' => continue,
@@ -173,6 +174,7 @@ impl Session {
         if !self.is_in_transaction {
             self.end_transaction();
         }
+        self.settings.apply_encoding(&mut self.client.wire.out);
         self.client.wire.out.ready(self.is_in_transaction);
     }
 

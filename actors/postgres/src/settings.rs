@@ -1,6 +1,7 @@
-//! The settings of a session. Only the timeouts and the isolation have an effect. A value that would change results in
+//! The settings of a session. Only the timeouts, the encoding and the isolation have an effect. A value that would change results in
 //! PostgreSQL is refused or gets a warning.
 
+use crate::encoding::{ClientEncoding, ENCODINGS};
 use crate::error::{INVALID_VALUE, NOT_SUPPORTED, SqlError, SqlResult, UNKNOWN_OBJECT};
 use crate::responses::Responses;
 use pyralog_query::PostgresSession;
@@ -13,14 +14,14 @@ pub(crate) const STATEMENT_TIMEOUT: &str = "statement_timeout";
 pub(crate) const IDLE_TIMEOUT: &str = "idle_in_transaction_session_timeout";
 pub(crate) const ISOLATION: &str = "transaction_isolation";
 pub(crate) const DEFAULT_ISOLATION: &str = "default_transaction_isolation";
+const ENCODING: &str = "client_encoding";
 const READ_COMMITTED: &str = "read committed";
 pub(crate) const REPEATABLE_READ: &str = "repeatable read";
 
 /// A client gets these at its start. They never change. Tools choose their catalog queries by the version.
-const REPORTED: [(&str, &str); 9] = [
+const REPORTED: [(&str, &str); 8] = [
     ("server_version", concat!("14.0 (Pyralog ", env!("CARGO_PKG_VERSION"), ")")),
     ("server_encoding", "UTF8"),
-    ("client_encoding", "UTF8"),
     ("DateStyle", "ISO, MDY"),
     ("IntervalStyle", "postgres"),
     ("TimeZone", "UTC"),
@@ -39,7 +40,8 @@ const FIXED: [(&str, &str); 7] = [
     ("default_table_access_method", "log"),
 ];
 
-const CHANGEABLE: [(&str, &str); 12] = [
+const CHANGEABLE: [(&str, &str); 13] = [
+    (ENCODING, "UTF8"),
     (ISOLATION, READ_COMMITTED),
     (DEFAULT_ISOLATION, READ_COMMITTED),
     (STATEMENT_TIMEOUT, "0"),
@@ -99,7 +101,17 @@ impl SessionSettings {
         }
         settings.initial = settings.session.settings.clone();
         REPORTED.iter().for_each(|(name, value)| out.setting(name, value));
+        out.setting(ENCODING, settings.get(ENCODING)?);
         Ok(settings)
+    }
+
+    /// Tells the client if its encoding has changed, and uses it from now on.
+    pub(crate) fn apply_encoding(&self, out: &mut Responses) {
+        if let Some((encoding, name)) = ClientEncoding::named(&self.session.settings[ENCODING])
+            && std::mem::replace(&mut out.encoding, encoding) != encoding
+        {
+            out.setting(ENCODING, &name);
+        }
     }
 
     pub(crate) fn get(&self, name: &str) -> SqlResult<&str> {
@@ -131,6 +143,12 @@ impl SessionSettings {
                 ));
             }
         }
+        if name == ENCODING {
+            (_, value) = ClientEncoding::named(&value).ok_or_else(|| {
+                let message = format!("{name} cannot be '{value:.100}'; there are {ENCODINGS}");
+                SqlError::new(NOT_SUPPORTED, message)
+            })?;
+        }
         if value.len() > VALUE_BYTES_MAX
             || (matches!(name, STATEMENT_TIMEOUT | IDLE_TIMEOUT)
                 && parse_duration(&value).is_none())
@@ -146,6 +164,7 @@ impl SessionSettings {
                 false => _ = self.outside_transaction.remove(name),
             }
             self.values().insert(name.to_owned(), value);
+            self.apply_encoding(out);
         } else if !means_the_same(name, &current, &value) {
             if name != "timezone" {
                 return Err(SqlError::new(
@@ -223,8 +242,7 @@ impl SessionSettings {
 fn means_the_same(name: &str, current: &str, wanted: &str) -> bool {
     let plain = |text: &str| text.to_ascii_lowercase().replace([' ', '-', '"', '\''], "");
     match (name, plain(wanted).as_str()) {
-        ("client_encoding", "unicode" | "sql_ascii")
-        | ("timezone", "etc/utc" | "gmt" | "z" | "0" | "+00:00") => true,
+        ("timezone", "etc/utc" | "gmt" | "z" | "0" | "+00:00") => true,
         ("datestyle", style) => style.starts_with("iso"),
         ("search_path", path) => path
             .split(',')

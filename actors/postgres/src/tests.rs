@@ -18,7 +18,12 @@ fn semicolons_in_texts_and_comments_end_no_statement() {
 #[test]
 fn arrays_and_exponents_are_read_exactly() {
     let array = |scalar, text: &str| {
-        parameters::decode(PostgresType { scalar, is_array: true }, false, Some(text.as_bytes()))
+        parameters::decode(
+            PostgresType { scalar, is_array: true },
+            false,
+            Some(text.as_bytes()),
+            Default::default(),
+        )
     };
     let items = |texts: [Option<&str>; 3]| {
         Some(PostgresValue::Array(
@@ -71,7 +76,7 @@ proptest! {
         let braced = format!("{{{text}}}");
         for kind in PostgresType::all() {
             for (is_binary, bytes) in [(true, &binary[..]), (false, text.as_bytes()), (false, braced.as_bytes())] {
-                prop_assert!(parameters::decode(kind, is_binary, Some(bytes)).is_none_or(|it| it.bytes() <= 128 * (bytes.len() + 2)));
+                prop_assert!(parameters::decode(kind, is_binary, Some(bytes), Default::default()).is_none_or(|it| it.bytes() <= 128 * (bytes.len() + 2)));
             }
         }
     }

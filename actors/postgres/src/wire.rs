@@ -69,13 +69,13 @@ impl Wire {
     }
 
     pub(crate) fn needs_flush(&self) -> bool {
-        self.out.0.len() >= WRITE_BYTES
+        self.out.bytes.len() >= WRITE_BYTES
     }
 
     pub(crate) async fn flush(&mut self) -> io::Result<()> {
-        let written = self.stream.write_all(&self.out.0).await;
-        self.out.0.clear();
-        self.out.0.shrink_to(2 * WRITE_BYTES);
+        let written = self.stream.write_all(&self.out.bytes).await;
+        self.out.bytes.clear();
+        self.out.bytes.shrink_to(2 * WRITE_BYTES);
         written?;
         self.stream.flush().await
     }

@@ -124,10 +124,12 @@ impl Actor for QueryEngine {
         let engine = Arc::new(engine);
         queries.set_engine(&engine);
         if let Some(links) = links {
-            links.serve_streams(
-                StreamServiceId::QueryTasks,
-                Arc::new(TaskService(Arc::downgrade(&engine))),
-            );
+            for service in [StreamServiceId::QueryTasks, StreamServiceId::QueryShuffles] {
+                links.serve_streams(
+                    service,
+                    Arc::new(TaskService(Arc::downgrade(&engine), service)),
+                );
+            }
         }
         Ok(QueryEngineState { queries, engine, vitals: context.vitals() })
     }
@@ -172,14 +174,14 @@ impl Drop for QueryEngineState {
 }
 
 /// Gives the tasks of other nodes to the engine. If that fails, the connection ends and they run the task themselves.
-struct TaskService(Weak<Engine>);
+struct TaskService(Weak<Engine>, StreamServiceId);
 
 impl StreamService for TaskService {
     fn serve(&self, stream: PeerStream) -> ServiceFuture<()> {
-        let engine = self.0.upgrade();
+        let (engine, service) = (self.0.upgrade(), self.1);
         Box::pin(async move {
             if let Some(engine) = engine
-                && let Ok(task) = engine.accept_task(stream).await
+                && let Ok(task) = engine.accept_task(service, stream).await
             {
                 let _ = task.await;
             }
@@ -268,13 +270,29 @@ impl Queries {
         Ok(columns.fields().iter().map(|field| PostgresType::of(field.data_type())).collect())
     }
 
-    /// The columns for the newest Avro schema of a subject in the log `_schemas`.
+    /// The columns for the newest Avro schema of a subject in the log `_schemas`, and the fields without one.
     ///
     /// # Errors
     /// `schema-not-found`, `schema-invalid`, or the log is not available.
-    pub async fn schema_of_subject(&self, shen: &Shen, subject: &str) -> Result<Schema, ApiError> {
+    pub async fn schema_of_subject(
+        &self,
+        shen: &Shen,
+        subject: &str,
+    ) -> Result<(Schema, Vec<String>), ApiError> {
         self.registry.catch_up(shen).await;
         self.registry.schemas().columns_of(subject)
+    }
+
+    /// A sentence for each Iceberg table of the cluster that is behind its log.
+    pub async fn late_tables(&self) -> Vec<String> {
+        let Some(files) = self.engine().and_then(|engine| engine.column_files()) else {
+            return Vec::new();
+        };
+        files.late_tables().await
+    }
+
+    fn engine(&self) -> Option<Arc<Engine>> {
+        self.engine.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     async fn columns(&self, text: QueryText, options: RunOptions) -> Result<SchemaRef, ApiError> {
@@ -293,7 +311,7 @@ impl Queries {
         text: QueryText,
         options: RunOptions,
     ) -> BoxFuture<'static, Result<ResultStream, ApiError>> {
-        let engine = self.engine.read().unwrap_or_else(PoisonError::into_inner).clone();
+        let engine = self.engine();
         let request = QueryRequest { text, options, shared_snapshot: self.shared_snapshot.clone() };
         Box::pin(async move {
             let engine = engine.ok_or_else(|| ApiError::unavailable("the query engine"))?;

@@ -8,17 +8,26 @@
 //! - `folder`: the files on the disk.
 //! - `requests`: how the scans of all nodes list and read files.
 //! - `tables`: the task that publishes Iceberg tables, and deletes unused files from the bucket.
+//!   `publishing` writes the versions of one table, and `progress` says whether it is behind.
+//! - `schemas`: which files a new Avro schema has outdated.
 
 mod builder;
 mod coverage;
 mod folder;
 mod partition;
+mod progress;
+mod publishing;
 mod requests;
+mod schemas;
 mod tables;
 
+pub(crate) use requests::read_footer;
+
 use crate::Queries;
+use crate::counters::AtomicQueryCounters;
 use crate::registry_log::RegistryLog;
 use folder::ColumnsFolder;
+use progress::TableProgress;
 use pyralog_behaviour::{ChildSpec, SupervisorSpec};
 use pyralog_bucket::TableFolder;
 use pyralog_columns::{ColumnFileName, IcebergDataFile, SchemaRegistry, columns_fingerprint};
@@ -39,7 +48,7 @@ pub struct ColumnFileSettings {
     pub is_enabled: bool,
     /// How long records wait for a short file, and the time between two versions of an Iceberg table.
     pub delay: Duration,
-    /// How long the bucket keeps a file after it was replaced.
+    /// How long the bucket keeps an unused file, and an Iceberg table a replaced snapshot.
     pub delete_delay: Duration,
     /// Fewer offsets get no file, except in an Iceberg table.
     pub offsets_min: u64,
@@ -88,6 +97,7 @@ pub struct ColumnFileArguments {
 pub struct ColumnFiles {
     shen: Shen,
     registry: RegistryLog,
+    counters: Arc<AtomicQueryCounters>,
     folder: ColumnsFolder,
     clock: Arc<dyn Clock>,
     entropy: Arc<dyn Entropy>,
@@ -102,7 +112,7 @@ struct SharedFiles {
     lists: BTreeMap<PartitionId, FileList>,
     /// Listed files that a scan could not read. The builder replaces them.
     damaged: BTreeMap<PartitionId, Vec<ColumnFileName>>,
-    table_errors: BTreeMap<LogNumber, String>,
+    tables: BTreeMap<LogNumber, TableProgress>,
 }
 
 /// The files of a partition.
@@ -139,6 +149,7 @@ impl ColumnFiles {
             arguments;
         let files = Arc::new(ColumnFiles {
             registry: queries.registry(),
+            counters: queries.atomic_counters(),
             folder: ColumnsFolder { disk, path: folder },
             runtime: Handle::current(),
             shared: Mutex::default(),
@@ -189,6 +200,15 @@ impl ColumnFiles {
     async fn connected_folder(&self, log: LogNumber) -> Result<TableFolder, ApiError> {
         self.shen.view().tier()?.connection().await?;
         self.table_folder(log)
+    }
+
+    /// True if this node writes the table of the log.
+    fn publishes(&self, log: &LogMetadata) -> bool {
+        self.shen.view().leads(PartitionId::new(log.number.0, 0))
+    }
+
+    fn disabled_message(&self) -> String {
+        format!("node {} has column_files = false", self.shen.view().node_name())
     }
 
     fn shared(&self) -> MutexGuard<'_, SharedFiles> {

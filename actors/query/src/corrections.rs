@@ -23,6 +23,7 @@ pub(crate) use precedence::correct_precedence;
 pub(crate) use times::DateArithmetic;
 
 use crate::plan_inputs::{PlanInputs, change_expressions};
+use crate::scopes::check_natural;
 use copies::CopyBudget;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::error::Result;
@@ -38,6 +39,7 @@ pub(crate) fn apply(plan: LogicalPlan) -> Result<LogicalPlan> {
             LogicalPlan::Join(join) if set_operations::is_multiset_operation(join) => {
                 return set_operations::with_row_numbers(join).map(Transformed::yes);
             }
+            LogicalPlan::Join(join) => check_natural(join).map(|()| ConditionPlace::Value)?,
             LogicalPlan::Filter(_) => ConditionPlace::Conjunct,
             _ => ConditionPlace::Value,
         };

@@ -41,6 +41,7 @@ counters! {
     records_decoded: "Records whose value was decoded.",
     column_bytes_read: "Bytes that were read from column files.",
     column_rows_read: "Rows that came from column files.",
+    tables_behind: "Iceberg tables of this node that are behind their logs now.",
     values_coerced_to_null: "Fields and values that did not match the schema and became NULL.",
 }
 

@@ -18,16 +18,19 @@
 //! - `stage_exec`: runs a task here or elsewhere. `worker`: runs the tasks of other nodes.
 //! - `codec`: a stage as bytes. `reports`: the output of a task.
 //! - `transport`: `datafusion-distributed` over the links between nodes.
+//! - `shuffle`: large joins, whose tasks send rows to each other.
 
 mod codec;
 mod placement;
 mod reports;
+mod shuffle;
 mod stage_exec;
 mod stages;
 mod transport;
 mod worker;
 
 pub(crate) use placement::TaskPlacement;
+pub(crate) use shuffle::serve_shuffle;
 pub(crate) use stages::FormStages;
 pub(crate) use transport::{TaskTransport, serve_task};
 pub(crate) use worker::RemoteQueries;

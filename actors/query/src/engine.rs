@@ -2,6 +2,7 @@
 
 mod admission;
 mod bounded_rules;
+mod join_order;
 mod memory;
 mod optimizer;
 mod planning;
@@ -11,13 +12,14 @@ mod spilling;
 mod text_views;
 mod threads;
 mod time_slices;
+mod windows;
 
 pub(crate) use planning::QueryGoal;
 pub(crate) use time_slices::with_time_slices;
 
 use crate::catalog::SharedSnapshot;
 use crate::counters::AtomicQueryCounters;
-use crate::distribution::{RemoteQueries, TaskTransport, serve_task};
+use crate::distribution::{RemoteQueries, TaskTransport, serve_shuffle, serve_task};
 use crate::postgres::PostgresQuery;
 use crate::registry_log::RegistryLog;
 use crate::result_stream::{QueryTask, ResultStream};
@@ -27,7 +29,7 @@ use datafusion::catalog::SchemaProvider;
 use datafusion::execution::memory_pool::{GreedyMemoryPool, MemoryPool};
 use datafusion::execution::session_state::SessionState;
 use futures::FutureExt;
-use pyralog_cluster::{Links, PeerStream};
+use pyralog_cluster::{Links, PeerStream, StreamServiceId};
 use pyralog_groups::Transactions;
 use pyralog_model::ApiError;
 use pyralog_partition::ScarabIdSource;
@@ -109,12 +111,23 @@ impl Engine {
         running::run(Arc::clone(&self.inner), &self.threads, request).await
     }
 
-    /// Starts to serve the connection of another node's task.
+    pub(crate) fn column_files(&self) -> Option<Arc<ColumnFiles>> {
+        self.inner.sources.column_files.clone()
+    }
+
+    /// Starts to serve the connection of another node's task or shuffle.
     pub(crate) async fn accept_task(
         self: Arc<Self>,
+        service: StreamServiceId,
         stream: PeerStream,
     ) -> Result<QueryTask, ApiError> {
-        self.threads.run(serve_task(Arc::downgrade(&self.inner), stream).map(Ok)).await
+        let served = match service {
+            StreamServiceId::QueryShuffles => {
+                serve_shuffle(Arc::clone(&self.inner), stream).boxed()
+            }
+            _ => serve_task(Arc::downgrade(&self.inner), stream).boxed(),
+        };
+        self.threads.run(served.map(Ok)).await
     }
 }
 

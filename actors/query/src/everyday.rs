@@ -13,8 +13,8 @@ mod windows;
 pub(crate) use operators::EverydayOperators;
 
 use crate::parsing::invalid;
-use crate::syntax::inner_statement;
-use crate::visiting::rewrite;
+use crate::syntax::{call, inner_statement};
+use crate::visiting::{rewrite, rewrite_expressions};
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast::{Expr, Query, Select, TableFactor, VisitorMut};
 use pyralog_model::ApiError;
@@ -25,9 +25,19 @@ use std::ops::ControlFlow;
 const COPIED_BYTES_MAX: usize = 256 << 10;
 
 pub(crate) fn rewrite_statement(statement: &mut Statement) -> Result<(), ApiError> {
-    let refusal =
-        inner_statement(statement).and_then(|sql| rewrite(sql, &mut Replacements::default()));
-    refusal.map_or(Ok(()), invalid)
+    let Some(sql) = inner_statement(statement) else { return Ok(()) };
+    let refusal = rewrite(sql, &mut Replacements::default());
+    refusal.or_else(|| rewrite_expressions(sql, array_as_call)).map_or(Ok(()), invalid)
+}
+
+/// DataFusion plans the items of `[…]` without the outer row and the `WITH` queries.
+fn array_as_call(place: &mut Expr) -> ControlFlow<String> {
+    if let Expr::Array(array) = place
+        && array.elem.iter().any(|item| !matches!(item, Expr::Value(_)))
+    {
+        *place = call("make_array", std::mem::take(&mut array.elem));
+    }
+    ControlFlow::Continue(())
 }
 
 /// Limits the copies of parts of a syntax tree. Nested copies grow exponentially.

@@ -1,14 +1,17 @@
-//! The schema `latest`: for each log, a view with the newest record of each key in each partition.
+//! The schema `latest`: for each log, a view with the newest record of each key. As for a lookup by key, the
+//! offset decides within a partition, and the timestamp between partitions.
 
+use crate::functions::builtin::ranks::{
+    RANK_IN_LOG, RANK_IN_PARTITION, RANKED_OFFSET, RANKED_PARTITION,
+};
 use async_trait::async_trait;
+use datafusion::arrow::datatypes::DataType;
 use datafusion::catalog::{SchemaProvider, TableProvider};
 use datafusion::common::Column;
 use datafusion::datasource::{ViewTable, provider_as_source};
 use datafusion::error::Result;
 use datafusion::functions_aggregate::expr_fn::max;
-use datafusion::logical_expr::{
-    Expr, ExprFunctionExt, JoinType, LogicalPlan, LogicalPlanBuilder, col,
-};
+use datafusion::logical_expr::{Expr, JoinType, LogicalPlan, LogicalPlanBuilder, cast, col};
 use std::sync::Arc;
 
 /// Wraps the schema of the logs.
@@ -33,24 +36,28 @@ impl SchemaProvider for LatestSchema {
 
 /// Joins the records with the newest offset of each key. Only keys and offsets are kept in memory.
 ///
-/// The optimizer copies filters on the columns of the join to both sides. Those on `_key` and `_partition`
-/// reach both scans. One on `_offset` stays above the aggregate, so it cannot bring back an old record.
+/// The optimizer copies filters on the columns of the join to both sides. One on `_key` reaches both scans.
+/// The others stay above the aggregates, so they cannot bring back an old record.
 fn view_of(log: Arc<dyn TableProvider>) -> Result<LogicalPlan> {
     let source = provider_as_source(log);
     let records = LogicalPlanBuilder::scan("records", Arc::clone(&source), None)?.build()?;
     let columns = records.schema().columns().into_iter().map(Expr::Column);
-    let newest_value = max(col("_offset")).filter(col("_value").is_not_null()).build()?;
-    let of = |table: &str, offset: &str| {
-        ["_partition", "_key", offset].map(|name| Column::new(Some(table), name)).to_vec()
+    let time = cast(col("_timestamp"), DataType::Int64);
+    let in_partition = RANK_IN_PARTITION.call([col("_offset"), col("_value").is_not_null(), time]);
+    let in_log = RANK_IN_LOG.call([col("_last"), col("_partition")]);
+    let of = |table: &str| {
+        ["_partition", "_key", "_offset"].map(|name| Column::new(Some(table), name)).to_vec()
     };
     LogicalPlanBuilder::scan("keys", source, None)?
-        .aggregate(
-            [col("_partition"), col("_key")],
-            [max(col("_offset")).alias("_newest"), newest_value.alias("_newest_value")],
-        )?
-        .filter(col("_newest").eq(col("_newest_value")))?
+        .aggregate([col("_partition"), col("_key")], [max(in_partition).alias("_last")])?
+        .aggregate([col("_key")], [max(in_log).alias("_newest")])?
+        .project([
+            RANKED_PARTITION.call([col("_newest")]).alias("_partition"),
+            col("_key"),
+            RANKED_OFFSET.call([col("_newest")]).alias("_offset"),
+        ])?
         .alias("newest")?
-        .join(records, JoinType::Inner, (of("newest", "_newest"), of("records", "_offset")), None)?
+        .join(records, JoinType::Inner, (of("newest"), of("records")), None)?
         .project(columns)?
         .build()
 }

@@ -4,7 +4,7 @@
 //! may lie within a committed transaction. So a query
 //!
 //! 1. pins the compacted partitions, so that no record that it does not see replaces one that it sees;
-//! 2. asks all coordinators for their decisions, if a partition has transactions;
+//! 2. asks all coordinators for their decisions, if a partition has transactions that are open or arriving;
 //! 3. then takes the high watermarks, below which lie all records of these commits;
 //! 4. then asks the partitions where any other transactions begin, and leaves their batches out.
 
@@ -46,6 +46,7 @@ impl PartitionSnapshot {
             let views = snapshot.views.values_mut().flatten();
             views.for_each(|view| view.watermarks.high = view.watermarks.stable);
         } else if !snapshot.transactional().is_empty()
+            && !snapshot.is_settled().await
             && let Err(error) = snapshot.take_decisions(transactions).await
         {
             snapshot.fail(snapshot.transactional(), &error);
@@ -101,6 +102,25 @@ impl PartitionSnapshot {
             Err(error) => self.fail(ids, &error),
         }
         self.describe(self.available(|_, _| true)).await;
+    }
+
+    /// True if the partitions with transactions had none open, and got no record until a second look. So there
+    /// was a moment at which all of them had these ends, and only finished transactions.
+    async fn is_settled(&mut self) -> bool {
+        let marks = |snapshot: &PartitionSnapshot| -> Vec<_> {
+            let views =
+                snapshot.views.iter().filter_map(|(id, view)| Some((*id, view.as_ref().ok()?)));
+            views
+                .filter(|(_, it)| it.has_transactions)
+                .map(|(id, it)| (id, it.watermarks))
+                .collect()
+        };
+        let first = marks(self);
+        if first.iter().any(|(_, marks)| marks.stable != marks.high) {
+            return false;
+        }
+        self.describe(self.available(|_, _| true)).await;
+        marks(self) == first
     }
 
     async fn take_decisions(&mut self, transactions: &Transactions) -> Result<(), ApiError> {

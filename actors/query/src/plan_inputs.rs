@@ -28,14 +28,31 @@ impl PlanInputs {
 
     /// The expression that has computed a column, and its inputs. `None` for a column of a table.
     pub(crate) fn origin(&self, column: &Expr) -> Option<(&Expr, PlanInputs)> {
-        origin_in(self.plans.iter().collect(), column)
+        match self.origins(column).into_iter().next()? {
+            ColumnOrigin::Computed(expression, plan) => Some((expression, PlanInputs::of(plan))),
+            ColumnOrigin::Stored(_) => None,
+        }
+    }
+
+    /// A column has an origin in each branch of a `UNION`.
+    pub(crate) fn origins(&self, column: &Expr) -> Vec<ColumnOrigin<'_>> {
+        origins_in(self.plans.iter().collect(), column).unwrap_or_default()
     }
 }
 
-fn origin_in<'a>(plans: Vec<&'a LogicalPlan>, column: &Expr) -> Option<(&'a Expr, PlanInputs)> {
+pub(crate) enum ColumnOrigin<'a> {
+    Computed(&'a Expr, &'a LogicalPlan),
+    Stored(&'a DataType),
+}
+
+fn origins_in<'a>(plans: Vec<&'a LogicalPlan>, column: &Expr) -> Option<Vec<ColumnOrigin<'a>>> {
     let column = column.try_as_col()?;
-    let (plan, index) =
-        plans.into_iter().find_map(|it| Some((it, it.schema().maybe_index_of_column(column)?)))?;
+    plans
+        .into_iter()
+        .find_map(|it| Some(origins_at(it, it.schema().maybe_index_of_column(column)?)))
+}
+
+fn origins_at<'a>(plan: &'a LogicalPlan, index: usize) -> Vec<ColumnOrigin<'a>> {
     let among_last = |last: &'a [Expr]| {
         last.get((index + last.len()).checked_sub(plan.schema().fields().len())?)
     };
@@ -45,22 +62,20 @@ fn origin_in<'a>(plans: Vec<&'a LogicalPlan>, column: &Expr) -> Option<(&'a Expr
             among_last(&aggregate.aggr_expr).or(aggregate.group_expr.get(index))
         }
         LogicalPlan::Window(window) => among_last(&window.window_expr),
-        LogicalPlan::SubqueryAlias(alias) => {
-            return origin_in(
-                vec![&alias.input],
-                &alias.input.schema().qualified_field(index).into(),
-            );
+        LogicalPlan::SubqueryAlias(_) | LogicalPlan::Union(_) => {
+            return plan.inputs().into_iter().flat_map(|input| origins_at(input, index)).collect();
         }
         _ => None,
     };
     while let Some(Expr::Alias(alias)) = computed {
         computed = Some(&alias.expr);
     }
-    match computed {
-        None => origin_in(plan.inputs(), &Expr::Column(column.clone())),
-        Some(earlier @ Expr::Column(_)) => origin_in(plan.inputs(), earlier),
-        Some(computed) => Some((computed, PlanInputs::of(plan))),
-    }
+    let earlier = match computed {
+        None => origins_in(plan.inputs(), &plan.schema().qualified_field(index).into()),
+        Some(earlier @ Expr::Column(_)) => origins_in(plan.inputs(), earlier),
+        Some(computed) => return vec![ColumnOrigin::Computed(computed, plan)],
+    };
+    earlier.unwrap_or_else(|| vec![ColumnOrigin::Stored(plan.schema().field(index).data_type())])
 }
 
 /// Changes each whole expression of a node. The columns keep their names.

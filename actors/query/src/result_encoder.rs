@@ -32,7 +32,7 @@ use datafusion::arrow::datatypes::SchemaRef;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use pyralog_env::{Clock, MonotonicTime};
-use pyralog_model::ApiError;
+use pyralog_model::{ApiError, ErrorCode};
 use serde_json::json;
 use std::sync::Arc;
 
@@ -63,6 +63,7 @@ pub struct ResultEncoder {
     remaining: Option<RecordBatch>,
     rows_written: u64,
     warnings: QueryWarnings,
+    is_strict: bool,
 }
 
 /// The next part of the result.
@@ -88,6 +89,16 @@ impl ResultEncoder {
         }
     }
 
+    /// In a strict result, the first warning is an error.
+    pub fn strict(self, is_strict: bool) -> ResultEncoder {
+        ResultEncoder { is_strict, ..self }
+    }
+
+    /// The warnings so far.
+    pub fn warnings(&self) -> Vec<String> {
+        self.warnings.messages()
+    }
+
     fn from_stream(
         schema: SchemaRef,
         rows: BoxStream<'static, Result<RecordBatch, ApiError>>,
@@ -105,6 +116,7 @@ impl ResultEncoder {
             remaining: None,
             rows_written: 0,
             warnings: QueryWarnings::default(),
+            is_strict: false,
         }
     }
 
@@ -123,6 +135,14 @@ impl ResultEncoder {
 
     async fn chunk(&mut self) -> Result<Option<Bytes>, ApiError> {
         let batch = self.next_batch().await?;
+        if self.is_strict
+            && let Some(warning) = self.warnings().first()
+        {
+            return Err(ApiError::new(
+                ErrorCode::QueryFailed,
+                format!("the query is strict, and {warning}"),
+            ));
+        }
         let mut out = Vec::with_capacity(LINE_BYTES + LINE_BYTES / 4);
         if self.stage == Stage::Head {
             self.write_head(&mut out);

@@ -71,6 +71,17 @@ impl PartitionScanExec {
         if self.backward || self.fetch.is_some() { &[] } else { &self.work.nodes }
     }
 
+    /// Empties the groups that other nodes read. `None` is the node that was asked.
+    pub(crate) fn with_groups_of(&self, reader: Option<NodeNumber>) -> PartitionScanExec {
+        let mut groups = self.groups.to_vec();
+        for (position, group) in groups.iter_mut().enumerate() {
+            if self.nodes().get(position).copied().flatten() != reader {
+                group.clear();
+            }
+        }
+        PartitionScanExec { groups: Arc::new(groups), ..self.clone() }
+    }
+
     fn ordered(
         work: Arc<ScanContext>,
         groups: Arc<Vec<Vec<OffsetRange>>>,

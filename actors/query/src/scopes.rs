@@ -7,6 +7,8 @@
 mod aliases;
 mod using;
 
+pub(crate) use using::check_natural;
+
 use crate::everyday::{SyntaxCopies, stop_at_error};
 use crate::parsing::invalid;
 use crate::syntax::{self, inner_statement, quoted};

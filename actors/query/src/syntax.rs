@@ -77,7 +77,7 @@ pub(crate) fn normalized(name: &Ident) -> String {
 /// The parts of a name with dots between them, without a leading `pg_catalog`.
 pub(crate) fn short_name(name: &ObjectName) -> String {
     let parts = name.0.iter().filter_map(|part| part.as_ident()).map(normalized);
-    parts.skip_while(|part| part == "pg_catalog").collect::<Vec<_>>().join(".")
+    parts.skip_while(|part| part == "pg_catalog" && name.0.len() > 1).collect::<Vec<_>>().join(".")
 }
 
 /// The statement itself, or the one after `EXPLAIN`.

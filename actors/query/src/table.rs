@@ -69,6 +69,17 @@ pub(crate) fn scanned_partitions(plan: &LogicalPlan) -> Result<BTreeSet<Partitio
     Ok(ids)
 }
 
+/// The offsets in the partitions of a scan, once the snapshot is fixed. `None` unless it reads a log.
+pub(crate) fn scanned_records(plan: &LogicalPlan) -> Option<u64> {
+    let LogicalPlan::TableScan(scan) = plan else { return None };
+    let provider = source_as_provider(&scan.source).ok()?;
+    let table = provider.downcast_ref::<LogTable>()?;
+    let (views, _) = table.snapshot.partitions(&table.wanted_offsets(&scan.filters).0).ok()?;
+    Some(
+        views.iter().map(|it| it.watermarks.high.0.saturating_sub(it.watermarks.log_start.0)).sum(),
+    )
+}
+
 impl LogTable {
     pub(crate) fn new(
         log: Arc<LogMetadata>,

@@ -9,12 +9,12 @@ use crate::restore::RestoreLogArguments;
 use clap::{Args, Subcommand};
 use progress::with_progress;
 use pyralog_api::{
-    AlterLogRequest, CreateLogRequest, LogDescription, LogList, LogSummary, PartitionDescription,
-    ReplicaDescription, ValidatedLog,
+    AlterLogRequest, CreateLogRequest, LogDescription, LogList, LogSummary, NewLog,
+    PartitionDescription, ReplicaDescription, ValidatedLog,
 };
 use pyralog_model::{ErrorCode, LogSettings};
 use pyralog_text::failure::{Failure, FailureStatus};
-use pyralog_text::output::{format_count, format_size, or_dash, table};
+use pyralog_text::output::{format_count, format_size, or_dash, print_note, table};
 use pyralog_text::size::parse_bytes;
 use pyralog_text::suggest;
 
@@ -175,7 +175,9 @@ fn create(api: &ApiFlags, request: &CreateLogRequest) -> Result<(), Failure> {
     let client = api.client()?;
     let explained = |failure| with_setting_suggestion(request.settings.keys(), failure);
     if request.validate_only {
-        let log: ValidatedLog = block_on(client.post("/v1/logs", request)).map_err(explained)?;
+        let log: ValidatedLog = block_on(client.post("/v1/logs", request))
+            .map(note_omitted_fields)
+            .map_err(explained)?;
         return api.print(&log, || {
             let partitions = format_count(log.partition_count.into(), "partition");
             format!("valid: {} would be created with {partitions}", log.name)
@@ -183,11 +185,20 @@ fn create(api: &ApiFlags, request: &CreateLogRequest) -> Result<(), Failure> {
     }
     let patient = client.without_timeout();
     let created = with_progress(&client, &request.name, patient.post("/v1/logs", request));
-    let log: LogDescription = block_on(created).map_err(explained)?;
+    let log: LogDescription = block_on(created).map(note_omitted_fields).map_err(explained)?;
     api.print(&log, || {
         let partitions = format_count(log.summary.partition_count.into(), "partition");
         format!("created {} with {partitions}", log.summary.name)
     })
+}
+
+fn note_omitted_fields<T>(NewLog { log, omitted_fields }: NewLog<T>) -> T {
+    for field in omitted_fields {
+        print_note(&format!(
+            "the field {field} has no column, because it begins with _; SQL reads it as _value ->> '{field}'"
+        ));
+    }
+    log
 }
 
 fn alter(arguments: AlterArguments) -> Result<(), Failure> {

@@ -92,6 +92,8 @@ pub enum ClusterBug {
     FailedTaskHasNoRows,
     /// The task of a query on another node also reads transactions that the query must not see.
     TaskIgnoresSnapshot,
+    /// A task of a shuffle takes the failure of an input for the end of its rows.
+    FailedShuffleHasNoRows,
     /// A query does not pin the compacted partitions that it reads.
     QueryTakesNoPins,
 }

@@ -2,34 +2,43 @@
 //!
 //! Such a value is converted to JSON, so Avro and JSON have the same rules for columns.
 //!
-//! - `registry`: the schemas that a schema registry has stored in the log `_schemas`.
-//! - `schema`: parses a schema.
+//! - `content`: the schemas that a schema registry has stored in the log `_schemas`. `registry` shares them.
+//! - `schema`: parses a schema. `resolution` adds what a later one says about its fields.
 //! - `datum`: converts the data of one value.
 
+mod content;
 mod datum;
+pub(crate) mod encoding;
 mod registry;
+mod resolution;
 mod schema;
 #[cfg(test)]
 mod tests;
 
-pub use registry::SchemaRegistry;
+pub use registry::{SchemaRegistry, UsedSchemas};
 
-use crate::decode::unframed;
+use crate::decode::{probable_format, unframed};
 use pyralog_model::ApiError;
+use registry::SchemaLookup;
 use schema::AvroSchema;
-use std::sync::Arc;
 
 /// Finds the JSON of values, whatever their format is.
 #[derive(Debug, Default)]
 pub struct ValueReader {
     registry: SchemaRegistry,
     /// The answer of the registry for the id of the previous value.
-    last: Option<(i32, SchemaLookup)>,
+    last: Option<(i32, Result<SchemaLookup, ApiError>)>,
     json: Vec<u8>,
 }
 
-/// `None` if the id does not belong to an Avro schema.
-type SchemaLookup = Result<Option<Arc<AvroSchema>>, ApiError>;
+/// What a value has turned out to be.
+#[derive(Debug, Clone, Copy)]
+pub struct ReadValue<'a> {
+    /// The JSON of a valid Avro value. Any other value is unchanged.
+    pub bytes: &'a [u8],
+    /// What is wrong with the schema that the value names.
+    problem: Option<&'a str>,
+}
 
 impl ValueReader {
     /// A reader that takes schemas from this registry.
@@ -37,38 +46,63 @@ impl ValueReader {
         ValueReader { registry, ..ValueReader::default() }
     }
 
-    /// Converts a valid Avro value to JSON. Returns any other value as it is.
+    /// Converts a valid Avro value to JSON.
     ///
     /// # Errors
-    /// The value has Confluent's framing and is no JSON, and the registry cannot give its schema.
-    pub fn convert<'a>(&'a mut self, value: &'a [u8]) -> Result<&'a [u8], ApiError> {
-        let [0, a, b, c, d, data @ ..] = value else { return Ok(value) };
+    /// The value has Confluent's framing and is no JSON, and the log `_schemas` is not available.
+    pub fn read<'a>(&'a mut self, value: &'a [u8]) -> Result<ReadValue<'a>, ApiError> {
+        let unchanged = |problem| Ok(ReadValue { bytes: value, problem });
+        let [0, a, b, c, d, data @ ..] = value else { return unchanged(None) };
         let id = i32::from_be_bytes([*a, *b, *c, *d]);
         if id <= 0 {
-            return Ok(value);
+            return unchanged(None);
         }
         self.last.take_if(|(last, _)| *last != id);
-        match &self.last.get_or_insert_with(|| (id, self.registry.find(id))).1 {
-            Ok(Some(schema)) => match datum::to_json(schema, data, &mut self.json) {
-                Some(()) => Ok(&self.json),
-                None => Ok(value),
+        // A short Avro value can look like a JSON number.
+        let is_json = || as_json(data).is_some_and(|it| it.trim_start().starts_with(['{', '[']));
+        let problem = match &self.last.get_or_insert_with(|| (id, self.registry.find(id))).1 {
+            Ok(Ok(found)) if found.schemas.is_empty() => return unchanged(None),
+            Ok(Ok(found)) => match convert(&found.schemas, data, &mut self.json) {
+                Ok(()) => return Ok(ReadValue { bytes: &self.json, problem: None }),
+                Err(problem) => problem,
             },
-            // A short Avro value can look like a JSON number.
-            Err(error)
-                if !as_json(data).is_some_and(|json| json.trim_start().starts_with(['{', '['])) =>
-            {
-                Err(error.clone())
-            }
-            _ => Ok(value),
-        }
+            Ok(Err(problem)) => problem.as_str(),
+            Err(_) if is_json() => return unchanged(None),
+            Err(error) => return Err(error.clone()),
+        };
+        unchanged((!is_json()).then_some(problem))
+    }
+}
+
+impl<'a> ReadValue<'a> {
+    /// The value as valid JSON, or `None`.
+    pub fn json(self) -> Option<&'a str> {
+        as_json(unframed(self.bytes)).filter(|_| self.problem.is_none())
     }
 
-    /// The value as valid JSON, or `None`.
-    ///
-    /// # Errors
-    /// As `convert`.
-    pub fn json<'a>(&'a mut self, value: &'a [u8]) -> Result<Option<&'a str>, ApiError> {
-        Ok(as_json(unframed(self.convert(value)?)))
+    /// Describes a value that is not a JSON object.
+    pub(crate) fn describe(self) -> String {
+        let problem = self.problem.map(|problem| format!(", and that schema {problem}"));
+        probable_format(self.bytes) + &problem.unwrap_or_default()
+    }
+}
+
+impl<'a> From<&'a [u8]> for ReadValue<'a> {
+    fn from(bytes: &'a [u8]) -> ReadValue<'a> {
+        ReadValue { bytes, problem: None }
+    }
+}
+
+/// All schemas that fit the data must give the same JSON.
+fn convert(schemas: &[AvroSchema], data: &[u8], json: &mut Vec<u8>) -> Result<(), &'static str> {
+    let fits = |it: &AvroSchema, json: &mut _| datum::to_json(it, it.root, data, json).is_some();
+    let (mut schemas, mut other) = (schemas.iter(), Vec::new());
+    if !schemas.any(|schema| fits(schema, json)) {
+        Err("does not fit it")
+    } else if schemas.any(|schema| fits(schema, &mut other) && other != *json) {
+        Err("has several definitions in the log _schemas")
+    } else {
+        Ok(())
     }
 }
 

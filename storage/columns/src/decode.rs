@@ -157,8 +157,8 @@ impl RowDecoder {
         }
         self.rows += 1;
         let Some(document) = &mut self.document else { return Ok(0) };
-        let value = record.value.as_deref().map(|value| self.values.convert(value)).transpose()?;
-        self.bytes += value.map_or(0, <[u8]>::len);
+        let value = record.value.as_deref().map(|value| self.values.read(value)).transpose()?;
+        self.bytes += value.map_or(0, |value| value.bytes.len());
         Ok(document.push(value))
     }
 

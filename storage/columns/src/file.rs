@@ -13,6 +13,7 @@
 //!
 //! Version 1 is the first.
 
+mod metrics;
 mod name;
 mod reader;
 mod stored_types;
@@ -20,6 +21,7 @@ mod stored_types;
 mod tests;
 mod writer;
 
+pub use metrics::ColumnMetrics;
 pub use name::{ColumnFileName, columns_fingerprint};
 pub use reader::{ColumnFileFooter, RowGroupRead};
 pub use stored_types::stored_columns;
@@ -29,9 +31,11 @@ pub use writer::ColumnFileWriter;
 use crate::warnings::{Tally, WarningSubject};
 use pyralog_model::{ApiError, ErrorCode};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 const GROUPS_KEY: &str = "pyralog.groups";
+const SCHEMAS_KEY: &str = "pyralog.schemas";
 /// The length of the footer and the magic bytes.
 const TRAILER_BYTES: usize = 8;
 
@@ -46,6 +50,9 @@ struct RowGroupFacts {
     decoded_bytes: Vec<usize>,
     /// A `_timestamp` did not fit into 64 bits of microseconds.
     has_clamped_timestamp: bool,
+    /// By the positions of the columns of floats. Files from before release 0.4 have none.
+    #[serde(default)]
+    nans: BTreeMap<usize, u64>,
     warnings: Vec<(WarningSubject, Tally)>,
 }
 

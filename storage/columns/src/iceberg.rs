@@ -1,45 +1,48 @@
-//! The metadata that makes column files an Iceberg table of format 2.
+//! The metadata that makes column files an Iceberg table of format 2. There is no partition spec.
 //!
-//! Each version has one schema and one snapshot, which lists all files. There is no partition spec.
+//! A version adds at most one snapshot, whose sequence number is that of the version.
+//!
+//! - `changes`: which snapshots lead to the wanted files.
+//! - `manifest`, `avro_file` and `metadata`: the files that readers get.
 
 mod avro_file;
+mod changes;
+mod manifest;
+mod metadata;
+#[cfg(test)]
+mod tests;
 
-use crate::ColumnFileName;
-use crate::file::stored_schema;
-use arrow::datatypes::{DataType, Field, Fields};
-use avro_file::{AvroRows, record};
-use parquet::arrow::PARQUET_FIELD_ID_META_KEY;
+pub use changes::{IcebergChange, IcebergFiles};
+
+use crate::{ColumnFileName, ColumnMetrics};
+use changes::IcebergOperation;
+use manifest::{Manifest, ManifestEntry};
 use pyralog_model::Schema;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 
-/// The status of a file that its snapshot has added.
-const ADDED: u64 = 1;
-/// The content of files that have rows, not deletions.
-const DATA: u64 = 0;
-const PARTITION_FIELD: u64 = 1;
-const OFFSET_FIELD: u64 = 2;
+/// A manifest with so many files stays until one of them is removed.
+const MANIFEST_FILES: usize = 256;
+/// Each version lists all snapshots.
+const SNAPSHOTS_MAX: usize = 360;
+/// Java's readers go on from the last version that they have seen, and fail if it is gone.
+const VERSIONS_KEPT: u64 = 2_880;
 
-/// One version of a table.
-#[derive(Debug)]
-pub struct IcebergSnapshot<'a> {
-    /// The URL of the table's folder.
-    pub location: &'a str,
-    /// The id of the table.
-    pub uuid: u128,
-    /// The number of the version.
-    pub version: u64,
-    /// A random number below 2⁶³. It keeps the files of two writers apart.
-    pub id: u64,
-    /// Milliseconds since 1970.
-    pub time_ms: i64,
-    /// The columns of the log.
-    pub schema: &'a Schema,
-    /// All files of the table.
-    pub files: &'a [IcebergDataFile],
+/// One version of a table. It is stored beside the metadata, so that the next writer can continue.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IcebergTable {
+    location: String,
+    fingerprint: u64,
+    version: SnapshotId,
+    time_ms: i64,
+    /// The current one is the last.
+    snapshots: Vec<Snapshot>,
+    /// Those of the current snapshot.
+    manifests: Vec<Manifest>,
 }
 
 /// A column file in the folder of a table.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct IcebergDataFile {
     /// The partition of the log.
     pub partition: u32,
@@ -47,6 +50,24 @@ pub struct IcebergDataFile {
     pub name: ColumnFileName,
     /// Its size.
     pub bytes: u64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+struct SnapshotId {
+    sequence: u64,
+    /// Iceberg's id. It also keeps the files of two writers apart.
+    random: u64,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Snapshot {
+    id: SnapshotId,
+    parent: Option<u64>,
+    time_ms: i64,
+    operation: IcebergOperation,
+    counts: BTreeMap<String, String>,
+    /// The paths that it uses, and the next snapshot does not.
+    last_uses: Vec<String>,
 }
 
 impl IcebergDataFile {
@@ -59,183 +80,218 @@ impl IcebergDataFile {
     pub fn path(&self) -> String {
         format!("{}/{}", IcebergDataFile::folder(self.partition), self.name)
     }
+
+    /// `None` for the path of any other object.
+    pub fn parse(path: &str, bytes: u64) -> Option<IcebergDataFile> {
+        let (partition, name) = path.strip_prefix("data/")?.split_once('/')?;
+        let (partition, name) = (partition.parse().ok()?, ColumnFileName::parse(name)?);
+        (bytes > 0).then_some(IcebergDataFile { partition, name, bytes })
+    }
 }
 
-impl IcebergSnapshot<'_> {
+impl SnapshotId {
+    fn path(self, name: &str) -> String {
+        format!("metadata/{}-{:016x}-{name}", self.sequence, self.random)
+    }
+
+    fn list_path(self) -> String {
+        self.path("list.avro")
+    }
+
+    fn state_path(self) -> String {
+        self.path("state-1.json")
+    }
+}
+
+impl IcebergTable {
     /// The path of the file with the number of the current version.
     pub const HINT: &'static str = "metadata/version-hint.text";
+
+    /// A table without a history. `version` is the newest one at `location`, or 0.
+    pub fn new(location: String, fingerprint: u64, version: u64) -> IcebergTable {
+        let (version, (time_ms, snapshots, manifests)) =
+            (SnapshotId { sequence: version, random: 0 }, Default::default());
+        IcebergTable { location, fingerprint, version, time_ms, snapshots, manifests }
+    }
+
+    /// The path of a version's table metadata.
+    pub fn metadata_path(version: u64) -> String {
+        format!("metadata/v{version}.metadata.json")
+    }
 
     /// The version whose table metadata has this path.
     pub fn version_of(path: &str) -> Option<u64> {
         path.strip_prefix("metadata/v")?.strip_suffix(".metadata.json")?.parse().ok()
     }
 
-    /// Paths and contents of the manifest, the manifest list and the table metadata. Write them in this order.
-    pub fn encode(&self) -> [(String, Vec<u8>); 3] {
-        let IcebergSnapshot { version, id, location, .. } = self;
-        let [manifest_path, list_path] =
-            ["manifest", "list"].map(|kind| format!("metadata/{version}-{id:016x}-{kind}.avro"));
-        let manifest = self.manifest();
-        let list = self.manifest_list(&format!("{location}/{manifest_path}"), manifest.len());
-        let metadata = self.table_metadata(&format!("{location}/{list_path}")).to_string();
-        [
-            (manifest_path, manifest),
-            (list_path, list),
-            (format!("metadata/v{version}.metadata.json"), metadata.into()),
-        ]
+    /// The path of the input of `decode`. Table metadata from before release 0.4 names none.
+    pub fn state_path_in(metadata: &[u8]) -> Option<String> {
+        let json: serde_json::Value = serde_json::from_slice(metadata).ok()?;
+        json["properties"][metadata::STATE_PROPERTY].as_str().map(str::to_owned)
     }
 
-    fn manifest(&self) -> Vec<u8> {
-        let optional = || json!(["null", "long"]);
-        let bounds = |key: u32| {
-            let entry = record(
-                &format!("k{key}_v{}", key + 1),
-                [(key, "key", json!("int")), (key + 1, "value", json!("bytes"))],
-            );
-            json!(["null", {"type": "array", "logicalType": "map", "items": entry}])
+    /// `None` if the state is damaged.
+    pub fn decode(state: &[u8]) -> Option<IcebergTable> {
+        let (checksum, table): (u32, &serde_json::value::RawValue) =
+            serde_json::from_slice(state).ok()?;
+        let is_intact = crc_fast::crc32_iscsi(table.get().as_bytes()) == checksum;
+        serde_json::from_str(table.get()).ok().filter(|_| is_intact)
+    }
+
+    /// The number of this version.
+    pub fn version(&self) -> u64 {
+        self.version.sequence
+    }
+
+    /// True if its history is that of `empty`, which comes from `new`.
+    pub fn can_replace(&self, empty: &IcebergTable) -> bool {
+        (&self.location, self.fingerprint, self.version())
+            == (&empty.location, empty.fingerprint, empty.version())
+    }
+
+    /// The files of the current snapshot, sorted.
+    pub fn files(&self) -> Vec<IcebergDataFile> {
+        let live = self.manifests.iter().filter(|manifest| !manifest.is_removal);
+        let mut files: Vec<_> = live.flat_map(|it| &it.entries).map(|entry| entry.file).collect();
+        files.sort_unstable();
+        files
+    }
+
+    /// The snapshots that lead to the wanted files.
+    pub fn changes(&self, files: IcebergFiles<'_>) -> Vec<IcebergChange> {
+        let operation = match self.version() {
+            _ if !self.snapshots.is_empty() => return changes::plan(&self.files(), files),
+            0 => IcebergOperation::Append,
+            _ => IcebergOperation::Overwrite,
         };
-        let data_file = record(
-            "r2",
-            [
-                (134, "content", json!("int")),
-                (100, "file_path", json!("string")),
-                (101, "file_format", json!("string")),
-                (102, "partition", record("r102", [])),
-                (103, "record_count", json!("long")),
-                (104, "file_size_in_bytes", json!("long")),
-                (125, "lower_bounds", bounds(126)),
-                (128, "upper_bounds", bounds(129)),
-            ],
-        );
-        let entry = record(
-            "manifest_entry",
-            [
-                (0, "status", json!("int")),
-                (1, "snapshot_id", optional()),
-                (3, "sequence_number", optional()),
-                (4, "file_sequence_number", optional()),
-                (2, "data_file", data_file),
-            ],
-        );
-        let mut rows = AvroRows::default();
-        for file in self.files {
-            rows.row()
-                .long(ADDED)
-                .some()
-                .long(self.id)
-                .some()
-                .long(self.version)
-                .some()
-                .long(self.version);
-            rows.long(DATA).bytes(format!("{}/{}", self.location, file.path())).bytes("PARQUET");
-            rows.long(file.name.rows).long(file.bytes);
-            for offset in [file.name.from, file.name.to - 1] {
-                // A block of two entries, and the end of the array.
-                rows.some().long(2).long(PARTITION_FIELD).bytes(file.partition.to_le_bytes());
-                rows.long(OFFSET_FIELD).bytes(offset.to_le_bytes()).long(0);
+        vec![IcebergChange { operation, added: files.wanted.to_vec(), removed: Vec::new() }]
+    }
+
+    /// Forgets the snapshots that were replaced before this time. Returns true if there were any.
+    pub fn expire(&mut self, before_ms: i64) -> bool {
+        let old = self.snapshots.iter().skip(1).take_while(|it| it.time_ms < before_ms).count();
+        self.snapshots.drain(..old.max(self.snapshots.len().saturating_sub(SNAPSHOTS_MAX))).len()
+            > 0
+    }
+
+    /// True if a later `expire` will have an effect.
+    pub fn has_history(&self) -> bool {
+        self.snapshots.len() > 1
+    }
+
+    /// Begins the next version. Write each `next_manifest`, and then the result of `encode`.
+    pub fn advance(&mut self, change: Option<IcebergChange>, random: u64, time_ms: i64) {
+        self.version = SnapshotId { sequence: self.version() + 1, random: random >> 1 };
+        // Readers demand rising times, also from writers whose clocks differ.
+        self.time_ms = time_ms.max(self.time_ms + 1);
+        let Some(change) = change else { return };
+        let last_uses = self.rewrite_manifests(&change);
+        let parent = self.snapshots.last_mut().map(|parent| {
+            parent.last_uses = last_uses;
+            parent.id.random
+        });
+        self.snapshots.push(Snapshot {
+            id: self.version,
+            parent,
+            time_ms: self.time_ms,
+            operation: change.operation,
+            counts: counts(&change, &self.files()),
+            last_uses: Vec::new(),
+        });
+    }
+
+    /// The files whose metrics `next_manifest` needs. `None` if all manifests are encoded.
+    pub fn files_of_next_manifest(&self) -> Option<Vec<IcebergDataFile>> {
+        let manifest = self.manifests.iter().find(|manifest| manifest.bytes.is_none())?;
+        let files = manifest.entries.iter().map(|entry| entry.file);
+        Some(files.filter(|file| !manifest.is_removal && file.name.rows > 0).collect())
+    }
+
+    /// The path and content of a new manifest.
+    ///
+    /// # Panics
+    /// All manifests are encoded.
+    pub fn next_manifest(
+        &mut self,
+        schema: &Schema,
+        metrics: &BTreeMap<IcebergDataFile, Vec<ColumnMetrics>>,
+    ) -> (String, Vec<u8>) {
+        let manifest = self.manifests.iter_mut().find(|manifest| manifest.bytes.is_none());
+        let manifest = manifest.expect("a manifest is left");
+        let bytes = manifest.encode(&self.location, schema, metrics);
+        manifest.bytes = Some(bytes.len() as u64);
+        (manifest.path.clone(), bytes)
+    }
+
+    /// The paths and contents that complete the version. Write them in this order.
+    pub fn encode(&self, uuid: u128, schema: &Schema) -> Vec<(String, Vec<u8>)> {
+        let new = self.snapshots.last().filter(|snapshot| snapshot.id == self.version);
+        let list = new.map(|new| (new.id.list_path(), manifest::encode_list(self, new.id)));
+        let state = serde_json::to_string(self).expect("all keys are texts");
+        let state = format!("[{},{state}]", crc_fast::crc32_iscsi(state.as_bytes()));
+        let metadata = metadata::encode(self, uuid, schema).to_string();
+        let rest = [
+            (self.version.state_path(), state.into()),
+            (IcebergTable::metadata_path(self.version()), metadata.into()),
+        ];
+        list.into_iter().chain(rest).collect()
+    }
+
+    /// All paths that must stay in the bucket.
+    pub fn used_paths(&self) -> BTreeSet<String> {
+        let versions = self.version().saturating_sub(VERSIONS_KEPT) + 1..=self.version();
+        let mut paths: BTreeSet<_> = versions.map(IcebergTable::metadata_path).collect();
+        paths.extend([IcebergTable::HINT.to_owned(), self.version.state_path()]);
+        paths.extend(self.files().iter().map(IcebergDataFile::path));
+        paths.extend(self.snapshots.iter().flat_map(|it| it.last_uses.iter().cloned()));
+        paths.extend(self.manifest_paths());
+        paths
+    }
+
+    /// The paths of the current manifests, and of all manifest lists.
+    pub fn manifest_paths(&self) -> impl Iterator<Item = String> {
+        let lists = self.snapshots.iter().map(|snapshot| snapshot.id.list_path());
+        self.manifests.iter().map(|manifest| manifest.path.clone()).chain(lists)
+    }
+
+    /// Returns the paths that are no longer used.
+    fn rewrite_manifests(&mut self, change: &IcebergChange) -> Vec<String> {
+        let (id, removed) = (self.version, BTreeSet::from_iter(&change.removed));
+        let is_removed = |entry: &ManifestEntry| removed.contains(&entry.file);
+        let is_rewritten = |it: &mut Manifest| {
+            it.is_removal || it.entries.len() < MANIFEST_FILES || it.entries.iter().any(is_removed)
+        };
+        let old: Vec<_> = self.manifests.extract_if(.., is_rewritten).collect();
+        let entries = old.iter().filter(|it| !it.is_removal).flat_map(|it| &it.entries);
+        let (gone, mut live): (Vec<_>, Vec<_>) = entries.copied().partition(is_removed);
+        live.extend(change.added.iter().map(|&file| ManifestEntry { file, added_by: id }));
+        // Short files are soon replaced, so they share the last manifests.
+        live.sort_by_key(|it| (!it.file.name.is_full, it.added_by.sequence, it.file));
+        for (entries, is_removal) in [(live, false), (gone, true)] {
+            for entries in entries.chunks(MANIFEST_FILES).map(<[_]>::to_vec) {
+                let path = id.path(&format!("{}-manifest.avro", self.manifests.len()));
+                let bytes = None;
+                self.manifests.push(Manifest { path, bytes, written_by: id, is_removal, entries });
             }
         }
-        rows.into_file(
-            &entry,
-            self.id,
-            &[
-                ("schema", &self.table_schema().to_string()),
-                ("schema-id", &self.schema.version.to_string()),
-                ("partition-spec", "[]"),
-                ("partition-spec-id", "0"),
-                ("format-version", "2"),
-                ("content", "data"),
-            ],
-        )
-    }
-
-    fn manifest_list(&self, manifest_url: &str, manifest_bytes: usize) -> Vec<u8> {
-        let numbers = [
-            (501, "manifest_length", "long", manifest_bytes as u64),
-            (502, "partition_spec_id", "int", 0),
-            (517, "content", "int", DATA),
-            (515, "sequence_number", "long", self.version),
-            (516, "min_sequence_number", "long", self.version),
-            (503, "added_snapshot_id", "long", self.id),
-            (504, "added_files_count", "int", self.files.len() as u64),
-            (505, "existing_files_count", "int", 0),
-            (506, "deleted_files_count", "int", 0),
-            (512, "added_rows_count", "long", self.files.iter().map(|file| file.name.rows).sum()),
-            (513, "existing_rows_count", "long", 0),
-            (514, "deleted_rows_count", "long", 0),
-        ];
-        let (mut rows, mut fields) =
-            (AvroRows::default(), vec![(500, "manifest_path", json!("string"))]);
-        rows.row().bytes(manifest_url);
-        for (id, name, kind, number) in numbers {
-            fields.push((id, name, json!(kind)));
-            rows.long(number);
-        }
-        rows.into_file(&record("manifest_file", fields), self.id, &[("format-version", "2")])
-    }
-
-    fn table_metadata(&self, list_url: &str) -> Value {
-        let hex = format!("{:032x}", self.uuid);
-        let uuid = [0..8, 8..12, 12..16, 16..20, 20..32].map(|part| &hex[part]).join("-");
-        json!({
-            "format-version": 2,
-            "table-uuid": uuid,
-            "location": self.location,
-            "last-sequence-number": self.version,
-            "last-updated-ms": self.time_ms,
-            "last-column-id": stored_schema(self.schema).fields().last().map(|field| id_of(field)),
-            "schemas": [self.table_schema()],
-            "current-schema-id": self.schema.version,
-            "partition-specs": [{"spec-id": 0, "fields": []}],
-            "default-spec-id": 0,
-            "last-partition-id": 999,
-            "sort-orders": [{"order-id": 0, "fields": []}],
-            "default-sort-order-id": 0,
-            "current-snapshot-id": self.id,
-            "snapshots": [{
-                "snapshot-id": self.id,
-                "sequence-number": self.version,
-                "timestamp-ms": self.time_ms,
-                "manifest-list": list_url,
-                "summary": {"operation": "overwrite"},
-                "schema-id": self.schema.version,
-            }],
-        })
-    }
-
-    fn table_schema(&self) -> Value {
-        let mut schema = struct_type(stored_schema(self.schema).fields());
-        schema["schema-id"] = self.schema.version.into();
-        schema
+        old.into_iter().map(|it| it.path).chain(removed.iter().map(|file| file.path())).collect()
     }
 }
 
-fn struct_type(fields: &Fields) -> Value {
-    let field = |field: &Field| json!({"id": id_of(field), "name": field.name(), "required": !field.is_nullable(), "type": type_of(field)});
-    json!({"type": "struct", "fields": fields.iter().map(|it| field(it)).collect::<Value>()})
-}
-
-fn type_of(field: &Field) -> Value {
-    match field.data_type() {
-        DataType::Boolean => json!("boolean"),
-        DataType::Int32 => json!("int"),
-        DataType::Int64 => json!("long"),
-        DataType::Float32 => json!("float"),
-        DataType::Float64 => json!("double"),
-        DataType::Utf8 => json!("string"),
-        DataType::Binary => json!("binary"),
-        DataType::Date32 => json!("date"),
-        DataType::Timestamp(_, None) => json!("timestamp"),
-        DataType::Timestamp(_, Some(_)) => json!("timestamptz"),
-        DataType::Decimal128(precision, scale) => json!(format!("decimal({precision}, {scale})")),
-        DataType::Struct(fields) => struct_type(fields),
-        DataType::List(item) => {
-            json!({"type": "list", "element-id": id_of(item), "element-required": true, "element": type_of(item)})
-        }
-        other => unreachable!("no column file has the type {other}"),
+/// The numbers in the summary of a snapshot.
+fn counts(change: &IcebergChange, all: &[IcebergDataFile]) -> BTreeMap<String, String> {
+    let none = ["total-delete-files", "total-position-deletes", "total-equality-deletes"];
+    let mut counts = none.map(|name| (name, 0)).to_vec();
+    for (files, names) in [
+        (&change.added[..], ["added-data-files", "added-records", "added-files-size"]),
+        (&change.removed, ["deleted-data-files", "deleted-records", "removed-files-size"]),
+        (all, ["total-data-files", "total-records", "total-files-size"]),
+    ] {
+        let listed = files.iter().filter(|file| file.name.rows > 0);
+        let sums = listed.fold([0; 3], |[files, rows, bytes], file| {
+            [files + 1, rows + file.name.rows, bytes + file.bytes]
+        });
+        counts.extend(names.into_iter().zip(sums));
     }
-}
-
-fn id_of(field: &Field) -> u32 {
-    field.metadata()[PARQUET_FIELD_ID_META_KEY].parse().expect("a field id is a number")
+    counts.into_iter().map(|(name, count)| (name.to_owned(), count.to_string())).collect()
 }

@@ -14,15 +14,15 @@ mod iceberg;
 mod table;
 mod warnings;
 
-pub use avro::{SchemaRegistry, ValueReader};
+pub use avro::{ReadValue, SchemaRegistry, UsedSchemas, ValueReader};
 pub use decode::time::local_offset_seconds;
 pub use decode::{
     BatchRecordFields, JsonValue, RowDecoder, column_accepts, is_doubtful_time, json_field,
 };
 pub use file::{
-    ColumnFileFooter, ColumnFileName, ColumnFileWriter, RowGroupRead, columns_fingerprint,
-    stored_columns,
+    ColumnFileFooter, ColumnFileName, ColumnFileWriter, ColumnMetrics, RowGroupRead,
+    columns_fingerprint, stored_columns,
 };
-pub use iceberg::{IcebergDataFile, IcebergSnapshot};
+pub use iceberg::{IcebergChange, IcebergDataFile, IcebergFiles, IcebergTable};
 pub use table::{SystemColumn, UTC, has_text_views, table_schema, with_text_views};
 pub use warnings::{QueryWarnings, Tally, WarningSubject};

@@ -1,6 +1,6 @@
 //! What a query could not read as it was written. The result has these warnings at its end.
 
-use crate::decode::probable_format;
+use crate::ReadValue;
 use pyralog_model::{ColumnKind, SchemaColumn};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -19,8 +19,8 @@ pub struct Tally {
 
 impl Tally {
     /// Counts a value that is not a JSON object.
-    pub fn add_document(&mut self, value: &[u8]) {
-        self.add(|| probable_format(value));
+    pub fn add_document(&mut self, value: ReadValue<'_>) {
+        self.add(|| value.describe());
     }
 
     /// Counts the JSON text of a field.
@@ -119,6 +119,11 @@ impl QueryWarnings {
     pub fn add(&self, message: impl Into<String>) {
         let mut once = Tally { count: 1, first: String::new() };
         self.take(&mut once, || WarningSubject::Query(message.into()));
+    }
+
+    /// Adds what `drain` has returned for another part of the query.
+    pub fn extend(&self, warnings: Vec<(WarningSubject, Tally)>) {
+        warnings.into_iter().for_each(|(subject, mut tally)| self.take(&mut tally, || subject));
     }
 
     /// Removes and returns all warnings.

@@ -165,6 +165,7 @@ fn write_queries(queries: &QueryCounters, page: &mut PrometheusPage) {
         ("pyralog_query_tasks_remote_total", "counter", "Tasks of this node's SQL queries that ran on other nodes.", &queries.tasks_remote),
         ("pyralog_query_tasks_repeated_total", "counter", "Tasks that this node ran itself, because another node had failed or refused.", &queries.tasks_repeated),
         ("pyralog_query_tasks_running", "gauge", "Running tasks of other nodes' SQL queries.", &queries.tasks_running),
+        ("pyralog_iceberg_tables_behind", "gauge", "Iceberg tables of this node that are behind their logs.", &queries.tables_behind),
         ("pyralog_query_memory_bytes", "gauge", "Bytes of memory used by SQL queries.", &queries.memory_bytes),
         ("pyralog_queries_served_total", "counter", "SQL queries that succeeded.", &queries.served),
         ("pyralog_queries_failed_total", "counter", "SQL queries that failed.", &queries.failed),

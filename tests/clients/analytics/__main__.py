@@ -2,14 +2,28 @@
 
 from scenario.runner import Scenarios, main
 
-from . import agreement, avro, distribution, drivers, hostile, logins, storage, tools
+from . import (
+    agreement,
+    avro,
+    distribution,
+    drivers,
+    hostile,
+    iceberg,
+    logins,
+    shuffles,
+    storage,
+    tools,
+)
 
 SCENARIOS: Scenarios = {
     "agreement": lambda site: agreement.all_ways_agree(site.seed, site),
     "faults": lambda site: agreement.faults_change_no_result(site.seed, site),
     "stages": distribution.stages_change_no_result,
     "failed-tasks": distribution.failed_tasks_are_repeated_or_reported,
+    "shuffles": shuffles.shuffles_change_no_result,
     "iceberg": storage.a_log_is_an_iceberg_table,
+    "iceberg-history": iceberg.appends_have_each_row_once,
+    "iceberg-behind": iceberg.status_names_a_table_that_is_behind,
     "tiered": storage.cold_records_keep_their_files,
     "reused-offsets": storage.a_restore_refuses_later_files,
     "transactions": storage.files_hide_what_the_snapshot_hides,

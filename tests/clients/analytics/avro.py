@@ -8,13 +8,15 @@ from typing import Any
 
 import fastavro
 from nodes import TIMEOUT_S
-from scenario.checks import equal
+from scenario.checks import equal, eventually
 from scenario.site import Site
 from tiering.log import Log
+from tiering.servers.folder import Folder
 from transactions.clients import idempotent_producer
 
-from .cluster import ROWS_FROM_FILES, connect, fails, rows, start, wait_for_files
+from .cluster import ROWS_FROM_FILES, connect, rows, start
 from .hostile import cap_memory
+from .storage import read_table
 
 
 def record(name: str, **fields: object) -> dict[str, Any]:
@@ -25,6 +27,7 @@ def record(name: str, **fields: object) -> dict[str, Any]:
 PLACE = record("Place", city="string", tags={"type": "map", "values": ["null", "double"]})
 FIELDS = {
     "id": "long",
+    "__deleted": ["null", "boolean"],
     "price": ["null", {"type": "bytes", "logicalType": "decimal", "precision": 22, "scale": 2}],
     "due": {"type": "int", "logicalType": "date"},
     "seen": {"type": "long", "logicalType": "timestamp-micros"},
@@ -50,7 +53,7 @@ def framed(schema_id: int, schema: dict[str, Any]) -> bytes:
 
 
 def values_are_read_with_their_schemas(site: Site) -> None:
-    cluster = start(site)
+    cluster = start(site, 1, Folder(site.folder))
     (node,), producer = cluster.running(), idempotent_producer(cluster.bootstrap())
     Log(cluster, "_schemas").create({"cleanup.policy": "compact"}, partitions=1)
 
@@ -82,25 +85,35 @@ def values_are_read_with_their_schemas(site: Site) -> None:
     assert (
         "no subject" in cluster.run_once("log", "create", "orders", "--schema-from=orders").stderr
     )
-    cluster.run("log", "create", "orders", "--partitions=1", "--schema-from=orders-value")
+    flags = ["--partitions=1", "--schema-from=orders-value", "--set=pyralog.iceberg=true"]
+    assert "__deleted has no column" in cluster.run_once("log", "create", "orders", *flags).stderr
     append("orders", [framed(3, second), *[framed(2, first)] * 5_000])
 
     connection = connect(node)
     query = "SELECT id, price, due, seen, state, stops -> 0 ->> 'city', count(*) FROM orders GROUP BY ALL"
-    fails("22000", "the id 3 is not in the log _schemas", lambda: rows(connection, query))
+    warnings: list[str | None] = []
+    connection.add_notice_handler(lambda notice: warnings.append(notice.message_primary))
+    (location,) = cluster.sql("SELECT iceberg FROM sys.column_files")
+
+    def wait_for_table(nulls: int) -> None:
+        has_all = lambda it: it and (it.num_rows, it["id"].null_count) == (5_001, nulls)
+        eventually(lambda: read_table(location), has_all, "the table")
+
+    wait_for_table(nulls=1)
+    equal(rows(connection, "SELECT count(id) FROM orders"), [(5_000,)])
+    assert "id 3), and that schema is not in the log _schemas" in str(warnings), warnings
     register("orders-value", 3, second)
     expected = [(*list(ORDER.values())[:5], 'Zü"rich', 5_001)]
     equal(rows(connection, query), expected)
     notes = "SELECT _value ->> 'note', json_text(_value, 'note') FROM orders WHERE _offset < 2"
     equal(rows(connection, notes), [("new", "new"), (None, None)])
-    wait_for_files(Log(cluster, "orders"), 4_096)
+    wait_for_table(nulls=0)
+    from_files = node.metric(ROWS_FROM_FILES)
     equal(rows(connection, query), expected)
-    assert node.metric(ROWS_FROM_FILES)
+    assert node.metric(ROWS_FROM_FILES) > from_files
 
     cap_memory(node)
     register("hostile", 4, record("Bomb", id={"type": "array", "items": "null"}))
     append("orders", [schema_id.to_bytes(5) + b"\xfe" * 8 + b"\x7f" for schema_id in (3, 4)])
-    warnings: list[str | None] = []
-    connection.add_notice_handler(lambda notice: warnings.append(notice.message_primary))
     equal(rows(connection, "SELECT count(*) - count(id) FROM orders"), [(2,)])
     assert "2 records of orders could not be read" in str(warnings), warnings

@@ -6,6 +6,7 @@ from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 
 import asyncpg
+import psycopg
 import psycopg2
 from nodes import TIMEOUT_S, Node
 from scenario.checks import equal, eventually
@@ -69,6 +70,26 @@ def values_keep_their_types(site: Site) -> None:
             cursor.execute(f"SELECT count(*) FROM numbers WHERE {condition}", [parameter])
             equal((condition, cursor.fetchall()), (condition, [(expected,)]))
     asyncio.run(asyncio.wait_for(prepared_statements_follow_the_schema(cluster, node), TIMEOUT_S))
+    texts_are_converted_for_windows(node)
+    for invalid in (b"SELECT nothing", b"SELECT $1 +"):
+        equal(
+            connection.pgconn.prepare(b"early", invalid, [23] * invalid.count(b"$")).status,
+            psycopg.pq.ExecStatus.FATAL_ERROR,
+        )
+
+
+def texts_are_converted_for_windows(node: Node) -> None:
+    connection = psycopg.connect(url(node), autocommit=True, client_encoding="WIN1252")
+    for is_binary, value in [(False, "%b"), (True, "%t")]:
+        query = f"SELECT upper({value} || 'ö€') AS \"größe\", {value}::text[], 'é'::bytea"
+        found = connection.cursor(binary=is_binary).execute(query, ["é", ["ß"]])
+        equal(found.fetchall(), [("ÉÖ€", ["ß"], "é".encode())])
+        equal(found.description and found.description[0].name, "größe")
+    with connection.cursor().copy("COPY (SELECT '€' AS ä) TO STDOUT CSV HEADER") as copy:
+        equal(b"".join(copy), "ä\n€\n".encode("cp1252"))
+    fails("22P05", "UTF8", lambda: rows(connection, "SELECT chr(26481)"))
+    connection.execute("SET client_encoding = 'utf-8'")
+    equal(rows(connection, "SELECT chr(26481)"), [("東",)])
 
 
 async def prepared_statements_follow_the_schema(cluster: Cluster, node: Node) -> None:

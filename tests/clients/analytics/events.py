@@ -50,7 +50,7 @@ class Events:
                     **event(random, at),
                     "_partition": partition,
                     "_offset": at,
-                    "_key": b"%d" % (at % 700),
+                    "_key": b"%d" % (at % 700 * partitions + partition),
                 }
                 for at in range(count)
             ]

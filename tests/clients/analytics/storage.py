@@ -67,10 +67,14 @@ def a_log_is_an_iceberg_table(site: Site) -> None:
 
     def surplus() -> int:
         (files,) = cluster.sql("SELECT sum(files) FROM sys.column_files")
-        return len(objects()) - int(files or 0)
+        return len([it for it in objects() if it.endswith((".parquet", "list.avro"))]) - int(
+            files or 0
+        )
 
-    eventually(surplus, lambda count: count == 4, "the deletion of old versions")
+    eventually(surplus, lambda count: count == 1, "the deletion of old snapshots")
     check()
+    is_behind = lambda: "Iceberg" in str(cluster.running()[0].request("/v1/cluster"))
+    eventually(is_behind, lambda it: not it, "a status without the table")
     log.alter({"pyralog.iceberg": "false"})
     eventually(objects, lambda it: not it, "the deletion")
 

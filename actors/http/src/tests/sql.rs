@@ -146,6 +146,20 @@ async fn error_before_the_first_row_has_an_http_status() {
     }
 }
 
+#[tokio::test]
+async fn warnings_are_counted_in_a_header_and_fail_a_strict_query() {
+    let server = server().await;
+    let sql = |last| {
+        format!(
+            "SELECT json_text((CASE value WHEN {last} THEN 'x' END)::BYTEA, 'n') FROM range({last} + 1)"
+        )
+    };
+    let strict = |last| serde_json::json!({"query": sql(last), "strict": true}).to_string();
+    assert_eq!(server.post("text/csv", &sql(1)).await.headers()["pyralog-warnings"], "1");
+    assert_eq!(server.post("text/csv", &strict(1)).await.status(), 422);
+    assert_eq!(server.chunks("text/csv", &strict(300_000)).await.last(), Some(&None));
+}
+
 /// A query that fails at its last row.
 const FAILS_LATE: &str = "SELECT 1 / (value - 300000) FROM generate_series(1, 300000)";
 

@@ -1,6 +1,7 @@
 //! The messages of `COPY … TO STDOUT`. Each row is one message.
 
 use super::RowEncoder;
+use crate::encoding::ClientEncoding;
 use crate::responses::Responses;
 use crate::statements::{CopyFormat, CopyOptions};
 use arrow::datatypes::SchemaRef;
@@ -31,7 +32,7 @@ impl CopyWriter {
         });
         if options.has_header && !is_binary {
             let options = CopyOptions { quotes_all: false, ..options.clone() };
-            out.message(b'd', |body| {
+            out.text_message(b'd', |body| {
                 for (position, field) in columns.fields().iter().enumerate() {
                     body.extend((position > 0).then_some(options.delimiter));
                     write_field(body, field.name().as_bytes(), &options);
@@ -52,11 +53,13 @@ impl CopyWriter {
         rows: &RowEncoder,
         row: usize,
         body: &mut Vec<u8>,
+        encoding: ClientEncoding,
     ) -> Option<()> {
         if self.options.format == CopyFormat::Binary {
             body.extend(std::mem::take(&mut self.unsent_header));
-            return rows.write_values(body, row, |_| true);
+            return rows.write_values(body, row, encoding, |_| true);
         }
+        let start = body.len();
         for (position, column) in rows.0.iter().enumerate() {
             body.extend((position > 0).then_some(self.options.delimiter));
             if column.is_null(row) {
@@ -68,6 +71,7 @@ impl CopyWriter {
             }
         }
         body.push(b'\n');
+        encoding.encode(body, start);
         Some(())
     }
 

@@ -77,8 +77,15 @@ impl Session {
         self.check_room(name.is_empty() || self.statements.len() < STATEMENTS_MAX, bytes)?;
 
         let mut inferred = vec![PostgresScalar::Text.into(); declared.len()];
-        if let Command::Query(sql) | Command::Declare { sql, .. } = &command
-            && declared.contains(&None)
+        // A statement without a name runs at once, and has its error then.
+        if let Command::Query(sql) = &command
+            && !name.is_empty()
+            && declared.is_empty()
+        {
+            let (query, options) = self.query(sql, Vec::new());
+            self.client.wait_for(self.queries.describe(query, options)).await??;
+        } else if let Command::Query(sql) | Command::Declare { sql, .. } = &command
+            && (declared.contains(&None) || !name.is_empty())
         {
             let (query, options) =
                 self.query(sql, declared.iter().map(|kind| kind.map(null_of)).collect());
@@ -139,7 +146,12 @@ impl Session {
         for (position, (kind, bytes)) in
             statement.parameters.iter().copied().zip(bind.values).enumerate()
         {
-            let value = parameters::decode(kind, bind.formats.is_binary(position), bytes);
+            let value = parameters::decode(
+                kind,
+                bind.formats.is_binary(position),
+                bytes,
+                self.client.wire.out.encoding,
+            );
             let value = value.ok_or_else(|| invalid_parameter(position, kind))?;
             portal.bytes += value.bytes();
             if portal.bytes > KEPT_BYTES_MAX {

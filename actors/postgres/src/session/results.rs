@@ -74,9 +74,9 @@ impl Client {
             else {
                 if self.next_batch(result).await? { continue } else { break }
             };
-            let start = self.wire.out.0.len();
+            let start = self.wire.out.bytes.len();
             encoder.write(&mut self.wire.out, row, &mut form)?;
-            (sent, uncharged) = (sent + 1, uncharged + self.wire.out.0.len() - start);
+            (sent, uncharged) = (sent + 1, uncharged + self.wire.out.bytes.len() - start);
             if self.wire.needs_flush() {
                 self.throttle(std::mem::take(&mut uncharged)).await?;
                 self.end_step().await?;

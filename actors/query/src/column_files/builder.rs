@@ -47,6 +47,7 @@ struct FileBuilder {
 impl FileBuilder {
     async fn run(mut self) -> Result<(), ActorProcessingErr> {
         let mut directories = self.files.shen.view().watch_directory();
+        let mut schemas_read_at = Instant::now();
         loop {
             let mut logs = self.files.shen.view().logs();
             logs.retain(|log| self.files.fingerprint(log).is_some());
@@ -58,6 +59,11 @@ impl FileBuilder {
             for partition in self.partitions.values_mut().filter(|partition| !partition.is_loaded())
             {
                 partition.step().await;
+            }
+            if !self.partitions.is_empty() && schemas_read_at.elapsed() >= self.files.settings.delay
+            {
+                self.files.registry.catch_up(&self.files.shen.for_all_nodes()).await;
+                schemas_read_at = Instant::now();
             }
             let mut has_worked = false;
             for partition in self.partitions.values_mut() {

@@ -1,6 +1,7 @@
 //! Checks, builds, uploads and removes the files of one partition. It runs on the thread of the builder.
 
 use super::coverage::{FILE_BYTES_MAX, PlannedFile, first_gap, plan_file, without_overlaps};
+use super::schemas::FileSchemas;
 use super::{ColumnFile, ColumnFiles, FileList, is_uploaded};
 use crate::QuerySettings;
 use crate::counters::AtomicQueryCounters;
@@ -78,6 +79,7 @@ pub(super) struct PartitionFiles {
     id: PartitionId,
     pub(super) basis: FileBasis,
     list: FileList,
+    schemas: FileSchemas,
     /// From the first offset that gets a file, to the end that a complete list must reach.
     required: Range<u64>,
     waiting: Option<WaitingRecords>,
@@ -107,6 +109,7 @@ impl PartitionFiles {
             id,
             basis,
             list,
+            schemas: FileSchemas::default(),
             required: 0..0,
             waiting: None,
             retry_at,
@@ -191,7 +194,7 @@ impl PartitionFiles {
     async fn maintain(&mut self) -> Result<bool, ApiError> {
         let marks = self.node.shen.records().watermarks(self.id)?;
         let log_start = marks.log_start.0;
-        self.remove_unused(log_start)?;
+        self.remove_unused(log_start).await?;
         let start = self.required.start.max(log_start);
         let end = if ClusterBug::ColumnFileHasOpenTransactions.is_planted() {
             marks.high
@@ -201,8 +204,11 @@ impl PartitionFiles {
         let gap = first_gap(&self.list.files, start..end.0);
         let mut built = Ok(false);
         if marks.epoch == self.basis.epoch && self.is_due(&gap) {
-            let planned =
-                plan_file(&self.list.files, gap, log_start, self.node.settings.offsets_max);
+            // In a table, a merge must keep all rows. So it takes no file with expired records.
+            let files = &self.list.files;
+            let stays = |file: &ColumnFile| self.basis.is_table && file.name.from < log_start;
+            let mergeable = &files[files.partition_point(stays)..];
+            let planned = plan_file(mergeable, gap, log_start, self.node.settings.offsets_max);
             built = self.build(planned).await.map(|()| true);
         }
         self.required.end =
@@ -211,13 +217,15 @@ impl PartitionFiles {
         self.upload().await.and(built)
     }
 
-    /// Removes expired and damaged files. An uploaded file leaves the disk with its records.
-    fn remove_unused(&mut self, log_start: u64) -> Result<(), ApiError> {
+    /// Removes expired, damaged and outdated files. An uploaded file leaves the disk with its records.
+    async fn remove_unused(&mut self, log_start: u64) -> Result<(), ApiError> {
         let local_start = self.node.shen.records().local_start(self.id)?.0;
-        let damaged = self.node.shared().damaged.remove(&self.id).unwrap_or_default();
-        self.list.is_complete &= damaged.is_empty();
+        let mut invalid =
+            self.schemas.outdated(&self.node, &self.log, self.id, &self.list.files).await;
+        invalid.extend(self.node.shared().damaged.remove(&self.id).unwrap_or_default());
+        self.list.is_complete &= invalid.is_empty();
         let mut files = self.list.files.clone();
-        files.retain(|file| file.name.to > log_start && !damaged.contains(&file.name));
+        files.retain(|file| file.name.to > log_start && !invalid.contains(&file.name));
         files
             .iter_mut()
             .for_each(|file| file.is_local &= !file.is_uploaded || file.name.to > local_start);
@@ -250,10 +258,22 @@ impl PartitionFiles {
             return Err(ApiError::new(ErrorCode::Unavailable, message));
         }
         self.node.registry.catch_up(&self.node.shen.for_all_nodes()).await;
-        let encoded = self.encode(planned).await;
-        let (name, bytes) = encoded.map_err(|error| {
-            ErrorTranslator::running(&QuerySettings::default()).to_api_error(&error)
-        })?;
+        let failed =
+            |error| ErrorTranslator::running(&QuerySettings::default()).to_api_error(&error);
+        let new_from = planned.replaced_end;
+        let (name, bytes) = self.encode(planned).await.map_err(failed)?;
+        // The table appends the new rows as a file of their own, before it takes the longer file.
+        if self.basis.is_table && name.from < new_from {
+            let new = PlannedFile { offsets: new_from..name.to, replaced_end: name.to };
+            let (name, bytes) = self.encode(new).await.map_err(failed)?;
+            let file =
+                IcebergDataFile { partition: self.id.partition.0, name, bytes: bytes.len() as u64 };
+            self.node
+                .connected_folder(self.id.log)
+                .await?
+                .write(&file.path(), bytes.into())
+                .await?;
+        }
         self.node.folder.write(self.id, &name, &bytes)?;
         self.waiting.take_if(|waiting| waiting.end == name.to);
         let file =
@@ -272,6 +292,7 @@ impl PartitionFiles {
             (planned.offsets, self.basis);
         let (projection, counters) =
             (stored_columns(schema), Arc::<AtomicQueryCounters>::default());
+        let registry = self.node.registry.schemas().recording();
         let scan = ScanContext {
             nodes: Vec::new(),
             // The range ends at the last stable offset.
@@ -283,7 +304,7 @@ impl PartitionFiles {
             has_gaps: true,
             hidden: HiddenBatches::default(),
             counters: Arc::clone(&counters),
-            registry: self.node.registry.schemas(),
+            registry: registry.clone(),
             files: None,
         };
         let (warnings, group_rows) =
@@ -316,7 +337,7 @@ impl PartitionFiles {
                 break;
             }
         }
-        let (bytes, checksum) = writer.finish().map_err(external)?;
+        let (bytes, checksum) = writer.finish(&registry.used()).map_err(external)?;
         Ok((ColumnFileName { checksum, ..name }, bytes))
     }
 

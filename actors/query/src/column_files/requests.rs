@@ -1,9 +1,10 @@
 //! Lists and reads the files of a partition, on the node that leads it.
 
+use super::progress::ListLateTables;
 use super::{ColumnFiles, FileList};
 use bytes::Bytes;
 use pyralog_cluster::{CallServiceId, NodeMessage, NodeRequest};
-use pyralog_columns::ColumnFileName;
+use pyralog_columns::{ColumnFileFooter, ColumnFileName};
 use pyralog_model::{ApiError, ErrorCode, PartitionId};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
@@ -11,6 +12,8 @@ use std::sync::Arc;
 
 /// A larger response would not fit into a message between nodes.
 const READ_BYTES_MAX: u64 = 40 << 20;
+/// The first read at the end of a file. It usually has the whole footer.
+const TAIL_BYTES: u64 = 32 << 10;
 
 #[derive(Serialize, Deserialize)]
 struct ListFiles(PartitionId);
@@ -90,7 +93,8 @@ impl ColumnFiles {
     }
 
     pub(super) fn offer_services(self: &Arc<Self>) {
-        let [lists, reads, discards] = [self; 3].map(Arc::clone);
+        let [lists, reads, discards, tables] = [self; 4].map(Arc::clone);
+        self.shen.answer(move |ListLateTables| std::future::ready(tables.late_tables_here()));
         self.shen.answer(move |ListFiles(id)| std::future::ready(lists.list_here(id)));
         self.shen.answer(move |ReadFile(id, name, range)| {
             let files = Arc::clone(&reads);
@@ -104,15 +108,14 @@ impl ColumnFiles {
 
     fn list_here(&self, id: PartitionId) -> FileList {
         if !self.settings.is_enabled {
-            let error = format!("node {} has column_files = false", self.shen.view().node_name());
-            return FileList { error: Some(error), ..FileList::default() };
+            return FileList { error: Some(self.disabled_message()), ..FileList::default() };
         }
         let epoch = self.shen.records().watermarks(id).ok().map(|marks| marks.epoch);
         let shared = self.shared();
         let current =
             shared.lists.get(&id).filter(|list| list.epoch.is_none() || list.epoch == epoch);
         let mut list = current.cloned().unwrap_or_default();
-        list.error = list.error.or_else(|| shared.table_errors.get(&id.log).cloned());
+        list.error = list.error.or_else(|| shared.tables.get(&id.log)?.error.clone());
         list
     }
 
@@ -160,4 +163,18 @@ impl ColumnFiles {
             shared.damaged.entry(id).or_default().push(name);
         }
     }
+}
+
+/// Parses the footer of a file of this size.
+pub(crate) async fn read_footer<F: Future<Output = Result<Bytes, ApiError>>>(
+    name: &ColumnFileName,
+    bytes: u64,
+    read: impl Fn(Range<u64>) -> F,
+) -> Result<ColumnFileFooter, ApiError> {
+    let mut tail = read(bytes.saturating_sub(TAIL_BYTES)..bytes).await?;
+    let length = ColumnFileFooter::length(&tail) as u64;
+    if (TAIL_BYTES + 1..=bytes).contains(&length) {
+        tail = read(bytes - length..bytes).await?;
+    }
+    ColumnFileFooter::parse(name, &tail)
 }

@@ -1,7 +1,7 @@
 //! Division of row numbers, and division behind a test for zero.
 
 use crate::functions::opaque;
-use crate::plan_inputs::{PlanInputs, wrap};
+use crate::plan_inputs::{ColumnOrigin, PlanInputs, wrap};
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::ScalarValue;
 use datafusion::common::tree_node::{Transformed, TreeNode};
@@ -10,7 +10,7 @@ use datafusion::functions::expr_fn::nullif;
 use datafusion::functions::math::trunc;
 use datafusion::logical_expr::Operator::{Divide, Gt, Lt, Minus, Modulo, Multiply, NotEq, Plus};
 use datafusion::logical_expr::utils::split_conjunction;
-use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, cast, lit};
+use datafusion::logical_expr::{BinaryExpr, Expr, cast, lit};
 
 /// The most expressions that are searched for a fraction.
 const SEARCH_STEPS_MAX: usize = 100;
@@ -79,25 +79,30 @@ fn has_only_integers(number: &Expr, inputs: &PlanInputs, steps_left: &mut usize)
             results
                 .all(|it| inputs.type_of(it).is_null() || has_only_integers(it, inputs, steps_left))
         }
-        Expr::Column(_) if inputs.plans.iter().any(has_mixed_union) => false,
-        _ => match inputs.origin(number) {
-            Some((origin, inputs)) => has_only_integers(origin, &inputs, steps_left),
-            None => inputs.type_of(number).is_integer(),
-        },
+        Expr::Column(_) => inputs.origins(number).into_iter().all(|origin| match origin {
+            ColumnOrigin::Stored(kind) => kind.is_integer(),
+            ColumnOrigin::Computed(origin, plan) => {
+                has_only_integers(origin, &PlanInputs::of(plan), steps_left)
+            }
+        }),
+        Expr::Literal(ScalarValue::Null, _) => true,
+        // A function of such a branch may get another type, too.
+        _ => {
+            inputs.type_of(number).is_integer()
+                && typing_arguments(number).iter().all(|it| {
+                    !inputs.type_of(it).is_integer() || has_only_integers(it, inputs, steps_left)
+                })
+        }
     }
 }
 
-/// True if a `UNION` has an integer column to which a later branch adds fractions.
-fn has_mixed_union(plan: &LogicalPlan) -> bool {
-    let found = plan.exists(|node| {
-        let LogicalPlan::Union(union) = node else { return Ok(false) };
-        let branches = union.inputs.iter();
-        let mut pairs =
-            branches.flat_map(|it| union.schema.fields().iter().zip(it.schema().fields()));
-        Ok(pairs.any(|(first, later)| {
-            first.data_type().is_integer()
-                && (later.data_type().is_decimal() || later.data_type().is_floating())
-        }))
-    });
-    found.unwrap_or(true)
+/// The arguments on which the type of the result can depend.
+fn typing_arguments(number: &Expr) -> &[Expr] {
+    match number {
+        Expr::AggregateFunction(call) if call.func.name() != "count" => &call.params.args,
+        Expr::WindowFunction(call) if call.fun.name() != "count" => &call.params.args,
+        Expr::ScalarFunction(call) => &call.args,
+        Expr::Negative(inner) => std::slice::from_ref(inner),
+        _ => &[],
+    }
 }

@@ -45,12 +45,16 @@ impl TaskPlacement {
         by_node.into_iter().flat_map(divide).collect()
     }
 
+    pub(crate) fn has_divided(&self) -> bool {
+        self.has_divided.load(Ordering::Relaxed)
+    }
+
     pub(super) fn note_stage(&self) {
         self.has_stage.store(true, Ordering::Relaxed);
     }
 
     /// True if a scan has groups for other nodes, but the whole plan runs here.
     pub(crate) fn is_unused(&self) -> bool {
-        self.has_divided.load(Ordering::Relaxed) && !self.has_stage.load(Ordering::Relaxed)
+        self.has_divided() && !self.has_stage.load(Ordering::Relaxed)
     }
 }

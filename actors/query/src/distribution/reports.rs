@@ -5,6 +5,7 @@
 //! of one row that carries a report.
 
 use super::codec::decode_message;
+use crate::engine::EngineContext;
 use datafusion::arrow::array::{
     AsArray, BinaryArray, RecordBatch, RecordBatchOptions, new_null_array,
 };
@@ -13,8 +14,9 @@ use datafusion::common::exec_err;
 use datafusion::error::Result;
 use pyralog_cluster::NodeMessage;
 use pyralog_columns::{Tally, WarningSubject};
-use pyralog_model::ApiError;
+use pyralog_model::{ApiError, ErrorCode, NodeNumber};
 use serde::{Deserialize, Serialize};
+use std::fmt::Display;
 use std::sync::Arc;
 
 pub(super) enum TaskOutput {
@@ -75,4 +77,17 @@ impl TaskOutput {
         let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
         Ok(TaskOutput::Rows(RecordBatch::try_new_with_options(stage, columns.to_vec(), &options)?))
     }
+}
+
+/// The error for an output that has ended without its last report.
+pub(super) fn task_lost(engine: &EngineContext, node: NodeNumber, cause: impl Display) -> ApiError {
+    let node = node_name(engine, node);
+    tracing::debug!(%cause, node, "a task of a query was lost");
+    let message = format!("node {node} did not finish its part of the query; run the query again");
+    ApiError::new(ErrorCode::Unavailable, message)
+}
+
+pub(super) fn node_name(engine: &EngineContext, node: NodeNumber) -> String {
+    let directory = engine.sources.shen.view().directory();
+    directory.node(node).map_or_else(|| node.0.to_string(), |entry| entry.name.to_string())
 }

@@ -1,6 +1,7 @@
 //! The operator that runs each task of a stage on its node.
 
-use super::reports::{TaskOutput, TaskReport, wire_schema};
+use super::reports::{TaskOutput, TaskReport, node_name, task_lost, wire_schema};
+use super::transport::start_task;
 use super::worker::{RemoteQueryId, TaskRequest};
 use crate::QueryWarnings;
 use crate::engine::EngineContext;
@@ -17,7 +18,7 @@ use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, Pla
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryFutureExt};
 use pyralog_bugs::ClusterBug;
-use pyralog_model::{ApiError, ErrorCode, NodeNumber};
+use pyralog_model::{ApiError, NodeNumber};
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -55,11 +56,7 @@ impl StageExec {
     }
 
     fn name_of(&self, node: Option<NodeNumber>) -> String {
-        let view = self.engine.sources.shen.view();
-        let node = node.unwrap_or(view.node());
-        view.directory()
-            .node(node)
-            .map_or_else(|| node.0.to_string(), |entry| entry.name.to_string())
+        node_name(&self.engine, node.unwrap_or(self.engine.sources.shen.view().node()))
     }
 }
 
@@ -90,16 +87,10 @@ impl RemoteTask {
     /// Starts the task, and waits for its first rows.
     async fn begin(&self) -> Result<(Option<RecordBatch>, SendableRecordBatchStream), ApiError> {
         let StageExec { engine, query, plan, encoded, .. } = &self.stage;
-        let directory = engine.sources.shen.view().directory();
-        let endpoint = directory.node(self.node).and_then(|node| node.link());
-        let (transport, endpoint) = engine
-            .transport
-            .as_ref()
-            .zip(endpoint)
-            .ok_or_else(|| self.lost("it has no address"))?;
         let request = TaskRequest::new(*query, encoded, self.group);
         let started =
-            transport.start(endpoint, request, wire_schema(&plan.schema()), &self.context).await;
+            start_task(engine, self.node, request, wire_schema(&plan.schema()), &self.context)
+                .await;
         let mut outputs = started.map_err(|error| self.lost(error))?;
         Ok((self.next(&mut outputs).await?, outputs))
     }
@@ -125,7 +116,7 @@ impl RemoteTask {
             }
         };
         if let Some(all) = self.context.session_config().get_extension::<QueryWarnings>() {
-            warnings.into_iter().for_each(|(subject, mut tally)| all.take(&mut tally, || subject));
+            all.extend(warnings);
         }
         Ok(rows)
     }
@@ -135,11 +126,7 @@ impl RemoteTask {
     }
 
     fn lost(&self, cause: impl fmt::Display) -> ApiError {
-        let node = self.stage.name_of(Some(self.node));
-        tracing::debug!(%cause, node, "a task of a query was lost");
-        let message =
-            format!("node {node} did not finish its part of the query; run the query again");
-        ApiError::new(ErrorCode::Unavailable, message)
+        task_lost(&self.stage.engine, self.node, cause)
     }
 }
 

@@ -1,15 +1,13 @@
-//! Finds the stages of a finished plan.
-//!
-//! The planner of `datafusion-distributed` is not used. Its tasks exchange rows with each other, so none of
-//! them could be repeated alone.
+//! Finds the stages of a finished plan whose tasks are independent, so that each can be repeated alone.
 
 use super::codec::StageCodec;
 use super::placement::TaskPlacement;
+use super::shuffle::{ShuffleExec, form_shuffles};
 use super::stage_exec::StageExec;
 use crate::QueryWarnings;
 use crate::engine::EngineContext;
 use crate::scan::PartitionScanExec;
-use datafusion::common::JoinType::{Inner, Right, RightAnti, RightSemi};
+use datafusion::common::JoinType::{Inner, Right, RightAnti, RightMark, RightSemi};
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::error::Result;
@@ -40,7 +38,12 @@ impl PhysicalOptimizerRule for FormStages {
     ) -> Result<Arc<dyn ExecutionPlan>> {
         let engine = &self.engine;
         let query = engine.remote_queries.new_id(engine.sources.shen.view().node());
+        let plan = form_shuffles(engine, query, plan, true)?.data;
         let formed = plan.transform_down(|top| {
+            if top.is::<ShuffleExec>() {
+                self.placement.note_stage();
+                return Ok(Transformed::new(top, false, TreeNodeRecursion::Jump));
+            }
             let Some(scan) = scan_of_stage(&top).filter(|scan| saves_work(&top, scan)) else {
                 return Ok(Transformed::no(top));
             };
@@ -69,16 +72,13 @@ impl PhysicalOptimizerRule for FormStages {
 }
 
 /// The scan with groups for other nodes, if each output of `plan` depends on only one of its groups.
-fn scan_of_stage(plan: &Arc<dyn ExecutionPlan>) -> Option<&PartitionScanExec> {
+pub(super) fn scan_of_stage(plan: &Arc<dyn ExecutionPlan>) -> Option<&PartitionScanExec> {
     if let Some(scan) = plan.downcast_ref::<PartitionScanExec>() {
         return scan.nodes().iter().any(Option::is_some).then_some(scan);
     }
     if let Some(join) = plan.downcast_ref::<HashJoinExec>() {
-        // The other kinds must know whether any task has found a match for a left row.
-        let is_by_row =
-            matches!(join.join_type(), Inner | Right | RightSemi | RightAnti) && !join.null_aware;
         let scan = scan_of_stage(join.right())
-            .filter(|_| is_by_row && join.mode == PartitionMode::CollectLeft)?;
+            .filter(|_| is_by_row(join) && join.mode == PartitionMode::CollectLeft)?;
         // Each task reads the whole left side, which may add half to its work.
         let left_max = scan.records() / scan.nodes().len() as u64 / 2;
         return (repeatable_records(join.left())? <= left_max).then_some(scan);
@@ -92,6 +92,12 @@ fn scan_of_stage(plan: &Arc<dyn ExecutionPlan>) -> Option<&PartitionScanExec> {
         || plan.downcast_ref::<AggregateExec>().is_some_and(is_partial)
         || plan.downcast_ref::<SortExec>().is_some_and(|sort| sort.fetch().is_some());
     if is_by_group { scan_of_stage(plan.children()[0]) } else { None }
+}
+
+/// False for the kinds that must know whether any task has found a match for a left row.
+pub(super) fn is_by_row(join: &HashJoinExec) -> bool {
+    matches!(join.join_type(), Inner | Right | RightSemi | RightAnti | RightMark)
+        && !join.null_aware
 }
 
 /// The records that `plan` reads, if it has the same rows each time.

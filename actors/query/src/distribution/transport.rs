@@ -9,8 +9,8 @@ use crate::engine::EngineContext;
 use crate::errors::external;
 use async_trait::async_trait;
 use datafusion::arrow::datatypes::SchemaRef;
-use datafusion::common::internal_datafusion_err;
 use datafusion::common::tree_node::TreeNodeRecursion;
+use datafusion::common::{exec_err, internal_datafusion_err};
 use datafusion::error::Result;
 use datafusion::execution::{SendableRecordBatchStream, SessionStateBuilder, TaskContext};
 use datafusion::physical_expr::{EquivalenceProperties, PhysicalExpr};
@@ -31,6 +31,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use prost::Message;
 use pyralog_cluster::{Links, NodeMessage, PeerStream, StreamServiceId};
+use pyralog_model::NodeNumber;
 use std::fmt;
 use std::future::ready;
 use std::sync::{Arc, Weak};
@@ -43,9 +44,12 @@ use url::Url;
 const WORKER_URL: &str = "http://worker.invalid";
 /// Pings show that a process is frozen while its host still responds.
 const PING_INTERVAL: Duration = Duration::from_secs(1);
-const PING_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const PING_TIMEOUT: Duration = Duration::from_secs(10);
 /// The output of one task that may wait for its reader.
 const BUFFER_BYTES: usize = 256 << 10;
+const STREAM_WINDOW_BYTES: u32 = 512 << 10;
+/// The outputs of a shuffle share a connection. Those that are not read yet must not block the others.
+const CONNECTION_WINDOW_BYTES: u32 = i32::MAX as u32;
 
 pub(crate) struct TaskTransport {
     links: Links,
@@ -57,51 +61,73 @@ impl TaskTransport {
     pub(crate) fn new(links: Links) -> TaskTransport {
         TaskTransport { links, runtime: Handle::current() }
     }
+}
 
-    /// Starts a task on the node at `endpoint`. Dropping the output ends it.
-    pub(super) async fn start(
-        &self,
-        endpoint: &str,
-        request: TaskRequest,
-        wire: SchemaRef,
-        query: &TaskContext,
-    ) -> Result<SendableRecordBatchStream> {
-        let url = Url::parse(WORKER_URL).map_err(external)?;
-        let route =
-            move |_: RouteTasksEvent<'_>| Some(Ok(RouteTasksEventResponse::new(vec![url.clone()])));
-        let config = library_config(Weak::new())
-            .with_distributed_channel_resolver(TaskChannel(self.connect(endpoint).await?))
-            .with_distributed_route_tasks_handler(route);
-        let context =
-            TaskContext::default().with_session_config(config).with_runtime(query.runtime_env());
-        let task = Arc::new(TaskExec::new(request, wire, Weak::new()));
-        DistributedExec::new(Arc::new(NetworkCoalesceExec::try_new(task, 1, 1)?))
-            .execute(0, Arc::new(context))
-    }
+/// Starts a task on another node. Dropping the output ends it.
+pub(super) async fn start_task(
+    engine: &EngineContext,
+    node: NodeNumber,
+    request: TaskRequest,
+    wire: SchemaRef,
+    query: &TaskContext,
+) -> Result<SendableRecordBatchStream> {
+    let url = Url::parse(WORKER_URL).map_err(external)?;
+    let route =
+        move |_: RouteTasksEvent<'_>| Some(Ok(RouteTasksEventResponse::new(vec![url.clone()])));
+    let channel = connect(open_stream(engine, node, StreamServiceId::QueryTasks).await?).await?;
+    let config = library_config(SessionConfig::new(), TaskCodec(Weak::new()))
+        .with_distributed_channel_resolver(TaskChannel(channel))
+        .with_distributed_route_tasks_handler(route);
+    let context =
+        TaskContext::default().with_session_config(config).with_runtime(query.runtime_env());
+    let task = Arc::new(TaskExec::new(request, wire, Weak::new()));
+    DistributedExec::new(Arc::new(NetworkCoalesceExec::try_new(task, 1, 1)?))
+        .execute(0, Arc::new(context))
+}
 
-    async fn connect(&self, endpoint: &str) -> Result<Channel> {
-        let (links, endpoint) = (self.links.clone(), endpoint.to_owned());
-        let opened = self
-            .runtime
-            .spawn(async move { links.open_stream(&endpoint, StreamServiceId::QueryTasks).await });
-        let mut stream = Some(TokioIo::new(opened.await.map_err(external)?.map_err(external)?));
-        let connector = tower::service_fn(move |_| {
-            ready(stream.take().ok_or_else(|| std::io::Error::other("the connection has ended")))
-        });
-        let worker = Endpoint::from_static(WORKER_URL)
-            .http2_keep_alive_interval(PING_INTERVAL)
-            .keep_alive_timeout(PING_TIMEOUT);
-        worker.connect_with_connector(connector).await.map_err(external)
-    }
+pub(super) async fn open_stream(
+    engine: &EngineContext,
+    node: NodeNumber,
+    service: StreamServiceId,
+) -> Result<PeerStream> {
+    let directory = engine.sources.shen.view().directory();
+    let endpoint = directory.node(node).and_then(|node| node.link()).map(str::to_owned);
+    let Some((transport, endpoint)) = engine.transport.as_ref().zip(endpoint) else {
+        return exec_err!("the node has no address");
+    };
+    let links = transport.links.clone();
+    let opened =
+        transport.runtime.spawn(async move { links.open_stream(&endpoint, service).await });
+    opened.await.map_err(external)?.map_err(external)
+}
+
+pub(super) async fn connect(stream: PeerStream) -> Result<Channel> {
+    let mut stream = Some(TokioIo::new(stream));
+    let connector = tower::service_fn(move |_| {
+        ready(stream.take().ok_or_else(|| std::io::Error::other("the connection has ended")))
+    });
+    let worker = Endpoint::from_static(WORKER_URL)
+        .initial_stream_window_size(STREAM_WINDOW_BYTES)
+        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+        .http2_keep_alive_interval(PING_INTERVAL)
+        .keep_alive_timeout(PING_TIMEOUT);
+    worker.connect_with_connector(connector).await.map_err(external)
 }
 
 /// Serves the connection of one task.
 pub(crate) async fn serve_task(engine: Weak<EngineContext>, stream: PeerStream) {
     // The session that the library offers refers to the `Worker`, which would then never be dropped.
     let worker = Worker::from_session_builder(move |_: WorkerQueryContext| {
-        ready(Ok(SessionStateBuilder::new().with_config(library_config(engine.clone())).build()))
+        let config = library_config(SessionConfig::new(), TaskCodec(engine.clone()));
+        ready(Ok(SessionStateBuilder::new().with_config(config).build()))
     });
+    serve_worker(worker, stream).await
+}
+
+pub(super) async fn serve_worker(worker: Worker, stream: PeerStream) {
     let connection = http2::Builder::new(TokioExecutor::new())
+        .max_concurrent_streams(None)
+        .max_pending_accept_reset_streams(usize::MAX)
         .timer(TokioTimer::new())
         .keep_alive_interval(PING_INTERVAL)
         .keep_alive_timeout(PING_TIMEOUT)
@@ -114,13 +140,21 @@ pub(crate) async fn serve_task(engine: Weak<EngineContext>, stream: PeerStream) 
     }
 }
 
-fn library_config(engine: Weak<EngineContext>) -> SessionConfig {
+pub(super) fn library_config(
+    base: SessionConfig,
+    codec: impl PhysicalExtensionCodec + 'static,
+) -> SessionConfig {
     let mut options = DistributedConfig::default();
     options.collect_metrics = false;
     options.worker_connection_buffer_budget_bytes = BUFFER_BYTES;
-    SessionConfig::new()
-        .with_distributed_option_extension(options)
-        .with_distributed_user_codec(TaskCodec(engine))
+    base.with_distributed_option_extension(options).with_distributed_user_codec(codec)
+}
+
+/// The properties of outputs about whose rows nothing is known.
+pub(super) fn plain_properties(schema: SchemaRef, outputs: usize) -> Arc<PlanProperties> {
+    let (columns, outputs) =
+        (EquivalenceProperties::new(schema), Partitioning::UnknownPartitioning(outputs));
+    Arc::new(PlanProperties::new(columns, outputs, EmissionType::Incremental, Boundedness::Bounded))
 }
 
 struct TaskChannel(Channel);
@@ -143,11 +177,7 @@ struct TaskExec {
 
 impl TaskExec {
     fn new(request: TaskRequest, wire: SchemaRef, engine: Weak<EngineContext>) -> TaskExec {
-        let (columns, outputs) =
-            (EquivalenceProperties::new(wire), Partitioning::UnknownPartitioning(1));
-        let properties =
-            PlanProperties::new(columns, outputs, EmissionType::Incremental, Boundedness::Bounded);
-        TaskExec { request, properties: Arc::new(properties), engine }
+        TaskExec { request, properties: plain_properties(wire, 1), engine }
     }
 }
 

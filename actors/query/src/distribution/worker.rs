@@ -2,6 +2,7 @@
 
 use super::codec::StageCodec;
 use super::reports::{TaskOutput, TaskReport};
+use super::shuffle::ShuffleSession;
 use crate::QueryWarnings;
 use crate::counters::GaugeGuard;
 use crate::engine::{EngineContext, with_time_slices};
@@ -26,10 +27,16 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use tokio::sync::mpsc;
 
 /// Raise this when the messages of tasks change, or the results of a scan or a function.
-const TASK_VERSION: u32 = 1;
+const TASK_VERSION: u32 = 2;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct RemoteQueryId(NodeNumber, u64);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct ShuffleId {
+    pub(super) query: RemoteQueryId,
+    number: u64,
+}
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct TaskRequest {
@@ -44,7 +51,8 @@ pub(super) struct TaskRequest {
 #[derive(Default)]
 pub(crate) struct RemoteQueries {
     memory: Mutex<BTreeMap<RemoteQueryId, Weak<dyn MemoryPool>>>,
-    own_queries: AtomicU64,
+    shuffles: Mutex<BTreeMap<ShuffleId, Weak<ShuffleSession>>>,
+    next_id: AtomicU64,
 }
 
 struct OutputSender {
@@ -56,11 +64,35 @@ struct OutputSender {
 impl RemoteQueries {
     /// The id by which other nodes know a query of this one.
     pub(super) fn new_id(&self, this_node: NodeNumber) -> RemoteQueryId {
-        RemoteQueryId(this_node, self.own_queries.fetch_add(1, Ordering::Relaxed))
+        RemoteQueryId(this_node, self.next_id.fetch_add(1, Ordering::Relaxed))
+    }
+
+    pub(super) fn new_shuffle_id(&self, query: RemoteQueryId) -> ShuffleId {
+        ShuffleId { query, number: self.next_id.fetch_add(1, Ordering::Relaxed) }
+    }
+
+    /// Fails if the id is in use, because its node has restarted.
+    pub(super) fn add_shuffle(&self, id: ShuffleId, session: &Arc<ShuffleSession>) -> Result<()> {
+        let mut shuffles = self.shuffles.lock().unwrap_or_else(PoisonError::into_inner);
+        shuffles.retain(|_, session| session.strong_count() > 0);
+        if shuffles.contains_key(&id) {
+            return exec_err!("an earlier shuffle has the same id");
+        }
+        shuffles.insert(id, Arc::downgrade(session));
+        Ok(())
+    }
+
+    pub(super) fn shuffle(&self, id: ShuffleId) -> Weak<ShuffleSession> {
+        let shuffles = self.shuffles.lock().unwrap_or_else(PoisonError::into_inner);
+        shuffles.get(&id).cloned().unwrap_or_default()
     }
 
     /// A task never waits for its turn, because queries on two nodes could then wait for each other.
-    fn admit(&self, query: RemoteQueryId, engine: &EngineContext) -> Result<Arc<dyn MemoryPool>> {
+    pub(super) fn admit(
+        &self,
+        query: RemoteQueryId,
+        engine: &EngineContext,
+    ) -> Result<Arc<dyn MemoryPool>> {
         let mut running = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
         running.retain(|_, memory| memory.strong_count() > 0);
         if let Some(memory) = running.get(&query).and_then(Weak::upgrade) {
@@ -142,7 +174,7 @@ impl OutputSender {
     }
 }
 
-fn version() -> String {
+pub(super) fn version() -> String {
     format!(
         "{} (tasks {TASK_VERSION}, DataFusion {})",
         env!("CARGO_PKG_VERSION"),
@@ -150,7 +182,7 @@ fn version() -> String {
     )
 }
 
-fn scan_counts(plan: &Arc<dyn ExecutionPlan>) -> Vec<(String, usize)> {
+pub(super) fn scan_counts(plan: &Arc<dyn ExecutionPlan>) -> Vec<(String, usize)> {
     let own = plan.metrics().filter(|_| plan.is::<PartitionScanExec>()).unwrap_or_default();
     let own = own.iter().filter_map(|metric| match metric.value() {
         MetricValue::Count { name, count } => Some((name.to_string(), count.value())),

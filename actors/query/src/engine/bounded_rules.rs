@@ -31,6 +31,16 @@ pub(super) struct QueryClient {
     pub(super) deadline: Deadline,
 }
 
+impl QueryClient {
+    /// For work that does not yield.
+    pub(super) fn check(&self) -> Result<()> {
+        match self.rows.upgrade().is_none_or(|rows| rows.is_closed()) {
+            true => exec_err!("the query was cancelled"),
+            false => Ok(()),
+        }
+    }
+}
+
 type LogicalRule = Arc<dyn OptimizerRule + Send + Sync>;
 
 /// All rules in DataFusion's order.
@@ -59,9 +69,7 @@ impl OptimizerRule for BoundedRule {
         plan: LogicalPlan,
         config: &dyn OptimizerConfig,
     ) -> Result<Transformed<LogicalPlan>> {
-        if self.client.rows.upgrade().is_none_or(|rows| rows.is_closed()) {
-            return exec_err!("the query was cancelled");
-        }
+        self.client.check()?;
         if self.name() == FILTER_RULE && inlined_operators(&plan)? > INLINED_OPERATORS_MAX {
             return Ok(Transformed::no(plan));
         }

@@ -2,7 +2,9 @@
 
 use super::bounded_rules::QueryClient;
 use super::session::QuerySession;
-use super::{EngineContext, QueryRequest, QueryText, text_views, with_time_slices};
+use super::{
+    EngineContext, QueryRequest, QueryText, join_order, text_views, windows, with_time_slices,
+};
 use crate::catalog::QuerySnapshot;
 use crate::distribution::TaskPlacement;
 use crate::errors::ErrorTranslator;
@@ -19,6 +21,7 @@ use datafusion::error::Result;
 use datafusion::execution::{DiskManager, SessionState, TaskContext};
 use datafusion::logical_expr::{Cast, Expr, LogicalPlan};
 use datafusion::physical_plan::ExecutionPlan;
+use datafusion::physical_plan::joins::HashJoinExec;
 use datafusion::sql::parser::Statement;
 use pyralog_model::ApiError;
 use std::collections::BTreeMap;
@@ -107,7 +110,10 @@ pub(super) async fn plan(
     await_ids(inner, &logical).await;
     let pharaoh = &inner.sources.pharaoh;
     strict.fetch_if_used(&logical, async { pharaoh.strict_timestamps(1).await }).await?;
-    let optimized = state.optimize(&logical).map_err(failed)?;
+    let optimized = state
+        .optimize(&logical)
+        .and_then(|plan| windows::stop_with(client, plan))
+        .map_err(failed)?;
     let partitions = scanned_partitions(&optimized).map_err(failed)?;
     session.snapshot.fix(partitions, shared_snapshot.as_ref(), inner.settings.time_max).await;
     let plan = physical_plan(state, optimized).await.map_err(failed)?;
@@ -125,17 +131,23 @@ async fn physical_plan(
     mut optimized: LogicalPlan,
 ) -> Result<Arc<dyn ExecutionPlan>> {
     let planner = Arc::clone(state.query_planner());
+    optimized = join_order::improve(optimized)?;
     // A plan that spills has no memory to spare.
     if !state.runtime_env().disk_manager.tmp_files_enabled() {
         optimized = text_views::apply(optimized)?;
     }
     let mut plan = planner.create_physical_plan(&optimized, state).await?;
-    // If no task runs elsewhere, plan again with one group for each thread. That needs less memory.
-    if state
-        .config()
-        .get_extension::<TaskPlacement>()
-        .is_some_and(|placement| placement.is_unused())
+    let placement = state.config().get_extension::<TaskPlacement>().unwrap_or_default();
+    // For a single thread, DataFusion divides no join by its keys. A shuffle needs that.
+    if placement.has_divided()
+        && state.config().target_partitions() == 1
+        && plan.exists(|part| Ok(part.is::<HashJoinExec>()))?
     {
+        state.config_mut().options_mut().execution.target_partitions = 2;
+        plan = planner.create_physical_plan(&optimized, state).await?;
+    }
+    // If no task runs elsewhere, plan again with one group for each thread. That needs less memory.
+    if placement.is_unused() {
         state.config_mut().set_extension(Arc::new(TaskPlacement::new(u64::MAX)));
         plan = planner.create_physical_plan(&optimized, state).await?;
     }

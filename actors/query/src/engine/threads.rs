@@ -3,7 +3,7 @@
 //! They have a low priority: see [`BackgroundRuntime`].
 //!
 //! A query yields many times a second (see `time_slices`). But a single step, such as a window
-//! function over all rows, can take minutes without yielding, and cannot be aborted. If such steps
+//! function over all rows, can take minutes without yielding. If such steps
 //! block all threads, the next queries get a new set of threads.
 
 use crate::result_stream::QueryTask;

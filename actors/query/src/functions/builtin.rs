@@ -7,6 +7,7 @@ pub(crate) mod intervals;
 mod lists;
 mod number_patterns;
 pub(crate) mod numbers;
+pub(crate) mod ranks;
 mod texts;
 mod time_patterns;
 pub(crate) mod times;
@@ -51,6 +52,7 @@ pub(super) fn all() -> impl Iterator<Item = Arc<ScalarUDF>> {
         intervals::ALL,
         lists::ALL,
         numbers::ALL,
+        ranks::ALL,
         texts::ALL,
         time_patterns::ALL,
         times::ALL,

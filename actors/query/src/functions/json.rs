@@ -3,6 +3,8 @@
 //! `datafusion-functions-json` finds the values. This file adds bytes and Avro as arguments. It leaves
 //! out the union type of that crate, which cannot be grouped or sent to clients: `->` returns JSON text.
 
+mod repeated_names;
+
 use super::function_memory::CALL_BYTES_MAX;
 use crate::errors::external;
 use datafusion::arrow::array::{ArrayRef, AsArray, StringBuilder};
@@ -96,8 +98,8 @@ impl JsonFunction {
         let mut reader = ValueReader::new(self.registry.clone());
         let (mut documents, mut unreadable) = (StringBuilder::new(), Tally::default());
         for value in values.as_binary::<i32>() {
-            let json =
-                value.map(|value| reader.json(value)).transpose().map_err(external)?.flatten();
+            let value = value.map(|value| reader.read(value)).transpose().map_err(external)?;
+            let json = value.and_then(|value| value.json());
             if let (Some(value), None) = (value, json) {
                 unreadable.add_document(value);
             }
@@ -153,8 +155,8 @@ impl ScalarUDFImpl for JsonFunction {
     fn invoke_with_args(&self, mut call: ScalarFunctionArgs) -> Result<ColumnarValue> {
         let documents = call.args[0].to_array(call.number_rows)?;
         let is_bytes = documents.data_type().is_binary();
-        call.args[0] =
-            ColumnarValue::Array(if is_bytes { self.documents_of(&documents)? } else { documents });
+        let documents = if is_bytes { self.documents_of(&documents)? } else { documents };
+        call.args[0] = ColumnarValue::Array(repeated_names::keep_last(documents, &call.args[1..]));
         let result = std::mem::replace(
             &mut call.return_field,
             Arc::new(Field::new("", self.inner_type()?, true)),

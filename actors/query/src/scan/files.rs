@@ -3,7 +3,7 @@
 use super::forward::ForwardReader;
 use super::pruning::GroupFilter;
 use super::work::GroupScan;
-use crate::column_files::{ColumnFile, ColumnFiles};
+use crate::column_files::{ColumnFile, ColumnFiles, read_footer};
 use crate::errors::external;
 use crate::ranges::OffsetRange;
 use bytes::Bytes;
@@ -16,9 +16,6 @@ use pyralog_model::{ApiError, ErrorCode, PartitionId};
 use pyralog_shen::LogMetadata;
 use std::ops::Range;
 use std::sync::Arc;
-
-/// The first read at the end of a file. It usually has the whole footer.
-const TAIL_BYTES: u64 = 32 << 10;
 
 /// What a scan needs to use column files.
 pub(crate) struct FileSource {
@@ -160,12 +157,11 @@ impl FilePart<'_> {
     }
 
     async fn split_into_groups(&self, file: ColumnFile) -> Result<Steps, ApiError> {
-        let mut tail = self.read(&file, file.bytes.saturating_sub(TAIL_BYTES)..file.bytes).await?;
-        let length = ColumnFileFooter::length(&tail) as u64;
-        if (TAIL_BYTES + 1..=file.bytes).contains(&length) {
-            tail = self.read(&file, file.bytes - length..file.bytes).await?;
+        let footer = read_footer(&file.name, file.bytes, |bytes| self.read(&file, bytes)).await?;
+        let (footer, work) = (Arc::new(footer), &self.scan.work);
+        if work.registry.for_log(work.log.name.as_str()).outdates(footer.schemas()) {
+            return Ok(vec![(self.range, ScanStep::Records)]);
         }
-        let footer = Arc::new(ColumnFileFooter::parse(&file.name, &tail)?);
         let may_match = self.source.filter.as_ref().and_then(|filter| filter.apply(&footer));
         let groups = footer.group_offsets().enumerate();
         Ok(groups

@@ -14,7 +14,7 @@ use datafusion_proto::physical_plan::to_proto::serialize_physical_expr;
 use prost::Message;
 use pyralog_bugs::ClusterBug;
 use pyralog_columns::{has_text_views, table_schema, with_text_views};
-use pyralog_model::{Isolation, LogNumber, Schema};
+use pyralog_model::{Isolation, LogNumber, NodeNumber, Schema};
 use pyralog_shen::HiddenBatches;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -26,6 +26,7 @@ pub(crate) struct PortableScan {
     columns: Option<Schema>,
     projection: Vec<usize>,
     groups: Vec<Vec<OffsetRange>>,
+    nodes: Vec<Option<NodeNumber>>,
     backward: bool,
     fetch: Option<usize>,
     time: TimeBounds,
@@ -50,6 +51,7 @@ impl PartitionScanExec {
             columns: work.log.schema.clone(),
             projection: work.projection.clone(),
             groups: self.groups.to_vec(),
+            nodes: work.nodes.clone(),
             backward: self.backward,
             fetch: self.fetch,
             time: work.time,
@@ -106,7 +108,7 @@ impl PartitionScanExec {
             },
             registry: sources.registry.schemas(),
             files: files.map(|source| Arc::new(FileSource { filter, ..source })),
-            nodes: Vec::new(),
+            nodes: scan.nodes,
             counters: Arc::clone(&engine.counters),
         };
         Ok(PartitionScanExec::ordered(

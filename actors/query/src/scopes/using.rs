@@ -5,6 +5,8 @@ use super::{Scope, is_name, output_name, reference_to, sort_keys};
 use crate::column_names::distinct_alias;
 use crate::syntax::{self, binary, normalized, quoted, short_name, take};
 use crate::visiting::rewrite_own_expressions;
+use datafusion::common::plan_err;
+use datafusion::logical_expr;
 use datafusion::sql::sqlparser::ast::{
     BinaryOperator, ExcludeSelectItem, Expr, JoinConstraint, JoinOperator, OrderBy, Select,
     SelectItem, TableFactor, TableWithJoins, Value, VisitMut, WildcardAdditionalOptions,
@@ -46,8 +48,9 @@ pub(super) fn resolve(
     if sides.is_empty() {
         return Ok(());
     }
-    let mut from = select.from.clone();
-    let columns: Option<Vec<_>> = from.iter_mut().map(|it| join_columns(it, scope)).collect();
+    let (mut from, mut earlier) = (select.from.clone(), Vec::new());
+    let columns: Option<Vec<_>> =
+        from.iter_mut().map(|it| join_columns(it, &mut earlier, scope)).collect();
     let Some(columns) = columns else { return check_unresolved(select, &sides, scope) };
     let columns: Vec<_> = columns.into_iter().flatten().collect();
     let names: Vec<_> = select.projection.iter().map(output_name).collect();
@@ -91,6 +94,23 @@ fn check_unresolved(select: &Select, sides: &[KeySide], scope: &Scope<'_>) -> Re
     }
 }
 
+/// Refuses a natural join of two logs that `resolve` has left to DataFusion.
+pub(crate) fn check_natural(join: &logical_expr::Join) -> datafusion::error::Result<()> {
+    let is_key =
+        |name| join.on.iter().filter_map(|(key, _)| key.try_as_col()).any(|it| it.name == name);
+    match join.join_constraint == logical_expr::JoinConstraint::Using
+        && [SystemColumn::Offset, SystemColumn::Epoch, SystemColumn::ScarabId]
+            .map(SystemColumn::name)
+            .into_iter()
+            .all(is_key)
+    {
+        true => plan_err!(
+            "this NATURAL JOIN would compare the system columns of its logs; write USING or ON"
+        ),
+        false => Ok(()),
+    }
+}
+
 fn constraint_of(operator: &mut JoinOperator) -> Option<(&mut JoinConstraint, KeySide)> {
     use JoinOperator::{CrossJoin, FullOuter, Inner, Join, Left, LeftOuter, Right, RightOuter};
     Some(match operator {
@@ -120,16 +140,25 @@ fn key_sides(from: &mut TableWithJoins) -> Vec<KeySide> {
     sides
 }
 
-fn table_columns(table: &mut TableFactor, scope: &mut Scope<'_>) -> Option<Vec<JoinColumn>> {
+/// `earlier` has the tables before it, which a lateral one may use.
+fn table_columns(
+    table: &mut TableFactor,
+    earlier: &mut Vec<TableWithJoins>,
+    scope: &mut Scope<'_>,
+) -> Option<Vec<JoinColumn>> {
     match table {
         TableFactor::NestedJoin { table_with_joins, alias: None } => {
-            return join_columns(table_with_joins, scope);
+            return join_columns(table_with_joins, earlier, scope);
         }
         TableFactor::NestedJoin { .. } => return None,
         _ => {}
     }
-    let columns =
-        scope.columns_of(vec![TableWithJoins { relation: table.clone(), joins: Vec::new() }])?;
+    let alone = TableWithJoins { relation: table.clone(), joins: Vec::new() };
+    earlier.push(alone.clone());
+    let columns = scope.columns_of(vec![alone]).or_else(|| {
+        let others = scope.columns_of(earlier[..earlier.len() - 1].to_vec())?;
+        Some(scope.columns_of(earlier.clone())?.get(others.len()..)?.to_vec())
+    })?;
     let columns = columns.into_iter();
     Some(
         columns
@@ -139,10 +168,14 @@ fn table_columns(table: &mut TableFactor, scope: &mut Scope<'_>) -> Option<Vec<J
 }
 
 /// Gives each join an `ON`. Returns the columns in the order of `*`, which begins with the keys.
-fn join_columns(from: &mut TableWithJoins, scope: &mut Scope<'_>) -> Option<Vec<JoinColumn>> {
-    let mut left = table_columns(&mut from.relation, scope)?;
+fn join_columns(
+    from: &mut TableWithJoins,
+    earlier: &mut Vec<TableWithJoins>,
+    scope: &mut Scope<'_>,
+) -> Option<Vec<JoinColumn>> {
+    let mut left = table_columns(&mut from.relation, earlier, scope)?;
     for join in &mut from.joins {
-        let mut right = table_columns(&mut join.relation, scope)?;
+        let mut right = table_columns(&mut join.relation, earlier, scope)?;
         let (constraint, side) = constraint_of(&mut join.join_operator)?;
         let names: Vec<String> = match constraint {
             JoinConstraint::Using(names) => names.iter().map(short_name).collect(),

@@ -34,6 +34,14 @@ async fn exponential_statements_are_refused_before_planning() {
         (cube(70), "grouping sets"),
         (chained(DOUBLING, 22, ""), "too large to plan"),
         (format!("EXPLAIN {}", chained(DOUBLING, 22, "")), "too large to plan"),
+        (
+            nested(
+                "SELECT 1",
+                "WITH pg_catalog AS (#) SELECT 1 FROM pg_catalog a, pg_catalog b, pg_catalog c",
+                12,
+            ),
+            "too large to plan",
+        ),
         (select("(#) BETWEEN false AND true"), "too large to plan"),
         (select("CASE WHEN # THEN true ELSE value > 1 END"), "too large to plan"),
         (select("coalesce(#, true)"), "too large to plan"),

@@ -26,7 +26,8 @@ const HEAVY: [&str; 8] = [
 async fn heavy_queries_stop_at_the_deadline_and_release_memory() {
     let settings = QuerySettings { threads: Some(2), ..QuerySettings::default() };
     let node = Node::with(settings).await;
-    for sql in HEAVY {
+    let window = "SELECT max(m) FROM (SELECT median(value) OVER (ORDER BY value ROWS BETWEEN CURRENT ROW AND UNBOUNDED FOLLOWING) AS m FROM range(900000))";
+    for sql in HEAVY.into_iter().chain([window]) {
         let options =
             RunOptions { time_max: Some(Duration::from_secs(1)), ..RunOptions::default() };
         let error = node.result(sql, options).await.unwrap_err();

@@ -76,3 +76,18 @@ async fn partition_and_offset_can_order_and_group() {
     let sql = "SELECT _offset, _partition FROM flights ORDER BY _offset DESC, _partition LIMIT 3";
     assert_eq!(node.rows(sql).await, ["2 0", "1 0", "1 1"]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_join_that_would_multiply_rows_comes_later() {
+    let node = Node::start().await;
+    for (name, records) in [("sales", 9_700), ("items", 97), ("days", 9_700)] {
+        node.append_numbers(node.create(name, 1, "n BIGINT, pad TEXT").await, 0, records, 1_000)
+            .await;
+    }
+    let sql = "SELECT count(*), sum(b.n), min(i.n) FROM sales a JOIN sales b ON a.pad = b.pad AND a.n < b.n \
+               JOIN items i ON i.pad = a.pad JOIN days d ON d.n = a.n AND d.n + 97 = b.n WHERE d.n + i.n > 0";
+    assert_eq!(node.rows(sql).await, [format!("9602 {} 0", (98..9_700).sum::<u64>())]);
+    let plan = node.rows(&format!("EXPLAIN FORMAT INDENT {sql}")).await.concat();
+    let join = plan.lines().find(|line| line.contains("HashJoinExec") && line.contains(" < "));
+    assert!(join.unwrap().contains("), ("), "the join of a and b lacks their second key: {plan}");
+}

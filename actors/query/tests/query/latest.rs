@@ -20,11 +20,16 @@ async fn no_filter_brings_back_an_old_or_deleted_record() {
         batch.push(time, key.map(str::as_bytes), value.as_ref().map(String::as_bytes), &[]);
     }
     node.append(log, 0, batch.finish().unwrap()).await;
-    node.append_keyed(log, 1, "a", r#"{"n": 5}"#).await;
+    // Newer records of the other partition replace the first two, and "c" has gone back in time.
+    for (time, key, n) in [(-1, "a", 7), (0, "b", 8), (9, "c", 6), (0, "c", 5)] {
+        batch.push(time, Some(key.as_bytes()), Some(format!(r#"{{"n": {n}}}"#).as_bytes()), &[]);
+    }
+    node.append(log, 1, batch.finish().unwrap()).await;
     for (filter, expected) in [
         ("true", "4 5"),
         ("n < 4", ""),
-        ("_offset < 3", "5"),
+        ("_offset < 3", ""),
+        ("_partition = 1", "5"),
         ("_timestamp < '1970-01-01T00:00:00.002'", "5"),
         ("_key = 'b' OR _key IS NULL", ""),
         ("people._key = 'a' AND _partition = 0", "4"),

@@ -9,7 +9,7 @@ const TABLES: &str =
     "WITH a(n) AS (VALUES (1), (1), (2), (NULL)), b(n) AS (VALUES (1), (3), (NULL)),
     t(span) AS (VALUES (TIMESTAMP '2024-01-03 01:00:00' - TIMESTAMP '2024-01-01 00:00:00'))";
 
-/// Each line has the code, the sorted rows, and the statement.
+/// Each line has the code, the sorted rows or `fails`, and the statement.
 const CASES: &str = include_str!("stock.txt");
 
 #[tokio::test(flavor = "multi_thread")]
@@ -26,12 +26,11 @@ async fn each_correction_is_right_and_still_needed() {
         };
         let sql = format!("{TABLES} {query}");
         let ours = node.result(&sql, Default::default()).await.map(sorted);
-        if ours.as_deref() != Ok(right) {
+        if ours.as_deref().unwrap_or("fails") != right {
             failures.push(format!("{query} gives {ours:?} instead of {right}"));
         }
-        if async { stock.sql(&sql).await?.collect().await }
-            .await
-            .is_ok_and(|rows| sorted(rows) == right)
+        if async { stock.sql(&sql).await?.collect().await }.await.map_or("fails".to_owned(), sorted)
+            == right
         {
             failures.push(format!("DataFusion does not need {code} for {query}"));
         }

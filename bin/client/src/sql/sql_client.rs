@@ -75,6 +75,7 @@ impl SqlClient {
             query: statement.to_owned(),
             format: Some(SqlFormat::Json),
             time_max_ms: self.timeout.map(millis),
+            strict: false,
         };
         self.client.stream(Method::POST, "/v1/sql", json_body(&request)?).await
     }

@@ -3,7 +3,7 @@
 //! No length or count of the data causes an allocation. Each value writes at least one byte, so the
 //! limit of the output also limits the time.
 
-use super::schema::{AvroSchema, AvroType};
+use super::schema::{AvroRecord, AvroSchema, AvroType};
 use arrow::datatypes::i256;
 use base64::display::Base64Display;
 use base64::prelude::BASE64_STANDARD;
@@ -18,12 +18,17 @@ const JSON_BYTES_MIN: usize = 16 << 10;
 const JSON_BYTES_MAX: usize = 48 << 20;
 
 /// Replaces the content of `json`. Returns `None` if the data does not fit the schema or a limit.
-pub(super) fn to_json(schema: &AvroSchema, data: &[u8], json: &mut Vec<u8>) -> Option<()> {
+pub(super) fn to_json(
+    schema: &AvroSchema,
+    kind: usize,
+    data: &[u8],
+    json: &mut Vec<u8>,
+) -> Option<()> {
     json.clear();
     let bytes_max =
         data.len().saturating_mul(JSON_BYTES_PER_BYTE).clamp(JSON_BYTES_MIN, JSON_BYTES_MAX);
     let mut conversion = Conversion { schema, data, json: LimitedJson { bytes: json, bytes_max } };
-    conversion.value(schema.root, DEPTH_MAX)?;
+    conversion.value(kind, DEPTH_MAX)?;
     conversion.data.is_empty().then_some(())
 }
 
@@ -76,6 +81,22 @@ impl Conversion<'_> {
             AvroType::Decimal { size, scale, .. } => {
                 json.bare(decimal(bytes(data, *size)?, usize::from(*scale))?)
             }
+            AvroType::BigDecimal => {
+                let parts = &mut bytes(data, None)?;
+                let (digits, scale) = (bytes(parts, None)?, long(parts)?);
+                match u8::try_from(scale) {
+                    Ok(scale) => json.bare(decimal(digits, scale.into())?),
+                    Err(_) => {
+                        json.bare(format_args!("{}e{}", decimal(digits, 0)?, scale.checked_neg()?))
+                    }
+                }
+            }
+            AvroType::Uuid => json.quoted(uuid::Uuid::from_slice(data.split_off(..16)?).ok()?),
+            AvroType::Duration => {
+                let mut part = || data.split_off(..4)?.try_into().ok().map(u32::from_le_bytes);
+                let (months, days, ms) = (part()?, part()?, part()?);
+                json.quoted(format_args!("P{months}M{days}DT{}.{:03}S", ms / 1_000, ms % 1_000))
+            }
             AvroType::Date => {
                 let days = long(data)?;
                 json.time(days, time(days.saturating_mul(86_400), 1).map(|time| time.date()))
@@ -100,23 +121,31 @@ impl Conversion<'_> {
             AvroType::Array(item) => self.items(['[', ']'], |this| this.value(*item, depth_left)),
             AvroType::Map(value) => self.items(['{', '}'], |this| {
                 let name = str::from_utf8(bytes(&mut this.data, None)?).ok()?;
-                this.field(name, *value, depth_left)
+                this.json.name("", name)?;
+                this.value(*value, depth_left)
             }),
-            AvroType::Record(fields) => {
-                json.bare('{')?;
-                for (position, (name, field)) in fields.iter().enumerate() {
-                    self.json.bare(if position == 0 { "" } else { "," })?;
-                    self.field(name, *field, depth_left)?;
-                }
-                self.json.bare('}')
-            }
+            AvroType::Record(record) => self.record(record, depth_left),
         }
     }
 
-    fn field(&mut self, name: &str, index: usize, depth_left: usize) -> Option<()> {
-        self.json.text(name)?;
-        self.json.bare(':')?;
-        self.value(index, depth_left)
+    fn record(&mut self, record: &AvroRecord, depth_left: usize) -> Option<()> {
+        self.json.bare('{')?;
+        let mut separator = "";
+        for field in &record.fields {
+            self.json.name(std::mem::replace(&mut separator, ","), &field.name)?;
+            let data = self.data;
+            self.value(field.kind, depth_left)?;
+            if let Some(name) = &field.later_name {
+                self.json.name(separator, name)?;
+                self.data = data;
+                self.value(field.kind, depth_left)?;
+            }
+        }
+        for (name, default) in &record.defaults {
+            self.json.name(std::mem::replace(&mut separator, ","), name)?;
+            self.json.bare(default)?;
+        }
+        self.json.bare('}')
     }
 
     /// Converts the blocks of an array or a map.
@@ -155,6 +184,12 @@ impl LimitedJson<'_> {
 
     fn text(&mut self, text: &str) -> Option<()> {
         serde_json::to_writer(self, text).ok()
+    }
+
+    fn name(&mut self, separator: &str, name: &str) -> Option<()> {
+        self.write_all(separator.as_bytes()).ok()?;
+        self.text(name)?;
+        self.bare(':')
     }
 
     fn float<F: Copy + Display + Into<f64> + serde::Serialize>(&mut self, number: F) -> Option<()> {

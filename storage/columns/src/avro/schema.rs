@@ -34,6 +34,10 @@ pub(super) enum AvroType {
         precision: u8,
         scale: u8,
     },
+    /// A decimal that has its scale in each value.
+    BigDecimal,
+    Uuid,
+    Duration,
     Date,
     Time {
         ticks_per_second: i64,
@@ -46,28 +50,50 @@ pub(super) enum AvroType {
     Array(usize),
     Map(usize),
     Union(Vec<usize>),
-    Record(Vec<(String, usize)>),
+    Record(AvroRecord),
+}
+
+#[derive(Debug)]
+pub(super) struct AvroRecord {
+    pub(super) name: String,
+    pub(super) aliases: Vec<String>,
+    pub(super) fields: Vec<AvroField>,
+    /// The names and the JSON of the fields that only a later schema has.
+    pub(super) defaults: Vec<(String, String)>,
+}
+
+#[derive(Debug)]
+pub(super) struct AvroField {
+    pub(super) name: String,
+    pub(super) kind: usize,
+    pub(super) aliases: Vec<String>,
+    pub(super) default: Value,
+    /// Its name in a later schema.
+    pub(super) later_name: Option<String>,
 }
 
 impl AvroSchema {
-    /// Parses a schema, which becomes the root. It may use the names of the schemas before it.
-    pub(super) fn add(&mut self, text: &str) -> Result<(), String> {
-        // serde_json limits the depth, and so the recursion of `parse`.
-        let json = serde_json::from_str(text).map_err(|error| error.to_string())?;
-        self.root = self.parse(&json, "")?;
-        Ok(())
+    /// Each text may use the names of those before it. The last one is the root.
+    pub(super) fn parse(texts: &[&str]) -> Result<AvroSchema, String> {
+        let mut schema = AvroSchema::default();
+        for text in texts {
+            // serde_json limits the depth, and so the recursion of `parse_type`.
+            let json = serde_json::from_str(text).map_err(|error| error.to_string())?;
+            schema.root = schema.parse_type(&json, "")?;
+        }
+        Ok(schema)
     }
 
-    fn parse(&mut self, json: &Value, namespace: &str) -> Result<usize, String> {
+    fn parse_type(&mut self, json: &Value, namespace: &str) -> Result<usize, String> {
         let name = match (json, &json["type"]) {
             (Value::String(name), _) | (_, Value::String(name)) => name,
             (Value::Array(branches), _) => {
-                let branches = branches.iter().map(|branch| self.parse(branch, namespace));
+                let branches = branches.iter().map(|branch| self.parse_type(branch, namespace));
                 let union = AvroType::Union(branches.collect::<Result<_, _>>()?);
                 return Ok(self.push(union));
             }
             (_, inner @ (Value::Object(_) | Value::Array(_))) => {
-                return self.parse(inner, namespace);
+                return self.parse_type(inner, namespace);
             }
             _ => return Err("a type is missing".to_owned()),
         };
@@ -80,8 +106,12 @@ impl AvroSchema {
             "double" => AvroType::Double,
             "string" => AvroType::String,
             "bytes" => bytes_type(json, None),
-            "array" if json.is_object() => AvroType::Array(self.parse(&json["items"], namespace)?),
-            "map" if json.is_object() => AvroType::Map(self.parse(&json["values"], namespace)?),
+            "array" if json.is_object() => {
+                AvroType::Array(self.parse_type(&json["items"], namespace)?)
+            }
+            "map" if json.is_object() => {
+                AvroType::Map(self.parse_type(&json["values"], namespace)?)
+            }
             "record" | "error" | "enum" | "fixed" if json.is_object() => {
                 return self.parse_named(json, name, namespace);
             }
@@ -114,9 +144,21 @@ impl AvroSchema {
             }
             _ => {
                 let field = |field: &Value| {
-                    Ok((text(&field["name"])?, self.parse(&field["type"], namespace)?))
+                    Ok(AvroField {
+                        name: text(&field["name"])?,
+                        kind: self.parse_type(&field["type"], namespace)?,
+                        aliases: aliases(field),
+                        default: field["default"].clone(),
+                        later_name: None,
+                    })
                 };
-                AvroType::Record(list("fields")?.iter().map(field).collect::<Result<_, String>>()?)
+                let fields = list("fields")?.iter().map(field).collect::<Result<_, String>>()?;
+                AvroType::Record(AvroRecord {
+                    name,
+                    aliases: aliases(json),
+                    fields,
+                    defaults: Vec::new(),
+                })
             }
         };
         Ok(index)
@@ -129,10 +171,10 @@ impl AvroSchema {
 
     /// A column for each field. `None` unless the root is a record.
     pub(super) fn columns(&self) -> Option<Vec<SchemaColumn>> {
-        let AvroType::Record(fields) = self.without_null(self.root) else { return None };
-        let column = |(name, index): &(String, usize)| SchemaColumn {
+        let AvroType::Record(record) = self.without_null(self.root) else { return None };
+        let column = |AvroField { name, kind, .. }: &AvroField| SchemaColumn {
             name: name.clone(),
-            kind: match *self.without_null(*index) {
+            kind: match *self.without_null(*kind) {
                 AvroType::Boolean => ColumnKind::Boolean,
                 AvroType::Int => ColumnKind::Integer,
                 AvroType::Long => ColumnKind::BigInt,
@@ -147,7 +189,7 @@ impl AvroSchema {
                 _ => ColumnKind::Text,
             },
         };
-        Some(fields.iter().map(column).collect())
+        Some(record.fields.iter().map(column).collect())
     }
 
     /// The other branch of a union with `null`. Any other type stays as it is.
@@ -162,6 +204,10 @@ impl AvroSchema {
 
 fn text(json: &Value) -> Result<String, String> {
     json.as_str().map(str::to_owned).ok_or_else(|| "a name is missing".to_owned())
+}
+
+fn aliases(json: &Value) -> Vec<String> {
+    json["aliases"].as_array().into_iter().flatten().flat_map(text).collect()
 }
 
 fn full_name(name: &str, namespace: &str) -> String {
@@ -198,6 +244,11 @@ fn bytes_type(json: &Value, size: Option<usize>) -> AvroType {
         Ok(scale) if json["logicalType"] == "decimal" && precision >= scale.max(1) => {
             AvroType::Decimal { size, precision, scale }
         }
-        _ => AvroType::Bytes { size },
+        _ => match (json["logicalType"].as_str(), size) {
+            (Some("big-decimal"), None) => AvroType::BigDecimal,
+            (Some("uuid"), Some(16)) => AvroType::Uuid,
+            (Some("duration"), Some(12)) => AvroType::Duration,
+            _ => AvroType::Bytes { size },
+        },
     }
 }

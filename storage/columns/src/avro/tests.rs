@@ -5,22 +5,23 @@ use proptest::prelude::*;
 use pyralog_model::ErrorCode;
 use serde_json::{Value, json};
 
-fn register(registry: &SchemaRegistry, id: i32, schema: &Value) {
-    let entry = json!({"subject": "s", "version": id, "id": id, "schema": schema.to_string()});
+fn register(registry: &SchemaRegistry, subject: &str, id: i32, schema: &Value) {
+    let entry = json!({"subject": subject, "version": id, "id": id, "schema": schema.to_string()});
     registry.apply(entry.to_string().as_bytes()).unwrap();
     registry.set_last_read(Ok(()));
 }
 
-fn read(registry: &SchemaRegistry, data: &[u8]) -> Result<Option<String>, ErrorCode> {
+/// The JSON of a value with the id 1, or its problem.
+fn read(registry: &SchemaRegistry, data: &[u8]) -> Result<String, ErrorCode> {
     let (mut reader, value) =
         (ValueReader::new(registry.clone()), [&[0, 0, 0, 0, 1], data].concat());
-    reader.json(&value).map(|json| json.map(str::to_owned)).map_err(|error| error.code)
+    let value = reader.read(&value).map_err(|error| error.code)?;
+    Ok(value.json().or(value.problem).unwrap_or_default().to_owned())
 }
 
 fn convert(schema: &Value, data: &[u8]) -> Option<String> {
-    let (mut parsed, mut json) = (AvroSchema::default(), Vec::new());
-    parsed.add(&schema.to_string()).unwrap();
-    let converted = datum::to_json(&parsed, data, &mut json);
+    let (parsed, mut json) = (AvroSchema::parse(&[&schema.to_string()]).unwrap(), Vec::new());
+    let converted = datum::to_json(&parsed, parsed.root, data, &mut json);
     assert!(json.capacity() <= 2 * (16 << 10).max(512 * data.len()));
     converted.map(|()| String::from_utf8(json).unwrap())
 }
@@ -32,7 +33,14 @@ fn record(field: Value) -> Value {
 #[test]
 fn values_at_the_edges_of_their_types_are_exact() {
     let decimal = json!({"type": "bytes", "logicalType": "decimal", "precision": 9, "scale": 3});
-    let cases: [(Value, &[u8], &str); 6] = [
+    let fixed =
+        |size, kind| json!({"type": "fixed", "name": "f", "size": size, "logicalType": kind});
+    let big = json!({"type": "bytes", "logicalType": "big-decimal"});
+    let cases: [(Value, &[u8], &str); 10] = [
+        (big.clone(), &[6, 2, 123, 4], "1.23"),
+        (big, &[6, 2, 123, 3], "123e2"),
+        (fixed(16, "uuid"), &[0xab; 16], r#""abababab-abab-abab-abab-abababababab""#),
+        (fixed(12, "duration"), &[1, 0, 0, 0, 2, 0, 0, 0, 0, 4, 0, 0], r#""P1M2DT1.024S""#),
         (json!("long"), &[255, 255, 255, 255, 255, 255, 255, 255, 255, 1], "-9223372036854775808"),
         (decimal, &[2, 0xfb], "-0.005"),
         (json!("float"), &f32::NAN.to_le_bytes(), r#""NaN""#),
@@ -60,19 +68,62 @@ fn huge_counts_and_endless_recursion_are_refused() {
 }
 
 #[test]
-fn an_unknown_id_is_an_error_only_with_a_registry() {
+fn an_unknown_id_is_an_error_only_while_the_registry_cannot_be_read() {
     let registry = SchemaRegistry::default();
-    assert_eq!(read(&registry, &[2]), Ok(None));
+    assert_eq!(read(&registry, &[2]).unwrap(), "");
     registry.set_last_read(Err(ApiError::unavailable("the log")));
     assert_eq!(read(&registry, &[2]), Err(ErrorCode::Unavailable));
-    register(&registry, 2, &json!("int"));
-    assert_eq!(read(&registry, &[2]), Err(ErrorCode::SchemaNotFound));
-    assert_eq!(read(&registry, b"7"), Err(ErrorCode::SchemaNotFound), "this may be Avro");
-    assert_eq!(read(&registry, b"{}"), Ok(Some("{}".into())));
-    register(&registry, 1, &json!("int"));
-    assert_eq!(read(&registry, &[2]), Ok(Some("1".into())));
-    register(&registry, 1, &json!("string"));
-    assert_eq!(read(&registry, &[2]), Err(ErrorCode::SchemaNotFound), "the id is ambiguous");
+    register(&registry, "s", 2, &json!("int"));
+    assert_eq!(read(&registry, &[2]).unwrap(), "is not in the log _schemas");
+    assert_eq!(read(&registry, b"7").unwrap(), "is not in the log _schemas", "this may be Avro");
+    assert_eq!(read(&registry, b"{}").unwrap(), "{}");
+    register(&registry, "s", 1, &json!("int"));
+    assert_eq!(read(&registry, &[2]).unwrap(), "1");
+}
+
+#[test]
+fn the_subject_of_a_log_chooses_among_contexts() {
+    let registry = SchemaRegistry::default();
+    register(&registry, ":.other:flags-value", 1, &json!("boolean"));
+    register(&registry, "numbers-value", 1, &json!("int"));
+    for (log, json) in [("flags", "true"), ("numbers", "-1"), ("unknown", "-1")] {
+        assert_eq!(read(&registry.for_log(log), &[1]).unwrap(), json);
+    }
+    assert_eq!(read(&registry, &[8]).unwrap(), "4", "only one definition fits");
+    assert!(read(&registry, &[1]).unwrap().contains("several definitions"));
+}
+
+#[test]
+fn columns_get_the_defaults_and_names_of_the_newest_schema() {
+    let registry = SchemaRegistry::default();
+    let of_log = registry.for_log("t").recording();
+    let later = |id, fields| {
+        register(
+            &registry,
+            "t-value",
+            id,
+            &json!({"type": "record", "name": "r", "fields": fields}),
+        );
+        of_log.outdates(&of_log.used())
+    };
+    register(&registry, "t-value", 1, &record(json!("int")));
+    assert_eq!(read(&of_log, &[2]).unwrap(), r#"{"f":1}"#);
+    assert!(!later(2, json!([{"name": "note", "type": ["null", "int"], "default": null}])));
+    let days = json!({"type": "array", "items": {"type": "int", "logicalType": "date"}});
+    let price = json!({"type": "bytes", "logicalType": "decimal", "precision": 5, "scale": 2});
+    let fields = json!([
+        {"name": "g", "aliases": ["f"], "type": "int", "default": 9},
+        {"name": "days", "type": days, "default": [1]},
+        {"name": "price", "type": ["null", price], "default": "ÿ"},
+    ]);
+    assert!(later(3, fields));
+    assert_eq!(
+        read(&of_log, &[2]).unwrap(),
+        r#"{"f":1,"g":1,"days":["1970-01-02"],"price":-0.01}"#
+    );
+    assert_eq!(read(&registry, &[2]).unwrap(), r#"{"f":1}"#, "_value is what was written");
+    later(4, json!([{"name": "endless", "type": ["r", "r"], "default": {}}]));
+    assert!(read(&of_log, &[2]).unwrap().contains("too large"));
 }
 
 fn schemas() -> impl Strategy<Value = Value> {

@@ -10,6 +10,7 @@ mod plain;
 use super::field::{FieldBuilder, FieldFit};
 use super::framing::unframed;
 use super::layout::{DocumentLayout, FieldName};
+use crate::ReadValue;
 use crate::warnings::{QueryWarnings, Tally, WarningSubject};
 use arrow::array::ArrayRef;
 use pyralog_model::SchemaColumn;
@@ -53,15 +54,16 @@ impl DocumentDecoder {
 
     /// Adds a row. Returns the number of fields that became NULL because they do not fit their
     /// column. A value that is not a JSON object counts once.
-    pub(super) fn push(&mut self, value: Option<&[u8]>) -> u64 {
+    pub(super) fn push(&mut self, value: Option<ReadValue<'_>>) -> u64 {
         let mut raw_fields: Vec<Option<&str>> =
             reuse_allocation(std::mem::take(&mut self.raw_fields));
         raw_fields.resize(self.builders.len(), None);
-        let read = value.map(|value| read_object(value, &mut self.layout, &mut raw_fields));
         let mut coerced = 0;
-        if read == Some(false) {
+        if let Some(value) = value
+            && !read_object(value.bytes, &mut self.layout, &mut raw_fields)
+        {
             raw_fields.fill(None);
-            self.unreadable.add_document(value.unwrap_or_default());
+            self.unreadable.add_document(value);
             coerced = 1;
         }
         for (index, (builder, raw_field)) in self.builders.iter_mut().zip(&raw_fields).enumerate() {

@@ -7,9 +7,11 @@ use std::fmt;
 
 /// Raise it when the format changes, or when a value is decoded in another way.
 const VERSION: u32 = 1;
+/// Like `VERSION`, for a change that concerns only Avro values.
+const AVRO_VERSION: u32 = 2;
 
 /// The name of a column file.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ColumnFileName {
     /// The first offset.
     pub from: u64,
@@ -29,7 +31,8 @@ pub struct ColumnFileName {
 
 /// Identifies all that decides the rows of some records. `registry` is the log with the Avro schemas.
 pub fn columns_fingerprint(schema: &Schema, registry: Option<LogNumber>) -> u64 {
-    let text = format!("{VERSION} {} {schema}", registry.map_or(0, |log| log.0));
+    let registry = registry.map_or("0".to_owned(), |log| format!("{}.{AVRO_VERSION}", log.0));
+    let text = format!("{VERSION} {registry} {schema}");
     checksum(CrcAlgorithm::Crc64Nvme, text.as_bytes())
 }
 

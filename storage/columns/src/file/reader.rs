@@ -1,8 +1,14 @@
 //! Reads a column file. The caller fetches the bytes. No byte is decoded before its checksum was verified.
 
 use super::stored_types::{convert, stored_position};
-use super::{ColumnFileName, GROUPS_KEY, RowGroupFacts, TRAILER_BYTES, damaged};
-use crate::{QueryWarnings, SystemColumn, Tally, WarningSubject, has_text_views, with_text_views};
+use super::{
+    ColumnFileName, ColumnMetrics, GROUPS_KEY, RowGroupFacts, SCHEMAS_KEY, TRAILER_BYTES, damaged,
+    metrics,
+};
+use crate::{
+    QueryWarnings, SystemColumn, Tally, UsedSchemas, WarningSubject, has_text_views,
+    with_text_views,
+};
 use arrow::array::{ArrayRef, AsArray, RecordBatch, RecordBatchOptions};
 use arrow::datatypes::{DataType, Int64Type, SchemaRef};
 use bytes::{Buf, Bytes};
@@ -29,6 +35,7 @@ const BATCH_BYTES: usize = 4 << 20;
 pub struct ColumnFileFooter {
     parquet: ArrowReaderMetadata,
     groups: Vec<RowGroupFacts>,
+    schemas: UsedSchemas,
 }
 
 /// The read of some columns and offsets of one row group.
@@ -64,13 +71,26 @@ impl ColumnFileFooter {
         let metadata =
             ParquetMetaDataReader::decode_metadata(&footer[..footer.len() - TRAILER_BYTES])
                 .map_err(damaged)?;
-        let mut entries = metadata.file_metadata().key_value_metadata().into_iter().flatten();
+        let entry = |key: &str| {
+            let entries = metadata.file_metadata().key_value_metadata()?;
+            entries.iter().find(|entry| entry.key == key)?.value.as_deref()
+        };
         let groups =
-            entries.find(|entry| entry.key == GROUPS_KEY).and_then(|entry| entry.value.as_deref());
-        let groups = serde_json::from_str(groups.unwrap_or_default()).map_err(damaged)?;
+            serde_json::from_str(entry(GROUPS_KEY).unwrap_or_default()).map_err(damaged)?;
+        let schemas = entry(SCHEMAS_KEY).map(serde_json::from_str).transpose().map_err(damaged)?;
         let parquet = ArrowReaderMetadata::try_new(Arc::new(metadata), ArrowReaderOptions::new())
             .map_err(damaged)?;
-        Ok(ColumnFileFooter { parquet, groups })
+        Ok(ColumnFileFooter { parquet, groups, schemas: schemas.unwrap_or_default() })
+    }
+
+    /// How its Avro values were read.
+    pub fn schemas(&self) -> &UsedSchemas {
+        &self.schemas
+    }
+
+    /// The counts and bounds of its columns.
+    pub fn metrics(&self) -> Vec<ColumnMetrics> {
+        metrics::of_columns(self.parquet.metadata(), &self.groups)
     }
 
     /// Verifies all checksums of a whole file.

@@ -48,7 +48,7 @@ fn write() -> (ColumnFileName, Bytes) {
         writer.push(&rows(offsets, &stored_columns(&schema()))).unwrap();
     }
     let ((bytes, checksum), fingerprint) =
-        (writer.finish().unwrap(), columns_fingerprint(&schema(), None));
+        (writer.finish(&Default::default()).unwrap(), columns_fingerprint(&schema(), None));
     let name = ColumnFileName {
         from: 0,
         to: 18,
@@ -92,6 +92,17 @@ fn each_range_and_projection_has_the_written_rows() {
             check(&name, &file, offsets.clone(), &projection).unwrap();
         }
     }
+}
+
+#[test]
+fn the_metrics_cover_all_row_groups() {
+    let (name, file) = write();
+    let all = ColumnFileFooter::parse(&name, &file).unwrap().metrics();
+    let of = |id| all.iter().find(|column| column.field_id == id).unwrap().clone();
+    assert_eq!(of(102).bounds, Some([-16_i32, -1].map(|it| it.to_le_bytes().to_vec())));
+    assert_eq!((of(103).nulls, of(103).nans, of(103).bounds), (Some(3), Some(9), None));
+    assert_eq!(of(104).bounds, Some(["é1", "é9"].map(Vec::from)));
+    assert_eq!(of(108).bounds, Some([vec![125], 1_625_i16.to_be_bytes().to_vec()]));
 }
 
 #[test]

@@ -1,10 +1,12 @@
 //! Writes a column file into memory.
 
 use super::stored_types::{convert, stored_schema};
-use super::{ColumnFileFooter, GROUPS_KEY, RowGroupFacts};
-use crate::{QueryWarnings, SystemColumn};
-use arrow::array::{AsArray, RecordBatch};
-use arrow::datatypes::{Int64Type, SchemaRef, TimestampMillisecondType};
+use super::{ColumnFileFooter, GROUPS_KEY, RowGroupFacts, SCHEMAS_KEY};
+use crate::{QueryWarnings, SystemColumn, UsedSchemas};
+use arrow::array::{ArrayRef, AsArray, RecordBatch};
+use arrow::datatypes::{
+    DataType, Float32Type, Float64Type, Int64Type, SchemaRef, TimestampMillisecondType,
+};
 use crc_fast::crc32_iscsi;
 use parquet::arrow::ArrowWriter;
 use parquet::arrow::arrow_writer::ArrowWriterOptions;
@@ -78,6 +80,9 @@ impl ColumnFileWriter {
         let mut columns = Vec::new();
         for (position, column) in batch.columns().iter().enumerate() {
             group.decoded_bytes[position] += column.to_data().get_slice_memory_size()?;
+            if let Some(nans) = count_nans(column) {
+                *group.nans.entry(position).or_default() += nans as u64;
+            }
             columns.push(convert(column, self.schema.field(position).data_type())?);
         }
         self.writer.write(&RecordBatch::try_new(Arc::clone(&self.schema), columns)?)?;
@@ -94,11 +99,14 @@ impl ColumnFileWriter {
     }
 
     /// Returns the file, and the checksum for its name.
-    pub fn finish(mut self) -> Result<(Vec<u8>, u32)> {
+    pub fn finish(mut self, schemas: &UsedSchemas) -> Result<(Vec<u8>, u32)> {
         self.end_group()?;
-        let groups = serde_json::to_string(&self.groups)
-            .map_err(|error| ParquetError::External(error.into()))?;
-        self.writer.append_key_value_metadata(KeyValue::new(GROUPS_KEY.to_owned(), groups));
+        let (groups, schemas) =
+            (serde_json::to_string(&self.groups), serde_json::to_string(schemas));
+        for (key, json) in [(GROUPS_KEY, groups), (SCHEMAS_KEY, schemas)] {
+            let json = json.map_err(|error| ParquetError::External(error.into()))?;
+            self.writer.append_key_value_metadata(KeyValue::new(key.to_owned(), json));
+        }
         let bytes = self.writer.into_inner()?;
         let checksum = crc32_iscsi(&bytes[bytes.len() - ColumnFileFooter::length(&bytes)..]);
         Ok((bytes, checksum))
@@ -120,4 +128,17 @@ impl ColumnFileWriter {
         self.groups.push(group);
         Ok(())
     }
+}
+
+/// `None` unless the column has floats.
+fn count_nans(column: &ArrayRef) -> Option<usize> {
+    Some(match column.data_type() {
+        DataType::Float32 => {
+            column.as_primitive::<Float32Type>().iter().flatten().filter(|it| it.is_nan()).count()
+        }
+        DataType::Float64 => {
+            column.as_primitive::<Float64Type>().iter().flatten().filter(|it| it.is_nan()).count()
+        }
+        _ => return None,
+    })
 }

@@ -1,5 +1,6 @@
 //! Writes the Avro container files of Iceberg, with one block and without compression.
 
+use crate::avro::encoding::{put_bytes, put_long};
 use serde_json::{Value, json};
 
 /// The Avro type of a record. Each field has an id, a name and a type.
@@ -7,9 +8,10 @@ pub(super) fn record<'a>(
     name: &str,
     fields: impl IntoIterator<Item = (u32, &'a str, Value)>,
 ) -> Value {
-    let fields = fields
-        .into_iter()
-        .map(|(id, name, kind)| json!({"field-id": id, "name": name, "type": kind}));
+    let fields = fields.into_iter().map(|(id, name, kind)| match kind.is_array() {
+        true => json!({"field-id": id, "name": name, "type": kind, "default": null}),
+        false => json!({"field-id": id, "name": name, "type": kind}),
+    });
     json!({"type": "record", "name": name, "fields": fields.collect::<Value>()})
 }
 
@@ -28,12 +30,7 @@ impl AvroRows {
 
     /// Writes an `int` or a `long`. The number must be below 2⁶³.
     pub(super) fn long(&mut self, number: u64) -> &mut AvroRows {
-        let mut rest = number << 1;
-        while rest >= 0x80 {
-            self.data.push(rest as u8 | 0x80);
-            rest >>= 7;
-        }
-        self.data.push(rest as u8);
+        put_long(&mut self.data, number.cast_signed());
         self
     }
 
@@ -44,8 +41,23 @@ impl AvroRows {
 
     /// Writes `bytes` or a `string`.
     pub(super) fn bytes(&mut self, bytes: impl AsRef<[u8]>) -> &mut AvroRows {
-        self.long(bytes.as_ref().len() as u64).data.extend(bytes.as_ref());
+        put_bytes(&mut self.data, bytes);
         self
+    }
+
+    /// Writes values by their field ids, as an array with one block.
+    pub(super) fn map<T>(
+        &mut self,
+        entries: Vec<(u64, T)>,
+        write: fn(&mut AvroRows, T) -> &mut AvroRows,
+    ) {
+        if !entries.is_empty() {
+            self.long(entries.len() as u64);
+        }
+        for (field_id, value) in entries {
+            write(self.long(field_id), value);
+        }
+        self.long(0);
     }
 
     /// `random` becomes the marker after each block.

@@ -63,7 +63,7 @@ pub static SERIES: [Series; 4] = [
         runs_full: 300,
         counts: &[&TRANSACTION_COUNTS],
         bugs: &TRANSACTION_BUGS,
-        bugs_found_min: 7,
+        bugs_found_min: 8,
     },
 ];
 
@@ -172,7 +172,7 @@ const TRANSACTION_COUNTS: [&str; 9] = [
     "transfers: timed out",
 ];
 
-const TRANSACTION_BUGS: [ClusterBug; 7] = [
+const TRANSACTION_BUGS: [ClusterBug; 8] = [
     ClusterBug::QueryTakesNoPins,
     ClusterBug::SealedAbortsAreForgotten,
     ClusterBug::QueryStopsAtStableOffset,
@@ -180,4 +180,5 @@ const TRANSACTION_BUGS: [ClusterBug; 7] = [
     ClusterBug::ColumnFileHasOpenTransactions,
     ClusterBug::TaskIgnoresSnapshot,
     ClusterBug::FailedTaskHasNoRows,
+    ClusterBug::FailedShuffleHasNoRows,
 ];

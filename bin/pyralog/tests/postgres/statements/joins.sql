@@ -51,3 +51,5 @@ SELECT id::text FROM sales ORDER BY sales.id;
 SELECT id FROM sales ORDER BY CASE state WHEN 'lost' THEN 0 ELSE 1 END, id;
 VALUES (1, 'a'), (2, NULL);
 SELECT * FROM (VALUES (1), (2.5)) t (v);
+SELECT id, name, units, x FROM sales NATURAL JOIN buyers, unnest(ARRAY[units, 4]) u (x);
+SELECT id, name, x FROM buyers RIGHT JOIN sales USING (id) CROSS JOIN unnest(ARRAY[units, 4]) u (x);

@@ -28,3 +28,4 @@ SELECT id, json_build_object('id', id, 'name', name) FROM buyers; -- refused
 SELECT id, to_json(name) FROM buyers; -- refused
 SELECT row_to_json(t) FROM (SELECT id, name FROM buyers) t; -- refused
 SELECT '{"a": {"b": [1, 2]}}'::jsonb -> 'a' -> 'b' ->> 1;
+SELECT '{"a": 1, "a": [{"b": 2, "b": 3}]}'::jsonb -> 'a' -> -1 ->> 'b', '{"é": 1, "\u00e9": 2}'::jsonb ->> 'é';

@@ -15,7 +15,7 @@ fn decode(schema: &str, values: &[Option<&[u8]>]) -> (Vec<Vec<String>>, u64) {
     let schema: pyralog_model::Schema = schema.parse().unwrap();
     let columns: Vec<&SchemaColumn> = schema.columns.iter().collect();
     let mut decoder = DocumentDecoder::new(&columns);
-    let coerced = values.iter().map(|value| decoder.push(*value)).sum();
+    let coerced = values.iter().map(|value| decoder.push(value.map(Into::into))).sum();
     let arrays = decoder.finish();
     let options = FormatOptions::default().with_null(NULL);
     let shown: Vec<ArrayFormatter<'_>> =
@@ -29,7 +29,7 @@ fn decode(schema: &str, values: &[Option<&[u8]>]) -> (Vec<Vec<String>>, u64) {
 fn check(kind: &str, cases: &[(&str, &str)]) {
     for (json, expect) in cases {
         let document = format!("{{\"a\": {json}}}");
-        let (rows, coerced) = decode(&format!("a {kind}"), &[Some(document.as_bytes())]);
+        let (rows, coerced) = decode(&format!("a {kind}"), &[Some(document.as_bytes().into())]);
         let (shown, counted) = if *expect == "!" { (NULL, 1) } else { (*expect, 0) };
         assert_eq!((rows[0][0].as_str(), coerced), (shown, counted), "{kind} from {json}");
         let schema: pyralog_model::Schema = format!("a {kind}").parse().unwrap();
@@ -237,7 +237,7 @@ fn columns_have_the_types_of_the_schema() {
     let schema: pyralog_model::Schema = kinds.parse().unwrap();
     let columns: Vec<&SchemaColumn> = schema.columns.iter().collect();
     let mut decoder = DocumentDecoder::new(&columns);
-    decoder.push(Some(b"{}"));
+    decoder.push(Some(b"{}"[..].into()));
     let table = crate::table::table_schema(Some(&schema));
     let own: Vec<Arc<Field>> = table.fields()[8..].to_vec();
     assert!(RecordBatch::try_new(Arc::new(Schema::new(own)), decoder.finish()).is_ok());
@@ -264,8 +264,8 @@ proptest! {
             .map(|(name, kind)| SchemaColumn { name: name.to_owned(), kind });
         let mut decoder = DocumentDecoder::new(&[&columns[0], &columns[1]]);
         // The second row tests the fields that are expected from the first one.
-        decoder.push(Some(document.as_bytes()));
-        decoder.push(Some(document.as_bytes()));
+        decoder.push(Some(document.as_bytes().into()));
+        decoder.push(Some(document.as_bytes().into()));
         for (array, name) in decoder.finish().iter().zip(["a", "b"]) {
             let array = array.as_primitive::<Int64Type>();
             for row in 0..2 {

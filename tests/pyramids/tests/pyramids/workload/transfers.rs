@@ -21,6 +21,10 @@ use std::rc::Rc;
 use tokio::task::spawn_local;
 
 const PRODUCERS: usize = 2;
+/// Both return each transfer with the number of its records. The second one needs a shuffle.
+const COUNTED_RECORDS: &str = "SELECT transfer, count(*) FROM ledger GROUP BY 1";
+const JOINED_RECORDS: &str = "SELECT a.transfer, count(b.transfer) FROM ledger a FULL JOIN ledger b \
+    ON a.transfer = b.transfer AND a._partition <> b._partition GROUP BY 1";
 const PARTITIONS: [TopicPartition<'static>; 3] =
     [TopicPartition("ledger", 0), TopicPartition("ledger", 1), TopicPartition("balances", 0)];
 /// The index of `balances` in `PARTITIONS`.
@@ -65,7 +69,8 @@ pub async fn transfer_and_read(cluster: Rc<Cluster>) {
             0 => model.fetch(&process, cluster.random.below(PARTITIONS.len())).await.map(drop),
             1 => model.get(&process, producer).await.map(drop),
             2 => model.group_offset(&process, producer).await.map(drop),
-            _ => model.query(&process).await,
+            3 => model.query(&process, JOINED_RECORDS).await,
+            _ => model.query(&process, COUNTED_RECORDS).await,
         };
     }
 }
@@ -112,12 +117,9 @@ impl TransferModel {
         seen
     }
 
-    async fn query(&self, process: &NodeProcess) -> Result<(), String> {
+    async fn query(&self, process: &NodeProcess, sql: &str) -> Result<(), String> {
         let mut missing = self.committed();
-        for row in
-            reads::run_sql(process, "SELECT transfer, count(*) FROM ledger GROUP BY 1".into())
-                .await?
-        {
+        for row in reads::run_sql(process, sql.into()).await? {
             let number =
                 self.check_seen("SQL", reads::integer(&row[0]).expect("a number") as usize);
             let records = reads::integer(&row[1]);
@@ -188,7 +190,8 @@ impl TransferModel {
         for partition in 0..PARTITIONS.len() {
             self.check_partition(cluster, partition).await?;
         }
-        self.query(&any).await
+        self.query(&any, JOINED_RECORDS).await?;
+        self.query(&any, COUNTED_RECORDS).await
     }
 
     async fn check_partition(&self, cluster: &Cluster, partition: usize) -> Result<(), String> {

@@ -1,0 +1,85 @@
+"""The history and the bounds of an Iceberg table, as pyiceberg reads them."""
+
+from typing import Any
+
+import pyarrow.parquet
+from pyiceberg.manifest import ManifestEntryStatus
+from pyiceberg.table import StaticTable
+from scenario.checks import equal, eventually
+from scenario.site import Site
+from tiering.servers.folder import Folder
+
+from .cluster import start
+from .events import Events
+from .storage import read_table
+
+PARTITIONS, STEP = 2, 50
+
+
+def appended_places(table: Any) -> list[tuple[int, int]]:
+    """The partitions and offsets that a stream gets. It skips the snapshots that only rewrite."""
+    places, parent = list[tuple[int, int]](), None
+    for snapshot in table.snapshots():
+        equal(snapshot.parent_snapshot_id, parent)
+        parent, operation = snapshot.snapshot_id, snapshot.summary.operation.value
+        assert operation in ("append", "replace"), snapshot
+        for manifest in snapshot.manifests(table.io) if operation == "append" else []:
+            for entry in manifest.fetch_manifest_entry(table.io):
+                if (entry.status, entry.snapshot_id) == (ManifestEntryStatus.ADDED, parent):
+                    added = pyarrow.parquet.read_table(entry.data_file.file_path).to_pydict()
+                    places += zip(added["_log_partition"], added["_offset"])
+        equal(table.scan(snapshot_id=parent).to_arrow().num_rows, len(places))
+        equal(snapshot.summary["total-records"], str(len(places)))
+    return sorted(places)
+
+
+def check_bounds(table: Any) -> None:
+    for file in table.inspect.files().to_pylist():
+        columns = pyarrow.parquet.read_table(file["file_path"]).to_pydict()
+        for name, metrics in file["readable_metrics"].items():
+            if name not in ("_headers", "_scarab_id"):
+                values = [value for value in columns[name] if value is not None]
+                equal((name, metrics["lower_bound"]), (name, min(values)))
+                equal((name, metrics["upper_bound"]), (name, max(values)))
+                equal(metrics["value_count"] - metrics["null_value_count"], len(values))
+    equal(list(table.scan(row_filter="seen < '2020-01-01T00:00:00'").plan_files()), [])
+
+
+def appends_have_each_row_once(site: Site) -> None:
+    events, cluster = (
+        Events(1, PARTITIONS, 5 * STEP),
+        start(site, 3, Folder(site.folder), tier_delete_delay="1h"),
+    )
+    log = events.create(cluster, {"pyralog.iceberg": "true"})
+    (location,) = cluster.sql("SELECT DISTINCT iceberg FROM sys.column_files")
+
+    def wait_for_rows() -> None:
+        rows = PARTITIONS * events.acknowledged
+        eventually(lambda: read_table(location), lambda it: it and it.num_rows == rows, "the table")
+
+    for step in range(4):
+        events.append(STEP)
+        if step == 2:
+            cluster.kill(log.leader())
+        wait_for_rows()
+    table = StaticTable.from_metadata(location)
+    equal(
+        appended_places(table), [(one, at) for one in range(PARTITIONS) for at in range(4 * STEP)]
+    )
+    assert "replace" in table.inspect.snapshots()["operation"].to_pylist()
+    check_bounds(table)
+
+
+def status_names_a_table_that_is_behind(site: Site) -> None:
+    events, cluster = Events(1, 1, STEP), start(site, 2, Folder(site.folder), column_files="false")
+    events.create(cluster, {"pyralog.iceberg": "true"})
+    events.append(STEP)
+    for node in cluster.running():
+        warnings = eventually(
+            lambda: str(node.request("/v1/cluster").get("warnings")),
+            lambda text: "the Iceberg table of events is" in text,
+            "the warning",
+        )
+        assert "column_files = false" in warnings, warnings
+    behind = lambda: sum(it.metric("pyralog_iceberg_tables_behind") for it in cluster.running())
+    eventually(behind, lambda count: count == 1, "the metric")
