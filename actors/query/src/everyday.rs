@@ -76,6 +76,7 @@ impl VisitorMut for Replacements {
     }
 
     fn post_visit_select(&mut self, select: &mut Select) -> ControlFlow<String> {
+        select.selection.iter_mut().for_each(expressions::replace_row_memberships);
         stop_at_error(windows::extend_in_select(select, &mut self.0))
     }
 

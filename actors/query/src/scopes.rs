@@ -3,8 +3,10 @@
 //!
 //! - `using`: the keys of `USING` and of natural joins.
 //! - `aliases`: aliases of functions in `FROM`, and names that occur twice.
+//! - `counted_rows`: `count(t.*)`.
 
 mod aliases;
+mod counted_rows;
 mod using;
 
 pub(crate) use using::check_natural;
@@ -61,6 +63,7 @@ impl Scope<'_> {
         match body {
             SetExpr::Select(select) => {
                 aliases::name_function_columns(select, self);
+                counted_rows::resolve(select, order, self)?;
                 using::resolve(select, order, self)
             }
             SetExpr::SetOperation { left, right, .. } => {

@@ -52,7 +52,7 @@ struct RowGroupFacts {
     has_clamped_timestamp: bool,
     /// By the positions of the columns of floats. Files from before release 0.4 have none.
     #[serde(default)]
-    nans: BTreeMap<usize, u64>,
+    floats: BTreeMap<usize, metrics::FloatFacts>,
     warnings: Vec<(WarningSubject, Tally)>,
 }
 

@@ -159,19 +159,23 @@ impl IcebergTable {
 
     /// The snapshots that lead to the wanted files.
     pub fn changes(&self, files: IcebergFiles<'_>) -> Vec<IcebergChange> {
-        let operation = match self.version() {
-            _ if !self.snapshots.is_empty() => return changes::plan(&self.files(), files),
-            0 => IcebergOperation::Append,
-            _ => IcebergOperation::Overwrite,
-        };
-        vec![IcebergChange { operation, added: files.wanted.to_vec(), removed: Vec::new() }]
+        let changes = changes::plan(&self.files(), files);
+        // The position of a stream stays at the last append, so that one must not expire while the table is idle.
+        let operation = IcebergOperation::Append;
+        if changes.is_empty() && self.snapshots.last().is_none_or(|it| it.operation != operation) {
+            return vec![IcebergChange { operation, added: Vec::new(), removed: Vec::new() }];
+        }
+        changes
     }
 
-    /// Forgets the snapshots that were replaced before this time. Returns true if there were any.
+    /// Forgets the snapshots that an append has followed before this time. Returns true if there were any.
     pub fn expire(&mut self, before_ms: i64) -> bool {
-        let old = self.snapshots.iter().skip(1).take_while(|it| it.time_ms < before_ms).count();
-        self.snapshots.drain(..old.max(self.snapshots.len().saturating_sub(SNAPSHOTS_MAX))).len()
-            > 0
+        let is_old_append =
+            |it: &Snapshot| it.operation == IcebergOperation::Append && it.time_ms < before_ms;
+        let old = self.snapshots.iter().rposition(is_old_append).unwrap_or(0);
+        let expired = old.max(self.snapshots.len().saturating_sub(SNAPSHOTS_MAX));
+        self.snapshots.drain(..expired);
+        expired > 0
     }
 
     /// True if a later `expire` will have an effect.

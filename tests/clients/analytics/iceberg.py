@@ -69,10 +69,16 @@ def appends_have_each_row_once(site: Site) -> None:
     assert "replace" in table.inspect.snapshots()["operation"].to_pylist()
     check_bounds(table)
 
+    # The builder replaces files that are lost in the bucket.
+    for file in table.inspect.files()["file_path"].to_pylist():
+        table.io.delete(file)
+    events.append(1)
+    wait_for_rows()
+
 
 def status_names_a_table_that_is_behind(site: Site) -> None:
     events, cluster = Events(1, 1, STEP), start(site, 2, Folder(site.folder), column_files="false")
-    events.create(cluster, {"pyralog.iceberg": "true"})
+    log = events.create(cluster, {"pyralog.iceberg": "true"})
     events.append(STEP)
     for node in cluster.running():
         warnings = eventually(
@@ -83,3 +89,6 @@ def status_names_a_table_that_is_behind(site: Site) -> None:
         assert "column_files = false" in warnings, warnings
     behind = lambda: sum(it.metric("pyralog_iceberg_tables_behind") for it in cluster.running())
     eventually(behind, lambda count: count == 1, "the metric")
+    cluster.kill(log.leader())
+    status = lambda: str(cluster.running()[0].request("/v1/cluster").get("warnings"))
+    eventually(status, lambda text: "the Iceberg table of events is" in text, "the next warning")

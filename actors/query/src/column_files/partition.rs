@@ -80,6 +80,8 @@ pub(super) struct PartitionFiles {
     pub(super) basis: FileBasis,
     list: FileList,
     schemas: FileSchemas,
+    /// The files that were damaged or outdated.
+    invalid: Vec<ColumnFileName>,
     /// From the first offset that gets a file, to the end that a complete list must reach.
     required: Range<u64>,
     waiting: Option<WaitingRecords>,
@@ -110,6 +112,7 @@ impl PartitionFiles {
             basis,
             list,
             schemas: FileSchemas::default(),
+            invalid: Vec::new(),
             required: 0..0,
             waiting: None,
             retry_at,
@@ -204,12 +207,7 @@ impl PartitionFiles {
         let gap = first_gap(&self.list.files, start..end.0);
         let mut built = Ok(false);
         if marks.epoch == self.basis.epoch && self.is_due(&gap) {
-            // In a table, a merge must keep all rows. So it takes no file with expired records.
-            let files = &self.list.files;
-            let stays = |file: &ColumnFile| self.basis.is_table && file.name.from < log_start;
-            let mergeable = &files[files.partition_point(stays)..];
-            let planned = plan_file(mergeable, gap, log_start, self.node.settings.offsets_max);
-            built = self.build(planned).await.map(|()| true);
+            built = self.build(self.next_file(gap, log_start)).await.map(|()| true);
         }
         self.required.end =
             self.required.end.max(self.list.files.last().map_or(0, |file| file.name.to));
@@ -229,7 +227,25 @@ impl PartitionFiles {
         files
             .iter_mut()
             .for_each(|file| file.is_local &= !file.is_uploaded || file.name.to > local_start);
+        if self.list.is_complete {
+            self.invalid.clear();
+        }
+        self.invalid.extend(invalid);
         if files == self.list.files { Ok(()) } else { self.set_files(files) }
+    }
+
+    /// In a table, a merge must keep all rows and their values. So it takes no file with expired records, and
+    /// an invalid file is first built again for its own offsets.
+    fn next_file(&self, gap: Range<u64>, log_start: u64) -> PlannedFile {
+        let (files, offsets_max) = (&self.list.files, self.node.settings.offsets_max);
+        match self.invalid.iter().find(|name| (name.from..name.to).contains(&gap.start)) {
+            _ if !self.basis.is_table => plan_file(files, gap, log_start, offsets_max),
+            Some(name) => plan_file(&[], gap.start..gap.end.min(name.to), log_start, offsets_max),
+            None => {
+                let whole = &files[files.partition_point(|file| file.name.from < log_start)..];
+                plan_file(whole, gap, log_start, offsets_max)
+            }
+        }
     }
 
     fn is_due(&mut self, gap: &Range<u64>) -> bool {

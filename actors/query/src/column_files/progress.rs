@@ -4,11 +4,10 @@ use super::{ColumnFiles, partitions_of};
 use futures::future::join_all;
 use pyralog_cluster::{CallServiceId, NodeRequest};
 use pyralog_columns::IcebergDataFile;
-use pyralog_model::{ApiError, PartitionId};
-use pyralog_shen::LogMetadata;
+use pyralog_model::{ApiError, ErrorCode, PartitionId};
+use pyralog_shen::{LogMetadata, Watermarks};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
@@ -37,16 +36,28 @@ impl NodeRequest for ListLateTables {
 }
 
 impl ColumnFiles {
-    /// A sentence for each late table of the cluster. `status` itself reports the nodes that do not answer.
+    /// A sentence for each late table of the cluster.
     pub(crate) async fn late_tables(&self) -> Vec<String> {
-        let view = self.shen.view();
-        let tables = view.logs().into_iter().filter(|log| log.settings.is_iceberg_table());
-        let writers: BTreeSet<_> = tables
-            .flat_map(|log| view.served_elsewhere(PartitionId::new(log.number.0, 0)))
-            .collect();
-        let ask = |node| timeout(ANSWER_TIMEOUT, self.shen.ask(node, ListLateTables));
-        let answers = join_all(writers.into_iter().map(ask)).await;
-        answers.into_iter().flatten().flatten().flatten().chain(self.late_tables_here()).collect()
+        let (view, mut by_writer) = (self.shen.view(), BTreeMap::<_, Vec<_>>::new());
+        for log in
+            view.logs().iter().filter(|it| it.settings.is_iceberg_table() && !self.publishes(it))
+        {
+            let writer = view.served_elsewhere(PartitionId::new(log.number.0, 0));
+            let stopped = format!(
+                "the Iceberg table of {} is not updated; no leader of its partition 0 answers",
+                log.name
+            );
+            by_writer.entry(writer).or_default().push(stopped);
+        }
+        let answers = by_writer.into_iter().map(|(writer, stopped)| async move {
+            let Some(writer) = writer else { return stopped };
+            match timeout(ANSWER_TIMEOUT, self.shen.ask(writer, ListLateTables)).await {
+                Ok(Ok(late)) => late,
+                Ok(Err(error)) if error.code == ErrorCode::NotSupported => Vec::new(),
+                _ => stopped,
+            }
+        });
+        join_all(answers).await.into_iter().flatten().chain(self.late_tables_here()).collect()
     }
 
     pub(super) fn late_tables_here(&self) -> Vec<String> {
@@ -68,24 +79,23 @@ impl ColumnFiles {
     }
 }
 
-/// The offsets of each partition that can have files.
-pub(super) async fn stable_offsets(
+pub(super) async fn watermarks(
     node: &ColumnFiles,
     log: &LogMetadata,
-) -> Result<Vec<Range<u64>>, ApiError> {
+) -> Result<Vec<Watermarks>, ApiError> {
     let ids: Vec<_> = partitions_of(log).collect();
-    let offsets = node.shen.for_all_nodes().records().offsets(&ids).await;
-    offsets.into_iter().map(|marks| marks.map(|it| it.log_start.0..it.stable.0)).collect()
+    node.shen.for_all_nodes().records().offsets(&ids).await.into_iter().collect()
 }
 
 /// True if the sorted files reach all awaited offsets that still exist.
 pub(super) fn has_all(
     files: &[IcebergDataFile],
-    awaited: &[Range<u64>],
-    existing: &[Range<u64>],
+    awaited: &[Watermarks],
+    existing: &[Watermarks],
 ) -> bool {
     let ends: BTreeMap<_, _> = files.iter().map(|file| (file.partition, file.name.to)).collect();
     awaited.iter().zip(existing).zip(0..).all(|((awaited, existing), partition)| {
-        awaited.end.min(existing.end) <= existing.start.max(*ends.get(&partition).unwrap_or(&0))
+        awaited.high.min(existing.high).0
+            <= existing.log_start.0.max(*ends.get(&partition).unwrap_or(&0))
     })
 }

@@ -42,6 +42,7 @@ impl TableWriter<'_> {
         let mut uploaded: Vec<_> =
             uploaded.filter(|file| file.name.fingerprint == fingerprint).collect();
         uploaded.sort_unstable();
+        self.check_uploaded(wanted, &uploaded).await?;
         let changes = table.changes(IcebergFiles { wanted, uploaded: &uploaded, is_epoch_gap });
         let history_ms = self.node.settings.delete_delay.as_millis() as i64;
         if table.expire(self.node.clock.wall().0 - history_ms) && changes.is_empty() {
@@ -55,6 +56,25 @@ impl TableWriter<'_> {
         }
         self.metrics.retain(|file, _| wanted.binary_search(file).is_ok());
         Ok(table)
+    }
+
+    /// Has the files built again that were deleted from the bucket.
+    async fn check_uploaded(
+        &self,
+        wanted: &[IcebergDataFile],
+        uploaded: &[IcebergDataFile],
+    ) -> Result<(), ApiError> {
+        let mut result = Ok(());
+        for file in wanted.iter().filter(|file| uploaded.binary_search(file).is_err()) {
+            self.discard(file).await;
+            let message = format!("{} is missing in the bucket, and is built again", file.path());
+            result = Err(ApiError::new(ErrorCode::StorageCorrupt, message));
+        }
+        result
+    }
+
+    async fn discard(&self, file: &IcebergDataFile) {
+        self.node.discard(PartitionId::new(self.log.number.0, file.partition), file.name).await;
     }
 
     /// The history ends if the columns or the location have changed, or if a part of it is lost.
@@ -116,10 +136,7 @@ impl TableWriter<'_> {
         while let Some((file, footer)) = footers.next().await {
             match footer {
                 // A later snapshot replaces the file. An error would keep that from ever being written.
-                Err(error) if error.code == ErrorCode::StorageCorrupt => {
-                    let id = PartitionId::new(self.log.number.0, file.partition);
-                    self.node.discard(id, file.name).await;
-                }
+                Err(error) if error.code == ErrorCode::StorageCorrupt => self.discard(&file).await,
                 footer => _ = self.metrics.insert(file, footer?.metrics()),
             }
         }

@@ -22,7 +22,7 @@ impl FileSchemas {
         id: PartitionId,
         files: &[ColumnFile],
     ) -> Vec<ColumnFileName> {
-        let registry = node.registry.schemas().for_log(log.name.as_str());
+        let registry = node.registry.schemas().for_log(log.name.as_str(), log.schema.as_ref());
         if !registry.is_current() {
             return Vec::new();
         }

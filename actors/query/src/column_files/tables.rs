@@ -1,16 +1,15 @@
 //! The leader of a log's first partition looks after the log's folder `table` in the bucket. It publishes
 //! the versions of an Iceberg table, and deletes what has been unused for a while.
 
-use super::progress::{TableProgress, has_all, stable_offsets};
+use super::progress::{TableProgress, has_all, watermarks};
 use super::publishing::{MetricsCache, TableWriter, write_hint};
 use super::{ColumnFiles, is_uploaded, partitions_of};
 use pyralog_bucket::{ListedObject, TableFolder};
 use pyralog_columns::{IcebergDataFile, IcebergTable};
 use pyralog_model::{ApiError, LogNumber};
-use pyralog_shen::LogMetadata;
+use pyralog_shen::{LogMetadata, Watermarks};
 use ractor::ActorProcessingErr;
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::sync::Arc;
 use tokio::time::{Instant, sleep};
 
@@ -46,7 +45,7 @@ struct TableState {
     metrics: MetricsCache,
     progress: TableProgress,
     /// The offsets that each partition had at `progress.waits_since`.
-    awaited: Vec<Range<u64>>,
+    awaited: Vec<Watermarks>,
     unused_since: BTreeMap<String, Instant>,
 }
 
@@ -77,9 +76,15 @@ impl TableState {
             self.sweep(node, folder, &content, objects).await?;
         }
         if is_table {
-            let offsets = stable_offsets(node, log).await?;
+            let offsets = watermarks(node, log).await?;
             if has_all(&content.files, &self.awaited, &offsets) {
                 (self.awaited, self.progress.waits_since) = (offsets, Some(Instant::now()));
+            } else if let Some(at) = offsets
+                .iter()
+                .zip(&self.awaited)
+                .position(|(now, then)| now.stable < then.high.min(now.high))
+            {
+                self.progress.obstacle = Some(format!("partition {at} has an open transaction"));
             }
         }
         self.content = Some(content);

@@ -6,9 +6,9 @@ use crate::functions::builtin::numbers::TO_DECIMAL;
 use crate::functions::builtin::times::rounded;
 use crate::plan_inputs::{PlanInputs, change_expressions, literal_text, wrap};
 use datafusion::arrow::datatypes::{DataType, TimeUnit};
-use datafusion::common::ScalarValue;
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::{ScalarValue, plan_err};
 use datafusion::error::Result;
 use datafusion::functions_nested::expr_fn::array_compact;
 use datafusion::logical_expr::expr::ScalarFunction;
@@ -52,6 +52,17 @@ fn correct(mut expression: Expr, inputs: &PlanInputs) -> Result<Expr> {
         }
         Expr::AggregateFunction(call) if call.params.distinct && call.func.name() == "count" => {
             call.params.args.iter_mut().for_each(without_negative_zero);
+        }
+        Expr::WindowFunction(call)
+            if matches!(call.fun.name(), "lag" | "lead")
+                && let [value, _, default] = &call.params.args[..]
+                && let Some(ScalarValue::Float64(Some(default))) = default.as_literal()
+                && default.fract() != 0.0
+                && inputs.type_of(value).is_integer() =>
+        {
+            return plan_err!(
+                "the default {default} would lose its fraction; cast the column to DOUBLE PRECISION"
+            );
         }
         // The optimizer would replace the match by `IS NOT NULL`, which is never NULL.
         Expr::BinaryExpr(test)

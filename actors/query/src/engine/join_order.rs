@@ -1,14 +1,15 @@
-//! Reorders inner joins whose written order multiplies rows. DataFusion always keeps the written order.
+//! Postpones the inner joins that would multiply rows in their written place. DataFusion always keeps the written order.
 //!
 //! Only the numbers of records are known. So a key is taken to have as many values as the smallest table with
-//! that key has rows. The estimates are rough, and an order stays unless it seems very bad.
+//! that key has rows. The estimates are rough, so all other joins keep their order.
 
 use crate::table::scanned_records;
-use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Column, JoinConstraint, JoinType, NullEquality};
 use datafusion::error::Result;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction};
 use datafusion::logical_expr::{Expr, Join, LogicalPlan, LogicalPlanBuilder};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// An order is bad if a join has so many times the rows of the largest table, and of each join of a better one.
@@ -35,11 +36,12 @@ fn reordered(plan: &LogicalPlan) -> Option<LogicalPlan> {
     let mut graph = JoinGraph::default();
     graph.add(plan)?;
     graph.share_key_values();
+    let rows_max = GROWTH_MAX * graph.tables.iter().map(|table| table.records).fold(0.0, f64::max);
     let written = graph.peak_rows(&graph.written);
-    if graph.tables.iter().any(|table| written <= GROWTH_MAX * table.records) {
+    if written <= rows_max {
         return None;
     }
-    let steps = graph.smallest_first()?;
+    let steps = graph.postponing(rows_max)?;
     // The new joins fail if two tables have a column of one name, which a projection had removed.
     (written > GROWTH_MAX * graph.peak_rows(&steps))
         .then(|| graph.build(&steps, &plan.schema().columns()).ok())?
@@ -76,6 +78,7 @@ struct JoinedTable<'a> {
 struct JoinCondition<'a> {
     /// The two sides of a key, or one other condition, each with the tables that it uses.
     parts: Vec<(&'a Expr, TableSet)>,
+    /// The tables that must be joined before it applies.
     tables: TableSet,
     /// It keeps one pair of rows in so many.
     values: f64,
@@ -99,12 +102,8 @@ impl JoinCondition<'_> {
 
 impl<'a> JoinGraph<'a> {
     fn add(&mut self, plan: &'a LogicalPlan) -> Option<TableSet> {
-        let Some(join) = inner_join(plan) else {
-            let (records, rows) = estimate(plan);
-            self.tables.push(JoinedTable { plan, records, rows });
-            return (self.tables.len() <= TABLES_MAX).then(|| 1 << (self.tables.len() - 1));
-        };
-        let [left, right] = [self.add(&join.left)?, self.add(&join.right)?];
+        let Some(join) = inner_join(plan) else { return self.add_table(plan) };
+        let [left, right] = [self.add(&join.left)?, self.add_table(&join.right)?];
         let others = join.filter.iter().flat_map(split_conjunction).map(|it| vec![it]);
         for parts in join.on.iter().map(|(one, other)| vec![one, other]).chain(others) {
             let parts = parts.into_iter().map(|part| Some((part, self.used_by(part)?)));
@@ -115,10 +114,19 @@ impl<'a> JoinGraph<'a> {
             }
             let smallest = self.of(tables).map(|table| table.records).fold(f64::MAX, f64::min);
             let values = if parts.len() == 2 { smallest } else { 1.0 };
+            // A computation can fail at a row that the written order would have removed.
+            let tables =
+                if parts.iter().any(|(part, _)| may_fail(part)) { left | right } else { tables };
             self.conditions.push(JoinCondition { parts, tables, values });
         }
         self.written.push([left, right]);
         Some(left | right)
+    }
+
+    fn add_table(&mut self, plan: &'a LogicalPlan) -> Option<TableSet> {
+        let (records, rows) = estimate(plan);
+        self.tables.push(JoinedTable { plan, records, rows });
+        (self.tables.len() <= TABLES_MAX).then(|| 1 << (self.tables.len() - 1))
     }
 
     /// `None` unless the expression has columns, each of exactly one table, and can be moved.
@@ -147,29 +155,33 @@ impl<'a> JoinGraph<'a> {
     }
 
     fn rows(&self, [left, right]: [TableSet; 2]) -> f64 {
-        let conditions = self.conditions.iter().filter(|it| it.is_within(left | right));
+        // The columns of one key depend on each other, so only one counts for each pair of tables.
+        let mut keys = BTreeMap::<TableSet, f64>::new();
+        for condition in self.conditions.iter().filter(|it| it.is_within(left | right)) {
+            let values = keys.entry(condition.tables).or_default();
+            *values = values.max(condition.values);
+        }
         let pairs: f64 = self.of(left | right).map(|table| table.rows).product();
-        conditions.fold(pairs, |rows, condition| rows / condition.values)
+        keys.values().fold(pairs, |rows, values| rows / values)
     }
 
     fn peak_rows(&self, steps: &[[TableSet; 2]]) -> f64 {
         steps.iter().map(|sides| self.rows(*sides)).fold(0.0, f64::max)
     }
 
-    /// Each step joins the two parts with the smallest result. `None` if keys do not connect all tables.
-    fn smallest_first(&self) -> Option<Vec<[TableSet; 2]>> {
-        let mut parts: Vec<TableSet> = (0..self.tables.len()).map(|at| 1 << at).collect();
-        let mut steps = Vec::new();
-        while parts.len() > 1 {
-            let pairs = parts.iter().flat_map(|left| parts.iter().map(|right| [*left, *right]));
-            let has_key = |sides| self.conditions.iter().any(|it| it.as_key(sides).is_some());
-            let pairs = pairs.filter(|sides| sides[0] < sides[1] && has_key(*sides));
+    /// Each step adds the first table that has a key to the earlier ones, and gives at most `rows_max` rows.
+    fn postponing(&self, rows_max: f64) -> Option<Vec<[TableSet; 2]>> {
+        let (mut joined, mut steps) = (1, Vec::new());
+        for _ in 1..self.tables.len() {
+            let has_key = |sides| {
+                self.conditions.iter().any(|it| it.needs_both(sides) && it.as_key(sides).is_some())
+            };
+            let mut choices = (0..self.tables.len()).map(|at| [joined, 1 << at]);
             let mut sides =
-                pairs.min_by(|one, other| self.rows(*one).total_cmp(&self.rows(*other)))?;
+                choices.find(|sides| has_key(*sides) && self.rows(*sides) <= rows_max)?;
+            joined |= sides[1];
             // The left side becomes the hash table.
             sides.sort_by(|one, other| self.rows([*one, 0]).total_cmp(&self.rows([*other, 0])));
-            parts.retain(|part| !sides.contains(part));
-            parts.push(sides[0] | sides[1]);
             steps.push(sides);
         }
         Some(steps)
@@ -212,6 +224,15 @@ impl<'a> JoinGraph<'a> {
             .project(columns.map(Expr::Column))?
             .build()
     }
+}
+
+fn may_fail(condition: &Expr) -> bool {
+    let computes = |part: &Expr| match part {
+        Expr::Column(_) | Expr::Literal(..) => false,
+        Expr::BinaryExpr(it) => !it.op.is_logic_operator() && !it.op.supports_propagation(),
+        _ => true,
+    };
+    condition.exists(|part| Ok(computes(part))).unwrap_or(true)
 }
 
 /// The records of the largest log in a plan, and the rows that it keeps of them.

@@ -71,10 +71,10 @@ pub(super) async fn plan(
     let mut session = inner
         .new_session(&options.caller, client, warnings, connection, spill_files)
         .map_err(failed)?;
-    let names = prepare(&mut statement, text, &session)?;
     if connection.is_some() {
         postgres::warn_of_syntax(&statement, warnings);
     }
+    let names = prepare(&mut statement, text, &session)?;
     everyday::rewrite_statement(&mut statement)?;
     expansion::check(&statement)?;
     scopes::resolve(&mut statement, &session.state)?;

@@ -5,10 +5,10 @@ use regex::{Captures, Regex};
 use std::sync::LazyLock;
 
 const SUBQUERY: &str = "a subquery in this place or of this form; one that uses the outer row should \
-                        compare it with = in its WHERE. Otherwise write a join or a window function";
+                        compare it with = in its WHERE, and have no LIMIT. Otherwise write a join or a window function";
 
 /// Each pattern with its replacement, in the order in which they are applied.
-const REPLACEMENTS: [(&str, &str); 9] = [
+const REPLACEMENTS: [(&str, &str); 15] = [
     (
         r"Physical plan does not support logical expression (\w*Subquery|Exists|Outer|SetComparison).*",
         SUBQUERY,
@@ -28,6 +28,18 @@ const REPLACEMENTS: [(&str, &str); 9] = [
         r"\.* No function matches the given name.*|\. Candidate functions.*| to the signature .*| \(DataType: .*?\)+",
         "",
     ),
+    (r"While expanding wildcard, ", ""),
+    (r"Fail to find the coerced type.*", "the arguments have no common type; cast them to one"),
+    (
+        r".*only support Literal types for field.*",
+        "the further arguments of a window function must be constants",
+    ),
+    (
+        r"Cannot access field.*not Struct, Map, or Null",
+        "only a struct or a map takes […] with a name; for JSON write doc -> 'name'",
+    ),
+    (r"Function '\w+' failed to match any signature, errors: (.*?)\.?,Function.*", "$1"),
+    (r"count\((?:Int64\(1\)|1)\) AS count", "count"),
     (r#"\b(?:Literal\()?Utf8\("(.*?)"\)(?:, None\))?"#, "'$1'"),
     (r"\b(?:Int|Float)64\((-?[\d.]+)\)", "$1"),
 ];
@@ -37,7 +49,7 @@ pub(super) fn in_sql_terms(message: &str) -> String {
     fn compile(pattern: &str) -> Regex {
         Regex::new(pattern).expect("the pattern is fixed")
     }
-    static PATTERNS: LazyLock<[(Regex, &str); 9]> =
+    static PATTERNS: LazyLock<[(Regex, &str); 15]> =
         LazyLock::new(|| REPLACEMENTS.map(|(pattern, new)| (compile(pattern), new)));
     static TYPES: LazyLock<Regex> = LazyLock::new(|| compile(ARROW_TYPE));
     let message = PATTERNS.iter().fold(message.to_owned(), |text, (pattern, new)| {

@@ -11,6 +11,7 @@ use datafusion::sql::sqlparser::ast::{
 
 /// The parameters of `make_interval`, which are also units of an interval.
 const INTERVAL_UNITS: [&str; 7] = ["years", "months", "weeks", "days", "hours", "mins", "secs"];
+const CALENDAR_UNITS: [&str; 5] = ["day", "week", "month", "quarter", "year"];
 
 /// `None` if the call stays, or was changed in place.
 pub(super) fn replacement(call: &mut Function) -> Option<Expr> {
@@ -36,6 +37,14 @@ pub(super) fn replacement(call: &mut Function) -> Option<Expr> {
         ("age", 1) => "age(current_date, $1)",
         ("make_timestamp", 6) => {
             "(CAST(make_date($1, $1, $1) AS TIMESTAMP(6)) + (make_time($1, $1, 0) - make_time(0, 0, 0)) + $1 * INTERVAL '1 second')"
+        }
+        // A shorter unit could begin in an hour that occurs twice.
+        ("date_trunc", 3)
+            if constant_text(arguments[0]).is_some_and(|unit| CALENDAR_UNITS.contains(&&*unit)) =>
+        {
+            let (zone, [unit, time]) = (syntax::text(&last?), [0, 1].map(|at| take(arguments[at])));
+            let local = "timezone($1, date_trunc($1, timezone($1, CAST($1 AS TIMESTAMPTZ))))";
+            return Some(expression(local, [zone.clone(), unit, zone, time]));
         }
         ("to_char", 2) if has_pattern => "format_with_pattern($1, $1)",
         ("to_date", 2) if has_pattern => "CAST(parse_with_pattern($1, $1) AS DATE)",

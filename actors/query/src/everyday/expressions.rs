@@ -5,12 +5,13 @@ use crate::array_items;
 use crate::functions::builtin::interval_text::with_units;
 use crate::syntax::{self, binary, call, constant_text, expression, take};
 use datafusion::sql::sqlparser::ast::{
-    BinaryOperator, CharacterLength, DataType, Expr, Interval, UnaryOperator, Value,
+    BinaryOperator, CharacterLength, DataType, Expr, Interval, SetExpr, TableFactor, UnaryOperator,
+    Value,
 };
 
 /// The most items of an array that is written as a text.
 const ARRAY_ITEMS_MAX: usize = 50_000;
-/// Each pattern of `LIKE ANY` makes the expression deeper.
+/// Each pattern of `LIKE ANY`, and each field of a row, makes the expression deeper.
 const PATTERNS_MAX: usize = 200;
 
 /// `None` if the expression stays, or was changed in place.
@@ -108,6 +109,38 @@ fn quantified(place: &mut Expr, copies: &mut SyntaxCopies) -> Result<Option<Expr
             None
         }
     })
+}
+
+/// `(a, b) IN (SELECT …)` among the conditions of a `WHERE`. There, NULL means the same as false.
+pub(super) fn replace_row_memberships(condition: &mut Expr) {
+    match condition {
+        Expr::BinaryOp { left, op: BinaryOperator::And, right } => {
+            [left, right].into_iter().for_each(|side| replace_row_memberships(side))
+        }
+        Expr::Nested(inner) => replace_row_memberships(inner),
+        Expr::InSubquery { expr, subquery: rows, negated: false } => {
+            let Expr::Tuple(fields) = &mut **expr else { return };
+            // A single column may have the rows as structs.
+            let is_single = rows.body.as_select().is_some_and(|it| it.projection.len() == 1);
+            if is_single || fields.len() > PATTERNS_MAX {
+                return;
+            }
+            let names: Vec<_> = (0..fields.len()).map(|at| format!(r#""field {at}""#)).collect();
+            let (columns, tests) = (names.join(", "), names.join(" = $1 AND "));
+            let template = format!(
+                r#"EXISTS (SELECT 1 FROM (SELECT 1) "in rows" ({columns}) WHERE {tests} = $1)"#
+            );
+            let mut exists = expression(&template, std::mem::take(fields));
+            if let Expr::Exists { subquery, .. } = &mut exists
+                && let SetExpr::Select(select) = &mut *subquery.body
+                && let TableFactor::Derived { subquery, .. } = &mut select.from[0].relation
+            {
+                std::mem::swap(subquery, rows);
+            }
+            *condition = exists;
+        }
+        _ => {}
+    }
 }
 
 fn like_any(test: &mut Expr, copies: &mut SyntaxCopies) -> Result<Expr, String> {

@@ -10,6 +10,7 @@ use crate::functions::builtin::numbers::WARN_OF_ZERO;
 use crate::functions::builtin::times::ZONED_PARAMETER;
 use crate::functions::is_instant;
 use crate::plan_inputs::{PlanInputs, change_expressions, compared_operands, literal_text, wrap};
+use crate::syntax::constant_text;
 use crate::visiting::has_expression;
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::ScalarValue;
@@ -21,6 +22,8 @@ use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan};
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast;
 use pyralog_columns::UTC;
+
+const PLAIN_NUMERIC: DataType = DataType::Decimal128(38, 10);
 
 const FLOAT: &str = "float has 32 bits here, and 64 in PostgreSQL; write double precision or real";
 const CHAR: &str =
@@ -50,6 +53,11 @@ const FIRST_ITEM: &str =
 const INDEX: &str = "a negative index counts from the end here, and gives NULL in PostgreSQL; write a[cardinality(a)]";
 const LENGTH: &str =
     "array_length of an empty array is 0 here, and NULL in PostgreSQL; write cardinality(a)";
+const ROUNDED: &str = "round of an integer is an integer here, so its quotient has no fraction; write x::double precision or div(x, n)";
+const NUMERIC: &str = "numeric without a scale has ten digits after the point here; write numeric(38, 2) with the digits that you need";
+const MIXED: &str =
+    "a number beside a quoted one in CASE or UNION becomes a text here; leave the quotes out";
+const UUID: &str = "a uuid is a text here, so its letter case and dashes count; write it in lower case, with dashes";
 const BASE64: &str = "base64 has no padding here; write rtrim(encode(x, 'base64'), '=')";
 
 /// The plan does not show how a type was written.
@@ -62,6 +70,12 @@ pub(crate) fn warn_of_syntax(statement: &Statement, warnings: &QueryWarnings) {
                 data_type: ast::DataType::Char(_) | ast::DataType::Character(_),
                 ..
             } => warnings.add(CHAR),
+            ast::Expr::Cast { data_type: ast::DataType::Uuid, expr, .. }
+                if constant_text(expr)
+                    .is_some_and(|it| it.len() != 36 || it != it.to_lowercase()) =>
+            {
+                warnings.add(UUID)
+            }
             _ => {}
         }
         false
@@ -80,6 +94,13 @@ pub(crate) fn warn_of_plan(
     }
     let warn_of_zero = state.udf(WARN_OF_ZERO)?;
     let checked = plan.transform_down_with_subqueries(|plan| {
+        if let LogicalPlan::Union(union) = &plan {
+            for column in 0..union.schema.fields().len() {
+                let types =
+                    union.inputs.iter().map(|it| it.schema().field(column).data_type().clone());
+                of_branches(types.collect()).into_iter().for_each(|it| warnings.add(it));
+            }
+        }
         let is_sort = matches!(plan, LogicalPlan::Sort(_));
         change_expressions(plan, |whole, inputs| {
             if is_sort && is_json(&whole, inputs) {
@@ -121,6 +142,11 @@ fn warn_of_parts(whole: &Expr, inputs: &PlanInputs, warnings: &QueryWarnings) ->
             Expr::Cast(cast) => of_cast(&cast.expr, cast.field.data_type(), inputs),
             Expr::BinaryExpr(operation) => of_operator(operation, inputs),
             Expr::ScalarFunction(call) => of_call(call.name(), &call.args, inputs),
+            Expr::Case(case) => {
+                let results =
+                    case.when_then_expr.iter().map(|(_, then)| then).chain(&case.else_expr);
+                of_branches(results.map(|it| inputs.type_of(it)).collect())
+            }
             // The place that uses an average shows whether it is rounded.
             Expr::Column(column) if column.name.starts_with("avg(") => {
                 inputs.type_of(part).is_decimal().then_some(QUOTIENT)
@@ -159,6 +185,11 @@ fn hides(parent: &Expr, part: &Expr, warning: &str, inputs: &PlanInputs) -> bool
     }
 }
 
+fn of_branches(types: Vec<DataType>) -> Option<&'static str> {
+    (types.iter().any(DataType::is_numeric) && types.iter().any(DataType::is_string))
+        .then_some(MIXED)
+}
+
 fn of_cast(value: &Expr, to: &DataType, inputs: &PlanInputs) -> Option<&'static str> {
     let from = inputs.type_of(value);
     match to {
@@ -168,6 +199,12 @@ fn of_cast(value: &Expr, to: &DataType, inputs: &PlanInputs) -> Option<&'static 
             let is_rounded = matches!(value, Expr::ScalarFunction(call) if call.args.len() == 1 && matches!(call.name(), "round" | "trunc" | "floor" | "ceil"));
             (has_fraction && !is_rounded && !is_whole(value, inputs)).then_some(CUT)
         }
+        &PLAIN_NUMERIC => {
+            let digits =
+                |number: String| number.split_once('.').map_or(0, |(_, digits)| digits.len());
+            let is_long = value.as_literal().is_some_and(|it| digits(it.to_string()) > 10);
+            (is_long || matches!(from, DataType::Decimal128(_, 11..))).then_some(NUMERIC)
+        }
         DataType::Timestamp(_, Some(zone)) => (!matches!(&**zone, UTC | "UTC")).then_some(ZONE),
         DataType::Timestamp(_, None) | DataType::Date32 => has_offset(value).then_some(OFFSET),
         _ => None,
@@ -176,7 +213,10 @@ fn of_cast(value: &Expr, to: &DataType, inputs: &PlanInputs) -> Option<&'static 
 
 fn of_text(from: &DataType) -> Option<&'static str> {
     let is_time = is_span(from) || matches!(from, DataType::Timestamp(..) | DataType::Time64(_));
-    is_time.then_some(TIME_TEXT).or(from.is_floating().then_some(NUMBER_TEXT))
+    is_time
+        .then_some(TIME_TEXT)
+        .or(from.is_floating().then_some(NUMBER_TEXT))
+        .or((*from == PLAIN_NUMERIC).then_some(NUMERIC))
 }
 
 fn of_operator(
@@ -241,6 +281,7 @@ fn of_whole_operand(
     };
     match function {
         "date_part" => Some(PART),
+        "round" => Some(ROUNDED),
         "sum" if parts.iter().any(|it| inputs.type_of(it) == DataType::Int64) => Some(SUM),
         _ => parts.into_iter().find_map(|part| of_whole_operand(part, inputs, steps_left)),
     }

@@ -159,7 +159,6 @@ fn template(function: &str) -> Option<&'static str> {
         "pg_get_userbyid" => "'pyralog'",
         "pg_encoding_to_char" => "'UTF8'",
         "array_upper" => "nullif(CAST(array_length($1, $1) AS BIGINT), 0)",
-        "pg_size_pretty" => "(CAST($1 AS TEXT) || ' bytes')",
         "pg_table_size" | "pg_relation_size" | "pg_total_relation_size" | "pg_database_size" => {
             "CAST(NULL AS BIGINT)"
         }

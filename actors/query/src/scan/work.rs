@@ -99,7 +99,7 @@ impl GroupScan {
             &work.projection,
             log_schema,
             self.batch_rows,
-            work.registry.for_log(work.log.name.as_str()),
+            work.registry.for_log(work.log.name.as_str(), work.log.schema.as_ref()),
         )
     }
 

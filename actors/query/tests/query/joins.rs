@@ -85,9 +85,14 @@ async fn a_join_that_would_multiply_rows_comes_later() {
             .await;
     }
     let sql = "SELECT count(*), sum(b.n), min(i.n) FROM sales a JOIN sales b ON a.pad = b.pad AND a.n < b.n \
-               JOIN items i ON i.pad = a.pad JOIN days d ON d.n = a.n AND d.n + 97 = b.n WHERE d.n + i.n > 0";
-    assert_eq!(node.rows(sql).await, [format!("9602 {} 0", (98..9_700).sum::<u64>())]);
+               JOIN items i ON i.pad = a.pad JOIN days d ON d.n = a.n AND d.n + 97 = b.n";
+    assert_eq!(node.rows(sql).await, [format!("9603 {} 0", (97..9_700).sum::<u64>())]);
     let plan = node.rows(&format!("EXPLAIN FORMAT INDENT {sql}")).await.concat();
     let join = plan.lines().find(|line| line.contains("HashJoinExec") && line.contains(" < "));
     assert!(join.unwrap().contains("), ("), "the join of a and b lacks their second key: {plan}");
+
+    // The few items come first, so no later join sees the row that divides by zero.
+    let sql = "SELECT count(*) FROM items i JOIN sales a ON a.n = i.n JOIN sales b ON b.n = a.n \
+               JOIN days d ON d.n = b.n AND d.pad = b.pad AND 9 / (d.n + b.n - 1000) = 0";
+    assert_eq!(node.rows(sql).await, ["97"]);
 }

@@ -71,6 +71,9 @@ impl<R: BufferedInput> CsvRecords<R> {
         let mut rows =
             CsvReader::open(input, options.delimiter, has_quotes, skip_lines, row_bytes_max)?;
         check_format(rows.start()?)?;
+        if options.delimiter.is_none() && options.spelling.decimal == Some(DecimalMark::Comma) {
+            rows.ignore_commas_unless_in_header()?;
+        }
         let mut header_row = CsvRow::default();
         let columns = match options.columns {
             Some(names) => header::named_columns(names),

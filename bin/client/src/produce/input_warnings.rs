@@ -74,10 +74,20 @@ fn is_changed(kind: ColumnKind, json: &str) -> bool {
                 || text.len() > 7 && is_whole() && !is_exact(text, text.parse().map(f32::into))
         }
         ColumnKind::Double => {
-            has_leading_zero() || text.len() > 15 && is_whole() && !is_exact(text, text.parse())
+            has_leading_zero()
+                || text.len() > 15 && is_whole() && !is_exact(text, text.parse())
+                || loses_cents(text)
         }
         ColumnKind::Timestamp | ColumnKind::TimestampTz => is_doubtful_time(json),
     }
+}
+
+/// Returns true if a number is so large that a double changes its first digits after the point.
+fn loses_cents(number: &str) -> bool {
+    number.split_once('.').is_some_and(|(whole, fraction)| {
+        let digits = fraction.len().min(20);
+        whole.len() > 13 && number.parse::<f64>().is_ok_and(|it| format!("{it:.digits$}") != number)
+    })
 }
 
 /// Returns true if a float represents an integer exactly.
@@ -254,6 +264,7 @@ mod tests {
             (ColumnKind::Double, "9007199254740993", SqlConversion::Changed),
             (ColumnKind::Double, "10.357019999999999", SqlConversion::Same),
             (ColumnKind::Double, "\"99,90\"", SqlConversion::Null),
+            (ColumnKind::Double, "12345678901234567.89", SqlConversion::Changed),
             (ColumnKind::Real, "16777216", SqlConversion::Same),
             (ColumnKind::Real, "16777217", SqlConversion::Changed),
             (

@@ -19,6 +19,7 @@ pub(super) const PARSED_BYTES_MAX: usize = 4 << 20;
 const REFERENCES_DEPTH_MAX: usize = 50;
 /// The most definitions that are tried on a value.
 const CANDIDATES_MAX: usize = 16;
+const LATER_VERSIONS_MAX: usize = 100;
 
 #[derive(Debug, Default)]
 pub(super) struct RegistryContent {
@@ -37,6 +38,13 @@ pub(super) struct WriterSchemas {
     /// It changes if a value could get other JSON.
     pub(super) digest: u64,
     pub(super) bytes: usize,
+}
+
+/// The names of a log and of its columns.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct LogColumns {
+    pub(super) name: String,
+    pub(super) columns: BTreeSet<String>,
 }
 
 #[derive(Debug)]
@@ -100,9 +108,7 @@ impl RegistryContent {
 
     /// The newest version of a subject that is not deleted.
     pub(super) fn newest(&self, subject: &str) -> Option<Result<AvroSchema, String>> {
-        let mut versions =
-            self.versions.range((subject.to_owned(), 0)..=(subject.to_owned(), i32::MAX));
-        let definition = versions.rfind(|(_, version)| !version.is_deleted)?.1.definition;
+        let definition = self.versions_of(subject).rfind(|it| !it.is_deleted)?.definition;
         Some(match self.definitions[definition].is_avro() {
             true => self.texts(definition).and_then(|texts| AvroSchema::parse(&texts)),
             false => Err("it is no Avro schema".to_owned()),
@@ -110,8 +116,12 @@ impl RegistryContent {
     }
 
     /// For the columns of a log, its subject chooses among the definitions, and then the default context.
-    /// They also get the defaults and names of the newest version.
-    pub(super) fn writers(&self, id: i32, log: Option<&str>) -> Result<WriterSchemas, String> {
+    /// They also get the defaults and names of later versions.
+    pub(super) fn writers(
+        &self,
+        id: i32,
+        log: Option<&LogColumns>,
+    ) -> Result<WriterSchemas, String> {
         let mut candidates = self.by_id.get(&id).cloned().unwrap_or_default();
         if let Some(log) = log {
             let rank = |it: &usize| {
@@ -130,10 +140,11 @@ impl RegistryContent {
         for candidate in candidates {
             let (definition, texts) = (&self.definitions[candidate], self.texts(candidate)?);
             let mut schema = AvroSchema::parse(&texts)?;
-            let only = (definition.subjects.len() == 1).then_some(&definition.subject);
-            let newest =
-                log.and_then(|log| self.newest(definition.subject_of(log).or(only)?)?.ok());
-            let added = newest.map(|newest| resolve(&mut schema, &newest)).transpose()?;
+            let added = log.map(|log| {
+                let subject = definition.subject_of(log).unwrap_or(&definition.subject);
+                resolve(&mut schema, self.later_versions(subject, candidate), &log.columns)
+            });
+            let added = added.transpose()?;
             for text in texts.into_iter().chain(added.as_deref()) {
                 digest.update(text.as_bytes());
                 found.bytes += text.len();
@@ -141,6 +152,23 @@ impl RegistryContent {
             found.schemas.push(schema);
         }
         Ok(WriterSchemas { digest: digest.finalize(), ..found })
+    }
+
+    /// The valid versions of a subject after a definition, from the oldest on.
+    fn later_versions(&self, subject: &str, definition: usize) -> impl Iterator<Item = AvroSchema> {
+        let later = self.versions_of(subject).skip_while(|it| it.definition != definition).skip(1);
+        let later: Vec<_> = later.filter(|it| !it.is_deleted).collect();
+        let omitted = later.len().saturating_sub(LATER_VERSIONS_MAX);
+        later
+            .into_iter()
+            .skip(omitted)
+            .flat_map(|it| AvroSchema::parse(&self.texts(it.definition)?))
+    }
+
+    fn versions_of(&self, subject: &str) -> impl DoubleEndedIterator<Item = &SchemaVersion> {
+        self.versions
+            .range((subject.to_owned(), 0)..=(subject.to_owned(), i32::MAX))
+            .map(|(_, it)| it)
     }
 
     /// The texts of the schemas that a schema refers to, and then its own.
@@ -188,8 +216,8 @@ impl SchemaDefinition {
         &self.subject[..end.map_or(0, |end| end + 3)]
     }
 
-    fn subject_of(&self, log: &str) -> Option<&String> {
-        self.subjects.get(&format!("{}{log}-value", self.context()))
+    fn subject_of(&self, log: &LogColumns) -> Option<&String> {
+        self.subjects.get(&format!("{}{}-value", self.context(), log.name))
     }
 
     /// A registry may store one schema with different spaces, or with its keys in another order.

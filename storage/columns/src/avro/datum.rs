@@ -135,7 +135,7 @@ impl Conversion<'_> {
             self.json.name(std::mem::replace(&mut separator, ","), &field.name)?;
             let data = self.data;
             self.value(field.kind, depth_left)?;
-            if let Some(name) = &field.later_name {
+            for name in &field.later_names {
                 self.json.name(separator, name)?;
                 self.data = data;
                 self.value(field.kind, depth_left)?;

@@ -1,6 +1,6 @@
 //! The schemas of a node, which its queries and its builder of column files share.
 
-use super::content::{ENTRY_BYTES, PARSED_BYTES_MAX, RegistryContent, WriterSchemas};
+use super::content::{ENTRY_BYTES, LogColumns, PARSED_BYTES_MAX, RegistryContent, WriterSchemas};
 use pyralog_model::{ApiError, ErrorCode, Schema};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ pub(super) type SchemaLookup = Result<Arc<WriterSchemas>, String>;
 pub struct SchemaRegistry {
     shared: Arc<Mutex<SharedSchemas>>,
     /// The log whose columns are read.
-    log: Option<Arc<str>>,
+    log: Option<Arc<LogColumns>>,
     used: Option<Arc<Mutex<UsedSchemas>>>,
 }
 
@@ -27,7 +27,7 @@ struct SharedSchemas {
     last_read: Option<Result<(), ApiError>>,
     content: RegistryContent,
     revision: u64,
-    parsed: BTreeMap<(i32, Option<Arc<str>>), SchemaLookup>,
+    parsed: BTreeMap<(i32, Option<Arc<LogColumns>>), SchemaLookup>,
     parsed_bytes: usize,
 }
 
@@ -45,7 +45,9 @@ impl SchemaRegistry {
     pub const LOG: &str = "_schemas";
 
     /// A handle for the columns of a log.
-    pub fn for_log(&self, log: &str) -> SchemaRegistry {
+    pub fn for_log(&self, name: &str, schema: Option<&Schema>) -> SchemaRegistry {
+        let columns = schema.iter().flat_map(|it| &it.columns).map(|it| it.name.clone()).collect();
+        let log = LogColumns { name: name.to_owned(), columns };
         SchemaRegistry { log: Some(log.into()), ..self.clone() }
     }
 
@@ -149,7 +151,7 @@ impl SchemaRegistry {
 }
 
 impl SharedSchemas {
-    fn writers(&mut self, id: i32, log: &Option<Arc<str>>) -> SchemaLookup {
+    fn writers(&mut self, id: i32, log: &Option<Arc<LogColumns>>) -> SchemaLookup {
         let key = (id, log.clone());
         if let Some(found) = self.parsed.get(&key) {
             return found.clone();

@@ -1,4 +1,4 @@
-//! Gives the records of a writer's schema the defaults and the new names of a later schema.
+//! Gives the records of a writer's schema the defaults and the new names of later schemas.
 //!
 //! Unlike Avro's own resolution, this removes no field, because a log keeps all its columns.
 
@@ -12,58 +12,103 @@ use std::collections::{BTreeMap, BTreeSet};
 const WORK_MAX: usize = 4 << 20;
 const DEPTH_MAX: usize = 50;
 
-/// Returns a description of all that it has added.
-pub(super) fn resolve(writer: &mut AvroSchema, reader: &AvroSchema) -> Result<String, String> {
-    let records = reader.types.iter().filter_map(|kind| match kind {
-        AvroType::Record(record) => Some(record),
-        _ => None,
-    });
-    // A full name comes last, and so replaces an alias or a name without its namespace.
-    let others = records.clone().flat_map(|record| {
-        record.aliases.iter().chain([&record.name]).map(move |name| (unqualified(name), record))
-    });
-    let by_name: BTreeMap<_, _> = others.chain(records.map(|it| (&*it.name, it))).collect();
-    let mut resolution = Resolution { reader, work_left: WORK_MAX, added: String::new() };
-    for kind in &mut writer.types {
-        if let AvroType::Record(record) = kind
-            && let Some(later) =
-                by_name.get(&*record.name).or(by_name.get(unqualified(&record.name)))
-        {
-            resolution.extend(record, later);
-        }
-        if resolution.work_left == 0 {
-            return Err("the defaults of its newest version are too large".to_owned());
+/// Applies the later versions in their order. Returns a description of all that reaches these columns.
+pub(super) fn resolve(
+    writer: &mut AvroSchema,
+    later: impl Iterator<Item = AvroSchema>,
+    columns: &BTreeSet<String>,
+) -> Result<String, String> {
+    let mut work_left = WORK_MAX;
+    for reader in later {
+        let mut resolution = Resolution { reader: &reader, work_left };
+        resolution.extend_all(writer).ok_or("the defaults of its later versions are too large")?;
+        work_left = resolution.work_left;
+    }
+    let mut added = String::new();
+    for (index, kind) in writer.types.iter_mut().enumerate() {
+        let AvroType::Record(record) = kind else { continue };
+        // A new field that is no column must not outdate the column files.
+        let is_seen = |name: &String| index != writer.root || columns.contains(name);
+        record.defaults.retain(|name, _| is_seen(name));
+        added
+            .extend(record.defaults.iter().map(|(name, json)| format!("{index}.{name} = {json};")));
+        for (position, field) in record.fields.iter_mut().enumerate() {
+            field.later_names.retain(is_seen);
+            added.extend(
+                field.later_names.iter().map(|name| format!("{index}.{name} is {position};")),
+            );
         }
     }
-    Ok(resolution.added)
+    Ok(added)
 }
 
 struct Resolution<'a> {
     reader: &'a AvroSchema,
     work_left: usize,
-    added: String,
 }
 
 impl Resolution<'_> {
-    fn extend(&mut self, record: &mut AvroRecord, later: &AvroRecord) -> Option<()> {
-        let written: BTreeMap<_, _> =
-            record.fields.iter().map(|field| field.name.clone()).zip(0_usize..).collect();
+    /// Walks both schemas from their roots. Returns `None` if that is too much work.
+    fn extend_all(&mut self, writer: &mut AvroSchema) -> Option<()> {
+        use AvroType::{Array, Map, Record, Union};
+        let (mut pairs, mut extended) = (vec![(writer.root, self.reader.root)], BTreeSet::new());
+        while let Some((own, later)) = pairs.pop() {
+            match (&mut writer.types[own], &self.reader.types[later]) {
+                (Union(branches), _) => pairs.extend(branches.iter().map(|it| (*it, later))),
+                (kind, Union(branches)) => {
+                    pairs.extend(branches.iter().rev().map(|it| (own, *it)));
+                    // A branch with the same namespace is tried first.
+                    let is_exact = |it: &&usize| matches!((&*kind, &self.reader.types[**it]), (Record(a), Record(b)) if a.name == b.name);
+                    pairs.extend(branches.iter().find(is_exact).map(|it| (own, *it)));
+                }
+                (Array(own), Array(later)) | (Map(own), Map(later)) => pairs.push((*own, *later)),
+                (Record(record), Record(later)) => {
+                    let mut names = later.aliases.iter().chain([&later.name]);
+                    if names.any(|name| unqualified(name) == unqualified(&record.name))
+                        && extended.insert(own)
+                    {
+                        pairs.extend(self.extend(record, later)?);
+                    }
+                }
+                _ => {}
+            }
+            self.spend(1)?;
+        }
+        Some(())
+    }
+
+    /// Returns the types of the fields that both have.
+    fn extend(
+        &mut self,
+        record: &mut AvroRecord,
+        later: &AvroRecord,
+    ) -> Option<Vec<(usize, usize)>> {
+        let (mut written, mut pairs) = (BTreeMap::new(), Vec::new());
+        for (position, field) in record.fields.iter().enumerate() {
+            written.extend(
+                field.later_names.iter().chain([&field.name]).map(|it| (it.clone(), position)),
+            );
+        }
         let kept: BTreeSet<_> = later.fields.iter().map(|field| &field.name).collect();
         for field in &later.fields {
             self.spend(1 + field.name.len() + field.aliases.len())?;
-            if written.contains_key(&field.name) {
-                continue;
-            }
             let mut aliases = field.aliases.iter().filter(|alias| !kept.contains(alias));
-            if let Some(position) = aliases.find_map(|alias| written.get(alias)) {
-                record.fields[*position].later_name = Some(field.name.clone());
-                self.added += &format!("{} is {position};", field.name);
-            } else if let Some(json) = self.default_json(field.kind, &field.default) {
-                self.added += &format!("{} = {json};", field.name);
-                record.defaults.push((field.name.clone(), json));
+            if let Some(position) = written.get(&field.name) {
+                pairs.push((record.fields[*position].kind, field.kind));
+            } else if let Some(position) = aliases.clone().find_map(|alias| written.get(alias)) {
+                record.defaults.remove(&field.name);
+                record.fields[*position].later_names.push(field.name.clone());
+                pairs.push((record.fields[*position].kind, field.kind));
+            } else if let Some(json) = self
+                .default_json(field.kind, &field.default)
+                .or_else(|| aliases.find_map(|it| record.defaults.get(it).cloned()))
+            {
+                self.spend(json.len())?;
+                record.defaults.insert(field.name.clone(), json);
             }
         }
-        Some(())
+        record.name.clone_from(&later.name);
+        Some(pairs)
     }
 
     /// The default as a written value would give it, with its logical types. `None` if it is NULL or invalid.

@@ -59,7 +59,7 @@ pub(super) struct AvroRecord {
     pub(super) aliases: Vec<String>,
     pub(super) fields: Vec<AvroField>,
     /// The names and the JSON of the fields that only a later schema has.
-    pub(super) defaults: Vec<(String, String)>,
+    pub(super) defaults: BTreeMap<String, String>,
 }
 
 #[derive(Debug)]
@@ -68,8 +68,8 @@ pub(super) struct AvroField {
     pub(super) kind: usize,
     pub(super) aliases: Vec<String>,
     pub(super) default: Value,
-    /// Its name in a later schema.
-    pub(super) later_name: Option<String>,
+    /// Its names in later schemas.
+    pub(super) later_names: Vec<String>,
 }
 
 impl AvroSchema {
@@ -149,7 +149,7 @@ impl AvroSchema {
                         kind: self.parse_type(&field["type"], namespace)?,
                         aliases: aliases(field),
                         default: field["default"].clone(),
-                        later_name: None,
+                        later_names: Vec::new(),
                     })
                 };
                 let fields = list("fields")?.iter().map(field).collect::<Result<_, String>>()?;
@@ -157,7 +157,7 @@ impl AvroSchema {
                     name,
                     aliases: aliases(json),
                     fields,
-                    defaults: Vec::new(),
+                    defaults: BTreeMap::new(),
                 })
             }
         };

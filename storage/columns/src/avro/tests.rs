@@ -87,16 +87,17 @@ fn the_subject_of_a_log_chooses_among_contexts() {
     register(&registry, ":.other:flags-value", 1, &json!("boolean"));
     register(&registry, "numbers-value", 1, &json!("int"));
     for (log, json) in [("flags", "true"), ("numbers", "-1"), ("unknown", "-1")] {
-        assert_eq!(read(&registry.for_log(log), &[1]).unwrap(), json);
+        assert_eq!(read(&registry.for_log(log, None), &[1]).unwrap(), json);
     }
     assert_eq!(read(&registry, &[8]).unwrap(), "4", "only one definition fits");
     assert!(read(&registry, &[1]).unwrap().contains("several definitions"));
 }
 
 #[test]
-fn columns_get_the_defaults_and_names_of_the_newest_schema() {
+fn columns_get_the_defaults_and_names_of_later_schemas() {
     let registry = SchemaRegistry::default();
-    let of_log = registry.for_log("t").recording();
+    let columns = "g INT, h INT, note INT, days TEXT, price REAL".parse().unwrap();
+    let of_log = registry.for_log("t", Some(&columns)).recording();
     let later = |id, fields| {
         register(
             &registry,
@@ -108,7 +109,10 @@ fn columns_get_the_defaults_and_names_of_the_newest_schema() {
     };
     register(&registry, "t-value", 1, &record(json!("int")));
     assert_eq!(read(&of_log, &[2]).unwrap(), r#"{"f":1}"#);
-    assert!(!later(2, json!([{"name": "note", "type": ["null", "int"], "default": null}])));
+    assert!(!later(
+        2,
+        json!([{"name": "note", "type": ["null", "int"], "default": null}, {"name": "unused", "type": "int", "default": 1}])
+    ));
     let days = json!({"type": "array", "items": {"type": "int", "logicalType": "date"}});
     let price = json!({"type": "bytes", "logicalType": "decimal", "precision": 5, "scale": 2});
     let fields = json!([
@@ -122,7 +126,9 @@ fn columns_get_the_defaults_and_names_of_the_newest_schema() {
         r#"{"f":1,"g":1,"days":["1970-01-02"],"price":-0.01}"#
     );
     assert_eq!(read(&registry, &[2]).unwrap(), r#"{"f":1}"#, "_value is what was written");
-    later(4, json!([{"name": "endless", "type": ["r", "r"], "default": {}}]));
+    later(4, json!([{"name": "h", "aliases": ["g"], "type": "int", "default": 0}]));
+    assert!(read(&of_log, &[2]).unwrap().starts_with(r#"{"f":1,"g":1,"h":1,"days":"#));
+    later(5, json!([{"name": "endless", "type": ["r", "r"], "default": {}}]));
     assert!(read(&of_log, &[2]).unwrap().contains("too large"));
 }
 

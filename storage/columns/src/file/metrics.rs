@@ -1,9 +1,14 @@
 //! The counts and bounds of a whole column file, as Iceberg's manifests have them.
 
 use super::RowGroupFacts;
-use parquet::basic::ConvertedType;
+use arrow::array::{ArrayRef, AsArray};
+use arrow::compute::{cast, max, min};
+use arrow::datatypes::{DataType, Float64Type};
+use arrow::error::ArrowError;
+use parquet::basic::{ConvertedType, Type};
 use parquet::file::metadata::{ColumnChunkMetaData, ParquetMetaData};
 use parquet::file::statistics::Statistics;
+use serde::{Deserialize, Serialize};
 
 /// Describes a column that is not nested.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -14,6 +19,44 @@ pub struct ColumnMetrics {
     pub(crate) nans: Option<u64>,
     /// The lower and the upper bound, in Iceberg's encoding of single values.
     pub(crate) bounds: Option<[Vec<u8>; 2]>,
+}
+
+/// The statistics of a column of floats, which has none of Parquet.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(super) struct FloatFacts {
+    nulls: u64,
+    nans: u64,
+    /// The bits of the least and the greatest value as doubles.
+    extremes: Option<(u64, u64)>,
+}
+
+impl FloatFacts {
+    pub(super) fn add(&mut self, column: &ArrayRef) -> Result<(), ArrowError> {
+        let doubles = cast(column, &DataType::Float64)?;
+        let doubles = doubles.as_primitive::<Float64Type>();
+        *self = self.merge(FloatFacts {
+            nulls: column.null_count() as u64,
+            nans: doubles.iter().flatten().filter(|it| it.is_nan()).count() as u64,
+            extremes: min(doubles).map(f64::to_bits).zip(max(doubles).map(f64::to_bits)),
+        });
+        Ok(())
+    }
+
+    fn merge(self, other: FloatFacts) -> FloatFacts {
+        let all = [self, other].into_iter().flat_map(|it| it.extremes).flat_map(<[u64; 2]>::from);
+        let order = |a: &u64, b: &u64| f64::from_bits(*a).total_cmp(&f64::from_bits(*b));
+        let extremes = all.clone().min_by(order).zip(all.max_by(order));
+        FloatFacts { nulls: self.nulls + other.nulls, nans: self.nans + other.nans, extremes }
+    }
+
+    /// A column with NaN has none, because readers disagree about its place among the numbers.
+    fn bounds(self, kind: Type) -> Option<[Bound; 2]> {
+        let extremes =
+            <[u64; 2]>::from(self.extremes.filter(|_| self.nans == 0)?).map(f64::from_bits);
+        Some(extremes.map(|it| {
+            if kind == Type::FLOAT { Bound::Float(it as f32) } else { Bound::Double(it) }
+        }))
+    }
 }
 
 #[derive(PartialEq, PartialOrd)]
@@ -32,19 +75,18 @@ pub(super) fn of_columns(file: &ParquetMetaData, groups: &[RowGroupFacts]) -> Ve
     let of_leaf = |leaf: usize| {
         let chunks = || file.row_groups().iter().map(|group| group.column(leaf));
         let position = schema.get_column_root_idx(leaf);
-        let nans: Option<u64> = groups.iter().map(|group| group.nans.get(&position)).sum();
-        // Parquet's bounds leave NaN out, but some readers sort it above all numbers.
-        let covers_all = |[lower, _]: &[Bound; 2]| {
-            !matches!(lower, Bound::Float(_) | Bound::Double(_)) || nans == Some(0)
-        };
+        let floats = groups.iter().map(|group| group.floats.get(&position).copied());
+        let floats = floats.reduce(|all, next| Some(all?.merge(next?))).flatten();
         let filled = chunks().filter(|chunk| null_count(chunk) != Some(chunk.num_values() as u64));
         let bounds = filled.map(bounds_of).reduce(|all, next| Some(widen(all?, next?))).flatten();
         ColumnMetrics {
             field_id: schema.get_column_root(leaf).get_basic_info().id() as u64,
             bytes: chunks().map(|chunk| chunk.compressed_size() as u64).sum(),
-            nulls: chunks().map(null_count).sum(),
-            nans,
-            bounds: bounds.filter(covers_all).map(|bounds| bounds.map(Bound::encode)),
+            nulls: floats.map(|it| it.nulls).or_else(|| chunks().map(null_count).sum()),
+            nans: floats.map(|it| it.nans),
+            bounds: bounds
+                .or_else(|| floats?.bounds(schema.column(leaf).physical_type()))
+                .map(|bounds| bounds.map(Bound::encode)),
         }
     };
     let leaves = 0..schema.num_columns();
@@ -72,10 +114,8 @@ fn bounds_of(chunk: &ColumnChunkMetaData) -> Option<[Bound; 2]> {
         Statistics::Boolean(of) => both!(of).map(|it| Bound::Boolean(*it)),
         Statistics::Int32(of) => both!(of).map(|it| Bound::Int(*it)),
         Statistics::Int64(of) => both!(of).map(|it| Bound::Long(*it)),
-        Statistics::Float(of) => both!(of).map(|it| Bound::Float(*it)),
-        Statistics::Double(of) => both!(of).map(|it| Bound::Double(*it)),
         Statistics::ByteArray(of) => both!(of).map(|it| Bound::Bytes(it.data().to_vec())),
-        Statistics::Int96(_) => return None,
+        Statistics::Int96(_) | Statistics::Float(_) | Statistics::Double(_) => return None,
     })
 }
 

@@ -3,10 +3,8 @@
 use super::stored_types::{convert, stored_schema};
 use super::{ColumnFileFooter, GROUPS_KEY, RowGroupFacts, SCHEMAS_KEY};
 use crate::{QueryWarnings, SystemColumn, UsedSchemas};
-use arrow::array::{ArrayRef, AsArray, RecordBatch};
-use arrow::datatypes::{
-    DataType, Float32Type, Float64Type, Int64Type, SchemaRef, TimestampMillisecondType,
-};
+use arrow::array::{AsArray, RecordBatch};
+use arrow::datatypes::{Int64Type, SchemaRef, TimestampMillisecondType};
 use crc_fast::crc32_iscsi;
 use parquet::arrow::ArrowWriter;
 use parquet::arrow::arrow_writer::ArrowWriterOptions;
@@ -46,10 +44,17 @@ impl ColumnFileWriter {
                 .set_column_dictionary_enabled(rising.name().into(), false)
                 .set_column_encoding(rising.name().into(), Encoding::DELTA_BINARY_PACKED);
         }
+        let schema = stored_schema(schema);
+        // Parquet's bounds leave NaN out. Spark and DuckDB sort it above all numbers, and would skip its rows.
+        for float in schema.fields().iter().filter(|field| field.data_type().is_floating()) {
+            properties = properties.set_column_statistics_enabled(
+                float.name().as_str().into(),
+                EnabledStatistics::None,
+            );
+        }
         let options = ArrowWriterOptions::new()
             .with_properties(properties.build())
             .with_skip_arrow_metadata(true);
-        let schema = stored_schema(schema);
         let writer = ArrowWriter::try_new_with_options(Vec::new(), Arc::clone(&schema), options)?;
         Ok(ColumnFileWriter {
             writer,
@@ -80,8 +85,8 @@ impl ColumnFileWriter {
         let mut columns = Vec::new();
         for (position, column) in batch.columns().iter().enumerate() {
             group.decoded_bytes[position] += column.to_data().get_slice_memory_size()?;
-            if let Some(nans) = count_nans(column) {
-                *group.nans.entry(position).or_default() += nans as u64;
+            if column.data_type().is_floating() {
+                group.floats.entry(position).or_default().add(column)?;
             }
             columns.push(convert(column, self.schema.field(position).data_type())?);
         }
@@ -128,17 +133,4 @@ impl ColumnFileWriter {
         self.groups.push(group);
         Ok(())
     }
-}
-
-/// `None` unless the column has floats.
-fn count_nans(column: &ArrayRef) -> Option<usize> {
-    Some(match column.data_type() {
-        DataType::Float32 => {
-            column.as_primitive::<Float32Type>().iter().flatten().filter(|it| it.is_nan()).count()
-        }
-        DataType::Float64 => {
-            column.as_primitive::<Float64Type>().iter().flatten().filter(|it| it.is_nan()).count()
-        }
-        _ => return None,
-    })
 }

@@ -77,9 +77,16 @@ impl Changes {
         let epochs = replaced.iter().chain(&rewritten).map(|file| file.name.epoch);
         let epochs = epochs.clone().min().zip(epochs.max());
         // A file that was built again for the same offsets may have other values.
+        let was_rebuilt = |old: &IcebergDataFile| {
+            files.uploaded.iter().any(|it| {
+                (it.name.from, it.name.to) == (old.name.from, old.name.to)
+                    && it.name.checksum != old.name.checksum
+            })
+        };
         let is_merge = rows(&replaced) == rows(&rewritten)
             && replaced.iter().all(|old| rewritten.iter().any(|new| is_inside(old, new)))
-            && !epochs.is_some_and(|(first, last)| (files.is_epoch_gap)(first, last));
+            && !epochs.is_some_and(|(first, last)| (files.is_epoch_gap)(first, last))
+            && !replaced.iter().any(was_rebuilt);
         let operation =
             if is_merge { IcebergOperation::Replace } else { IcebergOperation::Overwrite };
         self.add(operation, &rewritten, &replaced);

@@ -109,8 +109,17 @@ pub(super) fn encode_list(table: &IcebergTable, snapshot: SnapshotId) -> Vec<u8>
                 rows.long(entries.map(|(entry, _)| count(entry.file.name.rows)).sum());
             }
         }
+        // No partition fields. Spark's table of manifests fails without this list.
+        rows.some().long(0);
     }
-    let kind = record("manifest_file", FIELDS.map(|(id, name, kind)| (id, name, json!(kind))));
+    let summary = record("r508", [(509, "contains_null", json!("boolean"))]);
+    let partitions = (
+        507,
+        "partitions",
+        json!(["null", {"type": "array", "items": summary, "element-id": 508}]),
+    );
+    let fields = FIELDS.map(|(id, name, kind)| (id, name, json!(kind)));
+    let kind = record("manifest_file", fields.into_iter().chain([partitions]));
     rows.into_file(&kind, snapshot.random, &[("format-version", "2")])
 }
 

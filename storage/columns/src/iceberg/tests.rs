@@ -10,8 +10,15 @@ fn files(text: &str) -> Vec<IcebergDataFile> {
         let parts: Vec<u64> = text.split(['-', '@']).map(|it| it.parse().unwrap()).collect();
         let (from, to, epoch) = (parts[0], parts[1], *parts.get(2).unwrap_or(&1));
         let (rows, epoch) = (to - from, LeaderEpoch(epoch as _));
-        let name =
-            ColumnFileName { from, to, rows, epoch, fingerprint: 1, checksum: 0, is_full: true };
+        let name = ColumnFileName {
+            from,
+            to,
+            rows,
+            epoch,
+            fingerprint: 1,
+            checksum: u32::from(text.contains('@')),
+            is_full: true,
+        };
         IcebergDataFile { partition: 0, name, bytes: 1 }
     };
     BTreeSet::from_iter(text.split_whitespace().map(file)).into_iter().collect()
@@ -58,6 +65,7 @@ fn only_new_rows_are_appended_and_only_equal_rows_replaced() {
     check("0-8 8-12", "10-12", &[(Append, "10-12"), (Replace, "8-12")]);
     check("0-15@2", "8-12 10-12 10-14 12-15@2", &[(Append, "10-12 12-15@2"), (Replace, "0-15@2")]);
     check("8-10 10-20", "", &[(Append, "10-20"), (Delete, "")]);
+    check("0-8 8-12", "8-10@2 10-12", &[(Append, "10-12"), (Overwrite, "8-12")]);
     check("0-8 8-12", "", &[(Overwrite, "8-12")]);
     check("0-8 8-10@2", "", &[(Overwrite, "8-10@2")]);
     check("0-12@99", "10-12", &[(Overwrite, "0-12@99")]);
@@ -69,6 +77,11 @@ fn a_snapshot_keeps_its_files_until_it_expires() {
     let mut table = empty();
     let (_, first) = publish(&mut table, "0-2", "");
     publish(&mut table, "0-4", "2-4");
+    assert_eq!(
+        publish(&mut table, "0-4", "").0[0].operation,
+        Append,
+        "an idle table ends with an append"
+    );
     let mut paths: BTreeSet<_> = first.into_keys().filter(|it| it.ends_with(".avro")).collect();
     paths.insert(files("0-2")[0].path());
     assert!(!table.expire(2) && paths.is_subset(&table.used_paths()));

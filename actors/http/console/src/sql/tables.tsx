@@ -2,6 +2,7 @@
 
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
+import type { Column } from "../api/documents";
 import { ONCE, type Polled, usePolled } from "../api/polling";
 import { cellText, DOWNLOAD_LIMITS, runQuery, sqlName } from "../api/queries";
 import { Card } from "../parts/layout";
@@ -23,6 +24,9 @@ type Insert = (text: string) => void;
 const reference = ({ schema, name }: SqlTable): string =>
   schema === "log" ? sqlName(name) : `${schema}.${name}`;
 
+const ownFirst = (one: Column, other: Column): number =>
+  Number(one.name.startsWith("_")) - Number(other.name.startsWith("_"));
+
 /** An empty result has the types in the terms of SQL. */
 function Columns({ table, insert }: { table: SqlTable; insert: Insert }): VNode {
   const query = `SELECT * FROM ${reference(table)} LIMIT 0`;
@@ -33,7 +37,7 @@ function Columns({ table, insert }: { table: SqlTable; insert: Insert }): VNode 
           <button type="button" class="bare" onClick={() => insert(reference(table))}>
             <small>Insert the table's name</small>
           </button>
-          {columns.map(({ name, type }) => (
+          {[...columns].sort(ownFirst).map(({ name, type }) => (
             <button type="button" key={name} class="bare cut mono" onClick={() => insert(sqlName(name))}>
               {visible(name)} <small>{type}</small>
             </button>

@@ -2,7 +2,7 @@
 
 use super::{Builtin, NullResult, each_row, fixed};
 use crate::functions::simple_function;
-use datafusion::arrow::array::{ArrayRef, AsArray, Decimal128Array, Int32Array};
+use datafusion::arrow::array::{ArrayRef, AsArray, Decimal128Array, Int32Array, StringArray};
 use datafusion::arrow::datatypes::{DataType, Float64Type, Int64Type};
 use datafusion::common::{exec_datafusion_err, exec_err};
 use datafusion::error::Result;
@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 pub(crate) const WARN_OF_ZERO: &str = "warn_of_zero";
 
-pub(super) const ALL: &[Builtin] = &[TO_DECIMAL, WIDTH_BUCKET, ONLY_ROW];
+pub(super) const ALL: &[Builtin] = &[TO_DECIMAL, WIDTH_BUCKET, ONLY_ROW, SIZE_PRETTY];
 
 /// Keeps the digits with which a `DOUBLE` is shown. Arrow's cast makes 4321.069999999999488 of 4321.07.
 pub(crate) const TO_DECIMAL: Builtin = Builtin {
@@ -34,6 +34,25 @@ const WIDTH_BUCKET: Builtin = Builtin {
     nulls: NullResult::OnlyForNull,
     types: |given| fixed(given, &[const { DataType::Float64 }; 4], DataType::Int32),
     compute: width_bucket,
+};
+
+const SIZE_PRETTY: Builtin = Builtin {
+    name: "pg_size_pretty",
+    usage: "pg_size_pretty takes a number of bytes",
+    nulls: NullResult::OnlyForNull,
+    types: |given| fixed(given, &[DataType::Int64], DataType::Utf8),
+    compute: |arguments| {
+        let text = |bytes: i64| {
+            let units = ["bytes", "kB", "MB", "GB", "TB", "PB"].into_iter().zip(0..);
+            let mut sizes =
+                units.map(|(unit, power)| ((bytes as f64 / 1_024_f64.powi(power)).round(), unit));
+            sizes
+                .find(|(size, _)| size.abs() < 10_240.0)
+                .map(|(size, unit)| format!("{size} {unit}"))
+        };
+        let sizes = arguments[0].as_primitive::<Int64Type>();
+        Ok(Arc::<StringArray>::new(each_row(arguments, |row| Ok(text(sizes.value(row))))?))
+    },
 };
 
 /// Returns the value of a subquery, and checks the number of its rows.

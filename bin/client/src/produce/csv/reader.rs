@@ -114,6 +114,19 @@ impl<R: BufferedInput> CsvReader<R> {
         Ok(rows)
     }
 
+    /// In a file with one column and decimal commas, only the header shows that they separate no fields.
+    pub fn ignore_commas_unless_in_header(&mut self) -> io::Result<()> {
+        let line_end = self.dialect.line_end;
+        let mut lines =
+            self.start()?.split(|byte| *byte == line_end).filter(|it| !it.trim_ascii().is_empty());
+        if lines.next().is_some_and(|header| !header.contains(&b','))
+            && self.dialect.delimiter == b','
+        {
+            self.dialect.delimiter = b';';
+        }
+        Ok(())
+    }
+
     /// The buffered input. It is only empty at the end.
     pub fn start(&mut self) -> io::Result<&[u8]> {
         self.input.fill_buf()

@@ -253,6 +253,9 @@ fn a_german_file_is_ambiguous_without_its_options() {
     assert_eq!(schema, "qty BIGINT, price DOUBLE, day DATE, version TEXT");
     assert_eq!(values[0], r#"{"qty":1200,"price":1234.50,"day":"2024-03-05","version":"1.200"}"#);
 
+    let mut records = open("a\n1,5\n2,5\n3,5\n", CsvOptions { spelling, ..CsvOptions::default() });
+    assert_eq!(all(&mut records)[0].1, r#"{"a":1.5}"#);
+
     let mut records = open("a;b\n1.5;x\n", CsvOptions { spelling, ..CsvOptions::default() });
     records.use_schema(&"a DOUBLE".parse().unwrap());
     let refused = records.next_record(&mut InputRecord::default());

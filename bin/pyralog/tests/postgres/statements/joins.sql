@@ -53,3 +53,7 @@ VALUES (1, 'a'), (2, NULL);
 SELECT * FROM (VALUES (1), (2.5)) t (v);
 SELECT id, name, units, x FROM sales NATURAL JOIN buyers, unnest(ARRAY[units, 4]) u (x);
 SELECT id, name, x FROM buyers RIGHT JOIN sales USING (id) CROSS JOIN unnest(ARRAY[units, 4]) u (x);
+SELECT b.id, count(s.*), count(b.*) FROM buyers b LEFT JOIN sales s ON buyer = b.id GROUP BY 1 ORDER BY count(s.*), 1;
+SELECT count(sales.*), count(b.*) FROM sales RIGHT JOIN (SELECT id FROM buyers) b ON buyer = b.id;
+SELECT count(b.*) FROM sales LEFT JOIN (SELECT id FROM buyers) b ON buyer = b.id; -- refused
+SELECT count(DISTINCT s.*) FROM sales s; -- refused

@@ -83,3 +83,9 @@ SELECT sum(id) / count(*) FROM sales; -- warns
 SELECT sum(units) / count(*) FROM sales;
 SELECT sum(cost) / 7000000000 * 1000000 FROM sales; -- warns
 SELECT round(100.0 * count(sent) / count(*), 1) FROM sales;
+SELECT max(CASE WHEN units > 2 THEN units ELSE '0' END) FROM sales; -- warns
+SELECT max(units) FROM (SELECT units FROM sales UNION ALL SELECT '0') u; -- warns
+SELECT id, round(units) / 2 FROM sales; -- warns
+SELECT cost::numeric || ' EUR' FROM sales; -- warns
+SELECT '0.000000000004'::numeric > 0; -- warns
+SELECT pg_size_pretty(l * l), pg_size_pretty(l * 1500) FROM kinds;

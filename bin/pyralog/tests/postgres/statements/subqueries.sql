@@ -20,7 +20,7 @@ SELECT id FROM sales s WHERE units < ANY (SELECT units FROM sales WHERE buyer = 
 SELECT id FROM sales WHERE units >= ALL (SELECT units FROM sales WHERE units IS NOT NULL);
 SELECT id FROM buyers b WHERE 0 = ANY (SELECT count(*) FROM sales WHERE buyer = b.id);
 SELECT id FROM buyers b WHERE 1 < ALL (SELECT count(*) FROM sales WHERE buyer = b.id);
-SELECT id FROM sales WHERE (buyer, sold) IN (SELECT buyer, max(sold) FROM sales GROUP BY 1); -- refused
+SELECT id FROM sales WHERE (buyer, sold) IN (SELECT buyer, max(sold) FROM sales GROUP BY 1);
 SELECT id, (SELECT count(*) FROM sales WHERE buyer = buyers.id) FROM buyers;
 SELECT id, (SELECT coalesce(sum(cost), 0) FROM sales WHERE buyer = buyers.id) FROM buyers;
 SELECT id, (SELECT max(id) FROM sales) - id FROM buyers;

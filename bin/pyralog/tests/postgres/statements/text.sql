@@ -60,3 +60,4 @@ SELECT E'a\tb', 'it''s', $$a'b$$, length('a\n');
 SELECT name FROM buyers ORDER BY name;
 SELECT name FROM buyers ORDER BY lower(name) DESC NULLS LAST;
 SELECT min(name), max(name) FROM buyers;
+SELECT 'A0000000-0000-4000-8000-000000000001'::uuid::text; -- warns

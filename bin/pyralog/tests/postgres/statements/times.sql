@@ -81,3 +81,4 @@ SELECT count(*) FROM sales WHERE extract(year FROM sold) = 2024;
 SELECT count(*) FROM sales WHERE sold::date = '2023-12-31';
 SELECT count(*) FROM sales WHERE sold > current_timestamp - INTERVAL '7 days';
 SELECT localtimestamp = now(), current_date = now()::date; -- refused
+SELECT id, date_trunc('day', sold, 'Europe/Oslo'), date_trunc('month', sold, 'Asia/Tokyo') FROM sales;

@@ -36,3 +36,4 @@ SELECT id, count(*) OVER () FROM sales ORDER BY id LIMIT 3;
 SELECT id, lead(id) OVER (ORDER BY id) FROM sales ORDER BY id LIMIT 3;
 SELECT v, (row_number() OVER (ORDER BY v) - 1) / 2 FROM (SELECT 1 AS v UNION ALL SELECT 2.5 UNION ALL SELECT 3) u;
 SELECT max(v) / row_number() OVER () FROM (SELECT 1 AS v UNION ALL SELECT f FROM kinds) u;
+SELECT lag(units, 1, 0.5) OVER (ORDER BY id) FROM sales; -- refused

@@ -29,7 +29,7 @@ fn decode(schema: &str, values: &[Option<&[u8]>]) -> (Vec<Vec<String>>, u64) {
 fn check(kind: &str, cases: &[(&str, &str)]) {
     for (json, expect) in cases {
         let document = format!("{{\"a\": {json}}}");
-        let (rows, coerced) = decode(&format!("a {kind}"), &[Some(document.as_bytes().into())]);
+        let (rows, coerced) = decode(&format!("a {kind}"), &[Some(document.as_bytes())]);
         let (shown, counted) = if *expect == "!" { (NULL, 1) } else { (*expect, 0) };
         assert_eq!((rows[0][0].as_str(), coerced), (shown, counted), "{kind} from {json}");
         let schema: pyralog_model::Schema = format!("a {kind}").parse().unwrap();

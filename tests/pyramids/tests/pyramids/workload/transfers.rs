@@ -25,6 +25,9 @@ const PRODUCERS: usize = 2;
 const COUNTED_RECORDS: &str = "SELECT transfer, count(*) FROM ledger GROUP BY 1";
 const JOINED_RECORDS: &str = "SELECT a.transfer, count(b.transfer) FROM ledger a FULL JOIN ledger b \
     ON a.transfer = b.transfer AND a._partition <> b._partition GROUP BY 1";
+/// A node seldom fails in the moment of a shuffle, so these tasks fail by themselves.
+const FAILING_JOIN: &str =
+    "SELECT count(*) FROM ledger a FULL JOIN ledger b ON 1 / (a._partition / 9) = b.transfer";
 const PARTITIONS: [TopicPartition<'static>; 3] =
     [TopicPartition("ledger", 0), TopicPartition("ledger", 1), TopicPartition("balances", 0)];
 /// The index of `balances` in `PARTITIONS`.
@@ -191,6 +194,8 @@ impl TransferModel {
             self.check_partition(cluster, partition).await?;
         }
         self.query(&any, JOINED_RECORDS).await?;
+        let rows = reads::run_sql(&any, FAILING_JOIN.into()).await;
+        require!(rows.is_err() || self.committed().is_empty(), "a failed join returns {rows:?}");
         self.query(&any, COUNTED_RECORDS).await
     }
 
