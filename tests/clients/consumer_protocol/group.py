@@ -29,13 +29,13 @@ class Event(NamedTuple):
 class Member:
     def __init__(self, command: list[str], path: Path) -> None:
         self.name, self.output = path.name, path.with_suffix(".events")
-        self.released_by_exit: list[Event] = []
+        self.released_by_kill: list[Event] = []
         with self.output.open("w") as output, path.with_suffix(".log").open("w") as log:
             self.process = subprocess.Popen(command, stdout=output, stderr=log)
 
     def events(self, *kinds: str, since_s: float = 0) -> list[Event]:
         lines = self.output.read_text().split("\n")[:-1]
-        events = [Event(*json.loads(line)) for line in lines] + self.released_by_exit
+        events = [Event(*json.loads(line)) for line in lines] + self.released_by_kill
         return [event for event in events if event.kind in kinds and event.at_s >= since_s]
 
     def partitions(self) -> list[str]:
@@ -57,15 +57,12 @@ class Member:
         note(f"{self.name} stops")
         self.process.terminate()
         equal(self.process.wait(TIMEOUT_S), 0)
-        # librdkafka can close during a rebalance without revoking its newest assignment.
-        last_s = max((it.at_s for it in self.events("assigned", "read")), default=0)
-        self.released_by_exit = [Event(last_s, "released", it) for it in self.partitions()]
 
     def kill(self) -> None:
         note(f"{self.name} is killed")
         self.process.kill()
         self.process.wait(TIMEOUT_S)
-        self.released_by_exit = [
+        self.released_by_kill = [
             Event(time.monotonic(), "released", it) for it in self.partitions()
         ]
 

@@ -24,19 +24,22 @@ def report_each(kind: str, partitions: list[TopicPartition]) -> None:
 
 
 def main(settings: str, subscription: str, hold: str) -> None:
+    def assign(_: Consumer, partitions: list[TopicPartition]) -> None:
+        report_each("assigned", partitions)
+        # librdkafka delivers a pending assignment inside `close`, and never revokes it.
+        if is_closing:
+            report_each("released", partitions)
+
     def revoke(_: Consumer, partitions: list[TopicPartition]) -> None:
         report_each("revoking", partitions)
         wait_until(lambda: not Path(hold).exists(), "the permission to release")
         report_each("released", partitions)
 
+    is_closing = False
     signals: list[int] = []
     signal.signal(signal.SIGTERM, lambda number, _: signals.append(number))
     consumer = Consumer(json.loads(settings))
-    consumer.subscribe(
-        [subscription],
-        on_assign=lambda _, partitions: report_each("assigned", partitions),
-        on_revoke=revoke,
-    )
+    consumer.subscribe([subscription], on_assign=assign, on_revoke=revoke)
     while not signals:
         if (message := consumer.poll(0.05)) is None:
             continue
@@ -44,6 +47,7 @@ def main(settings: str, subscription: str, hold: str) -> None:
             report("error", str(message.error()))
         else:
             report("read", f"{message.topic()}/{message.partition()}", message.offset())
+    is_closing = True
     consumer.close()
 
 
