@@ -1,6 +1,7 @@
 """A log of generated records, and the same rows in DuckDB."""
 
 import json
+import time
 from datetime import date, datetime, timedelta
 from decimal import Decimal
 from random import Random
@@ -43,14 +44,16 @@ class Events:
     """Each partition has `count` records. `append` sends the next ones."""
 
     def __init__(self, seed: int, partitions: int, count: int) -> None:
-        random = Random(seed)
+        random, now_ms = Random(seed), int(time.time() * 1000)
         self.partitions = [
             [
                 {
                     **event(random, at),
                     "_partition": partition,
                     "_offset": at,
-                    "_key": b"%d" % (at % 700 * partitions + partition),
+                    "_key": b"%d" % (at % 700),
+                    # Timestamps are out of order, and never equal in two partitions.
+                    "_timestamp_ms": now_ms - at * (partition + 3) % 97 * partitions - partition,
                 }
                 for at in range(count)
             ]
@@ -78,6 +81,7 @@ class Events:
                     json.dumps({**fields, "extra": 1}, default=str),
                     record["_key"],
                     partition,
+                    timestamp=record["_timestamp_ms"],
                     headers=[("source", b"test")],
                     on_delivery=lambda error, _: errors.append(error),
                 )
@@ -86,9 +90,12 @@ class Events:
 
     def expected(self, query: str, visible: str) -> list[tuple[Any, ...]]:
         """The result if the log has the records for which the condition `visible` holds."""
-        newest = "_offset = max(_offset) OVER (PARTITION BY _partition, _key)"
+        last = (
+            "FROM main.events QUALIFY _offset = max(_offset) OVER (PARTITION BY _partition, _key)"
+        )
+        newest = "_timestamp_ms = max(_timestamp_ms) OVER (PARTITION BY _key)"
         self.duckdb.execute(f"CREATE OR REPLACE VIEW events AS FROM every WHERE {visible}")
         self.duckdb.execute(
-            f"CREATE OR REPLACE VIEW latest.events AS FROM main.events QUALIFY {newest}"
+            f"CREATE OR REPLACE VIEW latest.events AS FROM ({last}) QUALIFY {newest}"
         )
         return self.duckdb.execute(query).fetchall()
