@@ -7,7 +7,7 @@ use std::borrow::Cow;
 pub(crate) const ENCODINGS: &str =
     "UTF8, WIN866, WIN874, WIN1250 to WIN1258, LATIN2, LATIN9 and KOI8R";
 
-/// All of them write ASCII as it is, and no other character with a byte of ASCII.
+/// An ASCII-compatible encoding: a byte below 128 is always an ASCII character.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ClientEncoding(&'static Encoding);
 
@@ -43,9 +43,11 @@ impl ClientEncoding {
 
     /// Converts the statement in the body of a Query or a Parse.
     pub(crate) fn decode_statement(self, tag: u8, body: &[u8]) -> Cow<'_, [u8]> {
+        if self.0 == UTF_8 {
+            return Cow::Borrowed(body);
+        }
         let mut parts = body.splitn(3, |byte| *byte == 0);
         match (tag, parts.next(), parts.next(), parts.next()) {
-            _ if self.0 == UTF_8 => Cow::Borrowed(body),
             (b'Q', ..) => self.decode(body),
             (b'P', Some(name), Some(sql), Some(types)) => {
                 [name, &self.decode(sql), types].join(&0).into()

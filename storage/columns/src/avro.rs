@@ -31,7 +31,7 @@ pub struct ValueReader {
     json: Vec<u8>,
 }
 
-/// What a value has turned out to be.
+/// A record's value after Avro decoding.
 #[derive(Debug, Clone, Copy)]
 pub struct ReadValue<'a> {
     /// The JSON of a valid Avro value. Any other value is unchanged.

@@ -35,9 +35,9 @@ pub struct IcebergTable {
     fingerprint: u64,
     version: SnapshotId,
     time_ms: i64,
-    /// The current one is the last.
+    /// The last snapshot is the current one.
     snapshots: Vec<Snapshot>,
-    /// Those of the current snapshot.
+    /// The manifests of the current snapshot.
     manifests: Vec<Manifest>,
 }
 
@@ -143,7 +143,7 @@ impl IcebergTable {
         self.version.sequence
     }
 
-    /// True if its history is that of `empty`, which comes from `new`.
+    /// True if this table has the location, fingerprint and version of `empty`, a result of `new`.
     pub fn can_replace(&self, empty: &IcebergTable) -> bool {
         (&self.location, self.fingerprint, self.version())
             == (&empty.location, empty.fingerprint, empty.version())

@@ -30,6 +30,7 @@ DATA = Path(__file__).parents[3] / "examples/data"
 YEARS, REPEATS = 3, 10
 # Three such nodes fit on two cores.
 QUOTA_PERCENT = 50
+BEHIND = "SELECT 1 FROM sys.column_files JOIN sys.partitions USING (log, partition) WHERE high - coalesce(end_offset, 0) >= 4096"
 QUERIES = {
     "group by": "SELECT origin, carrier, count(*), sum(dep_delay) FROM flights GROUP BY 1, 2",
     "filter": "SELECT count(*) FROM flights WHERE dest = 'SFO' AND arr_delay > 60",
@@ -74,8 +75,7 @@ def load(site: Site, pyramids: int, flights: Path, last: Path, **settings: str) 
     cluster.run("log", "create", "flights", "--partitions=6", f"--schema=@{DATA}/flights.sql")
     for file in (flights, last):
         cluster.run("produce", "flights", f"--csv={file}", "--key=tailnum", "--null=NA")
-        behind = "SELECT 1 FROM sys.column_files JOIN sys.partitions USING (log, partition) WHERE high - coalesce(end_offset, 0) >= 4096"
-        eventually(lambda: cluster.sql(behind), lambda lines: not lines, "the column files")
+        eventually(lambda: cluster.sql(BEHIND), lambda lines: not lines, "the column files")
     return cluster
 
 

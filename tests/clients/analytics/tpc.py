@@ -20,11 +20,10 @@ from tiering.cluster import Cluster
 
 from .cluster import REPEATED_TASKS, Row, connect, rows, start
 from .quota import cpu_quota
-from .speed import QUOTA_PERCENT, growth, medians, processor_s, report
+from .speed import BEHIND, QUOTA_PERCENT, growth, medians, processor_s, report
 
 GENERATORS = {"tpch": "dbgen(sf = 0.2)", "tpcds": "dsdgen(sf = 0.1)"}
 LARGE_ROWS = 100_000
-BEHIND = "SELECT 1 FROM sys.column_files JOIN sys.partitions USING (log, partition) WHERE high - coalesce(end_offset, 0) >= 4096"
 JOINED_LOGS = {
     "orders": "SELECT (hash(n) >> 1)::BIGINT AS id, 'region ' || n % 25 AS region FROM range(3000000) t (n)",
     "payments": "SELECT (hash(n * 7919 % 3000000) >> 1)::BIGINT AS id, n % 1000 AS amount FROM range(6000000) t (n)",

@@ -58,7 +58,7 @@ impl TableWriter<'_> {
         Ok(table)
     }
 
-    /// Has the files built again that were deleted from the bucket.
+    /// Requests a rebuild of the wanted files that are missing in the bucket.
     async fn check_uploaded(
         &self,
         wanted: &[IcebergDataFile],

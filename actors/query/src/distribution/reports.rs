@@ -5,6 +5,7 @@
 //! of one row that carries a report.
 
 use super::codec::decode_message;
+use crate::QueryWarnings;
 use crate::engine::EngineContext;
 use datafusion::arrow::array::{
     AsArray, BinaryArray, RecordBatch, RecordBatchOptions, new_null_array,
@@ -46,6 +47,16 @@ pub(super) fn wire_schema(stage: &Schema) -> SchemaRef {
 }
 
 impl TaskOutput {
+    /// Drains `warnings` into a report. Returns that report, unless it is empty, and then this output.
+    pub(super) fn after_warnings(
+        self,
+        warnings: &QueryWarnings,
+    ) -> impl Iterator<Item = TaskOutput> {
+        let warnings = warnings.drain();
+        let report = (!warnings.is_empty()).then_some(TaskReport::Warnings(warnings));
+        report.map(TaskOutput::Report).into_iter().chain([self])
+    }
+
     pub(super) fn to_wire(&self, wire: &SchemaRef) -> Result<RecordBatch> {
         let columns = match self {
             TaskOutput::Rows(rows) => {

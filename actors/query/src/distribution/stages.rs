@@ -83,15 +83,21 @@ pub(super) fn scan_of_stage(plan: &Arc<dyn ExecutionPlan>) -> Option<&PartitionS
         let left_max = scan.records() / scan.nodes().len() as u64 / 2;
         return (repeatable_records(join.left())? <= left_max).then_some(scan);
     }
-    let is_partial = |aggregate: &AggregateExec| {
-        *aggregate.mode() == AggregateMode::Partial
-            && aggregate.aggr_expr().iter().all(|call| call.order_bys().is_empty())
-    };
-    let is_by_group = plan.is::<FilterExec>()
-        || plan.is::<ProjectionExec>()
-        || plan.downcast_ref::<AggregateExec>().is_some_and(is_partial)
+    let is_by_group = accepts_any_partitioning(plan)
         || plan.downcast_ref::<SortExec>().is_some_and(|sort| sort.fetch().is_some());
     if is_by_group { scan_of_stage(plan.children()[0]) } else { None }
+}
+
+/// True for an operator whose input may be partitioned and ordered in any way.
+pub(super) fn accepts_any_partitioning(plan: &Arc<dyn ExecutionPlan>) -> bool {
+    let is_partial = |it: &AggregateExec| *it.mode() == AggregateMode::Partial && ignores_order(it);
+    plan.is::<FilterExec>()
+        || plan.is::<ProjectionExec>()
+        || plan.downcast_ref().is_some_and(is_partial)
+}
+
+pub(super) fn ignores_order(aggregate: &AggregateExec) -> bool {
+    aggregate.aggr_expr().iter().all(|call| call.order_bys().is_empty())
 }
 
 /// False for the kinds that must know whether any task has found a match for a left row.

@@ -41,7 +41,7 @@ use tonic::transport::{Channel, Endpoint};
 use url::Url;
 
 /// The library needs an address. Nothing resolves it, because the connection exists already.
-const WORKER_URL: &str = "http://worker.invalid";
+pub(super) const WORKER_URL: &str = "http://worker.invalid";
 /// Pings show that a process is frozen while its host still responds.
 const PING_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) const PING_TIMEOUT: Duration = Duration::from_secs(10);

@@ -161,16 +161,11 @@ impl TaskRequest {
 
 impl OutputSender {
     async fn send(&self, output: TaskOutput) -> Result<()> {
-        let warnings = self.warnings.drain();
-        if !warnings.is_empty() {
-            self.send_batch(TaskOutput::Report(TaskReport::Warnings(warnings))).await?;
+        for output in output.after_warnings(&self.warnings) {
+            let sent = self.batches.send(Ok(output.to_wire(&self.wire)?)).await;
+            sent.map_err(|_| exec_datafusion_err!("the query has ended"))?;
         }
-        self.send_batch(output).await
-    }
-
-    async fn send_batch(&self, output: TaskOutput) -> Result<()> {
-        let sent = self.batches.send(Ok(output.to_wire(&self.wire)?)).await;
-        sent.map_err(|_| exec_datafusion_err!("the query has ended"))
+        Ok(())
     }
 }
 

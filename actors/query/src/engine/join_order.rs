@@ -12,7 +12,8 @@ use datafusion::logical_expr::{Expr, Join, LogicalPlan, LogicalPlanBuilder};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// An order is bad if a join has so many times the rows of the largest table, and of each join of a better one.
+/// The written order changes only if its largest join exceeds two sizes by this factor: the largest table,
+/// and the largest join of the new order.
 const GROWTH_MAX: f64 = 10.0;
 const FILTER_SELECTIVITY: f64 = 0.1;
 /// For a table that is no log.
@@ -80,7 +81,7 @@ struct JoinCondition<'a> {
     parts: Vec<(&'a Expr, TableSet)>,
     /// The tables that must be joined before it applies.
     tables: TableSet,
-    /// It keeps one pair of rows in so many.
+    /// The estimated number of distinct keys. The condition's selectivity is `1 / values`.
     values: f64,
 }
 

@@ -159,11 +159,7 @@ impl FilePart<'_> {
     async fn split_into_groups(&self, file: ColumnFile) -> Result<Steps, ApiError> {
         let footer = read_footer(&file.name, file.bytes, |bytes| self.read(&file, bytes)).await?;
         let (footer, work) = (Arc::new(footer), &self.scan.work);
-        if work
-            .registry
-            .for_log(work.log.name.as_str(), work.log.schema.as_ref())
-            .outdates(footer.schemas())
-        {
+        if work.registry_for_log().outdates(footer.schemas()) {
             return Ok(vec![(self.range, ScanStep::Records)]);
         }
         let may_match = self.source.filter.as_ref().and_then(|filter| filter.apply(&footer));

@@ -43,6 +43,13 @@ pub(crate) struct ScanContext {
     pub(crate) counters: Arc<AtomicQueryCounters>,
 }
 
+impl ScanContext {
+    /// The Avro schemas, resolved for the columns of this log.
+    pub(super) fn registry_for_log(&self) -> SchemaRegistry {
+        self.registry.for_log(self.log.name.as_str(), self.log.schema.as_ref())
+    }
+}
+
 impl fmt::Debug for ScanContext {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ScanWork").field("log", &self.log.name).finish_non_exhaustive()
@@ -99,7 +106,7 @@ impl GroupScan {
             &work.projection,
             log_schema,
             self.batch_rows,
-            work.registry.for_log(work.log.name.as_str(), work.log.schema.as_ref()),
+            work.registry_for_log(),
         )
     }
 

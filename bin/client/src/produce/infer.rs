@@ -62,7 +62,7 @@ pub struct ColumnSamples {
     kinds: [Mismatches; KINDS.len()],
     spellings: [Mismatches; LOCALIZED_FORMATS.len()],
     /// For each of `OPTIONS`, true if it cannot read a field.
-    is_useless: [bool; OPTIONS.len()],
+    is_ruled_out: [bool; OPTIONS.len()],
 }
 
 /// The fields that do not fit a type.
@@ -98,8 +98,8 @@ impl ColumnSamples {
         for (misses, (_, _, fits)) in self.spellings.iter_mut().zip(LOCALIZED_FORMATS) {
             misses.check(self.seen, field, line, fits);
         }
-        for (is_useless, (_, fits)) in self.is_useless.iter_mut().zip(OPTIONS) {
-            *is_useless = *is_useless || !fits(field);
+        for (is_ruled_out, (_, fits)) in self.is_ruled_out.iter_mut().zip(OPTIONS) {
+            *is_ruled_out = *is_ruled_out || !fits(field);
         }
     }
 
@@ -113,7 +113,7 @@ impl ColumnSamples {
 
     /// Adds a JSON value. A string can be a time, but neither a number nor a boolean.
     pub fn add_json(&mut self, json: &str, line: u64) {
-        (self.is_json, self.is_useless) = (true, [true; OPTIONS.len()]);
+        (self.is_json, self.is_ruled_out) = (true, [true; OPTIONS.len()]);
         match serde_json::from_str::<Option<String>>(json) {
             Ok(None) => {}
             Ok(Some(text)) if is_number(&text) || is_boolean(&text) => self.add_text(json, line),
@@ -168,7 +168,8 @@ impl ColumnSamples {
     }
 
     fn useful_options(&self) -> String {
-        let useful = OPTIONS.iter().zip(self.is_useless).filter(|(_, is_useless)| !is_useless);
+        let useful =
+            OPTIONS.iter().zip(self.is_ruled_out).filter(|(_, is_ruled_out)| !is_ruled_out);
         match &useful.map(|((option, _), _)| *option).collect::<Vec<_>>()[..] {
             [] => String::new(),
             [only] => format!("; {only} reads them"),

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const WORK_MAX: usize = 4 << 20;
 const DEPTH_MAX: usize = 50;
 
-/// Applies the later versions in their order. Returns a description of all that reaches these columns.
+/// Applies the later versions in their order. Returns the added defaults and aliases as text, for the digest.
 pub(super) fn resolve(
     writer: &mut AvroSchema,
     later: impl Iterator<Item = AvroSchema>,

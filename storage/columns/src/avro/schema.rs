@@ -73,7 +73,8 @@ pub(super) struct AvroField {
 }
 
 impl AvroSchema {
-    /// Each text may use the names of those before it. The last one is the root.
+    /// Parses a schema with its references. `texts` has the referenced schemas first and the main schema last.
+    /// A schema may use the named types of earlier schemas in `texts`.
     pub(super) fn parse(texts: &[&str]) -> Result<AvroSchema, String> {
         let mut schema = AvroSchema::default();
         for text in texts {

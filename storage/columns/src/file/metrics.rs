@@ -21,7 +21,7 @@ pub struct ColumnMetrics {
     pub(crate) bounds: Option<[Vec<u8>; 2]>,
 }
 
-/// The statistics of a column of floats, which has none of Parquet.
+/// The statistics of a float column. The writer turns Parquet's own statistics off for floats.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub(super) struct FloatFacts {
     nulls: u64,

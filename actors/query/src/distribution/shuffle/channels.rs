@@ -9,7 +9,9 @@ use super::task::InputReports;
 use crate::counters::GaugeGuard;
 use crate::distribution::codec::decode_message;
 use crate::distribution::reports::{TaskOutput, TaskReport, task_lost};
-use crate::distribution::transport::{PING_TIMEOUT, connect, open_stream, serve_worker};
+use crate::distribution::transport::{
+    PING_TIMEOUT, WORKER_URL, connect, open_stream, serve_worker,
+};
 use crate::distribution::worker::{ShuffleId, version};
 use crate::engine::EngineContext;
 use crate::errors::external;
@@ -45,10 +47,10 @@ type Batches = BoxStream<'static, Result<RecordBatch>>;
 
 #[derive(Serialize, Deserialize)]
 struct ShuffleHello {
-    /// It stays the first field.
+    /// This field must stay first, so that a node of any release can read it.
     version: String,
     shuffle: ShuffleId,
-    /// The node that was asked sends them, and so opens the session.
+    /// All nodes of the shuffle. Only the node that got the query sends this list, which opens the session.
     nodes: Option<Vec<NodeNumber>>,
 }
 
@@ -99,7 +101,7 @@ fn version_with_hash() -> String {
 
 /// The library names nodes by URLs. Nothing resolves them.
 pub(super) fn url_of(position: usize) -> Result<Url> {
-    Url::parse(&format!("http://worker.invalid/{position}")).map_err(external)
+    Url::parse(&format!("{WORKER_URL}/{position}")).map_err(external)
 }
 
 impl ShuffleSession {

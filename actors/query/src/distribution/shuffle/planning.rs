@@ -6,7 +6,9 @@ use super::carrier::EncodedStage;
 use super::exec::ShuffleExec;
 use crate::QueryWarnings;
 use crate::distribution::codec::StageCodec;
-use crate::distribution::stages::{is_by_row, scan_of_stage};
+use crate::distribution::stages::{
+    accepts_any_partitioning, ignores_order, is_by_row, scan_of_stage,
+};
 use crate::distribution::worker::RemoteQueryId;
 use crate::engine::EngineContext;
 use crate::scan::PartitionScanExec;
@@ -46,33 +48,29 @@ pub(super) struct ShuffleStage {
     pub(super) inputs: Vec<ShuffleStage>,
 }
 
-/// `is_mixed` says that the reader of `plan` needs neither the order nor the partitions of its rows.
+/// `may_repartition` says that the reader of `plan` needs neither the order nor the partitions of its rows.
 pub(in crate::distribution) fn form_shuffles(
     engine: &Arc<EngineContext>,
     query: RemoteQueryId,
     plan: Plan,
-    is_mixed: bool,
+    may_repartition: bool,
 ) -> Result<Transformed<Plan>> {
     if !plan.exists(|part| Ok(is_large_join(part)))? {
         return Ok(Transformed::no(plan));
     }
     if plan.is::<SortPreservingMergeExec>()
-        || (is_mixed && partitions(&plan) > 1 && !plan.is::<RepartitionExec>())
+        || (may_repartition && partitions(&plan) > 1 && !plan.is::<RepartitionExec>())
     {
         match shuffled(engine, query, &plan) {
             Ok(shuffle) => return Ok(Transformed::yes(shuffle)),
             Err(error) => tracing::debug!(%error, operator = plan.name(), "no shuffle ends here"),
         }
     }
-    let is_partial = |it: &AggregateExec| *it.mode() == AggregateMode::Partial && ignores_order(it);
-    let passes_on = plan.is::<FilterExec>()
-        || plan.is::<ProjectionExec>()
-        || plan.downcast_ref().is_some_and(is_partial);
-    let mixes = plan.is::<CoalescePartitionsExec>()
+    let may_repartition_input = plan.is::<CoalescePartitionsExec>()
         || (plan.is::<RepartitionExec>() && plan.output_ordering().is_none())
         || plan.is::<AnalyzeExec>()
-        || (passes_on && is_mixed);
-    plan.map_children(|child| form_shuffles(engine, query, child, mixes))
+        || (accepts_any_partitioning(&plan) && may_repartition);
+    plan.map_children(|child| form_shuffles(engine, query, child, may_repartition_input))
 }
 
 /// True for a join of a large scan that independent tasks cannot compute.
@@ -219,10 +217,6 @@ fn treats_partitions_alone(plan: &Plan) -> bool {
             || plan.is::<ProjectionExec>()
             || (plan.is::<SortExec>() && partitions(plan) > 1)
     }
-}
-
-fn ignores_order(aggregate: &AggregateExec) -> bool {
-    aggregate.aggr_expr().iter().all(|call| call.order_bys().is_empty())
 }
 
 fn partitions(plan: &Plan) -> usize {

@@ -22,7 +22,7 @@ use tonic::transport::Channel;
 pub(in crate::distribution) struct ShuffleSession {
     pub(super) engine: Arc<EngineContext>,
     pub(super) id: ShuffleId,
-    /// The first one was asked. The position of a node is the number of its tasks.
+    /// The first node got the query. A node's position in this list is its task index in each stage.
     pub(super) nodes: Vec<NodeNumber>,
     pub(super) position: usize,
     pub(super) memory: Arc<dyn MemoryPool>,

@@ -24,7 +24,7 @@ use datafusion_distributed::{DistributedTaskContext, NetworkBoundaryExt};
 use futures::future::{BoxFuture, Shared};
 use futures::{FutureExt, StreamExt, TryFutureExt, TryStreamExt, stream};
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 type CollectedRows = (Vec<RecordBatch>, Arc<MemoryReservation>);
@@ -38,7 +38,7 @@ pub(super) struct ShuffleTask {
     /// The rows that all outputs have. The library's `BroadcastExec` has no memory limit, and hides a panic.
     broadcast: Option<Shared<BoxFuture<'static, SharedResult<CollectedRows>>>>,
     outputs: usize,
-    complete_outputs: AtomicUsize,
+    has_added_scan_counts: AtomicBool,
 }
 
 /// What the inputs of a task have reported, and it has not passed on yet.
@@ -97,7 +97,7 @@ impl ShuffleTask {
         } else {
             plan.output_partitioning().partition_count()
         };
-        let (wire, complete_outputs) = (wire_schema(&plan.schema()), AtomicUsize::new(0));
+        let wire = wire_schema(&plan.schema());
         Ok(ShuffleTask {
             engine,
             plan,
@@ -106,7 +106,7 @@ impl ShuffleTask {
             reports,
             broadcast,
             outputs,
-            complete_outputs,
+            has_added_scan_counts: AtomicBool::new(false),
         })
     }
 
@@ -137,7 +137,7 @@ impl ShuffleTask {
         match next {
             Ok(Some(rows)) => TaskOutput::Rows(rows),
             Ok(None) => {
-                if self.complete_outputs.fetch_add(1, Ordering::Relaxed) == 0 {
+                if !self.has_added_scan_counts.swap(true, Ordering::Relaxed) {
                     self.reports.add_counts(scan_counts(&self.plan));
                 }
                 TaskOutput::Report(TaskReport::Complete(self.reports.take_counts()))
@@ -149,9 +149,10 @@ impl ShuffleTask {
     }
 
     fn with_warnings(&self, output: TaskOutput) -> Vec<Result<RecordBatch>> {
-        let warnings = Some(self.reports.warnings.drain()).filter(|all| !all.is_empty());
-        let warnings = warnings.map(|all| TaskOutput::Report(TaskReport::Warnings(all)));
-        warnings.iter().chain([&output]).map(|output| output.to_wire(&self.wire)).collect()
+        output
+            .after_warnings(&self.reports.warnings)
+            .map(|output| output.to_wire(&self.wire))
+            .collect()
     }
 }
 

@@ -114,7 +114,7 @@ impl<R: BufferedInput> CsvReader<R> {
         Ok(rows)
     }
 
-    /// In a file with one column and decimal commas, only the header shows that they separate no fields.
+    /// Rejects the comma as delimiter if the header has none. A single column with decimal commas needs this.
     pub fn ignore_commas_unless_in_header(&mut self) -> io::Result<()> {
         let line_end = self.dialect.line_end;
         let mut lines =
