@@ -6,6 +6,7 @@ use crate::store::{HighWatermark, StartRequest, StoreHandle};
 use pyralog_directory::{Directory, LogEntry};
 use pyralog_log::{CommitterRequest, PartitionGeneration, PartitionLog};
 use pyralog_model::{ApiError, ErrorCode, Isolation, LeaderEpoch, LogName, LogSettings, Offset};
+use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -33,6 +34,8 @@ pub struct ServedPartition {
     committed: Option<Arc<HighWatermark>>,
     /// The number of copies in the chain of the current epoch.
     in_sync: AtomicUsize,
+    /// The latest consecutive epochs that this node has led.
+    led_epochs: Mutex<RangeInclusive<LeaderEpoch>>,
     /// The last epoch with a label.
     epoch_label: Mutex<Option<(LeaderEpoch, u64)>>,
 }
@@ -104,13 +107,32 @@ impl ServedPartition {
         let marks = (durable, committed.clone());
         let appender = PartitionAppender::new(to_log, to_store, (opened, epoch), services, marks);
         let (in_sync, epoch_label) = (AtomicUsize::new(in_sync), Mutex::default());
-        ServedPartition { log_name, log, store, appender, committed, in_sync, epoch_label }
+        let led_epochs = Mutex::new(epoch..=epoch);
+        ServedPartition {
+            log_name,
+            log,
+            store,
+            appender,
+            committed,
+            in_sync,
+            led_epochs,
+            epoch_label,
+        }
     }
 
     /// Goes on in the next epoch.
     pub(crate) fn resume(&self, state: &LeaderState) {
         self.in_sync.store(state.in_sync, Ordering::Release);
+        let mut led = self.led_epochs.lock().unwrap_or_else(PoisonError::into_inner);
+        let first = if state.epoch.0 <= led.end().0 + 1 { *led.start() } else { state.epoch };
+        *led = first..=state.epoch;
+        drop(led);
         self.appender.resume(state.opened, state.epoch);
+    }
+
+    /// True if this node has led `epoch` and all later ones. An epoch also ends when a follower comes or goes.
+    pub fn has_led_since(&self, epoch: LeaderEpoch) -> bool {
+        self.led_epochs.lock().unwrap_or_else(PoisonError::into_inner).contains(&epoch)
     }
 
     /// Refuses further appends, and waits until the other copies have the earlier ones. Does nothing

@@ -1,6 +1,6 @@
 //! Holds compaction back for a reader, with pins on the leaders of its partitions.
 //!
-//! Each replica compacts by itself, so a pin holds only within one leader epoch. A reader checks its
+//! Each replica compacts by itself, so a pin holds only while its node leads. A reader checks its
 //! pins after it has read, and before it uses what it has read.
 
 use super::Records;
@@ -181,7 +181,7 @@ impl Records {
         let began = self.read_start();
         for LeaderPin { partition, epoch, pin } in pins {
             let served = self.confirmed(partition, began).await?;
-            if served.watermarks().epoch != epoch {
+            if !served.has_led_since(epoch) {
                 return Err(ApiError::new(ErrorCode::Unavailable, "a leader has changed"));
             } else if !served.log.has_pin(pin) {
                 return Err(ApiError::new(ErrorCode::Unavailable, "the snapshot has expired"));
