@@ -5,20 +5,25 @@
 mod coerced;
 mod comparisons;
 mod copies;
-mod correlation_keys;
+mod correlation;
 mod decimals;
 mod division;
 mod interval_order;
+mod json_values;
 mod laterals;
 mod membership;
 mod precedence;
 mod set_operations;
 mod subqueries;
+mod subquery_order;
 mod times;
+pub(crate) mod unnested_keys;
 mod value_subqueries;
 
 pub(crate) use coerced::CoercedCorrections;
+pub(crate) use correlation::PrepareCorrelations;
 pub(crate) use division::is_whole;
+pub(crate) use json_values::is_json;
 pub(crate) use precedence::correct_precedence;
 pub(crate) use times::DateArithmetic;
 
@@ -33,7 +38,12 @@ use membership::ConditionPlace;
 /// The columns of the plan keep their names and types.
 pub(crate) fn apply(plan: LogicalPlan) -> Result<LogicalPlan> {
     let mut copies = CopyBudget::default();
-    let plan = plan.transform_up_with_subqueries(laterals::inline)?.data;
+    let plan = plan.transform_up_with_subqueries(|plan| {
+        laterals::inline(plan)?
+            .transform_data(|plan| laterals::inline_total(plan, &mut copies))?
+            .transform_data(value_subqueries::project_sort_keys)
+    });
+    let plan = subquery_order::apply(unnested_keys::hide(plan?.data)?.data)?;
     let corrected = plan.transform_up_with_subqueries(|plan| {
         let place = match &plan {
             LogicalPlan::Join(join) if set_operations::is_multiset_operation(join) => {
@@ -44,13 +54,11 @@ pub(crate) fn apply(plan: LogicalPlan) -> Result<LogicalPlan> {
             _ => ConditionPlace::Value,
         };
         let is_projection = matches!(plan, LogicalPlan::Projection(_));
-        let corrected = change_expressions(plan, |expression, inputs| {
+        change_expressions(plan, |expression, inputs| {
             correct(expression, place, inputs, &mut copies)?.transform_data(|whole| {
                 whole.transform_up(|part| value_subqueries::correct(part, is_projection, inputs))
             })
-        });
-        let keyed = corrected?.transform_data(correlation_keys::project)?;
-        correlation_keys::check(&keyed.data).map(|()| keyed)
+        })
     });
     Ok(corrected?.data)
 }
@@ -64,6 +72,7 @@ fn correct(
     let schema = &inputs.schema;
     let expanded = expression.transform_up(|part| {
         comparisons::keep_lossy_cast(part, schema)
+            .transform_data(|part| json_values::correct(part, inputs))?
             .transform_data(|part| comparisons::expand_row_tests(part, copies))?
             .transform_data(|part| comparisons::expand_rows(part, copies))?
             .transform_data(|part| times::split_far_range(part, copies))?

@@ -2,9 +2,12 @@
 
 mod admission;
 mod bounded_rules;
+mod derived_properties;
+mod idle_queries;
 mod join_order;
 mod memory;
 mod optimizer;
+mod planned_tables;
 mod planning;
 mod running;
 mod session;
@@ -29,6 +32,8 @@ use datafusion::catalog::SchemaProvider;
 use datafusion::execution::memory_pool::{GreedyMemoryPool, MemoryPool};
 use datafusion::execution::session_state::SessionState;
 use futures::FutureExt;
+use idle_queries::IdleQueries;
+use memory::QueryMemory;
 use pyralog_cluster::{Links, PeerStream, StreamServiceId};
 use pyralog_groups::Transactions;
 use pyralog_model::ApiError;
@@ -79,7 +84,10 @@ pub(crate) struct EngineContext {
     pub(crate) transport: Option<TaskTransport>,
     pub(crate) remote_queries: RemoteQueries,
     admission: QueryAdmission,
+    idle: IdleQueries,
     memory: Arc<dyn MemoryPool>,
+    /// The tasks of other nodes cannot be evicted. So together they get only the memory of one query.
+    remote_memory: Arc<dyn MemoryPool>,
     spill_folder: Option<SpillFolder>,
     /// Functions, rules and settings of every query. It has no catalog.
     session_template: SessionState,
@@ -92,9 +100,17 @@ impl Engine {
         settings: QuerySettings,
         counters: Arc<AtomicQueryCounters>,
     ) -> io::Result<Engine> {
+        let memory: Arc<dyn MemoryPool> =
+            Arc::new(GreedyMemoryPool::new(settings.memory_bytes_max));
         let inner = EngineContext {
             admission: QueryAdmission::new(&settings),
-            memory: Arc::new(GreedyMemoryPool::new(settings.memory_bytes_max)),
+            idle: IdleQueries::default(),
+            remote_memory: Arc::new(QueryMemory::new(
+                Arc::clone(&memory),
+                &settings,
+                Arc::clone(&counters),
+            )),
+            memory,
             spill_folder: SpillFolder::open(&settings),
             session_template: session::template(&settings, &sources),
             transport: links.map(TaskTransport::new),

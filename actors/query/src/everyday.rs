@@ -1,15 +1,19 @@
 //! Everyday forms of SQL that DataFusion lacks or misreads. On all listeners, they are replaced by forms
 //! that it has.
 //!
-//! - `expressions`, `calls`: replacements in the syntax tree.
+//! - `expressions`, `calls`, `json_builders`: replacements in the syntax tree.
 //! - `operators`: replacements that depend on the types of the operands.
+//! - `positions`: numbers of result columns.
 //! - `windows`: windows that extend a named window.
 
 mod calls;
 mod expressions;
+mod json_builders;
 mod operators;
+mod positions;
 mod windows;
 
+pub(crate) use json_builders::json_object;
 pub(crate) use operators::EverydayOperators;
 
 use crate::parsing::invalid;
@@ -77,6 +81,7 @@ impl VisitorMut for Replacements {
 
     fn post_visit_select(&mut self, select: &mut Select) -> ControlFlow<String> {
         select.selection.iter_mut().for_each(expressions::replace_row_memberships);
+        stop_at_error(positions::resolve(select, &mut self.0))?;
         stop_at_error(windows::extend_in_select(select, &mut self.0))
     }
 

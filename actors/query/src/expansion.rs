@@ -3,6 +3,10 @@
 //! It copies a common table expression for each use, some operands for each comparison, and the groups
 //! for each grouping set. Nested copies grow exponentially, so they are weighed in the syntax tree.
 
+mod plans;
+
+pub(crate) use plans::{check_optimized, check_plan};
+
 use crate::parsing::{invalid, visit};
 use crate::syntax::{normalized, short_name};
 use crate::visiting::has_expression;

@@ -6,12 +6,15 @@
 //! - `builtin`: PostgreSQL's functions that DataFusion lacks, and those that corrections call.
 //! - `programs`: functions that Batuta programs define.
 //! - `arithmetic`, `sum`: as in DataFusion, but an overflow is an error.
+//! - `collecting`: the order of `array_agg` and `string_agg`.
+//! - `value_checks`: warn of values for which PostgreSQL has another result.
 //! - `guarded`, `function_memory`: limit and account for the output of functions.
 //! - `portable`: sends functions to other nodes. `opaque`: hides an expression from the optimizer.
 //! - `rewriting`: the analyzer rule that replaces functions and operators in a plan.
 
 mod arithmetic;
 pub(crate) mod builtin;
+mod collecting;
 mod function_memory;
 mod guarded;
 mod ids;
@@ -24,6 +27,7 @@ mod substring;
 mod sum;
 mod text;
 mod time_zones;
+pub(crate) mod value_checks;
 
 use arithmetic::SignedDifference;
 use datafusion::arrow::array::{ArrayRef, AsArray};
@@ -41,12 +45,13 @@ pub(crate) use function_memory::FunctionMemory;
 use guarded::GuardedFunction;
 pub(crate) use ids::StrictTimestamp;
 use ids::{SCARAB_ID, ScarabIdFunction};
-pub(crate) use opaque::opaque;
+pub(crate) use opaque::{Opaque, opaque};
 pub(crate) use portable::{from_portable, to_portable};
 pub(crate) use programs::register_programs;
 use pyralog_columns::{QueryWarnings, SchemaRegistry};
 use pyralog_partition::ScarabIdSource;
 use rewriting::RewriteExpressions;
+pub(crate) use rewriting::check_width;
 use std::sync::{Arc, LazyLock};
 pub(crate) use substring::SubstringPlanner;
 use sum::CheckedSum;
@@ -83,7 +88,9 @@ pub(crate) fn register(state: &mut SessionState, ids: Option<Arc<dyn ScarabIdSou
     for function in functions.into_iter().chain(builtin::all()) {
         let _ = state.register_udf(function);
     }
-    let _ = state.register_udaf(Arc::new(AggregateUDF::from(CheckedSum::new())));
+    for function in collecting::all().into_iter().chain([AggregateUDF::from(CheckedSum::new())]) {
+        let _ = state.register_udaf(Arc::new(function));
+    }
     let _ = state.register_expr_planner(Arc::new(SignedDifference));
 }
 
@@ -95,7 +102,9 @@ pub(crate) fn collect_warnings(
 ) {
     state.config_mut().set_extension(Arc::new(warnings.clone()));
     let _ = state.register_udf(text::json_text(registry.clone(), warnings.clone()));
-    let _ = state.register_udf(builtin::numbers::warn_of_zero(warnings.clone()));
+    for check in value_checks::ALL {
+        let _ = state.register_udf(check.function(warnings));
+    }
     json::register(state, registry, warnings);
 }
 

@@ -37,6 +37,7 @@ mod errors;
 mod everyday;
 mod expansion;
 mod functions;
+mod join_keys;
 mod latest;
 mod offset_set;
 mod parameters;

@@ -5,9 +5,12 @@
 //! are counted before the statement is parsed. Values and names do not count. After parsing, the
 //! number of columns and tables is limited too.
 
+mod bounded_dialect;
+
 use crate::corrections::correct_precedence;
 use crate::errors::ErrorTranslator;
 use crate::visiting::walk;
+use bounded_dialect::BoundedDialect;
 use datafusion::sql::parser::{DFParserBuilder, Statement};
 use datafusion::sql::sqlparser::ast::{
     GroupByExpr, OrderByKind, Query, Select, SetExpr, TableFactor, Visitor,
@@ -65,7 +68,7 @@ fn has_token(sql: &str, token: Token) -> bool {
 
 fn parse_in(
     sql: &str,
-    dialect: &dyn Dialect,
+    dialect: &'static dyn Dialect,
     failures: &ErrorTranslator<'_>,
 ) -> Result<Statement, ApiError> {
     let tokenize = |sql: &str| Tokenizer::new(dialect, sql).tokenize_with_location();
@@ -82,6 +85,7 @@ fn parse_in(
              write long chains of OR as IN (…)"
         ));
     }
+    let dialect = &BoundedDialect::new(dialect);
     let parser =
         DFParserBuilder::new(tokens).with_dialect(dialect).with_recursion_limit(DEPTH_MAX).build();
     let statements = parser.and_then(|mut parser| parser.parse_statements());

@@ -6,7 +6,8 @@ use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::utils::merge_schema;
-use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan};
+use datafusion::logical_expr::{Distinct, Expr, ExprSchemable, LogicalPlan, Projection};
+use std::sync::Arc;
 
 pub(crate) struct PlanInputs {
     pub(crate) plans: Vec<LogicalPlan>,
@@ -26,23 +27,21 @@ impl PlanInputs {
         expression.get_type(&self.schema).unwrap_or(DataType::Null)
     }
 
-    /// The expression that has computed a column, and its inputs. `None` for a column of a table.
-    pub(crate) fn origin(&self, column: &Expr) -> Option<(&Expr, PlanInputs)> {
-        match self.origins(column).into_iter().next()? {
-            ColumnOrigin::Computed(expression, plan) => Some((expression, PlanInputs::of(plan))),
-            ColumnOrigin::Stored(_) => None,
+    /// A column or a scalar subquery has an origin in each branch of a `UNION`.
+    pub(crate) fn origins<'a>(&'a self, value: &'a Expr) -> Vec<ColumnOrigin<'a>> {
+        match value {
+            Expr::ScalarSubquery(query) if !query.subquery.schema().fields().is_empty() => {
+                origins_at(&query.subquery, 0)
+            }
+            _ => origins_in(self.plans.iter().collect(), value).unwrap_or_default(),
         }
-    }
-
-    /// A column has an origin in each branch of a `UNION`.
-    pub(crate) fn origins(&self, column: &Expr) -> Vec<ColumnOrigin<'_>> {
-        origins_in(self.plans.iter().collect(), column).unwrap_or_default()
     }
 }
 
 pub(crate) enum ColumnOrigin<'a> {
     Computed(&'a Expr, &'a LogicalPlan),
-    Stored(&'a DataType),
+    /// An operator without an expression for the column, such as a scan, and the index of the column.
+    Stored(&'a LogicalPlan, usize),
 }
 
 fn origins_in<'a>(plans: Vec<&'a LogicalPlan>, column: &Expr) -> Option<Vec<ColumnOrigin<'a>>> {
@@ -52,7 +51,7 @@ fn origins_in<'a>(plans: Vec<&'a LogicalPlan>, column: &Expr) -> Option<Vec<Colu
         .find_map(|it| Some(origins_at(it, it.schema().maybe_index_of_column(column)?)))
 }
 
-fn origins_at<'a>(plan: &'a LogicalPlan, index: usize) -> Vec<ColumnOrigin<'a>> {
+pub(crate) fn origins_at<'a>(plan: &'a LogicalPlan, index: usize) -> Vec<ColumnOrigin<'a>> {
     let among_last = |last: &'a [Expr]| {
         last.get((index + last.len()).checked_sub(plan.schema().fields().len())?)
     };
@@ -62,6 +61,7 @@ fn origins_at<'a>(plan: &'a LogicalPlan, index: usize) -> Vec<ColumnOrigin<'a>> 
             among_last(&aggregate.aggr_expr).or(aggregate.group_expr.get(index))
         }
         LogicalPlan::Window(window) => among_last(&window.window_expr),
+        LogicalPlan::Distinct(Distinct::On(distinct)) => distinct.select_expr.get(index),
         LogicalPlan::SubqueryAlias(_) | LogicalPlan::Union(_) => {
             return plan.inputs().into_iter().flat_map(|input| origins_at(input, index)).collect();
         }
@@ -71,11 +71,12 @@ fn origins_at<'a>(plan: &'a LogicalPlan, index: usize) -> Vec<ColumnOrigin<'a>> 
         computed = Some(&alias.expr);
     }
     let earlier = match computed {
+        None if matches!(plan, LogicalPlan::RecursiveQuery(_)) => None,
         None => origins_in(plan.inputs(), &plan.schema().qualified_field(index).into()),
         Some(earlier @ Expr::Column(_)) => origins_in(plan.inputs(), earlier),
         Some(computed) => return vec![ColumnOrigin::Computed(computed, plan)],
     };
-    earlier.unwrap_or_else(|| vec![ColumnOrigin::Stored(plan.schema().field(index).data_type())])
+    earlier.unwrap_or_else(|| vec![ColumnOrigin::Stored(plan, index)])
 }
 
 /// Changes each whole expression of a node. The columns keep their names.
@@ -130,4 +131,15 @@ pub(crate) fn literal_text(expression: &Expr) -> Option<&str> {
 /// Replaces an expression by one that contains it.
 pub(crate) fn wrap(place: &mut Expr, around: impl FnOnce(Expr) -> Expr) {
     *place = around(std::mem::take(place));
+}
+
+pub(crate) fn columns(schema: &DFSchema) -> impl Iterator<Item = Expr> {
+    schema.iter().map(Expr::from)
+}
+
+pub(crate) fn project(
+    input: LogicalPlan,
+    values: impl IntoIterator<Item = Expr>,
+) -> Result<LogicalPlan> {
+    Projection::try_new(values.into_iter().collect(), Arc::new(input)).map(LogicalPlan::Projection)
 }

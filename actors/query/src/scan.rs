@@ -17,6 +17,7 @@ pub(crate) use pruning::GroupFilter;
 pub(crate) use work::ScanContext;
 
 use crate::ranges::OffsetRange;
+use datafusion::common::stats::Precision;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{DataFusionError, Statistics};
 use datafusion::error::Result;
@@ -177,7 +178,14 @@ impl ExecutionPlan for PartitionScanExec {
             Some(group) => self.groups.get(group).cloned().unwrap_or_default(),
             None => self.groups.concat(),
         };
-        Ok(Arc::new(properties::of_ranges(&ranges, &self.work.schema, exact)))
+        let ScanContext { log, schema, join_keys, .. } = &*self.work;
+        let mut statistics = properties::of_ranges(&ranges, schema, exact);
+        for (column, field) in statistics.column_statistics.iter_mut().zip(schema.fields()) {
+            column.distinct_count = join_keys
+                .values(log.name.as_str(), field.name())
+                .map_or(Precision::Absent, Precision::Inexact);
+        }
+        Ok(Arc::new(statistics))
     }
 
     fn with_fetch(&self, limit: Option<usize>) -> Option<Arc<dyn ExecutionPlan>> {

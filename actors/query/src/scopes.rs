@@ -3,11 +3,11 @@
 //!
 //! - `using`: the keys of `USING` and of natural joins.
 //! - `aliases`: aliases of functions in `FROM`, and names that occur twice.
-//! - `counted_rows`: `count(t.*)`.
+//! - `whole_rows`: `count(t.*)` and `to_json(t)`.
 
 mod aliases;
-mod counted_rows;
 mod using;
+mod whole_rows;
 
 pub(crate) use using::check_natural;
 
@@ -15,7 +15,7 @@ use crate::everyday::{SyntaxCopies, stop_at_error};
 use crate::parsing::invalid;
 use crate::syntax::{self, inner_statement, quoted};
 use crate::visiting::rewrite;
-use datafusion::common::Column;
+use datafusion::common::{Column, DFSchemaRef};
 use datafusion::execution::SessionState;
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast::{
@@ -39,8 +39,12 @@ struct Scope<'a> {
 }
 
 impl Scope<'_> {
-    /// `None` if the tables cannot be planned alone, because they are invalid or use an outer row.
     fn columns_of(&self, from: Vec<TableWithJoins>) -> Option<Vec<Column>> {
+        self.schema_of(from).map(|schema| schema.columns())
+    }
+
+    /// `None` if the tables cannot be planned alone, because they are invalid or use an outer row.
+    fn schema_of(&self, from: Vec<TableWithJoins>) -> Option<DFSchemaRef> {
         let empty = syntax::query("SELECT *");
         let mut query = empty.clone();
         if let SetExpr::Select(select) = &mut *query.body {
@@ -52,7 +56,7 @@ impl Scope<'_> {
         }
         let statement = Statement::Statement(Box::new(ast::Statement::Query(Box::new(query))));
         // The catalog is in memory, so the planner never waits.
-        Some(self.state.statement_to_plan(statement).now_or_never()?.ok()?.schema().columns())
+        Some(self.state.statement_to_plan(statement).now_or_never()?.ok()?.schema().clone())
     }
 
     fn resolve_body(
@@ -63,7 +67,8 @@ impl Scope<'_> {
         match body {
             SetExpr::Select(select) => {
                 aliases::name_function_columns(select, self);
-                counted_rows::resolve(select, order, self)?;
+                aliases::qualify_aggregated(select, order, self);
+                whole_rows::resolve(select, order, self)?;
                 using::resolve(select, order, self)
             }
             SetExpr::SetOperation { left, right, .. } => {

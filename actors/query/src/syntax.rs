@@ -28,6 +28,17 @@ pub(crate) fn query(sql: &str) -> Query {
     *parser(sql).parse_query().expect("the text is fixed")
 }
 
+/// Replaces the query in the `FROM` of a template that is a subquery.
+pub(crate) fn with_rows(mut template: Expr, rows: &mut Box<Query>) -> Expr {
+    if let Expr::Exists { subquery, .. } | Expr::Subquery(subquery) = &mut template
+        && let ast::SetExpr::Select(select) = &mut *subquery.body
+        && let ast::TableFactor::Derived { subquery, .. } = &mut select.from[0].relation
+    {
+        std::mem::swap(subquery, rows);
+    }
+    template
+}
+
 pub(crate) fn null() -> Expr {
     Expr::value(Value::Null)
 }

@@ -289,6 +289,7 @@ impl TableProvider for LogTable {
             registry: self.snapshot.registry.clone(),
             shen: self.snapshot.shen().with_isolation(isolation),
             nodes,
+            join_keys: session.config().get_extension().unwrap_or_default(),
             hidden,
             log: Arc::clone(&self.log),
             schema: Arc::new(self.schema.project(&projection)?),

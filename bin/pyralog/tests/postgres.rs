@@ -9,6 +9,8 @@ mod servers;
 
 #[path = "postgres/expressions.rs"]
 mod expressions;
+#[path = "postgres/queries.rs"]
+mod queries;
 #[path = "postgres/sessions.rs"]
 mod sessions;
 #[path = "postgres/statements.rs"]

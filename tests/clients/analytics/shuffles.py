@@ -76,3 +76,13 @@ def shuffles_change_no_result(site: Site) -> None:
         equal(result.result(TIMEOUT_S), [(NUMBERS,)])
     assert asked.metric(REPEATED_TASKS) > repeated
     wait_until_idle(cluster)
+
+
+def a_skewed_shuffle_spills(site: Site) -> None:
+    cluster = start(site, 3, query_distribution_records="100", query_memory="64MiB")
+    values = [b'{"n": %d, "one": 1, "pad": "%0180d"}' % (n, n) for n in range(NUMBERS)]
+    append(cluster, "wide", 3, "n BIGINT, one BIGINT, pad TEXT", values)
+    asked = cluster.running()[0]
+    query = "SELECT count(*), max(length(a.pad || b.pad)) FROM wide a JOIN wide b ON a.one = b.n"
+    equal(rows(connect(asked), query), [(NUMBERS, 360)])
+    equal(asked.metric("pyralog_queries_spilled_total"), 1)

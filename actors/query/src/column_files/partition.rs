@@ -310,6 +310,7 @@ impl PartitionFiles {
             (stored_columns(schema), Arc::<AtomicQueryCounters>::default());
         let registry = self.node.registry.schemas().recording();
         let scan = ScanContext {
+            join_keys: Arc::default(),
             nodes: Vec::new(),
             // The range ends at the last stable offset.
             shen: self.node.shen.with_isolation(Isolation::ReadUncommitted),

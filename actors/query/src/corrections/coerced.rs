@@ -1,9 +1,12 @@
 //! The corrections that must also see the casts that DataFusion adds. They keep all types.
 
+use super::comparisons::scale;
 use super::interval_order;
 use crate::functions::builtin::intervals::{INTERVAL, INTERVAL_SECONDS, TO_INTERVAL, is_span};
 use crate::functions::builtin::numbers::TO_DECIMAL;
+use crate::functions::builtin::regexes::MATCH_GROUPS;
 use crate::functions::builtin::times::rounded;
+use crate::functions::opaque;
 use crate::plan_inputs::{PlanInputs, change_expressions, literal_text, wrap};
 use datafusion::arrow::datatypes::{DataType, TimeUnit};
 use datafusion::common::config::ConfigOptions;
@@ -12,7 +15,7 @@ use datafusion::common::{ScalarValue, plan_err};
 use datafusion::error::Result;
 use datafusion::functions_nested::expr_fn::array_compact;
 use datafusion::logical_expr::expr::ScalarFunction;
-use datafusion::logical_expr::{Cast, Expr, LogicalPlan, Operator, cast, lit};
+use datafusion::logical_expr::{Cast, Expr, ExprSchemable, LogicalPlan, Operator, cast, lit};
 use datafusion::optimizer::AnalyzerRule;
 
 #[derive(Debug)]
@@ -53,16 +56,43 @@ fn correct(mut expression: Expr, inputs: &PlanInputs) -> Result<Expr> {
         Expr::AggregateFunction(call) if call.params.distinct && call.func.name() == "count" => {
             call.params.args.iter_mut().for_each(without_negative_zero);
         }
+        // PostgreSQL removes duplicates by sorting, and queries rely on that order.
+        Expr::AggregateFunction(call)
+            if matches!(call.func.name(), "array_agg" | "string_agg")
+                && call.params.distinct
+                && call.params.order_by.is_empty() =>
+        {
+            call.params.order_by.push(call.params.args[0].clone().sort(true, false));
+        }
         Expr::WindowFunction(call)
             if matches!(call.fun.name(), "lag" | "lead")
                 && let [value, _, default] = &call.params.args[..]
                 && let Some(ScalarValue::Float64(Some(default))) = default.as_literal()
-                && default.fract() != 0.0
-                && inputs.type_of(value).is_integer() =>
+                && let Some((_, fraction)) = default.to_string().split_once('.')
+                && scale(&inputs.type_of(value))
+                    .is_some_and(|scale| fraction.len() > scale as usize) =>
         {
             return plan_err!(
-                "the default {default} would lose its fraction; cast the column to DOUBLE PRECISION"
+                "the default {default} would lose digits; cast the column to DOUBLE PRECISION"
             );
+        }
+        Expr::WindowFunction(call)
+            if call.fun.name() == "bit_xor"
+                && !call.params.window_frame.start_bound.is_unbounded()
+                && call.params.args[0].nullable(&inputs.schema)? =>
+        {
+            return plan_err!(
+                "bit_xor over a moving frame would take NULL for 0; write coalesce(…, 0)"
+            );
+        }
+        // The optimizer would make 0 of `n # n` also for NULL, and take `-n` for the complement.
+        Expr::BinaryExpr(bits)
+            if matches!(
+                bits.op,
+                Operator::BitwiseAnd | Operator::BitwiseOr | Operator::BitwiseXor
+            ) && bits.right.any_column_refs() =>
+        {
+            wrap(&mut bits.right, opaque);
         }
         // The optimizer would replace the match by `IS NOT NULL`, which is never NULL.
         Expr::BinaryExpr(test)
@@ -120,6 +150,13 @@ fn correct_call(mut call: ScalarFunction, inputs: &PlanInputs) -> Expr {
             {
                 return INTERVAL_SECONDS.call(call.args.pop());
             }
+        }
+        // DataFusion omits a group without a match, so that the later ones move.
+        ("regexp_match", _) => {
+            let planned = inputs.type_of(&Expr::ScalarFunction(call.clone()));
+            let texts =
+                call.args.into_iter().chain([lit("")]).take(3).map(|it| cast(it, DataType::Utf8));
+            return cast(MATCH_GROUPS.call(texts), planned);
         }
         // Today's seconds since 1970 leave a `DOUBLE` only six exact digits after the point.
         ("to_timestamp", [seconds]) if inputs.type_of(seconds).is_floating() => {

@@ -32,7 +32,7 @@ pub(super) fn keep_lossy_cast(expression: Expr, schema: &DFSchema) -> Transforme
 }
 
 /// The digits after the decimal point of an exact number.
-fn scale(number: &DataType) -> Option<i8> {
+pub(super) fn scale(number: &DataType) -> Option<i8> {
     match number {
         DataType::Decimal128(_, scale) | DataType::Decimal256(_, scale) => Some(*scale),
         _ => number.is_integer().then_some(0),

@@ -80,7 +80,9 @@ fn has_only_integers(number: &Expr, inputs: &PlanInputs, steps_left: &mut usize)
                 .all(|it| inputs.type_of(it).is_null() || has_only_integers(it, inputs, steps_left))
         }
         Expr::Column(_) => inputs.origins(number).into_iter().all(|origin| match origin {
-            ColumnOrigin::Stored(kind) => kind.is_integer(),
+            ColumnOrigin::Stored(plan, index) => {
+                plan.schema().field(index).data_type().is_integer()
+            }
             ColumnOrigin::Computed(origin, plan) => {
                 has_only_integers(origin, &PlanInputs::of(plan), steps_left)
             }

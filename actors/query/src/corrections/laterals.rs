@@ -1,11 +1,14 @@
 //! `FROM t, unnest(t.list)` and `FROM t, LATERAL (SELECT t.a + 1)`, which DataFusion cannot run. The right side
-//! reads no table, so its operators can be applied to the rows of the left side.
+//! reads no table, so its operators can be applied to the rows of the left side. The same holds for the
+//! operators above an aggregate without `GROUP BY`.
 
-use super::subqueries::{has_subquery, is_correlated};
+use super::copies::CopyBudget;
+use super::subqueries::{computed_total, has_subquery, is_correlated};
+use crate::plan_inputs::{columns, project};
 use datafusion::common::JoinType;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::error::Result;
-use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder};
+use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, ident, lit, when};
 
 pub(super) fn inline(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let LogicalPlan::Join(join) = &plan else { return Ok(Transformed::no(plan)) };
@@ -17,6 +20,46 @@ pub(super) fn inline(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
         rows = rows.filter(condition.clone())?;
     }
     rows.build().map(Transformed::yes)
+}
+
+pub(super) fn inline_total(
+    plan: LogicalPlan,
+    copies: &mut CopyBudget,
+) -> Result<Transformed<LogicalPlan>> {
+    const HAS_ROW: &str = "?has row?";
+    let LogicalPlan::Join(join) = &plan else { return Ok(Transformed::no(plan)) };
+    let (left, right) = (join.left.schema(), join.right.schema());
+    let table = if let LogicalPlan::SubqueryAlias(alias) = &*join.right {
+        &alias.input
+    } else {
+        &join.right
+    };
+    let row = match (&**table, join.join_type) {
+        (LogicalPlan::Subquery(lateral), JoinType::Inner | JoinType::Left)
+            if join.on.is_empty() =>
+        {
+            computed_total(&lateral.subquery, left, copies)?
+        }
+        _ => None,
+    };
+    let Some(row) = row else { return Ok(Transformed::no(plan)) };
+    let after_left = |values: Vec<Expr>| {
+        let named = values.into_iter().zip(right.iter());
+        columns(left).chain(
+            named.map(|(it, (table, field))| it.alias_qualified(table.cloned(), field.name())),
+        )
+    };
+    let rows = project(
+        LogicalPlan::clone(&join.left),
+        after_left(row.columns).chain([row.exists.alias(HAS_ROW)]),
+    )?;
+    let matches = ident(HAS_ROW).and(join.filter.clone().unwrap_or_else(|| lit(true)));
+    Ok(Transformed::yes(if join.join_type == JoinType::Inner {
+        project(LogicalPlanBuilder::from(rows).filter(matches)?.build()?, columns(&join.schema))?
+    } else {
+        let values = columns(right).map(|it| when(copies.copy(&matches)?, it).end());
+        project(rows, after_left(values.collect::<Result<_>>()?))?
+    }))
 }
 
 fn reads_no_table(mut plan: &LogicalPlan) -> bool {

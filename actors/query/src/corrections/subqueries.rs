@@ -1,14 +1,13 @@
-//! Subqueries that use the outer row. DataFusion turns them into joins, and moves their conditions above operators
-//! whose results depend on them.
+//! Subqueries that aggregate the rows which the outer row chooses.
 
 use super::copies::CopyBudget;
+use datafusion::common::DFSchema;
 use datafusion::common::tree_node::{Transformed, TreeNode};
-use datafusion::common::{DFSchema, plan_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr::SetQuantifier;
 use datafusion::logical_expr::{
     Distinct, Expr, FetchType, Limit, LogicalPlan, LogicalPlanBuilder, Operator, SkipType,
-    Subquery, binary_expr, lit, scalar_subquery,
+    Subquery, binary_expr, lit, scalar_subquery, when,
 };
 use std::sync::Arc;
 
@@ -34,6 +33,12 @@ pub(super) fn correct(
     copies: &mut CopyBudget,
 ) -> Result<Transformed<Expr>> {
     let (subquery, value, is_negated) = match &expression {
+        Expr::ScalarSubquery(query) if query.subquery.schema().fields().len() == 1 => {
+            return Ok(match computed_total(&query.subquery, outer, copies)? {
+                Some(mut row) => Transformed::yes(when(row.exists, row.columns.remove(0)).end()?),
+                None => Transformed::no(expression),
+            });
+        }
         Expr::Exists(test) => (&test.subquery.subquery, None, test.negated),
         Expr::InSubquery(test) => {
             (&test.subquery.subquery, Some((&test.expr, Operator::Eq)), test.negated)
@@ -52,12 +57,6 @@ pub(super) fn correct(
     if !is_correlated(subquery) {
         return Ok(Transformed::no(expression));
     }
-    let has_offset = |plan: &LogicalPlan| matches!(plan, LogicalPlan::Limit(limit) if skips_rows(limit) && is_correlated(plan));
-    if subquery.exists(|plan| Ok(has_offset(plan)))? {
-        return plan_err!(
-            "a subquery that uses the outer row cannot have OFFSET; compare its count(*) instead"
-        );
-    }
     let Some(row) = (RowBuilder { outer, copies }).build(subquery)? else {
         return Ok(Transformed::no(expression));
     };
@@ -71,8 +70,10 @@ pub(super) fn correct(
     Ok(Transformed::yes(if is_negated { !test } else { test }))
 }
 
+/// A lateral subquery within the plan has its own outer row.
 pub(super) fn is_correlated(plan: &LogicalPlan) -> bool {
-    !plan.all_out_ref_exprs().is_empty()
+    !matches!(plan, LogicalPlan::Subquery(_))
+        && (plan.contains_outer_reference() || plan.inputs().into_iter().any(is_correlated))
 }
 
 pub(super) fn skips_rows(limit: &Limit) -> bool {
@@ -80,9 +81,24 @@ pub(super) fn skips_rows(limit: &Limit) -> bool {
 }
 
 /// The only row of a subquery, as expressions of the outer query.
-struct AggregateRow {
-    columns: Vec<Expr>,
-    exists: Expr,
+pub(super) struct AggregateRow {
+    pub(super) columns: Vec<Expr>,
+    pub(super) exists: Expr,
+}
+
+/// `None` unless the plan has more above its aggregate than DataFusion can handle: one projection without the outer row.
+pub(super) fn computed_total(
+    plan: &LogicalPlan,
+    outer: &DFSchema,
+    copies: &mut CopyBudget,
+) -> Result<Option<AggregateRow>> {
+    if is_plain_total(plan) { Ok(None) } else { RowBuilder { outer, copies }.build(plan) }
+}
+
+pub(super) fn is_plain_total(plan: &LogicalPlan) -> bool {
+    let LogicalPlan::Projection(projection) = plan else { return false };
+    matches!(&*projection.input, LogicalPlan::Aggregate(it) if it.group_expr.is_empty())
+        && !plan.contains_outer_reference()
 }
 
 struct RowBuilder<'a> {
@@ -115,7 +131,8 @@ impl RowBuilder<'_> {
                 row.exists = row.exists.and(inline(&filter.predicate)?.is_true())
             }
             LogicalPlan::Limit(limit)
-                if matches!(limit.get_fetch_type()?, FetchType::Literal(None | Some(1..))) => {}
+                if !skips_rows(limit)
+                    && matches!(limit.get_fetch_type()?, FetchType::Literal(None | Some(1..))) => {}
             LogicalPlan::SubqueryAlias(_)
             | LogicalPlan::Sort(_)
             | LogicalPlan::Distinct(Distinct::All(_)) => {}

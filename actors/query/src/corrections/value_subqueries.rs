@@ -1,9 +1,10 @@
 //! Subqueries that DataFusion runs only as aggregates: `EXISTS` and `IN` among the result columns, and the
 //! look-up of one row for each outer row.
 
-use super::subqueries::{is_correlated, skips_rows};
+use super::subqueries::{has_subquery, is_correlated, is_plain_total, skips_rows};
 use crate::functions::builtin::numbers::ONLY_ROW;
-use crate::plan_inputs::PlanInputs;
+use crate::plan_inputs::{PlanInputs, columns, project};
+use datafusion::common::Column;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::error::Result;
 use datafusion::functions_aggregate::expr_fn::{count, first_value};
@@ -77,10 +78,7 @@ fn takes_first_row(plan: &LogicalPlan) -> bool {
 fn as_aggregate(subquery: &LogicalPlan) -> Result<Option<LogicalPlan>> {
     let is_limited = takes_first_row(subquery);
     let mut plan = if is_limited { subquery.inputs()[0] } else { subquery };
-    if !has_one_column(plan)
-        || !is_correlated(plan)
-        || plan.exists(|it| Ok(matches!(it, LogicalPlan::Aggregate(_))))?
-    {
+    if !has_one_column(plan) || !is_correlated(plan) || is_plain_total(plan) {
         return Ok(None);
     }
     let (mut value, mut order) = (Expr::from(plan.schema().qualified_field(0)), Vec::<Sort>::new());
@@ -99,8 +97,26 @@ fn as_aggregate(subquery: &LogicalPlan) -> Result<Option<LogicalPlan>> {
 }
 
 fn aggregate(rows: LogicalPlanBuilder, aggregates: Vec<Expr>, result: Expr) -> Result<LogicalPlan> {
-    let totals = rows.aggregate(Vec::<Expr>::new(), aggregates)?.build()?;
-    let keyed = super::correlation_keys::project(totals)?.data;
-    super::correlation_keys::check(&keyed)?;
-    LogicalPlanBuilder::from(keyed).project([result])?.build()
+    rows.aggregate(Vec::<Expr>::new(), aggregates)?.project([result])?.build()
+}
+
+/// DataFusion refuses a subquery in `ORDER BY` that uses the outer row. So such a key becomes a column.
+pub(super) fn project_sort_keys(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    let LogicalPlan::Sort(sort) = &plan else { return Ok(Transformed::no(plan)) };
+    let LogicalPlan::Projection(select) = &*sort.input else { return Ok(Transformed::no(plan)) };
+    let (mut values, mut keys) = (select.expr.clone(), sort.expr.clone());
+    let is_kept = |column: &Column| select.expr.iter().any(|it| it.try_as_col() == Some(column));
+    for key in keys
+        .iter_mut()
+        .filter(|key| has_subquery(&key.expr) && key.expr.column_refs().into_iter().all(is_kept))
+    {
+        let name = format!("?sort key {}?", values.len());
+        values.push(std::mem::replace(&mut key.expr, ident(&name)).alias(name));
+    }
+    if values.len() == select.expr.len() {
+        return Ok(Transformed::no(plan));
+    }
+    let sorted =
+        LogicalPlanBuilder::from(project(LogicalPlan::clone(&select.input), values)?).sort(keys)?;
+    project(sorted.build()?, columns(plan.schema())).map(Transformed::yes)
 }

@@ -27,7 +27,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use tokio::sync::mpsc;
 
 /// Raise this when the messages of tasks change, or the results of a scan or a function.
-const TASK_VERSION: u32 = 2;
+const TASK_VERSION: u32 = 3;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct RemoteQueryId(NodeNumber, u64);
@@ -100,7 +100,7 @@ impl RemoteQueries {
         } else if running.len() >= engine.settings.running_max {
             return exec_err!("the node works for {} queries already", running.len());
         }
-        let memory = engine.new_memory();
+        let memory = engine.new_remote_memory();
         running.insert(query, Arc::downgrade(&memory));
         Ok(memory)
     }

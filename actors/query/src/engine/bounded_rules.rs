@@ -1,5 +1,5 @@
 //! Wraps optimizer rules, which run without yielding. Those for logical plans stop when the client has left or
-//! its time is over. No rule lets a filter grow without bound.
+//! its time is over. No rule lets a filter grow without bound, or moves it to where it has another result.
 
 use super::optimizer::PhysicalRule;
 use crate::result_stream::Deadline;
@@ -70,10 +70,29 @@ impl OptimizerRule for BoundedRule {
         config: &dyn OptimizerConfig,
     ) -> Result<Transformed<LogicalPlan>> {
         self.client.check()?;
-        if self.name() == FILTER_RULE && inlined_operators(&plan)? > INLINED_OPERATORS_MAX {
+        if self.name() == FILTER_RULE
+            && (must_stay(&plan) || inlined_operators(&plan)? > INLINED_OPERATORS_MAX)
+        {
             return Ok(Transformed::no(plan));
         }
         self.rule.rewrite(plan, config)
+    }
+}
+
+/// DataFusion would move a condition without columns below any operator. But a total has a row even for no
+/// input, and `random()` must choose among the rows of the result.
+fn must_stay(mut plan: &LogicalPlan) -> bool {
+    let mut is_volatile = false;
+    while let LogicalPlan::Filter(filter) = plan {
+        is_volatile |= filter.predicate.is_volatile();
+        plan = &filter.input;
+    }
+    match plan {
+        LogicalPlan::Aggregate(it) => {
+            is_volatile || matches!(it.group_expr[..], [] | [Expr::GroupingSet(_)])
+        }
+        LogicalPlan::Distinct(_) | LogicalPlan::Window(_) | LogicalPlan::Unnest(_) => is_volatile,
+        _ => false,
     }
 }
 

@@ -108,7 +108,7 @@ impl<'a> JoinGraph<'a> {
         let others = join.filter.iter().flat_map(split_conjunction).map(|it| vec![it]);
         for parts in join.on.iter().map(|(one, other)| vec![one, other]).chain(others) {
             let parts = parts.into_iter().map(|part| Some((part, self.used_by(part)?)));
-            let parts: Vec<_> = parts.collect::<Option<_>>()?;
+            let mut parts: Vec<_> = parts.collect::<Option<_>>()?;
             let tables = parts.iter().fold(0, |all, (_, tables)| all | tables);
             if tables.count_ones() < 2 {
                 return None;
@@ -118,6 +118,11 @@ impl<'a> JoinGraph<'a> {
             // A computation can fail at a row that the written order would have removed.
             let tables =
                 if parts.iter().any(|(part, _)| may_fail(part)) { left | right } else { tables };
+            for (_, used) in
+                parts.iter_mut().filter(|(part, used)| may_fail(part) && *used != right)
+            {
+                *used |= left;
+            }
             self.conditions.push(JoinCondition { parts, tables, values });
         }
         self.written.push([left, right]);

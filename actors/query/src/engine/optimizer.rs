@@ -11,6 +11,7 @@
 //! the rule a plan in which filters return all columns, with a separate projection above them.
 
 use super::bounded_rules::BoundedFilterPushdown;
+use super::derived_properties::HideProperties;
 use datafusion::common::Statistics;
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
@@ -48,7 +49,8 @@ pub(super) fn physical_rules() -> Vec<PhysicalRule> {
             _ => rule,
         }
     };
-    PhysicalOptimizer::new().rules.into_iter().map(guarded).collect()
+    let first: PhysicalRule = Arc::new(HideProperties);
+    [first].into_iter().chain(PhysicalOptimizer::new().rules.into_iter().map(guarded)).collect()
 }
 
 /// Applies a rule to each part of a plan between limits.

@@ -9,6 +9,7 @@ use crate::catalog::QuerySnapshot;
 use crate::distribution::TaskPlacement;
 use crate::errors::ErrorTranslator;
 use crate::functions::StrictTimestamp;
+use crate::join_keys::JoinKeys;
 use crate::parsing::{SqlDialect, parse};
 use crate::table::scanned_partitions;
 use crate::{
@@ -93,6 +94,7 @@ pub(super) async fn plan(
         unknown_table::with_suggestion(failed(error), state.catalog_list().as_ref())
     })?;
     read_only::check_plan(&logical)?;
+    expansion::check_plan(&logical).map_err(failed)?;
     let logical = match connection {
         Some(_) => postgres::warn_of_plan(logical, state, warnings).map_err(failed)?,
         None => logical,
@@ -114,6 +116,7 @@ pub(super) async fn plan(
         .optimize(&logical)
         .and_then(|plan| windows::stop_with(client, plan))
         .map_err(failed)?;
+    expansion::check_optimized(&optimized).map_err(failed)?;
     let partitions = scanned_partitions(&optimized).map_err(failed)?;
     session.snapshot.fix(partitions, shared_snapshot.as_ref(), inner.settings.time_max).await;
     let plan = physical_plan(state, optimized).await.map_err(failed)?;
@@ -132,6 +135,7 @@ async fn physical_plan(
 ) -> Result<Arc<dyn ExecutionPlan>> {
     let planner = Arc::clone(state.query_planner());
     optimized = join_order::improve(optimized)?;
+    state.config_mut().set_extension(Arc::new(JoinKeys::of(&optimized)?));
     // A plan that spills has no memory to spare.
     if !state.runtime_env().disk_manager.tmp_files_enabled() {
         optimized = text_views::apply(optimized)?;

@@ -3,6 +3,7 @@
 
 use super::admission::{QueryAdmission, QueryPermit};
 use super::bounded_rules::QueryClient;
+use super::idle_queries::{IdleQueries, released};
 use super::planning::{PlannedQuery, QueryExecution, plan};
 use super::threads::QueryThreads;
 use super::{EngineContext, QueryRequest, spilling};
@@ -13,11 +14,12 @@ use crate::result_stream::{Deadline, ResultStream};
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::{DataType, SchemaRef};
 use datafusion::error::Result;
+use datafusion::execution::memory_pool::MemoryPool;
 use datafusion::physical_plan::execute_stream;
 use futures::TryStreamExt;
 use pyralog_model::{ApiError, ErrorCode};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
@@ -108,38 +110,51 @@ async fn send_results(
     if schema.send(Arc::clone(&columns)).is_err() {
         return Ok(QueryEnd::Abandoned);
     }
-    let Some(execution) = execution else { return Ok(QueryEnd::Complete) };
+    let Some(mut execution) = execution else { return Ok(QueryEnd::Complete) };
     let failed = |error| ErrorTranslator::running(&inner.settings).to_api_error(&error);
-    let memory = Arc::downgrade(execution.context.memory_pool());
-    let first = Arc::clone(&execution.plan);
     let mut out = RowSender {
         admission: &inner.admission,
+        idle: &inner.idle,
         user: request.options.caller.limited_user(),
         permit: Some(permit),
         warnings: &warnings,
         batches,
         has_sent: false,
     };
-    let folder = match (out.send_all(execution).await, &inner.spill_folder) {
-        (Err(error), Some(folder)) if !out.has_sent && spilling::may_help(&first, &error) => folder,
-        (result, _) => return result.map_err(failed),
-    };
-
-    // The tasks of the first plan release their memory when they next yield.
-    drop(first);
-    while memory.upgrade().is_some_and(|memory| memory.reserved() > 0) {
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
-    warnings.drain();
-    inner.counters.spilled.fetch_add(1, Ordering::Relaxed);
-    let files = folder.files(&inner.sources.shen).await.map_err(failed)?;
-    let second = plan(inner, request, &client, &warnings, Some(files)).await?;
-    match second.execution.filter(|_| column_types(&second.columns).eq(column_types(&columns))) {
-        Some(second) => out.send_all(second).await.map_err(failed),
-        None => Err(ApiError::new(
-            ErrorCode::Unavailable,
-            "the columns of a log changed during the query; run it again",
-        )),
+    let mut spill_folder = inner.spill_folder.as_ref();
+    loop {
+        let (memory, can_spill) =
+            (Arc::downgrade(execution.context.memory_pool()), spilling::may_help(&execution.plan));
+        let error = match out.send_all(execution).await.map_err(failed) {
+            Err(error) if error.code == ErrorCode::QueryOutOfMemory && out.permit.is_some() => {
+                error
+            }
+            result => return result,
+        };
+        released(&memory).await;
+        let others_max = inner
+            .settings
+            .memory_bytes_max
+            .saturating_sub(inner.settings.memory_bytes_per_query_max);
+        let has_room = inner.idle.make_room(&*inner.memory, others_max).await;
+        let files = match spill_folder.take_if(|_| can_spill && !has_room) {
+            _ if out.has_sent => return Err(error),
+            Some(folder) => {
+                inner.counters.spilled.fetch_add(1, Ordering::Relaxed);
+                Some(folder.files(&inner.sources.shen).await.map_err(failed)?)
+            }
+            None if has_room => None,
+            None => return Err(error),
+        };
+        warnings.drain();
+        let next = plan(inner, request, &client, &warnings, files).await?;
+        let is_same = column_types(&next.columns).eq(column_types(&columns));
+        execution = next.execution.filter(|_| is_same).ok_or_else(|| {
+            ApiError::new(
+                ErrorCode::Unavailable,
+                "the columns of a log changed during the query; run it again",
+            )
+        })?;
     }
 }
 
@@ -149,6 +164,7 @@ fn column_types(columns: &SchemaRef) -> impl Iterator<Item = &DataType> {
 
 struct RowSender<'a> {
     admission: &'a QueryAdmission,
+    idle: &'a IdleQueries,
     user: Option<&'a str>,
     /// `None` while the query is idle.
     permit: Option<QueryPermit>,
@@ -160,6 +176,7 @@ struct RowSender<'a> {
 impl RowSender<'_> {
     async fn send_all(&mut self, execution: QueryExecution) -> Result<QueryEnd> {
         let QueryExecution { plan, context, snapshot } = execution;
+        let memory = Arc::downgrade(context.memory_pool());
         let mut rows = execute_stream(plan, context)?;
         loop {
             let batch = rows.try_next().await?;
@@ -170,26 +187,30 @@ impl RowSender<'_> {
             snapshot.check(self.warnings).await.map_err(external)?;
             let Some(batch) = batch else { return Ok(QueryEnd::Complete) };
             self.has_sent = true;
-            if !self.send(batch).await {
+            if !self.send(batch, &memory).await? {
                 return Ok(QueryEnd::Abandoned);
             }
         }
     }
 
     /// Returns false if the client has left.
-    async fn send(&mut self, batch: RecordBatch) -> bool {
+    async fn send(&mut self, batch: RecordBatch, memory: &Weak<dyn MemoryPool>) -> Result<bool> {
         if let Ok(slot) = tokio::time::timeout(IDLE_AFTER, self.batches.reserve()).await {
-            return slot.map(|slot| slot.send(batch)).is_ok();
+            return Ok(slot.map(|slot| slot.send(batch)).is_ok());
         }
         let columns = batch.columns().iter();
         let bytes: usize = columns.flat_map(|it| it.to_data().get_slice_memory_size()).sum();
         let idle = self.admission.admit_idle(bytes * (BATCHES_AHEAD + 1));
         self.permit.take_if(|_| idle.is_some());
-        let is_sent = self.batches.send(batch).await.is_ok();
+        let is_sent = tokio::select! {
+            biased;
+            error = self.idle.eviction(Weak::clone(memory)) => return Err(external(error)),
+            sent = self.batches.send(batch) => sent.is_ok(),
+        };
         if is_sent && self.permit.is_none() {
             self.permit = self.admission.resume(self.user).await;
         }
-        is_sent
+        Ok(is_sent)
     }
 }
 

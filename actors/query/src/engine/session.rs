@@ -2,9 +2,10 @@
 
 use super::bounded_rules::{QueryClient, logical_rules};
 use super::memory::QueryMemory;
+use super::planned_tables::CheckedTables;
 use super::{EngineContext, QuerySources, optimizer, spilling};
 use crate::catalog::{CATALOG, LOGS, QueryCatalog, QuerySnapshot, SingleCatalogList};
-use crate::corrections::{CoercedCorrections, DateArithmetic};
+use crate::corrections::{CoercedCorrections, DateArithmetic, PrepareCorrelations};
 use crate::distribution::{FormStages, TaskPlacement};
 use crate::everyday::EverydayOperators;
 use crate::functions::{self, FunctionMemory, SubstringPlanner, ZonedTypePlanner};
@@ -34,6 +35,11 @@ impl EngineContext {
         Arc::new(self.query_memory())
     }
 
+    /// The same for the tasks of another node's query.
+    pub(crate) fn new_remote_memory(&self) -> Arc<dyn MemoryPool> {
+        Arc::new(QueryMemory::new(Arc::clone(&self.remote_memory), &self.settings, Arc::default()))
+    }
+
     /// A session with the current logs. With `spill_files`, it makes the second plan of `spilling`.
     pub(super) fn new_session(
         self: &Arc<Self>,
@@ -57,6 +63,7 @@ impl EngineContext {
         };
         let mut session = builder
             .with_optimizer_rules(logical_rules(client))
+            .with_relation_planners(vec![Arc::<CheckedTables>::default()])
             .with_catalog_list(Arc::new(SingleCatalogList(catalog)))
             .build();
         // The system tables find the caller there.
@@ -70,6 +77,7 @@ impl EngineContext {
         }
         session.add_analyzer_rule(Arc::new(CoercedCorrections));
         let function_memory = functions::guard(&mut session);
+        session.add_analyzer_rule(Arc::new(PrepareCorrelations));
         if let Some(programs) = &self.sources.programs {
             let mut allowed = programs.functions();
             allowed.retain(|function| {
@@ -136,6 +144,8 @@ pub(super) fn template(settings: &QuerySettings, sources: &QuerySources) -> Sess
     // No scan uses these filters, and a join would wait for the tasks that run on other nodes.
     config.options_mut().optimizer.enable_join_dynamic_filter_pushdown = false;
     config.options_mut().optimizer.enable_aggregate_dynamic_filter_pushdown = false;
+    // `corrections` removes the sorts that nothing depends on.
+    config.options_mut().sql_parser.enable_subquery_sort_elimination = false;
     let mut state = SessionStateBuilder::new()
         .with_config(config)
         .with_expr_planners(vec![

@@ -4,7 +4,6 @@
 //! little memory to merge their files. So a query that runs out of memory gets a second plan.
 
 use crate::QuerySettings;
-use datafusion::common::DataFusionError;
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::TreeNode;
 use datafusion::error::Result;
@@ -74,13 +73,12 @@ impl SpillFolder {
     }
 }
 
-/// True if a second plan may avoid the error.
-pub(super) fn may_help(plan: &Arc<dyn ExecutionPlan>, error: &DataFusionError) -> bool {
+/// True if a second plan may need less memory.
+pub(super) fn may_help(plan: &Arc<dyn ExecutionPlan>) -> bool {
     let can_spill = |plan: &Arc<dyn ExecutionPlan>| {
         Ok(plan.is::<SortExec>() || plan.is::<AggregateExec>() || plan.is::<HashJoinExec>())
     };
-    matches!(error.find_root(), DataFusionError::ResourcesExhausted(_))
-        && plan.exists(can_spill).unwrap_or(false)
+    plan.exists(can_spill).unwrap_or(false)
 }
 
 /// Sets the options of the second plan.

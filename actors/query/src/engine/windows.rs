@@ -2,6 +2,9 @@
 //!
 //! One step of a window computes an aggregate for thousands of rows without yielding. With a function such as
 //! `median`, which looks at its whole frame each time, that can take many minutes.
+//!
+//! The wrapper also hides that `min`, `max` and `count` are monotonic. DataFusion would omit a sort by their results,
+//! although NULL comes first in them, and a moving frame can shrink.
 
 use super::bounded_rules::QueryClient;
 use datafusion::arrow::array::ArrayRef;
@@ -17,14 +20,10 @@ use datafusion::logical_expr::{
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-/// They take constant time for a row, and DataFusion has faster plans for some of them.
-const QUICK_FUNCTIONS: [&str; 5] = ["avg", "count", "max", "min", "sum"];
-
 pub(super) fn stop_with(client: &QueryClient, plan: LogicalPlan) -> Result<LogicalPlan> {
     let wrap = |mut part: Expr| {
         if let Expr::WindowFunction(call) = &mut part
             && let WindowFunctionDefinition::AggregateUDF(function) = &mut call.fun
-            && (call.params.distinct || !QUICK_FUNCTIONS.contains(&function.name()))
         {
             let wrapped = Stoppable { inner: Arc::clone(function), client: client.clone() };
             *function = Arc::new(wrapped.into());

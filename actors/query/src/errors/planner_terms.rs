@@ -5,15 +5,18 @@ use regex::{Captures, Regex};
 use std::sync::LazyLock;
 
 const SUBQUERY: &str = "a subquery in this place or of this form; one that uses the outer row should \
-                        compare it with = in its WHERE, and have no LIMIT. Otherwise write a join or a window function";
+                        compare it with = in its WHERE. Otherwise write a join or a window function";
 
 /// Each pattern with its replacement, in the order in which they are applied.
-const REPLACEMENTS: [(&str, &str); 15] = [
+const REPLACEMENTS: [(&str, &str); 24] = [
     (
         r"Physical plan does not support logical expression (\w*Subquery|Exists|Outer|SetComparison).*",
         SUBQUERY,
     ),
-    (r"Unsupported logical plan: .*|Invalid \(non-executable\) plan.*", SUBQUERY),
+    (
+        r"Unsupported logical plan: .*|Invalid \(non-executable\) plan.*|[\w/ ]+ subquery can only be used in.*",
+        SUBQUERY,
+    ),
     (
         r"Physical plan does not support logical expression .*",
         "an aggregate, a window function or a star in this place",
@@ -28,6 +31,33 @@ const REPLACEMENTS: [(&str, &str); 15] = [
         r"\.* No function matches the given name.*|\. Candidate functions.*| to the signature .*| \(DataType: .*?\)+",
         "",
     ),
+    (
+        r"Argument #\d must be .*, got .*|Arguments must be literals",
+        "generate_series and range in FROM take constant integers or times; otherwise write SELECT unnest(generate_series(…))",
+    ),
+    (
+        r"Aggregate can not be used as a sliding accumulator.*",
+        "this aggregate over a moving frame; begin the frame at UNBOUNDED PRECEDING, or use min, max or sum",
+    ),
+    (
+        r"Cast error: Overflow converting (.*?) to Nanosecond.*",
+        "TIMESTAMP covers only the years 1678 to 2261; write '$1'::TIMESTAMP(6)",
+    ),
+    (
+        r"Unsupported Value '\w+Literal.*",
+        "a constant with this prefix is not supported; write a plain text or number",
+    ),
+    (
+        r"Unsupported Interval Expression with.*",
+        "a precision or TO after an interval; write the units in its text, as in '1 minute 30 seconds'",
+    ),
+    (r"Unsupported CAST from Struct.*", "a cast of a row; use to_json, or cast its fields"),
+    (r"Unsupported Subquery plan|Physical plan does not support undecorrelated.*", SUBQUERY),
+    (
+        r"Plan: \[.*does not satisfy.*",
+        "the planner has found no valid plan; remove constant columns from ORDER BY and PARTITION BY",
+    ),
+    (r"\bBoolean\((\w+)\)", "$1"),
     (r"While expanding wildcard, ", ""),
     (r"Fail to find the coerced type.*", "the arguments have no common type; cast them to one"),
     (
@@ -49,7 +79,7 @@ pub(super) fn in_sql_terms(message: &str) -> String {
     fn compile(pattern: &str) -> Regex {
         Regex::new(pattern).expect("the pattern is fixed")
     }
-    static PATTERNS: LazyLock<[(Regex, &str); 15]> =
+    static PATTERNS: LazyLock<[(Regex, &str); REPLACEMENTS.len()]> =
         LazyLock::new(|| REPLACEMENTS.map(|(pattern, new)| (compile(pattern), new)));
     static TYPES: LazyLock<Regex> = LazyLock::new(|| compile(ARROW_TYPE));
     let message = PATTERNS.iter().fold(message.to_owned(), |text, (pattern, new)| {

@@ -1,5 +1,6 @@
 //! Replaces calls of functions in the syntax tree.
 
+use super::json_builders;
 use super::operators::DEFAULT_VALUE;
 use crate::syntax::{
     self, binary, constant_text, expression, normalized, plain_arguments, short_name, take,
@@ -19,12 +20,25 @@ pub(super) fn replacement(call: &mut Function) -> Option<Expr> {
     if let Some(other) = other_name(&name) {
         call.name = vec![Ident::new(other)].into();
         return None;
+    } else if let Some(json) = json_builders::replacement(&name, call) {
+        return Some(json);
     } else if call.over.is_some() {
         return None;
     } else if matches!(&*name, "percentile_cont" | "quantile_cont" | "percentile_disc" | "mode") {
         return ordered_set(&name, call);
     }
-    let FunctionArguments::List(list) = &mut call.args else { return None };
+    let list = match (&*name, &mut call.args) {
+        (_, FunctionArguments::List(list)) => list,
+        ("array", FunctionArguments::Subquery(rows)) => {
+            let items = r#"(SELECT array_agg("?item?") FROM (SELECT 1) "?rows?" ("?item?"))"#;
+            let items = syntax::with_rows(expression(items, []), rows);
+            return Some(expression("coalesce($1, ARRAY[])", [items]));
+        }
+        ("localtimestamp", FunctionArguments::None) => {
+            return Some(expression("CAST(now() AS TIMESTAMP)", []));
+        }
+        _ => return None,
+    };
     if name == "make_interval" {
         return make_interval(&list.args);
     }
@@ -34,6 +48,11 @@ pub(super) fn replacement(call: &mut Function) -> Option<Expr> {
     let template = match (&*name, arguments.len()) {
         ("mod", 2) => "($1 % $1)",
         ("div", 2) => "trunc(CAST($1 AS DECIMAL(32, 10)) / $1)",
+        ("regexp_substr", 2) => "array_element(regexp_match($1, '(' || $1 || ')'), 1)",
+        ("num_nulls" | "num_nonnulls", count @ 1..=100) => {
+            let not = if name == "num_nulls" { "" } else { "NOT" };
+            &format!("(0{})", format!(" + CAST($1 IS {not} NULL AS INT)").repeat(count))
+        }
         ("age", 1) => "age(current_date, $1)",
         ("make_timestamp", 6) => {
             "(CAST(make_date($1, $1, $1) AS TIMESTAMP(6)) + (make_time($1, $1, 0) - make_time(0, 0, 0)) + $1 * INTERVAL '1 second')"
@@ -67,7 +86,9 @@ pub(super) fn replacement(call: &mut Function) -> Option<Expr> {
             });
         }
         ("coalesce", 2..)
-            if last.is_some_and(|text| text.starts_with(|c: char| c.is_ascii_digit())) =>
+            if last.is_some_and(|text| {
+                text == "{}" || text.starts_with(|c: char| c.is_ascii_digit())
+            }) =>
         {
             let default = arguments.pop().map(take)?;
             let others = syntax::call("coalesce", arguments.into_iter().map(take).collect());
@@ -112,10 +133,12 @@ pub(super) fn table_replacement(factor: &mut TableFactor) -> Option<TableFactor>
 
 fn other_name(function: &str) -> Option<&'static str> {
     Some(match function {
+        "array_to_json" | "row_to_json" | "to_jsonb" => "to_json",
         "ceiling" => "ceil",
         "every" => "bool_and",
         "json_array_length" | "jsonb_array_length" => "json_length",
         "sign" => "signum",
+        "statement_timestamp" => "now",
         "variance" => "var_samp",
         _ => return None,
     })

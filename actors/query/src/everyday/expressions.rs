@@ -5,8 +5,7 @@ use crate::array_items;
 use crate::functions::builtin::interval_text::with_units;
 use crate::syntax::{self, binary, call, constant_text, expression, take};
 use datafusion::sql::sqlparser::ast::{
-    BinaryOperator, CharacterLength, DataType, Expr, Interval, SetExpr, TableFactor, UnaryOperator,
-    Value,
+    BinaryOperator, CharacterLength, DataType, Expr, Interval, UnaryOperator, Value,
 };
 
 /// The most items of an array that is written as a text.
@@ -54,6 +53,23 @@ pub(super) fn replacement(
         Expr::Like { any: true, .. } | Expr::ILike { any: true, .. } => {
             Some(like_any(place, copies)?)
         }
+        // Hibernate writes an empty escape.
+        Expr::Like { pattern, escape_char, .. } | Expr::ILike { pattern, escape_char, .. } => {
+            if escape_char
+                .take_if(|it| it.value == Value::SingleQuotedString(String::new()))
+                .is_some()
+            {
+                **pattern = expression(r"replace($1, '\', '\\')", [take(pattern)]);
+            }
+            None
+        }
+        Expr::TypedString(time)
+            if matches!(time.data_type, DataType::Timestamp(..) | DataType::Date)
+                && time.value.to_string() == "'epoch'" =>
+        {
+            time.value.value = Value::SingleQuotedString("1970-01-01".to_owned());
+            None
+        }
         Expr::Substring {
             expr,
             substring_from: Some(pattern),
@@ -64,6 +80,7 @@ pub(super) fn replacement(
             Some(expression("array_element(regexp_match($1, $1), 1)", [take(expr), take(pattern)]))
         }
         Expr::AnyOp { .. } | Expr::AllOp { .. } => quantified(place, copies)?,
+        Expr::BinaryOp { left, op: BinaryOperator::Overlaps, right } => Some(overlaps(left, right)),
         Expr::BinaryOp { left, op, right } => operator(left, op, right),
         _ => None,
     })
@@ -79,6 +96,14 @@ fn operator(left: &mut Expr, operator: &BinaryOperator, right: &mut Expr) -> Opt
     };
     let items = items_of_text(right).filter(|_| *operator != BinaryOperator::Question);
     Some(expression(template, [take(left), items.map_or_else(|| take(right), syntax::array)]))
+}
+
+fn overlaps(left: &mut Expr, right: &mut Expr) -> Expr {
+    let bounds = |period: &mut Expr| match period {
+        Expr::Tuple(fields) => call("struct", std::mem::take(fields)),
+        other => take(other),
+    };
+    call("overlaps", vec![bounds(left), bounds(right)])
 }
 
 /// `ANY` and `ALL`, of a subquery or an array.
@@ -130,14 +155,7 @@ pub(super) fn replace_row_memberships(condition: &mut Expr) {
             let template = format!(
                 r#"EXISTS (SELECT 1 FROM (SELECT 1) "in rows" ({columns}) WHERE {tests} = $1)"#
             );
-            let mut exists = expression(&template, std::mem::take(fields));
-            if let Expr::Exists { subquery, .. } = &mut exists
-                && let SetExpr::Select(select) = &mut *subquery.body
-                && let TableFactor::Derived { subquery, .. } = &mut select.from[0].relation
-            {
-                std::mem::swap(subquery, rows);
-            }
-            *condition = exists;
+            *condition = syntax::with_rows(expression(&template, std::mem::take(fields)), rows);
         }
         _ => {}
     }

@@ -2,11 +2,15 @@
 
 use crate::functions::builtin::documents::JSON_CONTAINS;
 use crate::functions::builtin::intervals::{DIVIDE_INTERVAL, INTERVAL, MULTIPLY_INTERVAL, is_span};
+use crate::plan_inputs::literal_text;
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::DFSchema;
 use datafusion::error::Result;
-use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawBinaryExpr};
-use datafusion::logical_expr::{Expr, ExprSchemable, cast};
+use datafusion::functions_nested::expr_fn::{array_element, make_array};
+use datafusion::logical_expr::planner::{
+    ExprPlanner, PlannerResult, RawBinaryExpr, RawFieldAccessExpr,
+};
+use datafusion::logical_expr::{Expr, ExprSchemable, GetFieldAccess, cast};
 use datafusion::sql::sqlparser::ast::BinaryOperator;
 
 /// Stands between a call of `coalesce` and a text that is its last argument. Only the planner of an
@@ -17,6 +21,22 @@ pub(super) const DEFAULT_VALUE: &str = "default value";
 pub(crate) struct EverydayOperators;
 
 impl ExprPlanner for EverydayOperators {
+    /// DataFusion would ignore the `DISTINCT` of `(array_agg(DISTINCT n))[2]`.
+    fn plan_field_access(
+        &self,
+        access: RawFieldAccessExpr,
+        _: &DFSchema,
+    ) -> Result<PlannerResult<RawFieldAccessExpr>> {
+        let is_distinct =
+            matches!(&access.expr, Expr::AggregateFunction(call) if call.params.distinct);
+        Ok(match access.field_access {
+            GetFieldAccess::ListIndex { key } if is_distinct => {
+                PlannerResult::Planned(array_element(access.expr, *key))
+            }
+            _ => PlannerResult::Original(access),
+        })
+    }
+
     fn plan_binary_op(
         &self,
         operation: RawBinaryExpr,
@@ -61,9 +81,12 @@ impl ExprPlanner for EverydayOperators {
                 _ => {}
             },
             Custom(name) if name == DEFAULT_VALUE => {
-                let wanted = Some(kind(&left)).filter(DataType::is_temporal);
+                let wanted = Some(kind(&left)).filter(|it| {
+                    it.is_temporal() || it.is_list() && literal_text(&right) == Some("{}")
+                });
                 if let Expr::ScalarFunction(call) = &mut left {
                     call.args.push(match wanted {
+                        Some(list) if list.is_list() => make_array(Vec::new()),
                         Some(wanted) => {
                             cast(right, if is_span(&wanted) { INTERVAL } else { wanted })
                         }

@@ -4,10 +4,13 @@
 pub(crate) mod documents;
 pub(crate) mod interval_text;
 pub(crate) mod intervals;
+pub(crate) mod json_output;
 mod lists;
 mod number_patterns;
 pub(crate) mod numbers;
+mod periods;
 pub(crate) mod ranks;
+pub(crate) mod regexes;
 mod texts;
 mod time_patterns;
 pub(crate) mod times;
@@ -50,9 +53,12 @@ pub(super) fn all() -> impl Iterator<Item = Arc<ScalarUDF>> {
     [
         documents::ALL,
         intervals::ALL,
+        json_output::ALL,
         lists::ALL,
         numbers::ALL,
+        periods::ALL,
         ranks::ALL,
+        regexes::ALL,
         texts::ALL,
         time_patterns::ALL,
         times::ALL,

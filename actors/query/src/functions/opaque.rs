@@ -1,10 +1,11 @@
-//! A function that returns its argument. It hides an expression from optimizer rules that would change its result.
+//! A function that returns its first argument, or else NULL. It hides an expression from optimizer rules that would change its result.
 
-use datafusion::arrow::datatypes::{DataType, FieldRef};
+use datafusion::arrow::datatypes::{DataType, Field, FieldRef};
+use datafusion::common::ScalarValue;
 use datafusion::error::Result;
 use datafusion::logical_expr::{
     ColumnarValue, Expr, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
-    Volatility,
+    TypeSignature, Volatility,
 };
 use std::sync::Arc;
 
@@ -13,11 +14,14 @@ pub(crate) fn opaque(expression: Expr) -> Expr {
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
-pub(super) struct Opaque(Signature);
+pub(crate) struct Opaque(Signature);
 
 impl Opaque {
-    pub(super) fn new() -> Opaque {
-        Opaque(Signature::any(1, Volatility::Immutable))
+    pub(crate) fn new() -> Opaque {
+        Opaque(Signature::one_of(
+            vec![TypeSignature::Nullary, TypeSignature::VariadicAny],
+            Volatility::Immutable,
+        ))
     }
 }
 
@@ -31,14 +35,20 @@ impl ScalarUDFImpl for Opaque {
     }
 
     fn return_type(&self, types: &[DataType]) -> Result<DataType> {
-        Ok(types[0].clone())
+        Ok(types.first().cloned().unwrap_or(DataType::Null))
     }
 
     fn return_field_from_args(&self, call: ReturnFieldArgs<'_>) -> Result<FieldRef> {
-        Ok(Arc::clone(&call.arg_fields[0]))
+        Ok(call
+            .arg_fields
+            .first()
+            .cloned()
+            .unwrap_or_else(|| Arc::new(Field::new("", DataType::Null, true))))
     }
 
-    fn invoke_with_args(&self, mut call: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        call.args.remove(0).into_array(call.number_rows).map(ColumnarValue::Array)
+    fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        let first =
+            call.args.into_iter().next().unwrap_or(ColumnarValue::Scalar(ScalarValue::Null));
+        first.into_array(call.number_rows).map(ColumnarValue::Array)
     }
 }

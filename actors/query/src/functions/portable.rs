@@ -2,13 +2,13 @@
 
 use super::ALL_TRUE;
 use super::arithmetic::{CheckedArithmetic, Operation};
-use super::builtin::numbers::WARN_OF_ZERO;
 use super::function_memory::FunctionMemory;
 use super::guarded::GuardedFunction;
 use super::opaque::Opaque;
 use super::substring::Substring;
 use super::text::Concatenation;
 use super::time_zones::LocalTimeInZone;
+use super::value_checks;
 use datafusion::common::not_impl_err;
 use datafusion::error::Result;
 use datafusion::execution::{FunctionRegistry, TaskContext};
@@ -33,9 +33,10 @@ pub(crate) fn to_portable(function: &ScalarUDF, common: &TaskContext) -> Result<
     let function = GuardedFunction::unwrap(function);
     let (name, inner) = (function.name(), function.inner());
     // Each query has its own functions that collect warnings.
+    let warns = name == "json_text" || value_checks::ALL.iter().any(|it| it.name == name);
     let is_registered =
         common.udf(name).is_ok_and(|registered| GuardedFunction::unwrap(&registered) == function)
-            || (matches!(name, "json_text" | WARN_OF_ZERO) && inner.is::<SimpleScalarUDF>());
+            || (warns && inner.is::<SimpleScalarUDF>());
     if let Some(arithmetic) = inner.downcast_ref::<CheckedArithmetic>() {
         Ok(arithmetic.to_portable())
     } else if let Some(conversion) = inner.downcast_ref::<LocalTimeInZone>() {

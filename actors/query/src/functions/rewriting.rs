@@ -13,7 +13,7 @@ use crate::sql_types;
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TreeNode};
-use datafusion::common::{DFSchema, DataFusionError};
+use datafusion::common::{DFSchema, DataFusionError, plan_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr::{Cast, ScalarFunction};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
@@ -26,7 +26,8 @@ use datafusion::scalar::ScalarValue;
 use std::sync::{Arc, LazyLock};
 
 /// The largest width of a fixed-size type.
-const WIDTH_MAX: i32 = 64 << 10;
+const WIDTH_MAX: u64 = 64 << 10;
+const FIELDS_MAX: usize = 2_000;
 
 /// The rule for one query. It must run after the types of all expressions are settled.
 #[derive(Debug)]
@@ -194,22 +195,34 @@ fn check_literal(value: &ScalarValue) -> Result<()> {
 }
 
 /// Refuses types whose values are always large, even NULL.
-pub(super) fn check_width(data_type: &DataType) -> Result<()> {
-    match data_type {
-        DataType::FixedSizeBinary(width) | DataType::FixedSizeList(_, width)
-            if *width > WIDTH_MAX =>
-        {
-            let message = format!("a type has a width of {width}; the limit is {WIDTH_MAX}");
-            Err(DataFusionError::Plan(message))
+pub(crate) fn check_width(data_type: &DataType) -> Result<()> {
+    let (mut pending, mut fields, mut width) = (vec![(data_type, 1_u64)], 0, 0_u64);
+    while let Some((kind, copies)) = pending.pop() {
+        let times = |count: &i32| copies.saturating_mul(count.unsigned_abs().max(1).into());
+        match kind {
+            DataType::FixedSizeList(item, items) => pending.push((item.data_type(), times(items))),
+            DataType::List(item)
+            | DataType::LargeList(item)
+            | DataType::ListView(item)
+            | DataType::LargeListView(item)
+            | DataType::Map(item, _)
+            | DataType::RunEndEncoded(_, item) => pending.push((item.data_type(), copies)),
+            DataType::Dictionary(_, item) => pending.push((item, copies)),
+            DataType::Struct(all) => pending.extend(all.iter().map(|it| (it.data_type(), copies))),
+            DataType::Union(all, _) => {
+                pending.extend(all.iter().map(|(_, it)| (it.data_type(), copies)))
+            }
+            DataType::FixedSizeBinary(bytes) => width = width.saturating_add(times(bytes)),
+            _ => width = width.saturating_add(copies),
         }
-        DataType::FixedSizeList(item, _) | DataType::List(item) | DataType::LargeList(item) => {
-            check_width(item.data_type())
+        fields += 1;
+        if width > WIDTH_MAX {
+            return plan_err!("a type has a width of {width}; the limit is {WIDTH_MAX}");
+        } else if fields > FIELDS_MAX {
+            return plan_err!("a type has more than {FIELDS_MAX} nested fields");
         }
-        DataType::Struct(fields) => {
-            fields.iter().try_for_each(|field| check_width(field.data_type()))
-        }
-        _ => Ok(()),
     }
+    Ok(())
 }
 
 /// Refuses aggregates for which each row would hold all rows before it.

@@ -144,9 +144,8 @@ impl OriginSearch {
             }
             "min" | "max" | "first_value" | "last_value" | "nth_value" | "lag" | "lead"
             | "coalesce" | "greatest" | "least" | "nullif" | "nvl" | "array_agg" | "make_array"
-            | "array_element" | "generate_series" | "range" | "round_time" => {
-                arguments.iter().any(|it| self.is_instant(it, inputs))
-            }
+            | "array_element" | "generate_series" | "range" | "round_time" | "only_row"
+            | "opaque" => arguments.iter().any(|it| self.is_instant(it, inputs)),
             _ if function.starts_with("to_timestamp") => arguments.first().is_some_and(|first| {
                 let kind = first.get_type(&logical_expr::utils::merge_schema(inputs));
                 kind.is_ok_and(|kind| kind.is_numeric()) || self.is_instant(first, inputs)

@@ -22,6 +22,9 @@ pub(super) const RESERVED: &str = "all and any array as asc between both case ca
     left like limit natural not null offset on only or order outer primary references right select some table
     then time timestamp to top true union unique user using values when where window with";
 
+pub(super) const SIZE_FUNCTIONS: [&str; 4] =
+    ["pg_table_size", "pg_relation_size", "pg_total_relation_size", "pg_database_size"];
+
 /// Registers the functions that depend on rows.
 pub(crate) fn register(state: &mut SessionState, snapshot: &Arc<QuerySnapshot>) {
     let _ = state.register_udf(table_privilege(Arc::clone(snapshot)));
@@ -159,9 +162,7 @@ fn template(function: &str) -> Option<&'static str> {
         "pg_get_userbyid" => "'pyralog'",
         "pg_encoding_to_char" => "'UTF8'",
         "array_upper" => "nullif(CAST(array_length($1, $1) AS BIGINT), 0)",
-        "pg_table_size" | "pg_relation_size" | "pg_total_relation_size" | "pg_database_size" => {
-            "CAST(NULL AS BIGINT)"
-        }
+        _ if SIZE_FUNCTIONS.contains(&function) => "CAST(NULL AS BIGINT)",
         "pg_advisory_unlock_all"
         | "obj_description"
         | "col_description"

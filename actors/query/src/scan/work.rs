@@ -2,6 +2,7 @@
 
 use super::FileSource;
 use crate::counters::AtomicQueryCounters;
+use crate::join_keys::JoinKeys;
 use crate::predicate::TimeBounds;
 use crate::ranges::OffsetRange;
 use crate::result_stream::Deadline;
@@ -40,6 +41,7 @@ pub(crate) struct ScanContext {
     pub(crate) files: Option<Arc<FileSource>>,
     /// The node that should read each group, where `None` is this one. It is empty for a small scan.
     pub(crate) nodes: Vec<Option<NodeNumber>>,
+    pub(crate) join_keys: Arc<JoinKeys>,
     pub(crate) counters: Arc<AtomicQueryCounters>,
 }
 

@@ -1,12 +1,12 @@
 //! Aliases that DataFusion resolves in another way than standard SQL.
 
-use super::{Scope, is_name, output_name, sort_keys};
+use super::{Scope, is_name, output_name, reference_to, sort_keys};
 use crate::column_names::distinct_alias;
-use crate::syntax::{self, normalized, take};
-use crate::visiting::has_expression;
+use crate::syntax::{self, normalized, short_name, take};
+use crate::visiting::{has_expression, rewrite_own_expressions};
 use datafusion::sql::sqlparser::ast::{
-    Expr, GroupByExpr, Query, Select, SelectItem, SetExpr, TableAlias, TableAliasColumnDef,
-    TableFactor,
+    Expr, GroupByExpr, OrderBy, Query, Select, SelectItem, SetExpr, TableAlias,
+    TableAliasColumnDef, TableFactor,
 };
 
 /// In `SELECT n FROM generate_series(1, 3) n`, the alias also names the only column. That column
@@ -45,6 +45,26 @@ fn function_aliases(select: &mut Select) -> impl Iterator<Item = &mut TableAlias
         }
         _ => None,
     })
+}
+
+/// In `SELECT sum(n) AS n … ORDER BY sum(n)`, the argument is the column of the input.
+pub(super) fn qualify_aggregated(select: &Select, order: &mut Option<OrderBy>, scope: &Scope<'_>) {
+    let (aliases, mut input): (Vec<_>, _) =
+        (select.projection.iter().filter_map(output_name).collect(), None);
+    rewrite_own_expressions(order, |part| {
+        let Expr::Function(call) = part else { return };
+        if !scope.state.aggregate_functions().contains_key(&short_name(&call.name)) {
+            return;
+        }
+        rewrite_own_expressions(part, |argument| {
+            let Some(name) = aliases.iter().find(|name| is_name(argument, name)) else { return };
+            let input = input
+                .get_or_insert_with(|| scope.columns_of(select.from.clone()).unwrap_or_default());
+            if let [column] = input.iter().filter(|it| it.name == *name).collect::<Vec<_>>()[..] {
+                *argument = reference_to(column);
+            }
+        });
+    });
 }
 
 /// Renames the result columns that have the name of an input column, if the query also needs the latter:

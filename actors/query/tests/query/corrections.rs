@@ -90,7 +90,7 @@ async fn forms_without_a_correction_are_refused() {
     let nested =
         (0..12).fold("n > 1".to_owned(), |inner, _| format!("(1, ({inner})::INT, 1) < (1, 1, 1)"));
     for (condition, cause) in [
-        ("EXISTS (SELECT 1 FROM b WHERE b.n = a.n OFFSET 1)", "OFFSET"),
+        ("EXISTS (SELECT 1 FROM b WHERE b.n < a.n OFFSET 1)", "only with ="),
         (&nested, "nests too many"),
     ] {
         let error = node.error(&format!("{TABLES} SELECT n FROM a WHERE {condition}")).await;

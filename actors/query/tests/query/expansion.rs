@@ -32,6 +32,20 @@ async fn exponential_statements_are_refused_before_planning() {
     for (sql, cause) in [
         (cube(26), "grouping sets"),
         (cube(70), "grouping sets"),
+        (format!("SELECT {}1", "cast(".repeat(40)), "the query"),
+        (chained("SELECT struct(n, n, n, n) AS n FROM #", 20, ""), "nested fields"),
+        (chained("SELECT (SELECT max(n) FROM #) AS n", 30, ""), "too many subqueries"),
+        (
+            format!(
+                "SELECT arrow_cast(NULL, '{}') IS NULL",
+                nested("Int64", "FixedSizeList(40000, #)", 2)
+            ),
+            "width",
+        ),
+        (
+            "SELECT approx_percentile_cont(value, 0.5, 1 << 40) FROM range(2)".to_owned(),
+            "centroids",
+        ),
         (chained(DOUBLING, 22, ""), "too large to plan"),
         (format!("EXPLAIN {}", chained(DOUBLING, 22, "")), "too large to plan"),
         (
@@ -54,6 +68,8 @@ async fn exponential_statements_are_refused_before_planning() {
             "{sql}: {error}"
         );
     }
+    let calls = nested("'[7]' ->> 0", "btrim(#)", 40);
+    assert_eq!(node.rows(&format!("SELECT {calls}")).await, ["7"]);
     assert_eq!(node.rows(&cube(6)).await.len(), 64);
     assert_eq!(node.rows(&chained(DOUBLING, 5, "")).await, ["64"]);
 }

@@ -259,3 +259,37 @@ async fn the_handle_outlives_the_actor() {
     let queries = tree.children.iter().find(|child| child.id == "queries").unwrap();
     assert!(queries.details.contains_key("served"), "{queries:?}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_idle_query_loses_its_memory_when_another_needs_it() {
+    const JOIN: &str = "SELECT a.value FROM range(150000) a JOIN range(600000) b ON a.value * 999 = b.value / 4 * 999";
+    let (memory_bytes_max, memory_bytes_per_query_max) = (32 << 20, 16 << 20);
+    let node = Node::with(QuerySettings {
+        memory_bytes_max,
+        memory_bytes_per_query_max,
+        spill_bytes_max: 0,
+        ..settings()
+    })
+    .await;
+    let mut idle = Vec::new();
+    let error = loop {
+        let mut result = node.run(JOIN).await;
+        match result.next().await.unwrap() {
+            Ok(_) if idle.len() < 20 => idle.push(result),
+            full => break full.err(),
+        }
+    };
+    assert!(error.is_none_or(|it| it.code == ErrorCode::QueryOutOfMemory));
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    collect(node.run(JOIN).await).await.unwrap();
+    let mut ends = Vec::new();
+    for result in idle {
+        ends.push(
+            collect(result).await.map(drop).map_err(|it| it.message.contains("read no rows")),
+        );
+    }
+    assert!(
+        ends.contains(&Ok(())) && ends.contains(&Err(true)) && !ends.contains(&Err(false)),
+        "{ends:?}"
+    );
+}

@@ -1,6 +1,6 @@
 //! Seeded expressions over the columns of `kinds`, which have all types and NULL.
 
-use crate::judge::{Judge, Verdict};
+use crate::judge::Judge;
 use pyralog_env::sim::SeededRandom;
 
 /// The letter of a type, its leaves, and its operators. `$` and a letter stand for an expression of that type.
@@ -80,24 +80,13 @@ fn expression(kind: char, depth: u64, random: &mut SeededRandom) -> String {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn no_generated_expression_differs_silently() {
-    let (mut judge, seeds) = (Judge::start(), pyralog_effort::seeds(600, 3_000, 100_000));
-    let (mut same, mut failures) = (0, Vec::new());
-    for seed in seeds.clone() {
-        let random = &mut SeededRandom::new(seed);
-        let sql = match seed % 4 {
+    Judge::start().compare_generated(
+        pyralog_effort::seeds(600, 3_000, 100_000),
+        85,
+        |seed, random| match seed % 4 {
             0 => format!("SELECT id FROM kinds WHERE {}", expression('b', 3, random)),
             1 => format!("SELECT id, {} FROM kinds", expression('b', 3, random)),
             _ => format!("SELECT id, {} FROM kinds", expression(any_type(random), 3, random)),
-        };
-        match judge.compare(&sql) {
-            (Verdict::Fault, difference) => {
-                failures.push(format!("seed {seed}: {sql}\n    {difference}"))
-            }
-            (Verdict::Same, error) if error.is_empty() => same += 1,
-            _ => {}
-        }
-    }
-    failures.sort_by_key(String::len);
-    assert!(failures.is_empty(), "{} differ:\n{}", failures.len(), failures.join("\n"));
-    assert!(same * 100 >= seeds.count() * 85, "only {same} have the same rows");
+        },
+    );
 }

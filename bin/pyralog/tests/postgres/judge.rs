@@ -1,17 +1,30 @@
 //! Runs a statement on both servers, which have the rows of `tables.sql`.
 //!
 //! Types may differ. Numbers must agree in 12 digits, and those of the type `real` in 6. A date equals its
-//! midnight, and a time without a zone equals that time in UTC.
+//! midnight, and a time without a zone equals that time in UTC. JSON is compared by its value.
 
 use crate::client::{Answer, Client};
 use crate::servers::{Node, Postgres};
+use pyralog_env::sim::SeededRandom;
 
 const REAL: u32 = 700;
 const NUMBERS: [u32; 6] = [20, 21, 23, REAL, 701, 1700];
+const JSON: [u32; 2] = [114, 3802];
 const TIMESTAMPS: [u32; 2] = [1114, 1184];
 /// Parts of messages that show the planner's internals, or a bug.
-const INTERNALS: [&str; 8] =
-    ["XX000", " { ", "Utf8", "Int64", "Physical plan", "user-defined", "<subquery>", "__"];
+const INTERNALS: [&str; 11] = [
+    "XX000",
+    " { ",
+    "Utf8",
+    "Int64",
+    "Physical plan",
+    "user-defined",
+    "<subquery>",
+    "__",
+    "Exec:",
+    "?key",
+    "?order",
+];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
@@ -52,6 +65,30 @@ impl Judge {
             }
         }
         Judge { ours: node.connect(), theirs, node, _postgres: postgres }
+    }
+
+    /// Fails at a silent difference, and if too few statements return the same rows.
+    pub fn compare_generated(
+        &mut self,
+        seeds: impl Iterator<Item = u64>,
+        same_percent_min: usize,
+        generate: fn(u64, &mut SeededRandom) -> String,
+    ) {
+        let (mut all, mut same, mut failures) = (0, 0, Vec::new());
+        for seed in seeds {
+            let sql = generate(seed, &mut SeededRandom::new(seed));
+            all += 1;
+            match self.compare(&sql) {
+                (Verdict::Fault, difference) => {
+                    failures.push(format!("seed {seed}: {sql}\n    {difference}"))
+                }
+                (Verdict::Same, error) if error.is_empty() => same += 1,
+                _ => {}
+            }
+        }
+        failures.sort_by_key(String::len);
+        assert!(failures.is_empty(), "{} differ:\n{}", failures.len(), failures.join("\n"));
+        assert!(same * 100 >= all * same_percent_min, "only {same} of {all} have the same rows");
     }
 
     /// Also returns a description of the difference.
@@ -98,6 +135,9 @@ fn difference(ours: &Answer, theirs: &Answer, is_ordered: bool) -> Option<String
     let is_same = |((one, other), kind): ((&Cell<'_>, &Cell<'_>), &u32)| match (one, other) {
         (Cell::Number(one), Cell::Number(other)) => {
             (one - other).abs() <= other.abs().max(0.01) * if *kind == REAL { 1e-6 } else { 1e-12 }
+        }
+        (Cell::Text(one), Cell::Text(other)) if JSON.contains(kind) => {
+            one.parse().ok() == Some(other.parse::<serde_json::Value>().unwrap())
         }
         _ => one == other,
     };

@@ -15,7 +15,22 @@ fn no_everyday_statement_differs_silently() {
         .read_dir()
         .unwrap()
         .map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap());
-    let (text, mut judge) = (files.collect::<String>(), Judge::start());
+    let (same, all) = check(&files.collect::<String>());
+    assert!(
+        all >= STATEMENTS_MIN && same * 100 >= all * SAME_PERCENT_MIN,
+        "{same} of {all} are the same"
+    );
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn no_corner_case_differs_silently() {
+    check(include_str!("corner_cases.sql"));
+}
+
+/// Returns the number of statements with the same result, and that of all.
+fn check(text: &str) -> (usize, usize) {
+    let mut judge = Judge::start();
     let (mut all, mut same, mut failures) = (0, 0, Vec::new());
     for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with("--")) {
         let (sql, expected) = match line.rsplit_once(';') {
@@ -31,8 +46,5 @@ fn no_everyday_statement_differs_silently() {
         }
     }
     assert!(failures.is_empty(), "{} of {all}:\n{}", failures.len(), failures.join("\n"));
-    assert!(
-        all >= STATEMENTS_MIN && same * 100 >= all * SAME_PERCENT_MIN,
-        "{same} of {all} are the same"
-    );
+    (same, all)
 }

@@ -1,16 +1,11 @@
 //! Functions of numbers.
 
 use super::{Builtin, NullResult, each_row, fixed};
-use crate::functions::simple_function;
 use datafusion::arrow::array::{ArrayRef, AsArray, Decimal128Array, Int32Array, StringArray};
 use datafusion::arrow::datatypes::{DataType, Float64Type, Int64Type};
 use datafusion::common::{exec_datafusion_err, exec_err};
 use datafusion::error::Result;
-use datafusion::logical_expr::{ScalarUDF, TypeSignature};
-use pyralog_columns::QueryWarnings;
 use std::sync::Arc;
-
-pub(crate) const WARN_OF_ZERO: &str = "warn_of_zero";
 
 pub(super) const ALL: &[Builtin] = &[TO_DECIMAL, WIDTH_BUCKET, ONLY_ROW, SIZE_PRETTY];
 
@@ -72,20 +67,6 @@ pub(crate) const ONLY_ROW: Builtin = Builtin {
         false => Ok(Arc::clone(&arguments[0])),
     },
 };
-
-/// Returns its argument, which is a divisor or that of a logarithm.
-pub(crate) fn warn_of_zero(warnings: QueryWarnings) -> Arc<ScalarUDF> {
-    let signatures = vec![TypeSignature::Exact(vec![DataType::Float64])];
-    simple_function(WARN_OF_ZERO, signatures, DataType::Float64, move |arguments| {
-        if arguments[0].as_primitive::<Float64Type>().iter().any(|number| number == Some(0.0)) {
-            warnings.add(
-                "a division by zero or a logarithm of zero gave Infinity or NaN, where PostgreSQL \
-                 fails; nullif(x, 0) gives NULL in both",
-            );
-        }
-        Ok(Arc::clone(&arguments[0]))
-    })
-}
 
 fn to_decimal(arguments: &[ArrayRef]) -> Result<ArrayRef> {
     let wanted: &Decimal128Array = arguments[1].as_primitive();

@@ -37,8 +37,10 @@ pub(super) fn output_bound(function: &str) -> Option<OutputBound> {
         "parse_with_pattern" | "timezone" | "json_at_path" | "jsonb_contains" | "jsonb_exists" => {
             arguments_bytes
         }
+        "to_json" | "embed_json" | "json_field_of" => as_json,
+        "regexp_groups" => captured,
         "concat_ws" => separated,
-        "json_get_json" | "json_as_text" => arguments_bytes,
+        "json_get_json" | "json_as_text" | "json_object_of" => arguments_bytes,
         "json_get_array" | "json_object_keys" | "quote_ident" => linear,
         _ if LINEAR.contains(&function) => linear,
         _ => return None,
@@ -126,6 +128,12 @@ fn separated(call: &CallArguments, row: usize) -> u64 {
     separators.saturating_add(arguments_bytes(call, row))
 }
 
+/// The escape of a control character has six bytes.
+fn as_json(call: &CallArguments, row: usize) -> u64 {
+    let numbers = call.items(0, row).saturating_mul(NUMBER_BYTES);
+    arguments_bytes(call, row).saturating_mul(6).saturating_add(numbers)
+}
+
 /// `repeat(text, times)`
 fn repeated(call: &CallArguments, row: usize) -> u64 {
     let text = call.text(0, row).map_or(0, str::len) as u64;
@@ -158,6 +166,12 @@ fn regexp_replaced(call: &CallArguments, row: usize) -> u64 {
     let found = if is_everywhere { text + 1 } else { 1 };
     let copied = text.saturating_mul(groups + 1);
     copied.saturating_add(found.saturating_mul(to))
+}
+
+/// `regexp_groups(text, pattern, flags)`. Each group can hold the whole text.
+fn captured(call: &CallArguments, row: usize) -> u64 {
+    let groups = call.text(1, row).unwrap_or_default().matches('(').count() as u64;
+    call.bytes(0, row).saturating_mul(groups).saturating_add(arguments_bytes(call, row))
 }
 
 /// `to_char(time, format)`. Two characters of the format can produce a whole timestamp.

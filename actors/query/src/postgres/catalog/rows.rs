@@ -82,14 +82,14 @@ pub(super) static TABLES: [CatalogTable; 15] = [
     CatalogTable {
         name: "pg_type",
         columns: "oid:int typname typlen:int typelem:int typarray:int typinput typreceive typsend
-            typnamespace:int=11
-            typowner:int=10 typtype=b typcategory=U typdelim=, typrelid:int=0 typbasetype:int=0
+            typcategory typnamespace:int=11
+            typowner:int=10 typtype=b typdelim=, typrelid:int=0 typbasetype:int=0
             typtypmod:int=-1 typndims:int=0 typcollation:int=0 typnotnull:bool=f
             typisdefined:bool=t typdefault typacl:list",
         source: RowSource::Session(|_| {
             // JDBC takes the longest name of a table from this type.
             let name =
-                row![19_i64, "name", 256_i64, 0_i64, 0_i64, "namein", "namerecv", "namesend"];
+                row![19_i64, "name", 256_i64, 0_i64, 0_i64, "namein", "namerecv", "namesend", "S"];
             PostgresType::all().map(type_row).chain([name]).collect()
         }),
     },
@@ -221,5 +221,24 @@ fn type_row(kind: PostgresType) -> Row {
         _ => format!("{name}_"),
     };
     let [input, receive, send] = ["in", "recv", "send"].map(|job| format!("{stem}{job}"));
-    row![i64::from(kind.oid()), name, i64::from(kind.bytes()), item, array, input, receive, send]
+    let category = match name.trim_end_matches(char::is_numeric) {
+        _ if kind.is_array => "A",
+        "bool" => "B",
+        "date" | "time" | "timestamp" | "timestamptz" => "D",
+        "int" | "float" | "numeric" | "oid" => "N",
+        "text" | "varchar" => "S",
+        "interval" => "T",
+        _ => "U",
+    };
+    row![
+        i64::from(kind.oid()),
+        name,
+        i64::from(kind.bytes()),
+        item,
+        array,
+        input,
+        receive,
+        send,
+        category
+    ]
 }

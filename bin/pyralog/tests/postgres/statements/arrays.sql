@@ -30,4 +30,4 @@ SELECT (ARRAY[1, 2, 3])[2:3], (ARRAY[1, 2, 3])[7];
 SELECT (ARRAY[1, 2, 3])[-1]; -- warns
 SELECT array_remove(ARRAY[1, 2, 1], 1); -- warns
 SELECT array_replace(ARRAY[1, 2, 1], 1, 0); -- warns
-SELECT ARRAY(SELECT id FROM buyers ORDER BY id); -- refused
+SELECT ARRAY(SELECT id FROM buyers ORDER BY id);

@@ -61,3 +61,10 @@ SELECT name FROM buyers ORDER BY name;
 SELECT name FROM buyers ORDER BY lower(name) DESC NULLS LAST;
 SELECT min(name), max(name) FROM buyers;
 SELECT 'A0000000-0000-4000-8000-000000000001'::uuid::text; -- warns
+SELECT upper(name || 'ß') FROM buyers; -- warns
+SELECT lower('ΟΔΟΣ'); -- warns
+SELECT upper(replace(name || 'ß', 'ß', 'SS')) FROM buyers;
+SELECT id, regexp_substr(email, '@(\w+)'), num_nulls(name, land), num_nonnulls(born, parent, 1) FROM buyers;
+SELECT coalesce(cost, 0)::text FROM sales; -- warns
+SELECT round(coalesce(cost, 0), 2)::text FROM sales;
+SELECT pg_total_relation_size('sales'); -- warns

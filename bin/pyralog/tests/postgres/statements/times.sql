@@ -56,7 +56,7 @@ SELECT id, sent > '2024-01-01 03:00:00+05' FROM sales; -- warns
 SELECT id, due IN ('2024-01-01', '2024-01-18') FROM sales;
 SELECT id, due = '2024-01-01 00:30:00+02' FROM sales; -- warns
 SELECT id, sent::date = due, sent > due FROM sales;
-SELECT id, (sold::date, due) OVERLAPS (DATE '2024-02-01', DATE '2024-03-01') FROM sales; -- refused
+SELECT id, (sold::date, due) OVERLAPS (DATE '2024-02-01', DATE '2024-03-01') FROM sales;
 SELECT id, sold AT TIME ZONE 'Europe/Paris' FROM sales; -- warns
 SELECT id, (sold AT TIME ZONE 'Europe/Paris')::date FROM sales;
 SELECT id, sold AT TIME ZONE 'Europe/Paris' >= DATE '2024-01-01' FROM sales; -- warns
@@ -80,5 +80,8 @@ SELECT date_trunc('month', sold) AS month, sum(cost) FROM sales GROUP BY month O
 SELECT count(*) FROM sales WHERE extract(year FROM sold) = 2024;
 SELECT count(*) FROM sales WHERE sold::date = '2023-12-31';
 SELECT count(*) FROM sales WHERE sold > current_timestamp - INTERVAL '7 days';
-SELECT localtimestamp = now(), current_date = now()::date; -- refused
+SELECT localtimestamp = now(), current_date = now()::date;
 SELECT id, date_trunc('day', sold, 'Europe/Oslo'), date_trunc('month', sold, 'Asia/Tokyo') FROM sales;
+SELECT a.id, b.id, (a.d, a.ts) OVERLAPS (b.ts, b.tz), (a.d, INTERVAL '1 month') OVERLAPS (b.d, b.d) FROM kinds a, kinds b;
+SELECT sum(sent - sold) FROM sales; -- warns
+SELECT extract(epoch FROM sum(sent - sold)) FROM sales;

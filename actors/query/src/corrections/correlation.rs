@@ -1,0 +1,98 @@
+//! Gives each subquery that uses the outer row a form of which DataFusion makes a correct join.
+//!
+//! DataFusion moves the conditions on the outer row to the top of a subquery, also past operators whose results
+//! depend on them. So `lifting` moves them first, or refuses the query. An aggregate without `GROUP BY` keeps them
+//! right below it, because only DataFusion's join supplies its row for an empty input.
+
+mod lifting;
+
+use super::subqueries::{is_correlated, is_plain_total, skips_rows};
+use datafusion::common::config::ConfigOptions;
+use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::error::Result;
+use datafusion::logical_expr::{Expr, LogicalPlan};
+use datafusion::optimizer::AnalyzerRule;
+use lifting::{ConditionLifting, RowUse};
+use std::sync::Arc;
+
+/// It runs last, so that both sides of each comparison have their final form.
+#[derive(Debug)]
+pub(crate) struct PrepareCorrelations;
+
+impl AnalyzerRule for PrepareCorrelations {
+    fn name(&self) -> &str {
+        "pyralog_correlations"
+    }
+
+    fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
+        let lifting = &mut ConditionLifting::default();
+        let prepared = plan.transform_up_with_subqueries(|mut plan| {
+            if let LogicalPlan::Join(join) = &mut plan {
+                join.right = Arc::new(in_lateral(LogicalPlan::clone(&join.right), lifting)?.data);
+            }
+            let plan = plan
+                .map_expressions(|whole| whole.transform_up(|part| in_expression(part, lifting)));
+            Ok(Transformed::yes(plan?.data))
+        });
+        Ok(prepared?.data)
+    }
+}
+
+fn in_lateral(
+    plan: LogicalPlan,
+    lifting: &mut ConditionLifting,
+) -> Result<Transformed<LogicalPlan>> {
+    match plan {
+        LogicalPlan::Subquery(_) => {
+            plan.map_children(|rows| prepare(rows, RowUse::Values, lifting))
+        }
+        LogicalPlan::SubqueryAlias(_) | LogicalPlan::Projection(_) => {
+            plan.map_children(|input| in_lateral(input, lifting))
+        }
+        _ => Ok(Transformed::no(plan)),
+    }
+}
+
+fn in_expression(mut part: Expr, lifting: &mut ConditionLifting) -> Result<Transformed<Expr>> {
+    let (query, usage) = match &mut part {
+        Expr::Exists(test) => (&mut test.subquery, RowUse::Existence),
+        Expr::InSubquery(test) => (&mut test.subquery, RowUse::Membership),
+        Expr::SetComparison(test) => (&mut test.subquery, RowUse::Membership),
+        Expr::ScalarSubquery(query) => (query, RowUse::Values),
+        _ => return Ok(Transformed::no(part)),
+    };
+    query.subquery = Arc::new(prepare(LogicalPlan::clone(&query.subquery), usage, lifting)?.data);
+    Ok(Transformed::yes(part))
+}
+
+fn prepare(
+    plan: LogicalPlan,
+    usage: RowUse,
+    lifting: &mut ConditionLifting,
+) -> Result<Transformed<LogicalPlan>> {
+    match &plan {
+        _ if !is_correlated(&plan) => Ok(Transformed::no(plan)),
+        _ if usage == RowUse::Values && is_plain_total(&plan) => {
+            plan.map_children(|aggregate| prepare_total(aggregate, lifting))
+        }
+        LogicalPlan::Projection(_) => plan.map_children(|input| prepare(input, usage, lifting)),
+        LogicalPlan::Limit(limit) if usage == RowUse::Existence && !skips_rows(limit) => {
+            plan.map_children(|input| prepare(input, usage, lifting))
+        }
+        LogicalPlan::Filter(filter) if usage != RowUse::Values && !is_correlated(&filter.input) => {
+            Ok(Transformed::no(plan))
+        }
+        _ => lifting.lift(&plan, usage)?.into_plan().map(Transformed::yes),
+    }
+}
+
+fn prepare_total(
+    plan: LogicalPlan,
+    lifting: &mut ConditionLifting,
+) -> Result<Transformed<LogicalPlan>> {
+    plan.map_children(|input| {
+        let lifted = lifting.lift(&input, RowUse::Values)?;
+        lifted.check_groups(&[], "an aggregate")?;
+        lifted.into_plan().map(Transformed::yes)
+    })
+}

@@ -1,0 +1,110 @@
+-- Statements that aim at faults of DataFusion and at differences of the dialects.
+SELECT 1 FROM sales HAVING true; -- refused
+SELECT * FROM (SELECT count(*) n FROM sales) t WHERE (SELECT max(id) FROM buyers) > 100;
+SELECT buyer, u FROM (SELECT buyer, unnest(a) u FROM (SELECT buyer, array_agg(id) a FROM sales GROUP BY buyer) x) y ORDER BY buyer, u DESC;
+SELECT DISTINCT buyer FROM (SELECT buyer, unnest(a) u FROM (SELECT buyer, array_agg(id) a FROM sales GROUP BY buyer) x) y;
+SELECT id FROM buyers o WHERE EXISTS (SELECT 1 FROM kinds a LEFT JOIN (SELECT * FROM sales WHERE buyer = o.id) b ON a.id = b.id WHERE b.id IS NULL); -- refused
+SELECT b.id, x.* FROM buyers b, LATERAL (SELECT DISTINCT state FROM sales WHERE buyer > b.id) x; -- refused
+SELECT min(s) OVER (ORDER BY s NULLS FIRST) x FROM kinds ORDER BY x DESC NULLS LAST;
+SELECT max(units) OVER (ORDER BY units NULLS FIRST) x FROM sales ORDER BY x;
+SELECT array_agg(id) FROM (SELECT id FROM sales ORDER BY id DESC) t;
+SELECT buyer, string_agg(id::text, ',') FROM (SELECT * FROM sales ORDER BY id DESC) t GROUP BY buyer;
+SELECT id FROM (SELECT id FROM sales ORDER BY id DESC) t LIMIT 3;
+WITH t AS (SELECT id FROM sales ORDER BY id DESC) SELECT id, row_number() OVER () FROM t;
+SELECT buyer, corr(units, buyer), regr_r2(buyer, units), var_samp(units) FROM sales GROUP BY 1; -- warns
+WITH RECURSIVE t(n, v) AS (SELECT 1, cost + 0 FROM sales WHERE id = 1 UNION ALL SELECT n + 1, v * v FROM t WHERE n < 3) SELECT * FROM t; -- warns
+SELECT buyer, sum(units) AS units FROM sales GROUP BY buyer ORDER BY max(units), buyer;
+SELECT id, lag(cost, 1, 0.125) OVER (ORDER BY id) FROM sales; -- refused
+SELECT id, bit_xor(units) OVER (ORDER BY id ROWS CURRENT ROW) FROM sales; -- refused
+SELECT id, units # units FROM sales;
+SELECT id, (rate / 1e12)::numeric FROM sales; -- warns
+WITH t AS (SELECT buyer, count(*) n FROM sales GROUP BY 1) SELECT n / (SELECT sum(n) FROM t) FROM t; -- warns
+SELECT id, extract(day FROM (sent - sold) + (sent - sold)) FROM sales; -- warns
+SELECT id, (due + interval '1 day') - due FROM sales; -- warns
+SELECT id, to_char(sold AT TIME ZONE '+02:00', 'HH24') FROM sales; -- warns
+SELECT id, to_char(rate, '0.99') FROM sales; -- warns
+SELECT id, (doc->'to') || '{"a":1}' FROM sales; -- warns
+SELECT id, doc::jsonb || '{"a":1}'::jsonb FROM sales; -- warns
+SELECT id, doc->'lines'->'0' FROM sales; -- warns
+SELECT id, regexp_replace(name, '[aeiou]', '<\&>', 'g') FROM buyers; -- warns
+SELECT id, regexp_replace(name, 'l|lp', '') FROM buyers; -- warns
+SELECT id, regexp_match(name, '(x)?(a)') FROM buyers;
+SELECT id, name ~ '\<Mill' FROM buyers; -- warns
+SELECT id, string_to_array(tags, ',') || '{x}' FROM buyers; -- warns
+SELECT id, ARRAY[land] @> ARRAY[land] FROM buyers; -- warns
+SELECT id, ARRAY[parent] < ARRAY[2] FROM buyers; -- warns
+SELECT id, ARRAY[id, parent]::text FROM buyers; -- warns
+SELECT id, array_to_string(ARRAY[active], ',') FROM buyers; -- warns
+SELECT id, (id, name) FROM buyers; -- warns
+SELECT id, (id, name)::text FROM buyers; -- refused
+SELECT id, concat(ARRAY[id], 'x') FROM buyers; -- warns
+SELECT id, to_hex(-id) FROM buyers; -- warns
+SELECT id, sha256(name::bytea)::text FROM buyers; -- warns
+SELECT id, name::bytea::text FROM buyers; -- warns
+SELECT interval '1:30' minute to second; -- refused
+SELECT interval '1.3 years'; -- warns
+SELECT '2024-07-01 12:00 CET'::timestamptz; -- warns
+SELECT '2024-01-01 23:59:59.9999999'::timestamp; -- warns
+SELECT E'a\nb' ~ 'a.b'; -- warns
+SELECT 99999999999999999999 + 1;
+SELECT 9007199254740993.0;
+SELECT round(1.005, 2); -- warns
+SELECT trunc(4.35, 2); -- warns
+SELECT 1 << 31; -- warns
+SELECT B'101'; -- refused
+SELECT '{"b":1,  "a":2}'::jsonb = '{"a":2,"b":1}'::jsonb; -- warns
+SELECT factorial(5) / 7; -- warns
+SELECT unnest(ARRAY[[1,2],[3,4]]); -- warns
+SELECT U&'\0041'; -- refused
+SELECT id, (f::real)::numeric FROM kinds; -- warns
+SELECT id, sqrt(abs(r)) FROM kinds; -- warns
+SELECT id, s << 20 FROM kinds; -- warns
+SELECT count(*) FROM sales HAVING (SELECT max(id) FROM buyers) > 100;
+SELECT * FROM (SELECT 'a' k, count(*) FROM sales UNION ALL SELECT 'b', count(*) FROM buyers) t WHERE k = 'a';
+SELECT state, count(*) FROM sales GROUP BY ROLLUP (state) HAVING (SELECT max(id) FROM buyers) > 100;
+SELECT tags, t, count(*) FROM (SELECT tags FROM buyers GROUP BY tags) b, unnest(string_to_array(tags, ',')) t GROUP BY 1, 2 ORDER BY 1, 2;
+SELECT buyer, unnest(array_agg(id)) u FROM sales GROUP BY buyer ORDER BY buyer, u DESC;
+SELECT id, (SELECT count(*) FROM (SELECT DISTINCT state FROM sales WHERE buyer % 2 = buyers.id) t) FROM buyers;
+SELECT id, (SELECT count(*) FROM kinds k LEFT JOIN sales s ON s.id = k.id AND s.buyer = buyers.id) FROM buyers; -- refused
+SELECT id, (SELECT count(*) FROM kinds k LEFT JOIN (SELECT id FROM sales WHERE buyer = buyers.id) s ON s.id = k.id) FROM buyers; -- refused
+SELECT id, (SELECT string_agg(id::text, ',') FROM (SELECT id FROM sales WHERE buyer = buyers.id ORDER BY id) t) FROM buyers;
+SELECT id, (regexp_match(email, '^(x)?(\w+)@'))[2] FROM buyers;
+SELECT id, substring(email FROM '(x)?(a)') FROM buyers;
+WITH t AS (SELECT buyer, sum(cost) c FROM sales GROUP BY 1 ORDER BY c DESC) SELECT * FROM t LIMIT 3;
+SELECT DISTINCT ON (buyer) buyer, id FROM (SELECT * FROM sales ORDER BY buyer, id DESC) t;
+SELECT 100 * id / (SELECT sum(id) FROM sales) FROM sales; -- warns
+SELECT (SELECT sum(id) FROM sales) / 7; -- warns
+WITH p AS (SELECT 1.19 AS vat) SELECT id, round(cost * vat, 2) FROM sales, p; -- warns
+SELECT id, round(cost * vat, 2) FROM sales, (VALUES (1.19)) p(vat); -- warns
+SELECT id, round(cost * CASE WHEN id > 0 THEN 1.19 ELSE 1 END, 2) FROM sales; -- warns
+SELECT id, round(1.0 * (id + 200) / 200, 2) FROM sales; -- warns
+SELECT id, due + interval '1 month' - due FROM sales; -- warns
+SELECT id, (due + interval '1 day')::text FROM sales; -- warns
+SELECT id, (sold AT TIME ZONE '-05:00')::date FROM sales; -- warns
+SELECT id, (doc->'to')::jsonb = '{"town":"Lyon","zip":"0101"}'::jsonb FROM sales; -- warns
+SELECT sum(cost) FROM sales GROUP BY ROLLUP (1);
+SELECT regexp_replace(E'a\nb', 'a.*', ''); -- warns
+SELECT id, (doc::json -> 'score') ->> 0 FROM sales;
+SELECT id, units & -units, -units | units FROM sales;
+SELECT buyer, count(*) FROM (SELECT buyer, unnest(array_agg(id)) FROM sales GROUP BY 1) t GROUP BY 1;
+SELECT count(*) FROM (SELECT count(*) AS n FROM sales GROUP BY id % 8 HAVING random() < 0.5) t WHERE n <> 3;
+SELECT typname, typcategory FROM pg_type WHERE oid IN (16, 17, 19, 20, 25, 114, 701, 1007, 1082, 1186, 1700);
+SELECT DISTINCT ON (1) buyer, id FROM sales ORDER BY 1, 2 DESC;
+SELECT buyer, sum(cost) AS cost FROM sales GROUP BY buyer ORDER BY sum(cost) DESC;
+SELECT 'a\b' LIKE 'a\_' ESCAPE '';
+SELECT id, (SELECT count(*) FROM sales WHERE buyer = b.id HAVING count(*) > b.id) FROM buyers b;
+SELECT id, (SELECT sum(units) FROM sales WHERE buyer = b.id HAVING sum(units) > b.id * 3) FROM buyers b;
+SELECT id, (SELECT count(*) + b.id FROM sales WHERE buyer = b.id) FROM buyers b;
+SELECT name FROM buyers b ORDER BY (SELECT max(cost) FROM sales WHERE buyer = b.id), email LIMIT 4;
+SELECT id FROM sales WHERE coalesce(sent, '9999-12-31'::timestamp) > '2024-10-01'; -- refused
+SELECT b.land, s.state, count(*) FROM sales s JOIN buyers b ON b.id = s.buyer GROUP BY CUBE (1, 2);
+SELECT b.id, coalesce(array_agg(s.id ORDER BY s.id) FILTER (WHERE s.id IS NOT NULL), '{}') FROM buyers b LEFT JOIN sales s ON s.buyer = b.id GROUP BY b.id;
+select b1_0.id from buyers b1_0 where lower(b1_0.name) like '%a%' escape '';
+SELECT b.id FROM buyers AS b ORDER BY (SELECT count(*)::int FROM sales AS s WHERE b.id = s.buyer) DESC, b.id;
+SELECT TIMESTAMP 'epoch' + id * 86400 * INTERVAL '1 second' FROM sales;
+SELECT n FROM generate_series(1, (SELECT max(id) FROM buyers)) n WHERE NOT EXISTS (SELECT FROM sales WHERE buyer = n); -- refused
+SELECT s.state, b.id FROM buyers b LEFT JOIN sales s ON buyer = b.id AND state = 'lost' ORDER BY 1, 2;
+SELECT s.state, count(*) OVER (PARTITION BY s.state) FROM buyers b LEFT JOIN sales s ON buyer = b.id AND state = 'lost';
+SELECT s.state, k.id FROM (SELECT * FROM sales ORDER BY state LIMIT 24) s JOIN (SELECT * FROM kinds ORDER BY id LIMIT 4) k ON k.id % 2 = s.id % 2 ORDER BY 1, 2;
+SELECT k, count(*) FROM (SELECT 1 AS k FROM sales) t GROUP BY ROLLUP (k) ORDER BY k DESC;
+SELECT b.id, t.* FROM buyers b LEFT JOIN LATERAL (SELECT count(*) AS n, max(units) FROM sales WHERE buyer = b.id HAVING count(*) < b.id) t ON n <> 1;

@@ -1,0 +1,25 @@
+-- The order of a subquery, and of the values that an aggregate collects.
+SELECT * FROM (SELECT id, cost FROM sales ORDER BY cost DESC, id) t LIMIT 5;
+SELECT id + 1 FROM (SELECT id, units FROM sales ORDER BY -cost, id) t WHERE units > 2 LIMIT 3 OFFSET 2;
+WITH t AS (SELECT buyer, count(*) FROM sales GROUP BY 1 ORDER BY sum(units) DESC, 1) SELECT * FROM t LIMIT 2;
+SELECT * FROM (SELECT * FROM (SELECT id FROM sales ORDER BY due DESC LIMIT 9) a WHERE id % 2 = 0) b LIMIT 2;
+SELECT n FROM (SELECT DISTINCT units FROM sales ORDER BY 1 DESC) t (n) LIMIT 3;
+SELECT * FROM (SELECT id FROM sales UNION SELECT parent FROM buyers ORDER BY 1 DESC) t LIMIT 3;
+SELECT * FROM (SELECT id FROM sales ORDER BY id * INTERVAL '9 hours' + id % 3 * INTERVAL '1 day' DESC, id) t LIMIT 4;
+SELECT array_agg(id), string_agg(name, ','), count(*) FROM (SELECT id, name FROM buyers ORDER BY born DESC, id) t;
+SELECT state, array_agg(id), array_agg(id ORDER BY id) FROM (SELECT id, state FROM sales ORDER BY state, id DESC) t GROUP BY 1;
+SELECT array_agg(id) FROM (SELECT id FROM sales ORDER BY units DESC, id LIMIT 7) t;
+SELECT id, row_number() OVER (), lag(id) OVER (), count(*) OVER (), rank() OVER () FROM (SELECT id FROM sales ORDER BY cost, id) t;
+SELECT id, sum(units) OVER (ROWS UNBOUNDED PRECEDING) FROM (SELECT id, units FROM sales ORDER BY id DESC) t LIMIT 4;
+SELECT DISTINCT ON (buyer) buyer, id FROM (SELECT id, buyer FROM sales ORDER BY buyer, sold DESC) t;
+WITH t AS (SELECT * FROM sales ORDER BY cost) SELECT id FROM buyers b WHERE EXISTS (SELECT 1 FROM t WHERE buyer = b.id LIMIT 1);
+SELECT id, (SELECT id FROM (SELECT * FROM sales ORDER BY id DESC) t WHERE buyer = b.id LIMIT 1) FROM buyers b;
+SELECT id, ARRAY(SELECT id FROM sales WHERE buyer = b.id ORDER BY sold DESC) FROM buyers b;
+SELECT ARRAY(SELECT name FROM buyers WHERE id > 99);
+SELECT count(*) FROM (SELECT * FROM (SELECT id FROM sales ORDER BY random()) t LIMIT 3) u;
+SELECT array_agg(DISTINCT units) FROM sales;
+SELECT buyer, string_agg(DISTINCT state, ','), string_agg(DISTINCT units::text, '+'), array_agg(DISTINCT due) FROM sales GROUP BY 1;
+SELECT array_agg(DISTINCT 1), array_agg(DISTINCT lower(land)) FILTER (WHERE active), count(DISTINCT lower(land)) FROM buyers;
+SELECT land, array_agg(DISTINCT land), string_agg(DISTINCT land, ',') FROM buyers WHERE land = 'SE' GROUP BY 1;
+SELECT string_agg(name, ',' ORDER BY id), string_agg(name, ',' ORDER BY id DESC), string_agg(land, '' ORDER BY email) FROM buyers;
+SELECT buyer, (array_agg(state ORDER BY sold DESC))[1], (array_agg(DISTINCT units))[2] FROM sales GROUP BY 1;
