@@ -30,6 +30,7 @@ mod time_zones;
 pub(crate) mod value_checks;
 
 use arithmetic::SignedDifference;
+pub(crate) use collecting::sorts_its_values;
 use datafusion::arrow::array::{ArrayRef, AsArray};
 use datafusion::arrow::compute::and_kleene;
 use datafusion::arrow::datatypes::DataType;

@@ -5,7 +5,7 @@ use datafusion::common::DFSchema;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
-use datafusion::logical_expr::utils::merge_schema;
+use datafusion::logical_expr::utils::{grouping_set_to_exprlist, merge_schema};
 use datafusion::logical_expr::{Distinct, Expr, ExprSchemable, LogicalPlan, Projection};
 use std::sync::Arc;
 
@@ -57,9 +57,8 @@ pub(crate) fn origins_at<'a>(plan: &'a LogicalPlan, index: usize) -> Vec<ColumnO
     };
     let mut computed = match plan {
         LogicalPlan::Projection(projection) => projection.expr.get(index),
-        LogicalPlan::Aggregate(aggregate) => {
-            among_last(&aggregate.aggr_expr).or(aggregate.group_expr.get(index))
-        }
+        LogicalPlan::Aggregate(aggregate) => among_last(&aggregate.aggr_expr)
+            .or_else(|| grouping_set_to_exprlist(&aggregate.group_expr).ok()?.get(index).copied()),
         LogicalPlan::Window(window) => among_last(&window.window_expr),
         LogicalPlan::Distinct(Distinct::On(distinct)) => distinct.select_expr.get(index),
         LogicalPlan::SubqueryAlias(_) | LogicalPlan::Union(_) => {

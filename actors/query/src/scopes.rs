@@ -67,9 +67,10 @@ impl Scope<'_> {
         match body {
             SetExpr::Select(select) => {
                 aliases::name_function_columns(select, self);
-                aliases::qualify_aggregated(select, order, self);
                 whole_rows::resolve(select, order, self)?;
-                using::resolve(select, order, self)
+                using::resolve(select, order, self)?;
+                aliases::qualify_aggregated(select, order, self);
+                Ok(())
             }
             SetExpr::SetOperation { left, right, .. } => {
                 self.resolve_body(left, &mut None)?;

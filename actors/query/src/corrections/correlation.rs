@@ -10,8 +10,9 @@ use super::subqueries::{is_correlated, is_plain_total, skips_rows};
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::error::Result;
-use datafusion::logical_expr::{Expr, LogicalPlan};
-use datafusion::optimizer::AnalyzerRule;
+use datafusion::logical_expr::{Distinct, Expr, LogicalPlan};
+use datafusion::optimizer::simplify_expressions::SimplifyExpressions;
+use datafusion::optimizer::{AnalyzerRule, OptimizerContext, OptimizerRule};
 use lifting::{ConditionLifting, RowUse};
 use std::sync::Arc;
 
@@ -44,7 +45,7 @@ fn in_lateral(
 ) -> Result<Transformed<LogicalPlan>> {
     match plan {
         LogicalPlan::Subquery(_) => {
-            plan.map_children(|rows| prepare(rows, RowUse::Values, lifting))
+            plan.map_children(|rows| prepare(simplified(rows)?, RowUse::Values, lifting))
         }
         LogicalPlan::SubqueryAlias(_) | LogicalPlan::Projection(_) => {
             plan.map_children(|input| in_lateral(input, lifting))
@@ -61,8 +62,23 @@ fn in_expression(mut part: Expr, lifting: &mut ConditionLifting) -> Result<Trans
         Expr::ScalarSubquery(query) => (query, RowUse::Values),
         _ => return Ok(Transformed::no(part)),
     };
-    query.subquery = Arc::new(prepare(LogicalPlan::clone(&query.subquery), usage, lifting)?.data);
+    query.subquery =
+        Arc::new(prepare(simplified(LogicalPlan::clone(&query.subquery))?, usage, lifting)?.data);
     Ok(Transformed::yes(part))
+}
+
+/// A condition such as `NULL IS NOT NULL OR key = outer.key` becomes an equality.
+fn simplified(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let context = OptimizerContext::new().without_query_execution_start_time();
+    let simple = plan.transform_up(|node| match node {
+        LogicalPlan::Filter(_) | LogicalPlan::Join(_) | LogicalPlan::Limit(_)
+            if is_correlated(&node) =>
+        {
+            SimplifyExpressions::new().rewrite(node, &context)
+        }
+        _ => Ok(Transformed::no(node)),
+    });
+    Ok(simple?.data)
 }
 
 fn prepare(
@@ -76,6 +92,9 @@ fn prepare(
             plan.map_children(|aggregate| prepare_total(aggregate, lifting))
         }
         LogicalPlan::Projection(_) => plan.map_children(|input| prepare(input, usage, lifting)),
+        LogicalPlan::Distinct(Distinct::All(input)) if usage != RowUse::Values => {
+            prepare(LogicalPlan::clone(input), usage, lifting)
+        }
         LogicalPlan::Limit(limit) if usage == RowUse::Existence && !skips_rows(limit) => {
             plan.map_children(|input| prepare(input, usage, lifting))
         }

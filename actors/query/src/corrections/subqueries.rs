@@ -25,6 +25,12 @@ pub(super) fn has_subquery(expression: &Expr) -> bool {
     expression.exists(|part| Ok(subquery_of(part).is_some())).unwrap_or(true)
 }
 
+pub(super) fn has_correlated_subquery(value: &Expr) -> bool {
+    value
+        .exists(|it| Ok(subquery_of(it).is_some_and(|it| is_correlated(&it.subquery))))
+        .unwrap_or(true)
+}
+
 /// An aggregate without `GROUP BY` has a row even if its input has none. DataFusion knows that only in scalar
 /// subqueries, so `IN` and `EXISTS` use those.
 pub(super) fn correct(

@@ -89,21 +89,42 @@ impl SortKeys {
         project(sorted, columns(plan.schema())).map(Transformed::yes)
     }
 
+    /// Returns the named keys, and the order by these names.
+    fn as_columns(&mut self, keys: &[Sort]) -> (Vec<Expr>, Vec<Sort>) {
+        let named = keys.iter().map(|key| {
+            self.count += 1;
+            let name = format!("?order {}?", self.count);
+            (key.expr.clone().unalias().alias(&name), key.with_expr(ident(name)))
+        });
+        named.unzip()
+    }
+
     /// Adds the keys of the nearest sort as columns. `None` if an operator on the way changes the order.
     fn expose(&mut self, plan: &LogicalPlan) -> Result<Option<(LogicalPlan, Vec<Sort>)>> {
         let input = match plan {
             LogicalPlan::Sort(sort) => {
-                let (mut values, mut order) = (Vec::new(), Vec::new());
-                for key in &sort.expr {
-                    self.count += 1;
-                    let name = format!("?order {}?", self.count);
-                    values.push(key.expr.clone().unalias().alias(&name));
-                    order.push(key.with_expr(ident(name)));
-                }
+                let (values, order) = self.as_columns(&sort.expr);
                 return Ok(Some((
                     project(plan.clone(), columns(plan.schema()).chain(values))?,
                     order,
                 )));
+            }
+            LogicalPlan::Distinct(Distinct::On(DistinctOn {
+                on_expr,
+                select_expr,
+                sort_expr: Some(keys),
+                input,
+                ..
+            })) => {
+                let (values, order) = self.as_columns(&keys[..on_expr.len().min(keys.len())]);
+                let values = [select_expr.clone(), values].concat();
+                let distinct = DistinctOn::try_new(
+                    on_expr.clone(),
+                    values,
+                    Some(keys.clone()),
+                    Arc::clone(input),
+                )?;
+                return Ok(Some((LogicalPlan::Distinct(Distinct::On(distinct)), order)));
             }
             LogicalPlan::Window(window) if window.window_expr.iter().all(keeps_order) => {
                 &window.input

@@ -1,11 +1,13 @@
 //! Subqueries that DataFusion runs only as aggregates: `EXISTS` and `IN` among the result columns, and the
 //! look-up of one row for each outer row.
 
-use super::subqueries::{has_subquery, is_correlated, is_plain_total, skips_rows};
+use super::subqueries::{
+    has_correlated_subquery, has_subquery, is_correlated, is_plain_total, skips_rows,
+};
 use crate::functions::builtin::numbers::ONLY_ROW;
 use crate::plan_inputs::{PlanInputs, columns, project};
-use datafusion::common::Column;
 use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::{Column, plan_err};
 use datafusion::error::Result;
 use datafusion::functions_aggregate::expr_fn::{count, first_value};
 use datafusion::logical_expr::expr::Sort;
@@ -24,6 +26,11 @@ pub(super) fn correct(
 ) -> Result<Transformed<Expr>> {
     Ok(Transformed::yes(match expression {
         Expr::Exists(test) if is_projection => has_rows(&test.subquery.subquery, test.negated)?,
+        Expr::InSubquery(test) if is_projection && has_correlated_subquery(&test.expr) => {
+            return plan_err!(
+                "the result of a correlated subquery cannot stand before IN (SELECT …) here; write a join"
+            );
+        }
         // `membership` has added the tests for NULL.
         Expr::InSubquery(test) if is_projection && has_one_column(&test.subquery.subquery) => {
             let value = test.expr.transform_up(|part| {

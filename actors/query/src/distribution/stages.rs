@@ -6,6 +6,7 @@ use super::shuffle::{ShuffleExec, form_shuffles};
 use super::stage_exec::StageExec;
 use crate::QueryWarnings;
 use crate::engine::EngineContext;
+use crate::functions::sorts_its_values;
 use crate::scan::PartitionScanExec;
 use datafusion::common::JoinType::{Inner, Right, RightAnti, RightMark, RightSemi};
 use datafusion::common::config::ConfigOptions;
@@ -97,7 +98,10 @@ pub(super) fn accepts_any_partitioning(plan: &Arc<dyn ExecutionPlan>) -> bool {
 }
 
 pub(super) fn ignores_order(aggregate: &AggregateExec) -> bool {
-    aggregate.aggr_expr().iter().all(|call| call.order_bys().is_empty())
+    aggregate
+        .aggr_expr()
+        .iter()
+        .all(|call| call.order_bys().is_empty() || sorts_its_values(call.fun()))
 }
 
 /// False for the kinds that must know whether any task has found a match for a left row.

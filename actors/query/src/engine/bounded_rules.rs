@@ -14,6 +14,7 @@ use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_plan::ExecutionPlan;
+use datafusion::physical_plan::limit::GlobalLimitExec;
 use datafusion::physical_plan::projection::ProjectionExec;
 use std::sync::Arc;
 use tokio::sync::mpsc::WeakSender;
@@ -22,6 +23,7 @@ use tokio::sync::mpsc::WeakSender;
 const FILTER_RULE: &str = "push_down_filter";
 /// A filter stays above a projection that would add more operators to it.
 const INLINED_OPERATORS_MAX: usize = 2_000;
+const LIMITED_GROUPS_MAX: usize = 10_000;
 
 /// The result channel and the deadline of a query.
 #[derive(Debug, Clone)]
@@ -114,17 +116,20 @@ fn inlined_operators(mut plan: &LogicalPlan) -> Result<usize> {
     Ok(operators)
 }
 
-/// Skips the rule for physical filters if the projections of a plan could multiply a filter too often.
+/// Skips a rule for the plans in which it would take too much memory.
 #[derive(Debug)]
-pub(super) struct BoundedFilterPushdown(pub(super) PhysicalRule);
+pub(super) struct SkippedIf(
+    pub(super) PhysicalRule,
+    pub(super) fn(&Arc<dyn ExecutionPlan>) -> bool,
+);
 
-impl PhysicalOptimizerRule for BoundedFilterPushdown {
+impl PhysicalOptimizerRule for SkippedIf {
     fn optimize(
         &self,
         plan: Arc<dyn ExecutionPlan>,
         config: &ConfigOptions,
     ) -> Result<Arc<dyn ExecutionPlan>> {
-        if growth(&plan) > INLINED_OPERATORS_MAX { Ok(plan) } else { self.0.optimize(plan, config) }
+        if self.1(&plan) { Ok(plan) } else { self.0.optimize(plan, config) }
     }
 
     fn name(&self) -> &str {
@@ -134,6 +139,17 @@ impl PhysicalOptimizerRule for BoundedFilterPushdown {
     fn schema_check(&self) -> bool {
         self.0.schema_check()
     }
+}
+
+pub(super) fn multiplies_filters(plan: &Arc<dyn ExecutionPlan>) -> bool {
+    growth(plan) > INLINED_OPERATORS_MAX
+}
+
+/// An aggregate with a limit allocates all its groups at once, outside of the memory pool.
+pub(super) fn has_large_limit(plan: &Arc<dyn ExecutionPlan>) -> bool {
+    let skipped = plan.downcast_ref::<GlobalLimitExec>().map_or(0, GlobalLimitExec::skip);
+    plan.fetch().unwrap_or(0).max(skipped) > LIMITED_GROUPS_MAX
+        || plan.children().into_iter().any(has_large_limit)
 }
 
 /// The most columns of a scan that one column of this plan can stand for.

@@ -9,7 +9,7 @@ use datafusion::execution::memory_pool::{
 };
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 /// Counts the memory of one query, and also reserves it in the pool that all queries share.
 #[derive(Debug)]
@@ -18,6 +18,7 @@ pub(super) struct QueryMemory {
     all_bytes_max: usize,
     bytes: AtomicUsize,
     bytes_max: usize,
+    was_pool_full: AtomicBool,
     /// The operators that can spill, if the query has files for that.
     spillers: Option<AtomicUsize>,
     counters: Arc<AtomicQueryCounters>,
@@ -36,6 +37,7 @@ impl QueryMemory {
             all_bytes_max,
             bytes: AtomicUsize::new(0),
             bytes_max,
+            was_pool_full: AtomicBool::new(false),
             spillers: None,
             counters,
         }
@@ -44,6 +46,11 @@ impl QueryMemory {
     /// Divides a third of the memory among the operators that can spill. Scans and merges need the rest.
     pub(super) fn with_shares(self) -> QueryMemory {
         QueryMemory { spillers: Some(AtomicUsize::new(0)), ..self }
+    }
+
+    /// True if the query was refused memory because other queries had it.
+    pub(super) fn was_pool_full(&self) -> bool {
+        self.was_pool_full.load(Ordering::Relaxed)
     }
 
     fn spillers_with(&self, consumer: &MemoryConsumer) -> Option<&AtomicUsize> {
@@ -102,6 +109,7 @@ impl MemoryPool for QueryMemory {
         grown.map_err(|_| exhausted("one query", self.bytes_max))?;
         if self.all.try_grow(reservation, additional).is_err() {
             self.bytes.fetch_sub(additional, Ordering::Relaxed);
+            self.was_pool_full.store(true, Ordering::Relaxed);
             return Err(exhausted("all queries together", self.all_bytes_max));
         }
         self.grown(additional);

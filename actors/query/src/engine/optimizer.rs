@@ -10,7 +10,7 @@
 //! projection below such a filter, the column indexes are wrong. [`SplitFilterProjections`] gives
 //! the rule a plan in which filters return all columns, with a separate projection above them.
 
-use super::bounded_rules::BoundedFilterPushdown;
+use super::bounded_rules::{SkippedIf, has_large_limit, multiplies_filters};
 use super::derived_properties::HideProperties;
 use datafusion::common::Statistics;
 use datafusion::common::config::ConfigOptions;
@@ -45,7 +45,12 @@ pub(super) fn physical_rules() -> Vec<PhysicalRule> {
         match rule.name() {
             SORT_RULE => Arc::new(LimitFence(rule)),
             PROJECTION_RULE => Arc::new(SplitFilterProjections(rule)),
-            name if name.starts_with("FilterPushdown") => Arc::new(BoundedFilterPushdown(rule)),
+            name if name.starts_with("FilterPushdown") => {
+                Arc::new(SkippedIf(rule, multiplies_filters))
+            }
+            "LimitAggregation" | "LimitedDistinctAggregation" => {
+                Arc::new(SkippedIf(rule, has_large_limit))
+            }
             _ => rule,
         }
     };

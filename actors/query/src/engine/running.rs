@@ -4,6 +4,7 @@
 use super::admission::{QueryAdmission, QueryPermit};
 use super::bounded_rules::QueryClient;
 use super::idle_queries::{IdleQueries, released};
+use super::memory::QueryMemory;
 use super::planning::{PlannedQuery, QueryExecution, plan};
 use super::threads::QueryThreads;
 use super::{EngineContext, QueryRequest, spilling};
@@ -124,19 +125,20 @@ async fn send_results(
     let mut spill_folder = inner.spill_folder.as_ref();
     loop {
         let (memory, can_spill) =
-            (Arc::downgrade(execution.context.memory_pool()), spilling::may_help(&execution.plan));
+            (Arc::clone(execution.context.memory_pool()), spilling::may_help(&execution.plan));
         let error = match out.send_all(execution).await.map_err(failed) {
             Err(error) if error.code == ErrorCode::QueryOutOfMemory && out.permit.is_some() => {
                 error
             }
             result => return result,
         };
-        released(&memory).await;
+        released(&Arc::downgrade(&memory)).await;
         let others_max = inner
             .settings
             .memory_bytes_max
             .saturating_sub(inner.settings.memory_bytes_per_query_max);
-        let has_room = inner.idle.make_room(&*inner.memory, others_max).await;
+        let has_room = memory.downcast_ref().is_some_and(QueryMemory::was_pool_full)
+            && inner.idle.make_room(&*inner.memory, others_max).await;
         let files = match spill_folder.take_if(|_| can_spill && !has_room) {
             _ if out.has_sent => return Err(error),
             Some(folder) => {

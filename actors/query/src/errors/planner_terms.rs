@@ -57,7 +57,7 @@ const REPLACEMENTS: [(&str, &str); 24] = [
         r"Plan: \[.*does not satisfy.*",
         "the planner has found no valid plan; remove constant columns from ORDER BY and PARTITION BY",
     ),
-    (r"\bBoolean\((\w+)\)", "$1"),
+    (r"\b(?:Boolean|outer_ref)\(([^()]+)\)", "$1"),
     (r"While expanding wildcard, ", ""),
     (r"Fail to find the coerced type.*", "the arguments have no common type; cast them to one"),
     (

@@ -8,6 +8,7 @@ mod values;
 use super::catalog::is_catalog_table;
 use super::functions::SIZE_FUNCTIONS;
 use super::parameters::without_offset;
+use super::rewriting::ESCAPED;
 use crate::QueryWarnings;
 use crate::corrections::{is_json, is_whole};
 use crate::functions::builtin::intervals::is_span;
@@ -335,6 +336,12 @@ fn of_call(function: &str, arguments: &[Expr], inputs: &PlanInputs) -> Option<&'
                 .is_some_and(|it| it.contains('$') && !it.contains("${") || it.contains(r"\&")) =>
         {
             Some(REGEX)
+        }
+        // `LIKE … ESCAPE` has become this call.
+        ("regexp_replace", [_, _, replacement, _])
+            if literal_text(replacement) == Some(ESCAPED) =>
+        {
+            None
         }
         ("similar_to_escape", [pattern, _]) => of_regex(pattern),
         (_, [_, pattern, ..]) if function.starts_with("regexp_") => {

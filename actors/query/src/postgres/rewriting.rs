@@ -21,6 +21,9 @@ const SEARCH_PATH_SOURCE: &str = "string_to_array(current_setting('search_path')
 /// psql adds the options of a table's TOAST table with this subquery.
 const TOAST_OPTIONS: &str = "SELECT 'toast.' || x FROM pg_catalog.unnest(tc.reloptions) x";
 
+/// Replaces an escaped character of `LIKE`.
+pub(super) const ESCAPED: &str = r"\${1}${2}";
+
 /// The longest type that is repeated for each item of an array.
 const TYPE_BYTES_MAX: usize = 30;
 
@@ -386,9 +389,9 @@ pub(crate) fn item_placeholder(array: &str) -> String {
 fn with_backslashes(pattern: Expr, escape: &str) -> Expr {
     let code = escape.chars().next().map_or(0, u32::from);
     // An escaped character and each backslash get a backslash before them.
-    let (found, replacement) = (format!(r"(?s)\x{{{code:x}}}(.)|(\\)"), r"\${1}${2}");
+    let found = format!(r"(?s)\x{{{code:x}}}(.)|(\\)");
     expression(
         "regexp_replace($1, $1, $1, 'g')",
-        [pattern, syntax::text(&found), syntax::text(replacement)],
+        [pattern, syntax::text(&found), syntax::text(ESCAPED)],
     )
 }

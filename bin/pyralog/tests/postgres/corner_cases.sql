@@ -108,3 +108,22 @@ SELECT s.state, count(*) OVER (PARTITION BY s.state) FROM buyers b LEFT JOIN sal
 SELECT s.state, k.id FROM (SELECT * FROM sales ORDER BY state LIMIT 24) s JOIN (SELECT * FROM kinds ORDER BY id LIMIT 4) k ON k.id % 2 = s.id % 2 ORDER BY 1, 2;
 SELECT k, count(*) FROM (SELECT 1 AS k FROM sales) t GROUP BY ROLLUP (k) ORDER BY k DESC;
 SELECT b.id, t.* FROM buyers b LEFT JOIN LATERAL (SELECT count(*) AS n, max(units) FROM sales WHERE buyer = b.id HAVING count(*) < b.id) t ON n <> 1;
+SELECT DISTINCT id % 3 FROM sales ORDER BY 1 LIMIT 2147483647;
+SELECT buyer, max(id) FROM sales GROUP BY 1 ORDER BY 2 DESC LIMIT 10 OFFSET 40000000000;
+SELECT id FROM buyers FULL JOIN sales USING (id) GROUP BY id ORDER BY max(id) DESC;
+SELECT id FROM buyers RIGHT JOIN sales USING (id) GROUP BY id ORDER BY count(id), id;
+SELECT cardinality(array_agg(n)) FROM (SELECT n FROM generate_series(1, 1000000) n ORDER BY n) t;
+SELECT id, (SELECT count(*) FROM sales WHERE (buyer = b.id AND state = 'paid') OR (buyer = b.id AND units > 3)) FROM buyers b;
+SELECT id, (SELECT count(*) FROM sales WHERE (1 IS NULL OR buyer = b.id) AND sold < now() AND due < current_date) FROM buyers b;
+SELECT b.id, t.id FROM buyers b, LATERAL (SELECT id FROM sales WHERE NOT buyer <> b.id LIMIT NULL) t;
+SELECT id, (SELECT count(*) FROM sales s WHERE b.land = (SELECT max(land) FROM buyers z WHERE z.id = s.buyer)) FROM buyers b;
+SELECT id FROM buyers b WHERE EXISTS (SELECT DISTINCT 1 FROM sales WHERE buyer = b.id AND (units = b.id OR EXISTS (SELECT 1 FROM kinds k WHERE k.i = sales.id)));
+SELECT b.id, x FROM buyers b, LATERAL (SELECT DISTINCT buyer AS x FROM sales WHERE buyer > b.id) t;
+SELECT ARRAY(SELECT DISTINCT ON (buyer) id FROM sales ORDER BY buyer DESC, id);
+SELECT b.id, t.* FROM buyers b, LATERAL (SELECT DISTINCT ON (state) state, id FROM sales WHERE buyer = b.id ORDER BY state DESC, id LIMIT 1) t;
+SELECT id, (SELECT DISTINCT ON (state) id FROM sales WHERE buyer = b.id ORDER BY state DESC, id LIMIT 1) FROM buyers b;
+SELECT to_json(ROW(1, 2)); -- refused
+SELECT to_json(x) FROM (SELECT doc -> 'score' AS x FROM sales GROUP BY ROLLUP (1)) t;
+SELECT regexp_match(name, 'a', NULL), regexp_match(name, lower(left(land, 1)), 'i') FROM buyers;
+SELECT buyer, array_agg(id ORDER BY id DESC) FILTER (WHERE units > 8), string_agg(state, '' ORDER BY buyer, id), array_agg(buyer ORDER BY buyer), array_agg(id ORDER BY id, id, 1 + 1) FROM sales GROUP BY ROLLUP (1);
+SELECT (SELECT count(*) FROM sales WHERE buyer = b.id) IN (SELECT id FROM kinds) FROM buyers b; -- refused

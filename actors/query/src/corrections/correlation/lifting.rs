@@ -3,10 +3,10 @@
 //! The inner side of each condition becomes a column, its *key*. An operator that combines rows then works on the
 //! rows of each key separately. That is right if an outer row chooses only one value of the key.
 
-use crate::corrections::subqueries::{is_correlated, subquery_of};
+use crate::corrections::subqueries::{has_correlated_subquery, is_correlated};
 use crate::plan_inputs::{columns, project};
 use datafusion::common::tree_node::{Transformed, TreeNode};
-use datafusion::common::{DFSchemaRef, JoinType, plan_err};
+use datafusion::common::{Column, DFSchemaRef, JoinType, plan_err};
 use datafusion::error::Result;
 use datafusion::functions_window::expr_fn::row_number;
 use datafusion::logical_expr::expr::Sort;
@@ -109,12 +109,11 @@ impl ConditionLifting {
             ident(name)
         };
         for condition in correlated {
-            if condition
-                .exists(|it| Ok(subquery_of(it).is_some_and(|it| is_correlated(&it.subquery))))?
-            {
+            let sides = equal_sides(&condition);
+            if sides.is_none() && has_correlated_subquery(&condition) {
                 return refuse("the outer row in one condition with a further such subquery");
             }
-            rows.conditions.push(match equal_sides(&condition) {
+            rows.conditions.push(match sides {
                 Some((inner, outer)) => key(inner, true).eq(outer),
                 None => {
                     condition
@@ -262,7 +261,9 @@ impl LiftedPlan {
 
     fn select(mut self, mut values: Vec<Expr>) -> Result<LiftedPlan> {
         for key in &mut self.keys {
-            key.source.take_if(|source| !values.contains(source));
+            let copy = values.iter().find(|it| key.source == Some(Expr::clone(it).unalias()));
+            key.source =
+                copy.map(Expr::qualified_name).map(|(table, name)| Column::new(table, name).into());
         }
         values.extend(self.key_columns());
         Ok(LiftedPlan { plan: project(self.plan, values)?, ..self })
@@ -295,14 +296,15 @@ impl LiftedPlan {
 
 /// The inner and the outer side of an equality. A condition on the outer row alone must equal true.
 fn equal_sides(condition: &Expr) -> Option<(Expr, Expr)> {
-    if !condition.any_column_refs() {
+    let is_inner = |side: &Expr| side.any_column_refs() || has_correlated_subquery(side);
+    if !is_inner(condition) {
         return Some((lit(true), condition.clone()));
     }
     let Expr::BinaryExpr(BinaryExpr { left, op: Operator::Eq, right }) = condition else {
         return None;
     };
     let (inner, outer) = if left.contains_outer() { (right, left) } else { (left, right) };
-    (!inner.contains_outer() && !outer.any_column_refs()).then(|| (*inner.clone(), *outer.clone()))
+    (!inner.contains_outer() && !is_inner(outer)).then(|| (*inner.clone(), *outer.clone()))
 }
 
 fn filtered(plan: LogicalPlan, conditions: Vec<Expr>) -> Result<LogicalPlan> {

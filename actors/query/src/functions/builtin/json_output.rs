@@ -19,7 +19,7 @@ const DISPLAY: FormatOptions = FormatOptions::new()
 
 pub(crate) const TO_JSON: Builtin = Builtin {
     name: "to_json",
-    usage: "JSON is made of one value that is neither an interval nor a map; for an interval, use extract(epoch FROM …)",
+    usage: "JSON is made of one value that is no interval, map or ROW(…); use extract(epoch FROM …) or json_build_object",
     nulls: NullResult::OnlyForNull,
     types: value_types,
     compute: |arguments| Ok(Arc::new(encode(&arguments[0], |text| Ok(quoted(text)))?)),
@@ -65,7 +65,10 @@ fn value_types(given: &[DataType]) -> CallTypes {
     fn is_supported(kind: &DataType) -> bool {
         match kind {
             DataType::List(item) => is_supported(item.data_type()),
-            DataType::Struct(fields) => fields.iter().all(|it| is_supported(it.data_type())),
+            // The fields of `ROW(…)` have other names in PostgreSQL.
+            DataType::Struct(fields) => {
+                fields.iter().all(|it| it.name() != "c0" && is_supported(it.data_type()))
+            }
             DataType::Interval(_) | DataType::Duration(_) | DataType::Dictionary(..) => false,
             _ => !kind.is_nested(),
         }

@@ -6,7 +6,10 @@ use datafusion::arrow::datatypes::DataType;
 use datafusion::common::{exec_datafusion_err, exec_err};
 use datafusion::error::Result;
 use regex::Regex;
+use std::collections::BTreeMap;
 use std::sync::Arc;
+
+const COMPILED_PATTERNS_MAX: usize = 64;
 
 pub(super) const ALL: &[Builtin] = &[MATCH_GROUPS, SIMILAR_TO, SPLIT];
 
@@ -68,7 +71,7 @@ fn similar_as_regex(pattern: &str, escape: Option<char>) -> String {
 }
 
 fn split(arguments: &[ArrayRef]) -> Result<ArrayRef> {
-    let (mut lists, mut compiled) = (ListBuilder::new(StringBuilder::new()), None::<Regex>);
+    let (mut lists, mut compiled) = (ListBuilder::new(StringBuilder::new()), BTreeMap::new());
     for row in arguments[0].as_string::<i32>().iter().zip(arguments[1].as_string::<i32>()) {
         let (Some(text), Some(pattern)) = row else {
             lists.append_null();
@@ -88,11 +91,11 @@ fn split(arguments: &[ArrayRef]) -> Result<ArrayRef> {
 }
 
 fn match_groups(arguments: &[ArrayRef]) -> Result<ArrayRef> {
-    let (mut lists, mut compiled) = (ListBuilder::new(StringBuilder::new()), None);
+    let (mut lists, mut compiled) = (ListBuilder::new(StringBuilder::new()), BTreeMap::new());
     let [texts, patterns, flags] =
         [0, 1, 2].map(|index| arguments[index].as_string::<i32>().iter());
     for ((text, pattern), flags) in texts.zip(patterns).zip(flags) {
-        let found = match (text.zip(pattern), flags.unwrap_or_default()) {
+        let found = match (flags.and(text).zip(pattern), flags.unwrap_or_default()) {
             (None, _) => None,
             (Some((text, pattern)), "") => compile(pattern, &mut compiled)?.captures(text),
             (_, flags) if flags.contains('g') => {
@@ -110,8 +113,15 @@ fn match_groups(arguments: &[ArrayRef]) -> Result<ArrayRef> {
     Ok(Arc::new(lists.finish()))
 }
 
-fn compile<'a>(pattern: &str, last: &'a mut Option<Regex>) -> Result<&'a Regex> {
-    let known = last.take().filter(|regex| regex.as_str() == pattern);
-    let regex = known.map_or_else(|| Regex::new(pattern), Ok);
-    Ok(last.insert(regex.map_err(|error| exec_datafusion_err!("{error}"))?))
+fn compile<'a>(pattern: &str, known: &'a mut BTreeMap<String, Regex>) -> Result<&'a Regex> {
+    if !known.contains_key(pattern) {
+        if known.len() == COMPILED_PATTERNS_MAX {
+            known.pop_last();
+        }
+        known.insert(
+            pattern.to_owned(),
+            Regex::new(pattern).map_err(|error| exec_datafusion_err!("{error}"))?,
+        );
+    }
+    Ok(&known[pattern])
 }
