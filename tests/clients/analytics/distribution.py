@@ -62,7 +62,11 @@ STAGES = [
     (None, "SELECT count(*) FROM events WHERE ratio > (SELECT avg(ratio) FROM events)"),
     (None, "SELECT count(DISTINCT scarab_id()), max(quote_ident(city)) FROM events WHERE paid"),
     (
-        None,
+        "AggregateExec",
+        "SELECT array_agg(DISTINCT small ORDER BY small DESC) FROM events WHERE small > 0",
+    ),
+    (
+        "AggregateExec",
         "SELECT _partition, array_agg(small ORDER BY _offset DESC) FROM events WHERE paid GROUP BY 1",
     ),
 ]

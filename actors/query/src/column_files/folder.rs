@@ -42,8 +42,9 @@ impl ColumnsFolder {
         name: &ColumnFileName,
         range: Range<u64>,
     ) -> Result<Vec<u8>, ApiError> {
-        let (path, mut bytes) =
-            (self.of(id).join(name.to_string()), vec![0; (range.end - range.start) as usize]);
+        let path = self.of(id).join(name.to_string());
+        // jemalloc zeroes a large block by giving its pages to the kernel, so each would fault again.
+        let mut bytes = vec![u8::MAX; (range.end - range.start) as usize];
         let read =
             self.disk.open(&path).and_then(|file| file.read_exact_at(&mut bytes, range.start));
         read.map(|()| bytes).map_err(failure("read", &path))
