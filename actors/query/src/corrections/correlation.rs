@@ -7,10 +7,12 @@
 mod lifting;
 
 use super::subqueries::{is_correlated, is_plain_total, skips_rows};
+use crate::functions::Opaque;
+use crate::plan_inputs::{change_expressions, columns};
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::error::Result;
-use datafusion::logical_expr::{Distinct, Expr, LogicalPlan};
+use datafusion::logical_expr::{Distinct, Expr, LogicalPlan, ScalarUDF};
 use datafusion::optimizer::simplify_expressions::SimplifyExpressions;
 use datafusion::optimizer::{AnalyzerRule, OptimizerContext, OptimizerRule};
 use lifting::{ConditionLifting, RowUse};
@@ -45,7 +47,11 @@ fn in_lateral(
 ) -> Result<Transformed<LogicalPlan>> {
     match plan {
         LogicalPlan::Subquery(_) => {
-            plan.map_children(|rows| prepare(simplified(rows)?, RowUse::Values, lifting))
+            let lateral =
+                plan.map_children(|rows| prepare(simplified(rows)?, RowUse::Values, lifting))?;
+            let rows = lateral.data.inputs()[0].clone();
+            // DataFusion cannot run a lateral subquery that has lost its conditions.
+            Ok(if is_correlated(&rows) { lateral } else { Transformed::yes(rows) })
         }
         LogicalPlan::SubqueryAlias(_) | LogicalPlan::Projection(_) => {
             plan.map_children(|input| in_lateral(input, lifting))
@@ -89,7 +95,7 @@ fn prepare(
     match &plan {
         _ if !is_correlated(&plan) => Ok(Transformed::no(plan)),
         _ if usage == RowUse::Values && is_plain_total(&plan) => {
-            plan.map_children(|aggregate| prepare_total(aggregate, lifting))
+            without_constants(plan)?.map_children(|aggregate| prepare_total(aggregate, lifting))
         }
         LogicalPlan::Projection(_) => plan.map_children(|input| prepare(input, usage, lifting)),
         LogicalPlan::Distinct(Distinct::All(input)) if usage != RowUse::Values => {
@@ -103,6 +109,18 @@ fn prepare(
         }
         _ => lifting.lift(&plan, usage)?.into_plan().map(Transformed::yes),
     }
+}
+
+/// For an empty input, DataFusion gives NULL for each result that uses no aggregate after simplification.
+fn without_constants(projection: LogicalPlan) -> Result<LogicalPlan> {
+    let changed = change_expressions(projection, |value, inputs| {
+        if value.clone().unalias_nested().data.try_as_col().is_some() {
+            return Ok(Transformed::no(value));
+        }
+        let arguments = [value.unalias()].into_iter().chain(columns(&inputs.schema).take(1));
+        Ok(Transformed::yes(ScalarUDF::from(Opaque::new()).call(arguments.collect())))
+    });
+    Ok(changed?.data)
 }
 
 fn prepare_total(

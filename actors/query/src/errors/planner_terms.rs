@@ -52,7 +52,10 @@ const REPLACEMENTS: [(&str, &str); 24] = [
         "a precision or TO after an interval; write the units in its text, as in '1 minute 30 seconds'",
     ),
     (r"Unsupported CAST from Struct.*", "a cast of a row; use to_json, or cast its fields"),
-    (r"Unsupported Subquery plan|Physical plan does not support undecorrelated.*", SUBQUERY),
+    (
+        r"No field named .*\?key \d.*|Unsupported Subquery plan|Physical plan does not support undecorrelated.*",
+        SUBQUERY,
+    ),
     (
         r"Plan: \[.*does not satisfy.*",
         "the planner has found no valid plan; remove constant columns from ORDER BY and PARTITION BY",

@@ -127,3 +127,7 @@ SELECT to_json(x) FROM (SELECT doc -> 'score' AS x FROM sales GROUP BY ROLLUP (1
 SELECT regexp_match(name, 'a', NULL), regexp_match(name, lower(left(land, 1)), 'i') FROM buyers;
 SELECT buyer, array_agg(id ORDER BY id DESC) FILTER (WHERE units > 8), string_agg(state, '' ORDER BY buyer, id), array_agg(buyer ORDER BY buyer), array_agg(id ORDER BY id, id, 1 + 1) FROM sales GROUP BY ROLLUP (1);
 SELECT (SELECT count(*) FROM sales WHERE buyer = b.id) IN (SELECT id FROM kinds) FROM buyers b; -- refused
+SELECT b.id, l.* FROM buyers b, LATERAL (SELECT 1 AS one, sum(units) IS NULL AS none, max(id) FROM sales WHERE buyer = b.id) l;
+SELECT id, (SELECT CASE WHEN 1 = 2 THEN sum(units) ELSE 0 END FROM sales WHERE buyer = b.id) FROM buyers b;
+SELECT b.id, l.* FROM buyers b LEFT JOIN LATERAL (SELECT count(*) FROM sales WHERE buyer = b.id AND false) l ON true;
+SELECT (SELECT count(*) FROM kinds k, LATERAL (SELECT id FROM sales WHERE id = k.id AND buyer = buyers.id) x) FROM buyers; -- refused
