@@ -438,6 +438,7 @@ fn open(arguments: StoreArguments) -> Result<StoreState, Box<dyn std::error::Err
             key_indexes,
             partitions,
             start_handlers,
+            wal_file_bytes: options.wal_file_bytes,
             damaged: Arc::new(RwLock::new(recovered.damaged)),
             findings,
             write_watch,

@@ -56,6 +56,7 @@ pub struct StoreHandle {
     pub(super) partitions: Arc<RwLock<Partitions>>,
     /// Where to ask for a new log start of a partition with several copies.
     pub(crate) start_handlers: StartHandlers,
+    pub(crate) wal_file_bytes: usize,
     /// Partitions that this start could not open.
     pub(super) damaged: Arc<RwLock<DamagedPartitions>>,
     pub(super) findings: DamageFindings,

@@ -27,7 +27,9 @@ impl Replica {
         offsets: std::ops::Range<Offset>,
         bytes_max: u32,
     ) -> Option<MemberEvent<ReplicaRecords>> {
-        let bytes_max = bytes_max.min(READ_BYTES_MAX);
+        // The next copy appends the chunk at once. With its frame headers, it must fit one WAL file.
+        let wal_share = u32::try_from(self.arguments.store.wal_file_bytes / 4).unwrap_or(u32::MAX);
+        let bytes_max = bytes_max.min(READ_BYTES_MAX).min(wal_share);
         if !self.chain.contains(&ticket.follower()) {
             self.arguments.log.keep_tombstones_for(TOMBSTONE_HOLD);
             if let Some(rate) = self.rate_for(ticket.follower(), offsets.start) {
