@@ -98,7 +98,9 @@ fn concurrent_proposals_share_a_sync() {
     let seconds = if is_full() { 5.0 } else { 0.3 };
     for replicas in [1, 3] {
         let folder = tempfile::tempdir().unwrap();
-        let mut cluster = TestCluster::real(replicas, TIMING, folder.path());
+        // A pause of a busy machine must not replace the leader that is measured.
+        let timing = ElectionTiming { election_timeout: Duration::from_secs(2), ..TIMING };
+        let mut cluster = TestCluster::real(replicas, timing, folder.path());
         cluster.bootstrap();
         measure_disk(folder.path(), &cluster.clock);
         for clients in [1, 64, 1024] {
