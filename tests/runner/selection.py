@@ -29,7 +29,10 @@ AREAS = {
         "kafka groups tools",
         "clients consumer_protocol transactions groups exactly_once offsets",
     ),
-    "sql": ("query columns postgres", "analytics sql statements expressions sessions judge"),
+    "sql": (
+        "query columns postgres",
+        "analytics sql statements expressions queries sessions judge",
+    ),
     "bucket": ("tier bucket backup", "tiering"),
     "security": ("access trust listener", "security secure_node"),
     "programs": (
