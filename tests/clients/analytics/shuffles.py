@@ -30,7 +30,7 @@ QUERIES = [
     "SELECT city, small FROM events INTERSECT SELECT lower(city), small + 9 FROM events",
     "SELECT count(*) FROM events a JOIN events b USING (rising) WHERE a.ratio * 2 > 1e9",
     f"SELECT a.n % 5, md5(string_agg(b.n::TEXT, ',' ORDER BY -b.n)) FROM {LARGE_PAIRS.format('')} GROUP BY 1 ORDER BY 1",
-    "SELECT b.paid, count(*) FROM numbers a LEFT JOIN events b ON n = rising AND small = 3 GROUP BY 1, small",
+    "SELECT b.paid, count(*) FROM numbers FULL JOIN (SELECT * FROM events WHERE small = 3) b ON n = rising GROUP BY 1, small",
     "SELECT _key, seen FROM latest.events",
 ]
 WIDE_ROWS = "SELECT md5(a.n::TEXT || b.n) FROM numbers a JOIN numbers b ON a.n / 30 = b.n / 30"
