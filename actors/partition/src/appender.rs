@@ -276,6 +276,12 @@ impl PartitionAppender {
         let mut has_waited = false;
         loop {
             let slot = self.store.reserve(durability).await?;
+            // The durable bound of ids may have expired during a wait.
+            if let Some(ids) = self.ids().and_then(|ids| ids.prepare()) {
+                drop(slot);
+                ids.await;
+                continue;
+            }
             let slot = if self.committed.is_some() { slot.delegated() } else { slot };
             self.check_open()?;
             let attempt = match self.try_queue(slot, &mut batches, session_batch, step, has_waited)

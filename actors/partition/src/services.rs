@@ -18,7 +18,7 @@ pub trait ScarabIdSource: Send + Sync {
     /// return greater ids. This is called under a lock and must not block.
     fn claim(&self, records: u32) -> Option<ScarabId>;
 
-    /// A short wait that makes the next `claim` succeed. `None` if no wait is needed.
+    /// A limited wait that makes the next `claim` succeed. `None` if no wait is needed, or the last one has failed.
     fn prepare(&self) -> Option<Pin<Box<dyn Future<Output = ()> + Send>>>;
 
     /// The time of the cluster. `None` while the node has no lease.

@@ -21,14 +21,17 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
+use tokio::time::timeout;
 
-/// The longest that `wait_ready` waits for a durable bound.
-const READY_TIMEOUT: Duration = Duration::from_millis(20);
+/// The longest that `wait_ready` waits for a durable bound, and for a lease.
+const BOUND_TIMEOUT: Duration = Duration::from_secs(5);
+const LEASE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The bound is raised when it is less than this ahead of the time, or of the last id.
 const RAISE_BELOW_MS: u64 = 1_000;
 const RAISE_BELOW_IDS_MS: u64 = 50;
-/// `is_ready` is false while the bound is less than this ahead of the last id.
-const WAIT_BELOW_MS: u64 = 20;
+/// `is_ready` is false while the bound is less than this ahead of the time, or of the last id.
+const WAIT_BELOW_MS: u64 = 500;
+const WAIT_BELOW_IDS_MS: u64 = 20;
 /// How far the last id may be ahead of `ActiveLane::start`.
 const IDS_AHEAD_MS: u64 = 1_000;
 /// The most that a durable bound can be ahead of the time. After a restart ids start at the last
@@ -68,6 +71,8 @@ struct LaneShared {
     leases_fail: AtomicBool,
     /// The last raise of the bound failed, so claims should not wait for a higher bound.
     raises_fail: AtomicBool,
+    /// A wait has timed out, and the lane has not been ready since. So further claims should not wait.
+    is_overdue: AtomicBool,
     /// Changes when one of the above does, or the bound: waiting claims try again.
     progress: watch::Sender<u64>,
 
@@ -143,6 +148,7 @@ impl LaneHandle {
             closed_forever: AtomicBool::new(false),
             leases_fail: AtomicBool::new(false),
             raises_fail: AtomicBool::new(false),
+            is_overdue: AtomicBool::new(false),
             progress: watch::Sender::new(0),
             requests: Notify::new(),
             raise_requested: AtomicBool::new(false),
@@ -173,29 +179,40 @@ impl LaneHandle {
     /// Whether a claim is likely to succeed, or waiting would not help. Requests a higher bound if
     /// it is needed. Costs as much as a claim.
     pub fn is_ready(&self) -> bool {
-        let active = self.active();
-        let Some(lane) = active.as_ref() else { return true };
-        let now = self.0.clock.monotonic();
-        let next = lane.next(now);
-        if next >= lane.to || self.0.raises_fail.load(Ordering::Relaxed) {
+        let (active, now) = (self.active(), self.0.clock.monotonic());
+        let is_overdue = self.0.is_overdue.load(Ordering::Relaxed);
+        let Some(lane) = active.as_ref().filter(|lane| lane.next(now) < lane.to) else {
+            return is_overdue || !self.is_enabled() || self.0.leases_fail.load(Ordering::Relaxed);
+        };
+        if self.0.raises_fail.load(Ordering::Relaxed) {
             return true;
         }
-        let is_ready = lane.durable_bound > next.plus_ms(WAIT_BELOW_MS);
+        let next = lane.next(now);
         if lane.needs_raise(now, next) {
             self.request_raise();
         }
-        is_ready
+        let needed = lane.time(now).plus_ms(WAIT_BELOW_MS).max(next.plus_ms(WAIT_BELOW_IDS_MS));
+        let has_bound = lane.durable_bound > needed;
+        if has_bound && is_overdue {
+            self.0.is_overdue.store(false, Ordering::Relaxed);
+        }
+        has_bound || is_overdue
     }
 
-    /// Returns when `is_ready` is true, after 20 ms at the latest. Nearly always it returns at
-    /// once.
+    /// Returns when `is_ready` is true. After a pause without claims, that takes one sync.
     pub async fn wait_ready(&self) {
         let mut progress = self.0.progress.subscribe();
         if self.is_ready() {
             return;
         }
-        let ready = progress.wait_for(|_| self.is_ready());
-        let _ = tokio::time::timeout(READY_TIMEOUT, ready).await;
+        let leased = progress.wait_for(|_| self.is_ready() || self.state().lane.is_some());
+        let is_leased = timeout(LEASE_TIMEOUT, leased).await.is_ok();
+        if !is_leased
+            || timeout(BOUND_TIMEOUT, progress.wait_for(|_| self.is_ready())).await.is_err()
+        {
+            self.0.is_overdue.store(true, Ordering::Relaxed);
+            self.notify_progress();
+        }
     }
 
     /// The cluster's time: the Obelisk's clock at the last grant plus the time since then. `None`
@@ -333,6 +350,7 @@ impl LaneHandle {
             (lane.granted_time, lane.granted_at) = (grant.now.max(time), granted_at);
         } else {
             let from = grant.from.max(floor);
+            self.0.is_overdue.store(false, Ordering::Relaxed);
             *active = Some(ActiveLane {
                 generator: LaneIdGenerator::new(grant.lane, from, grant.to),
                 to: grant.to,

@@ -43,7 +43,7 @@ impl LaneHandle {
         tokio::pin!(timeout);
         loop {
             progress.borrow_and_update();
-            self.wait_ready().await;
+            let _ = tokio::time::timeout_at(timeout.deadline(), self.wait_ready()).await;
             let claimed = match after {
                 Some(after) => self.claim_after(after, count),
                 None => self.claim(count),

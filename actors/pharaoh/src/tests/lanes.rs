@@ -59,6 +59,31 @@ async fn ids_increase_over_crashes_clean_stops_and_other_lanes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_first_claim_succeeds_on_a_slow_disk() {
+    let fixture = Fixture::new(21);
+    let node = joined(&fixture, &[], 1).await;
+    fixture.disk.set_sync_time(Duration::from_millis(200));
+    let lane = node.pharaoh.lane();
+    lane.wait_ready().await;
+    assert!(lane.claim(1).is_some());
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn claims_wait_only_once_for_a_missing_lease() {
+    let node = Fixture::new(22).node().await;
+    let lane = node.pharaoh.lane();
+    assert!(!lane.is_ready());
+    lane.wait_ready().await;
+    assert!(lane.is_ready() && lane.claim(1).is_none());
+    node.join(&[], 1).await.unwrap();
+    node.wait_for_lease().await;
+    lane.wait_ready().await;
+    assert!(lane.claim(1).is_some());
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn two_nodes_never_issue_the_same_id() {
     let fixture = Fixture::new(3);
     let node = joined(&fixture, &[], 1).await;
