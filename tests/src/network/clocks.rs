@@ -6,6 +6,7 @@ use crate::node::NodePlan;
 use anyhow::{Context, Result};
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
 
 /// The library's path in the package `faketime`, below `/usr/lib`.
 const LIBRARY: &str = "faketime/libfaketimeMT.so.1";
@@ -50,12 +51,12 @@ impl FakeClocks {
     }
 }
 
-/// The day of the month by the clock of a node, from the header of a response.
-pub fn day(plan: &NodePlan) -> Result<u32> {
+/// True if the clock of a node shows tomorrow's day of the week, by the header of a response.
+pub fn is_a_day_ahead(plan: &NodePlan) -> Result<bool> {
+    const DAYS_FROM_EPOCH: [&str; 7] = ["thu", "fri", "sat", "sun", "mon", "tue", "wed"];
     let head = http::get(plan.http(), "/livez")?.head.to_ascii_lowercase();
-    // `date: Fri, 18 Dec 2026 16:36:29 GMT`
-    let date = head.lines().find_map(|line| line.strip_prefix("date: ")).context("no date")?;
-    Ok(date.split(' ').nth(1).context("no day")?.parse()?)
+    let tomorrow = UNIX_EPOCH.elapsed()?.as_secs() / 86_400 + 1;
+    Ok(head.contains(&format!("date: {},", DAYS_FROM_EPOCH[tomorrow as usize % 7])))
 }
 
 fn library() -> Option<PathBuf> {

@@ -1,7 +1,7 @@
 //! Clocks are set forward and back by a day while nodes run.
 
 use super::ClusterTest;
-use pyralog_tests::network::clocks::{FakeClocks, day};
+use pyralog_tests::network::clocks::{FakeClocks, is_a_day_ahead};
 use pyralog_tests::network::{OBELISKS, PYRAMIDS};
 use pyralog_tests::node::READY_TIMEOUT;
 use pyralog_tests::wait;
@@ -20,14 +20,13 @@ fn no_value_is_issued_twice_when_clocks_change() {
         cluster.all_are_served(&format!("before turn {turn}"));
         // The clocks of the leader, of another Obelisk, and of one Pyramid.
         let leader = cluster.network.leader().expect("somebody leads");
-        let before = day(cluster.network.at(leader)).unwrap();
         for at in [leader, (leader + 1) % OBELISKS, OBELISKS + turn % PYRAMIDS] {
             steps[at] += 1;
             clocks.set(at, OFFSETS[steps[at] % OFFSETS.len()]).unwrap();
         }
         // The HTTP server reads its clock again only after the last time that it has read.
         if OFFSETS[steps[leader] % OFFSETS.len()] == "+1d" {
-            let is_set = || day(cluster.network.at(leader)).is_ok_and(|day| day != before);
+            let is_set = || is_a_day_ahead(cluster.network.at(leader)).unwrap_or(false);
             assert!(
                 wait::holds(READY_TIMEOUT, is_set),
                 "this run proves nothing: the clock was not set"
