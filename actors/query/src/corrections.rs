@@ -40,7 +40,7 @@ pub(crate) fn apply(plan: LogicalPlan) -> Result<LogicalPlan> {
     let mut copies = CopyBudget::default();
     let plan = plan.transform_up_with_subqueries(|plan| {
         laterals::inline(plan)?
-            .transform_data(|plan| laterals::inline_total(plan, &mut copies))?
+            .transform_data(|plan| laterals::inline_scalar_aggregate(plan, &mut copies))?
             .transform_data(value_subqueries::project_sort_keys)
     });
     let plan = subquery_order::apply(unnested_keys::hide(plan?.data)?.data)?;

@@ -6,7 +6,7 @@ use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::utils::{grouping_set_to_exprlist, merge_schema};
-use datafusion::logical_expr::{Distinct, Expr, ExprSchemable, LogicalPlan, Projection};
+use datafusion::logical_expr::{Case, Distinct, Expr, ExprSchemable, LogicalPlan, Projection};
 use std::sync::Arc;
 
 pub(crate) struct PlanInputs {
@@ -16,10 +16,11 @@ pub(crate) struct PlanInputs {
 
 impl PlanInputs {
     pub(crate) fn of(plan: &LogicalPlan) -> PlanInputs {
-        PlanInputs {
-            plans: plan.inputs().into_iter().cloned().collect(),
-            schema: merge_schema(&plan.inputs()),
-        }
+        PlanInputs::new(&plan.inputs())
+    }
+
+    pub(crate) fn new(plans: &[&LogicalPlan]) -> PlanInputs {
+        PlanInputs { plans: plans.iter().copied().cloned().collect(), schema: merge_schema(plans) }
     }
 
     /// `Null` for an invalid expression, which the analyzer refuses.
@@ -44,6 +45,22 @@ pub(crate) enum ColumnOrigin<'a> {
     Stored(&'a LogicalPlan, usize),
 }
 
+impl<'a> ColumnOrigin<'a> {
+    /// The origins of the list that an `unnest` takes apart, of the first rows of a recursive query, or of
+    /// the cells of `VALUES`. `None` for other operators.
+    pub(crate) fn sources(&self) -> Option<Vec<ColumnOrigin<'a>>> {
+        let ColumnOrigin::Stored(plan, index) = *self else { return None };
+        Some(match plan {
+            LogicalPlan::Unnest(it) => origins_at(&it.input, it.dependency_indices[index]),
+            LogicalPlan::RecursiveQuery(query) => origins_at(&query.static_term, index),
+            LogicalPlan::Values(rows) => {
+                rows.values.iter().map(|row| ColumnOrigin::Computed(&row[index], plan)).collect()
+            }
+            _ => return None,
+        })
+    }
+}
+
 fn origins_in<'a>(plans: Vec<&'a LogicalPlan>, column: &Expr) -> Option<Vec<ColumnOrigin<'a>>> {
     let column = column.try_as_col()?;
     plans
@@ -51,7 +68,7 @@ fn origins_in<'a>(plans: Vec<&'a LogicalPlan>, column: &Expr) -> Option<Vec<Colu
         .find_map(|it| Some(origins_at(it, it.schema().maybe_index_of_column(column)?)))
 }
 
-pub(crate) fn origins_at<'a>(plan: &'a LogicalPlan, index: usize) -> Vec<ColumnOrigin<'a>> {
+fn origins_at<'a>(plan: &'a LogicalPlan, index: usize) -> Vec<ColumnOrigin<'a>> {
     let among_last = |last: &'a [Expr]| {
         last.get((index + last.len()).checked_sub(plan.schema().fields().len())?)
     };
@@ -120,6 +137,10 @@ pub(crate) fn compared_operands(expression: &mut Expr) -> Vec<&mut Expr> {
         }
         _ => Vec::new(),
     }
+}
+
+pub(crate) fn case_results(case: &Case) -> impl Iterator<Item = &Expr> {
+    case.when_then_expr.iter().map(|(_, then)| &**then).chain(case.else_expr.as_deref())
 }
 
 /// The value of a string literal.

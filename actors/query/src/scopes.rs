@@ -6,6 +6,7 @@
 //! - `whole_rows`: `count(t.*)` and `to_json(t)`.
 
 mod aliases;
+mod tables;
 mod using;
 mod whole_rows;
 
@@ -70,6 +71,9 @@ impl Scope<'_> {
                 whole_rows::resolve(select, order, self)?;
                 using::resolve(select, order, self)?;
                 aliases::qualify_aggregated(select, order, self);
+                if self.withs.len() > 1 {
+                    aliases::qualify_outer(select, self);
+                }
                 Ok(())
             }
             SetExpr::SetOperation { left, right, .. } => {

@@ -33,4 +33,4 @@ def a_snapshot_lasts_as_long_as_its_leader(site: Site) -> None:
     cluster.kill(leader)
     cluster.start(leader)
     log.wait_in_sync()
-    fails("40001", "", lambda: rows(connection, KEYS))
+    fails("40001", "compaction may have removed", lambda: rows(connection, KEYS))

@@ -6,7 +6,7 @@ use crate::functions::builtin::intervals::{INTERVAL, INTERVAL_SECONDS, TO_INTERV
 use crate::functions::builtin::numbers::TO_DECIMAL;
 use crate::functions::builtin::regexes::MATCH_GROUPS;
 use crate::functions::builtin::times::rounded;
-use crate::functions::opaque;
+use crate::functions::{opaque, sorts_its_values};
 use crate::plan_inputs::{PlanInputs, change_expressions, literal_text, wrap};
 use datafusion::arrow::datatypes::{DataType, TimeUnit};
 use datafusion::common::config::ConfigOptions;
@@ -58,7 +58,7 @@ fn correct(mut expression: Expr, inputs: &PlanInputs) -> Result<Expr> {
         }
         // PostgreSQL removes duplicates by sorting, and queries rely on that order.
         Expr::AggregateFunction(call)
-            if matches!(call.func.name(), "array_agg" | "string_agg")
+            if sorts_its_values(&call.func)
                 && call.params.distinct
                 && call.params.order_by.is_empty() =>
         {

@@ -6,7 +6,7 @@
 
 mod lifting;
 
-use super::subqueries::{is_correlated, is_plain_total, skips_rows};
+use super::subqueries::{is_correlated, is_plain_scalar_aggregate, skips_rows};
 use crate::functions::Opaque;
 use crate::plan_inputs::{change_expressions, columns};
 use datafusion::common::config::ConfigOptions;
@@ -94,8 +94,9 @@ fn prepare(
 ) -> Result<Transformed<LogicalPlan>> {
     match &plan {
         _ if !is_correlated(&plan) => Ok(Transformed::no(plan)),
-        _ if usage == RowUse::Values && is_plain_total(&plan) => {
-            without_constants(plan)?.map_children(|aggregate| prepare_total(aggregate, lifting))
+        _ if usage == RowUse::Values && is_plain_scalar_aggregate(&plan) => {
+            without_constants(plan)?
+                .map_children(|aggregate| prepare_scalar_aggregate(aggregate, lifting))
         }
         LogicalPlan::Projection(_) => plan.map_children(|input| prepare(input, usage, lifting)),
         LogicalPlan::Distinct(Distinct::All(input)) if usage != RowUse::Values => {
@@ -123,7 +124,7 @@ fn without_constants(projection: LogicalPlan) -> Result<LogicalPlan> {
     Ok(changed?.data)
 }
 
-fn prepare_total(
+fn prepare_scalar_aggregate(
     plan: LogicalPlan,
     lifting: &mut ConditionLifting,
 ) -> Result<Transformed<LogicalPlan>> {

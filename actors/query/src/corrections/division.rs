@@ -1,7 +1,7 @@
 //! Division of row numbers, and division behind a test for zero.
 
 use crate::functions::opaque;
-use crate::plan_inputs::{ColumnOrigin, PlanInputs, wrap};
+use crate::plan_inputs::{ColumnOrigin, PlanInputs, case_results, wrap};
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::ScalarValue;
 use datafusion::common::tree_node::{Transformed, TreeNode};
@@ -73,12 +73,8 @@ fn has_only_integers(number: &Expr, inputs: &PlanInputs, steps_left: &mut usize)
             matches!(&call.args[0], Expr::ScalarFunction(inner) if inner.name() == "trunc")
         }
         // Before type coercion, a `CASE` and a `UNION` have the type of their first branch.
-        Expr::Case(case) => {
-            let mut results =
-                case.when_then_expr.iter().map(|(_, then)| then).chain(&case.else_expr);
-            results
-                .all(|it| inputs.type_of(it).is_null() || has_only_integers(it, inputs, steps_left))
-        }
+        Expr::Case(case) => case_results(case)
+            .all(|it| inputs.type_of(it).is_null() || has_only_integers(it, inputs, steps_left)),
         Expr::Column(_) => inputs.origins(number).into_iter().all(|origin| match origin {
             ColumnOrigin::Stored(plan, index) => {
                 plan.schema().field(index).data_type().is_integer()

@@ -1,7 +1,7 @@
 //! JSON has the type of a text. But `to_json` must quote a text and keep JSON, so the origin of a value decides.
 
 use crate::functions::builtin::json_output::{EMBED_JSON, TO_JSON};
-use crate::plan_inputs::{ColumnOrigin, PlanInputs, origins_at};
+use crate::plan_inputs::{ColumnOrigin, PlanInputs, case_results};
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::plan_err;
 use datafusion::common::tree_node::Transformed;
@@ -80,9 +80,7 @@ impl JsonSearch {
             }
             Expr::OuterReferenceColumn(..) => return None,
             Expr::Case(case) => {
-                let results =
-                    case.when_then_expr.iter().map(|(_, then)| then).chain(&case.else_expr);
-                return any(results.map(|it| self.in_value(it, inputs)));
+                return any(case_results(case).map(|it| self.in_value(it, inputs)));
             }
             Expr::ScalarFunction(call) => (call.name(), &call.args),
             Expr::AggregateFunction(call) => (call.func.name(), &call.params.args),
@@ -99,12 +97,6 @@ impl JsonSearch {
     fn in_origins(&mut self, origins: Vec<ColumnOrigin<'_>>) -> Option<bool> {
         any(origins.into_iter().map(|origin| match origin {
             ColumnOrigin::Computed(value, plan) => self.in_value(value, &PlanInputs::of(plan)),
-            ColumnOrigin::Stored(LogicalPlan::Unnest(unnest), index) => {
-                self.in_origins(origins_at(&unnest.input, unnest.dependency_indices[index]))
-            }
-            ColumnOrigin::Stored(LogicalPlan::RecursiveQuery(query), index) => {
-                self.in_origins(origins_at(&query.static_term, index))
-            }
             ColumnOrigin::Stored(plan @ LogicalPlan::Values(rows), index) => {
                 let is_null = |it: &Expr| it.as_literal().is_some_and(|it| it.is_null());
                 let first = rows.values.iter().map(|row| &row[index]).find(|it| !is_null(it));
@@ -113,7 +105,7 @@ impl JsonSearch {
             ColumnOrigin::Stored(LogicalPlan::TableScan(scan), _) => {
                 (!source_as_provider(&scan.source).ok()?.is::<CteWorkTable>()).then_some(false)
             }
-            ColumnOrigin::Stored(..) => None,
+            other => self.in_origins(other.sources()?),
         }))
     }
 }

@@ -3,7 +3,7 @@
 //! operators above an aggregate without `GROUP BY`.
 
 use super::copies::CopyBudget;
-use super::subqueries::{computed_total, has_subquery, is_correlated};
+use super::subqueries::{computed_scalar_aggregate, has_subquery, is_correlated};
 use crate::plan_inputs::{columns, project};
 use datafusion::common::JoinType;
 use datafusion::common::tree_node::{Transformed, TreeNode};
@@ -22,7 +22,7 @@ pub(super) fn inline(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     rows.build().map(Transformed::yes)
 }
 
-pub(super) fn inline_total(
+pub(super) fn inline_scalar_aggregate(
     plan: LogicalPlan,
     copies: &mut CopyBudget,
 ) -> Result<Transformed<LogicalPlan>> {
@@ -38,7 +38,7 @@ pub(super) fn inline_total(
         (LogicalPlan::Subquery(lateral), JoinType::Inner | JoinType::Left)
             if join.on.is_empty() =>
         {
-            computed_total(&lateral.subquery, left, copies)?
+            computed_scalar_aggregate(&lateral.subquery, left, copies)?
         }
         _ => None,
     };

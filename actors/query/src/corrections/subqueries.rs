@@ -40,7 +40,7 @@ pub(super) fn correct(
 ) -> Result<Transformed<Expr>> {
     let (subquery, value, is_negated) = match &expression {
         Expr::ScalarSubquery(query) if query.subquery.schema().fields().len() == 1 => {
-            return Ok(match computed_total(&query.subquery, outer, copies)? {
+            return Ok(match computed_scalar_aggregate(&query.subquery, outer, copies)? {
                 Some(mut row) => Transformed::yes(when(row.exists, row.columns.remove(0)).end()?),
                 None => Transformed::no(expression),
             });
@@ -93,15 +93,19 @@ pub(super) struct AggregateRow {
 }
 
 /// `None` unless the plan has more above its aggregate than DataFusion can handle: one projection without the outer row.
-pub(super) fn computed_total(
+pub(super) fn computed_scalar_aggregate(
     plan: &LogicalPlan,
     outer: &DFSchema,
     copies: &mut CopyBudget,
 ) -> Result<Option<AggregateRow>> {
-    if is_plain_total(plan) { Ok(None) } else { RowBuilder { outer, copies }.build(plan) }
+    if is_plain_scalar_aggregate(plan) {
+        Ok(None)
+    } else {
+        RowBuilder { outer, copies }.build(plan)
+    }
 }
 
-pub(super) fn is_plain_total(plan: &LogicalPlan) -> bool {
+pub(super) fn is_plain_scalar_aggregate(plan: &LogicalPlan) -> bool {
     let LogicalPlan::Projection(projection) = plan else { return false };
     matches!(&*projection.input, LogicalPlan::Aggregate(it) if it.group_expr.is_empty())
         && !plan.contains_outer_reference()

@@ -2,7 +2,7 @@
 //! look-up of one row for each outer row.
 
 use super::subqueries::{
-    has_correlated_subquery, has_subquery, is_correlated, is_plain_total, skips_rows,
+    has_correlated_subquery, has_subquery, is_correlated, is_plain_scalar_aggregate, skips_rows,
 };
 use crate::functions::builtin::numbers::ONLY_ROW;
 use crate::plan_inputs::{PlanInputs, columns, project};
@@ -85,7 +85,7 @@ fn takes_first_row(plan: &LogicalPlan) -> bool {
 fn as_aggregate(subquery: &LogicalPlan) -> Result<Option<LogicalPlan>> {
     let is_limited = takes_first_row(subquery);
     let mut plan = if is_limited { subquery.inputs()[0] } else { subquery };
-    if !has_one_column(plan) || !is_correlated(plan) || is_plain_total(plan) {
+    if !has_one_column(plan) || !is_correlated(plan) || is_plain_scalar_aggregate(plan) {
         return Ok(None);
     }
     let (mut value, mut order) = (Expr::from(plan.schema().qualified_field(0)), Vec::<Sort>::new());

@@ -118,10 +118,10 @@ fn inlined_operators(mut plan: &LogicalPlan) -> Result<usize> {
 
 /// Skips a rule for the plans in which it would take too much memory.
 #[derive(Debug)]
-pub(super) struct SkippedIf(
-    pub(super) PhysicalRule,
-    pub(super) fn(&Arc<dyn ExecutionPlan>) -> bool,
-);
+pub(super) struct SkippedIf {
+    pub(super) rule: PhysicalRule,
+    pub(super) condition: fn(&Arc<dyn ExecutionPlan>) -> bool,
+}
 
 impl PhysicalOptimizerRule for SkippedIf {
     fn optimize(
@@ -129,15 +129,15 @@ impl PhysicalOptimizerRule for SkippedIf {
         plan: Arc<dyn ExecutionPlan>,
         config: &ConfigOptions,
     ) -> Result<Arc<dyn ExecutionPlan>> {
-        if self.1(&plan) { Ok(plan) } else { self.0.optimize(plan, config) }
+        if (self.condition)(&plan) { Ok(plan) } else { self.rule.optimize(plan, config) }
     }
 
     fn name(&self) -> &str {
-        self.0.name()
+        self.rule.name()
     }
 
     fn schema_check(&self) -> bool {
-        self.0.schema_check()
+        self.rule.schema_check()
     }
 }
 

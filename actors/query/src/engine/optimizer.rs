@@ -46,10 +46,10 @@ pub(super) fn physical_rules() -> Vec<PhysicalRule> {
             SORT_RULE => Arc::new(LimitFence(rule)),
             PROJECTION_RULE => Arc::new(SplitFilterProjections(rule)),
             name if name.starts_with("FilterPushdown") => {
-                Arc::new(SkippedIf(rule, multiplies_filters))
+                Arc::new(SkippedIf { rule, condition: multiplies_filters })
             }
             "LimitAggregation" | "LimitedDistinctAggregation" => {
-                Arc::new(SkippedIf(rule, has_large_limit))
+                Arc::new(SkippedIf { rule, condition: has_large_limit })
             }
             _ => rule,
         }

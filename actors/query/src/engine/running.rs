@@ -122,7 +122,7 @@ async fn send_results(
         batches,
         has_sent: false,
     };
-    let mut spill_folder = inner.spill_folder.as_ref();
+    let mut files = None;
     loop {
         let (memory, can_spill) =
             (Arc::clone(execution.context.memory_pool()), spilling::may_help(&execution.plan));
@@ -139,17 +139,17 @@ async fn send_results(
             .saturating_sub(inner.settings.memory_bytes_per_query_max);
         let has_room = memory.downcast_ref().is_some_and(QueryMemory::was_pool_full)
             && inner.idle.make_room(&*inner.memory, others_max).await;
-        let files = match spill_folder.take_if(|_| can_spill && !has_room) {
+        match inner.spill_folder.as_ref() {
             _ if out.has_sent => return Err(error),
-            Some(folder) => {
+            _ if has_room => {}
+            Some(folder) if can_spill && files.is_none() => {
                 inner.counters.spilled.fetch_add(1, Ordering::Relaxed);
-                Some(folder.files(&inner.sources.shen).await.map_err(failed)?)
+                files = Some(folder.files(&inner.sources.shen).await.map_err(failed)?);
             }
-            None if has_room => None,
-            None => return Err(error),
-        };
+            _ => return Err(error),
+        }
         warnings.drain();
-        let next = plan(inner, request, &client, &warnings, files).await?;
+        let next = plan(inner, request, &client, &warnings, files.clone()).await?;
         let is_same = column_types(&next.columns).eq(column_types(&columns));
         execution = next.execution.filter(|_| is_same).ok_or_else(|| {
             ApiError::new(

@@ -8,7 +8,7 @@ const SUBQUERY: &str = "a subquery in this place or of this form; one that uses 
                         compare it with = in its WHERE. Otherwise write a join or a window function";
 
 /// Each pattern with its replacement, in the order in which they are applied.
-const REPLACEMENTS: [(&str, &str); 24] = [
+const REPLACEMENTS: [(&str, &str); 25] = [
     (
         r"Physical plan does not support logical expression (\w*Subquery|Exists|Outer|SetComparison).*",
         SUBQUERY,
@@ -51,7 +51,10 @@ const REPLACEMENTS: [(&str, &str); 24] = [
         r"Unsupported Interval Expression with.*",
         "a precision or TO after an interval; write the units in its text, as in '1 minute 30 seconds'",
     ),
-    (r"Unsupported CAST from Struct.*", "a cast of a row; use to_json, or cast its fields"),
+    (
+        r"Unsupported CAST from Struct.*",
+        "a cast of a row; use json_build_object, or cast its fields",
+    ),
     (
         r"No field named .*\?key \d.*|Unsupported Subquery plan|Physical plan does not support undecorrelated.*",
         SUBQUERY,
@@ -61,6 +64,10 @@ const REPLACEMENTS: [(&str, &str); 24] = [
         "the planner has found no valid plan; remove constant columns from ORDER BY and PARTITION BY",
     ),
     (r"\b(?:Boolean|outer_ref)\(([^()]+)\)", "$1"),
+    (
+        r"Nested identifiers are not yet supported for OuterReferenceColumn (.*)",
+        "a field of the outer column $1; if a table has that name too, give it another alias",
+    ),
     (r"While expanding wildcard, ", ""),
     (r"Fail to find the coerced type.*", "the arguments have no common type; cast them to one"),
     (

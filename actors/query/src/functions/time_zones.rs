@@ -5,16 +5,17 @@
 //! has no zone. So the plan is searched for the origin of the value.
 
 use super::portable::PortableFunction;
+use crate::plan_inputs::{ColumnOrigin, PlanInputs, case_results};
 use datafusion::arrow::array::timezone::Tz;
 use datafusion::arrow::array::{AsArray, Int64Array};
 use datafusion::arrow::compute::cast;
 use datafusion::arrow::datatypes::{DataType, Field, FieldRef, Int64Type, TimeUnit};
 use datafusion::common::tree_node::{Transformed, TreeNode};
-use datafusion::common::{Column, DFSchema, internal_err};
+use datafusion::common::{DFSchema, internal_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::planner::TypePlanner;
 use datafusion::logical_expr::{
-    self, BinaryExpr, Cast, ColumnarValue, Distinct, Expr, ExprSchemable, LogicalPlan, Operator,
+    self, BinaryExpr, Cast, ColumnarValue, Expr, ExprSchemable, LogicalPlan, Operator,
     ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, TryCast, Volatility,
 };
 use datafusion::sql::sqlparser::ast::{self, TimezoneInfo};
@@ -97,8 +98,8 @@ pub(super) fn in_comparison(comparison: Expr) -> Result<Transformed<Expr>> {
 
 /// True if a time without a zone is known to be an instant in UTC.
 pub(crate) fn is_instant(value: &Expr, inputs: &[LogicalPlan]) -> bool {
-    OriginSearch { steps_left: SEARCH_STEPS_MAX }
-        .is_instant(value, &inputs.iter().collect::<Vec<_>>())
+    let inputs = PlanInputs::new(&inputs.iter().collect::<Vec<_>>());
+    OriginSearch { steps_left: SEARCH_STEPS_MAX }.is_instant(value, &inputs)
 }
 
 struct OriginSearch {
@@ -111,27 +112,23 @@ impl OriginSearch {
         self.steps_left > 0
     }
 
-    fn is_instant(&mut self, value: &Expr, inputs: &[&LogicalPlan]) -> bool {
+    fn is_instant(&mut self, value: &Expr, inputs: &PlanInputs) -> bool {
         let (function, arguments) = match value {
             _ if !self.may_go_on() => return false,
-            Expr::Column(column) => return self.is_instant_column(column, inputs),
+            Expr::Column(_) | Expr::ScalarSubquery(_) => {
+                return self.has_instant(inputs.origins(value));
+            }
             Expr::Alias(alias) => return self.is_instant(&alias.expr, inputs),
-            Expr::ScalarSubquery(query) => return self.is_instant_output(&query.subquery, 0),
             Expr::Cast(Cast { expr, field }) | Expr::TryCast(TryCast { expr, field })
                 if matches!(field.data_type(), DataType::Timestamp(..)) =>
             {
-                let schema = logical_expr::utils::merge_schema(inputs);
-                let has_zone =
-                    matches!(expr.get_type(&schema), Ok(DataType::Timestamp(_, Some(_))));
+                let has_zone = matches!(inputs.type_of(expr), DataType::Timestamp(_, Some(_)));
                 return has_zone || self.is_instant(expr, inputs);
             }
             Expr::BinaryExpr(BinaryExpr { left, op: Operator::Plus | Operator::Minus, right }) => {
                 return self.is_instant(left, inputs) || self.is_instant(right, inputs);
             }
-            Expr::Case(case) => {
-                let results = case.when_then_expr.iter().map(|(_, then)| then);
-                return results.chain(&case.else_expr).any(|it| self.is_instant(it, inputs));
-            }
+            Expr::Case(case) => return case_results(case).any(|it| self.is_instant(it, inputs)),
             Expr::ScalarFunction(call) => (call.name(), &call.args),
             Expr::AggregateFunction(call) => (call.func.name(), &call.params.args),
             Expr::WindowFunction(call) => (call.fun.name(), &call.params.args),
@@ -147,63 +144,21 @@ impl OriginSearch {
             | "array_element" | "generate_series" | "range" | "round_time" | "only_row"
             | "opaque" => arguments.iter().any(|it| self.is_instant(it, inputs)),
             _ if function.starts_with("to_timestamp") => arguments.first().is_some_and(|first| {
-                let kind = first.get_type(&logical_expr::utils::merge_schema(inputs));
-                kind.is_ok_and(|kind| kind.is_numeric()) || self.is_instant(first, inputs)
+                inputs.type_of(first).is_numeric() || self.is_instant(first, inputs)
             }),
             _ => false,
         }
     }
 
-    fn is_instant_column(&mut self, column: &Column, inputs: &[&LogicalPlan]) -> bool {
-        let mut places = inputs
-            .iter()
-            .filter_map(|plan| Some((plan, plan.schema().maybe_index_of_column(column)?)));
-        places.next().is_some_and(|(plan, index)| self.is_instant_output(plan, index))
-    }
-
-    /// The same for the column of a plan with this index.
-    fn is_instant_output(&mut self, plan: &LogicalPlan, index: usize) -> bool {
-        let inputs = plan.inputs();
-        let expression = match plan {
-            _ if !self.may_go_on() => return false,
-            LogicalPlan::TableScan(_) => {
-                return plan.schema().field(index).name() == SystemColumn::Timestamp.name();
+    fn has_instant(&mut self, origins: Vec<ColumnOrigin<'_>>) -> bool {
+        origins.into_iter().any(|origin| match origin {
+            _ if !self.may_go_on() => false,
+            ColumnOrigin::Computed(value, plan) => self.is_instant(value, &PlanInputs::of(plan)),
+            ColumnOrigin::Stored(plan @ LogicalPlan::TableScan(_), index) => {
+                plan.schema().field(index).name() == SystemColumn::Timestamp.name()
             }
-            LogicalPlan::SubqueryAlias(_) | LogicalPlan::Union(_) => {
-                return inputs.iter().any(|input| self.is_instant_output(input, index));
-            }
-            LogicalPlan::Values(values) => {
-                let mut cells = values.values.iter().filter_map(|row| row.get(index));
-                return cells.any(|cell| self.is_instant(cell, &[]));
-            }
-            LogicalPlan::Unnest(unnest) => {
-                let source = unnest.dependency_indices.get(index);
-                return source.is_some_and(|source| self.is_instant_output(&unnest.input, *source));
-            }
-            LogicalPlan::Projection(projection) => projection.expr.get(index),
-            LogicalPlan::Distinct(Distinct::On(distinct)) => distinct.select_expr.get(index),
-            LogicalPlan::Aggregate(aggregate) => {
-                // The aggregates are the last columns.
-                let groups = plan.schema().fields().len() - aggregate.aggr_expr.len();
-                match index.checked_sub(groups) {
-                    Some(index) => aggregate.aggr_expr.get(index),
-                    None => {
-                        let groups =
-                            logical_expr::utils::grouping_set_to_exprlist(&aggregate.group_expr);
-                        groups.ok().and_then(|groups| groups.get(index).copied())
-                    }
-                }
-            }
-            LogicalPlan::Window(window) if index >= window.input.schema().fields().len() => {
-                window.window_expr.get(index - window.input.schema().fields().len())
-            }
-            // All other plans pass columns on under their names.
-            _ => {
-                return self
-                    .is_instant_column(&plan.schema().qualified_field(index).into(), &inputs);
-            }
-        };
-        expression.is_some_and(|expression| self.is_instant(expression, &inputs))
+            other => self.has_instant(other.sources().unwrap_or_default()),
+        })
     }
 }
 

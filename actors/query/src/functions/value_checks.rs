@@ -15,8 +15,8 @@ pub(crate) struct ValueCheck {
     warning: &'static str,
 }
 
-pub(super) const ALL: [&ValueCheck; 7] =
-    [&ZERO, &NEAR_HALF, &NEAR_WHOLE, &HALF, &UPPER_CASE, &LOWER_CASE, &NEWLINE];
+pub(super) const ALL: [&ValueCheck; 8] =
+    [&ZERO, &NEAR_HALF, &NEAR_WHOLE, &HALF, &UPPER_CASE, &LOWER_CASE, &NEWLINE, &JSON_SCALAR];
 
 pub(crate) const ZERO: ValueCheck = ValueCheck {
     name: "warn_of_zero",
@@ -75,6 +75,13 @@ pub(crate) const NEWLINE: ValueCheck = ValueCheck {
     types: &[DataType::Utf8],
     differs: |arguments| any_text(arguments, |it| it.contains('\n')),
     warning: "a dot in a regular expression matches no newline here; begin the pattern with (?s)",
+};
+
+pub(crate) const JSON_SCALAR: ValueCheck = ValueCheck {
+    name: "warn_of_json_scalar",
+    types: &[DataType::Utf8],
+    differs: |arguments| any_text(arguments, |it| !it.trim_start().starts_with(['[', '{'])),
+    warning: "a JSON value that is no array has no items here, but is its own first item in PostgreSQL's jsonb; write doc #> '{0}'",
 };
 
 /// This factor exceeds the rounding errors of some dozen operations.

@@ -14,7 +14,9 @@ use crate::corrections::{is_json, is_whole};
 use crate::functions::builtin::intervals::is_span;
 use crate::functions::builtin::times::ZONED_PARAMETER;
 use crate::functions::is_instant;
-use crate::plan_inputs::{PlanInputs, change_expressions, compared_operands, literal_text};
+use crate::plan_inputs::{
+    PlanInputs, case_results, change_expressions, compared_operands, literal_text,
+};
 use crate::syntax::{constant_text, short_name};
 use crate::visiting::has_expression;
 use datafusion::arrow::datatypes::DataType;
@@ -85,6 +87,7 @@ pub(crate) fn warn_of_plan(
     if plan.schema().fields().iter().any(|it| matches!(it.data_type(), DataType::Struct(_))) {
         warnings.add(NESTED_TEXT);
     }
+    of_row_order(&plan).into_iter().for_each(|it| warnings.add(it));
     let checked = plan.transform_down_with_subqueries(|plan| {
         of_plan(&plan).into_iter().for_each(|it| warnings.add(it));
         let is_sort = matches!(plan, LogicalPlan::Sort(_));
@@ -118,6 +121,9 @@ fn of_plan(plan: &LogicalPlan) -> Option<&'static str> {
                 .map(|(_, it)| unnest.schema.qualified_field_from_column(&it.output_column));
             items.any(|it| it.is_ok_and(|(_, it)| it.data_type().is_list())).then_some(INNER_LISTS)
         }
+        LogicalPlan::Aggregate(_) | LogicalPlan::Window(_) | LogicalPlan::Limit(_) => {
+            of_row_order(plan.inputs()[0])
+        }
         // The planner has added the casts.
         LogicalPlan::RecursiveQuery(query) => {
             let inputs = PlanInputs::of(&query.recursive_term);
@@ -133,6 +139,23 @@ fn of_plan(plan: &LogicalPlan) -> Option<&'static str> {
             query.recursive_term.expressions().into_iter().any(loses_digits).then_some(RECURSION)
         }
         _ => None,
+    }
+}
+
+/// Finds a sort whose order PostgreSQL would keep through `unnest`.
+fn of_row_order(mut rows: &LogicalPlan) -> Option<&'static str> {
+    let mut warning = None;
+    loop {
+        match rows {
+            LogicalPlan::Sort(_) => return warning,
+            LogicalPlan::Unnest(_) => warning = Some(UNNEST_ORDER),
+            LogicalPlan::Projection(_)
+            | LogicalPlan::SubqueryAlias(_)
+            | LogicalPlan::Filter(_)
+            | LogicalPlan::Limit(_) => {}
+            _ => return None,
+        }
+        rows = rows.inputs()[0];
     }
 }
 
@@ -159,12 +182,16 @@ fn warn_of_parts(whole: &Expr, inputs: &PlanInputs, warnings: &QueryWarnings) ->
             Expr::Cast(cast) => of_cast(&cast.expr, cast.field.data_type(), inputs),
             Expr::BinaryExpr(operation) => of_operator(operation, inputs),
             Expr::ScalarFunction(call) => of_call(call.name(), &call.args, inputs),
-            Expr::AggregateFunction(call) => (call.func.name() == "regr_r2").then_some(FIT),
+            Expr::AggregateFunction(call) => {
+                let distinct = call.params.args.iter().filter(|_| call.params.distinct);
+                let mut compared = distinct.chain(call.params.order_by.iter().map(|it| &it.expr));
+                (call.func.name() == "regr_r2")
+                    .then_some(FIT)
+                    .or(compared.any(|it| is_json(it, inputs)).then_some(JSON_ORDER))
+            }
             Expr::Literal(..) => literal_text(part).and_then(of_time_constant),
             Expr::Case(case) => {
-                let results =
-                    case.when_then_expr.iter().map(|(_, then)| then).chain(&case.else_expr);
-                of_branches(results.map(|it| inputs.type_of(it)).collect())
+                of_branches(case_results(case).map(|it| inputs.type_of(it)).collect())
             }
             // The place that uses an average shows whether it is rounded.
             Expr::Column(column) => match (column.name.get(..4), inputs.type_of(part)) {

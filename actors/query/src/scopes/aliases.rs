@@ -1,7 +1,9 @@
 //! Aliases that DataFusion resolves in another way than standard SQL.
 
+use super::tables::named_tables;
 use super::{Scope, is_name, output_name, reference_to, sort_keys};
 use crate::column_names::distinct_alias;
+use crate::postgres::PUBLIC;
 use crate::syntax::{self, normalized, short_name, take};
 use crate::visiting::{has_expression, rewrite_own_expressions};
 use datafusion::sql::sqlparser::ast::{
@@ -64,6 +66,25 @@ pub(super) fn qualify_aggregated(select: &Select, order: &mut Option<OrderBy>, s
                 *argument = reference_to(column);
             }
         });
+    });
+}
+
+/// If a table of a subquery has a column `s`, DataFusion takes the outer row's `s.id` for a field of that
+/// column. With a schema before it, the name can only be that of a table.
+pub(super) fn qualify_outer(select: &mut Select, scope: &Scope<'_>) {
+    let from = select.from.clone();
+    let tables = named_tables(&from);
+    rewrite_own_expressions(select, |part| {
+        let Expr::CompoundIdentifier(parts) = part else { return };
+        let [table, _] = &parts[..] else { return };
+        let name = normalized(table);
+        let mut columns =
+            tables.iter().filter_map(|it| it.schema(scope)).flat_map(|it| it.fields());
+        if tables.iter().all(|it| it.name != name)
+            && columns.any(|it| *it.name() == name && !it.data_type().is_nested())
+        {
+            parts.insert(0, syntax::quoted(PUBLIC));
+        }
     });
 }
 

@@ -1,24 +1,15 @@
 //! `t` and `t.*` as the argument of `count`, `to_json` and `json_agg`. DataFusion takes `count(t.*)` for `count(*)`,
 //! but a row that an outer join has added is NULL.
 
+use super::tables::{NamedTable, last_part, named_tables};
 use super::{Scope, output_name};
 use crate::everyday::json_object;
 use crate::syntax::{self, expression, normalized, quoted, short_name};
 use crate::visiting::rewrite_own_expressions;
-use datafusion::sql::sqlparser::ast::JoinOperator::{
-    FullOuter, Left, LeftOuter, Right, RightOuter,
-};
 use datafusion::sql::sqlparser::ast::{
-    DuplicateTreatment, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments,
-    ObjectName, OrderBy, Select, TableFactor, TableWithJoins,
+    DuplicateTreatment, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, OrderBy,
+    Select, TableFactor,
 };
-
-struct NamedTable<'a> {
-    name: String,
-    source: &'a TableFactor,
-    /// True on the optional side of an outer join.
-    is_optional: bool,
-}
 
 pub(super) fn resolve(
     select: &mut Select,
@@ -26,7 +17,7 @@ pub(super) fn resolve(
     scope: &mut Scope<'_>,
 ) -> Result<(), String> {
     let (from, mut result) = (std::mem::take(&mut select.from), Ok(()));
-    let tables: Vec<_> = from.iter().flat_map(|join| tables_of(join, false)).collect();
+    let tables = named_tables(&from);
     let mut change = |part: &mut Expr| {
         if let Expr::Function(call) = part
             && result.is_ok()
@@ -98,8 +89,7 @@ fn only_argument(call: &mut Function) -> Option<&mut FunctionArgExpr> {
 
 /// The name of each column, and whether it can be NULL. `None` if they are unknown.
 fn columns(table: &NamedTable<'_>, scope: &Scope<'_>) -> Option<Vec<(String, bool)>> {
-    let alone = TableWithJoins { relation: table.source.clone(), joins: Vec::new() };
-    match (scope.schema_of(vec![alone]), table.source) {
+    match (table.schema(scope), table.source) {
         (Some(schema), _) => {
             Some(schema.fields().iter().map(|it| (it.name().clone(), it.is_nullable())).collect())
         }
@@ -116,35 +106,4 @@ fn columns(table: &NamedTable<'_>, scope: &Scope<'_>) -> Option<Vec<(String, boo
         }
         _ => None,
     }
-}
-
-fn tables_of(from: &TableWithJoins, is_optional: bool) -> Vec<NamedTable<'_>> {
-    let (mut tables, mut is_left_optional) = (Vec::new(), is_optional);
-    for join in from.joins.iter().rev() {
-        let keeps_left = matches!(join.join_operator, Left(_) | LeftOuter(_) | FullOuter(_));
-        tables.extend(tables_in(&join.relation, is_left_optional || keeps_left));
-        is_left_optional |= matches!(join.join_operator, Right(_) | RightOuter(_) | FullOuter(_));
-    }
-    tables.extend(tables_in(&from.relation, is_left_optional));
-    tables
-}
-
-fn tables_in(source: &TableFactor, is_optional: bool) -> Vec<NamedTable<'_>> {
-    let name = match source {
-        TableFactor::NestedJoin { table_with_joins, alias: None } => {
-            return tables_of(table_with_joins, is_optional);
-        }
-        TableFactor::Table { alias: Some(alias), .. }
-        | TableFactor::Derived { alias: Some(alias), .. }
-        | TableFactor::Function { alias: Some(alias), .. }
-        | TableFactor::NestedJoin { alias: Some(alias), .. }
-        | TableFactor::UNNEST { alias: Some(alias), .. } => normalized(&alias.name),
-        TableFactor::Table { name, .. } => last_part(name),
-        _ => String::new(),
-    };
-    vec![NamedTable { name, source, is_optional }]
-}
-
-fn last_part(name: &ObjectName) -> String {
-    name.0.last().and_then(|part| part.as_ident()).map(normalized).unwrap_or_default()
 }

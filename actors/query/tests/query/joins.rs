@@ -96,3 +96,32 @@ async fn a_join_that_would_multiply_rows_comes_later() {
                JOIN days d ON d.n = b.n AND d.pad = b.pad AND 9 / (d.n + b.n - 1000) = 0";
     assert_eq!(node.rows(sql).await, ["97"]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_that_can_fail_sees_no_row_that_an_earlier_join_removes() {
+    let node = Node::start().await;
+    for (name, records) in [("sales", 1_940), ("items", 97)] {
+        node.append_numbers(node.create(name, 1, "n BIGINT, pad TEXT").await, 0, records, 1_000)
+            .await;
+    }
+    // The row 1939 has no greater partner, and would divide by zero.
+    let sql = "SELECT count(*) FROM sales a JOIN sales b ON a.pad = b.pad AND a.n < b.n JOIN items i ON i.pad = a.pad \
+               JOIN sales d ON d.n = a.n + 1 / (1939 - a.n) AND d.n + 97 = b.n";
+    assert_eq!(node.rows(sql).await, ["1843"]);
+}
+
+/// PostgreSQL 15 cannot judge these. It takes the filtered column for a constant, and does not sort by it.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_filtered_key_is_no_constant_after_grouping_sets() {
+    let node = flights().await;
+    let rows = "FROM flights WHERE carrier = 'UA' AND dep_delay > 0 GROUP BY";
+    let sql = format!("SELECT carrier, count(*) {rows} ROLLUP (carrier) ORDER BY carrier DESC");
+    assert_eq!(node.rows(&sql).await, ["NULL 2", "UA 2"]);
+    let sql = format!(
+        "SELECT carrier, dep_delay, rank() OVER (PARTITION BY carrier ORDER BY dep_delay) {rows} CUBE (carrier, dep_delay) ORDER BY 1, 2"
+    );
+    assert_eq!(
+        node.rows(&sql).await,
+        ["UA 2 1", "UA 10 2", "UA NULL 3", "NULL 2 1", "NULL 10 2", "NULL NULL 3"]
+    );
+}

@@ -131,3 +131,17 @@ SELECT b.id, l.* FROM buyers b, LATERAL (SELECT 1 AS one, sum(units) IS NULL AS 
 SELECT id, (SELECT CASE WHEN 1 = 2 THEN sum(units) ELSE 0 END FROM sales WHERE buyer = b.id) FROM buyers b;
 SELECT b.id, l.* FROM buyers b LEFT JOIN LATERAL (SELECT count(*) FROM sales WHERE buyer = b.id AND false) l ON true;
 SELECT (SELECT count(*) FROM kinds k, LATERAL (SELECT id FROM sales WHERE id = k.id AND buyer = buyers.id) x) FROM buyers; -- refused
+SELECT id, doc -> 'score' ->> 0 FROM sales; -- warns
+SELECT id, (doc -> 'score') -> (units - units) FROM sales; -- warns
+SELECT '7'::jsonb -> 0 ->> -1; -- warns
+SELECT id, doc -> 'score' #> '{0}', doc -> 'lines' -> 0, doc -> 'lines' -> -1 ->> 'sku', '[3]'::jsonb ->> 0 FROM sales;
+SELECT jsonb_agg(DISTINCT doc -> 'score') FROM sales; -- warns
+SELECT array_agg(id ORDER BY doc -> 'score', id) FROM sales; -- warns
+SELECT id, unnest(ARRAY[1, 2]) FROM (SELECT id FROM sales ORDER BY id DESC) t LIMIT 2; -- warns
+SELECT array_agg(u) FROM (SELECT unnest(ARRAY[id, 0]) u FROM (SELECT id FROM sales ORDER BY id DESC) t) v; -- warns
+SELECT id, (SELECT count(*) FROM kinds k WHERE k.id = s.id AND s > 0) FROM sales s;
+SELECT id FROM buyers b WHERE EXISTS (SELECT 1 FROM sales JOIN kinds ON kinds.id = buyer AND i = b.id);
+SELECT t.id, l.n FROM buyers t, LATERAL (SELECT n FROM kinds WHERE id = t.id) l;
+SELECT id, sum(id) OVER (RANGE UNBOUNDED PRECEDING), count(*) OVER (RANGE CURRENT ROW) FROM (SELECT id FROM sales ORDER BY id DESC) t;
+SELECT id, sum(id) OVER (PARTITION BY buyer RANGE BETWEEN CURRENT ROW AND UNBOUNDED FOLLOWING) FROM (SELECT * FROM sales ORDER BY id) t;
+SELECT round(cost * vat, 2) FROM sales, unnest(ARRAY[1.19]) p(vat); -- warns

@@ -82,14 +82,13 @@ pub(super) static TABLES: [CatalogTable; 15] = [
     CatalogTable {
         name: "pg_type",
         columns: "oid:int typname typlen:int typelem:int typarray:int typinput typreceive typsend
-            typcategory typnamespace:int=11
-            typowner:int=10 typtype=b typdelim=, typrelid:int=0 typbasetype:int=0
+            typnamespace:int typowner:int typtype typcategory typdelim=, typrelid:int=0 typbasetype:int=0
             typtypmod:int=-1 typndims:int=0 typcollation:int=0 typnotnull:bool=f
             typisdefined:bool=t typdefault typacl:list",
         source: RowSource::Session(|_| {
             // JDBC takes the longest name of a table from this type.
             let name =
-                row![19_i64, "name", 256_i64, 0_i64, 0_i64, "namein", "namerecv", "namesend", "S"];
+                row![19_i64, "name", 256_i64, 0_i64, 0_i64, "namein", "namerecv", "namesend", 11_i64, 10_i64, "b", "S"];
             PostgresType::all().map(type_row).chain([name]).collect()
         }),
     },
@@ -239,6 +238,9 @@ fn type_row(kind: PostgresType) -> Row {
         input,
         receive,
         send,
+        11_i64,
+        10_i64,
+        "b",
         category
     ]
 }

@@ -53,3 +53,5 @@ pub(super) const BITS: &str = "to_hex and << work with 64 bits here; cast the nu
 pub(super) const RECURSION: &str = "each step of a recursive query is rounded to the type of its first rows here; cast these to the digits that you need, and write round(…) in the step";
 pub(super) const FIT: &str =
     "regr_r2 of a constant is NULL here, and 1 in PostgreSQL; write power(corr(y, x), 2)";
+pub(super) const UNNEST_ORDER: &str =
+    "the ORDER BY of a subquery does not hold through unnest here; sort after the unnest";

@@ -2,11 +2,12 @@
 
 use super::messages::{PART, ROUNDED, SUM};
 use crate::functions::builtin::intervals::is_span;
-use crate::plan_inputs::{ColumnOrigin, PlanInputs};
+use crate::plan_inputs::{ColumnOrigin, PlanInputs, case_results};
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::Operator::{Minus, Multiply, Plus};
-use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan};
+use datafusion::logical_expr::{BinaryExpr, Expr};
+use std::collections::VecDeque;
 
 const SEARCH_STEPS_MAX: usize = 200;
 
@@ -85,15 +86,13 @@ fn visit(
     *steps_left = fewer;
     see(value, inputs);
     operands(value).1.into_iter().for_each(|part| visit(part, inputs, steps_left, see));
-    for origin in inputs.origins(value) {
+    let mut origins = VecDeque::from(inputs.origins(value));
+    while let Some(origin) = origins.pop_front() {
         match origin {
             ColumnOrigin::Computed(origin, plan) => {
                 visit(origin, &PlanInputs::of(plan), steps_left, see)
             }
-            ColumnOrigin::Stored(LogicalPlan::Values(rows), index) => {
-                rows.values.iter().for_each(|row| visit(&row[index], inputs, steps_left, see));
-            }
-            ColumnOrigin::Stored(..) => {}
+            other => origins.extend(other.sources().unwrap_or_default()),
         }
     }
 }
@@ -103,10 +102,7 @@ fn operands(value: &Expr) -> (&str, Vec<&Expr>) {
     match value {
         Expr::BinaryExpr(it) => ("", vec![&it.right, &it.left]),
         Expr::Negative(inner) => ("", vec![inner]),
-        Expr::Case(case) => (
-            "",
-            case.when_then_expr.iter().map(|it| &*it.1).chain(case.else_expr.as_deref()).collect(),
-        ),
+        Expr::Case(case) => ("", case_results(case).collect()),
         Expr::ScalarFunction(call) => (call.name(), call.args.iter().collect()),
         Expr::AggregateFunction(call) => (call.func.name(), call.params.args.iter().collect()),
         Expr::WindowFunction(call) => (call.fun.name(), call.params.args.iter().collect()),

@@ -1,7 +1,7 @@
 //! Finds the operands that must be checked while the query runs.
 
 use crate::functions::value_checks::{
-    HALF, LOWER_CASE, NEAR_HALF, NEAR_WHOLE, NEWLINE, UPPER_CASE, ValueCheck, ZERO,
+    HALF, JSON_SCALAR, LOWER_CASE, NEAR_HALF, NEAR_WHOLE, NEWLINE, UPPER_CASE, ValueCheck, ZERO,
 };
 use crate::plan_inputs::{PlanInputs, literal_text, wrap};
 use datafusion::arrow::datatypes::DataType;
@@ -17,11 +17,35 @@ pub(super) fn add_check(
     inputs: &PlanInputs,
     state: &SessionState,
 ) -> Result<()> {
+    if let Expr::ScalarFunction(call) = expression
+        && matches!(call.name(), "json_get_json" | "json_as_text")
+    {
+        return check_json_index(&mut call.args, inputs, state);
+    }
     let Some((operand, check, digits)) = checked_operand(expression, inputs) else { return Ok(()) };
     let (function, kind) = (state.udf(check.name)?, inputs.type_of(operand));
     wrap(operand, |value| function.call([value].into_iter().chain(digits).collect()));
     if kind.is_string() && check.name != ZERO.name {
         wrap(operand, |text| cast(text, kind));
+    }
+    Ok(())
+}
+
+/// Splits a path before the indexes at its end that may mean the only item.
+fn check_json_index(
+    arguments: &mut Vec<Expr>,
+    inputs: &PlanInputs,
+    state: &SessionState,
+) -> Result<()> {
+    let may_be_only_item = |step: &&Expr| {
+        inputs.type_of(step).is_integer()
+            && step.as_literal().is_none_or(|it| matches!(&*it.to_string(), "0" | "-1"))
+    };
+    let indexes = arguments.iter().skip(1).rev().take_while(may_be_only_item).count();
+    if indexes > 0 {
+        let path = arguments.drain(..arguments.len() - indexes).collect();
+        let array = state.udf("json_get_json")?.call(path);
+        arguments.insert(0, state.udf(JSON_SCALAR.name)?.call(vec![array]));
     }
     Ok(())
 }
