@@ -1,5 +1,6 @@
 //! Requests to the store. Each has a deadline, and its error names the bucket, the object and the cause.
 
+use crate::line_share::LineShare;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
@@ -15,12 +16,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
 
-/// The time for a request without data.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// A request gets another second for this many bytes.
-const BYTES_PER_SECOND_MIN: u64 = 256 << 10;
 /// The most bytes of one read. A catalog with the most counters is smaller.
 const READ_BYTES_MAX: u64 = 512 << 20;
 const CONCURRENT_DELETES: usize = 16;
@@ -40,6 +36,7 @@ struct SharedBucket {
     root: Path,
     folder: Option<PathBuf>,
     counters: BucketCounters,
+    line: LineShare,
     runtime: Handle,
     background: BackgroundRuntime,
 }
@@ -94,6 +91,7 @@ impl Bucket {
             root,
             folder,
             counters: BucketCounters::default(),
+            line: LineShare::default(),
             runtime: Handle::current(),
             background: BackgroundRuntime::start(threads)?,
         })))
@@ -195,10 +193,12 @@ impl Bucket {
 
     /// Lets the store copy an object of this size.
     pub(crate) async fn copy(&self, from: &str, to: &str, bytes: u64) -> Result<(), ApiError> {
-        match self
-            .request("copy", from, bytes, self.0.store.copy(&self.path(from), &self.path(to)))
-            .await?
-        {
+        self.0.counters.requests.fetch_add(1, Relaxed);
+        // The bytes do not pass the line of this node.
+        let copied = LineShare::default()
+            .limit(bytes, self.0.store.copy(&self.path(from), &self.path(to)))
+            .await;
+        match copied.map_err(|limit| self.timed_out("copy", from, limit))? {
             Err(Error::NotFound { .. }) => Err(self.corrupt(from, "is missing")),
             copied => copied.map_err(|error| self.refused("copy", from, &error)),
         }
@@ -273,10 +273,12 @@ impl Bucket {
         bytes: u64,
         response: impl Future<Output = T>,
     ) -> Result<T, ApiError> {
-        let limit = REQUEST_TIMEOUT + Duration::from_secs(bytes / BYTES_PER_SECOND_MIN);
-        let response = timeout(limit, response).await;
-        response
-            .map_err(|_| self.failed(verb, name, format!("no answer within {} s", limit.as_secs())))
+        let response = self.0.line.limit(bytes, response).await;
+        response.map_err(|limit| self.timed_out(verb, name, limit))
+    }
+
+    fn timed_out(&self, verb: &str, name: &str, limit: Duration) -> ApiError {
+        self.failed(verb, name, format!("no answer within {} s", limit.as_secs()))
     }
 }
 
