@@ -49,7 +49,7 @@ scenarios! { consumer_protocol
 scenarios! { security
     "release check: needs namespaces and the program of an earlier release": upgrade;
     "needs namespaces": migration, rotation, no_rights, programs, revocation, management,
-        transactional_ids, quotas, logins, own_certificate, before_login, manual;
+        transactional_ids, quotas, logins, own_certificate, before_login, manual, restore;
     "needs namespaces and Node": clients;
 }
 
@@ -66,7 +66,8 @@ scenarios! { tiering
 
 scenarios! { transactions
     "needs namespaces": checker, bank, bank_without_obelisk, pipeline, readers, waiting_readers,
-        trigger, outputs, compacted, tiered, restored, restored_cluster, full_disk;
+        trigger, outputs, compacted, tiered, restored, restored_cluster, restored_shop,
+        restored_until, full_disk;
 }
 
 mod clients {

@@ -14,6 +14,33 @@ pub struct BackupResponse {
     pub restoring_from: Option<String>,
     /// The partitions of all logs that are backed up or being restored.
     pub partitions: Vec<PartitionBackupDescription>,
+    /// `null` without a bucket.
+    #[serde(default)]
+    pub restore_point: Option<RestorePointState>,
+}
+
+/// The last restore point of this cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestorePointState {
+    /// Its time in milliseconds since 1970. `null` if none is known.
+    pub time_ms: Option<i64>,
+    /// It has all that was written this long before the request. An idle cluster needs no new point for that.
+    pub age_ms: Option<u64>,
+    /// Why the next one is not stored yet.
+    pub obstacle: Option<ApiError>,
+    /// True if the next one only waits for its records, and false if its last attempt has failed.
+    pub uploading: bool,
+}
+
+/// The restore points of a cluster in the bucket. Times are in milliseconds since 1970.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestorePointRange {
+    /// Their number.
+    pub count: u64,
+    /// The time of the oldest one.
+    pub first_ms: i64,
+    /// The time of the newest one.
+    pub last_ms: i64,
 }
 
 /// The state of the backup in `GET /v1/cluster`.
@@ -109,6 +136,9 @@ pub struct ClusterBackupDescription {
     pub logs: Vec<String>,
     /// The names of deleted logs that can still be restored.
     pub deleted_logs: Vec<String>,
+    /// `null` if it has none.
+    #[serde(default)]
+    pub restore_points: Option<RestorePointRange>,
     /// Why the backup cannot be read.
     pub error: Option<ApiError>,
 }
@@ -170,4 +200,24 @@ pub struct RestoreLogRequest {
 pub struct RestoreClusterRequest {
     /// The id of the old cluster.
     pub from: String,
+    /// Takes the last restore point up to this time, in milliseconds since 1970.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until_ms: Option<i64>,
+    /// Takes all uploaded records instead of a restore point.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub newest: bool,
+}
+
+/// The response to a [`RestoreClusterRequest`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestoreClusterResponse {
+    /// The state of this cluster.
+    #[serde(flatten)]
+    pub status: BackupResponse,
+    /// The time of the chosen restore point. `null` if the restore takes all uploaded records.
+    #[serde(default)]
+    pub point_ms: Option<i64>,
+    /// The uploaded offsets of users' logs that lie after that point. `null` if they were not counted.
+    #[serde(default)]
+    pub later_offsets: Option<u64>,
 }

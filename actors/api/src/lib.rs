@@ -31,8 +31,8 @@ pub use activity::{ActivityResponse, MoveDescription, NodeActivity, NodeWithActi
 pub use actor::{NamedActorList, NamedActorSummary};
 pub use backup::{
     BackupList, BackupResponse, BackupSummary, ClusterBackupDescription, DiscardBackupRequest,
-    PartitionBackupDescription, RestoreClusterRequest, RestoreLogRequest, VerifyBackupRequest,
-    VerifyBackupResponse,
+    PartitionBackupDescription, RestoreClusterRequest, RestoreClusterResponse, RestoreLogRequest,
+    RestorePointRange, RestorePointState, VerifyBackupRequest, VerifyBackupResponse,
 };
 pub use cluster::{
     ChangeClusterSettingsRequest, ClusterResponse, ClusterSettingsResponse, NodeDescription,

@@ -2,15 +2,18 @@
 
 use crate::known_manifests::UnknownManifests;
 use crate::options::{TierOptions, UPLOAD_BUFFERS};
-use pyralog_behaviour::{ChildSpec, SupervisorSpec};
+use crate::points::{PointCoordinator, PointHandles, participant_child};
+use crate::workers::BackupWorkers;
+use pyralog_behaviour::{ChildSpec, SupervisorSpec, Vitals};
 use pyralog_bucket::{ClusterFolder, ColdReader, PartitionFolder};
 use pyralog_directory::{Directory, DirectoryVersion, HistoryMatch};
 use pyralog_env::{Clock, Entropy};
+use pyralog_log::ReplicaBatch;
 use pyralog_model::{ApiError, ErrorCode, NodeNumber, PartitionId};
 use pyralog_partition::{PartitionRegistry, StoreHandle};
 use pyralog_pharaoh::Pharaoh;
 use pyralog_shen::{Shen, Tier};
-use pyralog_tier::TierManifest;
+use pyralog_tier::{ObjectBuilder, TierManifest};
 use ractor::ActorProcessingErr;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -58,6 +61,7 @@ pub struct Backups {
     pub(crate) unknown_manifests: watch::Sender<UnknownManifests>,
     /// Held while this node writes a catalog.
     pub(crate) catalog_turn: Mutex<()>,
+    pub(crate) points: PointHandles,
     /// The last time that the bucket has told, and when.
     bucket_time: Mutex<Option<(i64, Instant)>>,
     confirmations: Mutex<DirectoryConfirmations>,
@@ -77,7 +81,8 @@ impl Backups {
     /// The façade has no tier.
     pub fn new(arguments: BackupArguments) -> Arc<Backups> {
         let BackupArguments { shen, pharaoh, registry, clock, entropy, options } = arguments;
-        Arc::new(Backups {
+        let backups = Arc::new(Backups {
+            points: PointHandles::default(),
             tier: shen.view().tier().expect("the façade has a tier").clone(),
             upload_memory: Semaphore::new((UPLOAD_BUFFERS * options.object_bytes) as usize),
             partition_turns: Semaphore::new(CONCURRENT_PARTITIONS),
@@ -91,39 +96,65 @@ impl Backups {
             clock,
             entropy,
             options,
-        })
+        });
+        backups.offer_point_services();
+        backups
     }
 
     /// The supervisor of the tasks.
     pub fn child(self: &Arc<Self>) -> ChildSpec {
         let children = vec![
             self.task("connection", Backups::run_connection),
-            self.task("uploads", Backups::run_uploads),
+            BackupWorkers::child(self, "uploads", Backups::run_uploads),
             self.task("known-manifests", Backups::run_known_manifests),
             self.task("catalog", Backups::run_catalog),
-            self.task("cold-keys", Backups::run_cold_keys),
-            self.task("restores", Backups::run_restores),
-            self.task("restore-take-overs", Backups::run_take_overs),
+            participant_child(self),
+            self.task("point-coordinator", PointCoordinator::run),
+            self.task("cold-keys", |backups, _| backups.run_cold_keys()),
+            BackupWorkers::child(self, "restores", Backups::run_restores),
+            self.task("restore-take-overs", |backups, _| backups.run_take_overs()),
         ];
         ChildSpec::supervisor("backup", move |_| SupervisorSpec::one_for_one(children.clone()))
     }
 
-    fn task<F>(self: &Arc<Self>, name: &'static str, run: fn(Arc<Backups>) -> F) -> ChildSpec
+    fn task<F>(
+        self: &Arc<Self>,
+        name: &'static str,
+        run: fn(Arc<Backups>, Vitals) -> F,
+    ) -> ChildSpec
     where
         F: Future<Output = Result<(), ActorProcessingErr>> + Send + 'static,
     {
         let backups = Arc::clone(self);
-        ChildSpec::task(name, name, move |_| {
+        ChildSpec::task(name, name, move |context| {
             let backups = Arc::clone(&backups);
             Ok(async move {
                 backups.shen.view().wait_until_joined().await;
-                run(backups).await
+                run(backups, context.vitals()).await
             })
         })
     }
 
     pub(crate) fn directory(&self) -> Arc<Directory> {
         self.shen.view().directory()
+    }
+
+    /// The Pyramid that saves catalogs and takes restore points: the one with the lowest number that is up.
+    pub(crate) fn maintainer(&self) -> NodeNumber {
+        *self.shen.view().pyramids_up().first().expect("this node is up")
+    }
+
+    /// Adds batches to an object, on a thread of low priority.
+    pub(crate) async fn push_all(
+        &self,
+        mut builder: ObjectBuilder,
+        batches: Vec<ReplicaBatch>,
+    ) -> ObjectBuilder {
+        let compress = async move {
+            batches.iter().for_each(|batch| builder.push(batch));
+            builder
+        };
+        self.tier.bucket.in_background(compress).await
     }
 
     pub(crate) fn store(&self) -> Result<StoreHandle, ApiError> {

@@ -5,6 +5,7 @@
 
 use crate::backoff::{AWAITED_PAUSE_MAX, Backoff};
 use crate::backups::{Backups, overtaken};
+use pyralog_behaviour::Vitals;
 use pyralog_directory::Directory;
 use pyralog_model::{ApiError, ClusterId, CounterNumber, ErrorCode, LogNumber};
 use pyralog_tier::{BackupCatalog, newest_until};
@@ -30,7 +31,7 @@ type LastSave = Option<(Arc<Directory>, Instant)>;
 impl Backups {
     /// Saves the logs and counters of the cluster, if they have changed.
     pub async fn save_catalog(&self) -> Result<(), ApiError> {
-        self.save_catalog_with(CatalogConflicts::Refuse, None).await
+        self.save_catalog_with(CatalogConflicts::Refuse, &|_| false).await
     }
 
     /// The newest catalog of a cluster in the bucket.
@@ -47,17 +48,21 @@ impl Backups {
         })
     }
 
-    pub(crate) async fn run_catalog(self: Arc<Self>) -> Result<(), ActorProcessingErr> {
+    pub(crate) async fn run_catalog(
+        self: Arc<Self>,
+        vitals: Vitals,
+    ) -> Result<(), ActorProcessingErr> {
         let (view, mut backoff) = (self.shen.view(), Backoff::default());
         let (mut directories, mut saved, mut swept_at) = (view.watch_directory(), None, None);
         loop {
             self.tier.wait_until_connected().await;
-            let result = match view.pyramids_up().first() == Some(&view.node()) {
+            let result = match self.maintainer() == view.node() {
                 true => self.maintain(&mut saved, &mut swept_at).await,
                 false => Ok(()),
             };
             self.tier.set_task_result("catalog", &result);
             if let Err(error) = result {
+                vitals.set_last_error(&error.message);
                 if !backoff.has_failed() {
                     tracing::warn!(%error, "the list of logs and counters is not backed up; retrying");
                 }
@@ -84,24 +89,25 @@ impl Backups {
         }
         let is_saved = saved.as_ref().is_some_and(|(earlier, at)| {
             at.elapsed() + self.options.tick() < self.options.interval
-                && (Arc::ptr_eq(earlier, &directory) || has_same_logs(earlier, &directory))
+                && (Arc::ptr_eq(earlier, &directory) || has_same_entries(earlier, &directory))
         });
         if !is_saved {
             self.save_catalog().await?;
             *saved = Some((directory, Instant::now()));
         }
         if swept_at.is_none_or(|at| at.elapsed() >= self.options.sweep_interval()) {
+            self.sweep_points().await?;
             self.sweep_catalogs().await?;
             *swept_at = Some(Instant::now());
         }
         Ok(())
     }
 
-    /// `expired` is a catalog that is older than the delay. The logs that were deleted before it are dropped.
+    /// Also drops the deleted logs that have expired.
     pub(crate) async fn save_catalog_with(
         &self,
         conflicts: CatalogConflicts,
-        expired: Option<&BackupCatalog>,
+        is_expired: &(dyn Fn(LogNumber) -> bool + Sync),
     ) -> Result<(), ApiError> {
         self.tier.connection().await?;
         let _turn = self.catalog_turn.lock().await;
@@ -119,10 +125,7 @@ impl Backups {
                 &self.pharaoh.counter_bounds(counters_end).await?,
                 now_ms,
             );
-            let is_expired = |log| {
-                expired.is_some_and(|it| it.is_deleted(log)) && !is_restore_source(&directory, log)
-            };
-            next.remove_deleted(is_expired);
+            next.remove_deleted(|log| is_expired(log) && !is_restore_source(&directory, log));
             if next == newest && conflicts == CatalogConflicts::Refuse {
                 return Ok(());
             }
@@ -163,9 +166,11 @@ impl Backups {
         };
         let expired = catalogs.load(kept).await?;
         let mut logs = folder.logs().await?;
-        logs.retain(|log| expired.is_deleted(*log));
+        let point = self.oldest_point().await;
+        let is_expired = |log| expired.is_deleted(log) && !point.may_need(log);
+        logs.retain(|log| is_expired(*log));
         if !logs.is_empty() || !expired.deleted.is_empty() {
-            self.save_catalog_with(CatalogConflicts::Refuse, Some(&expired)).await?;
+            self.save_catalog_with(CatalogConflicts::Refuse, &is_expired).await?;
             let newest = catalogs.newest().await?.unwrap_or_default();
             logs.retain(|log| {
                 newest.is_removed(*log) && self.directory().log_by_number(*log).is_none()
@@ -179,10 +184,18 @@ impl Backups {
     }
 }
 
-fn has_same_logs(one: &Directory, other: &Directory) -> bool {
+fn has_same_entries(one: &Directory, other: &Directory) -> bool {
     one.logs().eq(other.logs())
         && one.known_manifests() == other.known_manifests()
         && one.log_restores().count() == other.log_restores().count()
+        && counter_floors(one).eq(counter_floors(other))
+        && one.access().revision() == other.access().revision()
+}
+
+fn counter_floors(directory: &Directory) -> impl Iterator<Item = u64> {
+    let first = CounterNumber::FIRST_USER_COUNTER.0;
+    (first..first + directory.counter_count() as u64)
+        .map(|it| directory.counter_floor(CounterNumber(it)))
 }
 
 fn is_restore_source(directory: &Directory, log: LogNumber) -> bool {

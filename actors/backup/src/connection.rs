@@ -3,6 +3,7 @@
 use crate::backoff::{AWAITED_PAUSE_MAX, Backoff};
 use crate::backups::Backups;
 use crate::catalog::CatalogConflicts;
+use pyralog_behaviour::Vitals;
 use pyralog_directory::{BackupCommand, BucketId};
 use pyralog_model::{ApiError, ErrorCode};
 use ractor::ActorProcessingErr;
@@ -15,10 +16,13 @@ impl Backups {
     pub async fn reset(&self) -> Result<(), ApiError> {
         self.adopt_bucket(self.directory().bucket()).await?;
         self.tier.set_connection(self.connect().await);
-        self.save_catalog_with(CatalogConflicts::Overwrite, None).await
+        self.save_catalog_with(CatalogConflicts::Overwrite, &|_| false).await
     }
 
-    pub(crate) async fn run_connection(self: Arc<Self>) -> Result<(), ActorProcessingErr> {
+    pub(crate) async fn run_connection(
+        self: Arc<Self>,
+        vitals: Vitals,
+    ) -> Result<(), ActorProcessingErr> {
         let (mut directories, mut backoff) =
             (self.shen.view().watch_directory(), Backoff::default());
         let mut probed = None;
@@ -37,6 +41,7 @@ impl Backups {
                     self.options.backoff_max()
                 }
                 Err(error) => {
+                    vitals.set_last_error(&error.message);
                     if !backoff.has_failed() {
                         tracing::warn!(%error, "the bucket cannot be used; retrying");
                     }

@@ -2,6 +2,7 @@
 
 use crate::backoff::{AWAITED_PAUSE_MAX, Backoff};
 use crate::backups::Backups;
+use pyralog_behaviour::Vitals;
 use pyralog_directory::{BackupCommand, BucketId, KnownManifest};
 use pyralog_model::{ApiError, PartitionId};
 use pyralog_tier::TierManifest;
@@ -38,7 +39,10 @@ impl Backups {
         is_known
     }
 
-    pub(crate) async fn run_known_manifests(self: Arc<Self>) -> Result<(), ActorProcessingErr> {
+    pub(crate) async fn run_known_manifests(
+        self: Arc<Self>,
+        vitals: Vitals,
+    ) -> Result<(), ActorProcessingErr> {
         let (mut unknown, mut backoff) = (self.unknown_manifests.subscribe(), Backoff::default());
         loop {
             drop(unknown.wait_for(|all| !all.is_empty()).await?);
@@ -47,7 +51,10 @@ impl Backups {
             self.tier.set_task_result("known manifests", &result);
             match result {
                 Ok(()) => backoff = Backoff::default(),
-                Err(_) => sleep(backoff.next_pause(AWAITED_PAUSE_MAX)).await,
+                Err(error) => {
+                    vitals.set_last_error(&error.message);
+                    sleep(backoff.next_pause(AWAITED_PAUSE_MAX)).await;
+                }
             }
         }
     }

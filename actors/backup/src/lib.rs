@@ -6,6 +6,7 @@
 //! | `uploads` | runs an `uploader` for each partition that this node leads |
 //! | `known_manifests` | tells the directory which partitions have manifests |
 //! | `catalog` | saves the list of logs and counters, and removes deleted logs |
+//! | `points` | stores the ends of all partitions at one instant |
 //! | `cold_keys` | gives the key indexes what they need from the bucket |
 //! | `restore` | fills the partitions that are being restored |
 //!
@@ -19,14 +20,19 @@ mod catalog;
 mod cold_keys;
 mod connection;
 mod known_manifests;
+mod points;
 mod restore;
 mod uploader;
 mod uploads;
 
 mod backoff;
+mod group_state;
 mod verify;
+mod workers;
 
 pub use backups::{BackupArguments, Backups};
 pub use options::TierOptions;
-pub use restore::RestoreLog;
+pub use points::PointStatus;
+pub use pyralog_tier::RestoreTarget;
+pub use restore::{ChosenPoint, RestoreLog};
 pub use verify::VerifiedObjects;

@@ -65,6 +65,14 @@ impl TierOptions {
         self.interval.min(Duration::from_secs(30))
     }
 
+    /// The time between two restore points. They come just before the uploaders' own timers, which then never fire.
+    pub(crate) fn point_interval(&self) -> Duration {
+        self.interval
+            .saturating_sub(self.tick() * 4)
+            .max(self.interval / 2)
+            .max(Duration::from_secs(1))
+    }
+
     pub(crate) fn sweep_interval(&self) -> Duration {
         (self.delete_delay / 4).min(Duration::from_secs(6 * 3_600))
     }

@@ -1,6 +1,6 @@
 //! Fills the partitions that the directory lists as being restored on this node.
 //!
-//! 1. `requests` adds the logs to the directory.
+//! 1. `requests` adds the logs to the directory. For a cluster, `choice` first fixes the restore point.
 //! 2. `source` chooses the records. The store copies their objects, and the new partition gets its first
 //!    manifest. From then on the source is not needed, and a restart finds the same records.
 //! 3. `fill` appends the records from the end of the replica on. A tiered log gets only empty batches.
@@ -8,31 +8,36 @@
 //!
 //! `take_over` gives the partitions of a node that is down to other nodes.
 
+mod access;
+mod at_point;
+mod choice;
 mod fill;
 mod group_offsets;
 mod requests;
 mod source;
 mod take_over;
 
+pub use choice::ChosenPoint;
 pub use requests::RestoreLog;
 
 use crate::backoff::{AWAITED_PAUSE_MAX, Backoff};
 use crate::backups::Backups;
-use crate::uploads::first_panic;
+use crate::workers::BackupWorkers;
+use futures::FutureExt;
 use futures::future::join_all;
+use pyralog_behaviour::{ChildSpec, Vitals};
 use pyralog_directory::{
     BackupCommand, Directory, FeatureLevel, FilledPartition, LogEntry, RestoreSource, RestoreStage,
 };
 use pyralog_groups::GROUPS_LOG;
 use pyralog_model::{ApiError, ErrorCode, LogNumber, NodeNumber, PartitionId};
 use pyralog_shen::RestoreProgress;
-use pyralog_tier::BackupCatalog;
+use pyralog_tier::{BackupCatalog, PointPartition};
 use ractor::ActorProcessingErr;
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
-use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::sleep;
 
 /// The partitions that a node restores at the same time.
@@ -52,33 +57,46 @@ struct PartitionRestore<'a> {
     directory: &'a Directory,
     /// The catalog of the source.
     catalog: &'a BackupCatalog,
+    /// `None` if the restore takes no restore point.
+    point: Option<&'a PointPartition>,
 }
 
 impl Backups {
-    pub(crate) async fn run_restores(self: Arc<Self>) -> Result<(), ActorProcessingErr> {
-        let (mut directories, mut tasks) = (self.shen.view().watch_directory(), JoinSet::new());
-        let mut running: BTreeMap<LogNumber, AbortHandle> = BTreeMap::new();
+    pub(crate) async fn run_restores(
+        self: Arc<Self>,
+        workers: BackupWorkers,
+    ) -> Result<(), ActorProcessingErr> {
+        let (mut directories, mut running) = (self.shen.view().watch_directory(), BTreeSet::new());
         let turns = Arc::new(Semaphore::new(CONCURRENT_PARTITIONS));
         loop {
-            let directory = directories.borrow_and_update().clone();
-            running
-                .extract_if(.., |log, _| directory.log_restore(*log).is_none())
-                .for_each(|(_, task)| task.abort());
-            self.tier.change_restores(|all| all.retain(|id, _| running.contains_key(&id.log)));
-            for (log, _) in directory.log_restores() {
-                running.entry(log).or_insert_with(|| {
-                    tasks.spawn(Arc::clone(&self).run_log_restore(log, Arc::clone(&turns)))
-                });
-            }
-            tokio::select! {
-                changed = directories.changed() => changed?,
-                panic = first_panic(&mut tasks) => return Err(panic),
-            }
+            let wanted: BTreeSet<LogNumber> =
+                directories.borrow_and_update().log_restores().map(|(log, _)| log).collect();
+            let ended = running.difference(&wanted).map(|log| log.0.to_string()).collect();
+            let new =
+                wanted.difference(&running).map(|log| self.restore_child(*log, &turns)).collect();
+            workers.replace(ended, new).await?;
+            running = wanted;
+            self.tier.change_restores(|all| all.retain(|id, _| running.contains(&id.log)));
+            directories.changed().await?;
         }
     }
 
+    fn restore_child(self: &Arc<Self>, log: LogNumber, turns: &Arc<Semaphore>) -> ChildSpec {
+        let (backups, turns) = (Arc::clone(self), Arc::clone(turns));
+        ChildSpec::task(log.0.to_string(), "restore", move |context| {
+            Ok(Arc::clone(&backups)
+                .run_log_restore(log, Arc::clone(&turns), context.vitals())
+                .map(Ok))
+        })
+    }
+
     /// Runs until it is cancelled, because this node may take over partitions at any time.
-    async fn run_log_restore(self: Arc<Self>, number: LogNumber, turns: Arc<Semaphore>) {
+    async fn run_log_restore(
+        self: Arc<Self>,
+        number: LogNumber,
+        turns: Arc<Semaphore>,
+        vitals: Vitals,
+    ) {
         let (here, mut backoff) = (self.shen.view().node(), Backoff::default());
         let mut directories = self.shen.view().watch_directory();
         loop {
@@ -90,7 +108,12 @@ impl Backups {
             let log = directory.log_by_number(number).expect("the log has partitions");
             let ids: Vec<_> =
                 open_partitions(&directory, number, here).take(PARTITIONS_PER_COMMAND).collect();
-            if let Err(error) = self.restore_partitions(&directory, log, &ids, &turns).await {
+            vitals.set_detail("log", log.name.to_string());
+            let result = self.restore_partitions(&directory, log, &ids, &turns).await;
+            vitals.handled();
+            vitals.set_state(if result.is_ok() { "running" } else { "retrying" });
+            if let Err(error) = result {
+                vitals.set_last_error(&error.message);
                 if !backoff.has_failed() {
                     tracing::warn!(log = %log.name, %error, "a restore has failed; retrying");
                 }
@@ -116,7 +139,16 @@ impl Backups {
         let source = directory.log_restore(log.number).expect("the log is being restored").source;
         let catalog = self.catalog_of(source.cluster).await;
         let catalog = &catalog.inspect_err(|error| self.show_restore_error(ids[0], error))?;
-        let job = |&id| PartitionRestore { backups: self, id, log, source, directory, catalog };
+        let point = if source.is_whole_cluster {
+            self.chosen_point(source.cluster).await
+        } else {
+            Ok(None)
+        };
+        let point = point.inspect_err(|error| self.show_restore_error(ids[0], error))?;
+        let job = |&id| {
+            let point = point.as_ref().and_then(|point| point.partitions.get(&id));
+            PartitionRestore { backups: self, id, log, source, directory, catalog, point }
+        };
         let jobs: Vec<_> = ids.iter().map(job).collect();
         let runs: Vec<_> = jobs.iter().map(|job| job.run(turns)).collect();
         let results = join_all(runs).await;
@@ -124,7 +156,7 @@ impl Backups {
         let filled: Vec<_> = filled.collect();
         if !filled.is_empty() {
             let reported = async {
-                if filled.iter().any(|(_, filled)| filled.end.0 == 0) {
+                if point.is_none() && filled.iter().any(|(_, filled)| filled.end.0 == 0) {
                     jobs[0].check_source_exists().await?;
                 }
                 self.shen

@@ -13,12 +13,14 @@ mod arrivals;
 mod cut;
 mod manifests;
 mod objects;
+mod plan;
 mod round;
 mod sweep;
 
 use crate::backoff::{AWAITED_PAUSE_MAX, Backoff};
 use crate::backups::Backups;
 use arrivals::track_arrivals;
+use pyralog_behaviour::Vitals;
 use pyralog_bucket::PartitionFolder;
 use pyralog_directory::BucketId;
 use pyralog_model::{ApiError, ErrorCode, LogSettings, Offset};
@@ -63,6 +65,7 @@ pub(crate) async fn run_uploader(
     backups: Arc<Backups>,
     served: Arc<ServedPartition>,
     slot: Arc<UploadSlot>,
+    vitals: Vitals,
 ) {
     let (now, tick) = (Instant::now(), backups.options.tick());
     let share = (backups.entropy.next_u64() % 1_000) as u32;
@@ -85,11 +88,11 @@ pub(crate) async fn run_uploader(
         slot: Arc::clone(&slot),
         backups,
     };
-    tokio::join!(track_arrivals(&served.log, &slot, tick), uploader.run());
+    tokio::join!(track_arrivals(&served.log, &slot, tick), uploader.run(vitals));
 }
 
 impl Uploader {
-    async fn run(mut self) {
+    async fn run(mut self, vitals: Vitals) {
         let (backups, slot, mut backoff) =
             (Arc::clone(&self.backups), Arc::clone(&self.slot), Backoff::default());
         let mut orders = slot.orders.lock().await;
@@ -100,6 +103,10 @@ impl Uploader {
             // The box keeps the tasks of idle partitions small.
             let result = Box::pin(self.step(connection, order)).await;
             let error = result.clone().err().or_else(|| self.sweep_error.clone());
+            vitals.handled();
+            vitals.set_state(if error.is_some() { "retrying" } else { "running" });
+            vitals.set_detail("uploaded_end", self.manifest.end.to_string());
+            error.iter().for_each(|error| vitals.set_last_error(&error.message));
             slot.state.send_modify(|state| state.error = error);
             let pause = match &result {
                 Ok(()) => {

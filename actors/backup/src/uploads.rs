@@ -2,38 +2,44 @@
 
 use crate::backups::Backups;
 use crate::uploader::run_uploader;
+use crate::workers::BackupWorkers;
+use futures::FutureExt;
+use pyralog_behaviour::ChildSpec;
 use pyralog_model::PartitionId;
+use pyralog_partition::ServedPartition;
 use pyralog_shen::UploadSlot;
 use ractor::ActorProcessingErr;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 
 /// When a node starts or fails, many partitions change together.
 const SETTLE_TIME: Duration = Duration::from_millis(10);
 
 impl Backups {
-    pub(crate) async fn run_uploads(self: Arc<Self>) -> Result<(), ActorProcessingErr> {
+    pub(crate) async fn run_uploads(
+        self: Arc<Self>,
+        workers: BackupWorkers,
+    ) -> Result<(), ActorProcessingErr> {
         let (mut leaders, mut directories) =
             (self.registry.watch(), self.shen.view().watch_directory());
-        let mut running: BTreeMap<PartitionId, (Arc<UploadSlot>, AbortHandle)> = BTreeMap::new();
-        let (mut tasks, mut earlier) = (JoinSet::new(), self.directory());
+        let mut running: BTreeMap<PartitionId, Arc<UploadSlot>> = BTreeMap::new();
+        let mut earlier = self.directory();
         loop {
             let (began, directory) = (Instant::now(), self.directory());
             let is_led = |id, slot: &UploadSlot| {
                 self.registry.get(id).is_some_and(|served| slot.is_of(&served))
             };
-            running
-                .extract_if(.., |id, (slot, _)| !is_led(*id, slot))
-                .for_each(|(_, (_, task))| task.abort());
+            let ended = running.extract_if(.., |id, slot| !is_led(*id, slot));
+            let (ended, mut new) = (ended.map(|(id, _)| worker_id(id)).collect(), Vec::new());
             self.tier.retain_slots(|id| self.registry.get(id));
             for served in self.shen.view().backed_up(None) {
                 let id = served.log.id();
-                let (slot, _) = running.entry(id).or_insert_with(|| {
+                let slot = running.entry(id).or_insert_with(|| {
                     let slot = self.tier.slot(&served);
-                    (Arc::clone(&slot), tasks.spawn(run_uploader(Arc::clone(&self), served, slot)))
+                    new.push(uploader_child(Arc::clone(&self), served, Arc::clone(&slot)));
+                    slot
                 });
                 if !Arc::ptr_eq(&earlier, &directory)
                     && earlier.log_by_number(id.log) != directory.log_by_number(id.log)
@@ -42,23 +48,34 @@ impl Backups {
                 }
             }
             earlier = directory;
-            sleep(SETTLE_TIME.max(began.elapsed() * 10)).await;
+            let pause = SETTLE_TIME.max(began.elapsed() * 10);
+            workers.replace(ended, new).await?;
+            sleep(pause).await;
             tokio::select! {
                 changed = leaders.changed() => changed?,
                 changed = directories.changed() => changed?,
-                panic = first_panic(&mut tasks) => return Err(panic),
             }
         }
     }
 }
 
-/// Waits until one of these tasks panics.
-pub(crate) async fn first_panic(tasks: &mut JoinSet<()>) -> ActorProcessingErr {
-    loop {
-        match tasks.join_next().await {
-            Some(Err(error)) if error.is_panic() => return error.into(),
-            Some(_) => {}
-            None => std::future::pending().await,
-        }
-    }
+fn uploader_child(
+    backups: Arc<Backups>,
+    served: Arc<ServedPartition>,
+    slot: Arc<UploadSlot>,
+) -> ChildSpec {
+    ChildSpec::task(worker_id(served.log.id()), "uploader", move |context| {
+        context.vitals().set_detail("log", served.log_name.to_string());
+        Ok(run_uploader(
+            Arc::clone(&backups),
+            Arc::clone(&served),
+            Arc::clone(&slot),
+            context.vitals(),
+        )
+        .map(Ok))
+    })
+}
+
+fn worker_id(id: PartitionId) -> String {
+    format!("{}-{}", id.log.0, id.partition.0)
 }

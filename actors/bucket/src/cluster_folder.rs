@@ -7,7 +7,7 @@ use crate::table_folder::TableFolder;
 use object_store::PutMode;
 use pyralog_directory::BucketId;
 use pyralog_model::{ApiError, ClusterId, ErrorCode, LogNumber, NodeNumber, PartitionId};
-use pyralog_tier::BackupCatalog;
+use pyralog_tier::{BackupCatalog, RestoreChoice, RestorePoint};
 
 /// Everything that one cluster has in the bucket.
 #[derive(Debug, Clone)]
@@ -34,6 +34,16 @@ impl ClusterFolder {
     /// Its catalogs.
     pub fn catalogs(&self) -> DocumentSeries<BackupCatalog> {
         DocumentSeries::new(&self.bucket, self.path("catalogs"))
+    }
+
+    /// Its restore points.
+    pub fn points(&self) -> DocumentSeries<RestorePoint> {
+        DocumentSeries::new(&self.bucket, self.path("points"))
+    }
+
+    /// What it restores of the cluster `source`. The series has at most one document.
+    pub fn restore_choice(&self, source: ClusterId) -> DocumentSeries<RestoreChoice> {
+        DocumentSeries::new(&self.bucket, self.path(&format!("restores/{source}")))
     }
 
     /// The folder of a partition, which need not exist.

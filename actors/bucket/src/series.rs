@@ -10,7 +10,7 @@ use std::marker::PhantomData;
 #[cfg(test)]
 mod tests;
 
-/// The manifests of a partition, or the catalogs of a cluster.
+/// The manifests of a partition, or the catalogs or restore points of a cluster.
 #[derive(Debug)]
 pub struct DocumentSeries<T> {
     bucket: Bucket,
@@ -49,6 +49,14 @@ impl<T: BucketDocument> DocumentSeries<T> {
     pub async fn newest(&self) -> Result<Option<T>, ApiError> {
         match self.versions().await?.last() {
             Some(newest) => self.load(newest.number).await.map(Some),
+            None => Ok(None),
+        }
+    }
+
+    /// The document with the lowest number, if there is any.
+    pub async fn oldest(&self) -> Result<Option<T>, ApiError> {
+        match self.versions().await?.first() {
+            Some(oldest) => self.load(oldest.number).await.map(Some),
             None => Ok(None),
         }
     }

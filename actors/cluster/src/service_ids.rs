@@ -48,6 +48,10 @@ pub enum CallServiceId {
     Pins = 25,
     /// The Iceberg tables of a Pyramid that are behind: `pyralog_query`.
     LateTables = 26,
+    /// The steps of an attempt at a restore point: `pyralog_backup`.
+    RestorePointSteps = 27,
+    /// The last restore point, and requests for the next one: `pyralog_backup`.
+    RestorePointStatus = 28,
 }
 
 /// A service that has connections of its own, so that its data does not delay other calls.

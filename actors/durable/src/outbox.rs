@@ -64,6 +64,8 @@ struct TargetQueue {
     batch_max: Option<usize>,
     /// True if the target refused a single output as out of order.
     has_gap: bool,
+    /// True if the target may have the next outputs without knowing the session.
+    needs_search: bool,
     /// When the target last confirmed the session, in milliseconds since 1970.
     confirmed_at: i64,
 }
@@ -137,6 +139,11 @@ impl Outbox {
         self.outputs
     }
 
+    /// The offset of the first record with undelivered outputs.
+    pub(crate) fn oldest_record(&self) -> Option<Offset> {
+        self.records.keys().next().copied()
+    }
+
     /// The target that has no room for these outputs, if there is one. A group commit may exceed
     /// the limits by its own size.
     pub(crate) fn full_target(&self, outputs: &[RoutedOutput]) -> Option<PartitionId> {
@@ -201,6 +208,14 @@ impl Outbox {
         }
     }
 
+    /// Searches each target for the waiting outputs before they are sent. A tiered log that was restored has its
+    /// records, but no sessions.
+    pub(crate) fn search_before_sending(&mut self) {
+        for queue in self.targets.values_mut() {
+            queue.needs_search = queue.session.is_some() && !queue.waiting.is_empty();
+        }
+    }
+
     /// Returns the next job of a target that has none in flight. A target may have forgotten a
     /// session that was last used before `expired_before`. `bytes_max` gives the batch limit of a
     /// target.
@@ -213,7 +228,10 @@ impl Outbox {
         let queue = &self.targets[&target];
         let Some(session) = queue.session else { return Some((target, DeliveryJob::NewSession)) };
         let (first, committed_at) = (queue.delivered, queue.waiting[0].timestamp);
-        if queue.has_gap || committed_at.max(queue.confirmed_at) < expired_before {
+        if queue.has_gap
+            || queue.needs_search
+            || committed_at.max(queue.confirmed_at) < expired_before
+        {
             let since = committed_at.min(queue.waiting[0].output.timestamp.unwrap_or(i64::MAX));
             return Some((target, DeliveryJob::Search { session, first, since }));
         }
@@ -256,6 +274,7 @@ impl Outbox {
             DeliveryResult::Gap(1) => queue.has_gap = true,
             DeliveryResult::Gap(outputs) => queue.batch_max = Some(outputs / 2),
             DeliveryResult::Found(outputs) => {
+                queue.needs_search = false;
                 if std::mem::take(&mut queue.has_gap) && outputs == 0 {
                     queue.session = None;
                 }
@@ -287,7 +306,7 @@ impl Outbox {
     /// The current progress. `end` is the offset after the last record that was added.
     pub(crate) fn progress(&mut self, end: Offset) -> PendingProgress {
         (self.is_changed, self.has_new_session) = (false, false);
-        let from = self.records.first_key_value().map_or(end, |(offset, _)| *offset);
+        let from = self.oldest_record().unwrap_or(end);
         let targets = self.targets.iter().map(|(&target, queue)| TargetProgress {
             target,
             delivered: queue.delivered,

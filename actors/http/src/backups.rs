@@ -7,10 +7,10 @@ use crate::request::{JsonBody, PathName};
 use axum::Json;
 use pyralog_api::{
     BackupList, BackupResponse, BackupSummary, ClusterBackupDescription, DiscardBackupRequest,
-    PartitionBackupDescription, RestoreClusterRequest, RestoreLogRequest, VerifyBackupRequest,
-    VerifyBackupResponse,
+    PartitionBackupDescription, RestoreClusterRequest, RestoreClusterResponse, RestoreLogRequest,
+    RestorePointRange, RestorePointState, VerifyBackupRequest, VerifyBackupResponse,
 };
-use pyralog_backup::{Backups, RestoreLog, VerifiedObjects};
+use pyralog_backup::{Backups, PointStatus, RestoreLog, RestoreTarget, VerifiedObjects};
 use pyralog_directory::{Directory, LogEntry};
 use pyralog_model::{ApiError, ClusterId, ErrorCode, LogName, Offset, PartitionId};
 use pyralog_shen::{BackupReport, PartitionBackup, Shen, UploadOrder};
@@ -24,14 +24,20 @@ pub async fn summary(shen: &Shen) -> Option<BackupSummary> {
 }
 
 pub async fn status(WithLogs(context): WithLogs) -> StatusResult {
-    Ok(Json(describe(&context.shen, context.shen.view().backup_report().await)))
+    let point = async { Some(describe_point(context.backups.as_ref()?.point_status().await)) };
+    let (report, restore_point) = tokio::join!(context.shen.view().backup_report(), point);
+    Ok(Json(BackupResponse { restore_point, ..describe(&context.shen, report) }))
 }
 
 pub async fn upload(WithLogs(context): WithLogs) -> StatusResult {
     let backups = backups(&context)?;
-    let report = context.shen.admin().order_uploads(None, UploadOrder::Upload).await;
+    let uploads = context.shen.admin().order_uploads(None, UploadOrder::Upload);
+    let (report, point) = tokio::join!(uploads, backups.request_point());
     backups.save_catalog().await?;
-    Ok(Json(describe(&context.shen, report)))
+    Ok(Json(BackupResponse {
+        restore_point: Some(describe_point(point)),
+        ..describe(&context.shen, report)
+    }))
 }
 
 pub async fn list(WithLogs(context): WithLogs) -> Result<Json<BackupList>, HttpError> {
@@ -49,6 +55,10 @@ pub async fn list(WithLogs(context): WithLogs) -> Result<Json<BackupList>, HttpE
                 listed.changed_ms = Some(catalog.written_ms);
             }
             other => listed.error = other.err(),
+        }
+        match point_range(&context.shen, cluster).await {
+            Ok(range) => listed.restore_points = range,
+            Err(error) => _ = listed.error.get_or_insert(error),
         }
         clusters.push(listed);
     }
@@ -125,9 +135,42 @@ pub async fn restore_log(
 pub async fn restore_cluster(
     WithLogs(context): WithLogs,
     JsonBody(request): JsonBody<RestoreClusterRequest>,
-) -> StatusResult {
-    backups(&context)?.restore_cluster(parse_cluster(&request.from)?).await?;
-    status(WithLogs(context)).await
+) -> Result<Json<RestoreClusterResponse>, HttpError> {
+    let target = match (request.until_ms, request.newest) {
+        (None, false) => RestoreTarget::LastPoint,
+        (Some(time_ms), false) => RestoreTarget::Until(time_ms),
+        (None, true) => RestoreTarget::Newest,
+        (Some(_), true) => return Err(HttpError::invalid("give either until_ms or newest")),
+    };
+    let point = backups(&context)?.restore_cluster(parse_cluster(&request.from)?, target).await?;
+    Ok(Json(RestoreClusterResponse {
+        status: status(WithLogs(context)).await?.0,
+        point_ms: point.map(|it| it.time_ms),
+        later_offsets: point.and_then(|it| it.later_offsets),
+    }))
+}
+
+async fn point_range(
+    shen: &Shen,
+    cluster: ClusterId,
+) -> Result<Option<RestorePointRange>, ApiError> {
+    let points = shen.view().tier()?.bucket.cluster(cluster).points();
+    Ok(points.oldest().await?.zip(points.newest().await?).map(|(first, last)| RestorePointRange {
+        count: last.number.saturating_sub(first.number) + 1,
+        first_ms: first.time_ms,
+        last_ms: last.time_ms,
+    }))
+}
+
+fn describe_point(
+    PointStatus { time_ms, age, obstacle, is_uploading }: PointStatus,
+) -> RestorePointState {
+    RestorePointState {
+        time_ms,
+        age_ms: age.map(|age| age.as_nanos().div_ceil(1_000_000) as u64),
+        obstacle,
+        uploading: is_uploading,
+    }
 }
 
 fn backups(context: &LogContext) -> Result<&Backups, ApiError> {
@@ -180,6 +223,7 @@ fn describe_logs(
         errors: report.errors,
         restoring_from: directory.restoring_from().map(|cluster| cluster.to_string()),
         partitions,
+        restore_point: None,
     }
 }
 

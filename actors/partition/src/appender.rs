@@ -14,11 +14,13 @@
 //! its append, and Scarab ids increase with the offsets. A new leader continues above the last id in
 //! its log.
 
+mod hold;
 mod offset_allocator;
 mod pending_append;
 mod producer_sequences;
 mod transactions;
 
+pub use hold::{AppendHold, HeldEnd};
 pub use pending_append::{AppendResponse, PendingAppend};
 
 use crate::services::{PartitionServices, ScarabIdSource};
@@ -87,6 +89,8 @@ struct AppendState {
     in_flight: InFlightSessions,
     transactions: InFlightTransactions,
     last_id: Option<ScarabId>,
+    /// No append is queued while the sender exists.
+    hold: Option<watch::Receiver<()>>,
 }
 
 /// The outcome of an attempt to queue an append.
@@ -101,6 +105,8 @@ enum AppendAttempt {
     Refused,
     /// The copies of the partition agree on the next epoch.
     Paused,
+    /// A restore point holds appends back until the sender is dropped.
+    Held(watch::Receiver<()>),
 }
 
 impl PartitionAppender {
@@ -124,6 +130,7 @@ impl PartitionAppender {
                 in_flight: InFlightSessions::default(),
                 transactions: InFlightTransactions::default(),
                 last_id: inherited_id,
+                hold: None,
             }),
             reopening: tokio::sync::Mutex::new(()),
             paused: watch::Sender::new(false),
@@ -312,6 +319,7 @@ impl PartitionAppender {
                     decided.await.map_err(|_| ApiError::unavailable("the store"))?;
                     has_waited = true;
                 }
+                AppendAttempt::Held(mut hold) => _ = hold.changed().await,
                 AppendAttempt::Refused => Box::pin(self.reopen()).await?,
                 AppendAttempt::Paused => Box::pin(self.wait_until_resumed()).await?,
             }
@@ -357,6 +365,10 @@ impl PartitionAppender {
         has_waited: bool,
     ) -> Result<AppendAttempt, ApiError> {
         let mut state = self.state();
+        state.hold.take_if(|hold| hold.has_changed().is_err());
+        if let Some(hold) = &state.hold {
+            return Ok(AppendAttempt::Held(hold.clone()));
+        }
         // The other copies may have records at the next offsets. The replica asks for a new epoch.
         if self.committed.is_some() && self.log.withdrawn_epoch() == Some(state.offsets.epoch) {
             self.paused.send_replace(!self.is_closed.load(Ordering::Acquire));

@@ -33,7 +33,7 @@ mod served_partition;
 mod services;
 mod store;
 
-pub use appender::{AppendResponse, PartitionAppender, PendingAppend};
+pub use appender::{AppendHold, AppendResponse, HeldEnd, PartitionAppender, PendingAppend};
 pub use circles::{
     Circles, CirclesArguments, PartitionLeader, earlier_stores_of, groups_file, is_replicated,
     mark_restored, stores_of,

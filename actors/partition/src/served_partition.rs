@@ -7,7 +7,7 @@ use pyralog_directory::{Directory, LogEntry};
 use pyralog_log::{CommitterRequest, PartitionGeneration, PartitionLog};
 use pyralog_model::{ApiError, ErrorCode, Isolation, LeaderEpoch, LogName, LogSettings, Offset};
 use std::ops::RangeInclusive;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
@@ -17,6 +17,8 @@ mod tests;
 
 /// How long a client waits until all copies have removed its records.
 const START_TIMEOUT: Duration = Duration::from_secs(5);
+/// A deletion frees space, so it must not depend on the bucket.
+const DELETION_DELAY_MAX: Duration = Duration::from_secs(2);
 
 /// The log of a partition, with the store to read it and the appender to write it. The actor of the
 /// partition creates this value and closes it.
@@ -38,6 +40,9 @@ pub struct ServedPartition {
     led_epochs: Mutex<RangeInclusive<LeaderEpoch>>,
     /// The last epoch with a label.
     epoch_label: Mutex<Option<(LeaderEpoch, u64)>>,
+    deleted_before: AtomicU64,
+    /// Deletions wait while it has receivers.
+    deletion_delays: watch::Sender<()>,
 }
 
 /// The state in which a node begins to take the writes.
@@ -117,6 +122,8 @@ impl ServedPartition {
             in_sync,
             led_epochs,
             epoch_label,
+            deleted_before: AtomicU64::new(0),
+            deletion_delays: watch::Sender::default(),
         }
     }
 
@@ -183,6 +190,22 @@ impl ServedPartition {
             stable: self.log.stable_end().min(high),
             epoch: self.appender.epoch(),
         }
+    }
+
+    /// The highest offset before which a client has asked this leader to delete records. Retention does not count.
+    pub fn deleted_before(&self) -> Offset {
+        Offset(self.deleted_before.load(Ordering::Acquire))
+    }
+
+    /// Until the result is dropped, each such deletion waits for up to 2 s.
+    pub fn delay_deletions(&self) -> watch::Receiver<()> {
+        self.deletion_delays.subscribe()
+    }
+
+    /// Call this before such a deletion begins.
+    pub async fn announce_deletion(&self, before: Offset) {
+        let _ = tokio::time::timeout(DELETION_DELAY_MAX, self.deletion_delays.closed()).await;
+        self.deleted_before.fetch_max(before.0, Ordering::AcqRel);
     }
 
     /// Removes the records before an offset, on all copies. Returns the new log start.

@@ -186,11 +186,13 @@ impl Records {
                 let message = format!("offset {before} is outside {log_start}..{high}");
                 return Err(ApiError::new(ErrorCode::OffsetOutOfRange, message));
             }
-            match self.view.log_by_number(partition.log)?.settings.is_tiered() {
-                true if before > stable => {
-                    let message = format!("a transaction is open from offset {stable} on");
-                    Err(ApiError::new(ErrorCode::OffsetOutOfRange, message))
-                }
+            let is_tiered = self.view.log_by_number(partition.log)?.settings.is_tiered();
+            if is_tiered && before > stable {
+                let message = format!("a transaction is open from offset {stable} on");
+                return Err(ApiError::new(ErrorCode::OffsetOutOfRange, message));
+            }
+            served.announce_deletion(before).await;
+            match is_tiered {
                 true => Box::pin(self.delete_tiered(&served, before)).await,
                 false => served.remove_before(before).await,
             }

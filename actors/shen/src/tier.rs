@@ -14,8 +14,9 @@ use pyralog_model::{ApiError, ErrorCode, PartitionId};
 use pyralog_partition::ServedPartition;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 /// The bucket of a node. Clones share everything.
 #[derive(Debug, Clone)]
@@ -35,6 +36,7 @@ struct TierState {
     slots: BTreeMap<PartitionId, Vec<Arc<UploadSlot>>>,
     restores: BTreeMap<PartitionId, RestoreProgress>,
     task_errors: BTreeMap<&'static str, ApiError>,
+    point_time: Option<Instant>,
 }
 
 /// How far this node has come with a partition that is being restored.
@@ -103,6 +105,16 @@ impl Tier {
             Ok(()) => self.state().task_errors.remove(task),
             Err(error) => self.state().task_errors.insert(task, error.clone()),
         };
+    }
+
+    /// Publishes up to when the last restore point has all records. `None` if another node takes the points.
+    pub fn set_point_time(&self, time: Option<Instant>) {
+        self.state().point_time = time;
+    }
+
+    /// The time since then.
+    pub fn point_age(&self) -> Option<Duration> {
+        self.state().point_time.map(|time| time.elapsed())
     }
 
     /// An error that concerns no single partition.

@@ -1,5 +1,6 @@
 //! `pyralog backup` and `pyralog log cut-backup`.
 
+pub(crate) mod points;
 mod verify;
 pub(crate) mod waiting;
 
@@ -13,7 +14,10 @@ use pyralog_api::{
 };
 use pyralog_text::failure::Failure;
 use pyralog_text::output::{escape_control, format_count, format_size, or_dash, print_note, table};
+use std::cell::Cell;
 use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::Instant;
 use waiting::{Remaining, wait_for};
 
 /// Names or errors that a text lists. JSON has all of them.
@@ -25,9 +29,9 @@ const IDLE_POLLS_MAX: usize = 20;
 pub enum BackupCommand {
     /// Show what the bucket has of each log, and why uploads fail
     Status(ApiFlags),
-    /// Upload all committed records, and wait for it
+    /// Upload all committed records, take a restore point, and wait for it
     Now(ApiFlags),
-    /// List the clusters in the bucket, with their logs
+    /// List the clusters in the bucket, with their logs and restore points
     List(ApiFlags),
     /// Download every object and check it
     Verify {
@@ -104,6 +108,7 @@ fn note_tiered_logs(api: &ApiFlags, log: Option<&str>) -> Result<(), Failure> {
 fn upload(api: &ApiFlags, log: Option<&str>) -> Result<(), Failure> {
     let (client, mut ends) = (api.client()?, BTreeMap::new());
     let (mut earlier_offsets, mut idle_polls) = (0, 0);
+    let (began, waited) = (Instant::now(), Cell::new(Duration::ZERO));
     let remaining = |status: &BackupResponse| {
         let (mut behind, mut offsets, mut error) = (0, 0, None);
         for partition in status
@@ -132,10 +137,17 @@ fn upload(api: &ApiFlags, log: Option<&str>) -> Result<(), Failure> {
             format_count(offsets, "record"),
             format_count(behind, "partition")
         );
-        (behind > 0).then_some(Remaining { text, error })
+        match (behind, log) {
+            (0, None) => points::remaining(status, waited.get()),
+            (0, Some(_)) => None,
+            _ => Some(Remaining { text, error }),
+        }
     };
-    let status =
-        block_on(wait_for(async || client.post("/v1/backup/upload", &()).await, remaining))?;
+    let ask = async || {
+        waited.set(began.elapsed());
+        client.post("/v1/backup/upload", &()).await
+    };
+    let status = block_on(wait_for(ask, remaining))?;
     api.print(&status, || {
         format!("{} has all records that were committed", or_dash(status.url.as_ref()))
     })
@@ -151,11 +163,9 @@ fn describe(status: &BackupResponse) -> String {
         &[2, 3, 4, 5, 6],
         rows,
     );
-    format!(
-        "{}\n\n{logs}\n\n{}",
-        or_dash(status.url.as_ref()),
-        summary_lines(&status.summary()).join("\n")
-    )
+    let mut lines = summary_lines(&status.summary());
+    lines.extend(status.restore_point.as_ref().map(points::describe_state));
+    format!("{}\n\n{logs}\n\n{}", or_dash(status.url.as_ref()), lines.join("\n"))
 }
 
 fn log_row(partitions: &[PartitionBackupDescription]) -> Vec<String> {
@@ -209,12 +219,13 @@ fn describe_cluster(cluster: &ClusterBackupDescription) -> String {
         .as_ref()
         .map(|error| format!("\n  error    {}", escape_control(&error.message)));
     format!(
-        "{}{}\n  changed  {}\n  logs     {}\n  deleted  {}{}",
+        "{}{}\n  changed  {}\n  logs     {}\n  deleted  {}\n  points   {}{}",
         cluster.cluster,
         if cluster.here { " (this cluster)" } else { "" },
         or_dash(changed),
         names(&cluster.logs),
         names(&cluster.deleted_logs),
+        or_dash(cluster.restore_points.as_ref().map(points::describe_range)),
         error.unwrap_or_default()
     )
 }

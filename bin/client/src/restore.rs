@@ -1,5 +1,6 @@
 //! `pyralog restore` and `pyralog log restore`: begin a restore, and wait until its logs have all copies.
 
+use crate::backup::points::describe_choice;
 use crate::backup::waiting::{Remaining, error_of, wait_for};
 use crate::client::{Resource, block_on};
 use crate::flags::{ApiFlags, parse_unix_ms};
@@ -8,8 +9,7 @@ use pyralog_api::{
     BackupResponse, PartitionBackupDescription, RestoreClusterRequest, RestoreLogRequest,
 };
 use pyralog_text::failure::Failure;
-use pyralog_text::output::{format_count, or_dash, table};
-use serde::Serialize;
+use pyralog_text::output::{format_count, or_dash, print_note, table};
 
 #[derive(Debug, Args)]
 pub struct RestoreLogArguments {
@@ -36,6 +36,12 @@ pub struct RestoreClusterArguments {
     /// Id of the old cluster; `pyralog backup list` shows it
     #[arg(long, value_name = "CLUSTER_ID")]
     pub from: String,
+    /// Take the last restore point up to this time, such as '2026-03-05 08:00' (UTC)
+    #[arg(long, value_name = "TIME", value_parser = parse_unix_ms)]
+    pub until: Option<i64>,
+    /// Take all uploaded records, although the partitions then end at different moments
+    #[arg(long, conflicts_with = "until")]
+    pub newest: bool,
     #[command(flatten)]
     pub api: ApiFlags,
 }
@@ -44,32 +50,27 @@ pub fn log(arguments: RestoreLogArguments) -> Result<(), Failure> {
     let RestoreLogArguments { name, new_name, until, deleted, from, api } = arguments;
     let request = RestoreLogRequest { new_name, from, until_ms: until, deleted };
     let path = format!("{}/restore", Resource::Log.path(&name));
-    restore(&api, &path, &request, Some(request.new_name.as_ref().unwrap_or(&name)))
+    block_on(api.client()?.post::<BackupResponse>(&path, &request))?;
+    wait_until_restored(&api, Some(request.new_name.as_ref().unwrap_or(&name)))
 }
 
 pub fn cluster(
-    RestoreClusterArguments { from, api }: RestoreClusterArguments,
+    RestoreClusterArguments { from, until, newest, api }: RestoreClusterArguments,
 ) -> Result<(), Failure> {
-    restore(&api, "/v1/backup/restore", &RestoreClusterRequest { from }, None)
+    let request = RestoreClusterRequest { from, until_ms: until, newest };
+    print_note(&describe_choice(&block_on(api.client()?.post("/v1/backup/restore", &request))?));
+    wait_until_restored(&api, None)
 }
 
 /// `log` is `None` for a cluster.
-fn restore(
-    api: &ApiFlags,
-    path: &str,
-    request: &impl Serialize,
-    log: Option<&str>,
-) -> Result<(), Failure> {
+fn wait_until_restored(api: &ApiFlags, log: Option<&str>) -> Result<(), Failure> {
     let client = api.client()?;
     let ask = async || {
         let mut status: BackupResponse = client.get("/v1/backup").await?;
         status.partitions.retain(|partition| log.is_none_or(|log| log == partition.log));
         Ok(status)
     };
-    let status = block_on(async {
-        client.post::<BackupResponse>(path, request).await?;
-        wait_for(ask, remaining).await
-    })?;
+    let status = block_on(wait_for(ask, remaining))?;
     if let Some(log) = log.filter(|_| status.partitions.is_empty()) {
         return Err(Failure::failed(format!("log '{log}' was deleted during its restore")));
     }

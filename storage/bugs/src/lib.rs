@@ -68,6 +68,12 @@ pub enum ClusterBug {
     ColdKeysAreSkipped,
     /// The backup of a compacted log continues although a tombstone was removed before its upload.
     BackupMissesTombstone,
+    /// A restore point keeps the records of transactions that commit after it.
+    PointHasOpenTransactions,
+    /// Compaction goes on while the records of a restore point are uploaded.
+    PointTakesNoPins,
+    /// A sweep deletes manifests that a restore point names.
+    SweepIgnoresPoints,
     /// A shard stores a repeated delivery of messages again.
     RepeatedDeliveryIsStored,
     /// A message is marked as handled in a commit after that of its receiver.

@@ -136,6 +136,14 @@ impl ReplicaBatch {
         bases.map(|base| ReplicaBatch::empty(&range(base), Some(epoch), None)).collect()
     }
 
+    /// The same offsets without records.
+    ///
+    /// # Errors
+    /// The batch is damaged.
+    pub fn emptied(&self) -> Result<ReplicaBatch, LogError> {
+        ReplicaBatch::stored(pyralog_model::without_records(self.bytes()), self.scarab_base())
+    }
+
     /// The same records, as if a producer without a session had sent them.
     pub fn without_session(self) -> ReplicaBatch {
         let mut header =

@@ -1,7 +1,7 @@
 //! The catalog of a cluster: what a restore needs of its directory and its counters.
 
 use crate::document::{BucketDocument, TierFormatError, from_postcard};
-use pyralog_directory::{ClusterSettings, Directory, DirectoryVersion, LogEntry};
+use pyralog_directory::{AccessState, ClusterSettings, Directory, DirectoryVersion, LogEntry};
 use pyralog_model::{CounterMode, CounterName, CounterNumber, LogNumber, PartitionId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -31,6 +31,8 @@ pub struct BackupCatalog {
     pub internal_counters: Vec<(CounterNumber, u64)>,
     /// The bucket must have these manifests, or later ones. Catalogs of feature level 4 end before this field.
     pub manifests: BTreeMap<PartitionId, u64>,
+    /// The users, rules and quotas, if there ever were any. Catalogs of earlier releases end before this field.
+    pub access: Option<AccessState>,
 }
 
 /// A log that can still be restored.
@@ -56,7 +58,8 @@ impl BackupCatalog {
         let earlier =
             self.logs.iter().map(|log| DeletedLog { entry: log.clone(), deleted_ms: now_ms });
         let deleted = self.deleted.iter().cloned().chain(earlier);
-        let bound = |counter: Number| bounds[counter.0 as usize];
+        let bound =
+            |counter: Number| bounds[counter.0 as usize].max(directory.counter_floor(counter));
         let internal =
             [Number::EPOCHS, Number::PRODUCER_IDS, Number::TRANSACTION_IDS, Number::FENCING_TOKENS];
         let mut manifests = self.manifests.clone();
@@ -64,6 +67,7 @@ impl BackupCatalog {
         manifests.extend(directory.known_manifests().iter().map(|(id, it)| (*id, it.number)));
         BackupCatalog {
             manifests,
+            access: Some(&**directory.access()).filter(|it| it.is_used()).cloned(),
             next_log: directory.next_log_number(),
             settings: directory.settings(),
             logs,
@@ -117,8 +121,8 @@ impl BucketDocument for BackupCatalog {
     }
 
     fn decode_fields(body: &[u8]) -> Result<BackupCatalog, TierFormatError> {
-        // The zero is an empty `manifests` for a catalog that lacks the field. Otherwise it is ignored.
-        from_postcard(&[body, &[0]].concat())
+        // The zeros are empty values for the last two fields, if a catalog lacks them. Otherwise they are ignored.
+        from_postcard(&[body, &[0, 0]].concat())
     }
 
     fn is_consistent(&self) -> bool {

@@ -4,13 +4,15 @@
 //! <cluster id>/id
 //!              clocks/<node>
 //!              catalogs/<n>
+//!              points/<n>
+//!              restores/<old cluster id>/1
 //!              logs/<log>/<partition>/manifests/<n>
 //!              logs/<log>/<partition>/objects/<n>-<base>-<random>
 //! ```
 //!
 //! An *object* has committed batches of a partition. The newest *manifest* names the objects that make up
-//! the partition. The newest *catalog* lists the logs and counters of the cluster. None of them changes
-//! after it was written.
+//! the partition. The newest *catalog* lists the logs and counters of the cluster. A *restore point* has the
+//! ends of all partitions at one instant. None of them changes after it was written.
 
 mod builder;
 mod catalog;
@@ -18,6 +20,7 @@ mod document;
 mod keys;
 mod manifest;
 mod object;
+mod point;
 mod recovery;
 mod upkeep;
 
@@ -30,5 +33,6 @@ pub use document::{BucketDocument, TierFormatError};
 pub use keys::{KeySection, StoredKey};
 pub use manifest::{OBJECTS_MAX, ObjectEntry, ObjectName, TierManifest};
 pub use object::{BlockEntry, ObjectIndex, ObjectPart, append_time_ms};
+pub use point::{PointPartition, RestoreChoice, RestorePoint, RestoreTarget};
 pub use recovery::{RECOVERY_TAIL_BYTES, newest_cover};
 pub use upkeep::{DocumentVersion, MergeLimits, newest_until};

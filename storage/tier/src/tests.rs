@@ -200,3 +200,12 @@ fn an_end_mark_stays_as_long_as_the_object_that_it_ends() {
     kept.raise_start(Offset(10));
     assert_eq!(kept.garbage([mark]), [mark]);
 }
+
+#[test]
+fn a_restore_point_limits_its_manifest_and_notices_a_missing_upload() {
+    let point = PointPartition { start: Offset(15), end: Offset(30), ..PointPartition::default() };
+    let limited = point.limit(manifest(&[1; 4])).unwrap();
+    assert!(limited.is_consistent());
+    assert_eq!((limited.start, limited.end, limited.objects.len()), (point.start, point.end, 2));
+    assert_eq!(point.limit(manifest(&[1; 2])), None);
+}

@@ -11,6 +11,7 @@ from . import (
     manual,
     no_rights,
     programs,
+    restore,
     revocation,
     transactional_ids,
 )
@@ -28,6 +29,7 @@ SCENARIOS = {
     "logins": logins.all_methods_work_without_obelisks,
     "own-certificate": logins.own_certificates_are_reloaded,
     "before-login": before_login.limits_hold,
+    "restore": restore.users_and_rules_return,
     "manual": manual.commands_work_as_typed,
     "upgrade": changes.migration_from_the_last_release,
 }

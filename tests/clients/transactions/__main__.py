@@ -2,7 +2,7 @@
 
 from scenario.runner import Scenarios, main
 
-from . import full_disk, programs, readers, storage
+from . import full_disk, programs, readers, restore_points, storage
 from .bank import planted
 from .bank.run import transfers_are_atomic
 from .pipeline.run import each_input_has_one_output
@@ -21,6 +21,8 @@ SCENARIOS: Scenarios = {
     "tiered": storage.cold_records_keep_their_outcomes,
     "restored": storage.a_restore_keeps_outcomes,
     "restored-cluster": storage.a_restored_cluster_aborts_open_transactions,
+    "restored-shop": restore_points.each_order_has_its_outputs,
+    "restored-until": restore_points.a_later_commit_is_left_out,
     "full-disk": full_disk.retention_frees_a_full_disk,
 }
 

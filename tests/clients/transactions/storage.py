@@ -138,7 +138,7 @@ def a_restored_cluster_aborts_open_transactions(site: Site) -> None:
     old.destroy()
 
     log.cluster = new = Cluster(site, store)
-    new.run("restore", "--from", old.id)
+    new.run("restore", "--from", old.id, "--newest")
     states = new.sql("SELECT state FROM sys.transactions")
     assert states in (["PrepareAbort"], ["CompleteAbort"]), states
     equal(new.sql("SELECT committed FROM sys.group_offsets"), ["0"])

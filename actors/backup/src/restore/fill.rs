@@ -50,7 +50,11 @@ impl PartitionRestore<'_> {
             .remove_before(&log, if manifest.is_tiered { manifest.end } else { manifest.start })
             .await?;
         if self.log.name.as_str() == GROUPS_LOG {
-            writer.append(group_corrections(&store, &log, self.directory).await?).await?;
+            writer
+                .append(
+                    group_corrections(&store, &log, self.directory, self.point.is_some()).await?,
+                )
+                .await?;
         }
         Ok(filled)
     }

@@ -1,30 +1,28 @@
 //! Lowers the committed offsets that lie after the end of a restored partition. Their consumers would otherwise
-//! skip the next records. Also aborts the open transactions, because no backup has their records.
+//! skip the next records. Also aborts the open transactions, because no restore has their records.
 
+use crate::group_state::replay;
 use pyralog_directory::Directory;
 use pyralog_groups::{
-    GroupRecord, LogReplay, PendingChange, StoredOffset, StoredState, TransactionRecord,
-    TransactionState,
+    GroupRecord, PendingChange, StoredOffset, TransactionRecord, TransactionState,
 };
 use pyralog_log::{PartitionLog, ReplicaBatch};
-use pyralog_model::{
-    ApiError, BATCH_RECORDS_BYTES_MAX, BatchBuilder, ErrorCode, Offset, PartitionNumber,
-    TransactionOutcome, decode_records,
-};
+use pyralog_model::{ApiError, BatchBuilder, Offset, PartitionNumber, TransactionOutcome};
 use pyralog_partition::StoreHandle;
-use std::fmt::Display;
 use std::sync::Arc;
-
-const READ_BYTES: usize = 1 << 20;
 
 /// The batches that continue a restored partition of `__groups`. All other logs must be filled.
 pub(super) async fn group_corrections(
     store: &StoreHandle,
     log: &Arc<PartitionLog>,
     directory: &Directory,
+    is_at_point: bool,
 ) -> Result<Vec<ReplicaBatch>, ApiError> {
-    let (state, mut batches) = (replay(store, log).await?, Vec::new());
+    let (start, end) = log.bounds();
+    let (state, mut batches) = (replay(store, log, start..end).await?, Vec::new());
     let corrections = state.checkpoint().filter_map(|record| match record {
+        // The coordinator of these offsets knows their transaction, and may have decided to commit it.
+        GroupRecord::Transaction(TransactionRecord::Pending(..)) if is_at_point => None,
         GroupRecord::Transaction(it) => aborted(it).map(GroupRecord::Transaction),
         _ => lowered(record, directory),
     });
@@ -63,32 +61,4 @@ fn lowered(record: GroupRecord, directory: &Directory) -> Option<GroupRecord> {
     let value =
         (stored.offset > offset).then_some(StoredOffset { offset, leader_epoch: -1, ..stored });
     value.is_some().then_some(GroupRecord::Offset { group, partition, value })
-}
-
-async fn replay(store: &StoreHandle, log: &Arc<PartitionLog>) -> Result<StoredState, ApiError> {
-    let (start, end) = log.bounds();
-    let (mut replay, mut from) = (LogReplay::new(start.0), start);
-    while from < end {
-        for batch in
-            store.read_log(log, move |log| log.read_for_replica(from, READ_BYTES)).await?.batches
-        {
-            let records = decode_records(batch.header(), batch.bytes(), BATCH_RECORDS_BYTES_MAX)
-                .map_err(corrupt)?;
-            for record in records.skip((from.0 - batch.base().0) as usize) {
-                let record = record.map_err(corrupt)?;
-                replay
-                    .apply(&record.key.unwrap_or_default(), record.value.as_deref())
-                    .map_err(corrupt)?;
-            }
-            from = batch.end();
-        }
-    }
-    Ok(replay.finish().map_err(corrupt)?.state)
-}
-
-fn corrupt(error: impl Display) -> ApiError {
-    ApiError::new(
-        ErrorCode::StorageCorrupt,
-        format!("the backup of the consumer groups cannot be read: {error}"),
-    )
 }

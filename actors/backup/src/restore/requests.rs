@@ -1,10 +1,12 @@
 //! Begins restores: adds the logs and counters of a catalog to the directory.
 
+use super::ChosenPoint;
+use super::access::access_changes;
 use crate::backups::Backups;
 use pyralog_directory::{BackupCommand, LogEntry, PropertyChange, RestoreSource, RestoreStage};
 use pyralog_model::{ApiError, ClusterId, ErrorCode, LogName, LogNumber, LogSettings};
 use pyralog_shen::UploadOrder;
-use pyralog_tier::BackupCatalog;
+use pyralog_tier::{BackupCatalog, RestorePoint, RestoreTarget};
 
 /// A counter continues this far above its saved bound, because it went on after the last catalog.
 const SKIPPED_VALUES: u64 = 1 << 32;
@@ -87,14 +89,29 @@ impl Backups {
         self.shen.admin().add_restored_log(entry, source).await
     }
 
-    /// Begins to restore a cluster into this one. Does nothing if that has begun or ended already.
+    /// Begins to restore a cluster into this one. Does nothing if that has begun or ended already. Returns `None`
+    /// if it takes all uploaded records.
     ///
     /// # Errors
     /// `request-invalid` if this cluster is not new, or the bucket lacks the other one.
-    pub async fn restore_cluster(&self, source: ClusterId) -> Result<(), ApiError> {
-        if self.directory().cluster_restore().is_some_and(|(begun, _)| begun == source) {
-            return Ok(());
-        }
+    pub async fn restore_cluster(
+        &self,
+        source: ClusterId,
+        target: RestoreTarget,
+    ) -> Result<Option<ChosenPoint>, ApiError> {
+        let point = match self.directory().cluster_restore() {
+            Some((begun, _)) if begun == source => self.choose(source, target).await?,
+            _ => self.begin_cluster_restore(source, target).await?,
+        };
+        let Some(point) = point else { return Ok(None) };
+        Ok(Some(self.describe_point(source, &point).await))
+    }
+
+    async fn begin_cluster_restore(
+        &self,
+        source: ClusterId,
+        target: RestoreTarget,
+    ) -> Result<Option<RestorePoint>, ApiError> {
         if source == self.shen.view().cluster_id() {
             let message = "this is the id of the cluster that was asked; name the old one, and ask a new cluster";
             return Err(ApiError::new(ErrorCode::RequestInvalid, message));
@@ -107,22 +124,25 @@ impl Backups {
             );
             return Err(ApiError::new(ErrorCode::RequestInvalid, message));
         }
-        let last_log = LogNumber(catalog.next_log.0.saturating_add(SKIPPED_LOGS));
+        let point = self.choose(source, target).await?;
+        let next_log = point.iter().map(|it| it.next_log).fold(catalog.next_log, Ord::max);
+        let last_log = LogNumber(next_log.0.saturating_add(SKIPPED_LOGS));
         let (admin, level) = (self.shen.admin(), self.directory().supported_level());
         admin.change_backup(BackupCommand::BeginClusterRestore { source, last_log }).await?;
         // The internal logs may have records that only the latest release can read.
-        admin.require_level(level, "a restore").await
+        admin.require_level(level, "a restore").await.map(|()| point)
     }
 
-    /// Adds the logs and counters that the restore of a cluster still lacks.
+    /// Adds what the restore of a cluster still lacks. Only the logs are those of the restore point, because
+    /// no value of a counter and no revoked right should return.
     pub(crate) async fn continue_listing(&self) -> Result<(), ApiError> {
         let Some((cluster, RestoreStage::Listing)) = self.directory().cluster_restore() else {
             return Ok(());
         };
-        let BackupCatalog { logs, mut counters, mut internal_counters, settings, .. } =
+        let BackupCatalog { logs, mut counters, mut internal_counters, settings, access, .. } =
             self.catalog_of(cluster).await?;
         let (admin, directory) = (self.shen.admin(), self.directory());
-        for log in logs {
+        for log in self.chosen_point(cluster).await?.map_or(logs, |point| point.logs) {
             if directory.log(&log.name).is_none() && log.number < directory.next_log_number() {
                 let source = RestoreSource {
                     cluster,
@@ -159,6 +179,9 @@ impl Backups {
             PropertyChange::CopyRate(settings.copy_rate),
         ];
         admin.set_properties(changes).await?;
+        if let Some(saved) = access {
+            admin.change_access(&access_changes(&saved, directory.access())).await?;
+        }
         admin.change_backup(BackupCommand::EndListing).await
     }
 }

@@ -25,7 +25,10 @@ impl PartitionRestore<'_> {
         let source_id = PartitionId { log: self.source.log, ..self.id };
         let source = &backups.tier.bucket.cluster(self.source.cluster).partition(source_id);
         let number_min = self.catalog.manifests.get(&source_id).copied().unwrap_or(0);
-        let mut manifest = backups.load_manifest_in(source, number_min).await?;
+        let mut manifest = match self.point {
+            Some(point) => self.manifest_at(source, point).await?,
+            None => backups.load_manifest_in(source, number_min).await?,
+        };
         if manifest.number == 0 {
             return Ok(manifest);
         }
@@ -37,11 +40,15 @@ impl PartitionRestore<'_> {
         }
         let marks =
             source.objects().await?.into_keys().filter(|name| manifest.needs_end_mark(name));
+        let may_be_cut = self.source.until_ms.is_some() || self.point.is_some();
         let ends: Vec<_> =
-            marks.map(|mark| mark.base).chain(self.source.until_ms.map(|_| manifest.end)).collect();
+            marks.map(|mark| mark.base).chain(may_be_cut.then_some(manifest.end)).collect();
         let (present, objects) = (&target.objects().await?, std::mem::take(&mut manifest.objects));
         let count = objects.len() as u64;
         let copy = |object: ObjectEntry| async move {
+            if let Some(point) = self.point.filter(|it| it.may_hide_before(object.offsets.end)) {
+                return self.copy_without_uncommitted(source, &object, point).await;
+            }
             let copy =
                 ObjectEntry { name: ObjectName { manifest: 1, ..object.name }, ..object.clone() };
             if target.check_listed(&copy, present).is_err() {
@@ -131,10 +138,20 @@ impl PartitionRestore<'_> {
         let reader = self.backups.reader(source, manifest.clone());
         let Some(later) = reader.first_appended_after(until_ms).await? else { return Ok(false) };
         manifest.truncate(later.base());
+        self.correct_last_epoch(source, manifest).await.map(|()| true)
+    }
+
+    /// The `last_epoch` of a truncated manifest is only an upper bound.
+    pub(super) async fn correct_last_epoch(
+        &self,
+        source: &PartitionFolder,
+        manifest: &mut TierManifest,
+    ) -> Result<(), ApiError> {
         if !manifest.objects.is_empty() {
+            let reader = self.backups.reader(source, manifest.clone());
             manifest.last_epoch =
                 reader.batch_at(Offset(manifest.end.0 - 1)).await?.epoch().unwrap_or_default();
         }
-        Ok(true)
+        Ok(())
     }
 }

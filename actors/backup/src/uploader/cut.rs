@@ -28,6 +28,7 @@ impl Uploader {
             Ok(()) if self.manifest.is_tiered && self.lacks_objects().await? => {}
             Ok(()) => {
                 self.must_rewrite = !self.manifest.is_tiered;
+                self.set_checked(true);
                 return Ok(());
             }
         }

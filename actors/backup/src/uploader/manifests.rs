@@ -34,7 +34,7 @@ impl Uploader {
             );
             return Err(ApiError::new(ErrorCode::TierDiverged, message));
         }
-        self.is_checked = true;
+        self.set_checked(true);
         self.allow_removal();
         Ok(())
     }
@@ -143,8 +143,13 @@ impl Uploader {
 
     /// The next step loads the manifest again. Until then, no record leaves the disks.
     pub(super) fn forget_check(&mut self) {
-        self.is_checked = false;
+        self.set_checked(false);
         self.served.log.set_uploaded(Offset::ZERO);
+    }
+
+    pub(super) fn set_checked(&mut self, is_checked: bool) {
+        self.is_checked = is_checked;
+        self.slot.state.send_modify(|state| state.is_checked = is_checked && !self.must_rewrite);
     }
 
     /// Waits for the directory, so that no later leader can take a missing manifest for an empty backup.

@@ -38,13 +38,13 @@ impl Uploader {
             let batches =
                 self.read_committed(round, from, (bytes_max - builder.bytes()) as usize).await?;
             from = batches[batches.len() - 1].end();
-            builder = self.push_all(builder, batches).await;
+            builder = self.backups.push_all(builder, batches).await;
             if self.settings.cleanup.policy.compacts() {
                 // Compaction may have removed a record of this read for one in any sealed segment.
                 round.end = round.end.max(log.sealed_end().min(log.stable_end()));
             }
         }
-        if round.is_atomic && from < round.end {
+        if round.plan.is_atomic && from < round.end {
             log.keep_tombstones_for(TOMBSTONE_HOLD.min(options.interval));
         }
         let (entry, last_epoch) = self.put(builder, &round.next).await?;
@@ -92,6 +92,7 @@ impl Uploader {
         if next.end < end {
             let builder = ObjectBuilder::new(self.backups.options.block_bytes);
             let builder = self
+                .backups
                 .push_all(builder, ReplicaBatch::covering(next.end..end, next.last_epoch))
                 .await;
             let (entry, last_epoch) = self.put(builder, next).await?;
@@ -128,7 +129,7 @@ impl Uploader {
                     "an object was cut within a batch",
                 ));
             }
-            builder = self.push_all(builder, batches).await;
+            builder = self.backups.push_all(builder, batches).await;
         }
         let (mut merged, _) = self.put(builder, &next).await?;
         let (first, last) = (&small[0], &small[small.len() - 1]);
@@ -137,18 +138,6 @@ impl Uploader {
         next.objects.splice(positions, [merged]);
         drop((scan, memory));
         self.commit(next).await
-    }
-
-    async fn push_all(
-        &self,
-        mut builder: ObjectBuilder,
-        batches: Vec<ReplicaBatch>,
-    ) -> ObjectBuilder {
-        let compress = async move {
-            batches.iter().for_each(|batch| builder.push(batch));
-            builder
-        };
-        self.backups.tier.bucket.in_background(compress).await
     }
 
     /// Returns the entry of the object, and the epoch of its last batch.

@@ -1,10 +1,7 @@
-//! Decides when a partition is uploaded, and what the next manifest has.
-//!
-//! A round usually adds objects at the end. It *rewrites* the backup of a log that is not tiered if the log has
-//! lost records or tombstones that were never uploaded, or if compaction has made it much smaller.
+//! Uploads the objects for the next manifest, as `plan` decides.
 
 use super::Uploader;
-use pyralog_bugs::ClusterBug;
+use super::plan::{RoundPlan, UploadFacts, plan_round};
 use pyralog_model::{ApiError, ErrorCode, Offset};
 use pyralog_tier::{OBJECTS_MAX, TierManifest};
 use tokio::time::Instant;
@@ -14,20 +11,16 @@ pub(super) struct UploadRound {
     pub(super) next: TierManifest,
     /// The round ends at this offset.
     pub(super) end: Offset,
-    /// Only the whole round may be committed. A part of a compacted log can lack keys, a part of `__groups` its
-    /// checkpoint, and a part of a rewrite what the backup had before.
-    pub(super) is_atomic: bool,
+    pub(super) plan: RoundPlan,
     /// The tombstones that compaction had removed when the round began.
     pub(super) tombstones_removed_below: Offset,
-    /// The records that do not fill an object can wait.
-    only_full_objects: bool,
 }
 
 impl Uploader {
     pub(super) async fn upload_if_due(&mut self) -> Result<(), ApiError> {
         let tiering = self.may_begin_tiering().await;
         let start = self.served.log.bounds().0;
-        if let Some(mut round) = self.plan_round(tiering == Ok(true)) {
+        if let Some(mut round) = self.begin_round(tiering == Ok(true)) {
             self.next_commit = Instant::now() + self.backups.options.commit_interval();
             let uploaded = self.upload_round(&mut round).await;
             let (mut next, is_complete) = (round.next, uploaded.is_ok());
@@ -40,9 +33,10 @@ impl Uploader {
                 next.raise_start(start);
             }
             let state = |it: &TierManifest| (it.start, it.end, it.is_tiered, it.rewrites);
-            if (is_complete || !round.is_atomic) && state(&next) != state(&self.manifest) {
+            if (is_complete || !round.plan.is_atomic) && state(&next) != state(&self.manifest) {
                 self.commit(next).await?;
                 self.must_rewrite = false;
+                self.set_checked(self.is_checked);
             }
             uploaded?;
         }
@@ -67,7 +61,7 @@ impl Uploader {
         Err(ApiError::new(ErrorCode::Unavailable, message))
     }
 
-    fn plan_round(&mut self, begins_tiering: bool) -> Option<UploadRound> {
+    fn begin_round(&mut self, begins_tiering: bool) -> Option<UploadRound> {
         let (log, manifest, options) = (&self.served.log, &self.manifest, &self.backups.options);
         let (tombstones_removed_below, start, end) =
             (log.tombstones_removed_below(), log.bounds().0, log.stable_end());
@@ -75,35 +69,30 @@ impl Uploader {
         if pending_since.is_some_and(|since| since.elapsed() + options.tick() >= options.interval) {
             self.urgent_end = end;
         }
-        let compacts = self.settings.cleanup.policy.compacts();
-        let is_oversized = compacts && manifest.batch_bytes() > 2 * log.sizes().total_bytes();
-        let next_start = if manifest.is_tiered { self.retained_start(manifest) } else { start };
-        let may_commit = Instant::now() >= self.next_commit;
-        let takes_all = self.urgent_end > manifest.end
-            || begins_tiering
-            || self.must_rewrite
-            || may_commit && (is_oversized || next_start > manifest.start);
-        if !(takes_all || may_commit && self.fills_object(manifest.end)) {
-            return None;
-        }
-        let lacks_tombstones = tombstones_removed_below > manifest.end
-            && !ClusterBug::BackupMissesTombstone.is_planted();
-        // The backup still has what compaction has removed, and cold reads would return that.
-        let has_removed_records = begins_tiering && log.has_gaps();
-        let replaces = !manifest.is_tiered
-            && (lacks_tombstones || has_removed_records || is_oversized || self.must_rewrite);
-        let mut next = self.successor();
-        if replaces || !manifest.is_tiered && start > manifest.end {
+        self.urgent_end = self.urgent_end.max(self.slot.state.borrow().requested_end.min(end));
+        let facts = UploadFacts {
+            local_start: start,
+            next_start: if manifest.is_tiered { self.retained_start(manifest) } else { start },
+            urgent_end: self.urgent_end,
+            tombstones_removed_below,
+            compacted_bytes: self
+                .settings
+                .cleanup
+                .policy
+                .compacts()
+                .then(|| log.sizes().total_bytes()),
+            is_internal: self.served.log_name.is_internal(),
+            has_gaps: log.has_gaps(),
+            fills_object: self.fills_object(manifest.end),
+            may_commit: Instant::now() >= self.next_commit,
+            begins_tiering,
+            must_rewrite: self.must_rewrite,
+        };
+        let (plan, mut next) = (plan_round(manifest, facts)?, self.successor());
+        if plan.restarts {
             next.restart_at(start);
         }
-        let is_atomic = replaces || compacts || self.served.log_name.is_internal();
-        Some(UploadRound {
-            next,
-            end,
-            is_atomic,
-            tombstones_removed_below,
-            only_full_objects: !takes_all,
-        })
+        Some(UploadRound { next, end, plan, tombstones_removed_below })
     }
 
     async fn upload_round(&self, round: &mut UploadRound) -> Result<(), ApiError> {
@@ -119,8 +108,8 @@ impl Uploader {
             self.upload_object(round).await?;
             let should_commit = self.slot.has_order()
                 || began.elapsed() >= self.backups.options.commit_interval()
-                || round.only_full_objects && !self.fills_object(round.next.end);
-            if should_commit && !round.is_atomic {
+                || round.plan.only_full_objects && !self.fills_object(round.next.end);
+            if should_commit && !round.plan.is_atomic {
                 break;
             }
         }

@@ -1,7 +1,8 @@
 //! The only place that deletes manifests and objects of a log that exists. It keeps the newest manifest that is
-//! older than `tier_delete_delay`, all later ones, and their objects.
+//! older than `tier_delete_delay`, those that restore points name, all later ones, and their objects.
 
 use super::Uploader;
+use pyralog_bugs::ClusterBug;
 use pyralog_model::{ApiError, ErrorCode};
 use pyralog_tier::newest_until;
 use std::sync::Arc;
@@ -45,7 +46,11 @@ impl Uploader {
             return Ok(());
         }
         let listed = self.folder.objects().await?;
-        if let Some(kept) = newest_until(&versions, horizon_ms) {
+        let needed = backups.oldest_point().await.first_needed_manifest(self.served.log.id());
+        let candidates = versions.partition_point(|it| {
+            it.number <= needed || ClusterBug::SweepIgnoresPoints.is_planted()
+        });
+        if let Some(kept) = newest_until(&versions[..candidates], horizon_ms) {
             let kept = match kept == self.manifest.number {
                 true => Arc::clone(&self.manifest),
                 false => Arc::new(manifests.load(kept).await?),

@@ -135,6 +135,11 @@ impl<'a> ShardCommitter<'a> {
         if log.may_have_lost_records_after(PROGRESS_KEY).await? {
             outbox.end_sessions();
         }
+        if let Some(oldest) = outbox.oldest_record()
+            && log.partition.may_have_lost_records_after(oldest).await?
+        {
+            outbox.search_before_sending();
+        }
         let (sender, commits) = mpsc::unbounded_channel();
         let committer = ShardCommitter {
             shard,

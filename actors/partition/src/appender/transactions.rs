@@ -7,7 +7,7 @@ use pyralog_log::{
     BatchAdmission, PartitionLog, ProducerTransactions, SessionBatch, TransactionRules,
 };
 use pyralog_model::{ApiError, ErrorCode, Offset, ProducerEpoch, TransactionId, TransactionMarker};
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 /// The part of an append in a transaction.
 #[derive(Debug, Clone, Copy)]
@@ -93,6 +93,16 @@ impl InFlightTransactions {
         match log.transactions_of(producer) {
             (stored, _) if is_needed(&stored) => MarkerDecision::Wait,
             (_, end) => MarkerDecision::StoredBefore(end),
+        }
+    }
+
+    /// Applies the appends in flight to the first offsets of the log's open transactions.
+    pub(super) fn update_open(&self, open: &mut BTreeMap<i64, Offset>) {
+        for (producer, (state, _)) in &self.0 {
+            match state.open {
+                Some(transaction) => open.insert(*producer, transaction.first),
+                None => open.remove(producer),
+            };
         }
     }
 

@@ -439,3 +439,20 @@ async fn invalid_session_data_is_refused() {
     }
     assert!(test.stored().is_empty());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_hold_ends_after_the_queued_appends_and_delays_later_ones() {
+    let test = TestPartition::start(PartitionServices::default(), false).await;
+    let (partition, hold) = (test.partition(), crate::AppendHold::default());
+    test.disk.set_sync_time(Duration::from_millis(20));
+    let append = || partition.appender.append(split_produced_batches(batch(3, b"v")).unwrap());
+    let queued = append().await.unwrap();
+    let held = partition.appender.hold(&hold).unwrap();
+    assert_eq!(held.end, Offset(3));
+    let mut later = Box::pin(append());
+    queued.await.unwrap();
+    assert!(tokio::time::timeout(Duration::from_millis(50), &mut later).await.is_err());
+    drop(hold);
+    assert_eq!(later.await.unwrap().await.unwrap().base_offset, Offset(3));
+    partition.appender.confirm(&held).await.unwrap();
+}

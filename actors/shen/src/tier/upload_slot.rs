@@ -37,6 +37,10 @@ pub struct UploadState {
     pub manifest: Option<Arc<TierManifest>>,
     /// The manifest was loaded since the log is tiered, so the visible start of the log is exact.
     pub knows_start: bool,
+    /// The manifest is taken to be the newest one, the log continues it, and no rewrite is due.
+    pub is_checked: bool,
+    /// A restore point waits for the records before this offset.
+    pub requested_end: Offset,
     /// Since when the oldest record that is not uploaded has waited.
     pub pending_since: Option<Instant>,
     /// Why the last attempt has failed.
@@ -78,6 +82,14 @@ impl UploadSlot {
     /// True while an order waits for the task.
     pub fn has_order(&self) -> bool {
         self.sender.capacity() < ORDERS_MAX
+    }
+
+    /// Makes the task upload the records before a stable offset without delay.
+    pub fn request_upload_to(&self, end: Offset) {
+        if self.state.borrow().requested_end < end {
+            self.state.send_modify(|state| state.requested_end = end);
+            self.wake.notify_one();
+        }
     }
 
     /// Waits until the task has carried out an order. The caller needs a time limit.

@@ -69,7 +69,7 @@ def restore_with_kills(proxy: Proxy, new: Cluster, log: KnownLog) -> None:
         )
         return once
 
-    copying, words = kill_at("COPY"), ["restore", "--from", log.cluster.id]
+    copying, words = kill_at("COPY"), ["restore", "--from", log.cluster.id, "--newest"]
     command = subprocess.Popen(new.command(*words), stdout=subprocess.DEVNULL)
     killed = copying.wait_ended().node
     reading = kill_at("GET")

@@ -1,9 +1,10 @@
 //! The bucket of a run. `server` answers the requests of the nodes and applies the faults. `contents`
-//! and `invariants` check each change. `backups` has the checks at the end of the run.
+//! and `invariants` check each change, and `points` each restore point. `backups` has the checks at the end of the run.
 
 mod backups;
 mod contents;
 mod invariants;
+mod points;
 mod server;
 
 pub use backups::check_backups;

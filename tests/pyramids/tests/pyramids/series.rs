@@ -41,7 +41,7 @@ pub static SERIES: [Series; 4] = [
         runs_full: 500,
         counts: &[&BUCKET_COUNTS],
         bugs: &BUCKET_BUGS,
-        bugs_found_min: 5,
+        bugs_found_min: 6,
     },
     Series {
         first_seed: 2_000_001,
@@ -63,7 +63,7 @@ pub static SERIES: [Series; 4] = [
         runs_full: 300,
         counts: &[&TRANSACTION_COUNTS],
         bugs: &TRANSACTION_BUGS,
-        bugs_found_min: 8,
+        bugs_found_min: 10,
     },
 ];
 
@@ -114,7 +114,7 @@ const BUGS: [ClusterBug; 21] = [
     ClusterBug::StagedCountsAsDurable,
 ];
 
-const BUCKET_COUNTS: [&str; 17] = [
+const BUCKET_COUNTS: [&str; 18] = [
     "bucket faults: errors",
     "bucket faults: hangs",
     "bucket faults: interrupted requests",
@@ -128,19 +128,21 @@ const BUCKET_COUNTS: [&str; 17] = [
     "checked backups of compacted logs",
     "checked cold fetches",
     "checked cold lookups",
+    "checked restore points",
     "checked restores",
     "checks of new leaders of tiered logs",
     "operations: deleted logs",
     "operations: later tiering",
 ];
 
-const BUCKET_BUGS: [ClusterBug; 6] = [
+const BUCKET_BUGS: [ClusterBug; 7] = [
     ClusterBug::RemovalBeforeCommit,
     ClusterBug::RemovalBeforeUpload,
     ClusterBug::FailedCommitCounts,
     ClusterBug::SweepTakesNewObjects,
     ClusterBug::ColdKeysAreSkipped,
     ClusterBug::BackupMissesTombstone,
+    ClusterBug::SweepIgnoresPoints,
 ];
 
 const ACTOR_AND_LOGIN_COUNTS: [&str; 5] = [
@@ -172,7 +174,9 @@ const TRANSACTION_COUNTS: [&str; 9] = [
     "transfers: timed out",
 ];
 
-const TRANSACTION_BUGS: [ClusterBug; 8] = [
+const TRANSACTION_BUGS: [ClusterBug; 10] = [
+    ClusterBug::PointHasOpenTransactions,
+    ClusterBug::PointTakesNoPins,
     ClusterBug::QueryTakesNoPins,
     ClusterBug::SealedAbortsAreForgotten,
     ClusterBug::QueryStopsAtStableOffset,

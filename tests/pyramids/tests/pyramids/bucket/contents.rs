@@ -8,7 +8,7 @@ use object_store::memory::InMemory;
 use object_store::path::Path;
 use pyralog_model::{LogNumber, PartitionId};
 use pyralog_scheduler::elapsed;
-use pyralog_tier::{BucketDocument, ObjectName, TierManifest};
+use pyralog_tier::{BucketDocument, ObjectName, RestorePoint, TierManifest};
 use std::cell::{RefCell, RefMut};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -43,6 +43,8 @@ struct PartitionContents {
     objects: BTreeSet<ObjectName>,
     /// When the last manifest that named an object was replaced.
     named_until: BTreeMap<ObjectName, Duration>,
+    /// The manifest that the last restore point names.
+    of_last_point: u64,
     /// When the deletion of the log was first requested.
     deleted_at: Option<Duration>,
 }
@@ -73,6 +75,20 @@ impl BucketContents {
         for (_, contents) in self.partitions.borrow_mut().iter_mut().filter(|(id, _)| id.log == log)
         {
             contents.deleted_at = Some(elapsed());
+        }
+    }
+
+    /// The manifests of this point must exist, and must stay until there is a later one.
+    pub fn expect_manifests_of(&self, point: &RestorePoint) {
+        for (id, contents) in self.partitions.borrow_mut().iter_mut() {
+            let number = point.first_needed_manifest(*id);
+            let exists = number == 0 || contents.manifests.contains(&number);
+            require!(
+                exists,
+                "restore point {} names the missing manifest {number} of {id}",
+                point.number
+            );
+            contents.of_last_point = number;
         }
     }
 
@@ -111,6 +127,10 @@ impl BucketContents {
                 let mut contents = self.partition(id);
                 let is_garbage = number < contents.newest.number || self.has_expired(&contents);
                 require!(is_garbage, "the newest manifest of {id} is deleted");
+                require!(
+                    number != contents.of_last_point,
+                    "the last restore point needs manifest {number} of {id}"
+                );
                 contents.manifests.remove(&number);
             }
             (BucketVerb::Delete, PartitionEntry::Object(name)) => self.delete_object(id, name),

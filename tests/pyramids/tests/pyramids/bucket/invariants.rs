@@ -1,7 +1,7 @@
 //! Compares the bucket with the replicas and with the model, while the run goes on.
 
 use crate::cluster::Cluster;
-use crate::model::{KEYS, LogKind, decode_batches, key_name};
+use crate::model::{KEYS, LogKind, PartitionModel, StoredRecord, decode_batches, key_name};
 use crate::report::{count, fail, require};
 use crate::world::CLUSTER_ID;
 use futures::TryStreamExt;
@@ -46,10 +46,20 @@ pub async fn check_compacted_backup(cluster: &Cluster, id: PartitionId) {
     let batches = batches.unwrap_or_else(|error| fail(format_args!("{reader} of {id}: {error}")));
     let records: Vec<_> =
         batches.iter().flat_map(|batch| decode_batches(batch.bytes().clone()).0).collect();
-    model.check_range(&reader, 0, end, &records);
+    check_compacted_state(&model, &reader, end, &records);
+    count("checked backups of compacted logs");
+}
+
+/// Requires that the records give each key the value that it had at `end`.
+pub fn check_compacted_state(
+    model: &PartitionModel,
+    reader: &str,
+    end: u64,
+    records: &[StoredRecord],
+) {
+    model.check_range(reader, 0, end, records);
     for key in (0..KEYS).map(key_name) {
         let newest = records.iter().rfind(|record| record.key.as_ref() == Some(&key));
-        model.check_lookup(&reader, &key, end, newest);
+        model.check_lookup(reader, &key, end, newest);
     }
-    count("checked backups of compacted logs");
 }

@@ -96,6 +96,8 @@ async fn answer(cluster: Rc<Cluster>, BucketRequest { host, verb, path, effect }
     tracing::debug!(target: "pyralog_pyramids", "p{host}: {verb:?} {path}");
     if let Some(id) = bucket.contents.follow(&bucket.store, verb, &path).await {
         check_compacted_backup(&cluster, id).await;
+    } else if matches!(verb, BucketVerb::Put) && path.as_ref().contains("/points/") {
+        super::points::check_last_point(&cluster).await;
     }
     if !bucket.passes_traps(host, step.map(RequestMoment::After)).await {
         return;

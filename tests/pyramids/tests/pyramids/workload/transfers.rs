@@ -16,7 +16,7 @@ use crate::report::{count, require};
 use crate::world::NodeProcess;
 use pyralog_model::PartitionId;
 use std::cell::{Cell, OnceCell, RefCell};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use tokio::task::spawn_local;
 
@@ -91,6 +91,31 @@ impl TransferModel {
     pub fn committed(&self) -> BTreeSet<usize> {
         let transfers = self.transfers.borrow();
         (0..transfers.len()).filter(|it| transfers[*it].1 == TransferState::Committed).collect()
+    }
+
+    pub fn uses(&self, id: PartitionId) -> bool {
+        self.ids.get().is_some_and(|ids| ids.contains(&id))
+    }
+
+    /// Requires that these records of all partitions have each transfer whole or not at all.
+    pub fn check_whole(&self, reader: &str, records: &BTreeMap<PartitionId, Vec<StoredRecord>>) {
+        let Some(ids) = self.ids.get() else { return };
+        let [first, second, balances] =
+            ids.map(|id| self.check_records(reader, records.get(&id).map_or(&[], Vec::as_slice)));
+        require!(
+            first == second,
+            "{reader} has only a part of the transfers {:?}",
+            &first ^ &second
+        );
+        for producer in 0..PRODUCERS {
+            let [last, balance] =
+                [&first, &balances].map(|numbers| self.last_of(producer, numbers));
+            require!(
+                last == balance,
+                "{reader} has the balance {balance:?} after transfer {last:?}"
+            );
+        }
+        count("checked restore points with transfers");
     }
 
     fn last_of(&self, producer: usize, numbers: &BTreeSet<usize>) -> Option<usize> {

@@ -1,0 +1,158 @@
+//! Chooses the restore point of a cluster's restore, once for all its nodes.
+
+use crate::backups::{Backups, overtaken};
+use futures::{StreamExt, TryStreamExt, stream};
+use pyralog_model::{ApiError, ClusterId, ErrorCode};
+use pyralog_tier::{RestoreChoice, RestorePoint, RestoreTarget};
+use std::time::Duration;
+use tokio::time::sleep;
+
+const CONCURRENT_READS: usize = 32;
+/// A large backup needs longer for the count of its later offsets, which is then left out.
+const COUNT_TIMEOUT: Duration = Duration::from_secs(3);
+const OUTDATED_AFTER: Duration = Duration::from_secs(600);
+
+/// The restore point that a cluster is restored to.
+#[derive(Debug, Clone, Copy)]
+pub struct ChosenPoint {
+    /// Its time in milliseconds since 1970.
+    pub time_ms: i64,
+    /// The number of uploaded offsets that it leaves out. `None` if they could not be counted.
+    pub later_offsets: Option<u64>,
+}
+
+/// What the logs of users have in the bucket after a point.
+struct LaterUploads {
+    /// `None` if not all manifests were read.
+    offsets: Option<u64>,
+    /// The time of the last known upload, and at least that of the point.
+    last_ms: i64,
+}
+
+impl Backups {
+    /// The point that this cluster takes from `source`. `None` if it takes all uploaded records.
+    pub(super) async fn chosen_point(
+        &self,
+        source: ClusterId,
+    ) -> Result<Option<RestorePoint>, ApiError> {
+        let choice = self.folder().restore_choice(source).newest().await?;
+        self.check_bucket().await?;
+        Ok(choice.and_then(|choice| choice.point))
+    }
+
+    /// Stores the choice, or returns the stored one. A cluster that has had logs stores none.
+    pub(super) async fn choose(
+        &self,
+        source: ClusterId,
+        target: RestoreTarget,
+    ) -> Result<Option<RestorePoint>, ApiError> {
+        let stored = self.folder().restore_choice(source);
+        match stored.newest().await? {
+            Some(choice) if choice.target == target => return Ok(choice.point),
+            Some(_) => {
+                return Err(invalid(
+                    "this restore was begun with another --until or --newest; repeat that command, or start the \
+                     nodes with empty data directories",
+                ));
+            }
+            None if self.directory().next_log_number().0 > 1 => return Ok(None),
+            None => {}
+        }
+        let point = match target {
+            RestoreTarget::LastPoint => self.tier.bucket.cluster(source).points().newest().await?,
+            RestoreTarget::Until(time_ms) => Some(self.point_until(source, time_ms).await?),
+            RestoreTarget::Newest => None,
+        };
+        if let Some(point) = &point {
+            if point.logs.is_empty() && !self.catalog_of(source).await?.logs.is_empty() {
+                return Err(invalid(
+                    "the restore point has no log; --newest takes all uploaded records",
+                ));
+            }
+            if target == RestoreTarget::LastPoint {
+                self.check_is_recent(source, point).await?;
+            }
+            self.check_all_know_points().await?;
+        }
+        let choice = RestoreChoice { target, point };
+        stored.commit(&choice).await?.then_some(choice.point).ok_or_else(overtaken)
+    }
+
+    pub(super) async fn describe_point(
+        &self,
+        source: ClusterId,
+        point: &RestorePoint,
+    ) -> ChosenPoint {
+        let later = self.later_uploads(source, point).await.ok();
+        ChosenPoint { time_ms: point.time_ms, later_offsets: later.and_then(|it| it.offsets) }
+    }
+
+    /// Points may have failed for a long time. The operator must then choose between old and inconsistent data.
+    async fn check_is_recent(
+        &self,
+        source: ClusterId,
+        point: &RestorePoint,
+    ) -> Result<(), ApiError> {
+        let last_ms = self.later_uploads(source, point).await?.last_ms;
+        let distance = Duration::from_millis(last_ms.abs_diff(point.time_ms));
+        if distance <= OUTDATED_AFTER.max(self.options.interval * 3) {
+            return Ok(());
+        }
+        Err(invalid(&format!(
+            "the bucket has records from {} min after the last restore point; take them with --newest, or take that \
+             point with --until and its time from `pyralog backup list`",
+            distance.as_secs() / 60
+        )))
+    }
+
+    async fn point_until(&self, source: ClusterId, time_ms: i64) -> Result<RestorePoint, ApiError> {
+        let points = self.tier.bucket.cluster(source).points();
+        let versions = points.versions().await?;
+        // A clock that was set can have left times that do not increase.
+        let loads: Vec<_> = versions.iter().rev().map(|version| version.number).collect();
+        let mut loads = stream::iter(loads)
+            .map(|number| points.load(number))
+            .buffered(CONCURRENT_READS)
+            .boxed();
+        let mut found = loads.try_next().await?;
+        while found.as_ref().is_some_and(|point| point.time_ms > time_ms) {
+            found = loads.try_next().await?;
+        }
+        found.ok_or_else(|| invalid("the backup has no restore point up to this time; `pyralog backup list` shows the first one"))
+    }
+
+    async fn later_uploads(
+        &self,
+        source: ClusterId,
+        point: &RestorePoint,
+    ) -> Result<LaterUploads, ApiError> {
+        let mut logs = self.catalog_of(source).await?.logs;
+        logs.retain(|log| !log.name.is_internal());
+        let ids: Vec<_> =
+            RestorePoint { logs, ..RestorePoint::default() }.required_partitions().collect();
+        let (mut unread, mut offsets, mut last_ms) = (ids.len(), 0_u64, point.time_ms);
+        let load = |id| async move {
+            (id, self.tier.bucket.cluster(source).partition(id).manifests().newest().await)
+        };
+        let mut loads = stream::iter(ids)
+            .map(load)
+            .buffer_unordered(CONCURRENT_READS)
+            .take_until(sleep(COUNT_TIMEOUT))
+            .boxed();
+        while let Some((id, newest)) = loads.next().await {
+            // The point does not need this manifest.
+            let Ok(newest) = newest.map(Option::unwrap_or_default) else { continue };
+            let end = point.partitions.get(&id).map_or(0, |partition| partition.end.0);
+            (unread, offsets) =
+                (unread - 1, offsets.saturating_add(newest.end.0.saturating_sub(end)));
+            if let Some(last) = newest.objects.last().filter(|_| newest.end.0 > end) {
+                last_ms = last_ms.max(*last.uploaded_ms.end());
+            }
+        }
+        Ok(LaterUploads { offsets: (unread == 0).then_some(offsets), last_ms })
+    }
+}
+
+fn invalid(message: &str) -> ApiError {
+    ApiError::new(ErrorCode::RequestInvalid, message)
+}
