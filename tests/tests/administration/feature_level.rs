@@ -188,16 +188,38 @@ fn stored_users_rules_and_quotas_of_format_9_are_read() {
     ProgramClient(node.plan.http()).wait_for_rows(denials, &json!([["denied"]]));
 }
 
+/// Returns a new node with the bucket of a fixture, and the id of the cluster in it.
+fn start_with_bucket(fixture: &str, folder: &Path) -> (ServerProcess, String) {
+    let bucket = folder.join("bucket");
+    unpack_fixture(&Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures").join(fixture), &bucket);
+    let old = fs::read_dir(&bucket).unwrap().next().unwrap().unwrap().file_name();
+    let plan = NodePlan::new(&folder.join("data"), &folder.join("output"));
+    let node = plan.variable("PYRALOG_PYRAMID_TIER_URL", bucket.to_str().unwrap()).start().unwrap();
+    (node, old.into_string().unwrap())
+}
+
+/// The point of the fixture has an open transaction at offset 1. The record at offset 3 was uploaded an hour later.
+#[test]
+fn an_old_restore_point_is_restored_only_on_request() {
+    let folder = tempfile::tempdir().unwrap();
+    let (node, old) = start_with_bucket("bucket-1-points", folder.path());
+    let client = ProgramClient(node.plan.http());
+    let refused = http::post(client.0, "/v1/backup/restore", &json!({"from": old})).unwrap();
+    let refusal = refused.json().unwrap().to_string();
+    assert!(refusal.contains("60 min after the last restore point"), "{refusal}");
+    run(client.0, &["restore", "--from", &old, "--until", "2100-01-01 00:00"]);
+    client.wait_for_rows("SELECT text(_value) FROM rides", &json!([["before"]]));
+    // "shop:correct horse" is known, and has no rule.
+    let login = ("Authorization", "Basic c2hvcDpjb3JyZWN0IGhvcnNl");
+    assert_eq!(http::get_with_header(client.0, "/v1/logs/rides", login).unwrap().status, 403);
+}
+
 #[test]
 fn the_bucket_of_the_first_format_is_restored() {
     let folder = tempfile::tempdir().unwrap();
-    let bucket = folder.path().join("bucket");
-    unpack_fixture(&Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/bucket-1"), &bucket);
-    let old = fs::read_dir(&bucket).unwrap().next().unwrap().unwrap().file_name();
-    let plan = NodePlan::new(&folder.path().join("data"), &folder.path().join("output"));
-    let node = plan.variable("PYRALOG_PYRAMID_TIER_URL", bucket.to_str().unwrap()).start().unwrap();
+    let (node, old) = start_with_bucket("bucket-1", folder.path());
     let http = node.plan.http();
-    run(http, &["restore", "--from", old.to_str().unwrap()]);
+    run(http, &["restore", "--from", &old]);
     let mut client = KafkaClient::connect(node.plan.kafka()).unwrap();
     let lines = read_values(&mut client, "rides", 0).unwrap().into_iter().map(|(_, line)| line);
     assert!(lines.eq((1..=300).map(|number| format!("old-{number}"))));

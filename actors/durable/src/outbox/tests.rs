@@ -205,6 +205,22 @@ fn new_outputs_arrive_after_the_shard_has_lost_records() {
 }
 
 #[test]
+fn no_output_is_repeated_to_a_restored_target_without_sessions() {
+    for seed in 0..50 {
+        let mut world = World::new(seed);
+        (0..10).for_each(|_| world.commit());
+        world.deliver_all();
+        (0..10).for_each(|_| world.commit());
+        (0..5).for_each(|_| world.deliver(false));
+        world.targets.values_mut().for_each(|target| target.sessions.clear());
+        world.restart();
+        world.outbox.search_before_sending();
+        world.deliver_all();
+        world.check(seed);
+    }
+}
+
+#[test]
 fn slots_are_used_again_and_a_full_target_blocks_no_other() {
     let mut world = World::new(2);
     for _ in 0..100 {

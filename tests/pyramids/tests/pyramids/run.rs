@@ -37,7 +37,7 @@ async fn run_cluster(seed: u64) {
         has_sql: random.chance(25),
         has_planner: random.chance(35),
         has_bucket: Series::of(seed).has_bucket
-            || Series::of(seed).has_transactions && random.chance(25),
+            || Series::of(seed).has_transactions && seed.is_multiple_of(2),
     };
     note(format_args!("{shape:?}"));
     let cluster = Cluster::new(shape, random);

@@ -7,7 +7,7 @@ use pyralog_bugs::ClusterBug;
 pub struct Series {
     pub first_seed: u64,
     pub has_bucket: bool,
-    /// A quarter of these runs also have a bucket.
+    /// Those with an even seed also have a bucket.
     pub has_transactions: bool,
     /// The share of the runs that have durable actors. The same share has logins.
     pub actors_percent: u64,
@@ -162,9 +162,10 @@ const ACTOR_AND_LOGIN_BUGS: [ClusterBug; 6] = [
     ClusterBug::LoginOutlivesPassword,
 ];
 
-const TRANSACTION_COUNTS: [&str; 9] = [
+const TRANSACTION_COUNTS: [&str; 10] = [
     "checked fetches of transfers",
     "checked queries of transfers",
+    "checked restore points with transfers",
     "checked snapshots of compacted logs",
     "queries of nodes that read column files",
     "queries of nodes that sent tasks",
