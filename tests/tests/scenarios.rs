@@ -60,7 +60,7 @@ scenarios! { tiering
         missing_bucket, no_create_if_absent, damaged_object, damaged_backup, diverged, reset,
         missing_folder, older_bucket, lost_manifests, missing_object, newest_manifests, local_copy,
         abandoned_records, move_without_local_records, sql_without_bucket;
-    "needs namespaces and Node": store_azure, wrong_key_azure;
+    "needs namespaces and Node": store_azure, wrong_key_azure, renewed_key;
     "soak: needs namespaces, and writes 600 MB": flights_year;
 }
 

@@ -103,7 +103,7 @@ impl Backups {
 
     /// The supervisor of the tasks.
     pub fn child(self: &Arc<Self>) -> ChildSpec {
-        let children = vec![
+        let mut children = vec![
             self.task("connection", Backups::run_connection),
             BackupWorkers::child(self, "uploads", Backups::run_uploads),
             self.task("known-manifests", Backups::run_known_manifests),
@@ -114,6 +114,12 @@ impl Backups {
             BackupWorkers::child(self, "restores", Backups::run_restores),
             self.task("restore-take-overs", |backups, _| backups.run_take_overs()),
         ];
+        children.extend(
+            self.options
+                .key_source
+                .iter()
+                .map(|_| self.task("key-renewal", Backups::run_key_renewal)),
+        );
         ChildSpec::supervisor("backup", move |_| SupervisorSpec::one_for_one(children.clone()))
     }
 

@@ -3,6 +3,7 @@
 //! | task | does |
 //! |---|---|
 //! | `connection` | checks that the bucket works and is the cluster's |
+//! | `key_renewal` | reads the key file again |
 //! | `uploads` | runs an `uploader` for each partition that this node leads |
 //! | `known_manifests` | tells the directory which partitions have manifests |
 //! | `catalog` | saves the list of logs and counters, and removes deleted logs |
@@ -19,6 +20,7 @@ mod options;
 mod catalog;
 mod cold_keys;
 mod connection;
+mod key_renewal;
 mod known_manifests;
 mod points;
 mod restore;
@@ -31,6 +33,7 @@ mod verify;
 mod workers;
 
 pub use backups::{BackupArguments, Backups};
+pub use key_renewal::BucketSource;
 pub use options::TierOptions;
 pub use points::PointStatus;
 pub use pyralog_tier::RestoreTarget;

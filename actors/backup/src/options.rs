@@ -1,7 +1,9 @@
 //! The settings of uploads, and the limits that follow from them.
 
+use crate::key_renewal::BucketSource;
 use pyralog_bucket::{Bucket, ColdCache};
 use pyralog_shen::Tier;
+use std::sync::Arc;
 use std::time::Duration;
 
 const OBJECT_BYTES_MAX: u64 = 32 << 20;
@@ -13,6 +15,8 @@ pub(crate) const UPLOAD_BUFFERS: u64 = 2;
 pub struct TierOptions {
     /// The client.
     pub bucket: Bucket,
+    /// `None` without `tier_key_file`.
+    pub key_source: Option<Arc<dyn BucketSource>>,
     /// `tier_interval`.
     pub interval: Duration,
     /// `tier_delete_delay`.
@@ -38,6 +42,7 @@ impl TierOptions {
         let object_bytes = OBJECT_BYTES_MAX.min(memory_bytes / 8);
         TierOptions {
             bucket,
+            key_source: None,
             interval,
             delete_delay,
             memory_bytes,

@@ -11,8 +11,8 @@ use pyralog_tier::TierFormatError;
 use std::fmt::{self, Display};
 use std::ops::Range;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
@@ -30,7 +30,7 @@ const RANGE_ERRORS: [&str; 3] = ["InvalidRange", "Range Not Satisfiable", "Wante
 pub struct Bucket(Arc<SharedBucket>);
 
 struct SharedBucket {
-    store: Arc<dyn ObjectStore>,
+    store: RwLock<Arc<dyn ObjectStore>>,
     url: String,
     location: String,
     root: Path,
@@ -85,7 +85,7 @@ impl Bucket {
             alive: Arc::default(),
         };
         Ok(Bucket(Arc::new(SharedBucket {
-            store,
+            store: RwLock::new(store),
             url: url.trim_end_matches('/').to_owned(),
             location: location.trim_end_matches('/').to_owned(),
             root,
@@ -135,6 +135,14 @@ impl Bucket {
         self.0.folder.as_ref().map(|folder| folder.join(name))
     }
 
+    pub(crate) fn replace_store(&self, store: Arc<dyn ObjectStore>) {
+        *self.0.store.write().unwrap_or_else(PoisonError::into_inner) = store;
+    }
+
+    fn store(&self) -> Arc<dyn ObjectStore> {
+        Arc::clone(&self.0.store.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
     fn path(&self, name: &str) -> Path {
         let name = Path::parse(name).expect("names come from numbers or from listings");
         self.0.root.parts().chain(name.parts()).collect()
@@ -151,7 +159,7 @@ impl Bucket {
     ) -> Result<Option<Bytes>, ApiError> {
         let (path, options) = (self.path(name), GetOptions::new().with_range(range));
         let response =
-            match self.request("read", name, 0, self.0.store.get_opts(&path, options)).await? {
+            match self.request("read", name, 0, self.store().get_opts(&path, options)).await? {
                 Ok(response) => response,
                 Err(Error::NotFound { .. }) => return Ok(None),
                 Err(error) if RANGE_ERRORS.iter().any(|text| error.to_string().contains(text)) => {
@@ -179,7 +187,7 @@ impl Bucket {
         let (path, bytes, may_exist) =
             (self.path(name), payload.content_length() as u64, mode == PutMode::Create);
         match self
-            .request("write", name, bytes, self.0.store.put_opts(&path, payload, mode.into()))
+            .request("write", name, bytes, self.store().put_opts(&path, payload, mode.into()))
             .await?
         {
             Ok(_) => self.0.counters.uploaded_bytes.fetch_add(bytes, Relaxed),
@@ -196,7 +204,7 @@ impl Bucket {
         self.0.counters.requests.fetch_add(1, Relaxed);
         // The bytes do not pass the line of this node.
         let copied = LineShare::default()
-            .limit(bytes, self.0.store.copy(&self.path(from), &self.path(to)))
+            .limit(bytes, self.store().copy(&self.path(from), &self.path(to)))
             .await;
         match copied.map_err(|limit| self.timed_out("copy", from, limit))? {
             Err(Error::NotFound { .. }) => Err(self.corrupt(from, "is missing")),
@@ -214,10 +222,9 @@ impl Bucket {
         let (prefix, mut listed) = (self.path(folder), Vec::new());
         let mut objects = match after {
             Some(after) => self
-                .0
-                .store
+                .store()
                 .list_with_offset(Some(&prefix), &self.path(&format!("{folder}/{after}"))),
-            None => self.0.store.list(Some(&prefix)),
+            None => self.store().list(Some(&prefix)),
         };
         self.0.counters.requests.fetch_add(1, Relaxed);
         while let Some(object) = self.within_deadline("list", folder, 0, objects.next()).await? {
@@ -238,7 +245,7 @@ impl Bucket {
         let prefix = self.path(folder);
         // The deadline allows for the pages of some 10,000 names.
         let listed = self
-            .request("list", folder, 4 << 20, self.0.store.list_with_delimiter(Some(&prefix)))
+            .request("list", folder, 4 << 20, self.store().list_with_delimiter(Some(&prefix)))
             .await?;
         let listed = listed.map_err(|error| self.refused("list", folder, &error))?;
         Ok(listed.common_prefixes.iter().filter_map(Path::filename).map(str::to_owned).collect())
@@ -247,7 +254,7 @@ impl Bucket {
     /// Deletes those of these objects that exist.
     pub(crate) async fn delete(&self, names: Vec<String>) -> Result<(), ApiError> {
         let delete = |name: String| async move {
-            match self.request("delete", &name, 0, self.0.store.delete(&self.path(&name))).await? {
+            match self.request("delete", &name, 0, self.store().delete(&self.path(&name))).await? {
                 Ok(()) | Err(Error::NotFound { .. }) => Ok(()),
                 Err(error) => Err(self.refused("delete", &name, &error)),
             }

@@ -31,7 +31,7 @@ const RETRIES: RetryConfig = RetryConfig {
 const URL_HELP: &str = "use s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX or a folder; a server belongs in tier_endpoint, and keys in tier_key_file";
 
 /// Where the bucket is.
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct BucketSettings {
     /// `tier_url`.
     pub url: String,
@@ -44,7 +44,7 @@ pub struct BucketSettings {
 }
 
 /// How a node proves that it may use the bucket.
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Eq)]
 pub enum BucketCredentials {
     /// The content of `tier_key_file`.
     Key(String),
@@ -84,19 +84,31 @@ impl BucketSettings {
     /// The client. Its sockets belong to the current runtime. Creates a missing folder, and sends nothing.
     pub fn open(&self) -> Result<Bucket, BucketSettingsError> {
         let (builder, prefix) = self.builder()?;
-        self.build(builder, prefix).map_err(|cause| {
-            BucketSettingsError::new(
-                format!("cannot use the bucket {}: {cause}", self.url),
-                "check the tier_* settings; see docs/tiering.md",
-            )
-        })
+        let location = self.location(&builder).map_err(|cause| self.unusable(cause))?;
+        let folder =
+            if let StoreBuilder::Folder(path) = &builder { Some(path.clone()) } else { None };
+        let store = self.build(builder).map_err(|cause| self.unusable(cause))?;
+        Bucket::with_root(store, &self.url, &location, prefix, folder)
+            .map_err(|cause| self.unusable(cause))
+    }
+
+    /// Gives an open bucket these credentials. Running requests keep the earlier ones.
+    pub fn reopen(&self, bucket: &Bucket) -> Result<(), BucketSettingsError> {
+        bucket.replace_store(self.build(self.builder()?.0).map_err(|cause| self.unusable(cause))?);
+        Ok(())
+    }
+
+    fn unusable(&self, cause: impl std::fmt::Display) -> BucketSettingsError {
+        BucketSettingsError::new(
+            format!("cannot use the bucket {}: {cause}", self.url),
+            "check the tier_* settings; see docs/tiering.md",
+        )
     }
 
     fn build(
         &self,
         builder: StoreBuilder,
-        prefix: Path,
-    ) -> Result<Bucket, Box<dyn std::error::Error>> {
+    ) -> Result<Arc<dyn ObjectStore>, Box<dyn std::error::Error>> {
         let is_plain =
             self.endpoint.as_ref().is_some_and(|endpoint| endpoint.starts_with("http://"));
         // `Bucket` gives each request a deadline that depends on its size.
@@ -113,20 +125,15 @@ impl BucketSettings {
                 )
             };
         }
-        let location = self.location(&builder)?;
-        let (store, folder): (Arc<dyn ObjectStore>, _) = match builder {
-            StoreBuilder::S3(s3) => (cloud!(s3), None),
-            StoreBuilder::Gcs(gcs) => (cloud!(gcs), None),
-            StoreBuilder::Azure(azure) => (cloud!(azure), None),
+        Ok(match builder {
+            StoreBuilder::S3(s3) => cloud!(s3),
+            StoreBuilder::Gcs(gcs) => cloud!(gcs),
+            StoreBuilder::Azure(azure) => cloud!(azure),
             StoreBuilder::Folder(folder) => {
                 std::fs::create_dir_all(&folder)?;
-                (
-                    Arc::new(LocalFileSystem::new_with_prefix(&folder)?.with_fsync(true)),
-                    Some(folder),
-                )
+                Arc::new(LocalFileSystem::new_with_prefix(&folder)?.with_fsync(true))
             }
-        };
-        Ok(Bucket::with_root(store, &self.url, &location, prefix, folder)?)
+        })
     }
 
     /// Java and pyiceberg know neither `az://` nor the folder in which the node runs.

@@ -44,6 +44,7 @@ SCENARIOS: dict[str, Callable[[Site], None]] = {
     "lost-answers": outages.lost_answers,
     "wrong-key-gcs": outages.wrong_gcs_key,
     "wrong-key-azure": outages.wrong_azure_key,
+    "renewed-key": outages.renewed_key,
     "missing-bucket": outages.missing_bucket,
     "no-create-if-absent": outages.no_create_if_absent,
     "damaged-object": repairs.damaged_object,

@@ -1,6 +1,7 @@
 """Buckets that are down, slow or misconfigured."""
 
 import subprocess
+from pathlib import Path
 from threading import Timer
 
 from nodes import TIMEOUT_S
@@ -133,6 +134,19 @@ def wrong_gcs_key(site: Site) -> None:
 def wrong_azure_key(site: Site) -> None:
     file = write_key(site.folder / "other", azure.key_text(b"another made-up key"))
     wrong_setting(site, azure.Azure(site.folder), "tier_key_file", file, ["key", "credentials"])
+
+
+def renewed_key(site: Site) -> None:
+    store = azure.Azure(site.folder)
+    cluster, file = Cluster(site, store), Path(store.key_file)
+    log = cold_log(cluster)
+    file.write_text("")
+    cluster.wait_for_error("tier-unavailable", "the last key stays")
+    log.verify()
+    file.write_text(azure.key_text(b"another made-up key"))
+    cluster.wait_for_error("tier-unavailable", "credentials")
+    file.write_text(azure.key_text(azure.KEY))
+    check_recovery(log)
 
 
 def check_tiering_is_refused(cluster: Cluster, code: str, cause: str) -> KnownLog:

@@ -3,11 +3,12 @@
 use super::SectionValues;
 use super::check::require;
 use crate::config::{ConfigError, ErrorLocation};
-use pyralog_backup::TierOptions;
+use pyralog_backup::{BucketSource, TierOptions};
 use pyralog_bucket::{BucketCredentials, BucketSettings, BucketSettingsError};
 use pyralog_text::text_file::read_text;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 const INTERVALS: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_hours(24);
@@ -66,21 +67,21 @@ impl TierSettings {
             "the node has an endpoint or credentials for a bucket, but no tier_url".into(),
             "set tier_url, or remove the other tier_* settings",
         )?;
-        Ok(self.bucket()?.map_or(Ok(()), |bucket| bucket.check())?)
+        Ok(self.read()?.map_or(Ok(()), |bucket| bucket.check())?)
     }
 
     /// The client of the bucket with its options. `None` without `tier_url`.
     pub fn open(&self) -> Result<Option<TierOptions>, ConfigError> {
-        let Some(bucket) = self.bucket()? else { return Ok(None) };
-        Ok(Some(TierOptions::new(
-            bucket.open()?,
-            self.interval,
-            self.delete_delay,
-            self.memory_bytes,
-        )))
+        let Some(bucket) = self.read()? else { return Ok(None) };
+        Ok(Some(TierOptions {
+            key_source: self.key_file.is_some().then(|| Arc::new(self.clone()) as _),
+            ..TierOptions::new(bucket.open()?, self.interval, self.delete_delay, self.memory_bytes)
+        }))
     }
+}
 
-    fn bucket(&self) -> Result<Option<BucketSettings>, BucketSettingsError> {
+impl BucketSource for TierSettings {
+    fn read(&self) -> Result<Option<BucketSettings>, BucketSettingsError> {
         let Some(url) = self.url.clone() else { return Ok(None) };
         let refuse =
             |message: &str, help| BucketSettingsError { message: message.to_owned(), help };
