@@ -218,10 +218,10 @@ impl TransferModel {
         for partition in 0..PARTITIONS.len() {
             self.check_partition(cluster, partition).await?;
         }
-        self.query(&any, JOINED_RECORDS).await?;
+        any.with_patience(self.query(&any, JOINED_RECORDS)).await?;
         let rows = reads::run_sql(&any, FAILING_JOIN.into()).await;
         require!(rows.is_err() || self.committed().is_empty(), "a failed join returns {rows:?}");
-        self.query(&any, COUNTED_RECORDS).await
+        any.with_patience(self.query(&any, COUNTED_RECORDS)).await
     }
 
     async fn check_partition(&self, cluster: &Cluster, partition: usize) -> Result<(), String> {

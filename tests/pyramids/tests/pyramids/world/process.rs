@@ -32,6 +32,8 @@ const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(2);
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Clients wait this long for an answer.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(3);
+/// A query of a whole tiered log reads hundreds of tiny column files, from a bucket that can be slow.
+const PATIENT_TIMEOUT: Duration = Duration::from_secs(20);
 
 pub struct ProcessStart {
     pub name: String,
@@ -64,6 +66,7 @@ pub struct NodeProcess {
     stop_request: Notify,
     running: OnceLock<(Handle, NodeTree)>,
     store: watch::Sender<Option<StoreHandle>>,
+    client_timeout: Mutex<Duration>,
 }
 
 impl NodeProcess {
@@ -77,6 +80,7 @@ impl NodeProcess {
             stop_request: Notify::new(),
             running: OnceLock::new(),
             store: watch::Sender::new(None),
+            client_timeout: Mutex::new(CLIENT_TIMEOUT),
         });
         let own = process.clone();
         let threads = SimProcess::spawn(move || {
@@ -156,10 +160,19 @@ impl NodeProcess {
 
     /// Waits for an answer of this process, as long as a client would.
     pub async fn while_running<T>(&self, answer: impl Future<Output = T>) -> Option<T> {
+        let limit = *self.client_timeout.lock().unwrap();
         tokio::select! {
-            answer = timeout(CLIENT_TIMEOUT, answer) => answer.ok(),
+            answer = timeout(limit, answer) => answer.ok(),
             () = self.reached(ProcessPhase::Ended) => None,
         }
+    }
+
+    /// Runs checks whose requests to this process get more time.
+    pub async fn with_patience<T>(&self, checks: impl Future<Output = T>) -> T {
+        *self.client_timeout.lock().unwrap() = PATIENT_TIMEOUT;
+        let result = checks.await;
+        *self.client_timeout.lock().unwrap() = CLIENT_TIMEOUT;
+        result
     }
 
     fn advance(&self, phase: ProcessPhase) {
