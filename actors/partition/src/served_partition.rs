@@ -197,14 +197,17 @@ impl ServedPartition {
         Offset(self.deleted_before.load(Ordering::Acquire))
     }
 
-    /// Until the result is dropped, each such deletion waits for up to 2 s.
+    /// Until the result is dropped, each such deletion in a log of users waits for up to 2 s.
     pub fn delay_deletions(&self) -> watch::Receiver<()> {
         self.deletion_delays.subscribe()
     }
 
     /// Call this before such a deletion begins.
     pub async fn announce_deletion(&self, before: Offset) {
-        let _ = tokio::time::timeout(DELETION_DELAY_MAX, self.deletion_delays.closed()).await;
+        // A coordinator of groups commits no offsets while it truncates its log.
+        if !self.log_name.is_internal() {
+            let _ = tokio::time::timeout(DELETION_DELAY_MAX, self.deletion_delays.closed()).await;
+        }
         self.deleted_before.fetch_max(before.0, Ordering::AcqRel);
     }
 
