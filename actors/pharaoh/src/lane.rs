@@ -71,6 +71,8 @@ struct LaneShared {
     leases_fail: AtomicBool,
     /// The last raise of the bound failed, so claims should not wait for a higher bound.
     raises_fail: AtomicBool,
+    /// An Obelisk has accepted this start. Before that, no lease is on its way.
+    has_joined: AtomicBool,
     /// A wait has timed out, and the lane has not been ready since. So further claims should not wait.
     is_overdue: AtomicBool,
     /// Changes when one of the above does, or the bound: waiting claims try again.
@@ -148,6 +150,7 @@ impl LaneHandle {
             closed_forever: AtomicBool::new(false),
             leases_fail: AtomicBool::new(false),
             raises_fail: AtomicBool::new(false),
+            has_joined: AtomicBool::new(false),
             is_overdue: AtomicBool::new(false),
             progress: watch::Sender::new(0),
             requests: Notify::new(),
@@ -182,7 +185,9 @@ impl LaneHandle {
         let (active, now) = (self.active(), self.0.clock.monotonic());
         let is_overdue = self.0.is_overdue.load(Ordering::Relaxed);
         let Some(lane) = active.as_ref().filter(|lane| lane.next(now) < lane.to) else {
-            return is_overdue || !self.is_enabled() || self.0.leases_fail.load(Ordering::Relaxed);
+            let expects_lease = self.0.has_joined.load(Ordering::Relaxed)
+                && !self.0.leases_fail.load(Ordering::Relaxed);
+            return is_overdue || !expects_lease;
         };
         if self.0.raises_fail.load(Ordering::Relaxed) {
             return true;
@@ -378,6 +383,10 @@ impl LaneHandle {
         self.0.raises_fail.store(failed, Ordering::Relaxed);
         self.raise_request_done();
         self.notify_progress();
+    }
+
+    fn set_joined(&self) {
+        self.0.has_joined.store(true, Ordering::Relaxed);
     }
 
     fn set_leases_fail(&self, leases_fail: bool) {

@@ -142,6 +142,7 @@ impl LaneActorState {
     fn step(&mut self, myself: &ActorRef<LaneMessage>, input: LaneInput) {
         if let LaneInput::Joined { node, incarnation } = input {
             self.member = Some((node, incarnation));
+            self.lane.set_joined();
         }
         let mut effects = Vec::new();
         let now = self.pharaoh.shared().clock.monotonic();

@@ -70,11 +70,9 @@ async fn the_first_claim_succeeds_on_a_slow_disk() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn claims_wait_only_once_for_a_missing_lease() {
+async fn a_node_that_no_obelisk_has_accepted_waits_for_no_lease() {
     let node = Fixture::new(22).node().await;
     let lane = node.pharaoh.lane();
-    assert!(!lane.is_ready());
-    lane.wait_ready().await;
     assert!(lane.is_ready() && lane.claim(1).is_none());
     node.join(&[], 1).await.unwrap();
     node.wait_for_lease().await;
