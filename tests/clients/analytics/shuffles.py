@@ -33,6 +33,8 @@ QUERIES = [
     "SELECT b.paid, count(*) FROM numbers FULL JOIN (SELECT * FROM events WHERE small = 3) b ON n = rising GROUP BY 1, small",
     "SELECT _key, seen FROM latest.events",
 ]
+# The filter makes the right side small, so the planner may choose a join without a shuffle.
+FILTERED_JOIN = "SELECT b.paid, count(*) FROM numbers a LEFT JOIN events b ON n = rising AND small = 3 GROUP BY 1, small"
 WIDE_ROWS = "SELECT md5(a.n::TEXT || b.n) FROM numbers a JOIN numbers b ON a.n / 30 = b.n / 30"
 SLOW_COUNT = "SELECT count(*) FROM numbers a JOIN numbers b ON a.n = b.n AND md5(repeat((a.n + b.n)::TEXT, 300)) <> ''"
 
@@ -53,6 +55,7 @@ def shuffles_change_no_result(site: Site) -> None:
         compare(query, found, expected)
         assert found == expected or "ORDER BY" not in query, query
         equal((query, asked.metric(REPEATED_TASKS)), (query, 0))
+    compare(FILTERED_JOIN, rows(connection, FILTERED_JOIN), events.expected(FILTERED_JOIN, "true"))
 
     warnings: list[str | None] = []
     connection.add_notice_handler(lambda notice: warnings.append(notice.message_primary))
@@ -81,10 +84,11 @@ def shuffles_change_no_result(site: Site) -> None:
 
 
 def a_skewed_shuffle_spills(site: Site) -> None:
+    """One node gets all 36 MiB of the left side, and a query may use 32 MiB."""
     cluster = start(site, 3, query_distribution_records="100", query_memory="64MiB")
-    values = [b'{"n": %d, "one": 1, "pad": "%0180d"}' % (n, n) for n in range(NUMBERS)]
+    values = [b'{"n": %d, "one": 1, "pad": "%0280d"}' % (n, n) for n in range(NUMBERS)]
     append(cluster, "wide", 3, "n BIGINT, one BIGINT, pad TEXT", values)
     asked = cluster.running()[0]
     query = "SELECT count(*), max(length(a.pad || b.pad)) FROM wide a JOIN wide b ON a.one = b.n"
-    equal(rows(connect(asked), query), [(NUMBERS, 360)])
+    equal(rows(connect(asked), query), [(NUMBERS, 560)])
     equal(asked.metric("pyralog_queries_spilled_total"), 1)

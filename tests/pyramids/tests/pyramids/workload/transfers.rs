@@ -219,8 +219,9 @@ impl TransferModel {
             self.check_partition(cluster, partition).await?;
         }
         any.with_patience(self.query(&any, JOINED_RECORDS)).await?;
-        let rows = reads::run_sql(&any, FAILING_JOIN.into()).await;
-        require!(rows.is_err() || self.committed().is_empty(), "a failed join returns {rows:?}");
+        let rows = any.with_patience(reads::run_sql(&any, FAILING_JOIN.into())).await;
+        let names_cause = rows.as_ref().is_err_and(|error| error.contains("by zero"));
+        require!(names_cause || self.committed().is_empty(), "a failed join returns {rows:?}");
         any.with_patience(self.query(&any, COUNTED_RECORDS)).await
     }
 
