@@ -32,7 +32,7 @@ macro_rules! scenarios {
 
 scenarios! { analytics
     "needs namespaces": agreement, faults, stages, failed_tasks, shuffles, skew, pins, iceberg,
-        iceberg_history, iceberg_behind, tiered, reused_offsets,
+        iceberg_history, iceberg_behind, iceberg_upgrade, tiered, reused_offsets,
         transactions, psql, pandas, arrow, grafana, types, sessions, logins, hostile, avro;
 }
 

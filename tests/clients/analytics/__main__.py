@@ -27,6 +27,7 @@ SCENARIOS: Scenarios = {
     "iceberg": storage.a_log_is_an_iceberg_table,
     "iceberg-history": iceberg.appends_have_each_row_once,
     "iceberg-behind": iceberg.status_names_a_table_that_is_behind,
+    "iceberg-upgrade": iceberg.files_that_hide_nan_are_replaced,
     "tiered": storage.cold_records_keep_their_files,
     "reused-offsets": storage.a_restore_refuses_later_files,
     "transactions": storage.files_hide_what_the_snapshot_hides,

@@ -1,19 +1,27 @@
 """The history and the bounds of an Iceberg table, as pyiceberg reads them."""
 
+import shutil
+from pathlib import Path
 from typing import Any
 
+import duckdb
 import pyarrow.parquet
 from pyiceberg.manifest import ManifestEntryStatus
 from pyiceberg.table import StaticTable
 from scenario.checks import equal, eventually
 from scenario.site import Site
+from tiering.log import TIERED, Log
 from tiering.servers.folder import Folder
 
-from .cluster import start
+from .cluster import start, wait_for_files
 from .events import Events
 from .storage import read_table
 
 PARTITIONS, STEP = 2, 50
+EARLIER_FILES = Path(__file__).parents[3] / "storage/columns/fixtures/v1"
+EARLIER_SCHEMA = (
+    "b BOOLEAN, s SMALLINT, r REAL, t TEXT, d DATE, at TIMESTAMP, z TIMESTAMPTZ, m DECIMAL(30, 2)"
+)
 
 
 def appended_places(table: Any) -> list[tuple[int, int]]:
@@ -92,3 +100,23 @@ def status_names_a_table_that_is_behind(site: Site) -> None:
     cluster.kill(log.leader())
     status = lambda: str(cluster.running()[0].request("/v1/cluster").get("warnings"))
     eventually(status, lambda text: "the Iceberg table of events is" in text, "the next warning")
+
+
+def files_that_hide_nan_are_replaced(site: Site) -> None:
+    """The fixture has 12 rows in 18 offsets, so the rows show which file the table has."""
+    cluster = start(site, 1, store := Folder(site.folder))
+    log = Log(cluster, "readings").create(TIERED, schema=EARLIER_SCHEMA)
+    for value in ["1.5", '"NaN"'] * 9:
+        cluster.request("POST", f"{log.path}/records", {"value": f'{{"r": {value}}}'})
+    shutil.copytree(EARLIER_FILES, store.root / cluster.prefix / f"logs/{log.number}/table/data/0")
+    cluster.restart()
+    wait_for_files(log, 18)
+
+    log.alter({"pyralog.iceberg": "true"})
+    (location,) = cluster.sql("SELECT iceberg FROM sys.column_files")
+    eventually(lambda: read_table(location), lambda it: it and it.num_rows == 18, "a new file")
+    (file,) = StaticTable.from_metadata(location).inspect.files()["file_path"].to_pylist()
+    equal(
+        duckdb.execute("SELECT count(*) FROM read_parquet(?) WHERE r > 2", [file]).fetchall(),
+        [(9,)],
+    )

@@ -1,4 +1,5 @@
-//! Finds the files whose Avro values would give other rows now, because schemas were registered.
+//! Finds the files whose Avro values would give other rows now, because schemas were registered, and
+//! the files of a table that other engines would misread.
 
 use super::requests::read_footer;
 use super::{ColumnFile, ColumnFiles};
@@ -23,7 +24,8 @@ impl FileSchemas {
         files: &[ColumnFile],
     ) -> Vec<ColumnFileName> {
         let registry = node.registry.schemas().for_log(log.name.as_str(), log.schema.as_ref());
-        if !registry.is_current() {
+        let (is_table, mut misread) = (log.settings.is_iceberg_table(), Vec::new());
+        if !registry.is_current() && !is_table {
             return Vec::new();
         }
         self.0.retain(|name, _| files.binary_search_by_key(name, |file| file.name).is_ok());
@@ -31,6 +33,7 @@ impl FileSchemas {
         for file in unread.take(FOOTERS_PER_STEP).collect::<Vec<_>>() {
             let read = |range| node.read(id, file.name, range);
             match read_footer(&file.name, file.bytes, read).await {
+                Ok(footer) if is_table && footer.has_float_statistics() => misread.push(file.name),
                 Ok(footer) => _ = self.0.insert(file.name, (footer.schemas().clone(), None)),
                 Err(error) if error.code == ErrorCode::StorageCorrupt => {
                     node.discard_here(id, file.name)
@@ -40,8 +43,10 @@ impl FileSchemas {
         }
         let revision = registry.revision();
         let outdated = self.0.extract_if(.., |_, (used, checked)| {
-            checked.replace(revision) != Some(revision) && registry.outdates(used)
+            registry.is_current()
+                && checked.replace(revision) != Some(revision)
+                && registry.outdates(used)
         });
-        outdated.map(|(name, _)| name).collect()
+        outdated.map(|(name, _)| name).chain(misread).collect()
     }
 }

@@ -21,6 +21,7 @@ use parquet::arrow::arrow_reader::{
 use parquet::errors::ParquetError;
 use parquet::file::metadata::{ParquetMetaDataReader, RowGroupMetaData};
 use parquet::file::reader::{ChunkReader, Length};
+use parquet::file::statistics::Statistics;
 use pyralog_model::ApiError;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -86,6 +87,14 @@ impl ColumnFileFooter {
     /// How its Avro values were read.
     pub fn schemas(&self) -> &UsedSchemas {
         &self.schemas
+    }
+
+    /// True for a file of an earlier release with a column of floats. Parquet's bounds leave NaN out, so other
+    /// engines would skip such rows.
+    pub fn has_float_statistics(&self) -> bool {
+        let mut chunks = self.parquet.metadata().row_groups().iter().flat_map(|it| it.columns());
+        chunks
+            .any(|it| matches!(it.statistics(), Some(Statistics::Float(_) | Statistics::Double(_))))
     }
 
     /// The counts and bounds of its columns.

@@ -97,7 +97,9 @@ fn each_range_and_projection_has_the_written_rows() {
 #[test]
 fn the_metrics_cover_all_row_groups() {
     let (name, file) = write();
-    let all = ColumnFileFooter::parse(&name, &file).unwrap().metrics();
+    let footer = ColumnFileFooter::parse(&name, &file).unwrap();
+    assert!(!footer.has_float_statistics());
+    let all = footer.metrics();
     let of = |id| all.iter().find(|column| column.field_id == id).unwrap().clone();
     assert_eq!(of(102).bounds, Some([-16_i32, -1].map(|it| it.to_le_bytes().to_vec())));
     assert_eq!((of(103).nulls, of(103).nans, of(103).bounds), (Some(3), Some(9), None));
