@@ -27,7 +27,7 @@ pub(crate) use json_values::is_json;
 pub(crate) use precedence::correct_precedence;
 pub(crate) use times::DateArithmetic;
 
-use crate::plan_inputs::{PlanInputs, change_expressions};
+use crate::plan_inputs::{PlanInputs, change_named_expressions, traversal};
 use crate::scopes::check_natural;
 use copies::CopyBudget;
 use datafusion::common::tree_node::{Transformed, TreeNode};
@@ -44,7 +44,7 @@ pub(crate) fn apply(plan: LogicalPlan) -> Result<LogicalPlan> {
             .transform_data(value_subqueries::project_sort_keys)
     });
     let plan = subquery_order::apply(unnested_keys::hide(plan?.data)?.data)?;
-    let corrected = plan.transform_up_with_subqueries(|plan| {
+    traversal::upwards(plan, |plan, inputs| {
         let place = match &plan {
             LogicalPlan::Join(join) if set_operations::is_multiset_operation(join) => {
                 return set_operations::with_row_numbers(join).map(Transformed::yes);
@@ -54,13 +54,12 @@ pub(crate) fn apply(plan: LogicalPlan) -> Result<LogicalPlan> {
             _ => ConditionPlace::Value,
         };
         let is_projection = matches!(plan, LogicalPlan::Projection(_));
-        change_expressions(plan, |expression, inputs| {
+        change_named_expressions(plan, |expression| {
             correct(expression, place, inputs, &mut copies)?.transform_data(|whole| {
                 whole.transform_up(|part| value_subqueries::correct(part, is_projection, inputs))
             })
         })
-    });
-    Ok(corrected?.data)
+    })
 }
 
 fn correct(

@@ -3,7 +3,7 @@
 //! Without them it takes each key for unique, and so each join for as small as its smaller side. But most joins
 //! follow a foreign key, which has at most as many values as the smaller log has records.
 
-use crate::plan_inputs::{ColumnOrigin, PlanInputs};
+use crate::plan_inputs::{PlanInputs, SearchStep, ValuePart};
 use crate::table::scanned_records;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::error::Result;
@@ -47,11 +47,13 @@ impl JoinKeys {
 
 /// Also returns the records of the log.
 fn source(key: &Expr, inputs: &PlanInputs) -> Option<(LogColumn, usize)> {
-    let [ColumnOrigin::Stored(plan @ LogicalPlan::TableScan(scan), index)] =
-        inputs.origins(key)[..]
-    else {
-        return None;
-    };
+    let (plan, scan, index) = inputs.search(key, |part| match part {
+        ValuePart::Computed(Expr::Column(_), _) => SearchStep::Sources,
+        ValuePart::Stored(plan @ LogicalPlan::TableScan(scan), index) => {
+            SearchStep::Found((plan, scan, index))
+        }
+        _ => SearchStep::Skip,
+    })?;
     let names = (scan.table_name.table().to_owned(), plan.schema().field(index).name().clone());
     Some((names, scanned_records(plan)?.max(1) as usize))
 }

@@ -1,98 +1,49 @@
 //! What the expressions of a plan node refer to: the types of their columns, and how these were computed.
 
+mod origin_search;
+pub(crate) mod traversal;
+
+pub(crate) use origin_search::{SearchStep, ValuePart};
+
 use datafusion::arrow::datatypes::DataType;
-use datafusion::common::DFSchema;
 use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::{DFSchema, DFSchemaRef};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
-use datafusion::logical_expr::utils::{grouping_set_to_exprlist, merge_schema};
-use datafusion::logical_expr::{Case, Distinct, Expr, ExprSchemable, LogicalPlan, Projection};
+use datafusion::logical_expr::utils::merge_schema;
+use datafusion::logical_expr::{Case, Expr, ExprSchemable, LogicalPlan, Projection};
+use std::cell::Cell;
+use std::rc::Rc;
 use std::sync::Arc;
 
 pub(crate) struct PlanInputs {
     pub(crate) plans: Vec<LogicalPlan>,
-    pub(crate) schema: DFSchema,
+    pub(crate) schema: DFSchemaRef,
+    /// The plans whose columns an outer reference may name, from the nearest query on.
+    outer: Vec<LogicalPlan>,
+    /// All nodes of a traversal share this count.
+    search_steps: Rc<Cell<usize>>,
 }
 
 impl PlanInputs {
+    /// It knows no outer query. The functions of [`traversal`] do.
     pub(crate) fn of(plan: &LogicalPlan) -> PlanInputs {
-        PlanInputs::new(&plan.inputs())
+        PlanInputs {
+            plans: plan.inputs().into_iter().cloned().collect(),
+            schema: Arc::new(merge_schema(&plan.inputs())),
+            outer: Vec::new(),
+            search_steps: Rc::default(),
+        }
     }
 
-    pub(crate) fn new(plans: &[&LogicalPlan]) -> PlanInputs {
-        PlanInputs { plans: plans.iter().copied().cloned().collect(), schema: merge_schema(plans) }
-    }
-
-    /// `Null` for an invalid expression, which the analyzer refuses.
     pub(crate) fn type_of(&self, expression: &Expr) -> DataType {
-        expression.get_type(&self.schema).unwrap_or(DataType::Null)
-    }
-
-    /// A column or a scalar subquery has an origin in each branch of a `UNION`.
-    pub(crate) fn origins<'a>(&'a self, value: &'a Expr) -> Vec<ColumnOrigin<'a>> {
-        match value {
-            Expr::ScalarSubquery(query) if !query.subquery.schema().fields().is_empty() => {
-                origins_at(&query.subquery, 0)
-            }
-            _ => origins_in(self.plans.iter().collect(), value).unwrap_or_default(),
-        }
+        type_in(expression, &self.schema)
     }
 }
 
-pub(crate) enum ColumnOrigin<'a> {
-    Computed(&'a Expr, &'a LogicalPlan),
-    /// An operator without an expression for the column, such as a scan, and the index of the column.
-    Stored(&'a LogicalPlan, usize),
-}
-
-impl<'a> ColumnOrigin<'a> {
-    /// The origins of the list that an `unnest` takes apart, of the first rows of a recursive query, or of
-    /// the cells of `VALUES`. `None` for other operators.
-    pub(crate) fn sources(&self) -> Option<Vec<ColumnOrigin<'a>>> {
-        let ColumnOrigin::Stored(plan, index) = *self else { return None };
-        Some(match plan {
-            LogicalPlan::Unnest(it) => origins_at(&it.input, it.dependency_indices[index]),
-            LogicalPlan::RecursiveQuery(query) => origins_at(&query.static_term, index),
-            LogicalPlan::Values(rows) => {
-                rows.values.iter().map(|row| ColumnOrigin::Computed(&row[index], plan)).collect()
-            }
-            _ => return None,
-        })
-    }
-}
-
-fn origins_in<'a>(plans: Vec<&'a LogicalPlan>, column: &Expr) -> Option<Vec<ColumnOrigin<'a>>> {
-    let column = column.try_as_col()?;
-    plans
-        .into_iter()
-        .find_map(|it| Some(origins_at(it, it.schema().maybe_index_of_column(column)?)))
-}
-
-fn origins_at<'a>(plan: &'a LogicalPlan, index: usize) -> Vec<ColumnOrigin<'a>> {
-    let among_last = |last: &'a [Expr]| {
-        last.get((index + last.len()).checked_sub(plan.schema().fields().len())?)
-    };
-    let mut computed = match plan {
-        LogicalPlan::Projection(projection) => projection.expr.get(index),
-        LogicalPlan::Aggregate(aggregate) => among_last(&aggregate.aggr_expr)
-            .or_else(|| grouping_set_to_exprlist(&aggregate.group_expr).ok()?.get(index).copied()),
-        LogicalPlan::Window(window) => among_last(&window.window_expr),
-        LogicalPlan::Distinct(Distinct::On(distinct)) => distinct.select_expr.get(index),
-        LogicalPlan::SubqueryAlias(_) | LogicalPlan::Union(_) => {
-            return plan.inputs().into_iter().flat_map(|input| origins_at(input, index)).collect();
-        }
-        _ => None,
-    };
-    while let Some(Expr::Alias(alias)) = computed {
-        computed = Some(&alias.expr);
-    }
-    let earlier = match computed {
-        None if matches!(plan, LogicalPlan::RecursiveQuery(_)) => None,
-        None => origins_in(plan.inputs(), &plan.schema().qualified_field(index).into()),
-        Some(earlier @ Expr::Column(_)) => origins_in(plan.inputs(), earlier),
-        Some(computed) => return vec![ColumnOrigin::Computed(computed, plan)],
-    };
-    earlier.unwrap_or_else(|| vec![ColumnOrigin::Stored(plan, index)])
+/// `Null` for an invalid expression, which the analyzer refuses.
+pub(crate) fn type_in(expression: &Expr, schema: &DFSchema) -> DataType {
+    expression.get_type(schema).unwrap_or(DataType::Null)
 }
 
 /// Changes each whole expression of a node. The columns keep their names.
@@ -100,10 +51,19 @@ pub(crate) fn change_expressions(
     plan: LogicalPlan,
     mut change: impl FnMut(Expr, &PlanInputs) -> Result<Transformed<Expr>>,
 ) -> Result<Transformed<LogicalPlan>> {
-    let (inputs, names) = (PlanInputs::of(&plan), NamePreserver::new(&plan));
+    let inputs = PlanInputs::of(&plan);
+    change_named_expressions(plan, |whole| change(whole, &inputs))
+}
+
+/// Like [`change_expressions`], for a caller that has the inputs.
+pub(crate) fn change_named_expressions(
+    plan: LogicalPlan,
+    mut change: impl FnMut(Expr) -> Result<Transformed<Expr>>,
+) -> Result<Transformed<LogicalPlan>> {
+    let names = NamePreserver::new(&plan);
     let mut change_named = |expression| {
         let name = names.save(&expression);
-        Ok(change(expression, &inputs)?.update_data(|changed| name.restore(changed)))
+        Ok(change(expression)?.update_data(|changed| name.restore(changed)))
     };
     plan.map_expressions(|expression| match expression {
         Expr::GroupingSet(_) => expression.map_children(&mut change_named),

@@ -1,7 +1,7 @@
 //! Division of row numbers, and division behind a test for zero.
 
 use crate::functions::opaque;
-use crate::plan_inputs::{ColumnOrigin, PlanInputs, case_results, wrap};
+use crate::plan_inputs::{PlanInputs, SearchStep, ValuePart, case_results, type_in, wrap};
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::ScalarValue;
 use datafusion::common::tree_node::{Transformed, TreeNode};
@@ -10,10 +10,7 @@ use datafusion::functions::expr_fn::nullif;
 use datafusion::functions::math::trunc;
 use datafusion::logical_expr::Operator::{Divide, Gt, Lt, Minus, Modulo, Multiply, NotEq, Plus};
 use datafusion::logical_expr::utils::split_conjunction;
-use datafusion::logical_expr::{BinaryExpr, Expr, cast, lit};
-
-/// The most expressions that are searched for a fraction.
-const SEARCH_STEPS_MAX: usize = 100;
+use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, cast, lit};
 
 pub(super) fn correct(whole: Expr, inputs: &PlanInputs) -> Result<Transformed<Expr>> {
     let not_zero: Vec<Expr> =
@@ -31,8 +28,8 @@ pub(super) fn correct(whole: Expr, inputs: &PlanInputs) -> Result<Transformed<Ex
         }
         // Row numbers are unsigned. Beside a signed number they become decimals, whose quotient has a fraction.
         if *op == Divide
-            && is_whole(&part, inputs)
             && let kind @ DataType::Decimal128(..) = inputs.type_of(&part)
+            && is_whole(&part, inputs)
         {
             part = cast(opaque(trunc().call(vec![part])), kind);
         }
@@ -49,48 +46,53 @@ fn excludes_zero(condition: &Expr) -> Option<&Expr> {
 
 /// True if the user has written only integers, whatever types the planner has given to the parts.
 pub(crate) fn is_whole(number: &Expr, inputs: &PlanInputs) -> bool {
-    has_only_integers(number, inputs, &mut { SEARCH_STEPS_MAX })
+    inputs.search(number, find_fraction).is_none()
 }
 
-fn has_only_integers(number: &Expr, inputs: &PlanInputs, steps_left: &mut usize) -> bool {
-    *steps_left = steps_left.saturating_sub(1);
+fn find_fraction(part: ValuePart<'_>) -> SearchStep<'_, ()> {
+    // Before type coercion, a `CASE` and a `UNION` have the type of their first branch.
+    let (number, schema) = match part {
+        ValuePart::Computed(number, schema) => (number, schema),
+        ValuePart::Unresolved(field) => {
+            return SearchStep::found_if(!field.data_type().is_integer());
+        }
+        ValuePart::Stored(LogicalPlan::Union(_), _) => return SearchStep::Sources,
+        ValuePart::Stored(plan, index) => {
+            return SearchStep::found_if(!plan.schema().field(index).data_type().is_integer());
+        }
+    };
+    let is_integer = |it: &&Expr| type_in(it, schema).is_integer();
     match number {
-        _ if *steps_left == 0 => false,
         Expr::BinaryExpr(BinaryExpr {
             left,
             op: Plus | Minus | Multiply | Divide | Modulo,
             right,
-        }) => [right, left].iter().all(|side| has_only_integers(side, inputs, steps_left)),
+        }) => SearchStep::Operands(vec![right, left]),
         // Only `SignedDifference` gives an alias to a part of an expression.
         Expr::Alias(alias) if matches!(&*alias.expr, Expr::BinaryExpr(it) if it.op == Minus) => {
-            true
+            SearchStep::Skip
         }
         // An earlier quotient of this kind.
         Expr::Cast(cast)
             if let Expr::ScalarFunction(call) = &*cast.expr
                 && call.name() == "opaque" =>
         {
-            matches!(&call.args[0], Expr::ScalarFunction(inner) if inner.name() == "trunc")
+            SearchStep::found_if(
+                !matches!(&call.args[0], Expr::ScalarFunction(inner) if inner.name() == "trunc"),
+            )
         }
-        // Before type coercion, a `CASE` and a `UNION` have the type of their first branch.
-        Expr::Case(case) => case_results(case)
-            .all(|it| inputs.type_of(it).is_null() || has_only_integers(it, inputs, steps_left)),
-        Expr::Column(_) => inputs.origins(number).into_iter().all(|origin| match origin {
-            ColumnOrigin::Stored(plan, index) => {
-                plan.schema().field(index).data_type().is_integer()
-            }
-            ColumnOrigin::Computed(origin, plan) => {
-                has_only_integers(origin, &PlanInputs::of(plan), steps_left)
-            }
-        }),
-        Expr::Literal(ScalarValue::Null, _) => true,
+        Expr::Case(case) => SearchStep::Operands(
+            case_results(case).filter(|it| !type_in(it, schema).is_null()).collect(),
+        ),
+        Expr::Column(_) | Expr::OuterReferenceColumn(..) | Expr::ScalarSubquery(_) => {
+            SearchStep::Sources
+        }
+        Expr::Literal(ScalarValue::Null, _) => SearchStep::Skip,
         // A function of such a branch may get another type, too.
-        _ => {
-            inputs.type_of(number).is_integer()
-                && typing_arguments(number).iter().all(|it| {
-                    !inputs.type_of(it).is_integer() || has_only_integers(it, inputs, steps_left)
-                })
+        _ if is_integer(&number) => {
+            SearchStep::Operands(typing_arguments(number).iter().filter(is_integer).collect())
         }
+        _ => SearchStep::Found(()),
     }
 }
 

@@ -1,7 +1,7 @@
 //! JSON has the type of a text. But `to_json` must quote a text and keep JSON, so the origin of a value decides.
 
 use crate::functions::builtin::json_output::{EMBED_JSON, TO_JSON};
-use crate::plan_inputs::{ColumnOrigin, PlanInputs, case_results};
+use crate::plan_inputs::{PlanInputs, SearchStep, ValuePart, case_results, type_in};
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::plan_err;
 use datafusion::common::tree_node::Transformed;
@@ -11,7 +11,6 @@ use datafusion::datasource::source_as_provider;
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 
-const SEARCH_STEPS_MAX: usize = 1_000;
 const JSON_FUNCTIONS: [&str; 6] =
     ["embed_json", "json_at_path", "json_get_array", "json_get_json", "json_object_of", "to_json"];
 /// These return their arguments, or items of them. So do most functions of arrays.
@@ -42,10 +41,10 @@ pub(super) fn correct(expression: Expr, inputs: &PlanInputs) -> Result<Transform
             if call.name() == TO_JSON.name
                 && let [value] = &call.args[..] =>
         {
-            match JsonSearch::default().in_value(value, inputs) {
-                Some(true) => Ok(Transformed::yes(EMBED_JSON.call([value.clone()]))),
-                Some(false) => Ok(Transformed::no(expression)),
-                None => plan_err!(
+            match inputs.search(value, find_json) {
+                Some(JsonOrigin::Json) => Ok(Transformed::yes(EMBED_JSON.call([value.clone()]))),
+                None => Ok(Transformed::no(expression)),
+                Some(JsonOrigin::Unknown) => plan_err!(
                     "{} may be JSON or a text; cast it to json or to text",
                     value.human_display()
                 ),
@@ -57,60 +56,60 @@ pub(super) fn correct(expression: Expr, inputs: &PlanInputs) -> Result<Transform
 
 /// True if the value, or its items, would have the type `json` in PostgreSQL.
 pub(crate) fn is_json(value: &Expr, inputs: &PlanInputs) -> bool {
-    JsonSearch::default().in_value(value, inputs) == Some(true)
+    inputs.search(value, find_json) == Some(JsonOrigin::Json)
 }
 
-/// Its methods return `None` if the origin is unknown.
-#[derive(Default)]
-struct JsonSearch {
-    steps: usize,
+#[derive(PartialEq)]
+enum JsonOrigin {
+    Json,
+    Unknown,
 }
 
-impl JsonSearch {
-    fn in_value(&mut self, value: &Expr, inputs: &PlanInputs) -> Option<bool> {
-        self.steps += 1;
-        let (function, arguments) = match value {
-            _ if self.steps > SEARCH_STEPS_MAX => return None,
-            _ if !base_type(&inputs.type_of(value)).is_string() => return Some(false),
-            // A cast to `TEXT` gives `Utf8View`.
-            Expr::Cast(cast) => return Some(base_type(cast.field.data_type()) == DataType::Utf8),
-            Expr::Alias(alias) => return self.in_value(&alias.expr, inputs),
-            Expr::Column(_) | Expr::ScalarSubquery(_) => {
-                return self.in_origins(inputs.origins(value));
-            }
-            Expr::OuterReferenceColumn(..) => return None,
-            Expr::Case(case) => {
-                return any(case_results(case).map(|it| self.in_value(it, inputs)));
-            }
-            Expr::ScalarFunction(call) => (call.name(), &call.args),
-            Expr::AggregateFunction(call) => (call.func.name(), &call.params.args),
-            Expr::WindowFunction(call) => (call.fun.name(), &call.params.args),
-            _ => return Some(false),
-        };
-        let keeps_items = function.starts_with("array_") && function != "array_to_string";
-        match keeps_items || CHOOSING_FUNCTIONS.contains(&function) {
-            true => any(arguments.iter().map(|it| self.in_value(it, inputs))),
-            false => Some(JSON_FUNCTIONS.contains(&function)),
+/// One such origin decides, because a constant beside JSON is JSON too, as in `coalesce(json_agg(…), '[]')`.
+fn find_json(part: ValuePart<'_>) -> SearchStep<'_, JsonOrigin> {
+    let (value, schema) = match part {
+        ValuePart::Computed(value, schema) => (value, schema),
+        ValuePart::Unresolved(_) => return SearchStep::Found(JsonOrigin::Unknown),
+        ValuePart::Stored(plan, index) => return find_in_column(plan, index),
+    };
+    let (function, arguments) = match value {
+        _ if !base_type(&type_in(value, schema)).is_string() => return SearchStep::Skip,
+        // A cast to `TEXT` gives `Utf8View`.
+        Expr::Cast(cast) if base_type(cast.field.data_type()) == DataType::Utf8 => {
+            return SearchStep::Found(JsonOrigin::Json);
         }
-    }
-
-    fn in_origins(&mut self, origins: Vec<ColumnOrigin<'_>>) -> Option<bool> {
-        any(origins.into_iter().map(|origin| match origin {
-            ColumnOrigin::Computed(value, plan) => self.in_value(value, &PlanInputs::of(plan)),
-            ColumnOrigin::Stored(plan @ LogicalPlan::Values(rows), index) => {
-                let is_null = |it: &Expr| it.as_literal().is_some_and(|it| it.is_null());
-                let first = rows.values.iter().map(|row| &row[index]).find(|it| !is_null(it));
-                first.map_or(Some(false), |first| self.in_value(first, &PlanInputs::of(plan)))
-            }
-            ColumnOrigin::Stored(LogicalPlan::TableScan(scan), _) => {
-                (!source_as_provider(&scan.source).ok()?.is::<CteWorkTable>()).then_some(false)
-            }
-            other => self.in_origins(other.sources()?),
-        }))
+        Expr::Alias(alias) => return SearchStep::Operands(vec![&alias.expr]),
+        Expr::Case(case) => return SearchStep::Operands(case_results(case).collect()),
+        Expr::ScalarFunction(call) => (call.name(), &call.args),
+        Expr::AggregateFunction(call) => (call.func.name(), &call.params.args),
+        Expr::WindowFunction(call) => (call.fun.name(), &call.params.args),
+        _ => return SearchStep::Sources,
+    };
+    let keeps_items = function.starts_with("array_") && function != "array_to_string";
+    if keeps_items || CHOOSING_FUNCTIONS.contains(&function) {
+        SearchStep::Operands(arguments.iter().collect())
+    } else if JSON_FUNCTIONS.contains(&function) {
+        SearchStep::Found(JsonOrigin::Json)
+    } else {
+        SearchStep::Skip
     }
 }
 
-/// A constant beside JSON is JSON too, as in `coalesce(json_agg(…), '[]')`.
-fn any(mut branches: impl Iterator<Item = Option<bool>>) -> Option<bool> {
-    branches.find(|is_json| *is_json != Some(false)).unwrap_or(Some(false))
+fn find_in_column(plan: &LogicalPlan, index: usize) -> SearchStep<'_, JsonOrigin> {
+    match plan {
+        LogicalPlan::Values(rows) => {
+            let is_null = |it: &Expr| it.as_literal().is_some_and(|it| it.is_null());
+            let first = rows.values.iter().map(|row| &row[index]).find(|it| !is_null(it));
+            SearchStep::Operands(first.into_iter().collect())
+        }
+        LogicalPlan::TableScan(scan)
+            if source_as_provider(&scan.source).is_ok_and(|it| !it.is::<CteWorkTable>()) =>
+        {
+            SearchStep::Skip
+        }
+        LogicalPlan::Union(_) | LogicalPlan::Unnest(_) | LogicalPlan::RecursiveQuery(_) => {
+            SearchStep::Sources
+        }
+        _ => SearchStep::Found(JsonOrigin::Unknown),
+    }
 }

@@ -138,7 +138,7 @@ pub(super) fn correct_instants(
         && let [_, time] = &call.args[..]
         && call.name() == TIME_ZONE.name
         && matches!(inputs.type_of(time), DataType::Timestamp(_, None))
-        && is_instant(time, &inputs.plans)
+        && is_instant(time, inputs)
     {
         return plan_err!(
             "timezone would take this instant for a local time; write timezone(zone, time::timestamptz)"
@@ -148,7 +148,7 @@ pub(super) fn correct_instants(
     let has_zone =
         |operand: &Expr| matches!(inputs.type_of(operand), DataType::Timestamp(_, Some(_)));
     if !operands.iter().any(|it| in_utc(it).is_some())
-        || !operands.iter().any(|it| has_zone(it) || is_instant(it, &inputs.plans))
+        || !operands.iter().any(|it| has_zone(it) || is_instant(it, inputs))
     {
         return Ok(Transformed::no(expression));
     }

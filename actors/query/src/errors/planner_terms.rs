@@ -8,7 +8,7 @@ const SUBQUERY: &str = "a subquery in this place or of this form; one that uses 
                         compare it with = in its WHERE. Otherwise write a join or a window function";
 
 /// Each pattern with its replacement, in the order in which they are applied.
-const REPLACEMENTS: [(&str, &str); 25] = [
+const REPLACEMENTS: [(&str, &str); 26] = [
     (
         r"Physical plan does not support logical expression (\w*Subquery|Exists|Outer|SetComparison).*",
         SUBQUERY,
@@ -62,6 +62,10 @@ const REPLACEMENTS: [(&str, &str); 25] = [
     (
         r"Plan: \[.*does not satisfy.*",
         "the planner has found no valid plan; remove constant columns from ORDER BY and PARTITION BY",
+    ),
+    (
+        r"Schema contains qualified field name (.*) and unqualified field name (.*) which would be ambiguous",
+        "the name $2 is ambiguous beside $1; choose another alias",
     ),
     (r"\b(?:Boolean|outer_ref)\(([^()]+)\)", "$1"),
     (

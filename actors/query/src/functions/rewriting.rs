@@ -9,6 +9,7 @@ use super::function_memory::{CONSTANT_BYTES_MAX, FunctionMemory};
 use super::guarded::GuardedFunction;
 use super::text::{Concatenation, TEXT};
 use super::{arithmetic, time_zones};
+use crate::plan_inputs::{PlanInputs, traversal};
 use crate::sql_types;
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::config::ConfigOptions;
@@ -17,7 +18,6 @@ use datafusion::common::{DFSchema, DataFusionError, plan_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr::{Cast, ScalarFunction};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
-use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{
     BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, ScalarUDF, WindowFunctionDefinition,
 };
@@ -39,27 +39,28 @@ impl AnalyzerRule for RewriteExpressions {
     }
 
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
-        Ok(plan.transform_up_with_subqueries(|plan| self.rewrite_plan(plan))?.data)
+        traversal::upwards(plan, |plan, inputs| self.rewrite_plan(plan, inputs))
     }
 }
 
 impl RewriteExpressions {
-    fn rewrite_plan(&self, plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    fn rewrite_plan(
+        &self,
+        plan: LogicalPlan,
+        inputs: &PlanInputs,
+    ) -> Result<Transformed<LogicalPlan>> {
         let plan = sql_types::with_sql_type_names(plan)?;
         if plan.transformed {
             return Ok(plan);
         }
         let plan = plan.data;
-        let mut schema = merge_schema(&plan.inputs());
-        if plan.inputs().is_empty() {
-            schema = plan.schema().as_ref().clone();
-        }
+        let schema =
+            Arc::clone(if inputs.plans.is_empty() { plan.schema() } else { &inputs.schema });
         let names = NamePreserver::new(&plan);
-        let inputs: Vec<LogicalPlan> = plan.inputs().into_iter().cloned().collect();
         let rewritten = plan.map_expressions(|expression| {
             let name = names.save(&expression);
             let rewritten =
-                expression.transform_up(|part| self.rewrite_expression(part, &schema, &inputs))?;
+                expression.transform_up(|part| self.rewrite_expression(part, &schema, inputs))?;
             Ok(rewritten.update_data(|expression| name.restore(expression)))
         })?;
         match rewritten.transformed {
@@ -72,7 +73,7 @@ impl RewriteExpressions {
         &self,
         expression: Expr,
         schema: &DFSchema,
-        inputs: &[LogicalPlan],
+        inputs: &PlanInputs,
     ) -> Result<Transformed<Expr>> {
         match &expression {
             Expr::ScalarFunction(_) => guard_function(expression, &self.0),

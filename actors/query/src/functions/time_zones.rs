@@ -5,7 +5,7 @@
 //! has no zone. So the plan is searched for the origin of the value.
 
 use super::portable::PortableFunction;
-use crate::plan_inputs::{ColumnOrigin, PlanInputs, case_results};
+use crate::plan_inputs::{PlanInputs, SearchStep, ValuePart, case_results, type_in};
 use datafusion::arrow::array::timezone::Tz;
 use datafusion::arrow::array::{AsArray, Int64Array};
 use datafusion::arrow::compute::cast;
@@ -21,9 +21,6 @@ use datafusion::logical_expr::{
 use datafusion::sql::sqlparser::ast::{self, TimezoneInfo};
 use pyralog_columns::{SystemColumn, UTC, local_offset_seconds};
 use std::sync::Arc;
-
-/// The origin of a value is searched in at most so many expressions and plans.
-const SEARCH_STEPS_MAX: usize = 500;
 
 /// Gives the type `TIMESTAMPTZ` a zone. In DataFusion it has none unless `now()` has one, too.
 /// A session has only one type planner, so this one also makes `JSON` a name of `TEXT`.
@@ -52,12 +49,12 @@ impl TypePlanner for ZonedTypePlanner {
 }
 
 /// The replacement for a cast of `value` to `target`, if that gives a time without a zone one other
-/// than UTC. `inputs` are the plans whose columns the value refers to.
+/// than UTC.
 pub(super) fn convert(
     value: &Expr,
     target: &DataType,
     schema: &DFSchema,
-    inputs: &[LogicalPlan],
+    inputs: &PlanInputs,
 ) -> Option<Expr> {
     let DataType::Timestamp(_, Some(zone)) = target else { return None };
     let local_unit = match value.get_type(schema).ok()? {
@@ -97,68 +94,51 @@ pub(super) fn in_comparison(comparison: Expr) -> Result<Transformed<Expr>> {
 }
 
 /// True if a time without a zone is known to be an instant in UTC.
-pub(crate) fn is_instant(value: &Expr, inputs: &[LogicalPlan]) -> bool {
-    let inputs = PlanInputs::new(&inputs.iter().collect::<Vec<_>>());
-    OriginSearch { steps_left: SEARCH_STEPS_MAX }.is_instant(value, &inputs)
+pub(crate) fn is_instant(value: &Expr, inputs: &PlanInputs) -> bool {
+    inputs.search(value, find_instant).is_some()
 }
 
-struct OriginSearch {
-    steps_left: usize,
-}
-
-impl OriginSearch {
-    fn may_go_on(&mut self) -> bool {
-        self.steps_left = self.steps_left.saturating_sub(1);
-        self.steps_left > 0
-    }
-
-    fn is_instant(&mut self, value: &Expr, inputs: &PlanInputs) -> bool {
-        let (function, arguments) = match value {
-            _ if !self.may_go_on() => return false,
-            Expr::Column(_) | Expr::ScalarSubquery(_) => {
-                return self.has_instant(inputs.origins(value));
-            }
-            Expr::Alias(alias) => return self.is_instant(&alias.expr, inputs),
-            Expr::Cast(Cast { expr, field }) | Expr::TryCast(TryCast { expr, field })
-                if matches!(field.data_type(), DataType::Timestamp(..)) =>
-            {
-                let has_zone = matches!(inputs.type_of(expr), DataType::Timestamp(_, Some(_)));
-                return has_zone || self.is_instant(expr, inputs);
-            }
-            Expr::BinaryExpr(BinaryExpr { left, op: Operator::Plus | Operator::Minus, right }) => {
-                return self.is_instant(left, inputs) || self.is_instant(right, inputs);
-            }
-            Expr::Case(case) => return case_results(case).any(|it| self.is_instant(it, inputs)),
-            Expr::ScalarFunction(call) => (call.name(), &call.args),
-            Expr::AggregateFunction(call) => (call.func.name(), &call.params.args),
-            Expr::WindowFunction(call) => (call.fun.name(), &call.params.args),
-            _ => return false,
-        };
-        match function {
-            "now" | "scarab_time" | "from_unixtime" => true,
-            "date_trunc" | "date_bin" => {
-                arguments.get(1).is_some_and(|it| self.is_instant(it, inputs))
-            }
-            "min" | "max" | "first_value" | "last_value" | "nth_value" | "lag" | "lead"
-            | "coalesce" | "greatest" | "least" | "nullif" | "nvl" | "array_agg" | "make_array"
-            | "array_element" | "generate_series" | "range" | "round_time" | "only_row"
-            | "opaque" => arguments.iter().any(|it| self.is_instant(it, inputs)),
-            _ if function.starts_with("to_timestamp") => arguments.first().is_some_and(|first| {
-                inputs.type_of(first).is_numeric() || self.is_instant(first, inputs)
-            }),
-            _ => false,
+fn find_instant(part: ValuePart<'_>) -> SearchStep<'_, ()> {
+    let by_name = |it: &Field| SearchStep::found_if(it.name() == SystemColumn::Timestamp.name());
+    let (value, schema) = match part {
+        ValuePart::Computed(value, schema) => (value, schema),
+        ValuePart::Unresolved(field) => return by_name(field),
+        ValuePart::Stored(plan @ LogicalPlan::TableScan(_), index) => {
+            return by_name(plan.schema().field(index));
         }
-    }
-
-    fn has_instant(&mut self, origins: Vec<ColumnOrigin<'_>>) -> bool {
-        origins.into_iter().any(|origin| match origin {
-            _ if !self.may_go_on() => false,
-            ColumnOrigin::Computed(value, plan) => self.is_instant(value, &PlanInputs::of(plan)),
-            ColumnOrigin::Stored(plan @ LogicalPlan::TableScan(_), index) => {
-                plan.schema().field(index).name() == SystemColumn::Timestamp.name()
-            }
-            other => self.has_instant(other.sources().unwrap_or_default()),
-        })
+        ValuePart::Stored(..) => return SearchStep::Sources,
+    };
+    let (function, arguments) = match value {
+        Expr::Alias(alias) => return SearchStep::Operands(vec![&alias.expr]),
+        Expr::Cast(Cast { expr, field }) | Expr::TryCast(TryCast { expr, field })
+            if matches!(field.data_type(), DataType::Timestamp(..)) =>
+        {
+            return match type_in(expr, schema) {
+                DataType::Timestamp(_, Some(_)) => SearchStep::Found(()),
+                _ => SearchStep::Operands(vec![expr]),
+            };
+        }
+        Expr::BinaryExpr(BinaryExpr { left, op: Operator::Plus | Operator::Minus, right }) => {
+            return SearchStep::Operands(vec![left, right]);
+        }
+        Expr::Case(case) => return SearchStep::Operands(case_results(case).collect()),
+        Expr::ScalarFunction(call) => (call.name(), &call.args),
+        Expr::AggregateFunction(call) => (call.func.name(), &call.params.args),
+        Expr::WindowFunction(call) => (call.fun.name(), &call.params.args),
+        _ => return SearchStep::Sources,
+    };
+    match function {
+        "now" | "scarab_time" | "from_unixtime" => SearchStep::Found(()),
+        "date_trunc" | "date_bin" => SearchStep::Operands(arguments.get(1).into_iter().collect()),
+        "min" | "max" | "first_value" | "last_value" | "nth_value" | "lag" | "lead"
+        | "coalesce" | "greatest" | "least" | "nullif" | "nvl" | "array_agg" | "make_array"
+        | "array_element" | "generate_series" | "range" | "round_time" | "only_row" | "opaque" => {
+            SearchStep::Operands(arguments.iter().collect())
+        }
+        _ => match arguments.first().filter(|_| function.starts_with("to_timestamp")) {
+            Some(first) if type_in(first, schema).is_numeric() => SearchStep::Found(()),
+            first => SearchStep::Operands(first.into_iter().collect()),
+        },
     }
 }
 

@@ -15,7 +15,7 @@ use crate::functions::builtin::intervals::is_span;
 use crate::functions::builtin::times::ZONED_PARAMETER;
 use crate::functions::is_instant;
 use crate::plan_inputs::{
-    PlanInputs, case_results, change_expressions, compared_operands, literal_text,
+    PlanInputs, case_results, change_named_expressions, compared_operands, literal_text, traversal,
 };
 use crate::syntax::{constant_text, short_name};
 use crate::visiting::has_expression;
@@ -31,7 +31,7 @@ use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast;
 use messages::*;
 use origins::{fractions_in, has_one_scale, is_date_sum, of_whole_operand};
-use pyralog_columns::UTC;
+use pyralog_columns::{SystemColumn, UTC};
 
 const PLAIN_NUMERIC: DataType = DataType::Decimal128(38, 10);
 
@@ -88,10 +88,10 @@ pub(crate) fn warn_of_plan(
         warnings.add(NESTED_TEXT);
     }
     of_row_order(&plan).into_iter().for_each(|it| warnings.add(it));
-    let checked = plan.transform_down_with_subqueries(|plan| {
+    traversal::downwards(plan, |plan, inputs| {
         of_plan(&plan).into_iter().for_each(|it| warnings.add(it));
         let is_sort = matches!(plan, LogicalPlan::Sort(_));
-        change_expressions(plan, |whole, inputs| {
+        let checked = change_named_expressions(plan, |whole| {
             if is_sort && is_json(&whole, inputs) {
                 warnings.add(JSON_ORDER);
             } else if is_sort && inputs.type_of(&whole).is_list() {
@@ -103,9 +103,12 @@ pub(crate) fn warn_of_plan(
                 values::add_check(&mut part, inputs, state)?;
                 Ok(Transformed::yes(part))
             })
-        })
-    });
-    Ok(checked?.data)
+        });
+        if inputs.check_searches().is_err() {
+            warnings.add(UNCHECKED);
+        }
+        checked
+    })
 }
 
 fn of_plan(plan: &LogicalPlan) -> Option<&'static str> {
@@ -284,7 +287,7 @@ fn of_text(value: &Expr, inputs: &PlanInputs) -> Option<&'static str> {
         .or(from.is_floating().then_some(NUMBER_TEXT))
         .or(is_date_sum(value, inputs).then_some(DATE_SUM))
         .or((*from == PLAIN_NUMERIC).then_some(NUMERIC))
-        .or((from.is_decimal() && !has_one_scale(value, inputs, &mut 100)).then_some(SCALE))
+        .or((from.is_decimal() && !has_one_scale(value, inputs)).then_some(SCALE))
 }
 
 fn of_operator(
@@ -357,6 +360,9 @@ fn of_call(function: &str, arguments: &[Expr], inputs: &PlanInputs) -> Option<&'
                 _ => of_text(it, inputs),
             })
         }
+        ("json_object_of", [Expr::ScalarFunction(list)]) => {
+            has_system_columns(&list.args).then_some(LOG_ROW)
+        }
         ("to_char", _) => Some(STRFTIME),
         ("regexp_replace", [_, _, replacement, ..])
             if literal_text(replacement)
@@ -413,6 +419,15 @@ fn of_call(function: &str, arguments: &[Expr], inputs: &PlanInputs) -> Option<&'
     }
 }
 
+/// `to_json(t)` has become one call for each field, whose first argument is the name.
+fn has_system_columns(fields: &[Expr]) -> bool {
+    let names = fields.iter().filter_map(|field| match field {
+        Expr::ScalarFunction(call) => literal_text(call.args.first()?),
+        _ => None,
+    });
+    SystemColumn::ALL.iter().all(|column| names.clone().any(|name| name == column.name()))
+}
+
 fn of_regex(pattern: &Expr) -> Option<&'static str> {
     let pattern = literal_text(pattern)?;
     ["[:alpha:]", "[:alnum:]", "[:upper:]", "[:lower:]", r"\b", r"\<", r"\>"]
@@ -446,7 +461,7 @@ fn of_time_constant(text: &str) -> Option<&'static str> {
 fn of_comparison(expression: &mut Expr, inputs: &PlanInputs) -> Option<&'static str> {
     let operands = compared_operands(expression);
     let any = |test: &dyn Fn(&Expr) -> bool| operands.iter().any(|it| test(it));
-    let has_instant = || any(&|it| is_instant(it, &inputs.plans));
+    let has_instant = || any(&|it| is_instant(it, inputs));
     if any(&|it| is_json(it, inputs)) {
         Some(JSON_ORDER)
     } else if any(

@@ -41,6 +41,10 @@ async fn an_instant_stays_the_same_in_another_zone() {
         "(SELECT _timestamp AS t FROM events WHERE _offset >= 0 ORDER BY 1 LIMIT 1) AS inner_query",
         "(SELECT a._timestamp AS t FROM events a JOIN events b ON a._offset = b._offset)",
         "(VALUES (from_unixtime(1768519800))) AS given (t)",
+        &format!(
+            "(SELECT max(t) AS t FROM (VALUES {}(from_unixtime(1768519800))) AS given (t))",
+            "(NULL::TIMESTAMP), ".repeat(600)
+        ),
         "(SELECT unnest(array_agg(_timestamp)) AS t FROM events)",
         "(SELECT _timestamp AS t, count(*) FROM events GROUP BY 1)",
     ] {
@@ -50,6 +54,22 @@ async fn an_instant_stays_the_same_in_another_zone() {
     let both =
         format!("SELECT now() = now() {BRUSSELS}, zoned, (zoned {BRUSSELS})::DATE FROM events");
     assert_eq!(node.rows(&both).await, ["true 2026-01-15T23:30:00Z 2026-01-16"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_instant_of_the_outer_query_stays_an_instant() {
+    let node = node().await;
+    for (column, day) in [("_timestamp", "2026-01-16"), ("plain", "2026-01-15")] {
+        let outer = format!("(SELECT {column} AS t FROM events) o");
+        let inner =
+            format!("SELECT d FROM (VALUES (DATE '{day}')) v (d) WHERE d = (o.t {BRUSSELS})::DATE");
+        for sql in [
+            format!("SELECT count(*) FROM {outer} WHERE EXISTS ({inner})"),
+            format!("SELECT count(*) FROM {outer}, LATERAL ({inner}) l"),
+        ] {
+            assert_eq!(node.rows(&sql).await, ["1"], "{sql}");
+        }
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

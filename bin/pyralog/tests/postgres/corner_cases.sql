@@ -145,3 +145,13 @@ SELECT t.id, l.n FROM buyers t, LATERAL (SELECT n FROM kinds WHERE id = t.id) l;
 SELECT id, sum(id) OVER (RANGE UNBOUNDED PRECEDING), count(*) OVER (RANGE CURRENT ROW) FROM (SELECT id FROM sales ORDER BY id DESC) t;
 SELECT id, sum(id) OVER (PARTITION BY buyer RANGE BETWEEN CURRENT ROW AND UNBOUNDED FOLLOWING) FROM (SELECT * FROM sales ORDER BY id) t;
 SELECT round(cost * vat, 2) FROM sales, unnest(ARRAY[1.19]) p(vat); -- warns
+SELECT row_to_json(buyers) FROM buyers; -- warns
+SELECT json_agg(t ORDER BY id) FROM (SELECT * FROM buyers) t; -- warns
+SELECT buyer FROM (SELECT buyer, sum(id) AS total FROM sales GROUP BY 1) t WHERE EXISTS (SELECT 1 FROM kinds WHERE id = t.total / 23); -- warns
+SELECT id FROM (SELECT id, row_number() OVER (ORDER BY id) + 1 AS place FROM sales) t WHERE EXISTS (SELECT 1 FROM kinds WHERE id = t.place / 2);
+SELECT (SELECT max(place) FROM (SELECT row_number() OVER () AS place FROM buyers) t) / 2;
+SELECT m / 3 FROM (SELECT l.m, 1 AS n FROM (VALUES (1::decimal(10, 2))) t (n), LATERAL (SELECT t.n + 0 AS m) l) t; -- warns
+SELECT m / 2 FROM (SELECT l.m FROM (SELECT sum(id) n FROM sales WHERE id < 3) t, LATERAL (SELECT t.n + 0 AS m) l) u; -- warns
+SELECT n + 1 FROM (SELECT (SELECT count(*) + t.n FROM kinds WHERE id = t.n) AS n FROM (VALUES (1), (2), (3)) t (n)) t;
+SELECT id FROM sales s WHERE EXISTS (SELECT 1 FROM kinds WHERE id < s.cost / 2 AND id > s.cost / 3);
+SELECT l.id FROM buyers b, LATERAL (SELECT b.id + 1 AS id) l; -- refused

@@ -12,12 +12,13 @@ const NUMBERS: [u32; 6] = [20, 21, 23, REAL, 701, 1700];
 const JSON: [u32; 2] = [114, 3802];
 const TIMESTAMPS: [u32; 2] = [1114, 1184];
 /// Parts of messages that show the planner's internals, or a bug.
-const INTERNALS: [&str; 11] = [
+const INTERNALS: [&str; 12] = [
     "XX000",
     " { ",
     "Utf8",
     "Int64",
     "Physical plan",
+    "would be ambiguous",
     "user-defined",
     "<subquery>",
     "__",

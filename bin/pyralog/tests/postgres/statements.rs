@@ -28,6 +28,26 @@ fn no_corner_case_differs_silently() {
     check(include_str!("corner_cases.sql"));
 }
 
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn a_long_chain_of_expressions_hides_no_difference() {
+    let first = "SELECT row_number() OVER () + 1 AS n FROM sales".to_owned();
+    let doubled = (0..10).fold(first, |rows, _| format!("SELECT n + n AS n FROM ({rows}) t"));
+    let (times, rows) = ("n AT TIME ZONE 'Europe/Oslo', ".repeat(200), ", (NULL)".repeat(5_100));
+    let lines = [
+        format!("SELECT n / 7 FROM ({doubled}) t;"),
+        format!(
+            "SELECT least({times}NULL) FROM (VALUES (TIMESTAMP '2024-01-31'){rows}) t (n); -- refused"
+        ),
+        format!(
+            "SELECT least({}sum(n::bigint) / 2) FROM (VALUES (3){rows}) t (n); -- warns",
+            "max(n) + 1, ".repeat(200)
+        ),
+        format!("SELECT (sum(id){}) / 7 FROM sales; -- warns", " + 1".repeat(150)),
+    ];
+    check(&lines.join("\n"));
+}
+
 /// Returns the number of statements with the same result, and that of all.
 fn check(text: &str) -> (usize, usize) {
     let mut judge = Judge::start();

@@ -55,3 +55,5 @@ pub(super) const FIT: &str =
     "regr_r2 of a constant is NULL here, and 1 in PostgreSQL; write power(corr(y, x), 2)";
 pub(super) const UNNEST_ORDER: &str =
     "the ORDER BY of a subquery does not hold through unnest here; sort after the unnest";
+pub(super) const LOG_ROW: &str = "the row of a log also has _offset and the other system columns; name the columns in a subquery, or use json_build_object";
+pub(super) const UNCHECKED: &str = "the query is too large to check whether PostgreSQL has another result; split it, or import its VALUES as a log";
