@@ -151,3 +151,19 @@ fn a_node_that_returns_replaces_a_full_follower() {
     cluster.spawn(absent).unwrap();
     client.append(&BULK, EVENTUALLY).unwrap_or_else(|error| panic!("{error}\n{}", cluster.tails()));
 }
+
+#[test]
+#[ignore = "needs root and loop devices"]
+fn a_node_that_restarts_on_a_full_disk_becomes_ready() {
+    require_volumes();
+    let folder = tempfile::tempdir().unwrap();
+    let volumes = volumes(folder.path());
+    let mut cluster = PyramidProcesses::start(folder.path()).unwrap();
+    let mut client = ReplicatedLogClient::create(&cluster, &[]).unwrap();
+    client.append(&BULK, EVENTUALLY).unwrap();
+    let full = (client.node() + 1) % PYRAMIDS;
+    fill(&volumes[full]);
+    cluster.kill(full).unwrap();
+    client.append(&BULK, EVENTUALLY).unwrap();
+    cluster.restart(full).unwrap_or_else(|error| panic!("{error}\n{}", cluster.tails()));
+}

@@ -79,6 +79,13 @@ impl Circles {
         Some(format!("its copy is rebuilt when {needs} in sync, because {cause}"))
     }
 
+    /// True if this node's replica of a partition waits for free space.
+    pub fn lacks_space(&self, id: PartitionId) -> bool {
+        let is_refused =
+            matches!(self.obstacles().get(&id), Some(ReplicaObstacle::WriteRefused(_)));
+        is_refused && self.registry().store().is_some_and(|store| store.gauges.is_disk_full())
+    }
+
     fn replica_obstacle(&self, id: PartitionId) -> Option<String> {
         let obstacle = self.obstacles().get(&id).cloned()?;
         Some(match obstacle {

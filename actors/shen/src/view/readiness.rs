@@ -24,7 +24,8 @@ enum StartProgress {
 impl ClusterView {
     /// Waits until this node serves its partitions, and its replicas are in sync. Before that, it could
     /// not take over when the next node of a rolling restart stops. There is no time limit, except for
-    /// partitions without a leader. Replicas that are moving here do not count.
+    /// partitions without a leader. Replicas that are moving here do not count. Nor do those on a full
+    /// disk, because the request that frees it may reach only a ready node.
     pub async fn wait_until_all_served(&self) {
         let (mut fewest, mut progressed_at) = (usize::MAX, Instant::now());
         loop {
@@ -58,7 +59,10 @@ impl ClusterView {
         let is_moving_here =
             directory.partition_move(id).is_some_and(|to| !to.from.contains(&here));
         let is_in_sync = circles.is_in_sync(id) || ClusterBug::ReadyBeforeInSync.is_planted();
-        if self.leads(id) || is_moving_here || is_in_sync && leader.is_some_and(|node| node != here)
+        if self.leads(id)
+            || is_moving_here
+            || circles.lacks_space(id)
+            || is_in_sync && leader.is_some_and(|node| node != here)
         {
             StartProgress::Done
         } else if leader.is_some_and(|node| node != here) || circles.is_receiving_table(id) {
