@@ -38,7 +38,7 @@ scenarios! { analytics
 
 scenarios! { console
     "needs namespaces": pages, monitoring;
-    "needs namespaces and Chromium": tour, failover, markup, logins;
+    "needs namespaces and Chromium": tour, failover, markup, logins, backups;
 }
 
 scenarios! { consumer_protocol

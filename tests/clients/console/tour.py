@@ -35,6 +35,7 @@ VIEWS = [
     "actors",
     "actors/durable",
     "programs",
+    "backups",
 ]
 
 

@@ -5,6 +5,7 @@ import { useErrorBoundary } from "preact/hooks";
 import { ActorsView } from "./actors/view";
 import { usePath } from "./address";
 import { token } from "./api/requests";
+import { BackupView } from "./backups/view";
 import { ConnectionNotice } from "./connection";
 import { GroupView } from "./groups/group";
 import { GroupList } from "./groups/list";
@@ -27,6 +28,7 @@ const SECTIONS = [
   ["groups", "Groups", "M2 10h16M6 10l5-6h7M6 10l5 6h7"],
   ["actors", "Actors", "M8 3h4v4H8zM2 13h4v4H2zM14 13h4v4h-4zM10 7v3M4 13v-3h12v3"],
   ["programs", "Programs", "M6 3q-6 7 0 14M14 3q6 7 0 14M8 6l4 8M10 10l-2 4"],
+  ["backups", "Backups", "M2 4h16v4H2zM4 8v9h12V8M8 11h4"],
 ];
 
 function switchTheme(): void {
@@ -54,6 +56,8 @@ function View({ path: [section = "", name, tab], user }: { path: string[]; user:
       return <ActorsView isDurable={name === "durable"} />;
     case "programs":
       return name ? <ProgramView name={name} /> : <ProgramList />;
+    case "backups":
+      return <BackupView />;
     default:
       return <Empty text="This address has no view. Choose one in the menu." />;
   }
