@@ -59,7 +59,8 @@ scenarios! { tiering
         store_s3, store_gcs, store_folder, memory, restore_until, lost_answers, wrong_key_gcs,
         missing_bucket, no_create_if_absent, damaged_object, damaged_backup, diverged, reset,
         missing_folder, older_bucket, lost_manifests, missing_object, newest_manifests, local_copy,
-        abandoned_records, move_without_local_records, sql_without_bucket;
+        abandoned_records, move_without_local_records, sql_without_bucket, private_ca,
+        platform_options, archived_object;
     "needs namespaces and Node": store_azure, wrong_key_azure, renewed_key;
     "soak: needs namespaces, and writes 600 MB": flights_year;
 }

@@ -1,4 +1,4 @@
-//! Follows `tier_key_file`, because a session token lasts only some hours.
+//! Follows `tier_key_file` and `tier_ca_file`. A session token lasts only some hours.
 
 use crate::backups::Backups;
 use pyralog_behaviour::Vitals;
@@ -15,7 +15,7 @@ const READ_INTERVAL_MAX: Duration = Duration::from_secs(10);
 
 /// Where the settings of the bucket come from.
 pub trait BucketSource: Debug + Send + Sync {
-    /// The settings with the current content of the key file. This blocks.
+    /// The settings with the current content of their files. This blocks.
     fn read(&self) -> Result<Option<BucketSettings>, BucketSettingsError>;
 }
 
@@ -25,7 +25,8 @@ impl Backups {
         self: Arc<Self>,
         vitals: Vitals,
     ) -> Result<(), ActorProcessingErr> {
-        let source = self.options.key_source.as_ref().expect("the task runs only with a key file");
+        let source =
+            self.options.key_source.as_ref().expect("the task runs only with a file to read");
         let mut used = None;
         loop {
             sleep(READ_INTERVAL_MAX.min(self.options.backoff_max())).await;

@@ -143,7 +143,13 @@ impl Uploader {
         }
         let pause_max = self.backups.options.backoff_max();
         let is_awaited = self.settings.is_tiered() && !self.slot.state.borrow().knows_start;
-        backoff.next_pause(if is_awaited { pause_max.min(AWAITED_PAUSE_MAX) } else { pause_max })
+        let pause = backoff.next_pause(if is_awaited {
+            pause_max.min(AWAITED_PAUSE_MAX)
+        } else {
+            pause_max
+        });
+        // Uploads that have failed together must not all begin again together.
+        pause * (50 + self.backups.entropy.next_u64() % 51) as u32 / 100
     }
 
     async fn step(

@@ -24,6 +24,8 @@ const CONCURRENT_DELETES: usize = 16;
 const CAUSE_CHARACTERS_MAX: usize = 600;
 /// `object_store` has no type for a range after the end of an object, only these texts.
 const RANGE_ERRORS: [&str; 3] = ["InvalidRange", "Range Not Satisfiable", "Wanted range starting"];
+/// The codes of S3 and of Azure for a read of an archived object.
+const ARCHIVE_ERRORS: [&str; 3] = ["InvalidObjectState", "ObjectNotInActiveTier", "BlobArchived"];
 
 /// The bucket of a node. Names are relative to `tier_url`. Clones share everything.
 #[derive(Clone)]
@@ -330,6 +332,10 @@ impl Bucket {
         let cause: String =
             without_xml(&cause).unwrap_or(cause).chars().take(CAUSE_CHARACTERS_MAX).collect();
         let hint = match error {
+            _ if ARCHIVE_ERRORS.iter().any(|code| cause.contains(code)) => {
+                "; the object is in an archive class, so move it back and remove the lifecycle rule"
+            }
+            _ if cause.contains("UnknownIssuer") => "; name the store's authority in tier_ca_file",
             Error::PermissionDenied { .. } | Error::Unauthenticated { .. } => {
                 "; check the credentials and their permissions"
             }

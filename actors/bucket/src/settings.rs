@@ -5,13 +5,13 @@
 
 use crate::bucket::Bucket;
 use crate::key_file::{optional, required};
-use object_store::aws::AmazonS3Builder;
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
 use object_store::client::SpawnedReqwestConnector;
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
-use object_store::{BackoffConfig, ClientOptions, ObjectStore, RetryConfig};
+use object_store::{BackoffConfig, Certificate, ClientOptions, ObjectStore, RetryConfig};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,6 +39,8 @@ pub struct BucketSettings {
     pub endpoint: Option<String>,
     /// `tier_region`.
     pub region: Option<String>,
+    /// The content of `tier_ca_file`.
+    pub authorities: Option<String>,
     /// `None` is enough only for a folder.
     pub credentials: Option<BucketCredentials>,
 }
@@ -78,7 +80,7 @@ enum StoreBuilder {
 impl BucketSettings {
     /// Checks the settings. Sends and creates nothing.
     pub fn check(&self) -> Result<(), BucketSettingsError> {
-        self.builder().map(drop)
+        self.builder().and(self.certificates()).map(drop)
     }
 
     /// The client. Its sockets belong to the current runtime. Creates a missing folder, and sends nothing.
@@ -109,16 +111,12 @@ impl BucketSettings {
         &self,
         builder: StoreBuilder,
     ) -> Result<Arc<dyn ObjectStore>, Box<dyn std::error::Error>> {
-        let is_plain =
-            self.endpoint.as_ref().is_some_and(|endpoint| endpoint.starts_with("http://"));
-        // `Bucket` gives each request a deadline that depends on its size.
-        let client = ClientOptions::new().with_allow_http(is_plain).with_timeout_disabled();
         let connector = SpawnedReqwestConnector::new(Handle::current());
         macro_rules! cloud {
-            ($builder:ident) => {
+            ($builder:ident, $variables:literal) => {
                 Arc::new(
                     $builder
-                        .with_client_options(client)
+                        .with_client_options(self.client_options($variables)?)
                         .with_retry(RETRIES)
                         .with_http_connector(connector)
                         .build()?,
@@ -126,13 +124,24 @@ impl BucketSettings {
             };
         }
         Ok(match builder {
-            StoreBuilder::S3(s3) => cloud!(s3),
-            StoreBuilder::Gcs(gcs) => cloud!(gcs),
-            StoreBuilder::Azure(azure) => cloud!(azure),
+            StoreBuilder::S3(s3) => cloud!(s3, "aws_"),
+            StoreBuilder::Gcs(gcs) => cloud!(gcs, "google_"),
+            StoreBuilder::Azure(azure) => cloud!(azure, "azure_"),
             StoreBuilder::Folder(folder) => {
                 std::fs::create_dir_all(&folder)?;
                 Arc::new(LocalFileSystem::new_with_prefix(&folder)?.with_fsync(true))
             }
+        })
+    }
+
+    fn certificates(&self) -> Result<Vec<Certificate>, BucketSettingsError> {
+        let Some(text) = &self.authorities else { return Ok(Vec::new()) };
+        let all = Certificate::from_pem_bundle(text.as_bytes()).ok();
+        all.filter(|all| !all.is_empty()).ok_or_else(|| {
+            BucketSettingsError::new(
+                "tier_ca_file has no readable certificate",
+                "use the PEM format, which begins with -----BEGIN CERTIFICATE-----",
+            )
         })
     }
 
@@ -233,6 +242,25 @@ impl BucketSettings {
 
 #[allow(clippy::disallowed_methods, reason = "only `Platform` reads the environment")]
 impl BucketSettings {
+    /// These options replace those that a builder has taken from the variables with this prefix.
+    fn client_options(&self, prefix: &str) -> Result<ClientOptions, BucketSettingsError> {
+        let mut client = ClientOptions::new();
+        if self.credentials == Some(BucketCredentials::Platform) {
+            for (name, value) in std::env::vars_os() {
+                let name = name.to_string_lossy().to_ascii_lowercase();
+                if let Some(Ok(key)) = name.strip_prefix(prefix).map(str::parse) {
+                    client = client.with_config(key, value.to_string_lossy());
+                }
+            }
+        }
+        if self.endpoint().is_some_and(|endpoint| endpoint.starts_with("http://")) {
+            client = client.with_allow_http(true);
+        }
+        // `Bucket` gives each request a deadline that depends on its size.
+        client = client.with_timeout_disabled();
+        Ok(self.certificates()?.into_iter().fold(client, ClientOptions::with_root_certificate))
+    }
+
     fn s3(
         &self,
         name: &str,
@@ -250,7 +278,15 @@ impl BucketSettings {
             }
         };
         let s3 = self.region.iter().fold(s3, AmazonS3Builder::with_region);
-        let s3 = self.endpoint().into_iter().fold(s3, AmazonS3Builder::with_endpoint);
+        let mut s3 = self.endpoint().into_iter().fold(s3, AmazonS3Builder::with_endpoint);
+        // Amazon demands a checksum in a bucket with Object Lock. Some other stores refuse its header.
+        let endpoints = [AmazonS3ConfigKey::S3Endpoint, AmazonS3ConfigKey::Endpoint];
+        let endpoint = endpoints.iter().find_map(|key| s3.get_config_value(key));
+        if endpoint.is_none_or(|url| url.contains(".amazonaws.com"))
+            && s3.get_config_value(&AmazonS3ConfigKey::Checksum).is_none()
+        {
+            s3 = s3.with_checksum_algorithm(Checksum::SHA256);
+        }
         // Some stores lack the request that deletes many objects.
         Ok(StoreBuilder::S3(s3.with_bucket_name(name).with_disable_bulk_delete(true).into()))
     }
@@ -320,10 +356,15 @@ fn is_name(text: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use object_store::aws::AmazonS3ConfigKey;
 
     fn settings(url: &str, credentials: Option<BucketCredentials>) -> BucketSettings {
-        BucketSettings { url: url.to_owned(), endpoint: None, region: None, credentials }
+        BucketSettings {
+            url: url.to_owned(),
+            endpoint: None,
+            region: None,
+            authorities: None,
+            credentials,
+        }
     }
 
     #[test]
@@ -343,6 +384,30 @@ mod tests {
         assert_eq!(s3.get_config_value(&AmazonS3ConfigKey::Region).unwrap(), "north");
         assert_eq!(s3.get_config_value(&AmazonS3ConfigKey::Bucket).unwrap(), "b");
         assert_eq!(prefix.as_ref(), "p/q");
+    }
+
+    #[test]
+    fn only_amazon_gets_checksums() {
+        let key = BucketCredentials::Key("aws_access_key_id = a\naws_secret_access_key = b".into());
+        for (endpoint, has_checksum) in [
+            (None, true),
+            (Some("https://s3.eu-north-1.amazonaws.com"), true),
+            (Some("https://store.example"), false),
+        ] {
+            let mut settings = settings("s3://b", Some(key.clone()));
+            settings.endpoint = endpoint.map(str::to_owned);
+            let Ok((StoreBuilder::S3(s3), _)) = settings.builder() else { panic!("not S3") };
+            assert_eq!(s3.get_config_value(&AmazonS3ConfigKey::Checksum).is_some(), has_checksum);
+        }
+    }
+
+    #[test]
+    fn a_file_without_a_certificate_is_refused() {
+        for text in ["", "a key", "-----BEGIN CERTIFICATE-----\nAAAA"] {
+            let mut settings = settings("s3://b", Some(BucketCredentials::Platform));
+            settings.authorities = Some(text.to_owned());
+            assert!(settings.check().unwrap_err().message.contains("tier_ca_file"));
+        }
     }
 
     #[test]

@@ -148,6 +148,10 @@ fn upload(api: &ApiFlags, log: Option<&str>) -> Result<(), Failure> {
         client.post("/v1/backup/upload", &()).await
     };
     let status = block_on(wait_for(ask, remaining))?;
+    // Another log may still be damaged, so the cut of one log cannot wait for a point.
+    if log.is_some() && points::remaining(&status, waited.get()).is_some() {
+        print_note("no restore point has the new backup yet; `pyralog backup now` waits for one");
+    }
     api.print(&status, || {
         format!("{} has all records that were committed", or_dash(status.url.as_ref()))
     })

@@ -20,7 +20,7 @@ pub struct RestorePoint {
     pub logs: Vec<LogEntry>,
     /// The logs that are left out because they were being restored.
     pub restoring: Vec<LogNumber>,
-    /// Each partition of those `logs` that are backed up.
+    /// The partitions of the logs that are backed up.
     pub partitions: BTreeMap<PartitionId, PointPartition>,
 }
 

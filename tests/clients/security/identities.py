@@ -11,13 +11,13 @@ from cryptography.hazmat.primitives.asymmetric import ec, padding, rsa, utils
 
 
 def certificate(
-    file: str, name: str, authority: str | None = None, days: int = 30
+    file: str, name: str, authority: str | None = None, days: int = 30, host: str = "10.0.0.1"
 ) -> tuple[str, str]:
     """Returns the files of a certificate and its key. Without an authority, it is one."""
     command = f"openssl req -x509 -newkey rsa:2048 -nodes -days {days} -subj /CN={name} -out {file}.pem -keyout {file}.key"
     if authority:
         command += f" -CA {authority}.pem -CAkey {authority}.key -addext basicConstraints=CA:false"
-        command += " -addext subjectAltName=IP:10.0.0.1"
+        command += f" -addext subjectAltName=IP:{host}"
     subprocess.run(command.split(), check=True, capture_output=True)
     return f"{file}.pem", f"{file}.key"
 

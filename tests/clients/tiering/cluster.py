@@ -31,7 +31,7 @@ def error_of(documents: list[Any]) -> dict[str, str]:
 
 
 class Cluster:
-    """`settings` are keys of `[pyramid]`. They are the whole environment of the Pyramids."""
+    """`settings` are keys of `[pyramid]`. The Pyramids get only these and `variables`."""
 
     def __init__(self, site: Site, store: Store | None, pyramids: int = 1, **settings: str) -> None:
         self.binary, self.store = site.binary, store
@@ -41,6 +41,7 @@ class Cluster:
         self.obelisk.environment = {}
         self.obelisk.start()
         self.pyramids: dict[str, Node] = {}
+        self.variables: dict[str, str] = {}
         self.away: set[str] = set()
         self.add_pyramids(pyramids)
         self.run("cluster", "set", "auto_balance=off")
@@ -62,6 +63,7 @@ class Cluster:
             settings = {**(self.store.settings(name) if self.store else {}), **self.settings}
             node = self.pyramids[name]
             node.environment = {f"PYRALOG_PYRAMID_{key.upper()}": settings[key] for key in settings}
+            node.environment.update(self.variables)
             node.spawn()
         for name in names:
             wait_until(self.pyramids[name].is_ready, f"the start of {name}")

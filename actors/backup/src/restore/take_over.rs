@@ -14,7 +14,7 @@ const ABSENCE_MAX: Duration = Duration::from_secs(30);
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Backups {
-    /// The Pyramid with the lowest number among those that are up decides.
+    /// The maintainer of the bucket decides.
     pub(crate) async fn run_take_overs(self: Arc<Self>) -> Result<(), ActorProcessingErr> {
         let (view, mut down_since) = (self.shen.view(), BTreeMap::<NodeNumber, Instant>::new());
         let mut directories = view.watch_directory();
@@ -31,7 +31,7 @@ impl Backups {
             down_since.retain(|node, _| down.contains(node));
             for from in down {
                 let since = down_since.entry(from).or_insert_with(Instant::now);
-                if since.elapsed() < ABSENCE_MAX || up.first() != Some(&view.node()) {
+                if since.elapsed() < ABSENCE_MAX || self.maintainer() != view.node() {
                     continue;
                 }
                 let to = up.iter().copied().filter(|node| !directory.is_drained(*node)).collect();

@@ -206,6 +206,7 @@ pub static KEYS: &[ConfigKey] = &[
     pyramid("tier_url", ValueKind::Text, "", "Bucket for backups and tiered logs: `s3://BUCKET/PREFIX`, `gs://…`, `az://…` or a folder. Give all Pyramids the same one."),
     pyramid("tier_endpoint", ValueKind::Text, "", "URL of the server of the bucket. Not set: that of the cloud."),
     pyramid("tier_region", ValueKind::Text, "", "Region of an S3 bucket. Not set: us-east-1."),
+    pyramid("tier_ca_file", ValueKind::Path, "", "PEM file with the authorities of the store's certificate, besides those of the machine."),
     pyramid("tier_key_file", ValueKind::Path, "", "File with the key for the bucket. A changed key is used within 10 s."),
     pyramid("tier_credentials", ValueKind::Text, "", "With `platform`, the node takes its credentials for the bucket from the cloud's environment variables or metadata service."),
     pyramid("tier_interval", ValueKind::Duration, "5m", "Longest time for which a record waits for its upload."),

@@ -11,6 +11,7 @@ from ..servers.folder import Folder
 from ..servers.gcs import Gcs
 from ..servers.s3 import S3
 from . import (
+    connections,
     failovers,
     flights,
     lost_files,
@@ -45,6 +46,9 @@ SCENARIOS: dict[str, Callable[[Site], None]] = {
     "wrong-key-gcs": outages.wrong_gcs_key,
     "wrong-key-azure": outages.wrong_azure_key,
     "renewed-key": outages.renewed_key,
+    "archived-object": outages.archived_object,
+    "private-ca": connections.private_authority,
+    "platform-options": connections.platform_options,
     "missing-bucket": outages.missing_bucket,
     "no-create-if-absent": outages.no_create_if_absent,
     "damaged-object": repairs.damaged_object,

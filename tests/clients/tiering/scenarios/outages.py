@@ -17,7 +17,7 @@ from ..servers.gcs import Gcs
 from ..servers.proxy import Fault, Proxy, answer_lost, down, healthy
 from ..servers.s3 import S3
 from ..servers.service_account import ServiceAccount
-from ..servers.store import PREFIX, Store, write_key
+from ..servers.store import BUCKET, PREFIX, Store, write_key
 
 
 def cold_log(cluster: Cluster) -> KnownLog:
@@ -147,6 +147,20 @@ def renewed_key(site: Site) -> None:
     cluster.wait_for_error("tier-unavailable", "credentials")
     file.write_text(azure.key_text(azure.KEY))
     check_recovery(log)
+
+
+def archived_object(site: Site) -> None:
+    cluster = Cluster(site, store := S3(site.folder))
+    log = cold_log(cluster)
+    for name in cluster.objects(log.prefix + "objects/"):
+        place = {"Bucket": BUCKET, "Key": name}
+        store.client.copy_object(**place, CopySource=place, StorageClass="GLACIER")
+    cluster.restart()
+    eventually(
+        lambda: error_of(cluster.request_once("GET", f"{log.path}/records?from=0&limit=1")),
+        lambda error: "archive class" in error["message"],
+        "the cause",
+    )
 
 
 def check_tiering_is_refused(cluster: Cluster, code: str, cause: str) -> KnownLog:

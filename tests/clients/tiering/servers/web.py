@@ -6,6 +6,7 @@ from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from ssl import SSLContext, SSLError
 from urllib.parse import parse_qsl, unquote, urlsplit
 
 from nodes import TIMEOUT_S
@@ -34,7 +35,7 @@ class Server(ThreadingHTTPServer):
     request_queue_size = 256
 
 
-def serve(respond: Callable[[Request], Response | None]) -> str:
+def serve(respond: Callable[[Request], Response | None], tls: SSLContext | None = None) -> str:
     """Returns the address of a new server. A response of None closes the connection."""
 
     class Connection(BaseHTTPRequestHandler):
@@ -42,7 +43,7 @@ def serve(respond: Callable[[Request], Response | None]) -> str:
         disable_nagle_algorithm = True
 
         def handle(self) -> None:
-            with suppress(ConnectionError):
+            with suppress(ConnectionError, SSLError):
                 super().handle()
 
         def exchange(self) -> None:
@@ -64,6 +65,8 @@ def serve(respond: Callable[[Request], Response | None]) -> str:
         do_GET = do_HEAD = do_PUT = do_DELETE = exchange
 
     server = Server((HOST, 0), Connection)
+    if tls:
+        server.socket = tls.wrap_socket(server.socket, True, do_handshake_on_connect=False)
     threading.Thread(target=server.serve_forever, daemon=True).start()
     return f"{HOST}:{server.server_port}"
 

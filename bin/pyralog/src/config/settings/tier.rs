@@ -23,6 +23,7 @@ pub struct TierSettings {
     endpoint: Option<String>,
     region: Option<String>,
     key_file: Option<PathBuf>,
+    ca_file: Option<PathBuf>,
     credentials: Option<String>,
     interval: Duration,
     delete_delay: Duration,
@@ -36,6 +37,7 @@ impl TierSettings {
             endpoint: keys.text("tier_endpoint"),
             region: keys.text("tier_region"),
             key_file: keys.path("tier_key_file"),
+            ca_file: keys.path("tier_ca_file"),
             credentials: keys.text("tier_credentials"),
             interval: keys.duration("tier_interval"),
             delete_delay: keys.duration("tier_delete_delay"),
@@ -74,7 +76,8 @@ impl TierSettings {
     pub fn open(&self) -> Result<Option<TierOptions>, ConfigError> {
         let Some(bucket) = self.read()? else { return Ok(None) };
         Ok(Some(TierOptions {
-            key_source: self.key_file.is_some().then(|| Arc::new(self.clone()) as _),
+            key_source: (self.key_file.is_some() || self.ca_file.is_some())
+                .then(|| Arc::new(self.clone()) as _),
             ..TierOptions::new(bucket.open()?, self.interval, self.delete_delay, self.memory_bytes)
         }))
     }
@@ -85,6 +88,12 @@ impl BucketSource for TierSettings {
         let Some(url) = self.url.clone() else { return Ok(None) };
         let refuse =
             |message: &str, help| BucketSettingsError { message: message.to_owned(), help };
+        let read = |key: &str, path: &PathBuf| {
+            read_text(path).map_err(|error| {
+                let message = format!("cannot read {key} {}: {error}", path.display());
+                refuse(&message, "check the path and its permissions")
+            })
+        };
         let credentials = match (&self.key_file, self.credentials.as_deref()) {
             (None, None) => None,
             (None, Some("platform")) => Some(BucketCredentials::Platform),
@@ -100,19 +109,13 @@ impl BucketSource for TierSettings {
                     "remove one of them",
                 ));
             }
-            (Some(path), None) => {
-                Some(BucketCredentials::Key(read_text(path).map_err(|error| {
-                    refuse(
-                        &format!("cannot read tier_key_file {}: {error}", path.display()),
-                        "check the path and its permissions",
-                    )
-                })?))
-            }
+            (Some(path), None) => Some(BucketCredentials::Key(read("tier_key_file", path)?)),
         };
         Ok(Some(BucketSettings {
             url,
             endpoint: self.endpoint.clone(),
             region: self.region.clone(),
+            authorities: self.ca_file.as_ref().map(|it| read("tier_ca_file", it)).transpose()?,
             credentials,
         }))
     }

@@ -1,0 +1,40 @@
+"""Stores that need more than a key: a private authority, or options from the environment."""
+
+import shutil
+import ssl
+
+from ports import HOST
+from scenario.site import Site
+from security.identities import certificate
+
+from ..cluster import Cluster
+from ..servers import s3
+from ..servers.gcs import Gcs
+from ..servers.web import serve
+from .outages import check_recovery, cold_log
+
+
+def private_authority(site: Site) -> None:
+    store, authority = Gcs(site.folder), str(site.folder / "authority")
+    right, _ = certificate(authority, "authority")
+    trusted, _ = certificate(str(site.folder / "other"), "other")
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(*certificate(str(site.folder / "store"), "store", authority, host=HOST))
+    endpoint = f"https://{serve(store.respond, tls)}"
+    cluster = Cluster(site, store, tier_endpoint=endpoint, tier_ca_file=trusted)
+    cluster.wait_for_error("tier-unavailable", "tier_ca_file")
+    shutil.copy(right, trusted)
+    check_recovery(cold_log(cluster))
+
+
+def platform_options(site: Site) -> None:
+    store = s3.S3(site.folder)
+    cluster = Cluster(site, None)
+    cluster.variables = {
+        **{name.upper(): value for name, value in s3.KEY.items()},
+        "AWS_ENDPOINT": store.endpoint,
+        "AWS_ALLOW_HTTP": "true",
+    }
+    url = store.settings("")["tier_url"]
+    cluster.restart(tier_url=url, tier_credentials="platform", tier_interval="200ms")
+    cold_log(cluster).check()
