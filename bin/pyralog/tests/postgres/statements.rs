@@ -33,19 +33,24 @@ fn no_corner_case_differs_silently() {
 fn a_long_chain_of_expressions_hides_no_difference() {
     let first = "SELECT row_number() OVER () + 1 AS n FROM sales".to_owned();
     let doubled = (0..10).fold(first, |rows, _| format!("SELECT n + n AS n FROM ({rows}) t"));
-    let (times, rows) = ("n AT TIME ZONE 'Europe/Oslo', ".repeat(200), ", (NULL)".repeat(5_100));
-    let lines = [
-        format!("SELECT n / 7 FROM ({doubled}) t;"),
-        format!(
-            "SELECT least({times}NULL) FROM (VALUES (TIMESTAMP '2024-01-31'){rows}) t (n); -- refused"
-        ),
-        format!(
-            "SELECT least({}sum(n::bigint) / 2) FROM (VALUES (3){rows}) t (n); -- warns",
-            "max(n) + 1, ".repeat(200)
-        ),
-        format!("SELECT (sum(id){}) / 7 FROM sales; -- warns", " + 1".repeat(150)),
-    ];
-    check(&lines.join("\n"));
+    let sum = format!("sum(id){}", " + 1".repeat(150));
+    check(&format!("SELECT n / 7 FROM ({doubled}) t;\nSELECT ({sum}) / 7 FROM sales; -- warns"));
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn a_search_for_origins_reports_its_limit() {
+    let mut judge = Judge::start();
+    let mut run = |operand: &str, cell: &str| {
+        let (operands, rows) = ([operand; 200].join(", "), format!(", ({cell})").repeat(5_100));
+        let sql = format!("SELECT least({operands}) FROM (VALUES ({cell}){rows}) t (n)");
+        let result = judge.ours.run(&sql);
+        (result.error.unwrap_or_default(), result.warnings.concat())
+    };
+    let (error, _) = run("max(n)::timestamp AT TIME ZONE 'Europe/Oslo'", "'2024-01-31'");
+    assert!(error.contains("depend on too many expressions"), "{error}");
+    let (error, warnings) = run("max(n) + 1", "3");
+    assert!(error.is_empty() && warnings.contains("too large to check"), "{error} {warnings}");
 }
 
 /// Returns the number of statements with the same result, and that of all.
