@@ -162,8 +162,14 @@ fn a_node_that_restarts_on_a_full_disk_becomes_ready() {
     let mut client = ReplicatedLogClient::create(&cluster, &[]).unwrap();
     client.append(&BULK, EVENTUALLY).unwrap();
     let full = (client.node() + 1) % PYRAMIDS;
-    fill(&volumes[full]);
     cluster.kill(full).unwrap();
+    fill(&volumes[full]);
     client.append(&BULK, EVENTUALLY).unwrap();
+    cluster.restart(full).unwrap_or_else(|error| panic!("{error}\n{}", cluster.tails()));
+
+    // Another program takes the space of the reserve, which that start has removed.
+    cluster.kill(full).unwrap();
+    assert!(!volumes[full].path().join("data/reserve").exists());
+    volumes[full].fill().unwrap();
     cluster.restart(full).unwrap_or_else(|error| panic!("{error}\n{}", cluster.tails()));
 }

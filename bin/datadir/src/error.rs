@@ -64,13 +64,22 @@ pub enum DataDirectoryError {
     )]
     Denied { operation: &'static str, path: PathBuf },
     /// Another I/O error.
-    #[error("cannot {operation} {}: {source}", path.display())]
+    #[error("cannot {operation} {}: {source}{}", path.display(), remedy(source))]
     Io {
         operation: &'static str,
         path: PathBuf,
         /// Error of the operating system.
         source: io::Error,
     },
+}
+
+fn remedy(error: &io::Error) -> &'static str {
+    match error.kind() {
+        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => {
+            "; free a few megabytes outside the data directory, or enlarge the disk"
+        }
+        _ => "",
+    }
 }
 
 impl DataDirectoryError {

@@ -12,6 +12,9 @@
 //!   records accepted ◀──────────────────────────────────────────────  records: "disk full"
 //!                     twice the length of the reserve is free
 //! ```
+//!
+//! Another program may take the space of the removed reserve. So a second, smaller file is kept for the
+//! next start.
 
 use crate::disk::is_disk_full;
 use crate::{Disk, DiskEntry, DiskFile, FileMapping, WallMillis};
@@ -26,6 +29,9 @@ const RESERVE_BYTES: u64 = 16 << 20;
 /// The name of the reserve file in the data directory.
 const RESERVE_NAME: &str = "reserve";
 
+const START_RESERVE_BYTES: u64 = 4 << 20;
+const START_RESERVE_NAME: &str = "start-reserve";
+
 /// Wraps another disk and reserves space for everything except records.
 #[derive(Debug)]
 pub struct ReserveDisk {
@@ -37,7 +43,6 @@ pub struct ReserveDisk {
 struct Reserve {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
-    bytes: u64,
     /// Directories that contain records.
     record_dirs: Vec<PathBuf>,
     exists: AtomicBool,
@@ -52,12 +57,22 @@ impl ReserveDisk {
         let reserve = Arc::new(Reserve {
             disk: Arc::clone(&disk),
             dir: data_dir.to_owned(),
-            bytes: RESERVE_BYTES,
             record_dirs,
             exists: AtomicBool::new(false),
             changing: Mutex::new(()),
         });
         ReserveDisk { disk, reserve }
+    }
+
+    /// Frees the space that was kept for a start, if the start needs it.
+    pub fn make_room_for_start(&self) {
+        let dir = &self.reserve.dir;
+        if !self.disk.exists(&dir.join(RESERVE_NAME)).unwrap_or(false)
+            && self.disk.free_bytes(dir).is_ok_and(|free| free < START_RESERVE_BYTES)
+        {
+            // An earlier start may have used it.
+            let _ = self.disk.remove_file(&dir.join(START_RESERVE_NAME));
+        }
     }
 
     fn wrap(&self, path: &Path, file: Arc<dyn DiskFile>) -> Arc<dyn DiskFile> {
@@ -93,29 +108,31 @@ impl Reserve {
         }
         let _changing = self.changing.lock().unwrap_or_else(PoisonError::into_inner);
         if !self.exists.load(Ordering::Acquire) {
-            match self.create_file() {
+            match self.create_file(RESERVE_NAME, RESERVE_BYTES) {
                 Err(error) if is_disk_full(&error) => return Err(error),
                 // If the file cannot be created for another reason, records are accepted
                 // without it.
                 _ => self.exists.store(true, Ordering::Release),
             }
+            // Records do not wait for it.
+            let _ = self.create_file(START_RESERVE_NAME, START_RESERVE_BYTES);
         }
         Ok(())
     }
 
-    fn create_file(&self) -> io::Result<()> {
-        let path = self.dir.join(RESERVE_NAME);
+    fn create_file(&self, name: &str, bytes: u64) -> io::Result<()> {
+        let path = self.dir.join(name);
         if self.disk.exists(&path)? {
-            if self.disk.open(&path)?.len()? == self.bytes {
+            if self.disk.open(&path)?.len()? == bytes {
                 return Ok(());
             }
             // The process was killed while it created the file.
             self.disk.remove_file(&path)?;
         }
-        if self.disk.free_bytes(&self.dir)? < 2 * self.bytes {
+        if self.disk.free_bytes(&self.dir)? < 2 * bytes {
             return Err(io::ErrorKind::StorageFull.into());
         }
-        let made = self.disk.create(&path)?.allocate(self.bytes);
+        let made = self.disk.create(&path)?.allocate(bytes);
         if made.is_err() {
             let _ = self.disk.remove_file(&path);
         }
@@ -283,6 +300,22 @@ mod tests {
         disk.set_capacity(disk.used_bytes() + 2 * RESERVE_BYTES);
         records.write_all_at(&[1; 4096], 8192).unwrap();
         assert!(disk.exists(Path::new("/data/reserve")).unwrap(), "the reserve is created again");
+    }
+
+    #[test]
+    fn a_start_has_room_after_another_program_took_the_reserve() {
+        let (disk, reserve) = disks();
+        let records = reserve.create(Path::new("/data/logs/segment")).unwrap();
+        let own = reserve.create(Path::new("/data/meta")).unwrap();
+        records.write_all_at(&[1; 4096], 4096).unwrap();
+        disk.set_capacity(disk.used_bytes());
+        reserve.make_room_for_start();
+        own.write_all_at(&[1; 4096], 0).unwrap();
+
+        disk.set_capacity(disk.used_bytes());
+        assert!(is_full(own.write_all_at(&[1; 8192], 0)));
+        reserve.make_room_for_start();
+        own.write_all_at(&[1; 8192], 0).unwrap();
     }
 
     #[test]

@@ -8,7 +8,7 @@ use std::path::Path;
 
 /// Known names per folder. The audit of the log checks `pyramid/wal`, `logs` and `damaged`.
 const KNOWN_FILES: [(&str, &[&str]); 3] = [
-    ("", &["LOCK", "node.toml", "agreed", "obelisk", "pyramid", "reserve"]),
+    ("", &["LOCK", "node.toml", "agreed", "obelisk", "pyramid", "reserve", "start-reserve"]),
     // Versions before the first release wrote `obelisk/directory.redb`. The module `directories`
     // reports it if the Obelisk cannot start with it.
     ("obelisk", &["groups.redb", "directory.redb", "arena", "lane"]),

@@ -58,8 +58,9 @@ impl NodeLaunch<'_> {
         })?;
         let credentials = NodeCredentials::read(settings, &RealClock::new(), &RealEntropy)?;
         let records = record_dirs(&settings.data_dir.join("pyramid"));
-        let disk: Arc<dyn Disk> =
-            Arc::new(ReserveDisk::new(Arc::new(RealDisk), &settings.data_dir, records));
+        let disk = ReserveDisk::new(Arc::new(RealDisk), &settings.data_dir, records);
+        disk.make_room_for_start();
+        let disk: Arc<dyn Disk> = Arc::new(disk);
         let mut data = open_data_directory(settings, Arc::clone(&disk))?;
         let earlier_tokens = data.node().start_tokens.clone();
         let token = data.add_start_token(StartToken(RealEntropy.next_u128()))?;
