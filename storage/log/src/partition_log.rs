@@ -110,6 +110,8 @@ pub struct LogReadResult {
     pub batches: Vec<Bytes>,
     /// For each batch, the Scarab id of its first record. 0 without one.
     pub scarab_bases: Vec<u64>,
+    /// The indexes of the batches that the read has emptied: markers and aborted batches. They ascend.
+    pub emptied: Vec<usize>,
     /// Total length of the batches.
     pub bytes: usize,
     /// The first offset that is kept.

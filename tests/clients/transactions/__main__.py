@@ -19,6 +19,7 @@ SCENARIOS: Scenarios = {
     "outputs": programs.outputs_are_not_doubled,
     "compacted": storage.compaction_keeps_committed_values,
     "tiered": storage.cold_records_keep_their_outcomes,
+    "local-aborts": storage.local_aborts_cost_no_requests,
     "restored": storage.a_restore_keeps_outcomes,
     "restored-cluster": storage.a_restored_cluster_aborts_open_transactions,
     "restored-shop": restore_points.each_order_has_its_outputs,

@@ -8,6 +8,7 @@ from scenario.site import Site
 from tiering.cluster import Cluster
 from tiering.log import BACKED_UP, TIERED, Log
 from tiering.servers.folder import Folder
+from tiering.servers.proxy import Proxy
 
 from .clients import settings
 from .known_log import KnownLog, Outcome, Writer, interleave
@@ -145,3 +146,21 @@ def a_restored_cluster_aborts_open_transactions(site: Site) -> None:
     log.records.pop()
     Writer(log, "worker").write("next").commit()
     log.check()
+
+
+def local_aborts_cost_no_requests(site: Site) -> None:
+    """A read gives the key index an aborted batch without records, like one that is cold."""
+    proxy, aborts = Proxy(site.folder), 20
+    cluster = Cluster(site, proxy, tier_interval="1h")
+    log = KnownLog(cluster, "events").create(TIERED)
+    writer = Writer(log, "writer")
+    writer.write("key").commit()
+    cluster.run("backup", "now")
+    before = proxy.count("LIST", log.prefix)
+    for _ in range(aborts):
+        writer.write("key").abort()
+        writer.write("key").commit()
+        log.wait_for_markers()
+        equal(log.value("key"), log.records[-1].value)
+    listings = proxy.count("LIST", log.prefix) - before
+    assert listings < aborts / 2, listings

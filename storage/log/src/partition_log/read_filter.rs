@@ -116,12 +116,13 @@ impl PartitionLog {
     }
 
     fn filter(&self, read: &mut LogReadResult) -> Result<(), LogError> {
-        for batch in &mut read.batches {
+        for (index, batch) in read.batches.iter_mut().enumerate() {
             // The read has verified the batch.
             if let Ok(header) = BatchHeader::parse(batch)
                 && self.is_hidden(&header)?
             {
                 *batch = without_records(batch);
+                read.emptied.push(index);
             }
         }
         let stored_bytes =

@@ -18,6 +18,8 @@ pub(super) struct StoredRecords {
     batch: Bytes,
     /// The Scarab id of the first record; 0 if the batch has no ids.
     scarab_base: u64,
+    /// The read has left out the records of the batch.
+    is_emptied: bool,
 }
 
 impl StoredRecords {
@@ -37,9 +39,10 @@ impl StoredRecords {
     fn parse(read: LogReadResult) -> Vec<StoredRecords> {
         let batches = read.batches.into_iter().zip(read.scarab_bases);
         // Every stored batch was parsed when it was appended.
-        let parsed = batches.filter_map(|(batch, scarab_base)| {
+        let parsed = batches.enumerate().filter_map(|(index, (batch, scarab_base))| {
             let header = BatchHeader::parse(&batch).ok()?;
-            Some(StoredRecords { header, batch, scarab_base })
+            let is_emptied = read.emptied.binary_search(&index).is_ok();
+            Some(StoredRecords { header, batch, scarab_base, is_emptied })
         });
         parsed.collect()
     }
@@ -48,9 +51,9 @@ impl StoredRecords {
         self.header.base_offset as u64
     }
 
-    /// True if the batch only covers offsets that had records.
+    /// True if the stored batch only covers offsets that had records.
     pub(super) fn replaces_records(&self) -> bool {
-        self.header.records() == 0 && !self.header.is_control()
+        self.header.records() == 0 && !self.header.is_control() && !self.is_emptied
     }
 
     /// The offset after the batch.
