@@ -57,7 +57,8 @@ scenarios! { tiering
     "needs namespaces": flights_january, restore_without_node, kill_before_steps, kill_after_steps,
         paused_leader, deleted_key, restore_cluster, bucket_hanging, bucket_down, bucket_throttled,
         store_s3, store_gcs, store_folder, memory, restore_until, lost_answers, wrong_key_gcs,
-        missing_bucket, no_create_if_absent, damaged_object, damaged_backup, diverged, reset,
+        missing_bucket, no_create_if_absent, damaged_object, damaged_copy, damaged_backup,
+        diverged, reset,
         missing_folder, older_bucket, lost_manifests, missing_object, newest_manifests, local_copy,
         abandoned_records, move_without_local_records, sql_without_bucket, private_ca,
         platform_options, archived_object;
@@ -68,7 +69,7 @@ scenarios! { tiering
 scenarios! { transactions
     "needs namespaces": checker, bank, bank_without_obelisk, pipeline, readers, waiting_readers,
         trigger, outputs, compacted, tiered, restored, restored_cluster, restored_shop,
-        restored_until, full_disk;
+        restored_until, full_disk, local_aborts;
 }
 
 mod clients {

@@ -335,7 +335,9 @@ impl Bucket {
             _ if ARCHIVE_ERRORS.iter().any(|code| cause.contains(code)) => {
                 "; the object is in an archive class, so move it back and remove the lifecycle rule"
             }
-            _ if cause.contains("UnknownIssuer") => "; name the store's authority in tier_ca_file",
+            _ if cause.contains("UnknownIssuer") => {
+                "; name the store's CA certificate in tier_ca_file"
+            }
             Error::PermissionDenied { .. } | Error::Unauthenticated { .. } => {
                 "; check the credentials and their permissions"
             }

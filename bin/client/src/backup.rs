@@ -1,7 +1,7 @@
 //! `pyralog backup` and `pyralog log cut-backup`.
 
 pub(crate) mod points;
-mod verify;
+pub(crate) mod verify;
 pub(crate) mod waiting;
 
 use crate::client::{Resource, block_on};

@@ -1,6 +1,7 @@
-//! `pyralog restore` and `pyralog log restore`: begin a restore, and wait until its logs have all copies.
+//! `pyralog restore` and `pyralog log restore`: begin a restore, wait until its logs have all copies, and check it.
 
 use crate::backup::points::describe_choice;
+use crate::backup::verify::check_restored;
 use crate::backup::waiting::{Remaining, error_of, wait_for};
 use crate::client::{Resource, block_on};
 use crate::flags::{ApiFlags, parse_unix_ms};
@@ -27,6 +28,9 @@ pub struct RestoreLogArguments {
     /// Id of the cluster that had the log [default: this cluster]
     #[arg(long, value_name = "CLUSTER_ID")]
     pub from: Option<String>,
+    /// Do not download the objects of tiered logs to check them
+    #[arg(long)]
+    pub no_verify: bool,
     #[command(flatten)]
     pub api: ApiFlags,
 }
@@ -42,28 +46,33 @@ pub struct RestoreClusterArguments {
     /// Take all uploaded records, although the partitions then end at different moments
     #[arg(long, conflicts_with = "until")]
     pub newest: bool,
+    /// Do not download the objects of tiered logs to check them
+    #[arg(long)]
+    pub no_verify: bool,
     #[command(flatten)]
     pub api: ApiFlags,
 }
 
 pub fn log(arguments: RestoreLogArguments) -> Result<(), Failure> {
-    let RestoreLogArguments { name, new_name, until, deleted, from, api } = arguments;
+    let RestoreLogArguments { name, new_name, until, deleted, from, no_verify, api } = arguments;
     let request = RestoreLogRequest { new_name, from, until_ms: until, deleted };
     let path = format!("{}/restore", Resource::Log.path(&name));
     block_on(api.client()?.post::<BackupResponse>(&path, &request))?;
-    wait_until_restored(&api, Some(request.new_name.as_ref().unwrap_or(&name)))
+    let status = wait_until_restored(&api, Some(request.new_name.as_ref().unwrap_or(&name)))?;
+    if no_verify { Ok(()) } else { check_restored(&api.client()?, &status.partitions) }
 }
 
 pub fn cluster(
-    RestoreClusterArguments { from, until, newest, api }: RestoreClusterArguments,
+    RestoreClusterArguments { from, until, newest, no_verify, api }: RestoreClusterArguments,
 ) -> Result<(), Failure> {
     let request = RestoreClusterRequest { from, until_ms: until, newest };
     print_note(&describe_choice(&block_on(api.client()?.post("/v1/backup/restore", &request))?));
-    wait_until_restored(&api, None)
+    let status = wait_until_restored(&api, None)?;
+    if no_verify { Ok(()) } else { check_restored(&api.client()?, &status.partitions) }
 }
 
 /// `log` is `None` for a cluster.
-fn wait_until_restored(api: &ApiFlags, log: Option<&str>) -> Result<(), Failure> {
+fn wait_until_restored(api: &ApiFlags, log: Option<&str>) -> Result<BackupResponse, Failure> {
     let client = api.client()?;
     let ask = async || {
         let mut status: BackupResponse = client.get("/v1/backup").await?;
@@ -86,7 +95,8 @@ fn wait_until_restored(api: &ApiFlags, log: Option<&str>) -> Result<(), Failure>
             table(&["log", "partition", "end"], &[1, 2], shown.map(row)),
             log.unwrap_or("the cluster")
         )
-    })
+    })?;
+    Ok(status)
 }
 
 fn remaining(status: &BackupResponse) -> Option<Remaining> {

@@ -1,17 +1,23 @@
-//! `pyralog backup verify`: lets a node check the objects of each partition.
+//! Lets a node check the objects of each partition, for `pyralog backup verify` and after a restore.
 
+use super::waiting::repeat;
 use crate::client::{ApiClient, Resource, block_on};
 use crate::flags::ApiFlags;
 use pyralog_api::{
-    BackupResponse, LogDescription, LogList, LogSummary, VerifyBackupRequest, VerifyBackupResponse,
+    BackupResponse, LogDescription, LogList, PartitionBackupDescription, VerifyBackupRequest,
+    VerifyBackupResponse,
 };
 use pyralog_model::ErrorCode;
 use pyralog_text::failure::Failure;
 use pyralog_text::output::{escape_control, format_count, format_size, print_note};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::Instant;
 
 const NOTE_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Names of logs with numbers of partitions.
+type PartitionSet<'a> = BTreeSet<(&'a str, u32)>;
 
 pub(super) fn run(log: Option<String>, api: &ApiFlags) -> Result<(), Failure> {
     let client = api.client()?;
@@ -19,7 +25,9 @@ pub(super) fn run(log: Option<String>, api: &ApiFlags) -> Result<(), Failure> {
         Some(name) => vec![client.get_one::<LogDescription>(Resource::Log, &name)?.summary],
         None => block_on(client.get::<LogList>("/v1/logs"))?.logs,
     };
-    let total = block_on(verify(&client, &logs))?;
+    let partitions =
+        logs.iter().flat_map(|log| (0..log.partition_count).map(|number| (&*log.name, number)));
+    let total = block_on(verify(&client, &partitions.collect()))?;
     api.print(&total, || {
         let findings =
             total.findings.iter().map(|finding| format!("{}\n", escape_control(finding)));
@@ -36,31 +44,65 @@ pub(super) fn run(log: Option<String>, api: &ApiFlags) -> Result<(), Failure> {
     }
 }
 
-async fn verify(client: &ApiClient, logs: &[LogSummary]) -> Result<VerifyBackupResponse, Failure> {
+/// The store has copied the objects of tiered logs. The nodes have read and checked all others.
+pub(crate) fn check_restored(
+    client: &ApiClient,
+    restored: &[PartitionBackupDescription],
+) -> Result<(), Failure> {
+    let tiered: PartitionSet<'_> =
+        restored.iter().filter(|it| it.tiered).map(|it| (&*it.log, it.partition)).collect();
+    if tiered.is_empty() {
+        return Ok(());
+    }
+    print_note(
+        "clients can connect now; checking the copied objects, which --no-verify leaves out",
+    );
+    // The exit code must not ask a script to repeat the restore.
+    let total = block_on(verify(client, &tiered)).map_err(|failure| {
+        Failure::failed(format!(
+            "the restore is complete, but its check has failed: {}",
+            failure.message()
+        ))
+        .help("run `pyralog backup verify`")
+    })?;
+    total.findings.iter().for_each(|finding| print_note(&escape_control(finding)));
+    if total.findings.is_empty() {
+        print_note(&format!("{}: all are intact", progress(&total)));
+        return Ok(());
+    }
+    let places = format_count(total.findings.len() as u64, "place");
+    Err(Failure::failed(format!("the restored records are damaged in {places}"))
+        .help("the others can be read; docs/tiering.md says what to do about storage-corrupt"))
+}
+
+async fn verify(
+    client: &ApiClient,
+    partitions: &PartitionSet<'_>,
+) -> Result<VerifyBackupResponse, Failure> {
     let (mut total, mut shown_at) = (VerifyBackupResponse::default(), Instant::now());
-    for log in logs {
-        let path = format!("{}/backup/verify", Resource::Log.path(&log.name));
-        for partition in 0..log.partition_count {
-            let mut next = Some(0);
-            while let Some(from) = next {
-                let part: VerifyBackupResponse =
-                    client.post(&path, &VerifyBackupRequest { partition, from }).await?;
-                (total.objects, total.bytes, next) =
-                    (total.objects + part.objects, total.bytes + part.bytes, part.next);
-                total.findings.extend(
-                    part.findings.iter().map(|it| format!("{}/{partition}: {it}", log.name)),
-                );
-                if shown_at.elapsed() >= NOTE_INTERVAL {
-                    print_note(&format!("{}, up to {}/{partition}", progress(&total), log.name));
-                    shown_at = Instant::now();
-                }
+    for &(log, partition) in partitions {
+        let path = format!("{}/backup/verify", Resource::Log.path(log));
+        let mut next = Some(0);
+        while let Some(from) = next {
+            let request = VerifyBackupRequest { partition, from };
+            let part: VerifyBackupResponse =
+                repeat(async || client.post(&path, &request).await).await?;
+            (total.objects, total.bytes, next) =
+                (total.objects + part.objects, total.bytes + part.bytes, part.next);
+            total
+                .findings
+                .extend(part.findings.iter().map(|it| format!("{log}/{partition}: {it}")));
+            if shown_at.elapsed() >= NOTE_INTERVAL {
+                print_note(&format!("{}, up to {log}/{partition}", progress(&total)));
+                shown_at = Instant::now();
             }
         }
     }
+    let status: BackupResponse = repeat(async || client.get("/v1/backup").await).await?;
     // The objects of an old copy of the bucket are intact. Only the leaders see that records are missing.
-    for partition in client.get::<BackupResponse>("/v1/backup").await?.partitions {
+    for partition in status.partitions {
         let place = format!("{}/{}: ", partition.log, partition.partition);
-        let is_new = logs.iter().any(|log| log.name == partition.log)
+        let is_new = partitions.contains(&(&*partition.log, partition.partition))
             && !total.findings.iter().any(|finding| finding.starts_with(&place));
         let error = partition.error.filter(|error| {
             is_new && matches!(error.code, ErrorCode::TierDiverged | ErrorCode::StorageCorrupt)

@@ -61,6 +61,25 @@ pub(crate) async fn wait_for(
     }
 }
 
+/// Repeats a request for a while if the bucket or the node is unavailable.
+pub(super) async fn repeat<T>(ask: impl AsyncFn() -> Result<T, Failure>) -> Result<T, Failure> {
+    let mut failed_at = None;
+    loop {
+        match ask().await {
+            Err(failure)
+                if matches!(
+                    failure.code,
+                    None | Some(ErrorCode::TierUnavailable | ErrorCode::Unavailable)
+                ) && failed_at.get_or_insert_with(Instant::now).elapsed()
+                    < time_limit(failure.code) =>
+            {
+                sleep(POLL_INTERVAL).await
+            }
+            answer => return answer,
+        }
+    }
+}
+
 /// How long an error may last. A node checks a failing bucket every 5 s, and may need longer to restart.
 fn time_limit(code: Option<ErrorCode>) -> Duration {
     Duration::from_secs(match code {

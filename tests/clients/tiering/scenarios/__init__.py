@@ -52,6 +52,7 @@ SCENARIOS: dict[str, Callable[[Site], None]] = {
     "missing-bucket": outages.missing_bucket,
     "no-create-if-absent": outages.no_create_if_absent,
     "damaged-object": repairs.damaged_object,
+    "damaged-copy": repairs.damaged_copy,
     "damaged-backup": repairs.damaged_backup,
     "diverged": repairs.diverged,
     "reset": repairs.reset,

@@ -41,6 +41,22 @@ def damaged_object(site: Site) -> None:
     check_recovery(log)
 
 
+def damaged_copy(site: Site) -> None:
+    """The store copies a damaged object as it is."""
+    store = Gcs(site.folder)
+    cluster = Cluster(site, store)
+    log = cold_log(cluster)
+    restore = ("log", "restore", log.name, "--as")
+    cluster.run(*restore, "intact")
+    for name in cluster.objects(log.prefix + "objects/"):
+        flipped = bytearray(store.blobs[name].content)
+        flipped[len(flipped) // 2] ^= 1
+        store.blobs[name] = Blob(bytes(flipped))
+    output = cluster.run(*restore, "damaged", exit_codes=(1,))
+    assert "restored damaged" in output, output
+    cluster.run(*restore, "unchecked", "--no-verify")
+
+
 def damaged_backup(site: Site) -> None:
     """A log that is not tiered can upload everything again."""
     store = Gcs(site.folder)
