@@ -3,6 +3,7 @@
 //! `tests/query/stock.rs` runs statements with and without corrections, and fails if both give the right rows.
 
 mod coerced;
+pub(crate) mod common_types;
 mod comparisons;
 mod copies;
 mod correlation;
@@ -22,7 +23,7 @@ mod value_subqueries;
 
 pub(crate) use coerced::CoercedCorrections;
 pub(crate) use correlation::PrepareCorrelations;
-pub(crate) use division::is_whole;
+pub(crate) use division::{fraction_function, is_whole};
 pub(crate) use json_values::is_json;
 pub(crate) use precedence::correct_precedence;
 pub(crate) use times::DateArithmetic;

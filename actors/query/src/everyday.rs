@@ -4,6 +4,7 @@
 //! - `expressions`, `calls`, `json_builders`: replacements in the syntax tree.
 //! - `operators`: replacements that depend on the types of the operands.
 //! - `positions`: numbers of result columns.
+//! - `unions`: unions whose types the planner needs early.
 //! - `windows`: windows that extend a named window.
 
 mod calls;
@@ -11,6 +12,7 @@ mod expressions;
 mod json_builders;
 mod operators;
 mod positions;
+mod unions;
 mod windows;
 
 pub(crate) use json_builders::json_object;
@@ -76,6 +78,7 @@ impl VisitorMut for Replacements {
     type Break = String;
 
     fn post_visit_query(&mut self, query: &mut Query) -> ControlFlow<String> {
+        unions::move_terms_of_recursions(query);
         stop_at_error(windows::extend_in_order(query, &mut self.0))
     }
 

@@ -138,6 +138,12 @@ impl Visitor for Weighing {
         let (first, last) = (parts.first().unwrap_or(&0), parts.last().unwrap_or(&0));
         let copies = match expression {
             Expr::Value(_) => return self.add(CONSTANT_WEIGHT, 0),
+            // The operator that `everyday` adds to a `CASE` does not reach the plan.
+            Expr::BinaryOp { op: BinaryOperator::Custom(_), left, .. }
+                if matches!(**left, Expr::Case { .. }) =>
+            {
+                return self.add(0, *first);
+            }
             Expr::Between { .. } => *first,
             // Conditions and results alternate.
             Expr::Case { operand: None, conditions, .. } => {

@@ -16,10 +16,14 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 
+/// The name of the field of a cast that gives a `CASE` its type. The user has not written that cast.
+pub(crate) const BRANCH_CAST: &str = "branch";
+
 pub(crate) struct PlanInputs {
     pub(crate) plans: Vec<LogicalPlan>,
     pub(crate) schema: DFSchemaRef,
-    /// The plans whose columns an outer reference may name, from the nearest query on.
+    /// The plans whose columns an outer reference may name, and the recursive queries around the node.
+    /// The nearest comes first.
     outer: Vec<LogicalPlan>,
     /// All nodes of a traversal share this count.
     search_steps: Rc<Cell<usize>>,
@@ -33,6 +37,16 @@ impl PlanInputs {
             schema: Arc::new(merge_schema(&plan.inputs())),
             outer: Vec::new(),
             search_steps: Rc::default(),
+        }
+    }
+
+    /// Only one input. The sides of `EXCEPT` may have equal names.
+    pub(crate) fn only(&self, input: &LogicalPlan) -> PlanInputs {
+        PlanInputs {
+            plans: vec![input.clone()],
+            schema: Arc::clone(input.schema()),
+            outer: self.outer.clone(),
+            search_steps: Rc::clone(&self.search_steps),
         }
     }
 
@@ -99,8 +113,23 @@ pub(crate) fn compared_operands(expression: &mut Expr) -> Vec<&mut Expr> {
     }
 }
 
+/// The results as the user has written them.
 pub(crate) fn case_results(case: &Case) -> impl Iterator<Item = &Expr> {
-    case.when_then_expr.iter().map(|(_, then)| &**then).chain(case.else_expr.as_deref())
+    let results = case.when_then_expr.iter().map(|(_, result)| match &**result {
+        Expr::Cast(cast) if cast.field.name() == BRANCH_CAST => &*cast.expr,
+        other => other,
+    });
+    results.chain(case.else_expr.as_deref())
+}
+
+/// The name and the arguments of a scalar, aggregate or window function.
+pub(crate) fn function_call(value: &Expr) -> Option<(&str, &[Expr])> {
+    match value {
+        Expr::ScalarFunction(call) => Some((call.name(), &call.args)),
+        Expr::AggregateFunction(call) => Some((call.func.name(), &call.params.args)),
+        Expr::WindowFunction(call) => Some((call.fun.name(), &call.params.args)),
+        _ => None,
+    }
 }
 
 /// The value of a string literal.

@@ -15,3 +15,5 @@ mod queries;
 mod sessions;
 #[path = "postgres/statements.rs"]
 mod statements;
+#[path = "postgres/value_sources.rs"]
+mod value_sources;

@@ -7,7 +7,7 @@ use crate::functions::builtin::numbers::TO_DECIMAL;
 use crate::functions::builtin::regexes::MATCH_GROUPS;
 use crate::functions::builtin::times::rounded;
 use crate::functions::{opaque, sorts_its_values};
-use crate::plan_inputs::{PlanInputs, change_expressions, literal_text, wrap};
+use crate::plan_inputs::{BRANCH_CAST, PlanInputs, change_expressions, literal_text, wrap};
 use datafusion::arrow::datatypes::{DataType, TimeUnit};
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TreeNode};
@@ -113,6 +113,10 @@ fn correct(mut expression: Expr, inputs: &PlanInputs) -> Result<Expr> {
 fn correct_cast(mut conversion: Cast, inputs: &PlanInputs) -> Result<Expr> {
     use DataType::{Decimal128, Duration, Float64, Interval, Timestamp};
     let to = conversion.field.data_type().clone();
+    // The execution would take a field with a name for the complete description of the result.
+    if conversion.field.name() == BRANCH_CAST {
+        conversion = Cast::new(conversion.expr, to.clone());
+    }
     if !matches!(to, Decimal128(..) | Interval(_) | Timestamp(..)) {
         return Ok(Expr::Cast(conversion));
     }

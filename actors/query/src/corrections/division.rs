@@ -1,16 +1,34 @@
 //! Division of row numbers, and division behind a test for zero.
 
 use crate::functions::opaque;
-use crate::plan_inputs::{PlanInputs, SearchStep, ValuePart, case_results, type_in, wrap};
+use crate::plan_inputs::{
+    PlanInputs, SearchStep, ValuePart, case_results, function_call, type_in, wrap,
+};
 use datafusion::arrow::datatypes::DataType;
-use datafusion::common::ScalarValue;
 use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::functions::expr_fn::nullif;
 use datafusion::functions::math::trunc;
 use datafusion::logical_expr::Operator::{Divide, Gt, Lt, Minus, Modulo, Multiply, NotEq, Plus};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, cast, lit};
+
+const INTEGER_FUNCTIONS: [&str; 13] = [
+    "abs",
+    "coalesce",
+    "first_value",
+    "greatest",
+    "lag",
+    "last_value",
+    "lead",
+    "least",
+    "max",
+    "min",
+    "nth_value",
+    "nullif",
+    "only_row",
+];
 
 pub(super) fn correct(whole: Expr, inputs: &PlanInputs) -> Result<Transformed<Expr>> {
     let not_zero: Vec<Expr> =
@@ -29,7 +47,7 @@ pub(super) fn correct(whole: Expr, inputs: &PlanInputs) -> Result<Transformed<Ex
         // Row numbers are unsigned. Beside a signed number they become decimals, whose quotient has a fraction.
         if *op == Divide
             && let kind @ DataType::Decimal128(..) = inputs.type_of(&part)
-            && is_whole(&part, inputs)
+            && inputs.search(&part, find_fraction_of_postgres).is_none()
         {
             part = cast(opaque(trunc().call(vec![part])), kind);
         }
@@ -49,19 +67,49 @@ pub(crate) fn is_whole(number: &Expr, inputs: &PlanInputs) -> bool {
     inputs.search(number, find_fraction).is_none()
 }
 
+/// The name of a function whose result is no integer in PostgreSQL, although it may be one here.
+pub(crate) fn fraction_function<'a>(number: &'a Expr, schema: &DFSchema) -> Option<&'a str> {
+    let is_bigint = |it| matches!(type_in(it, schema), DataType::Int64 | DataType::UInt64);
+    match function_call(number)? {
+        (name @ ("date_part" | "factorial" | "round"), _) => Some(name),
+        (name @ "sum", values) => values.iter().any(is_bigint).then_some(name),
+        _ => None,
+    }
+}
+
+/// `sum(amount) OVER (…) / row_number() OVER (…)` keeps its fraction.
+fn find_fraction_of_postgres(part: ValuePart<'_>) -> SearchStep<'_, ()> {
+    match part {
+        ValuePart::Computed(number, schema) if fraction_function(number, schema).is_some() => {
+            SearchStep::Found(())
+        }
+        ValuePart::Computed(number, _) if let Some(arguments) = typing_arguments(number) => {
+            SearchStep::Operands(arguments.iter().collect())
+        }
+        ValuePart::Computed(number, schema)
+            if let Some(("sum", values)) = function_call(number)
+                && type_in(number, schema).is_integer() =>
+        {
+            SearchStep::Operands(values.iter().collect())
+        }
+        _ => find_fraction(part),
+    }
+}
+
 fn find_fraction(part: ValuePart<'_>) -> SearchStep<'_, ()> {
-    // Before type coercion, a `CASE` and a `UNION` have the type of their first branch.
     let (number, schema) = match part {
         ValuePart::Computed(number, schema) => (number, schema),
         ValuePart::Unresolved(field) => {
             return SearchStep::found_if(!field.data_type().is_integer());
         }
         ValuePart::Stored(LogicalPlan::Union(_), _) => return SearchStep::Sources,
+        ValuePart::Stored(LogicalPlan::RecursiveQuery(query), index) => {
+            return SearchStep::Column(&query.static_term, index);
+        }
         ValuePart::Stored(plan, index) => {
             return SearchStep::found_if(!plan.schema().field(index).data_type().is_integer());
         }
     };
-    let is_integer = |it: &&Expr| type_in(it, schema).is_integer();
     match number {
         Expr::BinaryExpr(BinaryExpr {
             left,
@@ -88,21 +136,18 @@ fn find_fraction(part: ValuePart<'_>) -> SearchStep<'_, ()> {
             SearchStep::Sources
         }
         Expr::Literal(ScalarValue::Null, _) => SearchStep::Skip,
-        // A function of such a branch may get another type, too.
-        _ if is_integer(&number) => {
-            SearchStep::Operands(typing_arguments(number).iter().filter(is_integer).collect())
-        }
-        _ => SearchStep::Found(()),
+        _ if type_in(number, schema).is_integer() => SearchStep::Skip,
+        _ => typing_arguments(number).map_or(SearchStep::Found(()), |arguments| {
+            SearchStep::Operands(arguments.iter().collect())
+        }),
     }
 }
 
-/// The arguments on which the type of the result can depend.
-fn typing_arguments(number: &Expr) -> &[Expr] {
-    match number {
-        Expr::AggregateFunction(call) if call.func.name() != "count" => &call.params.args,
-        Expr::WindowFunction(call) if call.fun.name() != "count" => &call.params.args,
-        Expr::ScalarFunction(call) => &call.args,
-        Expr::Negative(inner) => std::slice::from_ref(inner),
-        _ => &[],
+/// The arguments of a function that returns an integer for integers.
+fn typing_arguments(number: &Expr) -> Option<&[Expr]> {
+    if let Expr::Negative(inner) = number {
+        return Some(std::slice::from_ref(inner));
     }
+    let (function, arguments) = function_call(number)?;
+    INTEGER_FUNCTIONS.contains(&function).then_some(arguments)
 }

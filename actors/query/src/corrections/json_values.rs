@@ -1,13 +1,11 @@
 //! JSON has the type of a text. But `to_json` must quote a text and keep JSON, so the origin of a value decides.
 
 use crate::functions::builtin::json_output::{EMBED_JSON, TO_JSON};
-use crate::plan_inputs::{PlanInputs, SearchStep, ValuePart, case_results, type_in};
+use crate::plan_inputs::{PlanInputs, SearchStep, ValuePart, case_results, function_call, type_in};
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::plan_err;
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::utils::base_type;
-use datafusion::datasource::cte_worktable::CteWorkTable;
-use datafusion::datasource::source_as_provider;
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 
@@ -80,9 +78,7 @@ fn find_json(part: ValuePart<'_>) -> SearchStep<'_, JsonOrigin> {
         }
         Expr::Alias(alias) => return SearchStep::Operands(vec![&alias.expr]),
         Expr::Case(case) => return SearchStep::Operands(case_results(case).collect()),
-        Expr::ScalarFunction(call) => (call.name(), &call.args),
-        Expr::AggregateFunction(call) => (call.func.name(), &call.params.args),
-        Expr::WindowFunction(call) => (call.fun.name(), &call.params.args),
+        _ if let Some(call) = function_call(value) => call,
         _ => return SearchStep::Sources,
     };
     let keeps_items = function.starts_with("array_") && function != "array_to_string";
@@ -99,17 +95,24 @@ fn find_in_column(plan: &LogicalPlan, index: usize) -> SearchStep<'_, JsonOrigin
     match plan {
         LogicalPlan::Values(rows) => {
             let is_null = |it: &Expr| it.as_literal().is_some_and(|it| it.is_null());
-            let first = rows.values.iter().map(|row| &row[index]).find(|it| !is_null(it));
-            SearchStep::Operands(first.into_iter().collect())
+            let mut cells = rows.values.iter().map(|row| &row[index]).filter(|it| !is_null(it));
+            let first = cells.next();
+            // The planner casts later cells to the type of the first. That cast looks like one to `json`.
+            let later = cells.map(|cell| match cell {
+                Expr::Cast(cast)
+                    if base_type(cast.field.data_type()) == DataType::Utf8
+                        && type_in(&cast.expr, plan.schema()) != DataType::Utf8 =>
+                {
+                    &*cast.expr
+                }
+                _ => cell,
+            });
+            SearchStep::Operands(first.into_iter().chain(later).collect())
         }
-        LogicalPlan::TableScan(scan)
-            if source_as_provider(&scan.source).is_ok_and(|it| !it.is::<CteWorkTable>()) =>
-        {
-            SearchStep::Skip
-        }
-        LogicalPlan::Union(_) | LogicalPlan::Unnest(_) | LogicalPlan::RecursiveQuery(_) => {
-            SearchStep::Sources
-        }
+        LogicalPlan::TableScan(_) => SearchStep::Skip,
+        // The planner casts each step to the types of the first rows.
+        LogicalPlan::RecursiveQuery(query) => SearchStep::Column(&query.static_term, index),
+        LogicalPlan::Union(_) | LogicalPlan::Unnest(_) => SearchStep::Sources,
         _ => SearchStep::Found(JsonOrigin::Unknown),
     }
 }

@@ -6,6 +6,7 @@ use super::{
     EngineContext, QueryRequest, QueryText, join_order, text_views, windows, with_time_slices,
 };
 use crate::catalog::QuerySnapshot;
+use crate::corrections::common_types::{self, TypePurpose};
 use crate::distribution::TaskPlacement;
 use crate::errors::ErrorTranslator;
 use crate::functions::StrictTimestamp;
@@ -69,8 +70,10 @@ pub(super) async fn plan(
     read_only::check_statement(&statement)?;
     unsupported_clauses::check(&statement)?;
 
+    let purpose =
+        if goal == QueryGoal::Parameters { TypePurpose::Parameters } else { TypePurpose::Rows };
     let mut session = inner
-        .new_session(&options.caller, client, warnings, connection, spill_files)
+        .new_session(&options.caller, client, warnings, connection, spill_files, purpose)
         .map_err(failed)?;
     if connection.is_some() {
         postgres::warn_of_syntax(&statement, warnings);
@@ -95,6 +98,7 @@ pub(super) async fn plan(
     })?;
     read_only::check_plan(&logical)?;
     expansion::check_plan(&logical).map_err(failed)?;
+    let logical = common_types::apply_to_unions(logical, purpose).map_err(failed)?.data;
     let logical = match connection {
         Some(_) => postgres::warn_of_plan(logical, state, warnings).map_err(failed)?,
         None => logical,

@@ -5,6 +5,7 @@ use super::memory::QueryMemory;
 use super::planned_tables::CheckedTables;
 use super::{EngineContext, QuerySources, optimizer, spilling};
 use crate::catalog::{CATALOG, LOGS, QueryCatalog, QuerySnapshot, SingleCatalogList};
+use crate::corrections::common_types::{CaseTypes, TypePurpose};
 use crate::corrections::{CoercedCorrections, DateArithmetic, PrepareCorrelations};
 use crate::distribution::{FormStages, TaskPlacement};
 use crate::everyday::EverydayOperators;
@@ -13,6 +14,7 @@ use crate::postgres::{self, PostgresSession};
 use crate::result_stream::Deadline;
 use crate::{QuerySettings, QueryWarnings};
 use datafusion::error::Result;
+use datafusion::execution::FunctionRegistry;
 use datafusion::execution::disk_manager::DiskManagerMode;
 use datafusion::execution::memory_pool::MemoryPool;
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
@@ -48,6 +50,7 @@ impl EngineContext {
         warnings: &QueryWarnings,
         connection: Option<&Arc<PostgresSession>>,
         spill_files: Option<Arc<DiskManager>>,
+        purpose: TypePurpose,
     ) -> Result<QuerySession> {
         let snapshot = Arc::new(QuerySnapshot::new(&self.sources, caller.clone()));
         let (system, counters) = (Arc::clone(&self.sources.system), Arc::clone(&self.counters));
@@ -63,9 +66,10 @@ impl EngineContext {
         };
         let mut session = builder
             .with_optimizer_rules(logical_rules(client))
-            .with_relation_planners(vec![Arc::<CheckedTables>::default()])
+            .with_relation_planners(vec![Arc::new(CheckedTables::new(purpose))])
             .with_catalog_list(Arc::new(SingleCatalogList(catalog)))
             .build();
+        session.register_expr_planner(Arc::new(CaseTypes(purpose)))?;
         // The system tables find the caller there.
         session.config_mut().set_extension(Arc::new(caller.clone()));
         session.config_mut().set_extension(Arc::new(client.deadline));

@@ -8,7 +8,7 @@ const SUBQUERY: &str = "a subquery in this place or of this form; one that uses 
                         compare it with = in its WHERE. Otherwise write a join or a window function";
 
 /// Each pattern with its replacement, in the order in which they are applied.
-const REPLACEMENTS: [(&str, &str); 26] = [
+const REPLACEMENTS: [(&str, &str); 27] = [
     (
         r"Physical plan does not support logical expression (\w*Subquery|Exists|Outer|SetComparison).*",
         SUBQUERY,
@@ -71,6 +71,10 @@ const REPLACEMENTS: [(&str, &str); 26] = [
     (
         r"Nested identifiers are not yet supported for OuterReferenceColumn (.*)",
         "a field of the outer column $1; if a table has that name too, give it another alias",
+    ),
+    (
+        r"ScalarSubqueryExpr evaluated before.*",
+        "a subquery in VALUES; write SELECT … UNION ALL SELECT …",
     ),
     (r"While expanding wildcard, ", ""),
     (r"Fail to find the coerced type.*", "the arguments have no common type; cast them to one"),

@@ -1,7 +1,8 @@
 //! Replaces operators, casts and constants in the syntax tree.
 
-use super::SyntaxCopies;
+use super::{SyntaxCopies, unions};
 use crate::array_items;
+use crate::corrections::common_types::COMMON_TYPE;
 use crate::functions::builtin::interval_text::with_units;
 use crate::syntax::{self, binary, call, constant_text, expression, take};
 use datafusion::sql::sqlparser::ast::{
@@ -79,6 +80,15 @@ pub(super) fn replacement(
         } if constant_text(pattern).is_some() => {
             Some(expression("array_element(regexp_match($1, $1), 1)", [take(expr), take(pattern)]))
         }
+        Expr::Case { .. } => Some(binary(
+            take(place),
+            BinaryOperator::Custom(COMMON_TYPE.to_owned()),
+            syntax::null(),
+        )),
+        Expr::Subquery(query) | Expr::InSubquery { subquery: query, .. } => {
+            unions::move_into_from(&mut query.body);
+            None
+        }
         Expr::AnyOp { .. } | Expr::AllOp { .. } => quantified(place, copies)?,
         Expr::BinaryOp { left, op: BinaryOperator::Overlaps, right } => Some(overlaps(left, right)),
         Expr::BinaryOp { left, op, right } => operator(left, op, right),
@@ -146,7 +156,10 @@ pub(super) fn replace_row_memberships(condition: &mut Expr) {
         Expr::InSubquery { expr, subquery: rows, negated: false } => {
             let Expr::Tuple(fields) = &mut **expr else { return };
             // A single column may have the rows as structs.
-            let is_single = rows.body.as_select().is_some_and(|it| it.projection.len() == 1);
+            let is_single = rows
+                .body
+                .as_select()
+                .is_some_and(|it| it.projection.len() == 1 && !unions::is_moved(it));
             if is_single || fields.len() > PATTERNS_MAX {
                 return;
             }

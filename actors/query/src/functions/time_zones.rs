@@ -5,7 +5,7 @@
 //! has no zone. So the plan is searched for the origin of the value.
 
 use super::portable::PortableFunction;
-use crate::plan_inputs::{PlanInputs, SearchStep, ValuePart, case_results, type_in};
+use crate::plan_inputs::{PlanInputs, SearchStep, ValuePart, case_results, function_call, type_in};
 use datafusion::arrow::array::timezone::Tz;
 use datafusion::arrow::array::{AsArray, Int64Array};
 use datafusion::arrow::compute::cast;
@@ -122,9 +122,7 @@ fn find_instant(part: ValuePart<'_>) -> SearchStep<'_, ()> {
             return SearchStep::Operands(vec![left, right]);
         }
         Expr::Case(case) => return SearchStep::Operands(case_results(case).collect()),
-        Expr::ScalarFunction(call) => (call.name(), &call.args),
-        Expr::AggregateFunction(call) => (call.func.name(), &call.params.args),
-        Expr::WindowFunction(call) => (call.fun.name(), &call.params.args),
+        _ if let Some(call) = function_call(value) => call,
         _ => return SearchStep::Sources,
     };
     match function {

@@ -3,9 +3,11 @@
 use super::PlanInputs;
 use datafusion::arrow::datatypes::Field;
 use datafusion::common::{Column, DFSchema, plan_err};
+use datafusion::datasource::cte_worktable::CteWorkTable;
+use datafusion::datasource::source_as_provider;
 use datafusion::error::Result;
 use datafusion::logical_expr::utils::grouping_set_to_exprlist;
-use datafusion::logical_expr::{Distinct, Expr, LogicalPlan};
+use datafusion::logical_expr::{Distinct, Expr, LogicalPlan, TableScan};
 use std::collections::BTreeSet;
 
 /// All searches of one traversal visit at most so many expressions and columns.
@@ -28,8 +30,10 @@ pub(crate) enum SearchStep<'a, T> {
     Skip,
     Operands(Vec<&'a Expr>),
     /// The origin of a column or a scalar subquery, the branches of a union, the list of an `unnest`, the
-    /// first rows of a recursive query, or the cells of `VALUES`. Other parts have none.
+    /// two terms of a recursive query, or the cells of `VALUES`. Other parts have none.
     Sources,
+    /// A column of an input of the operator.
+    Column(&'a LogicalPlan, usize),
 }
 
 impl SearchStep<'_, ()> {
@@ -40,6 +44,7 @@ impl SearchStep<'_, ()> {
 
 /// An index into `OriginSearch::outer`. `None` outside of all subqueries.
 type OuterScope = Option<usize>;
+type ScopedPlan<'a> = (&'a LogicalPlan, OuterScope);
 
 enum PendingPart<'a> {
     /// An expression of a node. `None` is the node at which the search began.
@@ -51,8 +56,8 @@ enum PendingPart<'a> {
 struct OriginSearch<'a> {
     root: &'a PlanInputs,
     pending: Vec<(PendingPart<'a>, OuterScope)>,
-    /// The plans that outer references can name, each with the scope around it.
-    outer: Vec<(&'a LogicalPlan, OuterScope)>,
+    /// The plans that outer references can name, and recursive queries, each with the scope around it.
+    outer: Vec<ScopedPlan<'a>>,
     visited: BTreeSet<(*const LogicalPlan, usize)>,
 }
 
@@ -79,6 +84,7 @@ impl PlanInputs {
                     SearchStep::Skip => {}
                     SearchStep::Operands(values) => search.push_values(values, node, scope),
                     SearchStep::Sources => search.push_sources(part, node, scope),
+                    SearchStep::Column(input, index) => search.push_column(input, index, scope),
                 }
             }
             let added = &mut search.pending[earlier..];
@@ -126,12 +132,30 @@ impl<'a> OriginSearch<'a> {
             (_, Some(value)) => self.push_values([value], Some(plan), scope),
             (LogicalPlan::SubqueryAlias(alias), _) => self.push_column(&alias.input, index, scope),
             (LogicalPlan::Union(_) | LogicalPlan::RecursiveQuery(_), _) => return stored,
+            (LogicalPlan::TableScan(scan), _)
+                if let Some((query, around)) = self.recursion_of(scan, scope) =>
+            {
+                self.push_column(query, index, around)
+            }
             _ => {
                 let column = plan.schema().qualified_field(index).into();
                 return stored.filter(|_| !self.push_named(&plan.inputs(), &column, scope));
             }
         }
         None
+    }
+
+    /// The recursive query whose earlier rows the scan reads.
+    fn recursion_of(&self, scan: &TableScan, scope: OuterScope) -> Option<ScopedPlan<'a>> {
+        let table = source_as_provider(&scan.source).ok()?;
+        let name = table.downcast_ref::<CteWorkTable>()?.name();
+        self.outwards(scope)
+            .find(|(plan, _)| matches!(plan, LogicalPlan::RecursiveQuery(it) if it.name == name))
+    }
+
+    fn outwards(&self, scope: OuterScope) -> impl Iterator<Item = ScopedPlan<'a>> {
+        let at = |scope: OuterScope| scope.map(|at| self.outer[at]);
+        std::iter::successors(at(scope), move |(_, around)| at(*around))
     }
 
     fn push_sources(
@@ -147,15 +171,12 @@ impl<'a> OriginSearch<'a> {
                 _ = self.push_named(&inputs(), column, scope)
             }
             ValuePart::Computed(Expr::OuterReferenceColumn(field, column), _) => {
-                let mut scope = scope;
-                while let Some((plan, around)) = scope.map(|at| self.outer[at])
-                    && !self.push_named(&[plan], column, around)
-                {
-                    scope = around;
-                }
-                if scope.is_none() {
-                    self.pending.push((PendingPart::Unresolved(field), None));
-                }
+                let found = self.outwards(scope).find_map(|(plan, around)| {
+                    let index = plan.schema().maybe_index_of_column(column)?;
+                    let has_outer_row = !matches!(plan, LogicalPlan::RecursiveQuery(_));
+                    has_outer_row.then_some((PendingPart::Column(plan, index), around))
+                });
+                self.pending.push(found.unwrap_or((PendingPart::Unresolved(field), None)));
             }
             ValuePart::Computed(Expr::ScalarSubquery(query), _)
                 if !query.subquery.schema().fields().is_empty() =>
@@ -169,8 +190,10 @@ impl<'a> OriginSearch<'a> {
             ValuePart::Stored(LogicalPlan::Unnest(unnest), index) => {
                 self.push_column(&unnest.input, unnest.dependency_indices[index], scope)
             }
-            ValuePart::Stored(LogicalPlan::RecursiveQuery(query), index) => {
-                self.push_column(&query.static_term, index, scope)
+            ValuePart::Stored(plan @ LogicalPlan::RecursiveQuery(query), index) => {
+                self.push_column(&query.static_term, index, scope);
+                let scope = self.nest(vec![plan], scope);
+                self.push_column(&query.recursive_term, index, scope)
             }
             ValuePart::Stored(LogicalPlan::Values(rows), index) => {
                 self.push_values(rows.values.iter().map(|row| &row[index]), node, scope)

@@ -62,6 +62,7 @@ impl Traversal {
         for ancestor in self.path.borrow().iter().rev() {
             match ancestor {
                 LogicalPlan::Subquery(_) => is_above_subquery = true,
+                LogicalPlan::RecursiveQuery(_) => inputs.outer.push(ancestor.clone()),
                 _ if is_lateral(ancestor) => {}
                 _ if std::mem::take(&mut is_above_subquery) => {
                     inputs.outer.extend(ancestor.inputs().into_iter().cloned())

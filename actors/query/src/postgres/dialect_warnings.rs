@@ -1,6 +1,7 @@
 //! Warns of forms that keep the result of earlier releases, although PostgreSQL has another one. Each warning
 //! names a form that means the same in both.
 
+mod merged_columns;
 mod messages;
 mod origins;
 mod values;
@@ -15,7 +16,7 @@ use crate::functions::builtin::intervals::is_span;
 use crate::functions::builtin::times::ZONED_PARAMETER;
 use crate::functions::is_instant;
 use crate::plan_inputs::{
-    PlanInputs, case_results, change_named_expressions, compared_operands, literal_text, traversal,
+    BRANCH_CAST, PlanInputs, change_named_expressions, compared_operands, literal_text, traversal,
 };
 use crate::syntax::{constant_text, short_name};
 use crate::visiting::has_expression;
@@ -30,7 +31,7 @@ use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan};
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast;
 use messages::*;
-use origins::{fractions_in, has_one_scale, is_date_sum, of_whole_operand};
+use origins::{fractions_in, has_one_scale, is_date_sum, is_double, of_whole_operand};
 use pyralog_columns::{SystemColumn, UTC};
 
 const PLAIN_NUMERIC: DataType = DataType::Decimal128(38, 10);
@@ -89,7 +90,7 @@ pub(crate) fn warn_of_plan(
     }
     of_row_order(&plan).into_iter().for_each(|it| warnings.add(it));
     traversal::downwards(plan, |plan, inputs| {
-        of_plan(&plan).into_iter().for_each(|it| warnings.add(it));
+        of_plan(&plan, inputs).into_iter().for_each(|it| warnings.add(it));
         let is_sort = matches!(plan, LogicalPlan::Sort(_));
         let checked = change_named_expressions(plan, |whole| {
             if is_sort && is_json(&whole, inputs) {
@@ -111,12 +112,11 @@ pub(crate) fn warn_of_plan(
     })
 }
 
-fn of_plan(plan: &LogicalPlan) -> Option<&'static str> {
-    let type_at = |plan: &LogicalPlan, column| plan.schema().field(column).data_type().clone();
+fn of_plan(plan: &LogicalPlan, inputs: &PlanInputs) -> Option<&'static str> {
     match plan {
-        LogicalPlan::Union(union) => (0..union.schema.fields().len()).find_map(|column| {
-            of_branches(union.inputs.iter().map(|it| type_at(it, column)).collect())
-        }),
+        LogicalPlan::Union(union) => merged_columns::of_union(union, inputs),
+        LogicalPlan::Values(rows) => merged_columns::of_values(rows, inputs),
+        LogicalPlan::Join(join) => merged_columns::of_join(join, inputs),
         LogicalPlan::Unnest(unnest) => {
             let mut items = unnest
                 .list_type_columns
@@ -182,6 +182,11 @@ fn warn_of_parts(whole: &Expr, inputs: &PlanInputs, warnings: &QueryWarnings) ->
     let mut pending = vec![(whole, None)];
     while let Some((part, parent)) = pending.pop() {
         let warning = match part {
+            Expr::Cast(it)
+                if it.field.name() == BRANCH_CAST && it.field.data_type().is_string() =>
+            {
+                None
+            }
             Expr::Cast(cast) => of_cast(&cast.expr, cast.field.data_type(), inputs),
             Expr::BinaryExpr(operation) => of_operator(operation, inputs),
             Expr::ScalarFunction(call) => of_call(call.name(), &call.args, inputs),
@@ -193,9 +198,6 @@ fn warn_of_parts(whole: &Expr, inputs: &PlanInputs, warnings: &QueryWarnings) ->
                     .or(compared.any(|it| is_json(it, inputs)).then_some(JSON_ORDER))
             }
             Expr::Literal(..) => literal_text(part).and_then(of_time_constant),
-            Expr::Case(case) => {
-                of_branches(case_results(case).map(|it| inputs.type_of(it)).collect())
-            }
             // The place that uses an average shows whether it is rounded.
             Expr::Column(column) => match (column.name.get(..4), inputs.type_of(part)) {
                 (Some("avg("), kind) if kind.is_decimal() => Some(QUOTIENT),
@@ -207,6 +209,7 @@ fn warn_of_parts(whole: &Expr, inputs: &PlanInputs, warnings: &QueryWarnings) ->
         let is_harmless =
             |warning: &&str| parent.is_some_and(|parent| hides(parent, part, warning, inputs));
         warning.filter(|it| !is_harmless(it)).into_iter().for_each(|it| warnings.add(it));
+        merged_columns::of_expression(part, inputs).into_iter().for_each(|it| warnings.add(it));
         part.apply_children(|child| {
             pending.push((child, Some(part)));
             Ok(TreeNodeRecursion::Continue)
@@ -246,11 +249,6 @@ fn hides(parent: &Expr, part: &Expr, warning: &str, inputs: &PlanInputs) -> bool
         },
         _ => false,
     }
-}
-
-fn of_branches(types: Vec<DataType>) -> Option<&'static str> {
-    (types.iter().any(DataType::is_numeric) && types.iter().any(DataType::is_string))
-        .then_some(MIXED)
 }
 
 fn of_cast(value: &Expr, to: &DataType, inputs: &PlanInputs) -> Option<&'static str> {
@@ -336,7 +334,12 @@ fn of_operator(
             } else if *op != Divide || types.iter().any(DataType::is_floating) {
                 None
             } else if sides.into_iter().all(|side| is_whole(side, inputs)) {
-                sides.into_iter().find_map(|side| of_whole_operand(side, inputs))
+                // An unsigned number beside a signed one becomes a decimal.
+                let is_decimal = types.iter().any(DataType::is_decimal)
+                    || types.contains(&DataType::UInt64)
+                        && types.iter().any(DataType::is_signed_integer);
+                let warning = sides.into_iter().find_map(|side| of_whole_operand(side, inputs));
+                warning.map(|it| if is_decimal { QUOTIENT } else { it })
             } else {
                 types.iter().any(DataType::is_decimal).then_some(QUOTIENT)
             }
@@ -464,6 +467,10 @@ fn of_comparison(expression: &mut Expr, inputs: &PlanInputs) -> Option<&'static 
     let has_instant = || any(&|it| is_instant(it, inputs));
     if any(&|it| is_json(it, inputs)) {
         Some(JSON_ORDER)
+    } else if any(&|it| inputs.type_of(it).is_decimal())
+        && any(&|it| !is_parameter(it) && is_double(it, inputs))
+    {
+        Some(DOUBLE)
     } else if any(
         &|it| matches!(it, Expr::ScalarFunction(call) if call.name() == ZONED_PARAMETER.name && call.args.iter().any(has_offset)),
     ) {
@@ -477,6 +484,11 @@ fn of_comparison(expression: &mut Expr, inputs: &PlanInputs) -> Option<&'static 
             && !has_instant())
         .then_some(OFFSET)
     }
+}
+
+/// A compared parameter keeps its digits.
+fn is_parameter(value: &Expr) -> bool {
+    matches!(value, Expr::Cast(cast) if literal_text(&cast.expr).is_some())
 }
 
 fn is_fraction(constant: &Expr) -> bool {

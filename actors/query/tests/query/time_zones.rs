@@ -109,3 +109,18 @@ async fn a_column_and_its_conversion_can_be_selected_together() {
     assert_eq!(rows, ["2026-01-15T23:30:00 2026-01-15T23:30:00+01:00 2026-01-15"]);
     assert_eq!(node.rows(&format!("SELECT *, _timestamp {BRUSSELS} FROM events")).await.len(), 1);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_recursive_query_carries_an_instant() {
+    let node = node().await;
+    for (first, later, hour) in
+        [("_timestamp", "t", "0"), ("NULL::TIMESTAMP", "_timestamp", "0"), ("plain", "t", "23")]
+    {
+        let sql = format!(
+            "WITH RECURSIVE r (i, t, h) AS (SELECT 1, {first}, -1 FROM events UNION ALL
+                SELECT i + 1, {later}, extract(hour FROM t {BRUSSELS}) FROM r, events WHERE i < 3)
+             SELECT h FROM r WHERE i = 3"
+        );
+        assert_eq!(node.rows(&sql).await, [hour], "{first}");
+    }
+}

@@ -155,3 +155,25 @@ SELECT m / 2 FROM (SELECT l.m FROM (SELECT sum(id) n FROM sales WHERE id < 3) t,
 SELECT n + 1 FROM (SELECT (SELECT count(*) + t.n FROM kinds WHERE id = t.n) AS n FROM (VALUES (1), (2), (3)) t (n)) t;
 SELECT id FROM sales s WHERE EXISTS (SELECT 1 FROM kinds WHERE id < s.cost / 2 AND id > s.cost / 3);
 SELECT l.id FROM buyers b, LATERAL (SELECT b.id + 1 AS id) l; -- refused
+WITH RECURSIVE r (i, n) AS (SELECT 1, sum(id) FROM sales WHERE id < 3 UNION ALL SELECT i + 1, n / 2 FROM r WHERE i < 2) SELECT * FROM r; -- warns
+WITH RECURSIVE r (i, doc) AS (SELECT 1, '[1]'::json UNION ALL SELECT i + 1, json_build_object('a', doc) FROM r WHERE i < 3) SELECT doc FROM r;
+SELECT to_json(j) FROM (SELECT NULL AS j UNION ALL SELECT '[1]'::json) t;
+SELECT (SELECT NULL WHERE false UNION ALL SELECT DATE '2026-01-31') + INTERVAL '1 hour';
+SELECT CASE WHEN id = 1 THEN '2026-01-01' ELSE DATE '2026-01-31' END + INTERVAL '1 hour' FROM buyers;
+SELECT CASE WHEN id = 1 THEN 0 ELSE cost END, count(*) FROM sales GROUP BY CASE WHEN id = 1 THEN 0 ELSE cost END;
+SELECT max(CASE WHEN id = 1 THEN 0 ELSE 2.7 END)::int FROM sales; -- warns
+SELECT greatest(row_number() OVER (ORDER BY id) - 2, 0) / 2 FROM buyers;
+WITH RECURSIVE r (i, c) AS (SELECT 1, CASE WHEN id = 1 THEN 'one' ELSE t END FROM kinds UNION ALL SELECT i + 1, c FROM r WHERE i < 2) SELECT * FROM r;
+SELECT round(x) FROM (SELECT 2.5::float8 x UNION ALL SELECT 1.25::numeric(6, 2)) u; -- warns
+SELECT lead(id, 1, 0.0) OVER (ORDER BY id) / 2 FROM sales; -- warns
+SELECT x::text FROM (SELECT 0.1::real x EXCEPT SELECT 1::float8) a; -- warns
+SELECT sum(id) OVER (ORDER BY id) / row_number() OVER (ORDER BY id) FROM sales WHERE id < 3;
+SELECT greatest(sum(id) OVER (ORDER BY id), row_number() OVER (ORDER BY id)) / 2 FROM sales;
+SELECT extract(day FROM DATE '2026-01-03') / row_number() OVER () FROM sales WHERE id < 3;
+SELECT sum(place) / 2 FROM (SELECT row_number() OVER () AS place FROM sales WHERE id < 3) t;
+SELECT lag(cost, 1, 0.12345::numeric(6, 5)) OVER (ORDER BY id) FROM sales; -- warns
+SELECT 1e-20::float8 > cost * 0 FROM sales; -- warns
+SELECT id FROM buyers WHERE id * 1e-20::float8 IN (SELECT cost * 0 FROM sales); -- warns
+SELECT TIMESTAMP '2026-01-01' UNION ALL SELECT '2026-01-01 10:00:00+02'; -- warns
+SELECT greatest(TIMESTAMP '2026-01-01', '2026-01-01 10:00:00+02'); -- warns
+SELECT id FROM sales WHERE (id, id) IN (SELECT 1 a, 1 b UNION SELECT 2, 3);

@@ -1,22 +1,23 @@
 //! Follows a value to the expressions that have computed it, to learn its type in PostgreSQL.
 
 use super::messages::{PART, ROUNDED, SUM};
+use crate::corrections::fraction_function;
 use crate::functions::builtin::intervals::is_span;
-use crate::plan_inputs::{PlanInputs, SearchStep, ValuePart, case_results, type_in};
+use crate::plan_inputs::{PlanInputs, SearchStep, ValuePart, case_results, function_call, type_in};
 use datafusion::arrow::datatypes::DataType;
+use datafusion::common::utils::base_type;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::logical_expr::Operator::{Minus, Multiply, Plus};
 use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan};
 
 /// Finds a part that is no integer in PostgreSQL.
 pub(super) fn of_whole_operand(number: &Expr, inputs: &PlanInputs) -> Option<&'static str> {
-    find(number, inputs, |part, schema| match operands(part) {
-        ("date_part", _) => Some(PART),
-        ("round" | "factorial", _) => Some(ROUNDED),
-        ("sum", values) if values.iter().any(|it| type_in(it, schema) == DataType::Int64) => {
-            Some(SUM)
-        }
-        _ => None,
+    find(number, inputs, |part, schema| {
+        fraction_function(part, schema).map(|name| match name {
+            "date_part" => PART,
+            "sum" => SUM,
+            _ => ROUNDED,
+        })
     })
 }
 
@@ -30,6 +31,32 @@ pub(super) fn fractions_in(number: &Expr, inputs: &PlanInputs) -> Vec<f64> {
         None
     });
     found
+}
+
+/// True for a floating-point number that is one in PostgreSQL too. A constant with a point is a decimal there.
+pub(super) fn is_double(number: &Expr, inputs: &PlanInputs) -> bool {
+    let found = inputs.search(number, |part| match part {
+        ValuePart::Stored(plan @ LogicalPlan::TableScan(_), index) => {
+            SearchStep::found_if(plan.schema().field(index).data_type().is_floating())
+        }
+        ValuePart::Computed(number, schema)
+            if !base_type(&type_in(number, schema)).is_floating() =>
+        {
+            SearchStep::Skip
+        }
+        ValuePart::Computed(Expr::Cast(_), _) | ValuePart::Unresolved(_) => SearchStep::Found(()),
+        ValuePart::Computed(number, schema) => match operands(number) {
+            ("", all) if all.is_empty() => SearchStep::Sources,
+            (function, all)
+                if function == "avg" || all.iter().any(|it| type_in(it, schema).is_floating()) =>
+            {
+                SearchStep::Operands(all)
+            }
+            _ => SearchStep::Found(()),
+        },
+        ValuePart::Stored(..) => SearchStep::Sources,
+    });
+    found.is_some()
 }
 
 /// True for a date to which an interval was added.
@@ -46,7 +73,12 @@ pub(super) fn is_date_sum(date: &Expr, inputs: &PlanInputs) -> bool {
 pub(super) fn has_one_scale(number: &Expr, inputs: &PlanInputs) -> bool {
     let other_scale = inputs.search(number, |part| match part {
         ValuePart::Unresolved(_) => SearchStep::Found(()),
-        ValuePart::Stored(plan, _) => SearchStep::found_if(matches!(plan, LogicalPlan::Union(_))),
+        ValuePart::Stored(LogicalPlan::Values(rows), _) if rows.values.len() == 1 => {
+            SearchStep::Sources
+        }
+        ValuePart::Stored(plan, _) => {
+            SearchStep::found_if(!matches!(plan, LogicalPlan::TableScan(_)))
+        }
         ValuePart::Computed(number, schema) => match number {
             Expr::Column(_) => SearchStep::Sources,
             Expr::Cast(_) | Expr::Literal(..) => SearchStep::Skip,
@@ -64,7 +96,7 @@ pub(super) fn has_one_scale(number: &Expr, inputs: &PlanInputs) -> bool {
 }
 
 /// Searches a value and all that its type can depend on. A cast ends the search.
-fn find<T>(
+pub(super) fn find<T>(
     value: &Expr,
     inputs: &PlanInputs,
     mut test: impl FnMut(&Expr, &DFSchema) -> Option<T>,
@@ -85,9 +117,9 @@ fn operands(value: &Expr) -> (&str, Vec<&Expr>) {
         Expr::BinaryExpr(it) => ("", vec![&it.right, &it.left]),
         Expr::Negative(inner) => ("", vec![inner]),
         Expr::Case(case) => ("", case_results(case).collect()),
-        Expr::ScalarFunction(call) => (call.name(), call.args.iter().collect()),
-        Expr::AggregateFunction(call) => (call.func.name(), call.params.args.iter().collect()),
-        Expr::WindowFunction(call) => (call.fun.name(), call.params.args.iter().collect()),
+        _ if let Some((name, arguments)) = function_call(value) => {
+            (name, arguments.iter().collect())
+        }
         _ => ("", Vec::new()),
     }
 }

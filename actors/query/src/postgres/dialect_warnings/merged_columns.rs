@@ -1,0 +1,114 @@
+//! Forms that make one column of several, and give it another type than PostgreSQL does.
+
+use super::has_offset;
+use super::messages::{DOUBLE, MERGED, MIXED, OFFSET};
+use super::origins::{find, is_double};
+use crate::corrections::is_json;
+use crate::functions::is_instant;
+use crate::plan_inputs::{PlanInputs, case_results};
+use datafusion::arrow::datatypes::DataType::{self, Date32, Float32, Float64, Timestamp};
+use datafusion::logical_expr::utils::split_conjunction;
+use datafusion::logical_expr::{Expr, Join, JoinType, Operator, Union, Values, lit};
+
+type ScopedValue<'a> = (&'a Expr, &'a PlanInputs);
+
+pub(super) fn of_union(union: &Union, inputs: &PlanInputs) -> Option<&'static str> {
+    let branches: Vec<_> = union.inputs.iter().map(|it| inputs.only(it)).collect();
+    (0..union.schema.fields().len()).find_map(|index| {
+        let columns: Vec<Expr> =
+            branches.iter().map(|it| it.schema.qualified_field(index).into()).collect();
+        of_branches(&columns.iter().zip(&branches).collect::<Vec<_>>())
+    })
+}
+
+pub(super) fn of_expression(value: &Expr, inputs: &PlanInputs) -> Option<&'static str> {
+    let scoped = |value| (value, inputs);
+    match value {
+        Expr::Case(case) => of_branches(&case_results(case).map(scoped).collect::<Vec<_>>()),
+        Expr::ScalarFunction(call)
+            if matches!(
+                call.name(),
+                "coalesce" | "greatest" | "least" | "make_array" | "nullif"
+            ) =>
+        {
+            of_branches(&call.args.iter().map(scoped).collect::<Vec<_>>()).filter(|it| *it != MIXED)
+        }
+        Expr::WindowFunction(call)
+            if matches!(call.fun.name(), "lag" | "lead")
+                && let [value, _, default] = &call.params.args[..] =>
+        {
+            let is_rounded = matches!(
+                [value, default].map(|it| inputs.type_of(it)),
+                [DataType::Decimal128(_, kept), DataType::Decimal128(_, own)] if kept < own
+            );
+            (is_rounded || is_narrower(scoped(value), scoped(default))).then_some(MERGED)
+        }
+        Expr::InSubquery(test) => {
+            let rows = inputs.only(&test.subquery.subquery);
+            let item = rows.schema.iter().next()?.into();
+            of_branches(&[(&test.expr, inputs), (&item, &rows)]).filter(|it| *it == DOUBLE)
+        }
+        _ => None,
+    }
+}
+
+/// The planner has added the casts, with the scale that it gives to a double.
+pub(super) fn of_values(rows: &Values, inputs: &PlanInputs) -> Option<&'static str> {
+    let was_double = |cell: &Expr| matches!(cell, Expr::Cast(it) if matches!(it.field.data_type(), DataType::Decimal128(_, 15)) && is_double(&it.expr, inputs));
+    rows.values.iter().flatten().any(was_double).then_some(DOUBLE)
+}
+
+fn of_branches(branches: &[ScopedValue<'_>]) -> Option<&'static str> {
+    let types: Vec<_> = branches.iter().map(|(value, inputs)| inputs.type_of(value)).collect();
+    let has = |test: fn(&DataType) -> bool| types.iter().any(test);
+    let any =
+        |test: fn(&Expr, &PlanInputs) -> bool| branches.iter().any(|(it, inputs)| test(it, inputs));
+    if !has(DataType::is_string) {
+        (has(DataType::is_decimal) && any(is_double)).then_some(DOUBLE)
+    } else if has(|it| matches!(it, Date32 | Timestamp(_, None))) {
+        let has_text_with_offset =
+            any(|it, inputs| find(it, inputs, |part, _| has_offset(part).then_some(())).is_some());
+        (has_text_with_offset && !any(is_instant)).then_some(OFFSET)
+    } else {
+        has(DataType::is_numeric).then_some(MIXED)
+    }
+}
+
+/// For `USING`, `INTERSECT` and `EXCEPT`.
+pub(super) fn of_join(join: &Join, inputs: &PlanInputs) -> Option<&'static str> {
+    let sides = [inputs.only(&join.left), inputs.only(&join.right)];
+    let keys = join.on.iter().map(|(left, right)| ((left, &sides[0]), (right, &sides[1])));
+    // The condition that has replaced `USING` begins with `true`.
+    let conditions = join.filter.iter().map(split_conjunction).filter(|all| *all[0] == lit(true));
+    let compared = conditions.flatten().filter_map(|condition| match condition {
+        Expr::BinaryExpr(it) if it.op == Operator::Eq => {
+            Some(((&*it.left, inputs), (&*it.right, inputs)))
+        }
+        _ => None,
+    });
+    let loses_type = |(left, right)| match join.join_type {
+        JoinType::Full => false,
+        JoinType::Right => is_narrower(right, left),
+        _ => is_narrower(left, right),
+    };
+    keys.chain(compared).any(loses_type).then_some(MERGED)
+}
+
+fn is_narrower(
+    (kept, kept_inputs): ScopedValue<'_>,
+    (other, other_inputs): ScopedValue<'_>,
+) -> bool {
+    match (kept_inputs.type_of(kept), other_inputs.type_of(other)) {
+        (Date32, Timestamp(..)) => true,
+        (Float32, Float64) | (DataType::Decimal128(..), Float32 | Float64) => {
+            is_double(other, other_inputs)
+        }
+        (Timestamp(_, None), Timestamp(_, zone)) => {
+            (zone.is_some() || is_instant(other, other_inputs)) && !is_instant(kept, kept_inputs)
+        }
+        (narrow, wide) if narrow.is_string() && !wide.is_null() => {
+            !wide.is_string() || is_json(other, other_inputs) && !is_json(kept, kept_inputs)
+        }
+        (narrow, wide) => narrow.is_integer() && wide.is_numeric() && !wide.is_integer(),
+    }
+}
