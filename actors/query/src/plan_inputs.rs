@@ -7,11 +7,13 @@ pub(crate) use origin_search::{SearchStep, ValuePart};
 
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::tree_node::{Transformed, TreeNode};
-use datafusion::common::{DFSchema, DFSchemaRef};
+use datafusion::common::{DFSchema, DFSchemaRef, NullEquality};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::utils::merge_schema;
-use datafusion::logical_expr::{Case, Expr, ExprSchemable, LogicalPlan, Projection};
+use datafusion::logical_expr::{
+    Case, Expr, ExprSchemable, Join, JoinType, LogicalPlan, Projection,
+};
 use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -120,6 +122,12 @@ pub(crate) fn case_results(case: &Case) -> impl Iterator<Item = &Expr> {
         other => other,
     });
     results.chain(case.else_expr.as_deref())
+}
+
+/// True for `INTERSECT` and `EXCEPT`. Before a plan is optimized, only their joins take NULL for equal to NULL.
+pub(crate) fn is_set_operation(join: &Join) -> bool {
+    matches!(join.join_type, JoinType::LeftSemi | JoinType::LeftAnti)
+        && join.null_equality == NullEquality::NullEqualsNull
 }
 
 /// The name and the arguments of a scalar, aggregate or window function.

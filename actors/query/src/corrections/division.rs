@@ -6,6 +6,7 @@ use crate::plan_inputs::{
 };
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::utils::base_type;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::functions::expr_fn::nullif;
@@ -14,8 +15,10 @@ use datafusion::logical_expr::Operator::{Divide, Gt, Lt, Minus, Modulo, Multiply
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, cast, lit};
 
-const INTEGER_FUNCTIONS: [&str; 13] = [
+const INTEGER_FUNCTIONS: [&str; 17] = [
     "abs",
+    "array_agg",
+    "array_element",
     "coalesce",
     "first_value",
     "greatest",
@@ -23,11 +26,13 @@ const INTEGER_FUNCTIONS: [&str; 13] = [
     "last_value",
     "lead",
     "least",
+    "make_array",
     "max",
     "min",
     "nth_value",
     "nullif",
     "only_row",
+    "opaque",
 ];
 
 pub(super) fn correct(whole: Expr, inputs: &PlanInputs) -> Result<Transformed<Expr>> {
@@ -102,15 +107,26 @@ fn find_fraction(part: ValuePart<'_>) -> SearchStep<'_, ()> {
         ValuePart::Unresolved(field) => {
             return SearchStep::found_if(!field.data_type().is_integer());
         }
-        ValuePart::Stored(LogicalPlan::Union(_), _) => return SearchStep::Sources,
+        ValuePart::Stored(
+            LogicalPlan::Union(_) | LogicalPlan::Unnest(_) | LogicalPlan::Values(_),
+            _,
+        ) => return SearchStep::Sources,
         ValuePart::Stored(LogicalPlan::RecursiveQuery(query), index) => {
             return SearchStep::Column(&query.static_term, index);
         }
         ValuePart::Stored(plan, index) => {
-            return SearchStep::found_if(!plan.schema().field(index).data_type().is_integer());
+            return SearchStep::found_if(
+                !base_type(plan.schema().field(index).data_type()).is_integer(),
+            );
         }
     };
     match number {
+        // A number of days.
+        Expr::BinaryExpr(it)
+            if it.op == Minus && type_in(&it.right, schema) == DataType::Date32 =>
+        {
+            SearchStep::Skip
+        }
         Expr::BinaryExpr(BinaryExpr {
             left,
             op: Plus | Minus | Multiply | Divide | Modulo,
@@ -135,15 +151,19 @@ fn find_fraction(part: ValuePart<'_>) -> SearchStep<'_, ()> {
         Expr::Column(_) | Expr::OuterReferenceColumn(..) | Expr::ScalarSubquery(_) => {
             SearchStep::Sources
         }
+        // PostgreSQL takes a constant beyond a bigint for a decimal.
+        Expr::Literal(ScalarValue::UInt64(Some(large)), _) => {
+            SearchStep::found_if(i64::try_from(*large).is_err())
+        }
         Expr::Literal(ScalarValue::Null, _) => SearchStep::Skip,
-        _ if type_in(number, schema).is_integer() => SearchStep::Skip,
+        _ if base_type(&type_in(number, schema)).is_integer() => SearchStep::Skip,
         _ => typing_arguments(number).map_or(SearchStep::Found(()), |arguments| {
             SearchStep::Operands(arguments.iter().collect())
         }),
     }
 }
 
-/// The arguments of a function that returns an integer for integers.
+/// The arguments of a function that returns integers for integers.
 fn typing_arguments(number: &Expr) -> Option<&[Expr]> {
     if let Expr::Negative(inner) = number {
         return Some(std::slice::from_ref(inner));

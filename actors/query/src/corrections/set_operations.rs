@@ -1,17 +1,15 @@
 //! `EXCEPT ALL` and `INTERSECT ALL`. DataFusion plans them as joins that ignore how often a row occurs.
 
-use datafusion::common::{Column, JoinType, NullEquality};
+use crate::plan_inputs::is_set_operation;
+use datafusion::common::Column;
 use datafusion::error::Result;
 use datafusion::functions_window::expr_fn::row_number;
 use datafusion::logical_expr::{
     Distinct, Expr, ExprFunctionExt, Join, LogicalPlan, LogicalPlanBuilder,
 };
 
-/// Before a plan is optimized, only set operations have joins in which NULL equals NULL.
 pub(super) fn is_multiset_operation(join: &Join) -> bool {
-    matches!(join.join_type, JoinType::LeftSemi | JoinType::LeftAnti)
-        && join.null_equality == NullEquality::NullEqualsNull
-        && !matches!(*join.left, LogicalPlan::Distinct(Distinct::All(_)))
+    is_set_operation(join) && !matches!(*join.left, LogicalPlan::Distinct(Distinct::All(_)))
 }
 
 /// Numbers the equal rows of each side, so that each one matches at most one row of the other side.

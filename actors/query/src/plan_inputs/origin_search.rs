@@ -1,6 +1,6 @@
 //! Follows a value to the expressions and tables that it comes from. A search visits each column once.
 
-use super::PlanInputs;
+use super::{PlanInputs, is_set_operation};
 use datafusion::arrow::datatypes::Field;
 use datafusion::common::{Column, DFSchema, plan_err};
 use datafusion::datasource::cte_worktable::CteWorkTable;
@@ -132,6 +132,13 @@ impl<'a> OriginSearch<'a> {
             (_, Some(value)) => self.push_values([value], Some(plan), scope),
             (LogicalPlan::SubqueryAlias(alias), _) => self.push_column(&alias.input, index, scope),
             (LogicalPlan::Union(_) | LogicalPlan::RecursiveQuery(_), _) => return stored,
+            // In PostgreSQL, the type of `INTERSECT` and `EXCEPT` depends on both sides.
+            (LogicalPlan::Join(join), _) if is_set_operation(join) => {
+                self.push_column(&join.left, index, scope);
+                if index < join.right.schema().fields().len() {
+                    self.push_column(&join.right, index, scope);
+                }
+            }
             (LogicalPlan::TableScan(scan), _)
                 if let Some((query, around)) = self.recursion_of(scan, scope) =>
             {

@@ -319,6 +319,10 @@ fn of_operator(
             let types = sides.map(|side| inputs.type_of(side));
             let fractions = sides.map(|side| fractions_in(side, inputs));
             let is_exact = |index: usize| types[index].is_decimal() || is_fraction(sides[index]);
+            // An unsigned number beside a signed one becomes a decimal.
+            let is_decimal = types.iter().any(DataType::is_decimal)
+                || types.contains(&DataType::UInt64)
+                    && types.iter().any(DataType::is_signed_integer);
             // 100.0 and 0.25 are exact.
             let is_inexact = |it: &f64| (it * 1_024.0).fract() != 0.0;
             if types.iter().all(|it| matches!(it, DataType::Duration(_))) {
@@ -334,14 +338,10 @@ fn of_operator(
             } else if *op != Divide || types.iter().any(DataType::is_floating) {
                 None
             } else if sides.into_iter().all(|side| is_whole(side, inputs)) {
-                // An unsigned number beside a signed one becomes a decimal.
-                let is_decimal = types.iter().any(DataType::is_decimal)
-                    || types.contains(&DataType::UInt64)
-                        && types.iter().any(DataType::is_signed_integer);
                 let warning = sides.into_iter().find_map(|side| of_whole_operand(side, inputs));
-                warning.map(|it| if is_decimal { QUOTIENT } else { it })
+                warning.map(|it| if is_decimal { ROW_QUOTIENT } else { it })
             } else {
-                types.iter().any(DataType::is_decimal).then_some(QUOTIENT)
+                is_decimal.then_some(QUOTIENT)
             }
         }
         _ => None,

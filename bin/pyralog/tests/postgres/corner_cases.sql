@@ -177,3 +177,12 @@ SELECT id FROM buyers WHERE id * 1e-20::float8 IN (SELECT cost * 0 FROM sales); 
 SELECT TIMESTAMP '2026-01-01' UNION ALL SELECT '2026-01-01 10:00:00+02'; -- warns
 SELECT greatest(TIMESTAMP '2026-01-01', '2026-01-01 10:00:00+02'); -- warns
 SELECT id FROM sales WHERE (id, id) IN (SELECT 1 a, 1 b UNION SELECT 2, 3);
+SELECT (DATE '2024-01-07' - DATE '2024-01-02') / row_number() OVER () FROM buyers;
+SELECT sum(1) OVER () / row_number() OVER () FROM sales; -- warns
+SELECT x / (row_number() OVER () + 1) FROM (SELECT id x FROM sales INTERSECT SELECT sum(id) FROM sales WHERE id < 3) t;
+SELECT (10000000000000000001 % 7) / (row_number() OVER () + 7);
+SELECT x / row_number() OVER (ORDER BY x) FROM (SELECT unnest(ARRAY[1, sum(id) + 1]) x FROM sales) t;
+SELECT x / row_number() OVER (ORDER BY x) FROM (VALUES (1), (round(5))) v (x);
+SELECT x / row_number() OVER (ORDER BY x) FROM (VALUES (1), (5), (NULL)) v (x);
+SELECT x / row_number() OVER (ORDER BY x) FROM (SELECT unnest(array_agg(id + 1)) x FROM buyers) t;
+SELECT x / 2 FROM (SELECT sum(id) x FROM sales) a RIGHT JOIN (SELECT id x FROM buyers) b USING (x); -- warns

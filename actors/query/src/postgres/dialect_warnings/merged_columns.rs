@@ -2,7 +2,7 @@
 
 use super::has_offset;
 use super::messages::{DOUBLE, MERGED, MIXED, OFFSET};
-use super::origins::{find, is_double};
+use super::origins::{find, is_double, of_whole_operand};
 use crate::corrections::is_json;
 use crate::functions::is_instant;
 use crate::plan_inputs::{PlanInputs, case_results};
@@ -109,6 +109,10 @@ fn is_narrower(
         (narrow, wide) if narrow.is_string() && !wide.is_null() => {
             !wide.is_string() || is_json(other, other_inputs) && !is_json(kept, kept_inputs)
         }
-        (narrow, wide) => narrow.is_integer() && wide.is_numeric() && !wide.is_integer(),
+        (narrow, wide) if narrow.is_integer() && wide.is_integer() => {
+            of_whole_operand(other, other_inputs).is_some()
+                && of_whole_operand(kept, kept_inputs).is_none()
+        }
+        (narrow, wide) => narrow.is_integer() && wide.is_numeric(),
     }
 }

@@ -35,6 +35,7 @@ pub(super) const MIXED: &str =
     "a number beside a quoted one in CASE or UNION becomes a text here; leave the quotes out";
 pub(super) const MERGED: &str = "a column of USING, INTERSECT, EXCEPT, lag or lead keeps the type of one side here, and gets the common type in PostgreSQL; cast both sides to one type";
 pub(super) const DOUBLE: &str = "a double beside a decimal in a comparison, CASE, UNION or coalesce becomes a decimal with 15 digits after the point here; cast the decimal to double precision";
+pub(super) const ROW_QUOTIENT: &str = "this quotient with a row number has four digits after the point here, and more or none in PostgreSQL; cast both sides to bigint or to double precision";
 pub(super) const UUID: &str = "a uuid is a text here, so its letter case and dashes count; write it in lower case, with dashes";
 pub(super) const BASE64: &str = "base64 has no padding here; write rtrim(encode(x, 'base64'), '=')";
 pub(super) const JSON_TEXT: &str = "JSON keeps its spaces and the order of its fields here, so its text differs from that of PostgreSQL; take single values with ->>";
