@@ -2,6 +2,7 @@
 
 import itertools
 import random
+import re
 import time
 from contextlib import closing
 from datetime import UTC, datetime
@@ -162,7 +163,10 @@ def a_later_commit_is_left_out(site: Site) -> None:
     old.destroy()
 
     new, words = Cluster(site, store), ["restore", "--from", old.id]
-    assert "points   2, from" in new.run("backup", "list")
+    # A slow `backup now` asks again, and can get a third point.
+    points = [name for name in store.names() if re.search(rf"{old.id}/points/\d+$", name)]
+    listed = new.run("backup", "list")
+    assert len(points) >= 2 and f"points   {len(points)}, from" in listed, (points, listed)
     assert "no restore point up to" in new.run_once(*words, until(time_ms - 1)).stderr
     new.run(*words, until(time_ms))
     assert "2 later records" in new.run_once(*words, until(time_ms)).stderr

@@ -102,6 +102,8 @@ export class Member {
 
   async close() {
     this.closing = true
+    // The library leaves the stream of a fenced member running, and then throws in its next fetch.
+    await this.stream.close()
     await this.consumer.close(true)
   }
 }
