@@ -22,8 +22,10 @@ pub(crate) mod unnested_keys;
 mod value_subqueries;
 
 pub(crate) use coerced::CoercedCorrections;
+pub(crate) use comparisons::fields as row_fields;
 pub(crate) use correlation::PrepareCorrelations;
-pub(crate) use division::{fraction_function, is_whole};
+pub(crate) use decimals::{DOUBLE_SCALE, as_double, fits_double_scale};
+pub(crate) use division::{find_fraction_function, is_whole};
 pub(crate) use json_values::is_json;
 pub(crate) use precedence::correct_precedence;
 pub(crate) use times::DateArithmetic;

@@ -15,6 +15,7 @@ mod spilling;
 mod text_views;
 mod threads;
 mod time_slices;
+mod type_names;
 mod windows;
 
 pub(crate) use planning::QueryGoal;

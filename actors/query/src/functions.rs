@@ -57,7 +57,7 @@ use std::sync::{Arc, LazyLock};
 pub(crate) use substring::SubstringPlanner;
 use sum::CheckedSum;
 use text::{LengthFunction, TEXT};
-pub(crate) use time_zones::{ZonedTypePlanner, is_instant};
+pub(crate) use time_zones::is_instant;
 
 /// `AND` that computes all of its conditions for all rows. Only the planner calls it.
 pub(crate) static ALL_TRUE: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {

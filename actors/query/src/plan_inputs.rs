@@ -5,21 +5,26 @@ pub(crate) mod traversal;
 
 pub(crate) use origin_search::{SearchStep, ValuePart};
 
-use datafusion::arrow::datatypes::DataType;
+use datafusion::arrow::datatypes::{DataType, Field};
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{DFSchema, DFSchemaRef, NullEquality};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{
-    Case, Expr, ExprSchemable, Join, JoinType, LogicalPlan, Projection,
+    Case, Cast, Expr, ExprSchemable, Join, JoinType, LogicalPlan, Projection,
 };
 use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// The name of the field of a cast that gives a `CASE` its type. The user has not written that cast.
-pub(crate) const BRANCH_CAST: &str = "branch";
+/// The name of the field of a cast that the user has not written. See [`implicit_cast`].
+pub(crate) const IMPLICIT_CAST: &str = "implicit";
+/// The name of the field of a cast to `json` or `json[]`. Its type is that of a text.
+pub(crate) const JSON_CAST: &str = "json";
+/// The same for a cast to `bigint` or `bigint[]` that the user has written.
+pub(crate) const BIGINT_CAST: &str = "bigint";
+pub(crate) const CAST_NAMES: [&str; 3] = [IMPLICIT_CAST, JSON_CAST, BIGINT_CAST];
 
 pub(crate) struct PlanInputs {
     pub(crate) plans: Vec<LogicalPlan>,
@@ -115,10 +120,16 @@ pub(crate) fn compared_operands(expression: &mut Expr) -> Vec<&mut Expr> {
     }
 }
 
+/// A cast that searches can tell from those of the user.
+pub(crate) fn implicit_cast(value: Expr, to: DataType) -> Expr {
+    let field = Arc::new(Field::new(IMPLICIT_CAST, to, true));
+    Expr::Cast(Cast::new_from_field(Box::new(value), field))
+}
+
 /// The results as the user has written them.
 pub(crate) fn case_results(case: &Case) -> impl Iterator<Item = &Expr> {
     let results = case.when_then_expr.iter().map(|(_, result)| match &**result {
-        Expr::Cast(cast) if cast.field.name() == BRANCH_CAST => &*cast.expr,
+        Expr::Cast(cast) if cast.field.name() == IMPLICIT_CAST => &*cast.expr,
         other => other,
     });
     results.chain(case.else_expr.as_deref())
@@ -136,6 +147,25 @@ pub(crate) fn function_call(value: &Expr) -> Option<(&str, &[Expr])> {
         Expr::ScalarFunction(call) => Some((call.name(), &call.args)),
         Expr::AggregateFunction(call) => Some((call.func.name(), &call.params.args)),
         Expr::WindowFunction(call) => Some((call.fun.name(), &call.params.args)),
+        _ => None,
+    }
+}
+
+/// The arguments that a function returns, or whose items it returns. `None` if it computes new values.
+pub(crate) fn returned_arguments(value: &Expr) -> Option<&[Expr]> {
+    let (function, arguments) = function_call(value)?;
+    match function {
+        "array_element" | "array_repeat" | "array_slice" | "array_sort" | "nth_value"
+        | "only_row" => arguments.get(..1),
+        "any_value" | "array_agg" | "array_any_value" | "array_append" | "array_compact"
+        | "array_concat" | "array_distinct" | "array_except" | "array_intersect" | "array_max"
+        | "array_min" | "array_pop_back" | "array_pop_front" | "array_prepend" | "array_remove"
+        | "array_remove_all" | "array_remove_n" | "array_replace" | "array_replace_all"
+        | "array_replace_n" | "array_resize" | "array_reverse" | "array_union" | "coalesce"
+        | "first_value" | "flatten" | "greatest" | "lag" | "last_value" | "lead" | "least"
+        | "list_mode" | "make_array" | "max" | "min" | "nullif" | "nvl" | "opaque" => {
+            Some(arguments)
+        }
         _ => None,
     }
 }

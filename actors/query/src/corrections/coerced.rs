@@ -7,7 +7,7 @@ use crate::functions::builtin::numbers::TO_DECIMAL;
 use crate::functions::builtin::regexes::MATCH_GROUPS;
 use crate::functions::builtin::times::rounded;
 use crate::functions::{opaque, sorts_its_values};
-use crate::plan_inputs::{BRANCH_CAST, PlanInputs, change_expressions, literal_text, wrap};
+use crate::plan_inputs::{CAST_NAMES, PlanInputs, change_expressions, literal_text, wrap};
 use datafusion::arrow::datatypes::{DataType, TimeUnit};
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TreeNode};
@@ -15,7 +15,9 @@ use datafusion::common::{ScalarValue, plan_err};
 use datafusion::error::Result;
 use datafusion::functions_nested::expr_fn::array_compact;
 use datafusion::logical_expr::expr::ScalarFunction;
-use datafusion::logical_expr::{Cast, Expr, ExprSchemable, LogicalPlan, Operator, cast, lit};
+use datafusion::logical_expr::{
+    Cast, Expr, ExprSchemable, LogicalPlan, Operator, cast, lit, try_cast,
+};
 use datafusion::optimizer::AnalyzerRule;
 
 #[derive(Debug)]
@@ -105,6 +107,9 @@ fn correct(mut expression: Expr, inputs: &PlanInputs) -> Result<Expr> {
     }
     match expression {
         Expr::Cast(conversion) => correct_cast(conversion, inputs),
+        Expr::TryCast(it) if CAST_NAMES.contains(&it.field.name().as_str()) => {
+            Ok(try_cast(*it.expr, it.field.data_type().clone()))
+        }
         Expr::ScalarFunction(call) => Ok(correct_call(call, inputs)),
         other => Ok(other),
     }
@@ -114,7 +119,7 @@ fn correct_cast(mut conversion: Cast, inputs: &PlanInputs) -> Result<Expr> {
     use DataType::{Decimal128, Duration, Float64, Interval, Timestamp};
     let to = conversion.field.data_type().clone();
     // The execution would take a field with a name for the complete description of the result.
-    if conversion.field.name() == BRANCH_CAST {
+    if CAST_NAMES.contains(&conversion.field.name().as_str()) {
         conversion = Cast::new(conversion.expr, to.clone());
     }
     if !matches!(to, Decimal128(..) | Interval(_) | Timestamp(..)) {

@@ -3,7 +3,7 @@
 //! DataFusion uses the type of the first branch until its analyzer runs. Corrections and warnings come
 //! earlier, and would take `CASE WHEN … THEN 0 ELSE price END` for an integer.
 
-use crate::plan_inputs::{BRANCH_CAST, type_in, wrap};
+use crate::plan_inputs::{implicit_cast, type_in, wrap};
 use datafusion::arrow::datatypes::{DataType, Field};
 use datafusion::common::DFSchema;
 use datafusion::common::tree_node::{Transformed, TreeNode};
@@ -11,7 +11,7 @@ use datafusion::error::Result;
 use datafusion::logical_expr::binary::type_union_coercion;
 use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawBinaryExpr};
 use datafusion::logical_expr::type_coercion::other::get_coerce_type_for_case_expression;
-use datafusion::logical_expr::{Case, Cast, Expr, LogicalPlan, Union};
+use datafusion::logical_expr::{Case, Expr, LogicalPlan, Union};
 use datafusion::sql::sqlparser::ast::BinaryOperator;
 use std::sync::Arc;
 
@@ -61,10 +61,7 @@ fn apply_to_case(case: &mut Case, schema: &DFSchema, purpose: TypePurpose) {
         && let Some(common) = get_coerce_type_for_case_expression(&types, otherwise.as_ref())
         && purpose.replaces(&types[first], &common)
     {
-        let field = Arc::new(Field::new(BRANCH_CAST, common, true));
-        wrap(&mut case.when_then_expr[first].1, |result| {
-            Expr::Cast(Cast::new_from_field(Box::new(result), field))
-        });
+        wrap(&mut case.when_then_expr[first].1, |result| implicit_cast(result, common));
     }
 }
 

@@ -125,7 +125,8 @@ pub(super) fn convert_operands(mut expression: Expr, inputs: &PlanInputs) -> Tra
     Transformed::new_transformed(expression, has_real || has_span)
 }
 
-fn fields(row: &Expr) -> &[Expr] {
+/// Empty for a value that is no row.
+pub(crate) fn fields(row: &Expr) -> &[Expr] {
     match row {
         Expr::ScalarFunction(call) if call.name() == "struct" => &call.args,
         _ => &[],

@@ -2,37 +2,34 @@
 
 use crate::functions::opaque;
 use crate::plan_inputs::{
-    PlanInputs, SearchStep, ValuePart, case_results, function_call, type_in, wrap,
+    BIGINT_CAST, IMPLICIT_CAST, PlanInputs, SearchStep, ValuePart, case_results, function_call,
+    returned_arguments, type_in, wrap,
 };
 use datafusion::arrow::datatypes::DataType;
+use datafusion::common::ScalarValue;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::utils::base_type;
-use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::functions::expr_fn::nullif;
 use datafusion::functions::math::trunc;
 use datafusion::logical_expr::Operator::{Divide, Gt, Lt, Minus, Modulo, Multiply, NotEq, Plus};
 use datafusion::logical_expr::utils::split_conjunction;
-use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, cast, lit};
+use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Values, cast, lit};
 
-const INTEGER_FUNCTIONS: [&str; 17] = [
-    "abs",
-    "array_agg",
-    "array_element",
-    "coalesce",
-    "first_value",
-    "greatest",
-    "lag",
-    "last_value",
-    "lead",
-    "least",
-    "make_array",
-    "max",
-    "min",
-    "nth_value",
-    "nullif",
-    "only_row",
-    "opaque",
+/// These functions return integers, whatever numbers they get.
+const COUNTING_FUNCTIONS: [&str; 12] = [
+    "approx_distinct",
+    "array_dims",
+    "array_length",
+    "array_ndims",
+    "array_position",
+    "array_positions",
+    "cardinality",
+    "count",
+    "grouping",
+    "ntile",
+    "regr_count",
+    "width_bucket",
 ];
 
 pub(super) fn correct(whole: Expr, inputs: &PlanInputs) -> Result<Transformed<Expr>> {
@@ -52,7 +49,8 @@ pub(super) fn correct(whole: Expr, inputs: &PlanInputs) -> Result<Transformed<Ex
         // Row numbers are unsigned. Beside a signed number they become decimals, whose quotient has a fraction.
         if *op == Divide
             && let kind @ DataType::Decimal128(..) = inputs.type_of(&part)
-            && inputs.search(&part, find_fraction_of_postgres).is_none()
+            && is_whole(&part, inputs)
+            && find_fraction_function(&part, inputs).is_none()
         {
             part = cast(opaque(trunc().call(vec![part])), kind);
         }
@@ -72,33 +70,43 @@ pub(crate) fn is_whole(number: &Expr, inputs: &PlanInputs) -> bool {
     inputs.search(number, find_fraction).is_none()
 }
 
-/// The name of a function whose result is no integer in PostgreSQL, although it may be one here.
-pub(crate) fn fraction_function<'a>(number: &'a Expr, schema: &DFSchema) -> Option<&'a str> {
-    let is_bigint = |it| matches!(type_in(it, schema), DataType::Int64 | DataType::UInt64);
-    match function_call(number)? {
-        (name @ ("date_part" | "factorial" | "round"), _) => Some(name),
-        (name @ "sum", values) => values.iter().any(is_bigint).then_some(name),
-        _ => None,
-    }
-}
-
-/// `sum(amount) OVER (…) / row_number() OVER (…)` keeps its fraction.
-fn find_fraction_of_postgres(part: ValuePart<'_>) -> SearchStep<'_, ()> {
-    match part {
-        ValuePart::Computed(number, schema) if fraction_function(number, schema).is_some() => {
-            SearchStep::Found(())
-        }
-        ValuePart::Computed(number, _) if let Some(arguments) = typing_arguments(number) => {
-            SearchStep::Operands(arguments.iter().collect())
-        }
-        ValuePart::Computed(number, schema)
-            if let Some(("sum", values)) = function_call(number)
-                && type_in(number, schema).is_integer() =>
-        {
-            SearchStep::Operands(values.iter().collect())
-        }
-        _ => find_fraction(part),
-    }
+/// The name of a function that makes the number no integer in PostgreSQL, although it may be one here.
+/// So `sum(amount) OVER (…) / row_number() OVER (…)` keeps its fraction.
+pub(crate) fn find_fraction_function<'a>(
+    number: &'a Expr,
+    inputs: &'a PlanInputs,
+) -> Option<&'a str> {
+    inputs.search(number, |part| {
+        let (number, schema) = match part {
+            ValuePart::Computed(number, schema) => (number, schema),
+            ValuePart::Stored(LogicalPlan::Values(rows), index) => {
+                return SearchStep::Operands(cells_before_widening(rows, index));
+            }
+            _ => return SearchStep::Sources,
+        };
+        let is_bigint = |it| matches!(type_in(it, schema), DataType::Int64 | DataType::UInt64);
+        SearchStep::Operands(match (number, function_call(number)) {
+            (Expr::BinaryExpr(it), _) => vec![&it.right, &it.left],
+            _ if let Some(inner) = same_number(number) => vec![inner],
+            (Expr::Case(case), _) => case_results(case).collect(),
+            (_, None) => return SearchStep::Sources,
+            (_, Some((name @ ("date_part" | "factorial" | "round"), _))) => {
+                return SearchStep::Found(name);
+            }
+            (_, Some((name @ "sum", [value]))) if is_bigint(value) => {
+                return SearchStep::Found(name);
+            }
+            (_, Some((name, _)))
+                if COUNTING_FUNCTIONS.contains(&name)
+                    || base_type(&type_in(number, schema)).is_string() =>
+            {
+                return SearchStep::Skip;
+            }
+            (_, Some((_, arguments))) => {
+                returned_arguments(number).unwrap_or(arguments).iter().collect()
+            }
+        })
+    })
 }
 
 fn find_fraction(part: ValuePart<'_>) -> SearchStep<'_, ()> {
@@ -132,10 +140,7 @@ fn find_fraction(part: ValuePart<'_>) -> SearchStep<'_, ()> {
             op: Plus | Minus | Multiply | Divide | Modulo,
             right,
         }) => SearchStep::Operands(vec![right, left]),
-        // Only `SignedDifference` gives an alias to a part of an expression.
-        Expr::Alias(alias) if matches!(&*alias.expr, Expr::BinaryExpr(it) if it.op == Minus) => {
-            SearchStep::Skip
-        }
+        _ if let Some(inner) = same_number(number) => SearchStep::Operands(vec![inner]),
         // An earlier quotient of this kind.
         Expr::Cast(cast)
             if let Expr::ScalarFunction(call) = &*cast.expr
@@ -165,9 +170,32 @@ fn find_fraction(part: ValuePart<'_>) -> SearchStep<'_, ()> {
 
 /// The arguments of a function that returns integers for integers.
 fn typing_arguments(number: &Expr) -> Option<&[Expr]> {
-    if let Expr::Negative(inner) = number {
-        return Some(std::slice::from_ref(inner));
+    match function_call(number)? {
+        ("abs", arguments) => Some(arguments),
+        _ => returned_arguments(number),
     }
-    let (function, arguments) = function_call(number)?;
-    INTEGER_FUNCTIONS.contains(&function).then_some(arguments)
+}
+
+/// The operand of a form that keeps the type of a number in PostgreSQL.
+fn same_number(number: &Expr) -> Option<&Expr> {
+    match number {
+        Expr::Alias(alias) => Some(&alias.expr),
+        Expr::Cast(cast) if cast.field.name() == IMPLICIT_CAST => Some(&cast.expr),
+        Expr::Negative(inner) => Some(inner),
+        _ => None,
+    }
+}
+
+/// DataFusion casts each cell to the widest type of its column. A cast that the user wrote has a name.
+fn cells_before_widening(rows: &Values, index: usize) -> Vec<&Expr> {
+    let cells = rows.values.iter().map(|row| match &row[index] {
+        Expr::Cast(cast)
+            if base_type(cast.field.data_type()) == DataType::Int64
+                && cast.field.name() != BIGINT_CAST =>
+        {
+            &*cast.expr
+        }
+        other => other,
+    });
+    cells.collect()
 }

@@ -3,13 +3,14 @@
 use super::bounded_rules::{QueryClient, logical_rules};
 use super::memory::QueryMemory;
 use super::planned_tables::CheckedTables;
+use super::type_names::TypeNames;
 use super::{EngineContext, QuerySources, optimizer, spilling};
 use crate::catalog::{CATALOG, LOGS, QueryCatalog, QuerySnapshot, SingleCatalogList};
 use crate::corrections::common_types::{CaseTypes, TypePurpose};
 use crate::corrections::{CoercedCorrections, DateArithmetic, PrepareCorrelations};
 use crate::distribution::{FormStages, TaskPlacement};
 use crate::everyday::EverydayOperators;
-use crate::functions::{self, FunctionMemory, SubstringPlanner, ZonedTypePlanner};
+use crate::functions::{self, FunctionMemory, SubstringPlanner};
 use crate::postgres::{self, PostgresSession};
 use crate::result_stream::Deadline;
 use crate::{QuerySettings, QueryWarnings};
@@ -157,7 +158,7 @@ pub(super) fn template(settings: &QuerySettings, sources: &QuerySources) -> Sess
             Arc::new(EverydayOperators),
             Arc::new(DateArithmetic),
         ])
-        .with_type_planner(Arc::new(ZonedTypePlanner))
+        .with_type_planner(Arc::new(TypeNames))
         .with_default_features()
         .with_physical_optimizer_rules(optimizer::physical_rules())
         .build();

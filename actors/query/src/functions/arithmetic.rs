@@ -7,6 +7,7 @@
 //! function repeatedly, so nested functions would take it minutes.
 
 use super::portable::PortableFunction;
+use crate::plan_inputs::implicit_cast;
 use datafusion::arrow::compute::kernels::numeric::{add, mul, neg, sub};
 use datafusion::arrow::datatypes::{DataType, Field, FieldRef};
 use datafusion::common::tree_node::Transformed;
@@ -240,8 +241,7 @@ impl ExprPlanner for SignedDifference {
             return Ok(PlannerResult::Original(RawBinaryExpr { op, left, right }));
         }
         let name = format!("{} - {}", left.schema_name(), right.schema_name());
-        let signed = |side: Expr| side.cast_to(&SIGNED, schema);
-        let difference = signed(left)? - signed(right)?;
+        let difference = implicit_cast(left, SIGNED) - implicit_cast(right, SIGNED);
         Ok(PlannerResult::Planned(difference.alias(name)))
     }
 }

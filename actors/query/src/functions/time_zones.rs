@@ -5,48 +5,22 @@
 //! has no zone. So the plan is searched for the origin of the value.
 
 use super::portable::PortableFunction;
-use crate::plan_inputs::{PlanInputs, SearchStep, ValuePart, case_results, function_call, type_in};
+use crate::plan_inputs::{
+    PlanInputs, SearchStep, ValuePart, case_results, function_call, returned_arguments, type_in,
+};
 use datafusion::arrow::array::timezone::Tz;
 use datafusion::arrow::array::{AsArray, Int64Array};
 use datafusion::arrow::compute::cast;
-use datafusion::arrow::datatypes::{DataType, Field, FieldRef, Int64Type, TimeUnit};
+use datafusion::arrow::datatypes::{DataType, Field, Int64Type, TimeUnit};
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{DFSchema, internal_err};
 use datafusion::error::Result;
-use datafusion::logical_expr::planner::TypePlanner;
 use datafusion::logical_expr::{
     self, BinaryExpr, Cast, ColumnarValue, Expr, ExprSchemable, LogicalPlan, Operator,
     ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, TryCast, Volatility,
 };
-use datafusion::sql::sqlparser::ast::{self, TimezoneInfo};
 use pyralog_columns::{SystemColumn, UTC, local_offset_seconds};
 use std::sync::Arc;
-
-/// Gives the type `TIMESTAMPTZ` a zone. In DataFusion it has none unless `now()` has one, too.
-/// A session has only one type planner, so this one also makes `JSON` a name of `TEXT`.
-#[derive(Debug)]
-pub(crate) struct ZonedTypePlanner;
-
-impl TypePlanner for ZonedTypePlanner {
-    fn plan_type_field(&self, sql_type: &ast::DataType) -> Result<Option<FieldRef>> {
-        if matches!(sql_type, ast::DataType::JSON | ast::DataType::JSONB) {
-            return Ok(Some(Arc::new(Field::new("", DataType::Utf8, true))));
-        }
-        let ast::DataType::Timestamp(digits, TimezoneInfo::Tz | TimezoneInfo::WithTimeZone) =
-            sql_type
-        else {
-            return Ok(None);
-        };
-        let unit = match digits {
-            Some(0) => TimeUnit::Second,
-            Some(3) => TimeUnit::Millisecond,
-            Some(6) => TimeUnit::Microsecond,
-            Some(9) | None => TimeUnit::Nanosecond,
-            Some(_) => return Ok(None),
-        };
-        Ok(Some(Arc::new(Field::new("", DataType::Timestamp(unit, Some(UTC.into())), true))))
-    }
-}
 
 /// The replacement for a cast of `value` to `target`, if that gives a time without a zone one other
 /// than UTC.
@@ -128,10 +102,11 @@ fn find_instant(part: ValuePart<'_>) -> SearchStep<'_, ()> {
     match function {
         "now" | "scarab_time" | "from_unixtime" => SearchStep::Found(()),
         "date_trunc" | "date_bin" => SearchStep::Operands(arguments.get(1).into_iter().collect()),
-        "min" | "max" | "first_value" | "last_value" | "nth_value" | "lag" | "lead"
-        | "coalesce" | "greatest" | "least" | "nullif" | "nvl" | "array_agg" | "make_array"
-        | "array_element" | "generate_series" | "range" | "round_time" | "only_row" | "opaque" => {
+        "generate_series" | "range" | "round_time" => {
             SearchStep::Operands(arguments.iter().collect())
+        }
+        _ if let Some(returned) = returned_arguments(value) => {
+            SearchStep::Operands(returned.iter().collect())
         }
         _ => match arguments.first().filter(|_| function.starts_with("to_timestamp")) {
             Some(first) if type_in(first, schema).is_numeric() => SearchStep::Found(()),

@@ -11,12 +11,12 @@ use super::functions::SIZE_FUNCTIONS;
 use super::parameters::without_offset;
 use super::rewriting::ESCAPED;
 use crate::QueryWarnings;
-use crate::corrections::{is_json, is_whole};
+use crate::corrections::{as_double, fits_double_scale, is_json, is_whole, row_fields};
 use crate::functions::builtin::intervals::is_span;
 use crate::functions::builtin::times::ZONED_PARAMETER;
 use crate::functions::is_instant;
 use crate::plan_inputs::{
-    BRANCH_CAST, PlanInputs, change_named_expressions, compared_operands, literal_text, traversal,
+    IMPLICIT_CAST, PlanInputs, change_named_expressions, compared_operands, literal_text, traversal,
 };
 use crate::syntax::{constant_text, short_name};
 use crate::visiting::has_expression;
@@ -31,7 +31,9 @@ use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan};
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast;
 use messages::*;
-use origins::{fractions_in, has_one_scale, is_date_sum, is_double, of_whole_operand};
+use origins::{
+    exceeds_double_scale, fractions_in, has_one_scale, is_date_sum, is_double, of_whole_operand,
+};
 use pyralog_columns::{SystemColumn, UTC};
 
 const PLAIN_NUMERIC: DataType = DataType::Decimal128(38, 10);
@@ -100,7 +102,9 @@ pub(crate) fn warn_of_plan(
             }
             warn_of_parts(&whole, inputs, warnings)?;
             whole.transform_up(|mut part| {
-                of_comparison(&mut part, inputs).into_iter().for_each(|it| warnings.add(it));
+                let operands: Vec<_> =
+                    compared_operands(&mut part).into_iter().map(|it| &*it).collect();
+                of_comparison(&operands, inputs).into_iter().for_each(|it| warnings.add(it));
                 values::add_check(&mut part, inputs, state)?;
                 Ok(Transformed::yes(part))
             })
@@ -183,7 +187,7 @@ fn warn_of_parts(whole: &Expr, inputs: &PlanInputs, warnings: &QueryWarnings) ->
     while let Some((part, parent)) = pending.pop() {
         let warning = match part {
             Expr::Cast(it)
-                if it.field.name() == BRANCH_CAST && it.field.data_type().is_string() =>
+                if it.field.name() == IMPLICIT_CAST && it.field.data_type().is_string() =>
             {
                 None
             }
@@ -332,7 +336,9 @@ fn of_operator(
             } else if (0..2)
                 .any(|at| !fractions[at].is_empty() && !types[at].is_decimal() && is_exact(1 - at))
                 || fractions.iter().flatten().any(is_inexact)
-                    && types.iter().any(DataType::is_integer)
+                    && (types.iter().any(DataType::is_integer)
+                        || types == [DataType::Float64, DataType::Float64]
+                            && !sides.iter().any(|it| is_double(it, inputs)))
             {
                 Some(FRACTION)
             } else if *op != Divide || types.iter().any(DataType::is_floating) {
@@ -461,14 +467,21 @@ fn of_time_constant(text: &str) -> Option<&'static str> {
         .or(matches!(&*zone, "CET" | "EET" | "MET" | "WET").then_some(ZONE_NAME))
 }
 
-fn of_comparison(expression: &mut Expr, inputs: &PlanInputs) -> Option<&'static str> {
-    let operands = compared_operands(expression);
+fn of_comparison(operands: &[&Expr], inputs: &PlanInputs) -> Option<&'static str> {
+    if let width @ 1.. = row_fields(operands.first()?).len() {
+        return (0..width).find_map(|index| {
+            let fields = operands.iter().filter_map(|row| row_fields(row).get(index));
+            of_comparison(&fields.collect::<Vec<_>>(), inputs)
+        });
+    }
     let any = |test: &dyn Fn(&Expr) -> bool| operands.iter().any(|it| test(it));
     let has_instant = || any(&|it| is_instant(it, inputs));
+    let is_corrected =
+        |it: &Expr| as_double(it).is_some_and(|it| operands.len() == 2 || fits_double_scale(it));
     if any(&|it| is_json(it, inputs)) {
         Some(JSON_ORDER)
-    } else if any(&|it| inputs.type_of(it).is_decimal())
-        && any(&|it| !is_parameter(it) && is_double(it, inputs))
+    } else if any(&|it| base_type(&inputs.type_of(it)).is_decimal())
+        && any(&|it| !is_corrected(it) && exceeds_double_scale(it, inputs))
     {
         Some(DOUBLE)
     } else if any(
@@ -484,11 +497,6 @@ fn of_comparison(expression: &mut Expr, inputs: &PlanInputs) -> Option<&'static 
             && !has_instant())
         .then_some(OFFSET)
     }
-}
-
-/// A compared parameter keeps its digits.
-fn is_parameter(value: &Expr) -> bool {
-    matches!(value, Expr::Cast(cast) if literal_text(&cast.expr).is_some())
 }
 
 fn is_fraction(constant: &Expr) -> bool {

@@ -75,10 +75,7 @@ pub(crate) fn bind(
 
 fn constant(kind: PostgresType, value: &PostgresValue) -> Expr {
     let name = match kind.scalar {
-        PostgresScalar::Varchar
-        | PostgresScalar::Json
-        | PostgresScalar::Jsonb
-        | PostgresScalar::Uuid => "text".to_owned(),
+        PostgresScalar::Varchar | PostgresScalar::Uuid => "text".to_owned(),
         PostgresScalar::Oid => "bigint".to_owned(),
         // Nanoseconds would end in the year 2262.
         PostgresScalar::Timestamp => "timestamp(6)".to_owned(),

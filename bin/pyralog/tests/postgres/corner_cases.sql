@@ -186,3 +186,20 @@ SELECT x / row_number() OVER (ORDER BY x) FROM (VALUES (1), (round(5))) v (x);
 SELECT x / row_number() OVER (ORDER BY x) FROM (VALUES (1), (5), (NULL)) v (x);
 SELECT x / row_number() OVER (ORDER BY x) FROM (SELECT unnest(array_agg(id + 1)) x FROM buyers) t;
 SELECT x / 2 FROM (SELECT sum(id) x FROM sales) a RIGHT JOIN (SELECT id x FROM buyers) b USING (x); -- warns
+SELECT json_build_object('a', c) -> 'a' ->> 0 FROM (VALUES ('[2]'), ('[1]'::text::json)) t (c);
+SELECT json_build_object('a', c) -> 'a' ->> 0 FROM (VALUES ('[2]'), ('[1]'::json::text)) t (c);
+SELECT json_build_object('a', c) -> 'a' ->> 0 FROM unnest(ARRAY['[2]', '[1]']::json[]) t (c);
+SELECT '1e-20'::float8 > 0::numeric(30, 2), 1e-20 = 0::numeric(30, 2), 1e40 > 1::numeric(30, 2);
+SELECT '0.1'::float8 = x, 0.1 = x FROM (SELECT '0.10000000000000000001'::numeric(30, 20) x) t;
+SELECT CASE 0::numeric(30, 2) WHEN 1e-20 THEN 'equal' ELSE 'other' END;
+SELECT c > 0::numeric(30, 2) FROM (SELECT 1e-20 c) t; -- warns
+SELECT exp(-50.0) > 0::numeric(30, 2); -- warns
+SELECT coalesce(1e-20, 0::numeric(30, 2)) > 0; -- warns
+SELECT c * c = 1.21 FROM (SELECT 1.1 c) t; -- warns
+SELECT (array_append(ARRAY[sum(x::bigint)], 1))[1] / (row_number() OVER () + 1) FROM (VALUES (1), (2)) v (x);
+SELECT count(x) OVER () / (row_number() OVER () + 1) FROM (SELECT sum(id) x FROM sales) t;
+SELECT (c, 1) > (0::numeric(30, 2), 1) FROM (SELECT 1e-20::float8 c) t; -- warns
+SELECT c / 2 FROM (SELECT row_number() OVER (ORDER BY id) - rank() OVER () c FROM buyers) t;
+SELECT (sum(n) - max(n)) / 2 FROM (SELECT row_number() OVER () n FROM (VALUES (1), (2)) v (x)) t;
+SELECT c / 2 FROM (VALUES (2), (extract(day FROM DATE '2026-01-03'))) t (c); -- warns
+SELECT c / (rank() OVER () + 1) FROM (VALUES (2), (extract(day FROM DATE '2026-01-03')::bigint)) t (c);

@@ -2,11 +2,15 @@
 
 use super::has_offset;
 use super::messages::{DOUBLE, MERGED, MIXED, OFFSET};
-use super::origins::{find, is_double, of_whole_operand};
-use crate::corrections::is_json;
+use super::origins::{exceeds_double_scale, find, is_double, of_whole_operand};
+use crate::corrections::{DOUBLE_SCALE, is_json};
 use crate::functions::is_instant;
 use crate::plan_inputs::{PlanInputs, case_results};
-use datafusion::arrow::datatypes::DataType::{self, Date32, Float32, Float64, Timestamp};
+use datafusion::arrow::datatypes::DataType::{
+    self, Date32, Decimal128, Decimal256, Float32, Float64, Timestamp,
+};
+use datafusion::common::utils::base_type;
+use datafusion::logical_expr::expr::{InSubquery, SetComparison};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{Expr, Join, JoinType, Operator, Union, Values, lit};
 
@@ -33,28 +37,41 @@ pub(super) fn of_expression(value: &Expr, inputs: &PlanInputs) -> Option<&'stati
         {
             of_branches(&call.args.iter().map(scoped).collect::<Vec<_>>()).filter(|it| *it != MIXED)
         }
+        Expr::ScalarFunction(call) if call.name().starts_with("array_") => {
+            of_branches(&call.args.iter().map(scoped).collect::<Vec<_>>())
+                .filter(|it| *it == DOUBLE)
+        }
         Expr::WindowFunction(call)
             if matches!(call.fun.name(), "lag" | "lead")
                 && let [value, _, default] = &call.params.args[..] =>
         {
             let is_rounded = matches!(
                 [value, default].map(|it| inputs.type_of(it)),
-                [DataType::Decimal128(_, kept), DataType::Decimal128(_, own)] if kept < own
+                [Decimal128(_, kept), Decimal128(_, own)] if kept < own
             );
             (is_rounded || is_narrower(scoped(value), scoped(default))).then_some(MERGED)
         }
-        Expr::InSubquery(test) => {
-            let rows = inputs.only(&test.subquery.subquery);
+        Expr::InSubquery(InSubquery { expr, subquery, .. })
+        | Expr::SetComparison(SetComparison { expr, subquery, .. }) => {
+            let rows = inputs.only(&subquery.subquery);
             let item = rows.schema.iter().next()?.into();
-            of_branches(&[(&test.expr, inputs), (&item, &rows)]).filter(|it| *it == DOUBLE)
+            of_branches(&[(expr, inputs), (&item, &rows)]).filter(|it| *it == DOUBLE)
         }
         _ => None,
     }
 }
 
-/// The planner has added the casts, with the scale that it gives to a double.
+/// The planner has added the casts, with at least the scale that it gives to a double.
 pub(super) fn of_values(rows: &Values, inputs: &PlanInputs) -> Option<&'static str> {
-    let was_double = |cell: &Expr| matches!(cell, Expr::Cast(it) if matches!(it.field.data_type(), DataType::Decimal128(_, 15)) && is_double(&it.expr, inputs));
+    let was_double = |cell: &Expr| match cell {
+        Expr::Cast(cast)
+            if let Decimal128(_, scale) | Decimal256(_, scale) =
+                base_type(cast.field.data_type()) =>
+        {
+            scale >= DOUBLE_SCALE && exceeds_double_scale(&cast.expr, inputs)
+        }
+        _ => false,
+    };
     rows.values.iter().flatten().any(was_double).then_some(DOUBLE)
 }
 
@@ -64,7 +81,7 @@ fn of_branches(branches: &[ScopedValue<'_>]) -> Option<&'static str> {
     let any =
         |test: fn(&Expr, &PlanInputs) -> bool| branches.iter().any(|(it, inputs)| test(it, inputs));
     if !has(DataType::is_string) {
-        (has(DataType::is_decimal) && any(is_double)).then_some(DOUBLE)
+        (has(|it| base_type(it).is_decimal()) && any(exceeds_double_scale)).then_some(DOUBLE)
     } else if has(|it| matches!(it, Date32 | Timestamp(_, None))) {
         let has_text_with_offset =
             any(|it, inputs| find(it, inputs, |part, _| has_offset(part).then_some(())).is_some());
@@ -91,7 +108,10 @@ pub(super) fn of_join(join: &Join, inputs: &PlanInputs) -> Option<&'static str> 
         JoinType::Right => is_narrower(right, left),
         _ => is_narrower(left, right),
     };
-    keys.chain(compared).any(loses_type).then_some(MERGED)
+    keys.chain(compared).find_map(|(left, right)| {
+        let of_doubles = || of_branches(&[left, right]).filter(|it| *it == DOUBLE);
+        loses_type((left, right)).then_some(MERGED).or_else(of_doubles)
+    })
 }
 
 fn is_narrower(
@@ -100,8 +120,9 @@ fn is_narrower(
 ) -> bool {
     match (kept_inputs.type_of(kept), other_inputs.type_of(other)) {
         (Date32, Timestamp(..)) => true,
-        (Float32, Float64) | (DataType::Decimal128(..), Float32 | Float64) => {
-            is_double(other, other_inputs)
+        (Float32, Float64) => is_double(other, other_inputs),
+        (Decimal128(..) | Decimal256(..), Float32 | Float64) => {
+            exceeds_double_scale(other, other_inputs)
         }
         (Timestamp(_, None), Timestamp(_, zone)) => {
             (zone.is_some() || is_instant(other, other_inputs)) && !is_instant(kept, kept_inputs)

@@ -1,9 +1,11 @@
 //! Follows a value to the expressions that have computed it, to learn its type in PostgreSQL.
 
 use super::messages::{PART, ROUNDED, SUM};
-use crate::corrections::fraction_function;
+use crate::corrections::{find_fraction_function, fits_double_scale};
 use crate::functions::builtin::intervals::is_span;
-use crate::plan_inputs::{PlanInputs, SearchStep, ValuePart, case_results, function_call, type_in};
+use crate::plan_inputs::{
+    PlanInputs, SearchStep, ValuePart, case_results, function_call, returned_arguments, type_in,
+};
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::utils::base_type;
 use datafusion::common::{DFSchema, ScalarValue};
@@ -12,12 +14,10 @@ use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan};
 
 /// Finds a part that is no integer in PostgreSQL.
 pub(super) fn of_whole_operand(number: &Expr, inputs: &PlanInputs) -> Option<&'static str> {
-    find(number, inputs, |part, schema| {
-        fraction_function(part, schema).map(|name| match name {
-            "date_part" => PART,
-            "sum" => SUM,
-            _ => ROUNDED,
-        })
+    find_fraction_function(number, inputs).map(|name| match name {
+        "date_part" => PART,
+        "sum" => SUM,
+        _ => ROUNDED,
     })
 }
 
@@ -37,7 +37,7 @@ pub(super) fn fractions_in(number: &Expr, inputs: &PlanInputs) -> Vec<f64> {
 pub(super) fn is_double(number: &Expr, inputs: &PlanInputs) -> bool {
     let found = inputs.search(number, |part| match part {
         ValuePart::Stored(plan @ LogicalPlan::TableScan(_), index) => {
-            SearchStep::found_if(plan.schema().field(index).data_type().is_floating())
+            SearchStep::found_if(base_type(plan.schema().field(index).data_type()).is_floating())
         }
         ValuePart::Computed(number, schema)
             if !base_type(&type_in(number, schema)).is_floating() =>
@@ -57,6 +57,36 @@ pub(super) fn is_double(number: &Expr, inputs: &PlanInputs) -> bool {
         ValuePart::Stored(..) => SearchStep::Sources,
     });
     found.is_some()
+}
+
+/// True for a floating-point number that may change when it becomes a decimal.
+pub(super) fn exceeds_double_scale(number: &Expr, inputs: &PlanInputs) -> bool {
+    let long_fraction = inputs.search(number, |part| {
+        let ValuePart::Computed(number, schema) = part else { return SearchStep::Sources };
+        let is_floating = |it: &Expr| base_type(&type_in(it, schema)).is_floating();
+        let (function, all) = operands(number);
+        let keeps_scale = match number {
+            _ if !is_floating(number) => return SearchStep::Skip,
+            Expr::Literal(ScalarValue::Float64(constant), _) => {
+                constant.is_none_or(fits_double_scale)
+            }
+            Expr::BinaryExpr(it) if it.op == Multiply => {
+                all.iter().any(|it| type_in(it, schema).is_integer())
+            }
+            Expr::BinaryExpr(it) => matches!(it.op, Plus | Minus),
+            _ => {
+                matches!(function, "" | "abs" | "ceil" | "floor" | "round" | "sum" | "trunc")
+                    || function == "avg" && !all.iter().any(|it| is_floating(it))
+                    || returned_arguments(number).is_some()
+            }
+        };
+        match keeps_scale {
+            false => SearchStep::Found(()),
+            true if all.is_empty() => SearchStep::Sources,
+            true => SearchStep::Operands(all),
+        }
+    });
+    long_fraction.is_some() || is_double(number, inputs)
 }
 
 /// True for a date to which an interval was added.
