@@ -12,6 +12,7 @@ mod planning;
 mod running;
 mod session;
 mod spilling;
+mod table_arguments;
 mod text_views;
 mod threads;
 mod time_slices;

@@ -155,7 +155,12 @@ pub(crate) fn function_call(value: &Expr) -> Option<(&str, &[Expr])> {
 pub(crate) fn returned_arguments(value: &Expr) -> Option<&[Expr]> {
     let (function, arguments) = function_call(value)?;
     match function {
-        "array_element" | "array_repeat" | "array_slice" | "array_sort" | "nth_value"
+        "array_element"
+        | "array_repeat"
+        | "array_slice"
+        | "array_sort"
+        | "list_percentile_disc"
+        | "nth_value"
         | "only_row" => arguments.get(..1),
         "any_value" | "array_agg" | "array_any_value" | "array_append" | "array_compact"
         | "array_concat" | "array_distinct" | "array_except" | "array_intersect" | "array_max"

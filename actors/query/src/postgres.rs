@@ -15,7 +15,7 @@ mod rewriting;
 mod wire_type;
 
 pub(crate) use catalog::{CatalogSchema, PUBLIC};
-pub(crate) use dialect_warnings::{warn_of_plan, warn_of_syntax};
+pub(crate) use dialect_warnings::{reads_catalog, warn_of_plan, warn_of_syntax};
 pub(crate) use functions::register;
 pub(crate) use parameters::bind;
 pub use parameters::{PostgresParameter, PostgresValue};

@@ -1,27 +1,32 @@
 //! A constant such as 4321.07 is a `DOUBLE`, which DataFusion converts to the decimal 4321.069999999999488.
 //! Beside a `DECIMAL`, the constant keeps its digits instead.
 
-use crate::plan_inputs::{compared_operands, type_in, wrap};
-use datafusion::arrow::datatypes::{DECIMAL128_MAX_PRECISION, DECIMAL256_MAX_PRECISION, DataType};
+use super::comparisons::fields;
+use crate::plan_inputs::{compared_operands, literal_text, type_in, wrap};
+use datafusion::arrow::datatypes::{
+    DECIMAL128_MAX_PRECISION, DECIMAL256_MAX_PRECISION, DataType, i256,
+};
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::{Expr, ExprSchemable, cast, lit};
-use std::collections::BTreeSet;
 
 /// The scale of the decimal to which DataFusion converts a `DOUBLE`.
 pub(crate) const DOUBLE_SCALE: i8 = 15;
 /// These functions return one of their arguments.
 const CHOICES: [&str; 5] = ["coalesce", "greatest", "least", "nullif", "nvl"];
 
-pub(super) fn correct(expression: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
+pub(super) fn correct(mut expression: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
     let result = match &expression {
         Expr::ScalarFunction(call) if call.name() == "round" || CHOICES.contains(&call.name()) => {
             expression.get_type(schema).ok()
         }
         Expr::Cast(_) | Expr::TryCast(_) => expression.get_type(schema).ok(),
-        _ => return Ok(correct_comparison(expression, schema)),
+        _ => {
+            let is_changed = correct_comparison(compared_operands(&mut expression), schema);
+            return Ok(Transformed::new_transformed(expression, is_changed));
+        }
     };
     match (expression, result.filter(DataType::is_decimal)) {
         (other, None) => Ok(Transformed::no(other)),
@@ -35,47 +40,96 @@ pub(super) fn correct(expression: Expr, schema: &DFSchema) -> Result<Transformed
     }
 }
 
-/// Converts the constants to decimals if that keeps the result, and otherwise the decimals to doubles.
-fn correct_comparison(mut expression: Expr, schema: &DFSchema) -> Transformed<Expr> {
-    let (constants, mut decimals): (Vec<_>, Vec<_>) =
-        compared_operands(&mut expression).into_iter().partition(|it| as_double(it).is_some());
-    decimals.retain(|it| !constants.is_empty() && type_in(it, schema).is_decimal());
-    if decimals.is_empty() {
-        return Transformed::no(expression);
+/// Converts the constants to decimals. Returns false if nothing has changed.
+fn correct_comparison(mut operands: Vec<&mut Expr>, schema: &DFSchema) -> bool {
+    if let Some(width @ 1..) = operands.first().map(|row| fields(row).len()) {
+        for index in 0..width {
+            let compared = operands.iter_mut().filter_map(|row| match &mut **row {
+                Expr::ScalarFunction(call) if call.name() == "struct" => call.args.get_mut(index),
+                _ => None,
+            });
+            correct_comparison(compared.collect(), schema);
+        }
+        return true;
     }
-    let types: BTreeSet<_> = decimals.iter().map(|it| type_in(it, schema)).collect();
-    let exact: Option<Vec<_>> =
-        constants.iter().map(|it| to_compared_decimal(it, &types)).collect();
-    match exact {
-        Some(exact) => constants.into_iter().zip(exact).for_each(|(place, it)| *place = lit(it)),
-        // Arrow's direct cast rounds twice.
-        None => decimals.into_iter().for_each(|place| {
-            wrap(place, |it| cast(cast(it, DataType::Utf8View), DataType::Float64))
-        }),
+    if !operands.iter().any(|it| as_double(it).is_some() || literal_text(it).is_some()) {
+        return false;
     }
-    Transformed::yes(expression)
+    let Some(decimals) = ComparedDecimals::among(operands.iter().map(|it| &**it), schema) else {
+        return false;
+    };
+    for operand in &mut operands {
+        if let Some(exact) = decimals.convert(operand) {
+            **operand = lit(exact);
+        }
+    }
+    // No decimal holds this constant. Arrow's direct cast to a double would round twice.
+    if let [one, other] = &operands[..]
+        && let Some(at) = [other, one].iter().position(|it| as_double(it).is_some())
+    {
+        wrap(operands[at], |it| cast(cast(it, DataType::Utf8View), DataType::Float64));
+    }
+    true
 }
 
-fn to_compared_decimal(constant: &Expr, others: &BTreeSet<DataType>) -> Option<ScalarValue> {
-    let number = as_double(constant)?;
-    let is_typed = constant.exists(|part| Ok(matches!(part, Expr::Cast(_)))).ok()?;
-    let mut scale_max = i8::MAX;
-    for other in others {
-        let (precision, scale, precision_max) = match *other {
-            DataType::Decimal128(precision, scale) => (precision, scale, DECIMAL128_MAX_PRECISION),
-            DataType::Decimal256(precision, scale) => (precision, scale, DECIMAL256_MAX_PRECISION),
-            _ => return None,
-        };
-        // A constant with the type of a double equals all decimals that round to it.
-        let digits = number.abs().log10() + f64::from(scale);
-        if is_typed && digits >= f64::from(f64::DIGITS) {
-            return None;
-        }
-        // The common type must still hold the digits before the decimal point.
-        scale_max =
-            scale_max.min(scale.saturating_add_unsigned(precision_max.saturating_sub(precision)));
+/// The most digits that the decimals of a comparison have before and after the point.
+#[derive(Clone, Copy)]
+pub(crate) struct ComparedDecimals {
+    whole_digits: i16,
+    scale: i16,
+}
+
+impl ComparedDecimals {
+    pub(crate) fn among<'a>(
+        operands: impl Iterator<Item = &'a Expr>,
+        schema: &DFSchema,
+    ) -> Option<ComparedDecimals> {
+        let decimals = operands.filter_map(|it| match type_in(it, schema) {
+            DataType::Decimal128(precision, scale) | DataType::Decimal256(precision, scale) => {
+                Some(ComparedDecimals {
+                    whole_digits: i16::from(precision) - i16::from(scale),
+                    scale: scale.into(),
+                })
+            }
+            _ => None,
+        });
+        decimals.reduce(|one, other| ComparedDecimals {
+            whole_digits: one.whole_digits.max(other.whole_digits),
+            scale: one.scale.max(other.scale),
+        })
     }
-    to_decimal(number, scale_max.max(DOUBLE_SCALE))
+
+    /// True for a constant with which the corrected comparison has PostgreSQL's result.
+    pub(crate) fn is_exact_with(self, constant: &Expr, operands: usize) -> bool {
+        let Some(number) = as_double(constant) else { return false };
+        if self.convert(constant).is_none() {
+            return operands == 2;
+        }
+        // There, a constant with the type of a double equals all decimals that round to it.
+        let is_typed = constant.exists(|part| Ok(matches!(part, Expr::Cast(_)))).unwrap_or(true);
+        !is_typed || number.abs().log10() + f64::from(self.scale) < f64::from(f64::DIGITS)
+    }
+
+    /// DataFusion would round a quoted number to the scale of the decimal.
+    fn convert(self, constant: &Expr) -> Option<ScalarValue> {
+        let digits = match literal_text(constant).map(str::trim) {
+            Some(text) if text.contains(['e', 'E']) => digits_of(text.parse().ok()?),
+            Some(text) => text.contains('.').then(|| text.trim_end_matches('0').to_owned())?,
+            None => digits_of(as_double(constant)?),
+        };
+        let (value, precision, scale) = parse(&digits)?;
+        // The common type must hold the digits of both sides.
+        let whole_digits = self.whole_digits.max(i16::from(precision) - i16::from(scale));
+        let fits = |max: u8| whole_digits + self.scale.max(scale.into()) <= i16::from(max);
+        match value.to_i128().filter(|_| fits(DECIMAL128_MAX_PRECISION)) {
+            Some(value) => Some(ScalarValue::Decimal128(Some(value), precision, scale)),
+            None => fits(DECIMAL256_MAX_PRECISION).then_some(ScalarValue::Decimal256(
+                Some(value),
+                precision,
+                scale,
+            )),
+        }
+    }
 }
 
 /// True if the number stays the same when DataFusion converts it to a decimal.
@@ -107,24 +161,45 @@ fn replace_constants(parent: Expr, convert: impl Fn(Expr) -> Expr) -> Result<Tra
     })
 }
 
-pub(crate) fn as_double(constant: &Expr) -> Option<f64> {
+fn as_double(constant: &Expr) -> Option<f64> {
     match constant {
         Expr::Literal(ScalarValue::Float64(number), _) => *number,
         Expr::Negative(inner) => as_double(inner).map(|number| -number),
         // A parameter has this form.
         Expr::Cast(cast) if *cast.field.data_type() == DataType::Float64 => {
-            cast.expr.as_literal()?.try_as_str()??.parse().ok()
+            match cast.expr.as_literal() {
+                Some(ScalarValue::Int64(whole)) => whole.map(|it| it as f64),
+                _ => as_double(&cast.expr).or_else(|| literal_text(&cast.expr)?.parse().ok()),
+            }
         }
         _ => None,
     }
 }
 
-/// A fraction gets its shortest round-trip representation. `None` if that does not fit.
+/// `None` if the digits do not fit.
 fn to_decimal(number: f64, scale_max: i8) -> Option<ScalarValue> {
-    let text = if number.fract() == 0.0 { format!("{number:.0}") } else { number.to_string() };
-    let digits = u8::try_from(text.bytes().filter(u8::is_ascii_digit).count()).ok();
-    let precision = digits.filter(|digits| *digits <= DECIMAL128_MAX_PRECISION)?;
-    let scale = text.split_once('.').map_or(0, |(_, fraction)| fraction.len() as i8);
-    let value = text.replace('.', "").parse().ok()?;
-    (scale <= scale_max).then_some(ScalarValue::Decimal128(Some(value), precision, scale))
+    let (value, precision, scale) = parse(&digits_of(number))?;
+    let fits = precision <= DECIMAL128_MAX_PRECISION && scale <= scale_max;
+    fits.then_some(ScalarValue::Decimal128(value.to_i128(), precision, scale))
+}
+
+/// The shortest digits that identify the number. A long integer, such as 2⁶⁴, keeps all of its own.
+fn digits_of(number: f64) -> String {
+    let shortest = number.to_string();
+    let is_long = shortest.trim_matches(['-', '0']).len() > f64::DIGITS as usize;
+    if is_long && number.fract() == 0.0 { format!("{number:.0}") } else { shortest }
+}
+
+/// Returns the value without its point, the precision and the scale.
+fn parse(digits: &str) -> Option<(i256, u8, i8)> {
+    let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
+    let mut unsigned =
+        whole.strip_prefix(['+', '-']).unwrap_or(whole).bytes().chain(fraction.bytes());
+    let precision = u8::try_from(unsigned.clone().count()).ok()?;
+    if !(1..=DECIMAL256_MAX_PRECISION).contains(&precision)
+        || !unsigned.all(|it| it.is_ascii_digit())
+    {
+        return None;
+    }
+    Some((i256::from_string(&format!("{whole}{fraction}"))?, precision, fraction.len() as i8))
 }

@@ -6,9 +6,9 @@ use crate::plan_inputs::{
     returned_arguments, type_in, wrap,
 };
 use datafusion::arrow::datatypes::DataType;
-use datafusion::common::ScalarValue;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::utils::base_type;
+use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::functions::expr_fn::nullif;
 use datafusion::functions::math::trunc;
@@ -84,7 +84,6 @@ pub(crate) fn find_fraction_function<'a>(
             }
             _ => return SearchStep::Sources,
         };
-        let is_bigint = |it| matches!(type_in(it, schema), DataType::Int64 | DataType::UInt64);
         SearchStep::Operands(match (number, function_call(number)) {
             (Expr::BinaryExpr(it), _) => vec![&it.right, &it.left],
             _ if let Some(inner) = same_number(number) => vec![inner],
@@ -93,7 +92,7 @@ pub(crate) fn find_fraction_function<'a>(
             (_, Some((name @ ("date_part" | "factorial" | "round"), _))) => {
                 return SearchStep::Found(name);
             }
-            (_, Some((name @ "sum", [value]))) if is_bigint(value) => {
+            (_, Some((name @ "sum", [value]))) if may_be_bigint(value, schema) => {
                 return SearchStep::Found(name);
             }
             (_, Some((name, _)))
@@ -198,4 +197,24 @@ fn cells_before_widening(rows: &Values, index: usize) -> Vec<&Expr> {
         other => other,
     });
     cells.collect()
+}
+
+/// A small constant is a `BIGINT` here, and an `int` in PostgreSQL.
+fn may_be_bigint(number: &Expr, schema: &DFSchema) -> bool {
+    let is_wide =
+        |it: &Expr| matches!(base_type(&type_in(it, schema)), DataType::Int64 | DataType::UInt64);
+    let mut pending = Vec::from_iter(Some(number).filter(|it| is_wide(it)));
+    while let Some(part) = pending.pop() {
+        match part {
+            Expr::Literal(ScalarValue::Int64(Some(it)), _) if i32::try_from(*it).is_ok() => {}
+            Expr::ScalarFunction(call) if call.name().ends_with("length") => {}
+            Expr::BinaryExpr(it) => pending.extend([&*it.left, &*it.right]),
+            Expr::Case(case) => pending.extend(case_results(case)),
+            _ if let Some(inner) = same_number(part) => pending.push(inner),
+            _ if let Some(arguments) = typing_arguments(part) => pending.extend(arguments),
+            _ if is_wide(part) => return true,
+            _ => {}
+        }
+    }
+    false
 }

@@ -2,6 +2,7 @@
 
 use super::bounded_rules::QueryClient;
 use super::session::QuerySession;
+use super::table_arguments::TableArguments;
 use super::{
     EngineContext, QueryRequest, QueryText, join_order, text_views, windows, with_time_slices,
 };
@@ -85,6 +86,7 @@ pub(super) async fn plan(
     let state = &mut session.state;
     let strict = StrictTimestamp::of(state);
     state.mark_start_execution();
+    let table_arguments = TableArguments::of(&mut statement);
     let logical = state.statement_to_plan(statement).await;
     if let QueryText::Postgres(query, QueryGoal::Parameters) = text {
         // DataFusion cannot plan every statement without the types. A real error returns when they are known.
@@ -99,9 +101,12 @@ pub(super) async fn plan(
     read_only::check_plan(&logical)?;
     expansion::check_plan(&logical).map_err(failed)?;
     let logical = common_types::apply_to_unions(logical, purpose).map_err(failed)?.data;
-    let logical = match connection {
-        Some(_) => postgres::warn_of_plan(logical, state, warnings).map_err(failed)?,
-        None => logical,
+    // Users cannot change the queries of their tools.
+    let warns = connection.is_some() && !postgres::reads_catalog(&logical).map_err(failed)?;
+    table_arguments.check(state, warns.then_some(warnings)).map_err(failed)?;
+    let logical = match warns {
+        true => postgres::warn_of_plan(logical, state, warnings).map_err(failed)?,
+        false => logical,
     };
     let logical = corrections::apply(logical).map_err(failed)?;
     if goal == QueryGoal::Columns {

@@ -1,6 +1,7 @@
 //! Warns of forms that keep the result of earlier releases, although PostgreSQL has another one. Each warning
 //! names a form that means the same in both.
 
+mod json_keys;
 mod merged_columns;
 mod messages;
 mod origins;
@@ -11,12 +12,13 @@ use super::functions::SIZE_FUNCTIONS;
 use super::parameters::without_offset;
 use super::rewriting::ESCAPED;
 use crate::QueryWarnings;
-use crate::corrections::{as_double, fits_double_scale, is_json, is_whole, row_fields};
+use crate::corrections::{ComparedDecimals, is_json, is_whole, row_fields};
 use crate::functions::builtin::intervals::is_span;
 use crate::functions::builtin::times::ZONED_PARAMETER;
 use crate::functions::is_instant;
 use crate::plan_inputs::{
-    IMPLICIT_CAST, PlanInputs, change_named_expressions, compared_operands, literal_text, traversal,
+    IMPLICIT_CAST, PlanInputs, change_named_expressions, compared_operands, function_call,
+    literal_text, traversal,
 };
 use crate::syntax::{constant_text, short_name};
 use crate::visiting::has_expression;
@@ -41,6 +43,9 @@ const PLAIN_NUMERIC: DataType = DataType::Decimal128(38, 10);
 /// The plan does not show how a type was written.
 pub(crate) fn warn_of_syntax(statement: &Statement, warnings: &QueryWarnings) {
     let Statement::Statement(sql) = statement else { return };
+    if json_keys::may_be_generated(sql) {
+        warnings.add(JSON_KEY);
+    }
     has_expression(sql, |part| {
         match part {
             ast::Expr::Cast { data_type: ast::DataType::Float(_), .. } => warnings.add(FLOAT),
@@ -83,10 +88,6 @@ pub(crate) fn warn_of_plan(
     state: &SessionState,
     warnings: &QueryWarnings,
 ) -> Result<LogicalPlan> {
-    // Users cannot change the queries of their tools.
-    if reads_catalog(&plan)? {
-        return Ok(plan);
-    }
     if plan.schema().fields().iter().any(|it| matches!(it.data_type(), DataType::Struct(_))) {
         warnings.add(NESTED_TEXT);
     }
@@ -166,7 +167,7 @@ fn of_row_order(mut rows: &LogicalPlan) -> Option<&'static str> {
     }
 }
 
-fn reads_catalog(plan: &LogicalPlan) -> Result<bool> {
+pub(crate) fn reads_catalog(plan: &LogicalPlan) -> Result<bool> {
     let end = plan.apply_with_subqueries(|node| {
         Ok(match node {
             LogicalPlan::TableScan(scan)
@@ -194,6 +195,7 @@ fn warn_of_parts(whole: &Expr, inputs: &PlanInputs, warnings: &QueryWarnings) ->
             Expr::Cast(cast) => of_cast(&cast.expr, cast.field.data_type(), inputs),
             Expr::BinaryExpr(operation) => of_operator(operation, inputs),
             Expr::ScalarFunction(call) => of_call(call.name(), &call.args, inputs),
+            _ if sums_fractions(part, inputs) => Some(FRACTION),
             Expr::AggregateFunction(call) => {
                 let distinct = call.params.args.iter().filter(|_| call.params.distinct);
                 let mut compared = distinct.chain(call.params.order_by.iter().map(|it| &it.expr));
@@ -327,8 +329,6 @@ fn of_operator(
             let is_decimal = types.iter().any(DataType::is_decimal)
                 || types.contains(&DataType::UInt64)
                     && types.iter().any(DataType::is_signed_integer);
-            // 100.0 and 0.25 are exact.
-            let is_inexact = |it: &f64| (it * 1_024.0).fract() != 0.0;
             if types.iter().all(|it| matches!(it, DataType::Duration(_))) {
                 Some(SPAN_SUM)
             } else if types.contains(&DataType::Float32) {
@@ -476,12 +476,14 @@ fn of_comparison(operands: &[&Expr], inputs: &PlanInputs) -> Option<&'static str
     }
     let any = |test: &dyn Fn(&Expr) -> bool| operands.iter().any(|it| test(it));
     let has_instant = || any(&|it| is_instant(it, inputs));
+    let types: Vec<_> = operands.iter().map(|it| inputs.type_of(it)).collect();
+    let decimals = ComparedDecimals::among(operands.iter().copied(), &inputs.schema);
     let is_corrected =
-        |it: &Expr| as_double(it).is_some_and(|it| operands.len() == 2 || fits_double_scale(it));
+        |it: &Expr| decimals.is_some_and(|all| all.is_exact_with(it, operands.len()));
     if any(&|it| is_json(it, inputs)) {
         Some(JSON_ORDER)
-    } else if any(&|it| base_type(&inputs.type_of(it)).is_decimal())
-        && any(&|it| !is_corrected(it) && exceeds_double_scale(it, inputs))
+    } else if merged_columns::mixes_lists(&types)
+        || decimals.is_some() && any(&|it| !is_corrected(it) && exceeds_double_scale(it, inputs))
     {
         Some(DOUBLE)
     } else if any(
@@ -497,6 +499,19 @@ fn of_comparison(operands: &[&Expr], inputs: &PlanInputs) -> Option<&'static str
             && !has_instant())
         .then_some(OFFSET)
     }
+}
+
+/// 100.0 and 0.25 are exact.
+fn is_inexact(constant: &f64) -> bool {
+    (constant * 1_024.0).fract() != 0.0
+}
+
+/// True if doubles are added that are exact decimals in PostgreSQL.
+fn sums_fractions(value: &Expr, inputs: &PlanInputs) -> bool {
+    let Some(("avg" | "sum", [number])) = function_call(value) else { return false };
+    inputs.type_of(number).is_floating()
+        && !is_double(number, inputs)
+        && fractions_in(number, inputs).iter().any(is_inexact)
 }
 
 fn is_fraction(constant: &Expr) -> bool {

@@ -190,7 +190,8 @@ SELECT json_build_object('a', c) -> 'a' ->> 0 FROM (VALUES ('[2]'), ('[1]'::text
 SELECT json_build_object('a', c) -> 'a' ->> 0 FROM (VALUES ('[2]'), ('[1]'::json::text)) t (c);
 SELECT json_build_object('a', c) -> 'a' ->> 0 FROM unnest(ARRAY['[2]', '[1]']::json[]) t (c);
 SELECT '1e-20'::float8 > 0::numeric(30, 2), 1e-20 = 0::numeric(30, 2), 1e40 > 1::numeric(30, 2);
-SELECT '0.1'::float8 = x, 0.1 = x FROM (SELECT '0.10000000000000000001'::numeric(30, 20) x) t;
+SELECT 0.1 = '0.10000000000000000001'::numeric(30, 20);
+SELECT '0.1'::float8 = '0.10000000000000000001'::numeric(30, 20); -- warns
 SELECT CASE 0::numeric(30, 2) WHEN 1e-20 THEN 'equal' ELSE 'other' END;
 SELECT c > 0::numeric(30, 2) FROM (SELECT 1e-20 c) t; -- warns
 SELECT exp(-50.0) > 0::numeric(30, 2); -- warns
@@ -203,3 +204,16 @@ SELECT c / 2 FROM (SELECT row_number() OVER (ORDER BY id) - rank() OVER () c FRO
 SELECT (sum(n) - max(n)) / 2 FROM (SELECT row_number() OVER () n FROM (VALUES (1), (2)) v (x)) t;
 SELECT c / 2 FROM (VALUES (2), (extract(day FROM DATE '2026-01-03'))) t (c); -- warns
 SELECT c / (rank() OVER () + 1) FROM (VALUES (2), (extract(day FROM DATE '2026-01-03')::bigint)) t (c);
+SELECT x BETWEEN '0.5'::float8 AND 1, x IN (1.0, 1e-20) FROM (SELECT '1.000000000000000001'::numeric(38, 18) x) t;
+SELECT x = '0.301', x < '0.301', x IN ('0.301', '7'), x = '0.300' FROM (SELECT 0.3::numeric(12, 2) x) t;
+SELECT (0::numeric(12, 2), 1) IS DISTINCT FROM (1e-20, 1), 1e-300 > 0::numeric(12, 2);
+SELECT '100000000000000000000000'::numeric(38, 0) = 1e23;
+SELECT sum(x) = 30.3 FROM (VALUES (10.1), (20.2)) v (x); -- warns
+SELECT avg(x) > '1.333333333333333'::numeric(20, 15) FROM (VALUES (1), (1), (2)) v (x); -- warns
+SELECT sum(CASE WHEN x = 2 THEN 0 ELSE 1 END) OVER (ORDER BY x) * 100 / row_number() OVER (ORDER BY x) FROM (VALUES (1), (2), (3)) v (x);
+SELECT to_json(v) ->> 'count' FROM (SELECT count(*) FROM sales) v; -- warns
+SELECT to_json(percentile_disc(0.5) WITHIN GROUP (ORDER BY x::jsonb)) ->> 0 FROM (VALUES ('[1]')) v (x);
+SELECT count(*) FROM generate_series(1, 2.6::bigint); -- warns
+SELECT count(*) FROM generate_series(1, length(to_json('[1]'::json)::text)::bigint); -- refused
+SELECT greatest(0.3::numeric(12, 2), '0.301'); -- warns
+SELECT ARRAY[4321.07::numeric(12, 2)] = ARRAY[4321.07]; -- warns

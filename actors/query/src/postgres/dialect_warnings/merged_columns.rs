@@ -1,11 +1,11 @@
 //! Forms that make one column of several, and give it another type than PostgreSQL does.
 
 use super::has_offset;
-use super::messages::{DOUBLE, MERGED, MIXED, OFFSET};
+use super::messages::{DOUBLE, MERGED, MIXED, OFFSET, QUOTED};
 use super::origins::{exceeds_double_scale, find, is_double, of_whole_operand};
 use crate::corrections::{DOUBLE_SCALE, is_json};
 use crate::functions::is_instant;
-use crate::plan_inputs::{PlanInputs, case_results};
+use crate::plan_inputs::{PlanInputs, case_results, literal_text};
 use datafusion::arrow::datatypes::DataType::{
     self, Date32, Decimal128, Decimal256, Float32, Float64, Timestamp,
 };
@@ -39,7 +39,7 @@ pub(super) fn of_expression(value: &Expr, inputs: &PlanInputs) -> Option<&'stati
         }
         Expr::ScalarFunction(call) if call.name().starts_with("array_") => {
             of_branches(&call.args.iter().map(scoped).collect::<Vec<_>>())
-                .filter(|it| *it == DOUBLE)
+                .filter(|it| matches!(*it, DOUBLE | QUOTED))
         }
         Expr::WindowFunction(call)
             if matches!(call.fun.name(), "lag" | "lead")
@@ -49,13 +49,16 @@ pub(super) fn of_expression(value: &Expr, inputs: &PlanInputs) -> Option<&'stati
                 [value, default].map(|it| inputs.type_of(it)),
                 [Decimal128(_, kept), Decimal128(_, own)] if kept < own
             );
-            (is_rounded || is_narrower(scoped(value), scoped(default))).then_some(MERGED)
+            (is_rounded || is_narrower(scoped(value), scoped(default)))
+                .then_some(MERGED)
+                .or(rounds_text(&inputs.type_of(value), scoped(default)).then_some(QUOTED))
         }
         Expr::InSubquery(InSubquery { expr, subquery, .. })
         | Expr::SetComparison(SetComparison { expr, subquery, .. }) => {
             let rows = inputs.only(&subquery.subquery);
             let item = rows.schema.iter().next()?.into();
-            of_branches(&[(expr, inputs), (&item, &rows)]).filter(|it| *it == DOUBLE)
+            of_branches(&[(expr, inputs), (&item, &rows)])
+                .filter(|it| matches!(*it, DOUBLE | QUOTED))
         }
         _ => None,
     }
@@ -72,7 +75,12 @@ pub(super) fn of_values(rows: &Values, inputs: &PlanInputs) -> Option<&'static s
         }
         _ => false,
     };
-    rows.values.iter().flatten().any(was_double).then_some(DOUBLE)
+    let was_text = |cell: &Expr| match cell {
+        Expr::Cast(cast) => rounds_text(cast.field.data_type(), (&cast.expr, inputs)),
+        _ => false,
+    };
+    let mut cells = rows.values.iter().flatten();
+    cells.find_map(|it| was_double(it).then_some(DOUBLE).or(was_text(it).then_some(QUOTED)))
 }
 
 fn of_branches(branches: &[ScopedValue<'_>]) -> Option<&'static str> {
@@ -80,8 +88,13 @@ fn of_branches(branches: &[ScopedValue<'_>]) -> Option<&'static str> {
     let has = |test: fn(&DataType) -> bool| types.iter().any(test);
     let any =
         |test: fn(&Expr, &PlanInputs) -> bool| branches.iter().any(|(it, inputs)| test(it, inputs));
-    if !has(DataType::is_string) {
-        (has(|it| base_type(it).is_decimal()) && any(exceeds_double_scale)).then_some(DOUBLE)
+    let decimal = types.iter().find(|it| base_type(it).is_decimal());
+    if decimal.is_some_and(|decimal| branches.iter().any(|it| rounds_text(decimal, *it))) {
+        Some(QUOTED)
+    } else if mixes_lists(&types) {
+        Some(DOUBLE)
+    } else if !has(DataType::is_string) {
+        (decimal.is_some() && any(exceeds_double_scale)).then_some(DOUBLE)
     } else if has(|it| matches!(it, Date32 | Timestamp(_, None))) {
         let has_text_with_offset =
             any(|it, inputs| find(it, inputs, |part, _| has_offset(part).then_some(())).is_some());
@@ -89,6 +102,23 @@ fn of_branches(branches: &[ScopedValue<'_>]) -> Option<&'static str> {
     } else {
         has(DataType::is_numeric).then_some(MIXED)
     }
+}
+
+/// True for a quoted number that may have more digits than the decimal.
+fn rounds_text(decimal: &DataType, (value, inputs): ScopedValue<'_>) -> bool {
+    let (Decimal128(_, scale) | Decimal256(_, scale)) = base_type(decimal) else { return false };
+    let is_long = |text: &&str| {
+        text.split_once('.')
+            .is_some_and(|(_, it)| it.trim_end_matches('0').len() > scale.max(0) as usize)
+    };
+    base_type(&inputs.type_of(value)).is_string()
+        && find(value, inputs, |part, _| literal_text(part).filter(is_long).map(drop)).is_some()
+}
+
+/// A double in a list does not keep its shortest digits when it becomes a decimal.
+pub(super) fn mixes_lists(types: &[DataType]) -> bool {
+    let mut items = types.iter().filter(|it| it.is_list()).map(base_type);
+    items.clone().any(|it| it.is_decimal()) && items.any(|it| it.is_floating())
 }
 
 /// For `USING`, `INTERSECT` and `EXCEPT`.
@@ -109,7 +139,7 @@ pub(super) fn of_join(join: &Join, inputs: &PlanInputs) -> Option<&'static str> 
         _ => is_narrower(left, right),
     };
     keys.chain(compared).find_map(|(left, right)| {
-        let of_doubles = || of_branches(&[left, right]).filter(|it| *it == DOUBLE);
+        let of_doubles = || of_branches(&[left, right]).filter(|it| matches!(*it, DOUBLE | QUOTED));
         loses_type((left, right)).then_some(MERGED).or_else(of_doubles)
     })
 }

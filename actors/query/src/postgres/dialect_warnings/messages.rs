@@ -60,3 +60,5 @@ pub(super) const UNNEST_ORDER: &str =
     "the ORDER BY of a subquery does not hold through unnest here; sort after the unnest";
 pub(super) const LOG_ROW: &str = "the row of a log also has _offset and the other system columns; name the columns in a subquery, or use json_build_object";
 pub(super) const UNCHECKED: &str = "the query is too large to check whether PostgreSQL has another result; split it, or import its VALUES as a log";
+pub(super) const JSON_KEY: &str = "a column without an alias has another name here, also as a key in JSON; name each column of the subquery with AS";
+pub(super) const QUOTED: &str = "a quoted number beside a decimal is rounded to the digits of that decimal here; write '0.301'::numeric(4, 3)";

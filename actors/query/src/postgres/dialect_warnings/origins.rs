@@ -66,7 +66,9 @@ pub(super) fn exceeds_double_scale(number: &Expr, inputs: &PlanInputs) -> bool {
         let is_floating = |it: &Expr| base_type(&type_in(it, schema)).is_floating();
         let (function, all) = operands(number);
         let keeps_scale = match number {
-            _ if !is_floating(number) => return SearchStep::Skip,
+            _ if !is_floating(number) || matches!(function, "ceil" | "floor") => {
+                return SearchStep::Skip;
+            }
             Expr::Literal(ScalarValue::Float64(constant), _) => {
                 constant.is_none_or(fits_double_scale)
             }
@@ -75,8 +77,7 @@ pub(super) fn exceeds_double_scale(number: &Expr, inputs: &PlanInputs) -> bool {
             }
             Expr::BinaryExpr(it) => matches!(it.op, Plus | Minus),
             _ => {
-                matches!(function, "" | "abs" | "ceil" | "floor" | "round" | "sum" | "trunc")
-                    || function == "avg" && !all.iter().any(|it| is_floating(it))
+                matches!(function, "" | "abs" | "round" | "sum" | "trunc")
                     || returned_arguments(number).is_some()
             }
         };
