@@ -61,7 +61,9 @@ scenarios! { tiering
         diverged, reset,
         missing_folder, older_bucket, lost_manifests, missing_object, newest_manifests, local_copy,
         abandoned_records, move_without_local_records, sql_without_bucket, private_ca,
-        platform_options, archived_object;
+        platform_options,
+        restored_positions, restored_calls, restored_cluster_positions, restored_during_upgrade,
+        restored_letters, archived_object;
     "needs namespaces and Node": store_azure, wrong_key_azure, renewed_key;
     "soak: needs namespaces, and writes 600 MB": flights_year;
 }

@@ -208,6 +208,17 @@ pub struct RestoreClusterRequest {
     pub newest: bool,
 }
 
+/// The response to a [`RestoreLogRequest`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestoreLogResponse {
+    /// The state of this cluster.
+    #[serde(flatten)]
+    pub status: BackupResponse,
+    /// Why triggers and groups will process the log again.
+    #[serde(default)]
+    pub warning: Option<String>,
+}
+
 /// The response to a [`RestoreClusterRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestoreClusterResponse {

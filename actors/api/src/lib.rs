@@ -32,7 +32,8 @@ pub use actor::{NamedActorList, NamedActorSummary};
 pub use backup::{
     BackupList, BackupResponse, BackupSummary, ClusterBackupDescription, DiscardBackupRequest,
     PartitionBackupDescription, RestoreClusterRequest, RestoreClusterResponse, RestoreLogRequest,
-    RestorePointRange, RestorePointState, VerifyBackupRequest, VerifyBackupResponse,
+    RestoreLogResponse, RestorePointRange, RestorePointState, VerifyBackupRequest,
+    VerifyBackupResponse,
 };
 pub use cluster::{
     ChangeClusterSettingsRequest, ClusterResponse, ClusterSettingsResponse, NodeDescription,

@@ -57,6 +57,7 @@ impl TierOptions {
         Tier::new(
             self.bucket.clone(),
             ColdCache::new(self.memory_bytes - UPLOAD_BUFFERS * self.object_bytes),
+            self.delete_delay,
         )
     }
 

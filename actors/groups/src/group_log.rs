@@ -8,12 +8,13 @@ use crate::record::EncodedGroupRecord;
 use futures::future::BoxFuture;
 use pyralog_behaviour::{ChildSpec, SupervisorSpec};
 use pyralog_env::WallMillis;
-use pyralog_model::{ApiError, LogNumber};
+use pyralog_model::{ApiError, LogNumber, Offset, PartitionId};
 use pyralog_shen::{FencedAppendError, RetentionTime, SHARDS_DEFAULT};
 pub(crate) use shen::ShenLogs;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::watch;
 
 /// The name of the internal log.
@@ -72,6 +73,23 @@ pub trait GroupLogs: Debug + Send + Sync + 'static {
 
     /// The present number of a log, if it exists.
     fn log_number(&self, log: &str) -> Option<LogNumber>;
+
+    /// The offset before which a partition has the records of an earlier log, if it was restored from that.
+    ///
+    /// # Errors
+    /// The partition is still being restored.
+    fn inherited_end(
+        &self,
+        _id: PartitionId,
+        _earlier: LogNumber,
+    ) -> Result<Option<Offset>, ApiError> {
+        Ok(None)
+    }
+
+    /// How long the offsets of a deleted log are kept for its restore.
+    fn deleted_log_retention(&self) -> Duration {
+        Duration::ZERO
+    }
 
     /// Changes when a log is created or deleted.
     fn watch_log_numbers(&self) -> watch::Receiver<LogNumbers>;

@@ -12,7 +12,7 @@ use crate::transactions::Transactions;
 use futures::future::try_join_all;
 use pyralog_behaviour::Vitals;
 use pyralog_env::{Clock, Entropy};
-use pyralog_model::{ErrorCode, TransactionId};
+use pyralog_model::{ApiError, ErrorCode, LogNumber, PartitionId, TransactionId};
 use pyralog_shen::{SHARDS_MAX, Shen};
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,6 +25,8 @@ const NAME_BYTES_MAX: usize = 249;
 const COORDINATOR_START_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often to check meanwhile whether another node has become the coordinator.
 const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(50);
+/// How long a request waits for the latest changes of the directory.
+const DIRECTORY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Consumer groups. Clones are cheap and share everything.
 #[derive(Debug, Clone)]
@@ -169,24 +171,58 @@ impl Groups {
         }
         let (group, fetch_all) = (fetch.group.clone(), fetch.partitions.is_none());
         match self.call_when_running(&group, GroupRequest::Fetch(fetch)).await? {
-            GroupResponse::Fetched(found) => Ok(self.without_deleted_logs(found, fetch_all)),
+            GroupResponse::Fetched(found) => {
+                self.await_later_logs(&found).await?;
+                self.for_present_logs(found, fetch_all)
+            }
             other => Err(unexpected_response(&other)),
         }
     }
 
-    /// Removes the offsets of deleted logs, which the coordinator may not have deleted yet.
-    fn without_deleted_logs(
+    /// The previous coordinator may have known a restored log that this node's directory still lacks.
+    async fn await_later_logs(&self, found: &[OffsetLookup]) -> GroupResult<()> {
+        let Some(view) = self.shen.as_ref().map(Shen::view) else { return Ok(()) };
+        let newest = found.iter().filter_map(|it| it.stored.as_ref()?.log).max();
+        if newest >= Some(view.directory().next_log_number()) {
+            view.wait_for_current_directory(DIRECTORY_TIMEOUT)
+                .await
+                .map_err(|_| GroupError::Loading)?;
+        }
+        Ok(())
+    }
+
+    /// An offset of a deleted log counts only in a log that was restored from it.
+    fn for_present_logs(
         &self,
-        found: Vec<OffsetLookup>,
+        mut found: Vec<OffsetLookup>,
         fetch_all: bool,
-    ) -> Vec<PartitionOffset> {
+    ) -> GroupResult<Vec<PartitionOffset>> {
         let mut offsets = Vec::with_capacity(found.len());
-        for topic in found.chunk_by(|a, b| a.partition.topic == b.partition.topic) {
+        for topic in found.chunk_by_mut(|a, b| a.partition.topic == b.partition.topic) {
             let log = self.shared.logs.log_number(&topic[0].partition.topic);
-            offsets.extend(topic.iter().cloned().map(|lookup| lookup.into_offset(log)));
+            for lookup in topic {
+                // Without its offset, a consumer would begin again.
+                if log.is_some_and(|log| self.inherit(lookup, log).is_err()) && !fetch_all {
+                    return Err(GroupError::Loading);
+                }
+                offsets.push(lookup.clone().into_offset(log));
+            }
         }
         offsets.retain(|offset| !fetch_all || offset.committed.is_some());
-        offsets
+        Ok(offsets)
+    }
+
+    /// Fails while the log is being restored.
+    fn inherit(&self, lookup: &mut OffsetLookup, log: LogNumber) -> Result<(), ApiError> {
+        let id = PartitionId::new(log.0, lookup.partition.partition);
+        if let Some(stored) = &mut lookup.stored
+            && let Some(earlier) = stored.log.filter(|it| *it != log)
+            && let Some(end) = self.shared.logs.inherited_end(id, earlier)?
+        {
+            (stored.log, stored.leader_epoch) = (Some(log), -1);
+            stored.offset = stored.offset.min(end.0 as i64);
+        }
+        Ok(())
     }
 
     /// Lists all groups, sorted by name.

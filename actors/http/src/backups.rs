@@ -8,7 +8,8 @@ use axum::Json;
 use pyralog_api::{
     BackupList, BackupResponse, BackupSummary, ClusterBackupDescription, DiscardBackupRequest,
     PartitionBackupDescription, RestoreClusterRequest, RestoreClusterResponse, RestoreLogRequest,
-    RestorePointRange, RestorePointState, VerifyBackupRequest, VerifyBackupResponse,
+    RestoreLogResponse, RestorePointRange, RestorePointState, VerifyBackupRequest,
+    VerifyBackupResponse,
 };
 use pyralog_backup::{Backups, PointStatus, RestoreLog, RestoreTarget, VerifiedObjects};
 use pyralog_directory::{Directory, LogEntry};
@@ -116,7 +117,7 @@ pub async fn restore_log(
     WithLogs(context): WithLogs,
     PathName(name): PathName,
     JsonBody(request): JsonBody<RestoreLogRequest>,
-) -> StatusResult {
+) -> Result<Json<RestoreLogResponse>, HttpError> {
     let parse = |name: &str| {
         LogName::for_user(name)
             .map_err(|error| HttpError::new(ErrorCode::LogNameInvalid, error.to_string()))
@@ -128,8 +129,8 @@ pub async fn restore_log(
         until_ms: request.until_ms,
         is_deleted: request.deleted,
     };
-    backups(&context)?.restore_log(restore).await?;
-    status(WithLogs(context)).await
+    let warning = backups(&context)?.restore_log(restore).await?;
+    Ok(Json(RestoreLogResponse { status: status(WithLogs(context)).await?.0, warning }))
 }
 
 pub async fn restore_cluster(

@@ -25,6 +25,8 @@ pub struct Tier {
     pub bucket: Bucket,
     /// The cache for reads of old records.
     pub cache: ColdCache,
+    /// `tier_delete_delay`.
+    pub delete_delay: Duration,
     /// The result of the last check of the bucket. `None` before the first one has ended.
     connection: watch::Sender<Option<Result<BucketId, ApiError>>>,
     state: Arc<Mutex<TierState>>,
@@ -50,8 +52,14 @@ pub struct RestoreProgress {
 
 impl Tier {
     /// A bucket that is not checked yet.
-    pub fn new(bucket: Bucket, cache: ColdCache) -> Tier {
-        Tier { bucket, cache, connection: watch::Sender::new(None), state: Arc::default() }
+    pub fn new(bucket: Bucket, cache: ColdCache, delete_delay: Duration) -> Tier {
+        Tier {
+            bucket,
+            cache,
+            delete_delay,
+            connection: watch::Sender::new(None),
+            state: Arc::default(),
+        }
     }
 
     /// Publishes the result of a check of the bucket.

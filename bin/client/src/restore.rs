@@ -8,9 +8,10 @@ use crate::flags::{ApiFlags, parse_unix_ms};
 use clap::Args;
 use pyralog_api::{
     BackupResponse, PartitionBackupDescription, RestoreClusterRequest, RestoreLogRequest,
+    RestoreLogResponse,
 };
 use pyralog_text::failure::Failure;
-use pyralog_text::output::{format_count, or_dash, print_note, table};
+use pyralog_text::output::{escape_control, format_count, or_dash, print_note, table};
 
 #[derive(Debug, Args)]
 pub struct RestoreLogArguments {
@@ -57,7 +58,8 @@ pub fn log(arguments: RestoreLogArguments) -> Result<(), Failure> {
     let RestoreLogArguments { name, new_name, until, deleted, from, no_verify, api } = arguments;
     let request = RestoreLogRequest { new_name, from, until_ms: until, deleted };
     let path = format!("{}/restore", Resource::Log.path(&name));
-    block_on(api.client()?.post::<BackupResponse>(&path, &request))?;
+    let begun: RestoreLogResponse = block_on(api.client()?.post(&path, &request))?;
+    begun.warning.iter().for_each(|it| print_note(&format!("warning: {}", escape_control(it))));
     let status = wait_until_restored(&api, Some(request.new_name.as_ref().unwrap_or(&name)))?;
     if no_verify { Ok(()) } else { check_restored(&api.client()?, &status.partitions) }
 }

@@ -12,6 +12,7 @@
 use crate::directory::Directory;
 use crate::entry::{LogEntry, PartitionAssignment};
 use crate::level::FeatureLevel;
+use crate::origins::LogOrigin;
 use pyralog_model::{
     ClusterId, CounterMode, CounterName, CounterNumber, LeaderEpoch, LogNumber, NodeNumber, Offset,
     PartitionId, PartitionNumber,
@@ -87,12 +88,20 @@ pub enum BackupCommand {
         /// The manifests.
         manifests: Vec<(PartitionId, KnownManifest)>,
     },
+    /// Adds the origin of a log that the old cluster had restored.
+    RestoreOrigin {
+        /// The log, which may have been deleted.
+        number: LogNumber,
+        /// Its origin.
+        origin: LogOrigin,
+    },
 }
 
 impl BackupCommand {
     pub(crate) fn required_level(&self) -> FeatureLevel {
         use BackupCommand::*;
         match self {
+            RestoreOrigin { .. } => FeatureLevel::LOG_ORIGINS,
             ReplicasFilled { .. } | MoveRestores { .. } | AddKnownManifests { .. } => {
                 FeatureLevel::KNOWN_MANIFESTS
             }
@@ -177,6 +186,9 @@ pub(crate) struct BackupState {
     /// Snapshots have it from level 5 on, after the other fields.
     #[serde(skip)]
     pub(crate) manifests: BTreeMap<PartitionId, KnownManifest>,
+    /// Snapshots end with it, if it has an entry.
+    #[serde(skip)]
+    pub(crate) origins: BTreeMap<LogNumber, LogOrigin>,
 }
 
 impl Directory {

@@ -23,7 +23,7 @@ use std::collections::BTreeMap;
 /// Maximum length of an encoded command in bytes.
 pub(crate) const COMMAND_BYTES_MAX: usize = 64 * 1024;
 /// The newest and the oldest supported version.
-const VERSION: u16 = 13;
+const VERSION: u16 = 14;
 const OLDEST_VERSION: u16 = 2;
 
 /// A change of the directory.
@@ -354,6 +354,7 @@ impl DirectoryCommand {
             DirectoryCommand::SetProperties { .. } | DirectoryCommand::ExchangeReplicas { .. } => {
                 10
             }
+            DirectoryCommand::Backup(BackupCommand::RestoreOrigin { .. }) => 14,
             DirectoryCommand::Backup(command)
                 if command.required_level() > FeatureLevel::BUCKET =>
             {

@@ -12,6 +12,7 @@
 //! | 4 | the bucket, tiered logs and restores |
 //! | 5 | known manifests; restores that change their node; messages, timers and requests of durable actors; users, rules and quotas |
 //! | 6 | transactions; groups of the consumer protocol; `pyralog.iceberg` |
+//! | 7 | the origins of restored logs |
 
 use crate::BackupCommand;
 use crate::command::DirectoryCommand;
@@ -32,7 +33,7 @@ impl FeatureLevel {
     /// The level of a new cluster, and of a node that advertises none.
     pub const FIRST: FeatureLevel = FeatureLevel(1);
     /// The highest level that this release supports.
-    pub const LATEST: FeatureLevel = FeatureLevel(6);
+    pub const LATEST: FeatureLevel = FeatureLevel(7);
     /// The level that adds the properties of the cluster, and the planner that needs them.
     pub const PROPERTIES: FeatureLevel = FeatureLevel(3);
     /// The level from which idle circles send fewer heartbeats.
@@ -51,6 +52,8 @@ impl FeatureLevel {
     pub const CONSUMER_PROTOCOL: FeatureLevel = FeatureLevel(6);
     /// The level of the setting `pyralog.iceberg`.
     pub const ICEBERG: FeatureLevel = FeatureLevel(6);
+    /// The level from which a restored log keeps the positions of triggers and groups.
+    pub const LOG_ORIGINS: FeatureLevel = FeatureLevel(7);
     /// The key under which a node advertises its level, beside its addresses.
     pub const KEY: &str = "level";
 
@@ -97,8 +100,8 @@ impl DirectoryCommand {
     pub fn required_level(&self) -> FeatureLevel {
         match self {
             _ if self.settings().is_some_and(LogSettings::has_iceberg_setting) => FeatureLevel::ICEBERG,
-DirectoryCommand::Backup(BackupCommand::RestoreLog { entry, .. }) if entry.settings.has_iceberg_setting() => FeatureLevel::ICEBERG,
-DirectoryCommand::Backup(command) => command.required_level(),
+            DirectoryCommand::Backup(BackupCommand::RestoreLog { entry, .. }) if entry.settings.has_iceberg_setting() => FeatureLevel::ICEBERG,
+            DirectoryCommand::Backup(command) => command.required_level(),
             DirectoryCommand::Access(_) => FeatureLevel::ACCESS,
             _ if self.settings().is_some_and(LogSettings::is_tiered) => FeatureLevel::BUCKET,
             DirectoryCommand::SetProperties { .. }

@@ -22,6 +22,7 @@ mod lanes;
 mod ledger;
 mod level;
 mod mutation;
+mod origins;
 mod properties;
 mod snapshot;
 
@@ -54,4 +55,5 @@ pub use ledger::{
 pub use level::FeatureLevel;
 #[cfg(any(test, debug_assertions))]
 pub use mutation::DirectoryMutation;
+pub use origins::LogOrigin;
 pub use properties::{ClusterSettings, NodePair, PropertyChange};

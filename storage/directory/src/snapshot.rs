@@ -36,6 +36,8 @@ const VERSION_WITH_BACKUP: u16 = 7;
 const VERSION_WITH_MANIFESTS: u16 = 8;
 /// Version that also has users, rules and quotas, from their first change on.
 const VERSION_WITH_ACCESS: u16 = 9;
+/// Version that also has the origins of restored logs, from the first one on.
+const VERSION_WITH_ORIGINS: u16 = 10;
 
 /// An encoded directory. Writing uses references to logs and counters, reading owns them.
 #[derive(Debug, Serialize, Deserialize)]
@@ -77,6 +79,12 @@ impl Directory {
             let parts = (body, &*self.moves, self.level, &*self.properties);
             if self.level >= FeatureLevel::KNOWN_MANIFESTS {
                 let parts = (parts, &*self.backup, &self.backup.manifests);
+                if !self.backup.origins.is_empty() {
+                    return codec::encode(
+                        VERSION_WITH_ORIGINS,
+                        &(parts, &*self.access, &self.backup.origins),
+                    );
+                }
                 return match self.access.is_used() {
                     true => codec::encode(VERSION_WITH_ACCESS, &(parts, &*self.access)),
                     false => codec::encode(VERSION_WITH_MANIFESTS, &parts),
@@ -102,7 +110,7 @@ impl Directory {
     /// # Errors
     /// `TooLong` if there are too many bytes; otherwise the first problem of the encoding.
     pub fn restore(bytes: &[u8]) -> Result<Directory, DecodeError> {
-        let version = codec::version(bytes, SNAPSHOT_BYTES_MAX, VERSION..=VERSION_WITH_ACCESS)?;
+        let version = codec::version(bytes, SNAPSHOT_BYTES_MAX, VERSION..=VERSION_WITH_ORIGINS)?;
         let (mut backup, mut access) = (BackupState::default(), AccessState::default());
         let (first, none) = (FeatureLevel::FIRST, ClusterProperties::default());
         let (body, moves, level, properties): (OwnedBody, Moves, _, _) = match version {
@@ -123,18 +131,23 @@ impl Directory {
             }
             _ => {
                 let (parts, state, manifests);
+                let mut origins = BTreeMap::new();
                 match version {
+                    VERSION_WITH_ORIGINS => {
+                        ((parts, state, manifests), access, origins) = codec::decode(bytes)?
+                    }
                     VERSION_WITH_ACCESS => {
                         ((parts, state, manifests), access) = codec::decode(bytes)?
                     }
                     _ => (parts, state, manifests) = codec::decode(bytes)?,
                 }
-                backup = BackupState { manifests, ..state };
+                backup = BackupState { manifests, origins, ..state };
                 parts
             }
         };
         require(version != VERSION_WITH_MOVES || !moves.is_empty(), "moves without a partition")?;
         let levels = match version {
+            VERSION_WITH_ORIGINS => FeatureLevel::LOG_ORIGINS..=FeatureLevel::LATEST,
             VERSION_WITH_ACCESS => FeatureLevel::ACCESS..=FeatureLevel::LATEST,
             VERSION_WITH_MANIFESTS => FeatureLevel::KNOWN_MANIFESTS..=FeatureLevel::LATEST,
             VERSION_WITH_BACKUP => FeatureLevel::BUCKET..=FeatureLevel::BUCKET,
@@ -143,8 +156,15 @@ impl Directory {
             _ => first..=first,
         };
         require(levels.contains(&level), "an unknown feature level")?;
+        let has_origins = version == VERSION_WITH_ORIGINS;
         require(
-            access.is_used() == (version == VERSION_WITH_ACCESS) && access.is_valid(),
+            backup.origins.is_empty() != has_origins
+                && backup.origins.iter().all(|(log, origin)| origin.is_valid_for(*log)),
+            "an invalid origin of a log",
+        )?;
+        require(
+            (has_origins || access.is_used() == (version == VERSION_WITH_ACCESS))
+                && access.is_valid(),
             "invalid users or rules",
         )?;
         body.check()?;

@@ -1,7 +1,9 @@
 //! The catalog of a cluster: what a restore needs of its directory and its counters.
 
 use crate::document::{BucketDocument, TierFormatError, from_postcard};
-use pyralog_directory::{AccessState, ClusterSettings, Directory, DirectoryVersion, LogEntry};
+use pyralog_directory::{
+    AccessState, ClusterSettings, Directory, DirectoryVersion, LogEntry, LogOrigin,
+};
 use pyralog_model::{CounterMode, CounterName, CounterNumber, LogNumber, PartitionId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -33,6 +35,8 @@ pub struct BackupCatalog {
     pub manifests: BTreeMap<PartitionId, u64>,
     /// The users, rules and quotas, if there ever were any. Catalogs of earlier releases end before this field.
     pub access: Option<AccessState>,
+    /// The origins of restored logs. Catalogs of earlier releases lack this field too.
+    pub origins: BTreeMap<LogNumber, LogOrigin>,
 }
 
 /// A log that can still be restored.
@@ -68,6 +72,7 @@ impl BackupCatalog {
         BackupCatalog {
             manifests,
             access: Some(&**directory.access()).filter(|it| it.is_used()).cloned(),
+            origins: directory.log_origins().clone(),
             next_log: directory.next_log_number(),
             settings: directory.settings(),
             logs,
@@ -121,8 +126,8 @@ impl BucketDocument for BackupCatalog {
     }
 
     fn decode_fields(body: &[u8]) -> Result<BackupCatalog, TierFormatError> {
-        // The zeros are empty values for the last two fields, if a catalog lacks them. Otherwise they are ignored.
-        from_postcard(&[body, &[0, 0]].concat())
+        // The zeros are empty values for the last three fields, if a catalog lacks them. Otherwise they are ignored.
+        from_postcard(&[body, &[0, 0, 0]].concat())
     }
 
     fn is_consistent(&self) -> bool {

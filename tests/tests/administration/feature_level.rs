@@ -96,8 +96,8 @@ fn a_new_cluster_raises_the_level_with_its_first_log() {
     let node = NodePlan::new(&folder.path().join("data"), folder.path()).start().unwrap();
     assert_eq!(level(&node), 1);
     run(node.plan.http(), &["log", "create", "rides"]);
-    assert_eq!(level(&node), 6);
-    wait_for_format(&node, 10);
+    assert_eq!(level(&node), 7);
+    wait_for_format(&node, 11);
 }
 
 fn start_fixture(name: &str, folder: &Path) -> ServerProcess {
@@ -119,6 +119,7 @@ fn the_data_directory_of_each_format_opens_and_keeps_its_level() {
         ("format-8", 4),
         ("format-9", 5),
         ("format-10", 6),
+        ("format-11", 7),
     ] {
         let folder = tempfile::tempdir().unwrap();
         let node = start_fixture(fixture, folder.path());
@@ -129,8 +130,17 @@ fn the_data_directory_of_each_format_opens_and_keeps_its_level() {
         assert_eq!(level(&node), expect, "{fixture}");
         wait_for_format(&node, 4 + expect as u32);
         run(node.plan.http(), &["node", "raise-level"]);
-        wait_for_format(&node, 10);
+        wait_for_format(&node, 11);
     }
+}
+
+/// The group has committed its offset before the log was deleted and restored.
+#[test]
+fn a_restored_log_of_format_11_keeps_its_offsets() {
+    let folder = tempfile::tempdir().unwrap();
+    let node = start_fixture("format-11", folder.path());
+    ProgramClient(node.plan.http())
+        .wait_for_rows("SELECT committed FROM sys.group_offsets", &json!([[120]]));
 }
 
 /// The fixture has a static member that has stopped. Its session begins anew at the start.

@@ -3,7 +3,9 @@
 use super::ChosenPoint;
 use super::access::access_changes;
 use crate::backups::Backups;
-use pyralog_directory::{BackupCommand, LogEntry, PropertyChange, RestoreSource, RestoreStage};
+use pyralog_directory::{
+    BackupCommand, FeatureLevel, LogEntry, PropertyChange, RestoreSource, RestoreStage,
+};
 use pyralog_model::{ApiError, ClusterId, ErrorCode, LogName, LogNumber, LogSettings};
 use pyralog_shen::UploadOrder;
 use pyralog_tier::{BackupCatalog, RestorePoint, RestoreTarget};
@@ -31,11 +33,11 @@ pub struct RestoreLog {
 }
 
 impl Backups {
-    /// Begins to restore a log. Does nothing if the same restore is running.
+    /// Begins to restore a log. Does nothing if the same restore is running. Returns a warning for the operator.
     ///
     /// # Errors
     /// `log-not-found`, `log-exists`; the errors of the bucket and of the creation of a log.
-    pub async fn restore_log(&self, request: RestoreLog) -> Result<(), ApiError> {
+    pub async fn restore_log(&self, request: RestoreLog) -> Result<Option<String>, ApiError> {
         let RestoreLog { name, new_name, cluster, until_ms, is_deleted } = request;
         if name.is_internal() || new_name.is_internal() {
             return Err(ApiError::new(
@@ -68,7 +70,7 @@ impl Backups {
             let message = format!(
                 "there is a log '{new_name}' already; give the restored one another name with --as"
             );
-            return is_running.then_some(()).ok_or(ApiError::new(ErrorCode::LogExists, message));
+            return is_running.then_some(None).ok_or(ApiError::new(ErrorCode::LogExists, message));
         }
         if !entry.settings.is_backed_up() {
             let message = format!(
@@ -80,13 +82,31 @@ impl Backups {
         if cluster == own {
             self.shen.admin().order_uploads(Some(entry.number), UploadOrder::Upload).await;
         }
+        let had_readers = directory.continues_cluster(cluster)
+            && (name == new_name || catalog.deleted.iter().any(|log| log.entry.name == new_name));
+        let warning = if had_readers { self.enable_origins().await? } else { None };
         let mut entry = LogEntry { name: new_name, ..entry.clone() };
         // Compaction may be the mistake that the restore is to undo.
         let policy = until_ms.map(|_| "cleanup.policy");
         for key in ["retention.ms", "retention.bytes"].into_iter().chain(policy) {
             entry.settings.reset(key, &LogSettings::default()).expect("the key is known");
         }
-        self.shen.admin().add_restored_log(entry, source).await
+        self.shen.admin().add_restored_log(entry, source).await.map(|()| warning)
+    }
+
+    /// A restore must also work during an upgrade. It then gives a new log, as in earlier releases.
+    async fn enable_origins(&self) -> Result<Option<String>, ApiError> {
+        match self
+            .shen
+            .admin()
+            .require_level(FeatureLevel::LOG_ORIGINS, "keeping their positions")
+            .await
+        {
+            Err(error) if error.code == ErrorCode::NotSupported => {
+                Ok(Some(format!("triggers and groups will process this log again; {error}")))
+            }
+            raised => raised.map(|()| None),
+        }
     }
 
     /// Begins to restore a cluster into this one. Does nothing if that has begun or ended already. Returns `None`
@@ -124,6 +144,11 @@ impl Backups {
             );
             return Err(ApiError::new(ErrorCode::RequestInvalid, message));
         }
+        if !catalog.origins.is_empty()
+            && self.directory().supported_level() < FeatureLevel::LOG_ORIGINS
+        {
+            self.shen.admin().require_level(FeatureLevel::LOG_ORIGINS, "this backup").await?;
+        }
         let point = self.choose(source, target).await?;
         let next_log = point.iter().map(|it| it.next_log).fold(catalog.next_log, Ord::max);
         let last_log = LogNumber(next_log.0.saturating_add(SKIPPED_LOGS));
@@ -139,8 +164,15 @@ impl Backups {
         let Some((cluster, RestoreStage::Listing)) = self.directory().cluster_restore() else {
             return Ok(());
         };
-        let BackupCatalog { logs, mut counters, mut internal_counters, settings, access, .. } =
-            self.catalog_of(cluster).await?;
+        let BackupCatalog {
+            logs,
+            mut counters,
+            mut internal_counters,
+            settings,
+            access,
+            origins,
+            ..
+        } = self.catalog_of(cluster).await?;
         let (admin, directory) = (self.shen.admin(), self.directory());
         for log in self.chosen_point(cluster).await?.map_or(logs, |point| point.logs) {
             if directory.log(&log.name).is_none() && log.number < directory.next_log_number() {
@@ -151,6 +183,13 @@ impl Backups {
                     is_whole_cluster: true,
                 };
                 admin.add_restored_log(log, source).await?;
+            }
+        }
+        for (number, origin) in origins {
+            if number < directory.next_log_number()
+                && !directory.log_origins().contains_key(&number)
+            {
+                admin.change_backup(BackupCommand::RestoreOrigin { number, origin }).await?;
             }
         }
         counters.retain(|(name, ..)| directory.counter(name).is_none());

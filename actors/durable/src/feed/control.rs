@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use pyralog_api::TriggerStatus;
 use pyralog_messaging::{BodyFormat, Envelope};
-use pyralog_model::{ApiError, ErrorCode, PartitionId};
+use pyralog_model::{ApiError, ErrorCode, LogNumber, PartitionId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -75,12 +75,17 @@ impl FeedTurn {
         let ids: Vec<_> =
             (0..log.partitions).map(|number| PartitionId::new(log.number.0, number)).collect();
         let extras = &mut self.feed.extras;
-        if std::mem::replace(&mut extras.dead_log, log.number.0) != log.number.0 {
-            extras.replays.clear();
-        }
+        let (earlier, directory) = (
+            LogNumber(std::mem::replace(&mut extras.dead_log, log.number.0)),
+            shen.view().directory(),
+        );
+        directory.check_log_is_restored(log.number)?;
         extras.replays.resize(ids.len(), 0..0);
-        for (replay, offsets) in extras.replays.iter_mut().zip(shen.records().offsets(&ids).await) {
-            replay.end = offsets?.stable.0;
+        for ((replay, id), offsets) in
+            extras.replays.iter_mut().zip(&ids).zip(shen.records().offsets(&ids).await)
+        {
+            let inherited = directory.inherited_end(*id, earlier).unwrap_or_default();
+            *replay = replay.start.min(inherited.0)..offsets?.stable.0;
         }
         Ok(())
     }

@@ -5,7 +5,7 @@
 //! ```
 //!
 //! Numbers are big-endian. `:state` is in Batuta's encoding, or empty. A log that is created again has another
-//! number, and the feed begins anew. The lowest version that has all values is written.
+//! number, and the feed begins anew. In a restored log it continues. The lowest version that has all values is written.
 //!
 //! | version | … | needs feature level |
 //! |---|---|---|
@@ -15,7 +15,7 @@
 
 use crate::STATE_BYTES_MAX;
 use bytes::Bytes;
-use pyralog_model::LeaderEpoch;
+use pyralog_model::{LeaderEpoch, Offset};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 
@@ -55,6 +55,18 @@ impl StoredFeed {
         let FeedExtras { is_paused, dead_log, replays, .. } = self.extras;
         let extras = FeedExtras { is_paused, dead_log, replays, ..FeedExtras::default() };
         StoredFeed { log, extras, ..StoredFeed::default() }
+    }
+
+    /// The same position in a log that has the records of the earlier one before `end`.
+    pub(super) fn for_restored_log(self, log: u64, end: Offset) -> StoredFeed {
+        StoredFeed { log, next: self.next.min(end.0), ..self }
+    }
+
+    /// For a restored log whose next records the feed may have processed already. The operator must decide.
+    pub(super) fn with_uncertain_position(mut self) -> StoredFeed {
+        // No call for these records has had this generation.
+        (self.extras.is_paused, self.extras.generation) = (true, self.log << u32::BITS);
+        self
     }
 
     pub(super) fn encode(&self) -> Bytes {

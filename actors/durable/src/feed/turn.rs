@@ -7,9 +7,9 @@ use super::{
 };
 use crate::{ActorIdentity, DurableActors, DurableDecision, DurableTurn, RecordCall, StateChange};
 use bytes::Bytes;
-use pyralog_directory::FeatureLevel;
+use pyralog_directory::{Directory, FeatureLevel};
 use pyralog_messaging::{BodyFormat, Envelope};
-use pyralog_model::{ApiError, ErrorCode, Offset, PartitionId};
+use pyralog_model::{ApiError, ErrorCode, LogNumber, Offset, PartitionId};
 use pyralog_shen::{LogMetadata, RecordReader};
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,8 +35,9 @@ pub struct FeedTurn {
     /// The log of the feed.
     pub log: Arc<LogMetadata>,
     pub(super) partition: PartitionId,
+    directory: Arc<Directory>,
     settings: FeedSettings,
-    /// `None` before the first commit for this log.
+    /// `None` before the first commit for this log, or for one that it was restored from.
     committed: Option<StoredFeed>,
     /// What the turn stores.
     pub(super) feed: StoredFeed,
@@ -117,14 +118,24 @@ impl DurableActors {
         }
         let stored = turn.state.as_ref().map(decode).transpose()?;
         let is_new = stored.is_none();
-        let committed = stored.clone().filter(|stored| stored.log == log.number.0);
+        // Another node has seen a later log of this name. This node must not replace its position.
+        if stored.as_ref().is_some_and(|it| it.log > log.number.0) {
+            self.0.shen.view().wait_for_current_directory(STATE_TIMEOUT).await?;
+            self.0.shen.view().directory().log_by_number(log.number).ok_or_else(gone)?;
+        }
+        let (directory, partition) =
+            (self.0.shen.view().directory(), PartitionId::new(log.number.0, partition));
+        directory.check_log_is_restored(log.number)?;
+        let (committed, feed) = match stored {
+            Some(stored) => follow_log(stored, partition, &directory, &turn.actor),
+            None => (None, StoredFeed::default().for_other_log(log.number.0)),
+        };
         let mut turn = FeedTurn {
             actors: self.clone(),
             actor: turn.actor,
-            partition: PartitionId::new(log.number.0, partition),
-            feed: committed
-                .clone()
-                .unwrap_or_else(|| stored.unwrap_or_default().for_other_log(log.number.0)),
+            partition,
+            directory,
+            feed,
             log,
             settings,
             committed,
@@ -156,6 +167,39 @@ impl DurableActors {
         let reader = turn.open().await?;
         Ok(FeedStep::Read(Box::new((turn, reader))))
     }
+}
+
+/// Returns the stored state if it counts for the partition, and the state with which the turn begins.
+fn follow_log(
+    stored: StoredFeed,
+    id: PartitionId,
+    directory: &Directory,
+    actor: &ActorIdentity,
+) -> (Option<StoredFeed>, StoredFeed) {
+    let (log, earlier) = (id.log.0, LogNumber(stored.log));
+    if earlier == id.log {
+        return (Some(stored.clone()), stored);
+    } else if !directory.log_origins().contains_key(&id.log) {
+        return (None, stored.for_other_log(log));
+    }
+    let (committed, feed) = match directory.inherited_end(id, earlier) {
+        Some(end) => (Some(stored.clone()), stored.for_restored_log(log, end)),
+        None => (None, stored.for_other_log(log)),
+    };
+    // Only a turn that reads records also reports this to the program.
+    if let Some(lost) = committed.as_ref().map(|it| feed.next..it.next).filter(|it| !it.is_empty())
+    {
+        tracing::warn!(trigger = actor.key(), "{}", FeedGap::Lost(lost).describe(id.partition.0));
+    }
+    if directory.earlier_logs(id).any(|(log, _)| log == earlier) {
+        return (committed, feed);
+    }
+    tracing::warn!(
+        trigger = actor.key(),
+        "a trigger is paused, because it may have processed the next records of its restored log; choose \
+         a position with `pyralog trigger reset`, then resume it"
+    );
+    (committed, feed.with_uncertain_position())
 }
 
 fn decode(state: &Bytes) -> Result<StoredFeed, ApiError> {
@@ -225,7 +269,8 @@ impl FeedTurn {
         let (view, records) = (self.actors.0.shen.view(), self.actors.0.shen.records());
         let FeedExtras { dead_log, replays, .. } = &mut self.feed.extras;
         if !replays.is_empty() && self.actors.0.is_deleted(PartitionId::new(*dead_log, 0)) {
-            replays.clear();
+            // The starts count again if the log is restored.
+            replays.iter_mut().for_each(|offsets| offsets.end = offsets.start);
         }
         self.replayed = replays.iter().position(|offsets| !offsets.is_empty());
         if let Some(replayed) = self.replayed {
@@ -305,7 +350,10 @@ impl FeedTurn {
 
     /// The first call for the record at this position.
     pub fn call_for(&self, position: u64) -> RecordCall {
-        let input = self.replayed.map(|replayed| (self.feed.extras.dead_log, replayed));
+        let input = self.replayed.map(|replayed| {
+            let letters = PartitionId::new(self.feed.extras.dead_log, replayed as u32);
+            (self.first_log(letters, Some(position)), replayed)
+        });
         self.call((false, input), self.from, position)
     }
 
@@ -322,11 +370,23 @@ impl FeedTurn {
         committed: u64,
         position: u64,
     ) -> RecordCall {
-        let source = (self.actor.as_str(), self.feed.log, self.feed.extras.generation, input);
+        let is_record = input == (false, None);
+        let log = self.first_log(self.partition, is_record.then_some(position));
+        let source = (self.actor.as_str(), log, self.feed.extras.generation, input);
         let source = twox_hash::XxHash3_64::oneshot(
             &postcard::to_stdvec(&source).expect("numbers can be encoded"),
         );
         RecordCall { source, epoch: self.epoch, committed, position, number: 0 }
+    }
+
+    /// The log to which a record was appended. A call names that one, so a restore does not make it a new call.
+    /// Without an offset, it is the oldest log from which the partition descends.
+    fn first_log(&self, id: PartitionId, offset: Option<u64>) -> u64 {
+        let earlier = self
+            .directory
+            .earlier_logs(id)
+            .take_while(|(_, end)| offset.is_none_or(|it| it < end.0));
+        earlier.last().map_or(id.log, |(log, _)| log).0
     }
 
     /// The place of a record, for its dead letter.

@@ -12,10 +12,10 @@ use crate::state_machine::{
 use crate::stored_state::ReplayedLog;
 use crate::transactions::Transactions;
 use pyralog_env::MonotonicTime;
-use pyralog_model::{ApiError, LogNumber};
+use pyralog_model::{ApiError, LogNumber, PartitionId};
 use pyralog_shen::FencedAppendError;
 use ractor::ActorRef;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, JoinSet};
@@ -32,6 +32,8 @@ pub(super) struct RunningCoordinator {
     next_caller: u64,
     /// The logs at the time of the last `LogsChanged`.
     log_numbers: LogNumbers,
+    /// The deleted logs that still have offsets, and since when this coordinator has missed them.
+    missing_since: BTreeMap<LogNumber, MonotonicTime>,
     next_tick: Option<NextTick>,
     /// These send markers and lease ids. The next coordinator repeats what they leave undone.
     tasks: JoinSet<()>,
@@ -72,6 +74,7 @@ impl RunningCoordinator {
             callers: HashMap::new(),
             next_caller: 0,
             log_numbers: LogNumbers::default(),
+            missing_since: BTreeMap::new(),
             next_tick: None,
             tasks: JoinSet::new(),
         };
@@ -135,8 +138,8 @@ impl RunningCoordinator {
         Ok(())
     }
 
-    /// Deletes the offsets of deleted logs. A new log with the name of a deleted one has another
-    /// number, and does not inherit its offsets.
+    /// Deletes the offsets of deleted logs that can no longer be restored. A new log with the name of a
+    /// deleted one has another number, and does not inherit its offsets.
     pub(super) fn logs_changed(&mut self) {
         let logs = &self.arguments.logs;
         // If even the log of the groups is missing, the directory is not complete yet.
@@ -147,15 +150,26 @@ impl RunningCoordinator {
         let previous = std::mem::replace(&mut self.log_numbers, log_numbers);
         let exists = |name: &str, number: Option<LogNumber>| {
             // `self.log_numbers` may be older than a commit, so ask the directory itself.
-            let present = logs.log_number(name);
+            let (present, has_number) = (logs.log_number(name), number.is_some());
             match number.or_else(|| previous.get(name).copied()) {
-                Some(number) => present == Some(number),
+                Some(number) => present.is_some_and(|it| {
+                    it == number
+                        || has_number
+                            && logs.inherited_end(PartitionId::new(it.0, 0), number) != Ok(None)
+                }),
                 None => present.is_some(),
             }
         };
         let topics = self.state_machine.topics().into_iter();
         let deleted = topics.filter(|(name, log)| !exists(name, *log));
-        let deleted: BTreeSet<_> = deleted.map(|(name, log)| (name.to_owned(), log)).collect();
+        let mut deleted: BTreeSet<_> = deleted.map(|(name, log)| (name.to_owned(), log)).collect();
+        let (now, retention) =
+            (current_time(&self.arguments).monotonic, logs.deleted_log_retention());
+        let since = |log| (log, self.missing_since.get(&log).copied().unwrap_or(now));
+        self.missing_since = deleted.iter().filter_map(|(_, log)| *log).map(since).collect();
+        deleted.retain(|(_, log)| {
+            log.is_none_or(|log| now.since(self.missing_since[&log]) >= retention)
+        });
         if !deleted.is_empty() {
             self.step(CoordinatorInput::LogsDeleted(deleted));
         }

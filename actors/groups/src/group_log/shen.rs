@@ -9,12 +9,15 @@ use futures::future::BoxFuture;
 use pyralog_behaviour::{ChildSpec, SupervisorSpec};
 use pyralog_directory::{Directory, FeatureLevel};
 use pyralog_env::WallMillis;
-use pyralog_model::{ApiError, BatchBuilder, ErrorCode, LogNumber, LogSettings, Offset};
+use pyralog_model::{
+    ApiError, BatchBuilder, ErrorCode, LogNumber, LogSettings, Offset, PartitionId,
+};
 use pyralog_shen::{
     FencedAppendError, InternalLog, LedPartition, RetentionTime, SHARDS_DEFAULT, Shen,
     VisibleRecord,
 };
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
+use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -96,6 +99,21 @@ impl GroupLogs for ShenLogs {
 
     fn log_number(&self, log: &str) -> Option<LogNumber> {
         self.shen.view().log(log).map(|log| log.number)
+    }
+
+    fn inherited_end(
+        &self,
+        id: PartitionId,
+        earlier: LogNumber,
+    ) -> Result<Option<Offset>, ApiError> {
+        let directory = self.shen.view().directory();
+        directory.check_log_is_restored(id.log)?;
+        Ok(directory.inherited_end(id, earlier))
+    }
+
+    fn deleted_log_retention(&self) -> Duration {
+        // The sweep that removes the log from the bucket comes some time after the delay.
+        self.shen.view().tier().map_or(Duration::ZERO, |tier| tier.delete_delay.saturating_mul(2))
     }
 
     fn watch_log_numbers(&self) -> watch::Receiver<LogNumbers> {

@@ -166,6 +166,9 @@ fn describe_backup(command: &BackupCommand) -> String {
             format!("restore log {} of cluster {} as {}", source.log.0, source.cluster, entry.name)
         }
         BackupCommand::RestoreCounters { .. } => "restore counters".to_owned(),
+        BackupCommand::RestoreOrigin { number, .. } => {
+            format!("restore the origin of log {}", number.0)
+        }
         BackupCommand::EndListing => "the restore has added all logs and counters".to_owned(),
         BackupCommand::PartitionsFilled { number, .. }
         | BackupCommand::ReplicasFilled { number, .. } => {

@@ -100,6 +100,11 @@ impl Directory {
                 require(internal.iter().all(is_internal), "a counter of a user needs its name")?;
                 named.iter().try_for_each(|(name, mode, _)| self.check_create_counter(name, *mode))
             }
+            BackupCommand::RestoreOrigin { number, origin } => {
+                self.check_is_listing()?;
+                let is_valid = number.0 <= self.last_log && origin.is_valid_for(*number);
+                require(is_valid, "the origin of a log names a later log")
+            }
             BackupCommand::EndListing => self.check_is_listing(),
             BackupCommand::PartitionsFilled { number, partitions } => partitions
                 .iter()
@@ -150,6 +155,9 @@ impl Directory {
                 internal
                     .iter()
                     .for_each(|(number, floor)| self.set_property(&CounterFloor(*number, *floor)));
+            }
+            BackupCommand::RestoreOrigin { number, origin } => {
+                self.backup_mut().origins.insert(*number, origin.clone());
             }
             BackupCommand::EndListing => self.set_restore_stage(RestoreStage::Filling),
             BackupCommand::PartitionsFilled { number, partitions } => {
@@ -262,7 +270,9 @@ impl Directory {
         }
         let filled: Vec<_> =
             self.backup_mut().logs.extract_if(.., |_, log| log.is_filled()).collect();
-        for (number, LogRestore { filled, mut replicas, .. }) in filled {
+        for (number, restore) in filled {
+            self.record_origin(number, &restore);
+            let LogRestore { filled, mut replicas, .. } = restore;
             self.change_log(number, |log| {
                 for (placement, filled) in log.placements.iter_mut().zip(filled.values()) {
                     placement.generation = placement.generation.max(filled.epoch.0.into());

@@ -1,10 +1,12 @@
-//! What feature levels 4 and 5 add: the bucket, its manifests, and restores.
+//! What feature levels 4, 5 and 7 add: the bucket, its manifests, restores, and the origins of logs.
 
 use super::golden::check;
 use super::levels::{raise, raised_cluster, upgrade};
 use super::*;
+use crate::origins::DELETED_ORIGINS_MAX;
 use crate::{
-    BackupCommand, BucketId, FilledPartition, KnownManifest, LogEntry, RestoreSource, RestoreStage,
+    BackupCommand, BucketId, FilledPartition, KnownManifest, LogEntry, LogOrigin, RestoreSource,
+    RestoreStage,
 };
 use DirectoryCommand::Backup;
 use pyralog_model::{CounterNumber, LeaderEpoch, Offset, PartitionNumber};
@@ -20,9 +22,12 @@ fn apply_all(directory: &mut Directory, commands: &[DirectoryCommand]) {
     }
 }
 
-fn fourth_level() -> Directory {
+fn at_level(level: u16) -> Directory {
     let mut directory = cluster(0);
-    apply_all(&mut directory, &[upgrade(1, 4), upgrade(2, 4), upgrade(3, 4), raise(4)]);
+    apply_all(
+        &mut directory,
+        &[upgrade(1, level), upgrade(2, level), upgrade(3, level), raise(level)],
+    );
     directory
 }
 
@@ -58,8 +63,12 @@ fn restore(name: &str, log: u64, is_whole_cluster: bool) -> DirectoryCommand {
 }
 
 fn filled(log: u64) -> DirectoryCommand {
+    filled_to(log, 5)
+}
+
+fn filled_to(log: u64, end: u64) -> DirectoryCommand {
     let partitions =
-        vec![(PartitionNumber(0), FilledPartition { end: Offset(5), epoch: LeaderEpoch(70) })];
+        vec![(PartitionNumber(0), FilledPartition { end: Offset(end), epoch: LeaderEpoch(70) })];
     Backup(BackupCommand::PartitionsFilled { number: LogNumber(log), partitions })
 }
 
@@ -87,14 +96,14 @@ fn the_encodings_of_the_fourth_level_are_stable() {
 
 #[test]
 fn the_first_node_chooses_the_bucket() {
-    let mut directory = fourth_level();
+    let mut directory = at_level(4);
     apply_all(&mut directory, &[set_bucket(None, 1), set_bucket(None, 2)]);
     assert_eq!(directory.bucket(), Some(BucketId(1)));
 }
 
 #[test]
 fn a_restored_log_has_one_replica_and_cannot_change_until_it_is_filled() {
-    let (mut directory, id) = (fourth_level(), PartitionId::new(1, 0));
+    let (mut directory, id) = (at_level(4), PartitionId::new(1, 0));
     apply_all(&mut directory, &[restore("a", 7, false)]);
     let first = directory.placement(id).unwrap().replicas.clone();
     assert_eq!(first.len(), 1);
@@ -111,7 +120,7 @@ fn a_restored_log_has_one_replica_and_cannot_change_until_it_is_filled() {
 
 #[test]
 fn the_logs_of_a_cluster_keep_their_numbers_and_are_served_together() {
-    let mut directory = fourth_level();
+    let mut directory = at_level(4);
     apply_all(
         &mut directory,
         &[Backup(BEGIN), restore("a", 7, true), filled(7), restore("b", 3, true), counters()],
@@ -126,12 +135,6 @@ fn the_logs_of_a_cluster_keep_their_numbers_and_are_served_together() {
     assert_eq!(directory.logs().map(|log| log.number.0).collect::<Vec<_>>(), [7, 21]);
     assert_eq!(directory.counter_floor(CounterNumber::FIRST_USER_COUNTER), 8);
     assert_eq!(directory.log_restores().count(), 0);
-}
-
-fn fifth_level() -> Directory {
-    let mut directory = cluster(0);
-    apply_all(&mut directory, &[upgrade(1, 5), upgrade(2, 5), upgrade(3, 5), raise(5)]);
-    directory
 }
 
 fn add_manifest(bucket: u128, log: u64, number: u64) -> DirectoryCommand {
@@ -154,13 +157,13 @@ fn the_encodings_of_the_fifth_level_are_stable() {
     check(replica_filled(2), "0c1906010100020546");
     check(move_restores(NodeNumber(1), &[NodeNumber(2)]), "0c1907010102");
     check(add_manifest(9, 1, 3), "0c1908090101000301");
-    let refusal = refused(&fourth_level(), add_manifest(9, 1, 3));
+    let refusal = refused(&at_level(4), add_manifest(9, 1, 3));
     assert!(matches!(refusal, DirectoryError::LevelTooLow { .. }));
 }
 
 #[test]
 fn a_manifest_is_known_until_its_log_is_deleted_or_its_bucket_is_replaced() {
-    let mut directory = fifth_level();
+    let mut directory = at_level(5);
     let numbers = |directory: &Directory| -> Vec<u64> {
         directory.known_manifests().values().map(|it| it.number).collect()
     };
@@ -176,7 +179,7 @@ fn a_manifest_is_known_until_its_log_is_deleted_or_its_bucket_is_replaced() {
 
 #[test]
 fn a_restore_that_has_moved_ignores_the_report_of_its_earlier_node() {
-    let (mut directory, id) = (fifth_level(), PartitionId::new(1, 0));
+    let (mut directory, id) = (at_level(5), PartitionId::new(1, 0));
     apply_all(&mut directory, &[restore("a", 7, false)]);
     let before = directory.placement(id).unwrap().clone();
     let others: Vec<_> = (1..=3).map(NodeNumber).filter(|it| before.replicas != [*it]).collect();
@@ -187,4 +190,60 @@ fn a_restore_that_has_moved_ignores_the_report_of_its_earlier_node() {
     apply_all(&mut directory, &[replica_filled(after.generation)]);
     let change = directory.partition_move(id).unwrap();
     assert_eq!((&change.from, change.to.len()), (&after.replicas, 3));
+}
+
+/// Deletes the last log, and restores it up to `end`.
+fn delete_and_restore(directory: &mut Directory, end: u64) {
+    let last = directory.next_log_number().0 - 1;
+    let mut command = restore("a", last, false);
+    if let Backup(BackupCommand::RestoreLog { source, .. }) = &mut command {
+        source.cluster = directory.cluster().unwrap();
+    }
+    apply_all(directory, &[delete(last), command, filled_to(last + 1, end)]);
+}
+
+fn earlier_logs(directory: &Directory, log: u64, partition: u32) -> Vec<(u64, u64)> {
+    directory
+        .earlier_logs(PartitionId::new(log, partition))
+        .map(|(log, end)| (log.0, end.0))
+        .collect()
+}
+
+fn restore_origin(log: u64, source: u64) -> DirectoryCommand {
+    let origin = LogOrigin { source: Some(LogNumber(source)), ends: vec![Offset(9)] };
+    Backup(BackupCommand::RestoreOrigin { number: LogNumber(log), origin })
+}
+
+#[test]
+fn a_log_inherits_the_records_that_all_its_restores_have_kept() {
+    let mut directory = at_level(7);
+    apply_all(&mut directory, &[create("a", 1, 1)]);
+    [8, 5, 9].into_iter().for_each(|end| delete_and_restore(&mut directory, end));
+    assert_eq!(earlier_logs(&directory, 4, 0), [(3, 9), (2, 5), (1, 5)]);
+    assert_eq!(earlier_logs(&directory, 2, 1), [(1, 0)], "a partition that was added later");
+    (0..DELETED_ORIGINS_MAX).for_each(|_| delete_and_restore(&mut directory, 9));
+    assert_eq!(directory.log_origins().len(), DELETED_ORIGINS_MAX + 1);
+    assert_eq!(directory.log_origins().keys().next(), Some(&LogNumber(4)));
+}
+
+#[test]
+fn a_log_of_another_cluster_or_below_the_seventh_level_has_no_origin() {
+    let (mut earlier, mut directory) = (at_level(6), at_level(7));
+    apply_all(&mut earlier, &[create("a", 1, 1)]);
+    delete_and_restore(&mut earlier, 5);
+    apply_all(&mut directory, &[create("a", 1, 1), restore("b", 1, false), filled(2)]);
+    assert!(earlier.log_origins().is_empty() && directory.log_origins().is_empty());
+    assert!(matches!(refused(&earlier, restore_origin(7, 3)), DirectoryError::LevelTooLow { .. }));
+}
+
+#[test]
+fn a_restored_cluster_keeps_its_origins_up_to_the_restored_ends() {
+    check(restore_origin(7, 3), "0e19090701030109");
+    let mut directory = at_level(7);
+    apply_all(&mut directory, &[Backup(BEGIN), restore("a", 7, true), restore_origin(7, 3)]);
+    assert!(matches!(refused(&directory, restore_origin(3, 7)), DirectoryError::Restore(_)));
+    apply_all(&mut directory, &[filled(7), Backup(BackupCommand::EndListing)]);
+    assert_eq!(earlier_logs(&directory, 7, 0), [(3, 5)]);
+    apply_all(&mut directory, &[delete(7), restore("a", 7, false), filled(21)]);
+    assert_eq!(directory.log_origins()[&LogNumber(21)].source, None);
 }
