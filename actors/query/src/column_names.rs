@@ -4,11 +4,13 @@
 //! `Int64(6) * Int64(7)`. DataFusion also requires unique names, so a second column `n` becomes
 //! `n_2`.
 
+use crate::syntax::{self, normalized};
 use crate::visiting::rewrite;
 use datafusion::arrow::datatypes::{FieldRef, Schema, SchemaRef};
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast::{
-    Expr, GroupByExpr, Ident, OrderByKind, Query, SelectItem, SetExpr, Statement as Sql, VisitorMut,
+    Distinct, Expr, GroupByExpr, Ident, OrderByExpr, OrderByKind, Query, Select, SelectItem,
+    SetExpr, Statement as Sql, VisitorMut,
 };
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -73,6 +75,10 @@ impl VisitorMut for NeededAliases {
 
     fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<String> {
         let SetExpr::Select(select) = query.body.as_mut() else { return ControlFlow::Continue(()) };
+        if let Some(OrderByKind::Expressions(keys)) = query.order_by.as_mut().map(|it| &mut it.kind)
+        {
+            name_sorted_casts(select, keys);
+        }
         // `ORDER BY 1` does not find an expression of the groups.
         let is_grouped =
             !matches!(&select.group_by, GroupByExpr::Expressions(by, _) if by.is_empty());
@@ -103,6 +109,52 @@ impl VisitorMut for NeededAliases {
             }
         }
         ControlFlow::Continue(())
+    }
+}
+
+/// DataFusion cannot tell the cast of a column from that column when it sorts.
+fn name_sorted_casts(select: &mut Select, keys: &mut [OrderByExpr]) {
+    let (is_distinct, items) =
+        (select.distinct == Some(Distinct::Distinct), &mut select.projection);
+    let names: Vec<_> =
+        items.iter().map(|it| name_without_casts(it).unwrap_or_else(|| name_of(it))).collect();
+    let has_star = items
+        .iter()
+        .any(|it| matches!(it, SelectItem::Wildcard(_) | SelectItem::QualifiedWildcard(..)));
+    for (index, item) in items.iter_mut().enumerate().filter(|_| !has_star) {
+        let (SelectItem::UnnamedExpr(cast @ Expr::Cast { .. })
+        | SelectItem::ExprWithAlias { expr: cast @ Expr::Cast { .. }, .. }) = item
+        else {
+            continue;
+        };
+        for key in keys.iter_mut().filter(|key| is_distinct && key.expr == *cast) {
+            key.expr = syntax::number(index + 1);
+        }
+        let SelectItem::UnnamedExpr(cast) = item else { continue };
+        let is_unique = names.iter().filter(|name| **name == names[index]).count() == 1;
+        let name = standard_name(cast).filter(|_| is_unique);
+        let alias = keys.iter().find_map(|key| match &key.expr {
+            // A bare name means the column of the result.
+            Expr::Identifier(found) if standard_name(&key.expr) == name => Some(found.clone()),
+            Expr::CompoundIdentifier(_) if standard_name(&key.expr) == name => {
+                Some(Ident::with_quote('"', cast.to_string()))
+            }
+            _ => None,
+        });
+        if let Some(alias) = alias {
+            *item = SelectItem::ExprWithAlias { expr: syntax::take(cast), alias };
+        }
+    }
+}
+
+/// The name that PostgreSQL gives to a column without an alias, if it gives one.
+pub(crate) fn standard_name(expression: &Expr) -> Option<String> {
+    match expression {
+        Expr::Identifier(name) => Some(normalized(name)),
+        Expr::CompoundIdentifier(parts) => parts.last().map(normalized),
+        Expr::Function(call) => call.name.0.last()?.as_ident().map(normalized),
+        Expr::Cast { expr: inner, .. } | Expr::Nested(inner) => standard_name(inner),
+        _ => None,
     }
 }
 

@@ -15,6 +15,7 @@
 mod arithmetic;
 pub(crate) mod builtin;
 mod collecting;
+mod correlation;
 mod function_memory;
 mod guarded;
 mod ids;
@@ -89,7 +90,9 @@ pub(crate) fn register(state: &mut SessionState, ids: Option<Arc<dyn ScarabIdSou
     for function in functions.into_iter().chain(builtin::all()) {
         let _ = state.register_udf(function);
     }
-    for function in collecting::all().into_iter().chain([AggregateUDF::from(CheckedSum::new())]) {
+    let corrected =
+        [AggregateUDF::from(CheckedSum::new()), correlation::StableCorrelation::default().into()];
+    for function in collecting::all().into_iter().chain(corrected) {
         let _ = state.register_udaf(Arc::new(function));
     }
     let _ = state.register_expr_planner(Arc::new(SignedDifference));

@@ -3,9 +3,11 @@
 //!
 //! - `using`: the keys of `USING` and of natural joins.
 //! - `aliases`: aliases of functions in `FROM`, and names that occur twice.
+//! - `implicit_names`: computed columns of subqueries that have no alias.
 //! - `whole_rows`: `count(t.*)` and `to_json(t)`.
 
 mod aliases;
+mod implicit_names;
 mod tables;
 mod using;
 mod whole_rows;
@@ -23,19 +25,22 @@ use datafusion::sql::sqlparser::ast::{
     self, Expr, OrderBy, Query, SetExpr, TableWithJoins, VisitorMut, With,
 };
 use futures::FutureExt;
+use implicit_names::CastNames;
 use pyralog_model::ApiError;
 use std::ops::ControlFlow;
 
 pub(crate) fn resolve(statement: &mut Statement, state: &SessionState) -> Result<(), ApiError> {
-    let mut scope = Scope { state, withs: Vec::new(), copies: SyntaxCopies::default() };
-    let refusal = inner_statement(statement).and_then(|sql| rewrite(sql, &mut scope));
-    refusal.map_or(Ok(()), invalid)
+    let Some(sql) = inner_statement(statement) else { return Ok(()) };
+    let (cast_names, copies) = (CastNames::of(sql), SyntaxCopies::default());
+    rewrite(sql, &mut Scope { state, withs: Vec::new(), cast_names, copies })
+        .map_or(Ok(()), invalid)
 }
 
 struct Scope<'a> {
     state: &'a SessionState,
     /// The finished common table expressions of each unfinished query, from the outermost on.
     withs: Vec<Option<With>>,
+    cast_names: CastNames,
     copies: SyntaxCopies,
 }
 
@@ -68,6 +73,7 @@ impl Scope<'_> {
         match body {
             SetExpr::Select(select) => {
                 aliases::name_function_columns(select, self);
+                implicit_names::add_aliases(select, order, self);
                 whole_rows::resolve(select, order, self)?;
                 using::resolve(select, order, self)?;
                 aliases::qualify_aggregated(select, order, self);

@@ -130,7 +130,7 @@ fn prepare_scalar_aggregate(
 ) -> Result<Transformed<LogicalPlan>> {
     plan.map_children(|input| {
         let lifted = lifting.lift(&input, RowUse::Values)?;
-        lifted.check_groups(&[], "an aggregate")?;
+        lifted.check_groups(&[], "an aggregate, or be a value instead of a condition")?;
         lifted.into_plan().map(Transformed::yes)
     })
 }

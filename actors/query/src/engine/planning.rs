@@ -2,9 +2,9 @@
 
 use super::bounded_rules::QueryClient;
 use super::session::QuerySession;
-use super::table_arguments::TableArguments;
 use super::{
-    EngineContext, QueryRequest, QueryText, join_order, text_views, windows, with_time_slices,
+    EngineContext, QueryRequest, QueryText, join_order, table_arguments, text_views, windows,
+    with_time_slices,
 };
 use crate::catalog::QuerySnapshot;
 use crate::corrections::common_types::{self, TypePurpose};
@@ -82,11 +82,12 @@ pub(super) async fn plan(
     let names = prepare(&mut statement, text, &session)?;
     everyday::rewrite_statement(&mut statement)?;
     expansion::check(&statement)?;
-    scopes::resolve(&mut statement, &session.state)?;
     let state = &mut session.state;
     let strict = StrictTimestamp::of(state);
     state.mark_start_execution();
-    let table_arguments = TableArguments::of(&mut statement);
+    table_arguments::compute(&mut statement, state, connection.and(Some(warnings)))
+        .map_err(failed)?;
+    scopes::resolve(&mut statement, state)?;
     let logical = state.statement_to_plan(statement).await;
     if let QueryText::Postgres(query, QueryGoal::Parameters) = text {
         // DataFusion cannot plan every statement without the types. A real error returns when they are known.
@@ -103,7 +104,6 @@ pub(super) async fn plan(
     let logical = common_types::apply_to_unions(logical, purpose).map_err(failed)?.data;
     // Users cannot change the queries of their tools.
     let warns = connection.is_some() && !postgres::reads_catalog(&logical).map_err(failed)?;
-    table_arguments.check(state, warns.then_some(warnings)).map_err(failed)?;
     let logical = match warns {
         true => postgres::warn_of_plan(logical, state, warnings).map_err(failed)?,
         false => logical,

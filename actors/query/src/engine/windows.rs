@@ -6,6 +6,8 @@
 //! The wrapper also hides that `min`, `max` and `count` are monotonic. DataFusion would omit a sort by their results,
 //! although NULL comes first in them, and a moving frame can shrink.
 
+mod moving_frames;
+
 use super::bounded_rules::QueryClient;
 use datafusion::arrow::array::ArrayRef;
 use datafusion::arrow::datatypes::{DataType, FieldRef};
@@ -17,6 +19,7 @@ use datafusion::logical_expr::{
     Accumulator, AggregateUDF, AggregateUDFImpl, Expr, LogicalPlan, ReversedUDAF, Signature,
     WindowFunctionDefinition,
 };
+use moving_frames::MovingFrame;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
@@ -96,7 +99,11 @@ impl AggregateUDFImpl for Stoppable<Arc<AggregateUDF>> {
         &self,
         call: AccumulatorArgs<'_>,
     ) -> Result<Box<dyn Accumulator>> {
-        Ok(Box::new(self.wrap(self.inner.create_sliding_accumulator(call)?)))
+        let inner: Box<dyn Accumulator> = match moving_frames::is_needed(&self.inner, &call) {
+            true => Box::new(MovingFrame::new(&self.inner, &call)?),
+            false => self.inner.create_sliding_accumulator(call)?,
+        };
+        Ok(Box::new(self.wrap(inner)))
     }
 }
 

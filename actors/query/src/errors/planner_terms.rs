@@ -8,7 +8,7 @@ const SUBQUERY: &str = "a subquery in this place or of this form; one that uses 
                         compare it with = in its WHERE. Otherwise write a join or a window function";
 
 /// Each pattern with its replacement, in the order in which they are applied.
-const REPLACEMENTS: [(&str, &str); 27] = [
+const REPLACEMENTS: [(&str, &str); 29] = [
     (
         r"Physical plan does not support logical expression (\w*Subquery|Exists|Outer|SetComparison).*",
         SUBQUERY,
@@ -32,7 +32,7 @@ const REPLACEMENTS: [(&str, &str); 27] = [
         "",
     ),
     (
-        r"Argument #\d must be .*, got .*|Arguments must be literals",
+        r"(Argument #\d|(First|Second|Third) argument) must be .*, got .*|Arguments must be literals",
         "generate_series and range in FROM take constant integers or times; otherwise write SELECT unnest(generate_series(…))",
     ),
     (
@@ -77,6 +77,14 @@ const REPLACEMENTS: [(&str, &str); 27] = [
         "a subquery in VALUES; write SELECT … UNION ALL SELECT …",
     ),
     (r"While expanding wildcard, ", ""),
+    (
+        r#"Projections require unique expression names but the expression "(?:CAST\()?([\w.]+).* "CAST\(.*|Projections require unique expression names but the expression "CAST\(([\w.]+).*"#,
+        "a cast of $1$2 cannot stand beside that column here; compute the cast in a subquery, with an alias",
+    ),
+    (
+        r"Invalid function 'all'.*",
+        "ALL is not supported after this operator; join the conditions with AND",
+    ),
     (r"Fail to find the coerced type.*", "the arguments have no common type; cast them to one"),
     (
         r".*only support Literal types for field.*",

@@ -196,6 +196,13 @@ fn warn_of_parts(whole: &Expr, inputs: &PlanInputs, warnings: &QueryWarnings) ->
             Expr::BinaryExpr(operation) => of_operator(operation, inputs),
             Expr::ScalarFunction(call) => of_call(call.name(), &call.args, inputs),
             _ if sums_fractions(part, inputs) => Some(FRACTION),
+            _ if sums_reals(part, inputs) => Some(REAL_SUM),
+            Expr::InList(it)
+                if it.list.len() > 1 && inputs.type_of(&it.expr) == DataType::Float32 =>
+            {
+                let mut constants = it.list.iter().flat_map(|item| fractions_in(item, inputs));
+                constants.any(|it| f64::from(it as f32) != it).then_some(REAL_LIST)
+            }
             Expr::AggregateFunction(call) => {
                 let distinct = call.params.args.iter().filter(|_| call.params.distinct);
                 let mut compared = distinct.chain(call.params.order_by.iter().map(|it| &it.expr));
@@ -305,7 +312,11 @@ fn of_operator(
             let mut parts =
                 sides.into_iter().filter(|it| !matches!(it, Expr::BinaryExpr(it) if it.op == *op));
             parts.find_map(|side| {
-                of_text(side, inputs).or(is_json(side, inputs).then_some(JSON_ORDER))
+                // The other side may be a text here, and `jsonb` in PostgreSQL.
+                let is_object = literal_text(side)
+                    .map(str::trim)
+                    .is_some_and(|it| it.starts_with('{') && it.ends_with('}') && it.contains('"'));
+                of_text(side, inputs).or((is_object || is_json(side, inputs)).then_some(JSON_ORDER))
             })
         }
         Operator::RegexMatch
@@ -512,6 +523,10 @@ fn sums_fractions(value: &Expr, inputs: &PlanInputs) -> bool {
     inputs.type_of(number).is_floating()
         && !is_double(number, inputs)
         && fractions_in(number, inputs).iter().any(is_inexact)
+}
+
+fn sums_reals(value: &Expr, inputs: &PlanInputs) -> bool {
+    matches!(function_call(value), Some(("sum", [it])) if inputs.type_of(it) == DataType::Float32)
 }
 
 fn is_fraction(constant: &Expr) -> bool {

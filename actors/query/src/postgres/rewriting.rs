@@ -5,6 +5,7 @@ use super::catalog::{PG_CATALOG, is_catalog_table};
 use super::empty_tables::{EmptyQueries, first_select, without_rows};
 use super::{PostgresSession, functions};
 use crate::catalog::QuerySnapshot;
+use crate::column_names::standard_name;
 use crate::syntax::{self, constant_text, expression, normalized, short_name, take};
 use crate::visiting::{rewrite, rewrite_table_names};
 use datafusion::execution::session_state::SessionState;
@@ -62,7 +63,7 @@ fn name_columns(sql: &mut ast::Statement) -> Vec<Option<String>> {
             SelectItem::ExprWithAlias { expr, alias } => (expr, normalized(alias), true),
             SelectItem::UnnamedExpr(expr) => {
                 let (name, is_column) = (
-                    column_name(expr),
+                    standard_name(expr).unwrap_or_else(|| "?column?".to_owned()),
                     matches!(expr, Expr::Identifier(_) | Expr::CompoundIdentifier(_)),
                 );
                 (expr, name, is_column)
@@ -93,17 +94,6 @@ fn name_columns(sql: &mut ast::Statement) -> Vec<Option<String>> {
         }
     }
     names
-}
-
-fn column_name(expression: &Expr) -> String {
-    let name = match expression {
-        Expr::Identifier(name) => Some(name),
-        Expr::CompoundIdentifier(parts) => parts.last(),
-        Expr::Function(call) => call.name.0.last().and_then(ObjectNamePart::as_ident),
-        Expr::Cast { expr: inner, .. } | Expr::Nested(inner) => return column_name(inner),
-        _ => None,
-    };
-    name.map_or_else(|| "?column?".to_owned(), normalized)
 }
 
 /// Removes the name of the database, and finds the tables of `pg_catalog` without their schema.
@@ -217,7 +207,7 @@ impl Rewriter<'_> {
             }
             Expr::BinaryOp { left, op: BinaryOperator::Eq | BinaryOperator::NotEq, right } => {
                 // The catalog has the names of functions instead of their ids. PostgreSQL shows 0 as `-`.
-                if matches!(&*column_name(left), "typreceive" | "typsend")
+                if matches!(standard_name(left).as_deref(), Some("typreceive" | "typsend"))
                     && **right == syntax::number(0)
                 {
                     **right = syntax::text("-");
@@ -327,7 +317,7 @@ fn fetch_as_limit(query: &mut Query) {
 /// psql shows bytes as `\x6b31`, and users paste that into their conditions.
 fn decode_hex_beside(column: &Expr, constant: &mut Expr) {
     if matches!(column, Expr::Identifier(_) | Expr::CompoundIdentifier(_))
-        && matches!(&*column_name(column), "_key" | "_value")
+        && matches!(standard_name(column).as_deref(), Some("_key" | "_value"))
         && let Some(text) = constant_text(constant)
         && let Some(digits) = text.strip_prefix("\\x")
     {

@@ -32,7 +32,7 @@ impl JoinColumn {
 
 /// The side of a join that has the value of a key.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum KeySide {
+pub(super) enum KeySide {
     Both,
     Left,
     Right,
@@ -111,7 +111,7 @@ pub(crate) fn check_natural(join: &logical_expr::Join) -> datafusion::error::Res
     }
 }
 
-fn constraint_of(operator: &mut JoinOperator) -> Option<(&mut JoinConstraint, KeySide)> {
+pub(super) fn constraint_of(operator: &mut JoinOperator) -> Option<(&mut JoinConstraint, KeySide)> {
     use JoinOperator::{CrossJoin, FullOuter, Inner, Join, Left, LeftOuter, Right, RightOuter};
     Some(match operator {
         Join(constraint) | Inner(constraint) | CrossJoin(constraint) => (constraint, KeySide::Both),

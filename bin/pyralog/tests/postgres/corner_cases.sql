@@ -172,13 +172,14 @@ SELECT greatest(sum(id) OVER (ORDER BY id), row_number() OVER (ORDER BY id)) / 2
 SELECT extract(day FROM DATE '2026-01-03') / row_number() OVER () FROM sales WHERE id < 3;
 SELECT sum(place) / 2 FROM (SELECT row_number() OVER () AS place FROM sales WHERE id < 3) t;
 SELECT lag(cost, 1, 0.12345::numeric(6, 5)) OVER (ORDER BY id) FROM sales; -- warns
-SELECT 1e-20::float8 > cost * 0 FROM sales; -- warns
+SELECT 1e-20::float8 > cost * 0 FROM sales;
 SELECT id FROM buyers WHERE id * 1e-20::float8 IN (SELECT cost * 0 FROM sales); -- warns
 SELECT TIMESTAMP '2026-01-01' UNION ALL SELECT '2026-01-01 10:00:00+02'; -- warns
 SELECT greatest(TIMESTAMP '2026-01-01', '2026-01-01 10:00:00+02'); -- warns
 SELECT id FROM sales WHERE (id, id) IN (SELECT 1 a, 1 b UNION SELECT 2, 3);
 SELECT (DATE '2024-01-07' - DATE '2024-01-02') / row_number() OVER () FROM buyers;
-SELECT sum(1) OVER () / row_number() OVER () FROM sales; -- warns
+SELECT sum(1) OVER () / row_number() OVER () FROM sales;
+SELECT sum(id) OVER () / row_number() OVER (ORDER BY id) FROM sales; -- warns
 SELECT x / (row_number() OVER () + 1) FROM (SELECT id x FROM sales INTERSECT SELECT sum(id) FROM sales WHERE id < 3) t;
 SELECT (10000000000000000001 % 7) / (row_number() OVER () + 7);
 SELECT x / row_number() OVER (ORDER BY x) FROM (SELECT unnest(ARRAY[1, sum(id) + 1]) x FROM sales) t;
@@ -214,6 +215,38 @@ SELECT sum(CASE WHEN x = 2 THEN 0 ELSE 1 END) OVER (ORDER BY x) * 100 / row_numb
 SELECT to_json(v) ->> 'count' FROM (SELECT count(*) FROM sales) v; -- warns
 SELECT to_json(percentile_disc(0.5) WITHIN GROUP (ORDER BY x::jsonb)) ->> 0 FROM (VALUES ('[1]')) v (x);
 SELECT count(*) FROM generate_series(1, 2.6::bigint); -- warns
-SELECT count(*) FROM generate_series(1, length(to_json('[1]'::json)::text)::bigint); -- refused
+SELECT count(*) FROM generate_series(1, length(to_json('[1]'::json)::text)::bigint);
 SELECT greatest(0.3::numeric(12, 2), '0.301'); -- warns
 SELECT ARRAY[4321.07::numeric(12, 2)] = ARRAY[4321.07]; -- warns
+SELECT count(*) FROM generate_series(current_date - 2, now(), '1 day');
+SELECT count(*) FROM generate_series(current_date - 7 * INTERVAL '1 day', current_date, INTERVAL '1 day');
+SELECT count(*) FROM generate_series(1, 3::int), generate_series('1', 2::bigint) other;
+SELECT count(*) FROM generate_series(1, NULL::int);
+SELECT count(*) FROM generate_series(3, -2, -(1 + 1));
+SELECT t FROM generate_series(TIMESTAMP '2024-01-01 10:00', '2024-01-01 12:00'::timestamp(6), '1 hour') t;
+SELECT t FROM generate_series(DATE '2024-01-31', DATE '2023-11-01', -INTERVAL '1 month 1.5 seconds') t;
+SELECT t FROM generate_series(to_timestamp(1704067200.125), to_timestamp(1704074400), '1 hour') t;
+SELECT t FROM generate_series(timezone('America/Los_Angeles', TIMESTAMPTZ '2024-01-02 03:00Z')::date, DATE '2024-01-02', '1 day') t;
+WITH b AS (SELECT id::bigint FROM buyers) SELECT count(*) FROM sales s WHERE EXISTS (SELECT 1 FROM b WHERE id = s.id);
+WITH b AS (SELECT id::bigint FROM buyers) SELECT count(*) FROM sales NATURAL JOIN b;
+WITH b AS (SELECT id::bigint FROM buyers) SELECT count(*) FROM sales JOIN b USING (id);
+WITH b AS (SELECT id::bigint FROM buyers) SELECT count(*) FROM sales s, b x WHERE x.id = s.id;
+SELECT count(*) FROM sales s WHERE EXISTS (SELECT 1 FROM (SELECT * FROM (SELECT id::bigint FROM buyers) a) b WHERE id = s.id);
+SELECT count(*) FROM sales s WHERE EXISTS (SELECT 1 FROM (SELECT id::bigint FROM buyers WHERE buyers.id = s.buyer) b WHERE id = 3);
+SELECT due, count FROM (SELECT due::timestamp, count(*) FROM sales GROUP BY 1 ORDER BY 1 LIMIT 3) t;
+SELECT sum FROM (SELECT sum(id) + sum(units), sum(buyer) FROM sales) t;
+SELECT * FROM (SELECT id::text FROM sales ORDER BY id LIMIT 3) t;
+SELECT * FROM (SELECT id::text FROM sales ORDER BY sales.id LIMIT 3) t;
+SELECT DISTINCT sold::date FROM sales ORDER BY sold::date;
+SELECT id, stddev(x::float8) OVER w, variance(x::float8) OVER w FROM (VALUES (1, 1000000000), (2, 1), (3, 2), (4, 2), (5, NULL), (6, NULL)) v (id, x) WINDOW w AS (ORDER BY id ROWS 1 PRECEDING);
+SELECT id, sum(x::float8) OVER w, avg(x::float8) OVER w FROM (VALUES (1, '1249.5'), (2, '0.3'), (3, '0'), (4, '0'), (5, 'NaN'), (6, '1'), (7, '2')) v (id, x) WINDOW w AS (ORDER BY id ROWS 1 PRECEDING);
+SELECT id, corr(rate, units) OVER w, covar_pop(rate, units) OVER w, regr_slope(rate, id) OVER w FROM sales WINDOW w AS (ORDER BY id ROWS BETWEEN 4 PRECEDING AND 2 FOLLOWING);
+SELECT id, sum(rate) FILTER (WHERE id % 3 > 0) OVER (PARTITION BY state ORDER BY id RANGE BETWEEN 9 PRECEDING AND 2 PRECEDING) FROM sales;
+SELECT sum(s) FROM (SELECT sum(n::float8) OVER (ORDER BY n ROWS BETWEEN 2500 PRECEDING AND 3 FOLLOWING) s FROM generate_series(1, 6000) n) t;
+SELECT x IN (0.4, 1.1) FROM (SELECT 0.4::real x) t; -- warns
+SELECT sum(x::real)::float8 FROM (VALUES ('16777216'), ('1')) v (x); -- warns
+SELECT (doc || '{"score": 1}') ->> 'score' FROM sales WHERE id = 1; -- warns
+WITH days AS (SELECT * FROM generate_series(DATE '2024-01-01', DATE '2024-01-02', '1 day') AS day) SELECT day FROM days;
+SELECT count(*) FROM sales WHERE EXISTS (SELECT 1 FROM (SELECT * FROM unnest(ARRAY[2, 3]) id) t WHERE id = sales.id);
+SELECT buyer, round(corr(1700000000 + id, units)::numeric, 4) FROM sales GROUP BY buyer;
+SELECT id::int, count(*) FROM sales GROUP BY id::int, id; -- refused

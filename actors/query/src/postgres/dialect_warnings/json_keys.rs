@@ -22,7 +22,11 @@ pub(super) fn may_be_generated(sql: &Statement) -> bool {
         )
     };
     let builds_json = |part: &Expr| match part {
-        Expr::Function(call) => takes_rows(short_name(&call.name).replace("jsonb", "json")),
+        Expr::Function(call) if takes_rows(short_name(&call.name).replace("jsonb", "json")) => {
+            // A row is the name of a table, or `t.*`.
+            has_expression(part, |it| matches!(it, Expr::Identifier(_)))
+                || part.to_string().contains(".*")
+        }
         _ => false,
     };
     has_expression(sql, builds_json) && walk(sql, &mut UnnamedColumns).is_some()

@@ -62,3 +62,6 @@ pub(super) const LOG_ROW: &str = "the row of a log also has _offset and the othe
 pub(super) const UNCHECKED: &str = "the query is too large to check whether PostgreSQL has another result; split it, or import its VALUES as a log";
 pub(super) const JSON_KEY: &str = "a column without an alias has another name here, also as a key in JSON; name each column of the subquery with AS";
 pub(super) const QUOTED: &str = "a quoted number beside a decimal is rounded to the digits of that decimal here; write '0.301'::numeric(4, 3)";
+pub(super) const REAL_SUM: &str =
+    "a sum of reals has 64 bits here, and 32 in PostgreSQL; write sum(x::double precision)";
+pub(super) const REAL_LIST: &str = "the constants of IN beside a real keep 64 bits here, and get 32 in PostgreSQL; write 0.4::real";

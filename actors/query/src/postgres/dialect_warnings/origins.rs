@@ -9,7 +9,7 @@ use crate::plan_inputs::{
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::utils::base_type;
 use datafusion::common::{DFSchema, ScalarValue};
-use datafusion::logical_expr::Operator::{Minus, Multiply, Plus};
+use datafusion::logical_expr::Operator::{Divide, Minus, Multiply, Plus};
 use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan};
 
 /// Finds a part that is no integer in PostgreSQL.
@@ -74,6 +74,9 @@ pub(super) fn exceeds_double_scale(number: &Expr, inputs: &PlanInputs) -> bool {
             }
             Expr::BinaryExpr(it) if it.op == Multiply => {
                 all.iter().any(|it| type_in(it, schema).is_integer())
+            }
+            Expr::BinaryExpr(it) if let Some(quotient) = constant_quotient(it) => {
+                fits_double_scale(quotient)
             }
             Expr::BinaryExpr(it) => matches!(it.op, Plus | Minus),
             _ => {
@@ -153,4 +156,14 @@ fn operands(value: &Expr) -> (&str, Vec<&Expr>) {
         }
         _ => ("", Vec::new()),
     }
+}
+
+fn constant_quotient(BinaryExpr { left, op, right }: &BinaryExpr) -> Option<f64> {
+    let number = |side: &Expr| match side.as_literal()? {
+        ScalarValue::Float64(number) => *number,
+        ScalarValue::Int64(number) => number.map(|it| it as f64),
+        _ => None,
+    };
+    // Only a short result is exact in PostgreSQL too.
+    Some(number(left)? / number(right)?).filter(|it| *op == Divide && !super::is_inexact(it))
 }
