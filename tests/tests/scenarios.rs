@@ -32,6 +32,8 @@ macro_rules! scenarios {
 
 scenarios! { analytics
     "needs namespaces": agreement, faults, stages, failed_tasks, shuffles, skew, pins, iceberg,
+        snapshot_follower, snapshot_policy, snapshot_lookups, snapshot_recovery,
+        snapshot_without_begin, cursor_warnings, iceberg_reset, iceberg_cut,
         iceberg_history, iceberg_behind, iceberg_upgrade, tiered, reused_offsets,
         transactions, psql, pandas, arrow, grafana, types, sessions, logins, hostile, avro;
 }
@@ -63,7 +65,8 @@ scenarios! { tiering
         abandoned_records, move_without_local_records, sql_without_bucket, private_ca,
         platform_options,
         restored_positions, restored_calls, restored_cluster_positions, restored_during_upgrade,
-        restored_letters, archived_object;
+        restored_letters, archived_object, lost_call, surviving_call, cold_loss,
+        upload_requests, excluded_log, deletion_without_bucket;
     "needs namespaces and Node": store_azure, wrong_key_azure, renewed_key;
     "soak: needs namespaces, and writes 600 MB": flights_year;
 }
@@ -71,7 +74,7 @@ scenarios! { tiering
 scenarios! { transactions
     "needs namespaces": checker, bank, bank_without_obelisk, pipeline, readers, waiting_readers,
         trigger, outputs, compacted, tiered, restored, restored_cluster, restored_shop,
-        restored_until, full_disk, local_aborts;
+        restored_until, restored_deleted_log, restored_busy_log, restored_log_until, full_disk, local_aborts;
 }
 
 mod clients {

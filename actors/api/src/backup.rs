@@ -14,9 +14,21 @@ pub struct BackupResponse {
     pub restoring_from: Option<String>,
     /// The partitions of all logs that are backed up or being restored.
     pub partitions: Vec<PartitionBackupDescription>,
+    /// The logs whose settings keep them out of the bucket.
+    #[serde(default)]
+    pub excluded_logs: Vec<ExcludedLog>,
     /// `null` without a bucket.
     #[serde(default)]
     pub restore_point: Option<RestorePointState>,
+}
+
+/// A log that is not uploaded.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExcludedLog {
+    /// Its name.
+    pub log: String,
+    /// The setting that causes this, with its value.
+    pub setting: String,
 }
 
 /// The last restore point of this cluster.
@@ -192,6 +204,9 @@ pub struct RestoreLogRequest {
     /// Takes a deleted log, also if another one has its name now.
     #[serde(default)]
     pub deleted: bool,
+    /// Takes no restore point, although the log can then end within a transaction.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub newest: bool,
 }
 
 /// `POST /v1/backup/restore`: restores a whole cluster into this one.
@@ -211,10 +226,10 @@ pub struct RestoreClusterRequest {
 /// The response to a [`RestoreLogRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestoreLogResponse {
-    /// The state of this cluster.
+    /// The state of this cluster, and the point if the log needs one for its transactions.
     #[serde(flatten)]
-    pub status: BackupResponse,
-    /// Why triggers and groups will process the log again.
+    pub begun: RestoreClusterResponse,
+    /// What the operator must check, such as that triggers and groups will process the log again.
     #[serde(default)]
     pub warning: Option<String>,
 }

@@ -31,9 +31,9 @@ pub use activity::{ActivityResponse, MoveDescription, NodeActivity, NodeWithActi
 pub use actor::{NamedActorList, NamedActorSummary};
 pub use backup::{
     BackupList, BackupResponse, BackupSummary, ClusterBackupDescription, DiscardBackupRequest,
-    PartitionBackupDescription, RestoreClusterRequest, RestoreClusterResponse, RestoreLogRequest,
-    RestoreLogResponse, RestorePointRange, RestorePointState, VerifyBackupRequest,
-    VerifyBackupResponse,
+    ExcludedLog, PartitionBackupDescription, RestoreClusterRequest, RestoreClusterResponse,
+    RestoreLogRequest, RestoreLogResponse, RestorePointRange, RestorePointState,
+    VerifyBackupRequest, VerifyBackupResponse,
 };
 pub use cluster::{
     ChangeClusterSettingsRequest, ClusterResponse, ClusterSettingsResponse, NodeDescription,
@@ -57,8 +57,8 @@ pub use lease::{
     AcquireLeaseRequest, LEASE_TTL_MS, LeaseResponse, ReleaseLeaseRequest, RenewLeaseRequest,
 };
 pub use log::{
-    AlterLogRequest, ColumnDescription, CreateLogRequest, LogDescription, LogList, LogSummary,
-    NewLog, PartitionDescription, SchemaDescription, ValidatedLog,
+    AlterLogRequest, ColumnDescription, CreateLogRequest, DeleteLogResponse, LogDescription,
+    LogList, LogSummary, NewLog, PartitionDescription, SchemaDescription, ValidatedLog,
 };
 pub use node::{
     DrainNodeResponse, LevelResponse, NodeList, NodeSummary, OtherCopy, RecoverNodeRequest,

@@ -27,6 +27,17 @@ pub struct LogSummary {
     pub internal: bool,
 }
 
+/// The response to `DELETE /v1/logs/{name}`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DeleteLogResponse {
+    /// The deleted log.
+    #[serde(flatten)]
+    pub log: LogSummary,
+    /// What a restore of the log will lack.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
+}
+
 /// `POST /v1/logs`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

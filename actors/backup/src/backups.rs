@@ -8,6 +8,7 @@ use pyralog_behaviour::{ChildSpec, SupervisorSpec, Vitals};
 use pyralog_bucket::{ClusterFolder, ColdReader, PartitionFolder};
 use pyralog_directory::{Directory, DirectoryVersion, HistoryMatch};
 use pyralog_env::{Clock, Entropy};
+use pyralog_groups::Transactions;
 use pyralog_log::ReplicaBatch;
 use pyralog_model::{ApiError, ErrorCode, NodeNumber, PartitionId};
 use pyralog_partition::{PartitionRegistry, StoreHandle};
@@ -36,6 +37,8 @@ pub struct BackupArguments {
     pub shen: Shen,
     /// The client of the Obelisks.
     pub pharaoh: Pharaoh,
+    /// The coordinators, which know the outcome of each transaction.
+    pub transactions: Transactions,
     /// The partitions and the store.
     pub registry: PartitionRegistry,
     /// The clock.
@@ -51,6 +54,7 @@ pub struct Backups {
     pub(crate) shen: Shen,
     pub(crate) tier: Tier,
     pub(crate) pharaoh: Pharaoh,
+    pub(crate) transactions: Transactions,
     pub(crate) registry: PartitionRegistry,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) entropy: Arc<dyn Entropy>,
@@ -80,7 +84,8 @@ impl Backups {
     /// # Panics
     /// The façade has no tier.
     pub fn new(arguments: BackupArguments) -> Arc<Backups> {
-        let BackupArguments { shen, pharaoh, registry, clock, entropy, options } = arguments;
+        let BackupArguments { shen, pharaoh, transactions, registry, clock, entropy, options } =
+            arguments;
         let backups = Arc::new(Backups {
             points: PointHandles::default(),
             tier: shen.view().tier().expect("the façade has a tier").clone(),
@@ -92,12 +97,14 @@ impl Backups {
             confirmations: Mutex::default(),
             shen,
             pharaoh,
+            transactions,
             registry,
             clock,
             entropy,
             options,
         });
         backups.offer_point_services();
+        backups.tier.set_log_points(Arc::<Backups>::downgrade(&backups));
         backups
     }
 

@@ -29,6 +29,7 @@ mod uploads;
 
 mod backoff;
 mod group_state;
+mod log_points;
 mod verify;
 mod workers;
 
@@ -37,5 +38,5 @@ pub use key_renewal::BucketSource;
 pub use options::TierOptions;
 pub use points::PointStatus;
 pub use pyralog_tier::RestoreTarget;
-pub use restore::{ChosenPoint, RestoreLog};
+pub use restore::{BegunLogRestore, ChosenPoint, RestoreLog};
 pub use verify::VerifiedObjects;

@@ -1,6 +1,6 @@
 //! Fills the partitions that the directory lists as being restored on this node.
 //!
-//! 1. `requests` adds the logs to the directory. For a cluster, `choice` first fixes the restore point.
+//! 1. `requests` adds the logs to the directory. Before that, `choice` or `log_choice` fixes the restore point.
 //! 2. `source` chooses the records. The store copies their objects, and the new partition gets its first
 //!    manifest. From then on the source is not needed, and a restart finds the same records.
 //! 3. `fill` appends the records from the end of the replica on. A tiered log gets only empty batches.
@@ -13,12 +13,13 @@ mod at_point;
 mod choice;
 mod fill;
 mod group_offsets;
+mod log_choice;
 mod requests;
 mod source;
 mod take_over;
 
 pub use choice::ChosenPoint;
-pub use requests::RestoreLog;
+pub use requests::{BegunLogRestore, RestoreLog};
 
 use crate::backoff::{AWAITED_PAUSE_MAX, Backoff};
 use crate::backups::Backups;
@@ -32,7 +33,7 @@ use pyralog_directory::{
 use pyralog_groups::GROUPS_LOG;
 use pyralog_model::{ApiError, ErrorCode, LogNumber, NodeNumber, PartitionId};
 use pyralog_shen::RestoreProgress;
-use pyralog_tier::{BackupCatalog, PointPartition};
+use pyralog_tier::{BackupCatalog, LogPointPartition};
 use ractor::ActorProcessingErr;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -58,7 +59,7 @@ struct PartitionRestore<'a> {
     /// The catalog of the source.
     catalog: &'a BackupCatalog,
     /// `None` if the restore takes no restore point.
-    point: Option<&'a PointPartition>,
+    point: Option<&'a LogPointPartition>,
 }
 
 impl Backups {
@@ -140,13 +141,15 @@ impl Backups {
         let catalog = self.catalog_of(source.cluster).await;
         let catalog = &catalog.inspect_err(|error| self.show_restore_error(ids[0], error))?;
         let point = if source.is_whole_cluster {
-            self.chosen_point(source.cluster).await
+            self.chosen_point(source.cluster).await.map(|point| point?.of_log(source.log))
         } else {
-            Ok(None)
+            self.chosen_log_point(source).await
         };
         let point = point.inspect_err(|error| self.show_restore_error(ids[0], error))?;
-        let job = |&id| {
-            let point = point.as_ref().and_then(|point| point.partitions.get(&id));
+        let added_later = LogPointPartition::default();
+        let job = |&id: &PartitionId| {
+            let at = id.partition.0 as usize;
+            let point = point.as_ref().map(|it| it.partitions.get(at).unwrap_or(&added_later));
             PartitionRestore { backups: self, id, log, source, directory, catalog, point }
         };
         let jobs: Vec<_> = ids.iter().map(job).collect();

@@ -5,6 +5,7 @@ use crate::uploader::run_uploader;
 use crate::workers::BackupWorkers;
 use futures::FutureExt;
 use pyralog_behaviour::ChildSpec;
+use pyralog_directory::Directory;
 use pyralog_model::PartitionId;
 use pyralog_partition::ServedPartition;
 use pyralog_shen::UploadSlot;
@@ -30,10 +31,12 @@ impl Backups {
             let (began, directory) = (Instant::now(), self.directory());
             let is_led = |id, slot: &UploadSlot| {
                 self.registry.get(id).is_some_and(|served| slot.is_of(&served))
+                    && is_backed_up(&directory, id)
             };
             let ended = running.extract_if(.., |id, slot| !is_led(*id, slot));
             let (ended, mut new) = (ended.map(|(id, _)| worker_id(id)).collect(), Vec::new());
-            self.tier.retain_slots(|id| self.registry.get(id));
+            self.tier
+                .retain_slots(|id| self.registry.get(id).filter(|_| is_backed_up(&directory, id)));
             for served in self.shen.view().backed_up(None) {
                 let id = served.log.id();
                 let slot = running.entry(id).or_insert_with(|| {
@@ -57,6 +60,10 @@ impl Backups {
             }
         }
     }
+}
+
+fn is_backed_up(directory: &Directory, id: PartitionId) -> bool {
+    directory.log_by_number(id.log).is_some_and(|log| log.settings.is_backed_up())
 }
 
 fn uploader_child(

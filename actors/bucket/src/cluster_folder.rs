@@ -7,7 +7,7 @@ use crate::table_folder::TableFolder;
 use object_store::PutMode;
 use pyralog_directory::BucketId;
 use pyralog_model::{ApiError, ClusterId, ErrorCode, LogNumber, NodeNumber, PartitionId};
-use pyralog_tier::{BackupCatalog, RestoreChoice, RestorePoint};
+use pyralog_tier::{BackupCatalog, LogPoint, RestoreChoice, RestorePoint};
 
 /// Everything that one cluster has in the bucket.
 #[derive(Debug, Clone)]
@@ -44,6 +44,28 @@ impl ClusterFolder {
     /// What it restores of the cluster `source`. The series has at most one document.
     pub fn restore_choice(&self, source: ClusterId) -> DocumentSeries<RestoreChoice> {
         DocumentSeries::new(&self.bucket, self.path(&format!("restores/{source}")))
+    }
+
+    /// The point that it restores of a log of the cluster `source`. The series has at most one document.
+    pub fn log_choice(
+        &self,
+        source: ClusterId,
+        log: LogNumber,
+        time_ms: i64,
+    ) -> DocumentSeries<LogPoint> {
+        let folder = self.path(&format!("restores/{source}-{}-{time_ms}", log.0));
+        DocumentSeries::new(&self.bucket, folder)
+    }
+
+    /// The points that were taken before the deletion of a log.
+    pub fn log_points(&self, log: LogNumber) -> DocumentSeries<LogPoint> {
+        DocumentSeries::new(&self.bucket, self.path(&format!("logs/{}/points", log.0)))
+    }
+
+    /// The folder with the objects that only log points name. It has no manifests.
+    pub fn tails(&self, id: PartitionId) -> PartitionFolder {
+        let folder = self.path(&format!("logs/{}/tails/{}", id.log.0, id.partition.0));
+        PartitionFolder::new(&self.bucket, folder)
     }
 
     /// The folder of a partition, which need not exist.

@@ -1,9 +1,9 @@
-//! Finds batches in the objects of a manifest, by offset, time and key.
+//! Finds batches in the objects of a manifest, by offset, time, epoch and key.
 
 use crate::cache::{ColdCache, LoadedPart, WantedPart};
 use crate::partition_folder::{PartitionFolder, overlaps};
 use pyralog_log::ReplicaBatch;
-use pyralog_model::{ApiError, ErrorCode, Offset};
+use pyralog_model::{ApiError, ErrorCode, LeaderEpoch, Offset};
 use pyralog_tier::{
     BlockEntry, KeySection, ObjectEntry, ObjectIndex, TierManifest, append_time_ms,
 };
@@ -53,6 +53,20 @@ impl ColdReader {
         let index = self.index(object).await?;
         let batches = self.block(object, &index.blocks_in(&(offset..self.end))[0]).await?;
         Ok(batches[batches.partition_point(|batch| batch.end() <= offset)].clone())
+    }
+
+    /// The greatest epoch up to this one that has batches, and the offset after them. If there is none, this is
+    /// the given epoch and the start.
+    pub async fn epoch_end(&self, epoch: LeaderEpoch) -> Result<(LeaderEpoch, Offset), ApiError> {
+        let (mut last, mut low, mut high) = (epoch, self.manifest.start, self.end);
+        while low < high {
+            let batch = self.batch_at(Offset(low.0.midpoint(high.0))).await?;
+            match batch.epoch() {
+                Some(found) if found > epoch => high = batch.base(),
+                found => (last, low) = (found.unwrap_or(last), batch.end()),
+            }
+        }
+        Ok((last, low))
     }
 
     /// The first batch that ends after `from` and has this timestamp or a later one.

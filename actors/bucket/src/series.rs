@@ -80,12 +80,23 @@ impl<T: BucketDocument> DocumentSeries<T> {
     /// # Panics
     /// The document is not consistent.
     pub async fn commit(&self, document: &T) -> Result<bool, ApiError> {
+        Ok(self.create(document).await? && self.is_last(document.number()).await?)
+    }
+
+    /// Returns false if the number exists. A writer that was paused can create a number that a sweep has deleted,
+    /// so the document need not count.
+    ///
+    /// # Panics
+    /// The document is not consistent.
+    pub async fn create(&self, document: &T) -> Result<bool, ApiError> {
         assert!(document.is_consistent(), "only a document that can be read is written");
-        let number = document.number();
-        let is_created =
-            self.bucket.put(&self.path(number), document.encode().into(), PutMode::Create).await?;
-        // A writer that was paused can create a number that a sweep has deleted.
-        Ok(is_created && self.versions_after(Some(&name_of(number))).await?.is_empty())
+        let path = self.path(document.number());
+        self.bucket.put(&path, document.encode().into(), PutMode::Create).await
+    }
+
+    /// True if no document has a higher number.
+    pub async fn is_last(&self, number: u64) -> Result<bool, ApiError> {
+        Ok(self.versions_after(Some(&name_of(number))).await?.is_empty())
     }
 
     /// Deletes those of the documents that are older than the one with the number `kept`.

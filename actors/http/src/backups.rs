@@ -7,13 +7,15 @@ use crate::request::{JsonBody, PathName};
 use axum::Json;
 use pyralog_api::{
     BackupList, BackupResponse, BackupSummary, ClusterBackupDescription, DiscardBackupRequest,
-    PartitionBackupDescription, RestoreClusterRequest, RestoreClusterResponse, RestoreLogRequest,
-    RestoreLogResponse, RestorePointRange, RestorePointState, VerifyBackupRequest,
-    VerifyBackupResponse,
+    ExcludedLog, PartitionBackupDescription, RestoreClusterRequest, RestoreClusterResponse,
+    RestoreLogRequest, RestoreLogResponse, RestorePointRange, RestorePointState,
+    VerifyBackupRequest, VerifyBackupResponse,
 };
-use pyralog_backup::{Backups, PointStatus, RestoreLog, RestoreTarget, VerifiedObjects};
+use pyralog_backup::{
+    Backups, BegunLogRestore, ChosenPoint, PointStatus, RestoreLog, RestoreTarget, VerifiedObjects,
+};
 use pyralog_directory::{Directory, LogEntry};
-use pyralog_model::{ApiError, ClusterId, ErrorCode, LogName, Offset, PartitionId};
+use pyralog_model::{ApiError, ClusterId, Durability, ErrorCode, LogName, Offset, PartitionId};
 use pyralog_shen::{BackupReport, PartitionBackup, Shen, UploadOrder};
 
 type StatusResult = Result<Json<BackupResponse>, HttpError>;
@@ -128,9 +130,11 @@ pub async fn restore_log(
         cluster: request.from.as_deref().map(parse_cluster).transpose()?,
         until_ms: request.until_ms,
         is_deleted: request.deleted,
+        is_newest: request.newest,
     };
-    let warning = backups(&context)?.restore_log(restore).await?;
-    Ok(Json(RestoreLogResponse { status: status(WithLogs(context)).await?.0, warning }))
+    let BegunLogRestore { point, warning } = backups(&context)?.restore_log(restore).await?;
+    let begun = describe_restore(status(WithLogs(context)).await?.0, point);
+    Ok(Json(RestoreLogResponse { begun, warning }))
 }
 
 pub async fn restore_cluster(
@@ -144,11 +148,15 @@ pub async fn restore_cluster(
         (Some(_), true) => return Err(HttpError::invalid("give either until_ms or newest")),
     };
     let point = backups(&context)?.restore_cluster(parse_cluster(&request.from)?, target).await?;
-    Ok(Json(RestoreClusterResponse {
-        status: status(WithLogs(context)).await?.0,
+    Ok(Json(describe_restore(status(WithLogs(context)).await?.0, point)))
+}
+
+fn describe_restore(status: BackupResponse, point: Option<ChosenPoint>) -> RestoreClusterResponse {
+    RestoreClusterResponse {
+        status,
         point_ms: point.map(|it| it.time_ms),
         later_offsets: point.and_then(|it| it.later_offsets),
-    }))
+    }
 }
 
 async fn point_range(
@@ -207,7 +215,15 @@ fn describe_logs(
     is_wanted: impl Fn(&LogEntry) -> bool,
 ) -> BackupResponse {
     let (directory, mut partitions) = (shen.view().directory(), Vec::new());
-    for log in directory.logs().filter(|log| log.settings.is_backed_up() && is_wanted(log)) {
+    let mut excluded_logs = Vec::new();
+    for log in directory.logs().filter(|log| is_wanted(log)) {
+        // Such a log can have records from before it got the setting.
+        let has_restore = log.settings.durability == Durability::Fsync
+            && directory.log_restore(log.number).is_some();
+        if let Some(setting) = log.settings.backup_obstacle().filter(|_| !has_restore) {
+            excluded_logs.push(ExcludedLog { log: log.name.to_string(), setting });
+            continue;
+        }
         for id in (0..log.partitions).map(|partition| PartitionId::new(log.number.0, partition)) {
             let unanswered = || {
                 let error = ApiError::new(ErrorCode::Unavailable, "no leader has answered");
@@ -224,6 +240,7 @@ fn describe_logs(
         errors: report.errors,
         restoring_from: directory.restoring_from().map(|cluster| cluster.to_string()),
         partitions,
+        excluded_logs,
         restore_point: None,
     }
 }

@@ -9,8 +9,8 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use pyralog_access::Caller;
 use pyralog_api::{
-    AlterLogRequest, CreateLogRequest, LogDescription, LogList, LogSummary, NewLog,
-    PartitionDescription, SchemaDescription, ValidatedLog,
+    AlterLogRequest, CreateLogRequest, DeleteLogResponse, LogDescription, LogList, LogSummary,
+    NewLog, PartitionDescription, SchemaDescription, ValidatedLog,
 };
 use pyralog_directory::LogEntry;
 use pyralog_model::{
@@ -83,14 +83,14 @@ pub async fn alter(
 pub async fn delete(
     WithLogs(context): WithLogs,
     PathName(name): PathName,
-) -> Result<Json<LogSummary>, HttpError> {
+) -> Result<Json<DeleteLogResponse>, HttpError> {
     let log = find_log(&context.shen, &name)?;
     if log.internal && context.shen.view().directory().log_restore(log.number).is_none() {
         let message = format!("'{name}' belongs to the system and cannot be deleted");
         return Err(HttpError::new(ErrorCode::LogNameInvalid, message));
     }
-    context.shen.admin().delete_log(log.number).await?;
-    Ok(Json(summary(&log)))
+    let warning = context.shen.admin().delete_log(log.number).await?;
+    Ok(Json(DeleteLogResponse { log: summary(&log), warning }))
 }
 
 pub fn find_log(shen: &Shen, name: &str) -> Result<Arc<LogMetadata>, HttpError> {

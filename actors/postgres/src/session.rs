@@ -160,7 +160,8 @@ impl Session {
 
     /// The handle for the next query that reads rows.
     fn queries_for_rows(&mut self) -> Queries {
-        if !self.is_in_transaction {
+        // Without `BEGIN`, the statements of one message, or up to one Sync, are a transaction.
+        if !self.is_in_transaction && !self.settings.is_repeatable_read() {
             return self.queries.clone();
         }
         let first = || match self.settings.is_repeatable_read() {

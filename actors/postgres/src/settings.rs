@@ -179,9 +179,12 @@ impl SessionSettings {
         Ok(())
     }
 
+    /// The current transaction keeps its isolation level.
     pub(crate) fn reset_all(&mut self) {
         self.outside_transaction.clear();
+        let level = self.session.settings[ISOLATION].clone();
         *self.values() = self.initial.clone();
+        self.values().insert(ISOLATION.to_owned(), level);
     }
 
     pub(crate) fn begin_transaction(&mut self) {

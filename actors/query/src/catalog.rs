@@ -217,6 +217,11 @@ impl QuerySnapshot {
         self.partitions.get_or_init(|| (ids, snapshot));
     }
 
+    /// True if the snapshot is that of a transaction, so it can be much older than the query.
+    pub(crate) fn is_shared(&self) -> bool {
+        self.partitions.get().is_some_and(|(_, snapshot)| Arc::strong_count(snapshot) > 1)
+    }
+
     /// Confirms that compaction has removed nothing that the rows so far depend on.
     pub(crate) async fn check(&self, warnings: &QueryWarnings) -> Result<(), ApiError> {
         let Some((ids, snapshot)) = self.partitions.get() else { return Ok(()) };

@@ -10,10 +10,12 @@
 
 use crate::QueryWarnings;
 use pyralog_bugs::ClusterBug;
+use pyralog_directory::Directory;
 use pyralog_groups::Transactions;
 use pyralog_model::{ApiError, ErrorCode, LogNumber, PartitionId};
 use pyralog_shen::{HiddenBatches, PartitionView, ReaderPins, Shen};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How often a query takes new decisions, because they were outdated before step 4.
@@ -27,6 +29,8 @@ pub(crate) struct PartitionSnapshot {
     /// The logs that had compaction when the snapshot was taken.
     compacted: BTreeSet<LogNumber>,
     pins: Option<ReaderPins>,
+    /// The directory when the snapshot was taken.
+    directory: Arc<Directory>,
 }
 
 impl PartitionSnapshot {
@@ -37,9 +41,10 @@ impl PartitionSnapshot {
         ids: &BTreeSet<PartitionId>,
         lifetime: Duration,
     ) -> PartitionSnapshot {
-        let compacted = compacted_logs(shen, ids);
+        let (directory, compacted) = (shen.view().directory(), compacted_logs(shen, ids));
         let (views, hidden, pins) = Default::default();
-        let mut snapshot = PartitionSnapshot { shen: shen.clone(), views, hidden, compacted, pins };
+        let mut snapshot =
+            PartitionSnapshot { shen: shen.clone(), views, hidden, compacted, pins, directory };
         snapshot.describe(ids.iter().copied().collect()).await;
         snapshot.pin(lifetime).await;
         if ClusterBug::QueryStopsAtStableOffset.is_planted() {
@@ -82,6 +87,12 @@ impl PartitionSnapshot {
         if !compacted_logs(&self.shen, ids).is_subset(&self.compacted) {
             return Err(lost("cleanup.policy has changed"));
         }
+        // A log can get compaction and lose it again between two checks.
+        let changed = self.changed_without_pins(ids);
+        if !changed.is_empty() {
+            let checked = self.shen.records().check_uncompacted(&changed).await;
+            checked.map_err(|error| lost(&error.message))?;
+        }
         let Some(pins) = &self.pins else { return Ok(()) };
         if pins.unsupported().iter().any(|id| ids.contains(id)) {
             warnings.add(
@@ -90,6 +101,14 @@ impl PartitionSnapshot {
             );
         }
         pins.check(|id| ids.contains(&id)).await.map_err(|error| lost(&error.message))
+    }
+
+    fn changed_without_pins(&self, ids: &BTreeSet<PartitionId>) -> Vec<PartitionId> {
+        let current = self.shen.view().directory();
+        let is_changed = |id: &PartitionId| {
+            !self.compacted.contains(&id.log) && current.has_changed_log(id.log, &self.directory)
+        };
+        ids.iter().copied().filter(is_changed).collect()
     }
 
     async fn pin(&mut self, lifetime: Duration) {

@@ -1,7 +1,8 @@
 //! The ranges of offsets that a scan reads. They are fixed when the query is planned.
 
 use crate::offset_set::OffsetSet;
-use pyralog_shen::Watermarks;
+use pyralog_model::LeaderEpoch;
+use pyralog_shen::{Watermarks, is_epoch_gap};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -20,6 +21,11 @@ impl OffsetRange {
     /// The number of offsets. It is the number of records unless the log was compacted.
     pub(crate) fn records(&self) -> u64 {
         self.to - self.from
+    }
+
+    /// True if the partition may have other records at these offsets in this epoch.
+    pub(crate) fn precedes_loss(&self, current: LeaderEpoch) -> bool {
+        is_epoch_gap(LeaderEpoch(self.epoch), current)
     }
 }
 

@@ -20,7 +20,7 @@ use datafusion::physical_plan::ExecutionPlan;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use pyralog_columns::{SystemColumn, table_schema, with_text_views};
 use pyralog_model::{ApiError, BatchHeader, Isolation, NodeNumber, Offset, PartitionId};
-use pyralog_shen::{FindKey, HiddenBatches, LogMetadata, Watermarks};
+use pyralog_shen::{FindKey, HiddenBatches, LogMetadata, Watermarks, is_epoch_gap};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
@@ -161,21 +161,34 @@ impl LogTable {
         &self,
         id: PartitionId,
         watermarks: Watermarks,
-        mut wanted: OffsetSet,
+        wanted: OffsetSet,
         time: &TimeBounds,
         keys: Option<&BTreeSet<Bytes>>,
     ) -> Result<Vec<OffsetRange>, ApiError> {
-        if !time.is_none() {
-            wanted = wanted.intersection(&self.offsets_since(id, time.from_ms).await?);
-        }
+        let mut found = self.offsets_since(id, time.from_ms).await?;
         if let Some(keys) = keys {
             // The index ends at the last stable offset.
             let unindexed = OffsetSet::range(watermarks.stable.0.into()..i128::MAX);
-            wanted = wanted.intersection(
+            found = found.intersection(
                 &self.offsets_of_keys(id, watermarks.stable, keys).await.union(unindexed),
             );
         }
-        Ok(ranges::of_partition(id.partition.0, watermarks, &wanted).collect())
+        let has_lookup = keys.is_some() || time.from_ms != i64::MIN;
+        if has_lookup && self.snapshot.is_shared() && self.has_lost_records(id, watermarks).await? {
+            // The indexes cannot tell whether a lost record matches. The scan of all offsets fails at the first one.
+            found = OffsetSet::all();
+        }
+        Ok(ranges::of_partition(id.partition.0, watermarks, &wanted.intersection(&found)).collect())
+    }
+
+    /// True if the partition may lack records that it had with these watermarks.
+    async fn has_lost_records(
+        &self,
+        id: PartitionId,
+        earlier: Watermarks,
+    ) -> Result<bool, ApiError> {
+        let current = self.snapshot.shen().records().offsets(&[id]).await.remove(0)?;
+        Ok(current.log_start > earlier.log_start || is_epoch_gap(earlier.epoch, current.epoch))
     }
 
     /// The offsets of records with one of these keys. All offsets if the index does not answer in

@@ -39,6 +39,7 @@ pub use peers::{
     PeerService, PeerTransport, Peers,
 };
 pub use pyralog_log::{ActiveProducer, RetentionTime};
+pub use pyralog_ouroboros::{is_epoch_gap, last_epoch_before_gap};
 pub use pyralog_partition::{AppendResponse, FoundRecord, PendingAppend, Watermarks};
 pub use records::{
     BatchRefusal, FindKey, Follower, HiddenBatches, Leadership, PartitionTransaction,
@@ -47,7 +48,8 @@ pub use records::{
 };
 pub use shen::{NodeIdentity, Shen, ShenSettings};
 pub use tier::{
-    BackupReport, PartitionBackup, RestoreProgress, Tier, UploadOrder, UploadSlot, UploadState,
+    BackupReport, LogPoints, PartitionBackup, RestoreProgress, Tier, UploadOrder, UploadSlot,
+    UploadState,
 };
 pub use view::{
     BrokerAddress, ClusterView, LogMetadata, PartitionCopies, PartitionReplicas, ReplicaChange,

@@ -160,7 +160,9 @@ impl Records {
         if is_epoch_gap(epoch, self.watermarks(partition)?.epoch) {
             return Ok(Offset::ZERO);
         }
-        Ok(self.epoch_end(partition, epoch).await?.map_or(Offset::ZERO, |(_, end)| end))
+        let end = self.epoch_end(partition, epoch).await?.map_or(Offset::ZERO, |(_, end)| end);
+        let loss = self.cold_loss(partition).filter(|loss| epoch <= loss.epoch);
+        Ok(loss.map_or(end, |loss| end.min(loss.first)))
     }
 
     /// Deletes the records before an offset, durably. Their files are removed segment by segment.

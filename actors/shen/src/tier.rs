@@ -1,9 +1,11 @@
 //! The bucket of a node, and the state that its uploads share with requests. `pyralog_backup` runs the
 //! uploads, and `records/cold.rs` reads old records.
 
+mod last_upload;
 mod reports;
 mod upload_slot;
 
+pub use last_upload::LogPoints;
 pub use reports::{BackupReport, PartitionBackup};
 pub use upload_slot::{UploadOrder, UploadSlot, UploadState};
 
@@ -13,7 +15,7 @@ use pyralog_directory::BucketId;
 use pyralog_model::{ApiError, ErrorCode, PartitionId};
 use pyralog_partition::ServedPartition;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
@@ -39,6 +41,7 @@ struct TierState {
     restores: BTreeMap<PartitionId, RestoreProgress>,
     task_errors: BTreeMap<&'static str, ApiError>,
     point_time: Option<Instant>,
+    log_points: Option<Weak<dyn LogPoints>>,
 }
 
 /// How far this node has come with a partition that is being restored.
@@ -123,6 +126,11 @@ impl Tier {
     /// The time since then.
     pub fn point_age(&self) -> Option<Duration> {
         self.state().point_time.map(|time| time.elapsed())
+    }
+
+    /// Names the part that stores the state of a log before its deletion.
+    pub fn set_log_points(&self, points: Weak<dyn LogPoints>) {
+        self.state().log_points = Some(points);
     }
 
     /// An error that concerns no single partition.

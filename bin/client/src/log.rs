@@ -9,12 +9,12 @@ use crate::restore::RestoreLogArguments;
 use clap::{Args, Subcommand};
 use progress::with_progress;
 use pyralog_api::{
-    AlterLogRequest, CreateLogRequest, LogDescription, LogList, LogSummary, NewLog,
-    PartitionDescription, ReplicaDescription, ValidatedLog,
+    AlterLogRequest, CreateLogRequest, DeleteLogResponse, LogDescription, LogList, LogSummary,
+    NewLog, PartitionDescription, ReplicaDescription, ValidatedLog,
 };
 use pyralog_model::{ErrorCode, LogSettings};
 use pyralog_text::failure::{Failure, FailureStatus};
-use pyralog_text::output::{format_count, format_size, or_dash, print_note, table};
+use pyralog_text::output::{escape_control, format_count, format_size, or_dash, print_note, table};
 use pyralog_text::size::parse_bytes;
 use pyralog_text::suggest;
 
@@ -165,8 +165,11 @@ pub fn run(command: LogCommand) -> Result<(), Failure> {
             crate::backup::cut(&name, accept_data_loss, &api)
         }
         LogCommand::Delete { name, api } => {
-            let log: LogSummary = api.client()?.delete_one(Resource::Log, &name)?;
-            api.print(&log, || format!("deleted {}", log.name))
+            let deleted: DeleteLogResponse = api.client()?.delete_one(Resource::Log, &name)?;
+            if let Some(warning) = &deleted.warning {
+                print_note(&format!("warning: {}", escape_control(warning)));
+            }
+            api.print(&deleted, || format!("deleted {}", deleted.log.name))
         }
     }
 }

@@ -7,8 +7,8 @@ use crate::client::{Resource, block_on};
 use crate::flags::{ApiFlags, parse_unix_ms};
 use clap::Args;
 use pyralog_api::{
-    BackupResponse, PartitionBackupDescription, RestoreClusterRequest, RestoreLogRequest,
-    RestoreLogResponse,
+    BackupResponse, ExcludedLog, PartitionBackupDescription, RestoreClusterRequest,
+    RestoreLogRequest, RestoreLogResponse,
 };
 use pyralog_text::failure::Failure;
 use pyralog_text::output::{escape_control, format_count, or_dash, print_note, table};
@@ -26,6 +26,9 @@ pub struct RestoreLogArguments {
     /// Take the deleted log, although another one has its name now
     #[arg(long)]
     pub deleted: bool,
+    /// Take no restore point, although the log can then end within a transaction
+    #[arg(long)]
+    pub newest: bool,
     /// Id of the cluster that had the log [default: this cluster]
     #[arg(long, value_name = "CLUSTER_ID")]
     pub from: Option<String>,
@@ -55,11 +58,17 @@ pub struct RestoreClusterArguments {
 }
 
 pub fn log(arguments: RestoreLogArguments) -> Result<(), Failure> {
-    let RestoreLogArguments { name, new_name, until, deleted, from, no_verify, api } = arguments;
-    let request = RestoreLogRequest { new_name, from, until_ms: until, deleted };
+    let RestoreLogArguments { name, new_name, until, deleted, newest, from, no_verify, api } =
+        arguments;
+    let request = RestoreLogRequest { new_name, from, until_ms: until, deleted, newest };
     let path = format!("{}/restore", Resource::Log.path(&name));
-    let begun: RestoreLogResponse = block_on(api.client()?.post(&path, &request))?;
-    begun.warning.iter().for_each(|it| print_note(&format!("warning: {}", escape_control(it))));
+    let RestoreLogResponse { begun, warning } = block_on(api.client()?.post(&path, &request))?;
+    if begun.point_ms.is_some() {
+        print_note(&format!("the log has transactions; {}", describe_choice(&begun)));
+    } else if newest {
+        print_note("restoring without a restore point, so transactions can be incomplete");
+    }
+    warning.iter().for_each(|it| print_note(&format!("warning: {}", escape_control(it))));
     let status = wait_until_restored(&api, Some(request.new_name.as_ref().unwrap_or(&name)))?;
     if no_verify { Ok(()) } else { check_restored(&api.client()?, &status.partitions) }
 }
@@ -70,6 +79,9 @@ pub fn cluster(
     let request = RestoreClusterRequest { from, until_ms: until, newest };
     print_note(&describe_choice(&block_on(api.client()?.post("/v1/backup/restore", &request))?));
     let status = wait_until_restored(&api, None)?;
+    for ExcludedLog { log, setting } in &status.excluded_logs {
+        print_note(&escape_control(&format!("{log} has {setting}, so it may lack records")));
+    }
     if no_verify { Ok(()) } else { check_restored(&api.client()?, &status.partitions) }
 }
 
@@ -82,7 +94,8 @@ fn wait_until_restored(api: &ApiFlags, log: Option<&str>) -> Result<BackupRespon
         Ok(status)
     };
     let status = block_on(wait_for(ask, remaining))?;
-    if let Some(log) = log.filter(|_| status.partitions.is_empty()) {
+    let is_excluded = |log| status.excluded_logs.iter().any(|it| it.log == log);
+    if let Some(log) = log.filter(|log| status.partitions.is_empty() && !is_excluded(*log)) {
         return Err(Failure::failed(format!("log '{log}' was deleted during its restore")));
     }
     api.print(&status, || {

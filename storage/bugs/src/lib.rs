@@ -70,6 +70,8 @@ pub enum ClusterBug {
     BackupMissesTombstone,
     /// A restore point keeps the records of transactions that commit after it.
     PointHasOpenTransactions,
+    /// The point of a single log keeps the records of transactions that are open.
+    LogPointHasOpenTransactions,
     /// Compaction goes on while the records of a restore point are uploaded.
     PointTakesNoPins,
     /// A sweep deletes manifests that a restore point names.

@@ -118,6 +118,13 @@ impl Directory {
         self.logs.get(&number).map(|log| &log.entry)
     }
 
+    /// True if both directories have the log, and a command may have changed it since the earlier one. That
+    /// includes a change that a later command has undone.
+    pub fn has_changed_log(&self, number: LogNumber, earlier: &Directory) -> bool {
+        let both = self.logs.get(&number).zip(earlier.logs.get(&number));
+        both.is_some_and(|(current, earlier)| !Arc::ptr_eq(current, earlier))
+    }
+
     /// A partition as operators see it, such as `orders/3`.
     pub fn partition_name(&self, id: PartitionId) -> String {
         let log = self.log_by_number(id.log);

@@ -19,3 +19,8 @@ pub fn epoch_after_gap(known: LeaderEpoch) -> LeaderEpoch {
 pub fn is_epoch_gap(earlier: LeaderEpoch, later: LeaderEpoch) -> bool {
     later.0.saturating_sub(earlier.0) >= SKIPPED_EPOCHS / 2
 }
+
+/// The highest epoch that no gap separates from this one.
+pub fn last_epoch_before_gap(earlier: LeaderEpoch) -> LeaderEpoch {
+    LeaderEpoch(earlier.0.saturating_add(SKIPPED_EPOCHS / 2 - 1))
+}

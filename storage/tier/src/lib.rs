@@ -6,6 +6,9 @@
 //!              catalogs/<n>
 //!              points/<n>
 //!              restores/<old cluster id>/1
+//!              restores/<cluster id>-<log>-<time>/1
+//!              logs/<log>/points/<n>
+//!              logs/<log>/tails/<partition>/objects/1-<base>-<random>
 //!              logs/<log>/<partition>/manifests/<n>
 //!              logs/<log>/<partition>/objects/<n>-<base>-<random>
 //! ```
@@ -18,6 +21,7 @@ mod builder;
 mod catalog;
 mod document;
 mod keys;
+mod log_point;
 mod manifest;
 mod object;
 mod point;
@@ -31,7 +35,8 @@ pub use builder::{BuiltObject, ObjectBuilder};
 pub use catalog::{BackupCatalog, DeletedLog};
 pub use document::{BucketDocument, TierFormatError};
 pub use keys::{KeySection, StoredKey};
-pub use manifest::{OBJECTS_MAX, ObjectEntry, ObjectName, TierManifest};
+pub use log_point::{LogPoint, LogPointPartition, UploadedRange};
+pub use manifest::{OBJECTS_MAX, ObjectEntry, ObjectName, RecordLoss, TierManifest};
 pub use object::{BlockEntry, ObjectIndex, ObjectPart, append_time_ms};
 pub use point::{PointPartition, RestoreChoice, RestorePoint, RestoreTarget};
 pub use recovery::{RECOVERY_TAIL_BYTES, newest_cover};

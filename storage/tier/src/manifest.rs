@@ -1,6 +1,6 @@
 //! The manifest of a partition: which objects have its records.
 
-use crate::document::BucketDocument;
+use crate::document::{BucketDocument, TierFormatError, from_postcard};
 use crate::object::{ObjectPart, overlapping};
 use pyralog_directory::DirectoryVersion;
 use pyralog_model::{LeaderEpoch, Offset};
@@ -32,6 +32,23 @@ pub struct TierManifest {
     pub last_epoch: LeaderEpoch,
     /// The objects, which cover all offsets in their order.
     pub objects: Vec<ObjectEntry>,
+    /// No later batch was part of a transaction. Manifests of release 0.1.0 end before this field.
+    pub transactions_end: Offset,
+    /// The end of the records that a restore has copied from another log. 0 without a restore.
+    pub restored_end: Offset,
+    /// The last cut that has given up records.
+    pub loss: Option<RecordLoss>,
+}
+
+/// Cuts have given up cold records. Copies of the records that were made before, such as column files, differ.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecordLoss {
+    /// The manifest of the last cut.
+    pub manifest: u64,
+    /// The epoch of its leader.
+    pub epoch: LeaderEpoch,
+    /// The first offset that any cut has given up.
+    pub first: Offset,
 }
 
 /// An object in a manifest. Times are in milliseconds since 1970.
@@ -147,6 +164,11 @@ impl BucketDocument for TierManifest {
 
     fn number(&self) -> u64 {
         self.number
+    }
+
+    fn decode_fields(body: &[u8]) -> Result<TierManifest, TierFormatError> {
+        // The zeros are the last three fields, if a manifest lacks them. Otherwise they are ignored.
+        from_postcard(&[body, &[0, 0, 0]].concat())
     }
 
     fn is_consistent(&self) -> bool {

@@ -229,6 +229,7 @@ pub(crate) fn pyramid_child(
         Backups::new(BackupArguments {
             shen: shen.clone(),
             pharaoh,
+            transactions: transactions.clone(),
             registry: registry.clone(),
             clock,
             entropy,

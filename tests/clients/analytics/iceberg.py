@@ -10,6 +10,7 @@ from pyiceberg.manifest import ManifestEntryStatus
 from pyiceberg.table import StaticTable
 from scenario.checks import equal, eventually
 from scenario.site import Site
+from tiering.known_log import KnownLog
 from tiering.log import TIERED, Log
 from tiering.servers.folder import Folder
 
@@ -62,8 +63,7 @@ def appends_have_each_row_once(site: Site) -> None:
     (location,) = cluster.sql("SELECT DISTINCT iceberg FROM sys.column_files")
 
     def wait_for_rows() -> None:
-        rows = PARTITIONS * events.acknowledged
-        eventually(lambda: read_table(location), lambda it: it and it.num_rows == rows, "the table")
+        wait_for_table(location, PARTITIONS * events.acknowledged)
 
     for step in range(4):
         events.append(STEP)
@@ -120,3 +120,41 @@ def files_that_hide_nan_are_replaced(site: Site) -> None:
         duckdb.execute("SELECT count(*) FROM read_parquet(?) WHERE r > 2", [file]).fetchall(),
         [(9,)],
     )
+
+
+def wait_for_table(location: str, rows: int) -> None:
+    eventually(lambda: read_table(location), lambda it: it and it.num_rows == rows, "the table")
+
+
+def an_idle_table_returns_to_a_new_bucket(site: Site) -> None:
+    cluster = start(site, 1, store := Folder(site.folder), tier_delete_delay="1s")
+    Events(1, 1, STEP).create(cluster, {"pyralog.iceberg": "true"})
+    log = Log(cluster, "events")
+    cluster.request("POST", f"{log.path}/records", {"value": "{}"})
+    (location,) = cluster.sql("SELECT DISTINCT iceberg FROM sys.column_files")
+    wait_for_table(location, 1)
+    # The node lists the folder only while that has something to delete.
+    folder = Path(location.removeprefix("file://"))
+    eventually(lambda: len(list(folder.rglob("v*.metadata.json"))), (1).__eq__, "the sweep")
+    shutil.rmtree(store.root / cluster.prefix)
+    cluster.run("backup", "reset", "--accept-data-loss")
+    wait_for_table(location, 1)
+
+
+def a_cut_removes_rows_from_files(site: Site) -> None:
+    cluster = start(site, 1, store := Folder(site.folder), tier_interval="1h")
+    Events(1, 1, STEP).create(cluster, {**TIERED, "pyralog.iceberg": "true"})
+    log = KnownLog(cluster, "events")
+    for _ in range(4):
+        log.write(200)
+        cluster.run("backup", "now")
+    log.wait_cold()
+    (location,) = cluster.sql("SELECT DISTINCT iceberg FROM sys.column_files")
+    wait_for_table(location, 800)
+    (store.root / cluster.objects(log.prefix + "objects/")[1]).unlink()
+    cluster.run("log", "cut-backup", log.name, "--accept-data-loss")
+    for _ in range(2):
+        wait_for_table(location, 600)
+        for counted in ["_timestamp", "_value"]:
+            equal(cluster.sql(f"SELECT count({counted}) FROM events"), ["600"])
+        cluster.restart()

@@ -2,7 +2,7 @@
 
 from scenario.runner import Scenarios, main
 
-from . import full_disk, programs, readers, restore_points, storage
+from . import full_disk, log_restores, programs, readers, restore_points, storage
 from .bank import planted
 from .bank.run import transfers_are_atomic
 from .pipeline.run import each_input_has_one_output
@@ -24,6 +24,9 @@ SCENARIOS: Scenarios = {
     "restored-cluster": storage.a_restored_cluster_aborts_open_transactions,
     "restored-shop": restore_points.each_order_has_its_outputs,
     "restored-until": restore_points.a_later_commit_is_left_out,
+    "restored-deleted-log": log_restores.commits_behind_an_open_transaction_return,
+    "restored-busy-log": log_restores.a_busy_log_is_restored_whole,
+    "restored-log-until": log_restores.a_time_within_a_transaction_takes_a_point,
     "full-disk": full_disk.retention_frees_a_full_disk,
 }
 

@@ -224,6 +224,17 @@ fn an_old_restore_point_is_restored_only_on_request() {
     assert_eq!(http::get_with_header(client.0, "/v1/logs/rides", login).unwrap().status, 403);
 }
 
+/// The log was deleted with an open transaction at offset 2. Only its log point has the commit behind that.
+#[test]
+fn a_deleted_log_is_restored_to_its_stored_point() {
+    let folder = tempfile::tempdir().unwrap();
+    let (node, old) = start_with_bucket("bucket-1-log-point", folder.path());
+    let client = ProgramClient(node.plan.http());
+    run(client.0, &["log", "restore", "rides", "--from", &old]);
+    let rows = client.sql("SELECT _offset, text(_value) FROM rides ORDER BY 1");
+    assert_eq!(rows, json!([[0, "before"], [3, "behind"]]));
+}
+
 #[test]
 fn the_bucket_of_the_first_format_is_restored() {
     let folder = tempfile::tempdir().unwrap();

@@ -4,20 +4,23 @@ use super::PartitionRestore;
 use futures::TryStreamExt;
 use pyralog_bucket::PartitionFolder;
 use pyralog_model::{ApiError, ErrorCode};
-use pyralog_tier::{BuiltObject, ObjectBuilder, ObjectEntry, PointPartition, TierManifest};
+use pyralog_tier::{
+    BuiltObject, LogPointPartition, ObjectBuilder, ObjectEntry, PointPartition, TierManifest,
+};
 
 impl PartitionRestore<'_> {
     pub(super) async fn manifest_at(
         &self,
         source: &PartitionFolder,
-        point: &PointPartition,
+        saved: &LogPointPartition,
     ) -> Result<TierManifest, ApiError> {
+        let point = &saved.point;
         let named = match point.manifest {
             0 => TierManifest::default(),
             number => source.manifests().load(number).await?,
         };
         let named_end = named.end;
-        let mut manifest = point.limit(named).ok_or_else(|| {
+        let mut manifest = saved.limit(named).ok_or_else(|| {
             let message = format!(
                 "its backup ends at offset {named_end}, but the restore point needs {}",
                 point.end

@@ -106,6 +106,15 @@ impl Backups {
     }
 
     async fn point_until(&self, source: ClusterId, time_ms: i64) -> Result<RestorePoint, ApiError> {
+        let found = self.last_point_where(source, |point| point.time_ms <= time_ms).await?;
+        found.ok_or_else(|| invalid("the backup has no restore point up to this time; `pyralog backup list` shows the first one"))
+    }
+
+    pub(super) async fn last_point_where(
+        &self,
+        source: ClusterId,
+        is_wanted: impl Fn(&RestorePoint) -> bool,
+    ) -> Result<Option<RestorePoint>, ApiError> {
         let points = self.tier.bucket.cluster(source).points();
         let versions = points.versions().await?;
         // A clock that was set can have left times that do not increase.
@@ -115,10 +124,10 @@ impl Backups {
             .buffered(CONCURRENT_READS)
             .boxed();
         let mut found = loads.try_next().await?;
-        while found.as_ref().is_some_and(|point| point.time_ms > time_ms) {
+        while found.as_ref().is_some_and(|point| !is_wanted(point)) {
             found = loads.try_next().await?;
         }
-        found.ok_or_else(|| invalid("the backup has no restore point up to this time; `pyralog backup list` shows the first one"))
+        Ok(found)
     }
 
     async fn later_uploads(

@@ -30,15 +30,26 @@ pub struct RestoreLog {
     pub until_ms: Option<i64>,
     /// Takes a deleted log, also if another one has its name now.
     pub is_deleted: bool,
+    /// Takes no restore point, although the log can then end within a transaction.
+    pub is_newest: bool,
+}
+
+/// A restore of a log that has begun.
+#[derive(Debug, Clone, Default)]
+pub struct BegunLogRestore {
+    /// `None` if it takes the uploaded records up to the requested time.
+    pub point: Option<ChosenPoint>,
+    /// What the operator must check.
+    pub warning: Option<String>,
 }
 
 impl Backups {
-    /// Begins to restore a log. Does nothing if the same restore is running. Returns a warning for the operator.
+    /// Begins to restore a log. Does nothing if the same restore is running.
     ///
     /// # Errors
     /// `log-not-found`, `log-exists`; the errors of the bucket and of the creation of a log.
-    pub async fn restore_log(&self, request: RestoreLog) -> Result<Option<String>, ApiError> {
-        let RestoreLog { name, new_name, cluster, until_ms, is_deleted } = request;
+    pub async fn restore_log(&self, request: RestoreLog) -> Result<BegunLogRestore, ApiError> {
+        let RestoreLog { name, new_name, cluster, until_ms, is_deleted, is_newest } = request;
         if name.is_internal() || new_name.is_internal() {
             return Err(ApiError::new(
                 ErrorCode::LogNameInvalid,
@@ -62,36 +73,68 @@ impl Backups {
                 format!("the backup has no {kind} '{name}'; `pyralog backup list` shows its logs"),
             )
         })?;
-        let source =
+        let mut source =
             RestoreSource { cluster, log: entry.number, until_ms, is_whole_cluster: false };
         if let Some(existing) = directory.log(&new_name) {
-            let is_running =
-                directory.log_restore(existing.number).is_some_and(|it| it.source == source);
-            let message = format!(
-                "there is a log '{new_name}' already; give the restored one another name with --as"
-            );
-            return is_running.then_some(None).ok_or(ApiError::new(ErrorCode::LogExists, message));
+            return match directory.log_restore(existing.number) {
+                Some(running)
+                    if self.is_same_restore(running.source, source, is_newest).await? =>
+                {
+                    Ok(BegunLogRestore::default())
+                }
+                _ => Err(ApiError::new(
+                    ErrorCode::LogExists,
+                    format!(
+                        "there is a log '{new_name}' already; give the restored one another name with --as"
+                    ),
+                )),
+            };
         }
-        if !entry.settings.is_backed_up() {
-            let message = format!(
-                "log '{name}' has pyralog.durability={}, so its records are not backed up",
-                entry.settings.durability
-            );
-            return Err(ApiError::new(ErrorCode::RequestInvalid, message));
-        }
+        let mut warnings = Vec::from_iter(check_is_backed_up(entry, &catalog)?);
+        let mut is_served = false;
         if cluster == own {
-            self.shen.admin().order_uploads(Some(entry.number), UploadOrder::Upload).await;
+            let report =
+                self.shen.admin().order_uploads(Some(entry.number), UploadOrder::Upload).await;
+            is_served = report.is_healthy(entry);
         }
+        let mut point = None;
+        if !is_newest {
+            match self.choose_log_point(source, entry, &catalog, is_served).await {
+                // A restore must also work during an upgrade.
+                Err(error) if error.code == ErrorCode::NotSupported => {
+                    warnings.push(format!("transactions can be incomplete; {error}"));
+                }
+                chosen => point = chosen?,
+            }
+        }
+        source.until_ms = point.map(|it| it.time_ms).or(until_ms);
         let had_readers = directory.continues_cluster(cluster)
             && (name == new_name || catalog.deleted.iter().any(|log| log.entry.name == new_name));
-        let warning = if had_readers { self.enable_origins().await? } else { None };
+        if had_readers {
+            warnings.extend(self.enable_origins().await?);
+        }
         let mut entry = LogEntry { name: new_name, ..entry.clone() };
         // Compaction may be the mistake that the restore is to undo.
         let policy = until_ms.map(|_| "cleanup.policy");
         for key in ["retention.ms", "retention.bytes"].into_iter().chain(policy) {
             entry.settings.reset(key, &LogSettings::default()).expect("the key is known");
         }
-        self.shen.admin().add_restored_log(entry, source).await.map(|()| warning)
+        self.shen.admin().add_restored_log(entry, source).await?;
+        Ok(BegunLogRestore { point, warning: (!warnings.is_empty()).then(|| warnings.join(". ")) })
+    }
+
+    /// A restore with a point has the time of that point, not the requested one.
+    async fn is_same_restore(
+        &self,
+        running: RestoreSource,
+        requested: RestoreSource,
+        is_newest: bool,
+    ) -> Result<bool, ApiError> {
+        let may_have_chosen = !is_newest
+            && running == RestoreSource { until_ms: running.until_ms, ..requested }
+            && requested.until_ms.is_none_or(|until_ms| running.until_ms <= Some(until_ms));
+        Ok(running == requested
+            || may_have_chosen && self.chosen_log_point(running).await?.is_some())
     }
 
     /// A restore must also work during an upgrade. It then gives a new log, as in earlier releases.
@@ -223,4 +266,14 @@ impl Backups {
         }
         admin.change_backup(BackupCommand::EndListing).await
     }
+}
+
+/// Returns a warning if only the first records of the log were uploaded.
+fn check_is_backed_up(log: &LogEntry, catalog: &BackupCatalog) -> Result<Option<String>, ApiError> {
+    let Some(setting) = log.settings.backup_obstacle() else { return Ok(None) };
+    if catalog.manifests.keys().any(|id| id.log == log.number) {
+        return Ok(Some(format!("the backup may lack the records since the log got {setting}")));
+    }
+    let message = format!("log '{}' has {setting}, so its records are not backed up", log.name);
+    Err(ApiError::new(ErrorCode::RequestInvalid, message))
 }

@@ -29,12 +29,13 @@ impl PartitionRestore<'_> {
             Some(point) => self.manifest_at(source, point).await?,
             None => backups.load_manifest_in(source, number_min).await?,
         };
-        if manifest.number == 0 {
+        if manifest.number == 0 && manifest.end == Offset::ZERO {
             return Ok(manifest);
         }
-        if let Some(until_ms) = self.source.until_ms {
+        if let Some(until_ms) = self.source.until_ms.filter(|_| self.point.is_none()) {
             manifest = TierManifest {
                 writer_epoch: manifest.writer_epoch,
+                transactions_end: manifest.transactions_end,
                 ..self.manifest_until(source, until_ms).await?
             };
         }
@@ -45,14 +46,18 @@ impl PartitionRestore<'_> {
             marks.map(|mark| mark.base).chain(may_be_cut.then_some(manifest.end)).collect();
         let (present, objects) = (&target.objects().await?, std::mem::take(&mut manifest.objects));
         let count = objects.len() as u64;
+        let tails = &backups.tier.bucket.cluster(self.source.cluster).tails(source_id);
         let copy = |object: ObjectEntry| async move {
-            if let Some(point) = self.point.filter(|it| it.may_hide_before(object.offsets.end)) {
+            let is_tail =
+                self.point.is_some_and(|it| it.tail.iter().any(|it| it.name == object.name));
+            let point = self.point.map(|it| &it.point).filter(|_| !is_tail);
+            if let Some(point) = point.filter(|it| it.may_hide_before(object.offsets.end)) {
                 return self.copy_without_uncommitted(source, &object, point).await;
             }
             let copy =
                 ObjectEntry { name: ObjectName { manifest: 1, ..object.name }, ..object.clone() };
             if target.check_listed(&copy, present).is_err() {
-                target.copy_from(source, &object, copy.name).await?;
+                target.copy_from(if is_tail { tails } else { source }, &object, copy.name).await?;
             }
             Ok::<_, ApiError>(copy)
         };
@@ -71,6 +76,8 @@ impl PartitionRestore<'_> {
             target.put_end_mark(1, end).await?;
         }
         (manifest.number, manifest.directory) = (1, backups.directory().version());
+        manifest.transactions_end = manifest.transactions_end.min(manifest.end);
+        manifest.restored_end = manifest.end;
         manifest.is_tiered = self.log.settings.is_tiered();
         target.manifests().commit(&manifest).await?.then_some(manifest).ok_or_else(overtaken)
     }

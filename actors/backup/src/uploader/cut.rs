@@ -4,7 +4,7 @@ use super::Uploader;
 use futures::{StreamExt, TryStreamExt, stream};
 use pyralog_bucket::ListedObject;
 use pyralog_model::{ApiError, ErrorCode, Offset};
-use pyralog_tier::{ObjectEntry, ObjectName, TierManifest, newest_cover};
+use pyralog_tier::{ObjectEntry, ObjectName, RecordLoss, TierManifest, newest_cover};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -88,6 +88,8 @@ impl Uploader {
             return Ok(());
         }
         tracing::warn!(partition = self.name(), from = %next.end, before = %end, "no object has these offsets; they are given up");
+        let first = next.loss.map_or(next.end, |earlier| earlier.first.min(next.end));
+        next.loss = Some(RecordLoss { manifest: next.number, epoch: next.writer_epoch, first });
         if next.objects.is_empty() {
             next.raise_start(end);
         }

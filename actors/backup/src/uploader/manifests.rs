@@ -6,6 +6,7 @@ use pyralog_bugs::ClusterBug;
 use pyralog_model::{ApiError, ErrorCode, Offset};
 use pyralog_tier::TierManifest;
 use std::sync::Arc;
+use tokio::time::Instant;
 
 impl Uploader {
     /// Loads the newest manifest, and checks that the log continues it.
@@ -67,7 +68,7 @@ impl Uploader {
     }
 
     /// Checks that the bucket is still the one that the manifest is from.
-    pub(super) async fn check_bucket(&self) -> Result<(), ApiError> {
+    async fn check_bucket(&self) -> Result<(), ApiError> {
         self.backups.folder().check_id(self.bucket.expect("each step sets it")).await
     }
 
@@ -95,7 +96,7 @@ impl Uploader {
         }
     }
 
-    pub(super) async fn commit(&mut self, next: TierManifest) -> Result<(), ApiError> {
+    pub(super) async fn commit(&mut self, mut next: TierManifest) -> Result<(), ApiError> {
         // A deleted replica reports its end as its start.
         if self.served.log.is_deleted() {
             return Err(ApiError::unavailable("the partition"));
@@ -105,11 +106,12 @@ impl Uploader {
             self.served.log.set_uploaded(next.end);
         }
         let backups = Arc::clone(&self.backups);
+        let transactions_end = next.transactions_end.max(self.served.log.transactions_end());
+        next.transactions_end = transactions_end.min(next.end);
+        next.restored_end = next.restored_end.min(next.end);
         let committed = async {
             let _turn = backups.partition_turns.acquire().await;
-            self.check_manifest().await?;
-            self.check_bucket().await?;
-            self.folder.manifests().commit(&next).await?.then_some(()).ok_or_else(overtaken)
+            self.store(&next).await?.then_some(()).ok_or_else(overtaken)
         };
         if let Err(error) = committed.await
             && !ClusterBug::FailedCommitCounts.is_planted()
@@ -120,6 +122,20 @@ impl Uploader {
         self.publish(next, local_start);
         self.allow_removal();
         Ok(())
+    }
+
+    /// Returns true if the manifest counts. That usually takes one listing and one write.
+    async fn store(&mut self, next: &TierManifest) -> Result<bool, ApiError> {
+        let (manifests, began) = (self.folder.manifests(), Instant::now());
+        if !self.is_checked || self.manifest.number == 0 {
+            self.check_bucket().await?;
+            return manifests.commit(next).await;
+        }
+        self.check_manifest().await?;
+        // The listing had no later number. A sweep deletes this number only when a later one is older than the delay.
+        let may_be_swept = || began.elapsed() >= self.backups.options.delete_delay / 2;
+        Ok(manifests.create(next).await?
+            && (!may_be_swept() || manifests.is_last(next.number).await?))
     }
 
     /// Removes the local records before the start of a tiered manifest.

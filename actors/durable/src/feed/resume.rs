@@ -3,7 +3,7 @@
 
 use super::READ_BYTES;
 use pyralog_model::{ApiError, ErrorCode, LeaderEpoch, Offset, PartitionId};
-use pyralog_shen::{RecordReader, Records};
+use pyralog_shen::{RecordReader, Records, is_epoch_gap, last_epoch_before_gap};
 
 /// The reader for a feed that has processed all records before `from`. `epoch` is the epoch of the
 /// partition at its last read, if it is known. After a loss the reader begins earlier: a loss begins a
@@ -47,4 +47,41 @@ async fn after_loss(
         Some(first) if i64::from(first.leader_epoch) > i64::from(epoch.0) => Ok(Some(reader)),
         _ => Err(ApiError::unavailable("the partition")),
     }
+}
+
+/// Where a read lies among the losses of its partition.
+pub(super) struct ReadHistory {
+    /// It begins with the first record after a loss. The feed may have made calls for lost records at these offsets.
+    pub(super) follows_loss: bool,
+    /// The records from this offset on follow a further loss, so they need a read of their own.
+    pub(super) end: Option<Offset>,
+    /// No record before the end of the read has a later epoch.
+    pub(super) epoch: Option<LeaderEpoch>,
+}
+
+/// `stored` is the epoch that the feed has stored with its position.
+pub(super) async fn history_of(
+    records: &Records,
+    partition: PartitionId,
+    reader: &RecordReader,
+    stored: Option<LeaderEpoch>,
+) -> Result<ReadHistory, ApiError> {
+    let (seen, current) = (stored.unwrap_or_default(), reader.watermarks().epoch);
+    let mut history = ReadHistory { follows_loss: false, end: None, epoch: Some(current) };
+    if !is_epoch_gap(seen, current) {
+        return Ok(history);
+    }
+    let Some(first) = reader.next_header() else {
+        return Ok(ReadHistory { epoch: stored, ..history });
+    };
+    let first = u32::try_from(first.leader_epoch).map_or(seen, LeaderEpoch).max(seen);
+    history.follows_loss = is_epoch_gap(seen, first);
+    if is_epoch_gap(first, current) {
+        let found = records.epoch_end(partition, last_epoch_before_gap(first)).await?;
+        // A new leader may report too early an end.
+        let found = found.filter(|(_, end)| *end > reader.position());
+        let (last, end) = found.ok_or_else(|| ApiError::unavailable("the partition"))?;
+        (history.end, history.epoch) = (Some(end), Some(last.max(first)));
+    }
+    Ok(history)
 }

@@ -1,6 +1,6 @@
 //! One decision of a feed's actor: where it reads, and what it stores afterwards.
 
-use super::resume::resume;
+use super::resume::{history_of, resume};
 use super::stored::{FeedExtras, StoredFeed};
 use super::{
     FeedCommand, FeedFault, FeedProgress, FeedReader, FeedSettings, READ_BYTES, StartPosition,
@@ -49,6 +49,8 @@ pub struct FeedTurn {
     first: u64,
     /// The end of the feed's partition.
     pub(super) end: u64,
+    /// The records from this offset on follow a loss, and get their own generation of calls.
+    read_end: Option<Offset>,
     last_attempt_at: Option<u64>,
     now_ms: i64,
     epoch: u32,
@@ -143,6 +145,7 @@ impl DurableActors {
             from: 0,
             first: 0,
             end: 0,
+            read_end: None,
             last_attempt_at: None,
             now_ms: turn.now_ms,
             epoch: turn.epoch.0,
@@ -282,9 +285,10 @@ impl FeedTurn {
             resume(records, self.partition, Offset(self.feed.next), self.feed.epoch).await?;
         (self.first, self.end) = (reader.position().0, reader.watermarks().stable.0);
         self.from = self.feed.next.min(self.first);
-        self.feed.epoch =
-            (view.directory().level() > FeatureLevel::FIRST).then_some(reader.watermarks().epoch);
-        if self.from < self.feed.next && self.actors.has_messages() {
+        let history = history_of(records, self.partition, &reader, self.feed.epoch).await?;
+        self.feed.epoch = history.epoch.filter(|_| view.directory().level() > FeatureLevel::FIRST);
+        self.read_end = history.end;
+        if (self.from < self.feed.next || history.follows_loss) && self.actors.has_messages() {
             self.feed.extras.generation += 1;
         }
         Ok(self.reader(reader, None))
@@ -292,8 +296,10 @@ impl FeedTurn {
 
     /// A paused feed gets no record.
     fn reader(&self, reader: RecordReader, source_prefix: Option<String>) -> FeedReader {
-        let position = reader.position();
-        let reader = if self.feed.extras.is_paused { reader.until(position) } else { reader };
+        let reader = match self.feed.extras.is_paused.then(|| reader.position()).or(self.read_end) {
+            Some(end) => reader.until(end),
+            None => reader,
+        };
         FeedReader { reader, source_prefix }
     }
 

@@ -63,7 +63,9 @@ pub(crate) async fn handle(
     for topic in body.topics {
         let log = find_deletable_log(context, request, &topic);
         let result = match &log {
-            Ok(log) => wait_until(deadline, context.shen.admin().delete_log(log.number)).await,
+            Ok(log) => {
+                wait_until(deadline, context.shen.admin().delete_log(log.number)).await.map(drop)
+            }
             Err(error) => Err(error.clone()),
         };
         let log = log.as_deref().ok();

@@ -29,11 +29,17 @@ pub(super) struct OpenResult {
     pub(super) columns: SchemaRef,
     batch: Option<(RowEncoder, Range<usize>)>,
     stream: Option<ResultStream>,
+    sent_warnings: Vec<String>,
 }
 
 impl OpenResult {
     pub(super) fn of_query(stream: ResultStream) -> OpenResult {
-        OpenResult { columns: Arc::clone(stream.schema()), batch: None, stream: Some(stream) }
+        OpenResult {
+            columns: Arc::clone(stream.schema()),
+            batch: None,
+            stream: Some(stream),
+            sent_warnings: Vec::new(),
+        }
     }
 
     pub(super) fn of_batch(batch: &RecordBatch) -> SqlResult<OpenResult> {
@@ -41,11 +47,22 @@ impl OpenResult {
             columns: batch.schema(),
             batch: Some((RowEncoder::new(batch)?, 0..batch.num_rows())),
             stream: None,
+            sent_warnings: Vec::new(),
         })
     }
 
     pub(super) fn is_running(&self) -> bool {
         self.stream.is_some()
+    }
+
+    /// A client may never ask for the end of the result. A count that grows before the end is not sent again.
+    fn send_warnings(&mut self, wire: &mut Wire, is_end: bool) {
+        let messages = self.stream.as_ref().map(|it| it.warnings().messages()).unwrap_or_default();
+        if is_end || messages.len() > self.sent_warnings.len() {
+            let new = messages.iter().filter(|message| !self.sent_warnings.contains(message));
+            new.for_each(|message| wire.out.warning(message));
+            self.sent_warnings = messages;
+        }
     }
 }
 
@@ -82,6 +99,7 @@ impl Client {
                 self.end_step().await?;
             }
         }
+        result.send_warnings(&mut self.wire, false);
         self.throttle(uncharged).await.map(|()| sent)
     }
 
@@ -98,11 +116,7 @@ impl Client {
                 result.batch = Some((encoder, 0..batch.num_rows()));
             }
             None => {
-                stream
-                    .warnings()
-                    .messages()
-                    .iter()
-                    .for_each(|message| self.wire.out.warning(message));
+                result.send_warnings(&mut self.wire, true);
                 result.stream = None;
             }
         }

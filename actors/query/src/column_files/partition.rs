@@ -52,6 +52,8 @@ pub(super) struct FileBasis {
     is_table: bool,
     was_compacted: bool,
     has_room: bool,
+    /// The manifest of the last cut that has given up records.
+    last_cut: Option<u64>,
 }
 
 impl FileBasis {
@@ -65,6 +67,7 @@ impl FileBasis {
         Ok(FileBasis {
             epoch: files.shen.records().watermarks(id)?.epoch,
             was_compacted: files.shen.records().was_compacted(id)?,
+            last_cut: files.shen.records().cold_loss(id).map(|loss| loss.manifest),
             is_uploaded: is_uploaded(log),
             is_table: log.settings.is_iceberg_table(),
             fingerprint,

@@ -6,6 +6,7 @@ use super::publishing::{MetricsCache, TableWriter, write_hint};
 use super::{ColumnFiles, is_uploaded, partitions_of};
 use pyralog_bucket::{ListedObject, TableFolder};
 use pyralog_columns::{IcebergDataFile, IcebergTable};
+use pyralog_directory::BucketId;
 use pyralog_model::{ApiError, LogNumber};
 use pyralog_shen::{LogMetadata, Watermarks};
 use ractor::ActorProcessingErr;
@@ -54,6 +55,8 @@ struct TableContent {
     files: Vec<IcebergDataFile>,
     /// Only an Iceberg table has one.
     fingerprint: Option<u64>,
+    /// It changes when an operator replaces a lost bucket.
+    bucket: Option<BucketId>,
 }
 
 impl TableState {
@@ -117,7 +120,8 @@ impl TableState {
             }
             files.extend(list.files.iter().map(|file| file.in_table(id)));
         }
-        Ok(Some(TableContent { files, fingerprint: is_table.then_some(fingerprint) }))
+        let bucket = node.shen.view().directory().bucket();
+        Ok(Some(TableContent { files, fingerprint: is_table.then_some(fingerprint), bucket }))
     }
 
     /// The delay lets readers finish, and protects a new file that the lists did not have yet.

@@ -145,7 +145,9 @@ impl FilePart<'_> {
         // A file can have transactions that were committed after the snapshot of the query.
         let end = self.scan.work.hidden.first(self.id).map_or(u64::MAX, |first| first.0);
         let (mut steps, mut next) = (Steps::new(), self.range.from);
-        for file in files.list(self.id, *fingerprint).await.ok()?.files {
+        let mut list = files.list(self.id, *fingerprint).await.ok()?;
+        list.files.retain(|file| !self.range.precedes_loss(file.name.epoch));
+        for file in list.files {
             if let Some(covered) = self.within(file.name.from..file.name.to.min(end)) {
                 steps.extend(self.within(next..covered.from).map(|gap| (gap, ScanStep::Records)));
                 steps.push((covered, ScanStep::File(file)));

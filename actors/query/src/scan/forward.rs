@@ -142,6 +142,9 @@ impl ForwardReader {
         }
         timer.done();
         let slice = read.map_err(|error| external(self.explain_error(error)))?;
+        if range.precedes_loss(slice.watermarks.epoch) {
+            return Err(external(self.lost_records(&range)));
+        }
         self.scan.metrics.count_read(slice.bytes, slice.batches.len());
         if slice.batches.is_empty() {
             return Err(external(self.missing_record(&range)));
@@ -255,6 +258,14 @@ impl ForwardReader {
         }
     }
 
+    fn lost_records(&self, range: &OffsetRange) -> ApiError {
+        let message = format!(
+            "partition {} of log '{}' was recovered or restored while the query ran: run it again",
+            range.partition, self.scan.work.log.name
+        );
+        ApiError::new(ErrorCode::Unavailable, message)
+    }
+
     /// The error if a record below the high watermark is missing. It is never skipped silently.
     fn missing_record(&self, range: &OffsetRange) -> ApiError {
         let message = format!(
@@ -274,6 +285,7 @@ fn own_replica(scan: &GroupScan, range: OffsetRange) -> Option<Follower> {
     let replica = scan.work.shen.records().follower(scan.partition(&range))?;
     let marks = replica.watermarks();
     (marks.epoch.0 == range.epoch
+        && !replica.was_compacted()
         && range.from < marks.stable.0
         && replica.has_offset(Offset(range.from)))
     .then_some(replica)
@@ -288,6 +300,7 @@ async fn read_nearest(
         && let Ok(read) =
             replica.read(Offset(range.from), bytes_max, Isolation::ReadCommitted).await
         && !read.batches.is_empty()
+        && !replica.was_compacted()
     {
         return Ok(read);
     }

@@ -12,7 +12,6 @@ use super::settings::check_iceberg_schema;
 use super::settings::check_min_in_sync;
 use super::{Administration, CreateLog};
 use crate::shen::check_changeable;
-use crate::tier::UploadOrder;
 use crate::view::{LogMetadata, ReplicaState};
 use futures::future::BoxFuture;
 use other_pyramids::AwaitedChange;
@@ -158,16 +157,17 @@ impl Administration {
         })
     }
 
-    /// Deletes a log. Its files are removed soon after.
-    pub fn delete_log(&self, number: LogNumber) -> BoxFuture<'_, Result<(), ApiError>> {
+    /// Deletes a log. Its files are removed soon after. Returns a warning if a restore would lack records.
+    pub fn delete_log(&self, number: LogNumber) -> BoxFuture<'_, Result<Option<String>, ApiError>> {
         Box::pin(async move {
             // A damaged backup of an internal log must not block the restore of all others.
             if self.view.directory().log_restore(number).is_none() {
                 self.changeable(number)?;
             }
-            // The last records can then be restored too, if the bucket answers in time.
-            self.order_uploads(Some(number), UploadOrder::Upload).await;
-            self.propose(DirectoryCommand::DeleteLog { number }).await.map(|_| ())
+            let name = self.view.directory().log_by_number(number).map(|log| log.name.to_string());
+            let warning = self.view.upload_before_deletion(number).await;
+            self.propose(DirectoryCommand::DeleteLog { number }).await?;
+            Ok(warning.inspect(|it| tracing::warn!(log = name, "a log is deleted; {it}")))
         })
     }
 

@@ -5,8 +5,11 @@ use crate::tier::UploadOrder;
 use bytes::Bytes;
 use pyralog_bucket::{COLD_READ_TIMEOUT, ColdReader};
 use pyralog_log::{LogError, ReplicaBatch};
-use pyralog_model::{ApiError, BatchHeader, ErrorCode, Offset, PartitionId, batch_max_timestamp};
+use pyralog_model::{
+    ApiError, BatchHeader, ErrorCode, LeaderEpoch, Offset, PartitionId, batch_max_timestamp,
+};
 use pyralog_partition::ServedPartition;
+use pyralog_tier::RecordLoss;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -25,6 +28,12 @@ impl Records {
     /// True if this node leads the partition, and a read from this offset needs the bucket.
     pub fn is_cold(&self, id: PartitionId, from: Offset) -> bool {
         self.view.registry.get(id).is_some_and(|served| has_cold_records(&served, from))
+    }
+
+    /// What cuts of the backup have given up, if this node leads the partition and has loaded its manifest.
+    pub fn cold_loss(&self, id: PartitionId) -> Option<RecordLoss> {
+        let served = self.view.registry.get(id).filter(|served| served.log.is_tiered())?;
+        self.view.tier().ok()?.slot(&served).state.borrow().manifest.as_ref()?.loss
     }
 
     /// Waits until the log start in the watermarks of a partition of this node is exact. Until the leader of
@@ -120,6 +129,19 @@ impl Records {
             .in_time(async { self.cold_reader(served).await?.newest_batch(time_ms).await })
             .await?;
         Ok(cold.map(|batch| batch.bytes().clone()).or(local))
+    }
+
+    /// Like `ColdReader::epoch_end`. `None` without cold records.
+    pub(super) async fn cold_epoch_end(
+        &self,
+        served: &Arc<ServedPartition>,
+        epoch: LeaderEpoch,
+    ) -> Result<Option<(LeaderEpoch, Offset)>, ApiError> {
+        if !has_cold_records(served, Offset::ZERO) {
+            return Ok(None);
+        }
+        let search = async { self.cold_reader(served).await?.epoch_end(epoch).await };
+        self.in_time(search).await.map(Some)
     }
 
     /// Deletes records of a tiered log. Returns the new log start.

@@ -28,6 +28,11 @@ impl Follower {
         (self.0.log.bounds().0..=self.0.log.end()).contains(&offset)
     }
 
+    /// True if compaction may have removed some of its records.
+    pub fn was_compacted(&self) -> bool {
+        self.0.log.has_compacted_segments()
+    }
+
     /// A receiver that is notified when consumers may read further, and when the replica changes its role.
     pub fn watch(&self) -> watch::Receiver<Offset> {
         self.0.watch_high_watermark()

@@ -36,7 +36,13 @@ impl HiddenBatches {
 
     /// The lowest offset of a hidden batch in the partition.
     pub fn first(&self, partition: PartitionId) -> Option<Offset> {
-        self.0.range((partition, i64::MIN)..=(partition, i64::MAX)).map(|(_, from)| *from).min()
+        self.of_partition(partition).map(|(_, from)| from).min()
+    }
+
+    /// For each producer id, the offset from which its batches in the partition are hidden.
+    pub fn of_partition(&self, partition: PartitionId) -> impl Iterator<Item = (i64, Offset)> {
+        let hidden = self.0.range((partition, i64::MIN)..=(partition, i64::MAX));
+        hidden.map(|((_, producer), from)| (*producer, *from))
     }
 
     /// Adds the batches of other partitions.

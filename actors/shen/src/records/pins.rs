@@ -47,6 +47,7 @@ enum PinRequest {
     Take { partitions: Vec<PartitionId>, lifetime: Duration },
     Check(Vec<LeaderPin>),
     Release(Vec<LeaderPin>),
+    CheckUncompacted(Vec<PartitionId>),
 }
 
 impl NodeRequest for PinRequest {
@@ -110,14 +111,7 @@ impl Records {
         ids: &[PartitionId],
         lifetime: Duration,
     ) -> Result<ReaderPins, ApiError> {
-        let mut leaders: BTreeMap<NodeNumber, Vec<PartitionId>> = BTreeMap::new();
-        for &id in ids {
-            let node = match self.host(id)? {
-                PartitionHost::Peer(node) => node,
-                PartitionHost::Here(_) => self.view.node(),
-            };
-            leaders.entry(node).or_default().push(id);
-        }
+        let leaders = self.by_leader(ids)?;
         let mut calls = Vec::new();
         for (node, ids) in &leaders {
             let request = PinRequest::Take { partitions: ids.clone(), lifetime };
@@ -134,6 +128,36 @@ impl Records {
             }
         }
         failure.map_or(Ok(pins), Err)
+    }
+
+    /// For a reader without pins: confirms that these partitions have no compacted records.
+    ///
+    /// # Errors
+    /// A partition has some, or is not available.
+    pub async fn check_uncompacted(&self, ids: &[PartitionId]) -> Result<(), ApiError> {
+        let check = || async {
+            let calls = self.by_leader(ids)?.into_iter().map(|(node, ids)| {
+                self.ask_about_pins(node, ids[0], PinRequest::CheckUncompacted(ids))
+            });
+            let mut errors = join_all(calls).await.into_iter().filter_map(Result::err);
+            errors.find(|error| error.code != ErrorCode::NotSupported).map_or(Ok(()), Err)
+        };
+        self.repeat_during_failover(ids, check).await
+    }
+
+    fn by_leader(
+        &self,
+        ids: &[PartitionId],
+    ) -> Result<BTreeMap<NodeNumber, Vec<PartitionId>>, ApiError> {
+        let mut leaders: BTreeMap<NodeNumber, Vec<PartitionId>> = BTreeMap::new();
+        for &id in ids {
+            let node = match self.host(id)? {
+                PartitionHost::Peer(node) => node,
+                PartitionHost::Here(_) => self.view.node(),
+            };
+            leaders.entry(node).or_default().push(id);
+        }
+        Ok(leaders)
     }
 
     /// Gives up when the node ceases to lead `partition`.
@@ -161,6 +185,14 @@ impl Records {
             }
             PinRequest::Check(pins) => self.check_here(pins).await?,
             PinRequest::Release(pins) => self.release_here(&pins),
+            PinRequest::CheckUncompacted(partitions) => {
+                for id in partitions {
+                    if self.was_compacted(id)? {
+                        let message = "the log was changed, and has compacted segments";
+                        return Err(ApiError::new(ErrorCode::OffsetOutOfRange, message));
+                    }
+                }
+            }
         }
         Ok(taken)
     }

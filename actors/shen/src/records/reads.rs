@@ -7,6 +7,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use pyralog_log::LogReadResult;
 use pyralog_model::{ApiError, LeaderEpoch, Offset, PartitionId};
+use pyralog_ouroboros::is_epoch_gap;
 use pyralog_partition::{ServedPartition, Watermarks};
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -98,7 +99,8 @@ impl Records {
     }
 
     /// The end of the records of an epoch: the greatest epoch up to `epoch` that has records, and
-    /// the offset after them. Before the first stored epoch this is `epoch` and the start on the disk.
+    /// the offset after them. Before the first stored epoch this is `epoch` and the start on the disk,
+    /// unless the partition has lost records since: the bucket is then searched too.
     /// `None` if the epoch has not begun.
     pub async fn epoch_end(
         &self,
@@ -107,7 +109,7 @@ impl Records {
     ) -> Result<Option<(LeaderEpoch, Offset)>, ApiError> {
         let read = |host| async move {
             match host {
-                PartitionHost::Here(served) => epoch_end_here(&served, epoch).await,
+                PartitionHost::Here(served) => self.epoch_end_here(&served, epoch).boxed().await,
                 PartitionHost::Peer(node) => {
                     self.view.peer(node)?.epoch_end(partition, epoch).await
                 }
@@ -131,21 +133,26 @@ impl Records {
         }
         self.read_cold(served, from, bytes_max).boxed().await
     }
-}
 
-async fn epoch_end_here(
-    served: &ServedPartition,
-    epoch: LeaderEpoch,
-) -> Result<Option<(LeaderEpoch, Offset)>, ApiError> {
-    let Watermarks { high, epoch: present, .. } = served.watermarks();
-    match epoch.cmp(&present) {
-        Ordering::Greater => Ok(None),
-        // A consumer may have read records from a follower before the leader learns of their commit.
-        Ordering::Equal => Ok(Some((present, high.max(served.log.end())))),
-        Ordering::Less => {
-            let found = served.store.epoch_end(&served.log, epoch).await?;
-            // An end before the cold records would tell their consumers that the log was truncated.
-            Ok(Some(found.unwrap_or((epoch, served.log.bounds().0))))
+    async fn epoch_end_here(
+        &self,
+        served: &Arc<ServedPartition>,
+        epoch: LeaderEpoch,
+    ) -> Result<Option<(LeaderEpoch, Offset)>, ApiError> {
+        let Watermarks { high, epoch: present, .. } = served.watermarks();
+        match epoch.cmp(&present) {
+            Ordering::Greater => Ok(None),
+            // A consumer may have read records from a follower before the leader learns of their commit.
+            Ordering::Equal => Ok(Some((present, high.max(served.log.end())))),
+            Ordering::Less => {
+                let mut found = served.store.epoch_end(&served.log, epoch).await?;
+                // Only after a loss is the exact end worth a search in the bucket.
+                if found.is_none() && is_epoch_gap(epoch, present) {
+                    found = self.cold_epoch_end(served, epoch).await?;
+                }
+                // An end before the cold records would tell their consumers that the log was truncated.
+                Ok(Some(found.unwrap_or((epoch, served.log.bounds().0))))
+            }
         }
     }
 }

@@ -48,7 +48,7 @@ async fn only_the_cluster_changes_internal_logs() {
     let not_yours = Err(ErrorCode::LogNameInvalid);
     let users = &node.shen;
     assert_eq!(users.records().append(id, batch(b"x")).await.map(|_| ()).map_err(code), not_yours);
-    assert_eq!(users.admin().delete_log(number).await.map_err(code), not_yours);
+    assert_eq!(users.admin().delete_log(number).await.map(drop).map_err(code), not_yours);
     assert_eq!(users.admin().add_partitions(number, 2, false).await.map_err(code), not_yours);
     assert_eq!(
         users.records().delete_records(id, Offset(0)).await.map(|_| ()).map_err(code),

@@ -34,7 +34,12 @@ impl PartitionLog {
     /// True if a marker or a batch of a transaction lies at or after the first offset that clients can read.
     pub fn has_transactions(&self) -> bool {
         let start = self.visible_start();
-        self.view(|view| view.sessions.transactions.end > start)
+        self.transactions_end() > start
+    }
+
+    /// The offset after the last marker or batch of a transaction. Zero if this replica never had one.
+    pub fn transactions_end(&self) -> Offset {
+        self.view(|view| view.sessions.transactions.end)
     }
 
     /// The transactions of a producer, and the end of the log at that time.

@@ -5,6 +5,7 @@ use crate::Durability;
 
 /// The default of `local.retention.*`, which stands for the value of `retention.*`.
 const AS_TOTAL_RETENTION: i64 = -2;
+const COPY_DISABLE: &str = "remote.log.copy.disable";
 
 impl LogSettings {
     /// True if records leave the disks when the bucket has them.
@@ -14,7 +15,15 @@ impl LogSettings {
 
     /// True if the records are uploaded, provided that the cluster has a bucket.
     pub fn is_backed_up(&self) -> bool {
-        self.durability == Durability::Fsync
+        self.durability == Durability::Fsync && !self.is_on(COPY_DISABLE)
+    }
+
+    /// The setting that keeps the records out of the bucket, with its value.
+    pub fn backup_obstacle(&self) -> Option<String> {
+        match self.durability {
+            Durability::Fsync => self.is_on(COPY_DISABLE).then(|| format!("{COPY_DISABLE}=true")),
+            other => Some(format!("pyralog.durability={other}")),
+        }
     }
 
     /// The cleanup of the records on the disks.
@@ -40,10 +49,10 @@ impl LogSettings {
             return Ok(());
         } else if self.cleanup.policy.compacts() {
             "cannot be true for a compacted log, because objects in the bucket are not compacted"
-        } else if !self.is_backed_up() {
+        } else if self.durability != Durability::Fsync {
             "needs pyralog.durability=fsync, because other logs can lose records after their upload"
-        } else if self.is_on("remote.log.copy.disable") {
-            "cannot be combined with remote.log.copy.disable=true, because uploads cannot be turned off"
+        } else if self.is_on(COPY_DISABLE) {
+            "cannot be combined with remote.log.copy.disable=true, because a tiered log needs its uploads"
         } else {
             return Ok(());
         };

@@ -14,6 +14,7 @@ from . import (
     connections,
     failovers,
     flights,
+    losses,
     lost_files,
     memory,
     moves,
@@ -23,6 +24,7 @@ from . import (
     restore_cluster,
     restore_log,
     stores,
+    uploads,
 )
 
 SCENARIOS: dict[str, Callable[[Site], None]] = {
@@ -48,6 +50,12 @@ SCENARIOS: dict[str, Callable[[Site], None]] = {
     "restored-cluster-positions": positions.a_restored_cluster_keeps_them,
     "restored-during-upgrade": positions.the_first_restore_raises_the_level,
     "restored-letters": positions.dead_letters_are_replayed_once,
+    "lost-call": losses.a_new_record_gets_its_own_call,
+    "surviving-call": losses.a_surviving_record_keeps_its_call,
+    "cold-loss": losses.a_loss_is_found_among_cold_records,
+    "upload-requests": uploads.an_upload_takes_three_requests,
+    "excluded-log": uploads.a_log_stays_out_of_the_bucket,
+    "deletion-without-bucket": uploads.a_deletion_counts_the_lost_records,
     "lost-answers": outages.lost_answers,
     "wrong-key-gcs": outages.wrong_gcs_key,
     "wrong-key-azure": outages.wrong_azure_key,

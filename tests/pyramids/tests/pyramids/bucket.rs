@@ -8,6 +8,7 @@ mod points;
 mod server;
 
 pub use backups::check_backups;
+pub use points::take_log_point;
 pub use server::{BucketOutage, OutageScope, RequestMoment, RequestTrap, UploadStep};
 
 use crate::cluster::Cluster;

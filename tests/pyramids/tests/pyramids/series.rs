@@ -63,7 +63,7 @@ pub static SERIES: [Series; 4] = [
         runs_full: 300,
         counts: &[&TRANSACTION_COUNTS],
         bugs: &TRANSACTION_BUGS,
-        bugs_found_min: 10,
+        bugs_found_min: 11,
     },
 ];
 
@@ -162,8 +162,9 @@ const ACTOR_AND_LOGIN_BUGS: [ClusterBug; 6] = [
     ClusterBug::LoginOutlivesPassword,
 ];
 
-const TRANSACTION_COUNTS: [&str; 10] = [
+const TRANSACTION_COUNTS: [&str; 11] = [
     "checked fetches of transfers",
+    "checked log points",
     "checked queries of transfers",
     "checked restore points with transfers",
     "checked snapshots of compacted logs",
@@ -175,7 +176,8 @@ const TRANSACTION_COUNTS: [&str; 10] = [
     "transfers: timed out",
 ];
 
-const TRANSACTION_BUGS: [ClusterBug; 10] = [
+const TRANSACTION_BUGS: [ClusterBug; 11] = [
+    ClusterBug::LogPointHasOpenTransactions,
     ClusterBug::PointHasOpenTransactions,
     ClusterBug::PointTakesNoPins,
     ClusterBug::QueryTakesNoPins,

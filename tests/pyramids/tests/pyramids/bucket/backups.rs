@@ -76,7 +76,7 @@ async fn delete_log(cluster: &Cluster, log: LogNumber) {
     cluster.bucket().contents.expect_deletion(log);
     let delete = move |shen: Shen| async move {
         match shen.view().directory().log_by_number(log).is_some() {
-            true => shen.admin().delete_log(log).await,
+            true => shen.admin().delete_log(log).await.map(drop),
             false => Ok(()),
         }
     };
@@ -102,6 +102,7 @@ async fn restore(cluster: &Cluster, source: &PartitionModel) -> LogNumber {
             cluster: None,
             until_ms: None,
             is_deleted: false,
+            is_newest: false,
         };
         let process = cluster.free_process().ok_or("no node runs")?;
         let begun = process

@@ -1,13 +1,15 @@
-//! Invariant POINT: checks what a restore of each new restore point would give.
+//! Invariant POINT: checks what a restore of each new restore point, or of a log point, would give.
 
 use super::invariants::check_compacted_state;
 use crate::cluster::Cluster;
 use crate::model::{LogKind, StoredRecord, decode_batches};
 use crate::report::{count, fail};
-use crate::world::CLUSTER_ID;
+use crate::workload::reads::answered;
+use crate::world::{CLUSTER_ID, NodeProcess};
 use futures::TryStreamExt;
-use pyralog_model::{ApiError, PartitionId};
-use pyralog_tier::PointPartition;
+use pyralog_model::{ApiError, LogNumber, PartitionId};
+use pyralog_shen::UploadOrder;
+use pyralog_tier::{LogPointPartition, TierManifest};
 use std::collections::BTreeMap;
 
 pub async fn check_last_point(cluster: &Cluster) {
@@ -20,7 +22,7 @@ pub async fn check_last_point(cluster: &Cluster) {
     for (id, partition) in point.partitions.iter().filter(|(_, it)| it.manifest > 0) {
         let model = compacted.iter().find(|it| it.id == *id);
         if model.is_some() || cluster.transfers.uses(*id) {
-            let found = read(cluster, *id, partition).await;
+            let found = read(cluster, *id, &partition.clone().into()).await;
             let found =
                 found.unwrap_or_else(|error| fail(format_args!("{reader} of {id}: {error}")));
             // The point can be older than a recovery, which has changed the model.
@@ -34,15 +36,43 @@ pub async fn check_last_point(cluster: &Cluster) {
     count("checked restore points");
 }
 
+/// The records of each partition in a new point of the log, as its deletion would take it.
+pub async fn take_log_point(
+    cluster: &Cluster,
+    process: &NodeProcess,
+    log: LogNumber,
+) -> Result<Vec<Vec<StoredRecord>>, String> {
+    let taken = process.call(move |tree| async move {
+        let (shen, backups) = (tree.shen.expect("a Pyramid"), tree.backups.expect("a bucket"));
+        let entry = shen.view().directory().log_by_number(log).cloned();
+        let report = shen.admin().order_uploads(Some(log), UploadOrder::Upload).await;
+        let entry = entry.filter(|entry| report.is_healthy(entry));
+        backups.take_log_point(&entry.ok_or_else(|| ApiError::unavailable("the log"))?).await
+    });
+    let mut records = Vec::new();
+    for (at, saved) in (0..).zip(&answered(taken.await)?.partitions) {
+        // The delay of deletions is so short that a sweep can remove the manifest first.
+        let found = read(cluster, PartitionId::new(log.0, at), saved).await;
+        records.push(found.map_err(|error| error.message)?);
+    }
+    Ok(records)
+}
+
 async fn read(
     cluster: &Cluster,
     id: PartitionId,
-    point: &PointPartition,
+    saved: &LogPointPartition,
 ) -> Result<Vec<StoredRecord>, ApiError> {
-    let folder = cluster.bucket().reader.cluster(CLUSTER_ID).partition(id);
-    let manifest = folder.manifests().load(point.manifest).await?;
-    let manifest = point.limit(manifest).expect("the manifest reaches the point");
-    let mut batches = folder.scan(&manifest.objects, manifest.start).try_concat().await?;
-    batches.retain(|batch| !point.hides(batch.header()));
+    let bucket = cluster.bucket().reader.cluster(CLUSTER_ID);
+    let (folder, tails) = (bucket.partition(id), bucket.tails(id));
+    let manifest = match saved.point.manifest {
+        0 => TierManifest::default(),
+        number => folder.manifests().load(number).await?,
+    };
+    let manifest = saved.limit(manifest).expect("the manifest reaches the point");
+    let (uploaded, tail) = manifest.objects.split_at(manifest.objects.len() - saved.tail.len());
+    let mut batches = folder.scan(uploaded, manifest.start).try_concat().await?;
+    batches.retain(|batch| !saved.point.hides(batch.header()));
+    batches.extend(tails.scan(tail, manifest.start).try_concat().await?);
     Ok(batches.iter().flat_map(|batch| decode_batches(batch.bytes().clone()).0).collect())
 }

@@ -9,6 +9,7 @@ mod snapshots;
 use super::GroupModel;
 use super::kafka::{self, TopicPartition};
 use super::reads::{self, kafka_error};
+use crate::bucket::take_log_point;
 use crate::cluster::Cluster;
 use crate::expectations::{nodes_of, read_replica};
 use crate::model::{LogKind, StoredRecord, decode_batches, key_name};
@@ -61,6 +62,9 @@ pub async fn transfer_and_read(cluster: Rc<Cluster>) {
     (0..PRODUCERS)
         .for_each(|number| drop(spawn_local(producer::transfer(cluster.clone(), number))));
     spawn_local(snapshots::read_slowly(cluster.clone()));
+    if cluster.shape.has_bucket {
+        spawn_local(take_log_points(cluster.clone()));
+    }
     while !cluster.is_ending.get() {
         cluster.pause_client(50..500).await;
         let (Some(process), producer) = (cluster.any_process(), cluster.random.below(PRODUCERS))
@@ -75,6 +79,23 @@ pub async fn transfer_and_read(cluster: Rc<Cluster>) {
             3 => model.query(&process, JOINED_RECORDS).await,
             _ => model.query(&process, COUNTED_RECORDS).await,
         };
+    }
+}
+
+/// A point of `ledger` has each transfer whole, and all that were committed before it was begun.
+async fn take_log_points(cluster: Rc<Cluster>) {
+    let model = &cluster.transfers;
+    while !cluster.is_ending.get() {
+        cluster.pause_client(300..1_500).await;
+        let (committed, log) = (model.committed(), model.id(0).log);
+        if let Some(process) = cluster.any_process()
+            && let Ok(records) = take_log_point(&cluster, &process, log).await
+        {
+            let [first, second] = [0, 1].map(|at| model.check_records("a log point", &records[at]));
+            require!(first == second, "a log point has only a part of {:?}", &first ^ &second);
+            require!(committed.is_subset(&first), "a log point lacks {:?}", &committed - &first);
+            count("checked log points");
+        }
     }
 }
 
