@@ -133,9 +133,13 @@ def an_idle_table_returns_to_a_new_bucket(site: Site) -> None:
     cluster.request("POST", f"{log.path}/records", {"value": "{}"})
     (location,) = cluster.sql("SELECT DISTINCT iceberg FROM sys.column_files")
     wait_for_table(location, 1)
-    # The node lists the folder only while that has something to delete.
     folder = Path(location.removeprefix("file://"))
-    eventually(lambda: len(list(folder.rglob("v*.metadata.json"))), (1).__eq__, "the sweep")
+
+    # The node lists the folder only until it has deleted the earlier snapshots.
+    def manifest_lists() -> list[Path]:
+        return list(folder.glob("metadata/*list.avro"))
+
+    eventually(manifest_lists, lambda all_: len(all_) == 1, "the sweep")
     shutil.rmtree(store.root / cluster.prefix)
     cluster.run("backup", "reset", "--accept-data-loss")
     wait_for_table(location, 1)

@@ -1,7 +1,7 @@
 //! In standard SQL, the column `id::TEXT` of a subquery has the name `id`, and `count(*)` has the name `count`.
 //!
-//! DataFusion calls them `orders.id` and `count(*)`, so `id` could mean a column of an outer query. Results show
-//! DataFusion's names. So a column gets its standard name only if the query needs that.
+//! DataFusion calls them `orders.id` and `count(*)`, and results show these names. So a column gets its standard
+//! name only if the query needs that.
 
 use super::Scope;
 use super::tables::{NamedTable, named_tables};
@@ -172,14 +172,20 @@ fn implicit_names(body: &SetExpr) -> Option<Vec<Option<String>>> {
         SelectItem::Wildcard(_) | SelectItem::QualifiedWildcard(..) => None,
         _ => Some(implicit_name(item)),
     };
+    let Some(select) = first_select(body) else { return Some(Vec::new()) };
+    match only_function(select) {
+        Some(alias) => Some(vec![Some(normalized(&alias.name))]),
+        None => select.projection.iter().map(name).collect(),
+    }
+}
+
+/// The query that names the columns of a set operation.
+pub(super) fn first_select(body: &SetExpr) -> Option<&Select> {
     match body {
-        SetExpr::Select(select) if let Some(alias) = only_function(select) => {
-            Some(vec![Some(normalized(&alias.name))])
-        }
-        SetExpr::Select(select) => select.projection.iter().map(name).collect(),
-        SetExpr::SetOperation { left, .. } => implicit_names(left),
-        SetExpr::Query(query) => implicit_names(&query.body),
-        _ => Some(Vec::new()),
+        SetExpr::Select(select) => Some(select),
+        SetExpr::SetOperation { left, .. } => first_select(left),
+        SetExpr::Query(query) => first_select(&query.body),
+        _ => None,
     }
 }
 
@@ -211,7 +217,7 @@ fn implicit_name(item: &SelectItem) -> Option<String> {
 }
 
 /// Whether there is a natural join, and the keys of `USING`.
-fn join_keys(from: &mut [TableWithJoins]) -> (bool, BTreeSet<String>) {
+pub(super) fn join_keys(from: &mut [TableWithJoins]) -> (bool, BTreeSet<String>) {
     let (mut has_natural, mut keys, mut pending) = (false, BTreeSet::new(), Vec::from_iter(from));
     while let Some(TableWithJoins { relation, joins }) = pending.pop() {
         let mut tables = vec![relation];

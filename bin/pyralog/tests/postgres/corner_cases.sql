@@ -250,3 +250,8 @@ WITH days AS (SELECT * FROM generate_series(DATE '2024-01-01', DATE '2024-01-02'
 SELECT count(*) FROM sales WHERE EXISTS (SELECT 1 FROM (SELECT * FROM unnest(ARRAY[2, 3]) id) t WHERE id = sales.id);
 SELECT buyer, round(corr(1700000000 + id, units)::numeric, 4) FROM sales GROUP BY buyer;
 SELECT id::int, count(*) FROM sales GROUP BY id::int, id; -- refused
+SELECT count(*) FROM sales s WHERE EXISTS (WITH q AS (SELECT id::bigint FROM buyers WHERE buyers.id = s.buyer) SELECT 1 FROM q WHERE id = 3);
+SELECT count(*) FROM sales s WHERE EXISTS (SELECT 1 FROM (SELECT * FROM (SELECT id::bigint FROM buyers WHERE buyers.id = s.buyer) a) q WHERE id = 3);
+WITH a AS (SELECT id::varchar(3) FROM buyers GROUP BY 1 ORDER BY 1), q AS (SELECT *, 1 z FROM a) SELECT count(*) FROM sales s WHERE EXISTS (SELECT 1 FROM q WHERE id::int = s.id);
+SELECT count(*) FROM sales s WHERE EXISTS (SELECT 1 FROM (SELECT CASE WHEN id > 3 THEN 0 ELSE id END FROM buyers) q WHERE id = s.id);
+SELECT count(*) FROM (SELECT id::text AS id FROM sales) s NATURAL JOIN (SELECT id::varchar(3) FROM buyers) b;
