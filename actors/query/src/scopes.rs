@@ -3,17 +3,17 @@
 //!
 //! - `using`: the keys of `USING` and of natural joins.
 //! - `aliases`: aliases of functions in `FROM`, and names that occur twice.
-//! - `hidden_names`, `implicit_names`: computed columns of subqueries that have no alias.
+//! - `inner_names`, `implicit_names`: computed columns of subqueries that have no alias.
 //! - `whole_rows`: `count(t.*)` and `to_json(t)`.
 
 mod aliases;
-mod hidden_names;
 mod implicit_names;
+mod inner_names;
 mod tables;
 mod using;
 mod whole_rows;
 
-pub(crate) use hidden_names::add_standard_names;
+pub(crate) use inner_names::add_standard_names;
 pub(crate) use using::check_natural;
 
 use crate::everyday::{SyntaxCopies, stop_at_error};

@@ -79,7 +79,7 @@ pub(super) async fn plan(
     if connection.is_some() {
         postgres::warn_of_syntax(&statement, warnings);
     }
-    scopes::add_standard_names(&mut statement);
+    scopes::add_standard_names(&mut statement, &session.snapshot);
     let names = prepare(&mut statement, text, &session)?;
     everyday::rewrite_statement(&mut statement)?;
     expansion::check(&statement)?;

@@ -190,7 +190,7 @@ pub(super) fn first_select(body: &SetExpr) -> Option<&Select> {
 }
 
 /// In `SELECT * FROM generate_series(1, 3) n`, the alias also names the column.
-fn only_function(select: &Select) -> Option<&TableAlias> {
+pub(super) fn only_function(select: &Select) -> Option<&TableAlias> {
     let ([SelectItem::Wildcard(_)], [from]) = (&select.projection[..], &select.from[..]) else {
         return None;
     };

@@ -56,3 +56,22 @@ async fn errors_for_unknown_names_suggest_similar_ones() {
         assert!(!error.message.contains("datafusion") && !error.message.contains('\n'), "{error}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_a_subquery_whose_planned_name_is_used_lacks_the_standard_names() {
+    let node = Node::start().await;
+    let sales = node.create("sales", 1, "id INT, \"buyers.id\" INT").await;
+    node.append_values(sales, 0, &[r#"{"id": 1, "buyers.id": 1}"#, r#"{"id": 2}"#]).await;
+    let buyers = node.create("buyers", 1, "id INT").await;
+    node.append_values(buyers, 0, &[r#"{"id": 1}"#]).await;
+    let has_buyer =
+        "EXISTS (SELECT 1 FROM (SELECT id::VARCHAR(3) FROM buyers) WHERE id::INT = s.id)";
+    for condition in [
+        r#"coalesce("buyers.id", 1) = 1"#,
+        r#"EXISTS (SELECT 1 FROM (SELECT count(*) FROM buyers) WHERE "count(*)" = 1)"#,
+        r#"EXISTS (SELECT 1 FROM (SELECT id::TEXT FROM sales WHERE id = 1) WHERE "sales.id" = '1')"#,
+    ] {
+        let sql = format!("SELECT s.id FROM sales s WHERE {has_buyer} AND {condition}");
+        assert_eq!(node.rows(&sql).await, ["1"], "{sql}");
+    }
+}

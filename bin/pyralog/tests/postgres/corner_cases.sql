@@ -255,3 +255,7 @@ SELECT count(*) FROM sales s WHERE EXISTS (SELECT 1 FROM (SELECT * FROM (SELECT 
 WITH a AS (SELECT id::varchar(3) FROM buyers GROUP BY 1 ORDER BY 1), q AS (SELECT *, 1 z FROM a) SELECT count(*) FROM sales s WHERE EXISTS (SELECT 1 FROM q WHERE id::int = s.id);
 SELECT count(*) FROM sales s WHERE EXISTS (SELECT 1 FROM (SELECT CASE WHEN id > 3 THEN 0 ELSE id END FROM buyers) q WHERE id = s.id);
 SELECT count(*) FROM (SELECT id::text AS id FROM sales) s NATURAL JOIN (SELECT id::varchar(3) FROM buyers) b;
+SELECT count(*) AS "n(all)" FROM sales s WHERE EXISTS (SELECT 1 FROM (SELECT id::varchar(3) FROM buyers) q WHERE id::int = s.id) ORDER BY "n(all)";
+SELECT count(*) AS "buyers.id" FROM sales s WHERE EXISTS (SELECT 1 FROM (SELECT id::varchar(3) FROM buyers) q WHERE id::int = s.id) ORDER BY "buyers.id";
+SELECT count(*) FROM sales s, (VALUES (1)) v ("max(id)") WHERE "max(id)" = 1 AND EXISTS (SELECT 1 FROM (SELECT id::varchar(3), 1 + 1 FROM buyers) q WHERE id::int = s.id);
+SELECT count(*) FROM sales s WHERE EXISTS (SELECT 1 FROM (SELECT * FROM unnest(ARRAY[s.buyer]) id) t WHERE id = 3); -- refused
