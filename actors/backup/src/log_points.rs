@@ -38,9 +38,8 @@ impl Backups {
     /// The uploads of the log must work. Returns a point with the number 1, whose records are in the bucket.
     pub async fn take_log_point(&self, log: &LogEntry) -> Result<LogPoint, ApiError> {
         in_time(async {
-            let (records, ids) = (self.all_records(), partitions_of(log));
-            let compacted = if log.settings.cleanup.policy.compacts() { &ids[..] } else { &[] };
-            let pins = records.pin(compacted, 2 * POINT_TIMEOUT).await?;
+            let (records, ids) = (self.all_records(), Vec::from_iter(log.partition_ids()));
+            let pins = records.pin(&ids, 2 * POINT_TIMEOUT).await?;
             // The ends come after the decisions, so they have all records of these commits.
             let decisions = self.transactions.snapshot().await?;
             let (time_ms, views) = (self.clock.wall().0, self.views_of(&ids).await?);
@@ -118,7 +117,11 @@ impl Backups {
     }
 
     pub(crate) async fn has_transactions(&self, log: &LogEntry) -> Result<bool, ApiError> {
-        Ok(self.views_of(&partitions_of(log)).await?.iter().any(|it| it.has_transactions))
+        Ok(self
+            .views_of(&Vec::from_iter(log.partition_ids()))
+            .await?
+            .iter()
+            .any(|it| it.has_transactions))
     }
 
     async fn views_of(&self, ids: &[PartitionId]) -> Result<Vec<PartitionView>, ApiError> {
@@ -152,10 +155,6 @@ fn continue_tail(
         batches.extend(is_kept.then_some(batch));
     }
     Ok(batches)
-}
-
-pub(crate) fn partitions_of(log: &LogEntry) -> Vec<PartitionId> {
-    (0..log.partitions).map(|at| PartitionId::new(log.number.0, at)).collect()
 }
 
 async fn in_time<T>(work: impl Future<Output = Result<T, ApiError>>) -> Result<T, ApiError> {

@@ -133,6 +133,8 @@ pub(crate) struct QuerySnapshot {
     transactions: Transactions,
     /// The partitions that the query reads, and their state.
     partitions: OnceLock<(BTreeSet<PartitionId>, Arc<PartitionSnapshot>)>,
+    /// The state is that of a transaction.
+    is_shared: AtomicBool,
     reads_values: AtomicBool,
     pub(crate) registry: SchemaRegistry,
     pub(crate) column_files: Option<Arc<ColumnFiles>>,
@@ -151,6 +153,7 @@ impl QuerySnapshot {
             logs,
             transactions,
             partitions: OnceLock::new(),
+            is_shared: false.into(),
             reads_values: false.into(),
             registry,
             column_files,
@@ -214,12 +217,13 @@ impl QuerySnapshot {
             Some(shared) => Arc::clone(shared.get_or_init(|| take(self.readable())).await),
             None => take(ids.clone()).await,
         };
+        self.is_shared.store(shared.is_some(), Ordering::Relaxed);
         self.partitions.get_or_init(|| (ids, snapshot));
     }
 
     /// True if the snapshot is that of a transaction, so it can be much older than the query.
     pub(crate) fn is_shared(&self) -> bool {
-        self.partitions.get().is_some_and(|(_, snapshot)| Arc::strong_count(snapshot) > 1)
+        self.is_shared.load(Ordering::Relaxed)
     }
 
     /// Confirms that compaction has removed nothing that the rows so far depend on.
@@ -231,7 +235,7 @@ impl QuerySnapshot {
     fn readable(&self) -> BTreeSet<PartitionId> {
         self.logs()
             .filter(|log| self.may_read(log.name.as_str()))
-            .flat_map(|log| (0..log.partitions).map(|it| PartitionId::new(log.number.0, it)))
+            .flat_map(|log| log.partition_ids())
             .collect()
     }
 }

@@ -220,8 +220,3 @@ impl ColumnFiles {
 fn is_uploaded(log: &LogMetadata) -> bool {
     log.settings.is_tiered() || log.settings.is_iceberg_table()
 }
-
-pub(crate) fn partitions_of(log: &LogMetadata) -> impl Iterator<Item = PartitionId> + use<> {
-    let number = log.number.0;
-    (0..log.partitions).map(move |partition| PartitionId::new(number, partition))
-}

@@ -3,19 +3,17 @@
 //! A query sees each transaction whole or not at all. The last stable offset cannot give that, because it
 //! may lie within a committed transaction. So a query
 //!
-//! 1. pins the compacted partitions, so that no record that it does not see replaces one that it sees;
+//! 1. pins its partitions, so that no record that it does not see replaces one that it sees;
 //! 2. asks all coordinators for their decisions, if a partition has transactions that are open or arriving;
 //! 3. then takes the high watermarks, below which lie all records of these commits;
 //! 4. then asks the partitions where any other transactions begin, and leaves their batches out.
 
 use crate::QueryWarnings;
 use pyralog_bugs::ClusterBug;
-use pyralog_directory::Directory;
 use pyralog_groups::Transactions;
-use pyralog_model::{ApiError, ErrorCode, LogNumber, PartitionId};
+use pyralog_model::{ApiError, ErrorCode, PartitionId};
 use pyralog_shen::{HiddenBatches, PartitionView, ReaderPins, Shen};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
 
 /// How often a query takes new decisions, because they were outdated before step 4.
@@ -26,11 +24,7 @@ pub(crate) struct PartitionSnapshot {
     /// An error fails only the queries that read its partition.
     views: BTreeMap<PartitionId, Result<PartitionView, ApiError>>,
     hidden: HiddenBatches,
-    /// The logs that had compaction when the snapshot was taken.
-    compacted: BTreeSet<LogNumber>,
     pins: Option<ReaderPins>,
-    /// The directory when the snapshot was taken.
-    directory: Arc<Directory>,
 }
 
 impl PartitionSnapshot {
@@ -41,10 +35,8 @@ impl PartitionSnapshot {
         ids: &BTreeSet<PartitionId>,
         lifetime: Duration,
     ) -> PartitionSnapshot {
-        let (directory, compacted) = (shen.view().directory(), compacted_logs(shen, ids));
         let (views, hidden, pins) = Default::default();
-        let mut snapshot =
-            PartitionSnapshot { shen: shen.clone(), views, hidden, compacted, pins, directory };
+        let mut snapshot = PartitionSnapshot { shen: shen.clone(), views, hidden, pins };
         snapshot.describe(ids.iter().copied().collect()).await;
         snapshot.pin(lifetime).await;
         if ClusterBug::QueryStopsAtStableOffset.is_planted() {
@@ -78,41 +70,18 @@ impl PartitionSnapshot {
         ids: &BTreeSet<PartitionId>,
         warnings: &QueryWarnings,
     ) -> Result<(), ApiError> {
-        let lost = |cause: &str| {
-            let message = format!(
-                "compaction may have removed records that the query needs ({cause}); run it again"
-            );
-            ApiError::new(ErrorCode::Unavailable, message)
-        };
-        if !compacted_logs(&self.shen, ids).is_subset(&self.compacted) {
-            return Err(lost("cleanup.policy has changed"));
-        }
-        // A log can get compaction and lose it again between two checks.
-        let changed = self.changed_without_pins(ids);
-        if !changed.is_empty() {
-            let checked = self.shen.records().check_uncompacted(&changed).await;
-            checked.map_err(|error| lost(&error.message))?;
-        }
         let Some(pins) = &self.pins else { return Ok(()) };
-        if pins.unsupported().iter().any(|id| ids.contains(id)) {
+        if pins.unsupported().any(|id| ids.contains(&id)) {
             warnings.add(
                 "a node of an earlier release cannot hold compaction back, so keys that were written \
                  during the query may be missing; finish the upgrade",
             );
         }
-        pins.check(|id| ids.contains(&id)).await.map_err(|error| lost(&error.message))
-    }
-
-    fn changed_without_pins(&self, ids: &BTreeSet<PartitionId>) -> Vec<PartitionId> {
-        let current = self.shen.view().directory();
-        let is_changed = |id: &PartitionId| {
-            !self.compacted.contains(&id.log) && current.has_changed_log(id.log, &self.directory)
-        };
-        ids.iter().copied().filter(is_changed).collect()
+        pins.check(|id| ids.contains(&id)).await
     }
 
     async fn pin(&mut self, lifetime: Duration) {
-        let ids = self.available(|id, _| self.compacted.contains(&id.log));
+        let ids = self.available(|_| true);
         if ids.is_empty() || ClusterBug::QueryTakesNoPins.is_planted() {
             return;
         }
@@ -120,7 +89,7 @@ impl PartitionSnapshot {
             Ok(pins) => self.pins = Some(pins),
             Err(error) => self.fail(ids, &error),
         }
-        self.describe(self.available(|_, _| true)).await;
+        self.describe(self.available(|_| true)).await;
     }
 
     /// True if the partitions with transactions had none open, and got no record until a second look. So there
@@ -138,7 +107,7 @@ impl PartitionSnapshot {
         if first.iter().any(|(_, marks)| marks.stable != marks.high) {
             return false;
         }
-        self.describe(self.available(|_, _| true)).await;
+        self.describe(self.available(|_| true)).await;
         marks(self) == first
     }
 
@@ -150,7 +119,7 @@ impl PartitionSnapshot {
                     format!("a query of a log with transactions needs all coordinators: {error}");
                 ApiError::new(ErrorCode::Unavailable, message)
             })?;
-            self.describe(self.available(|_, _| true)).await;
+            self.describe(self.available(|_| true)).await;
             match self.shen.records().hidden_batches(&self.transactional(), &decisions).await {
                 Err(error) if error.code == ErrorCode::Overloaded && attempts.next().is_some() => {}
                 hidden => return hidden.map(|hidden| self.hidden = hidden),
@@ -168,22 +137,11 @@ impl PartitionSnapshot {
     }
 
     fn transactional(&self) -> Vec<PartitionId> {
-        self.available(|_, view| view.has_transactions)
+        self.available(|view| view.has_transactions)
     }
 
-    fn available(
-        &self,
-        is_chosen: impl Fn(PartitionId, &PartitionView) -> bool,
-    ) -> Vec<PartitionId> {
+    fn available(&self, is_chosen: impl Fn(&PartitionView) -> bool) -> Vec<PartitionId> {
         let views = self.views.iter();
-        views.filter_map(|(id, view)| is_chosen(*id, view.as_ref().ok()?).then_some(*id)).collect()
+        views.filter_map(|(id, view)| is_chosen(view.as_ref().ok()?).then_some(*id)).collect()
     }
-}
-
-fn compacted_logs(shen: &Shen, ids: &BTreeSet<PartitionId>) -> BTreeSet<LogNumber> {
-    let mut logs: BTreeSet<_> = ids.iter().map(|id| id.log).collect();
-    logs.retain(|number| {
-        shen.view().log_by_number(*number).is_ok_and(|log| log.settings.cleanup.policy.compacts())
-    });
-    logs
 }

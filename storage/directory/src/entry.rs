@@ -2,7 +2,7 @@
 
 use pyralog_model::{
     CounterMode, CounterName, CounterNumber, Incarnation, Lane, LogName, LogNumber, LogSettings,
-    LogicalTime, NodeName, NodeNumber, Schema, SettingRow, StartToken, StoreId,
+    LogicalTime, NodeName, NodeNumber, PartitionId, Schema, SettingRow, StartToken, StoreId,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -112,6 +112,12 @@ pub struct LogEntry {
 }
 
 impl LogEntry {
+    /// Its partitions, in order.
+    pub fn partition_ids(&self) -> impl Iterator<Item = PartitionId> + use<> {
+        let number = self.number.0;
+        (0..self.partitions).map(move |partition| PartitionId::new(number, partition))
+    }
+
     /// The settings with the values that apply to this log, sorted by key.
     pub fn setting_rows(&self) -> Vec<SettingRow> {
         self.settings.rows_for_replicas(usize::from(self.replication_factor))

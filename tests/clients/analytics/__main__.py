@@ -26,7 +26,7 @@ SCENARIOS: Scenarios = {
     "skew": shuffles.a_skewed_shuffle_spills,
     "pins": pins.a_snapshot_lasts_as_long_as_its_leader,
     "snapshot-follower": snapshots.a_compacted_follower_is_not_read,
-    "snapshot-policy": snapshots.a_short_compaction_is_noticed,
+    "snapshot-policy": snapshots.a_snapshot_outlasts_a_short_compaction,
     "snapshot-lookups": snapshots.lookups_notice_deleted_records,
     "snapshot-recovery": snapshots.reused_offsets_are_not_read,
     "snapshot-without-begin": snapshots.each_transaction_keeps_its_snapshot,

@@ -62,14 +62,19 @@ def a_compacted_follower_is_not_read(site: Site) -> None:
     equal(rows(connection, TOTALS), [(KEYS, KEYS)])
 
 
-def a_short_compaction_is_noticed(site: Site) -> None:
-    log = stock(site, 1)
-    connection = begin(connect(log.cluster.running()[0]))
-    log.wake_cleanup()
-    equal(rows(connection, TOTALS), [(KEYS, KEYS)])
+def a_snapshot_outlasts_a_short_compaction(site: Site) -> None:
+    """The pin on the leader holds. The other replicas compact, so a new leader refuses."""
+    log = stock(site, 3)
+    leader = log.leader()
+    followers = [node for node in log.cluster.running() if node.name != leader]
+    connection = begin(connect(followers[0]))
     log.alter({"cleanup.policy": "compact"})
-    overwrite_and_compact(log, log.leader())
+    for follower in followers:
+        overwrite_and_compact(log, follower.name)
     log.alter({"cleanup.policy": "delete"})
+    equal(rows(connection, TOTALS), [(KEYS, KEYS)])
+    log.cluster.kill(leader)
+    log.leader()
     fails("40001", "compaction may have removed", lambda: rows(connection, TOTALS))
 
 

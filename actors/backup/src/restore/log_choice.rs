@@ -4,7 +4,6 @@
 
 use super::ChosenPoint;
 use crate::backups::{Backups, overtaken};
-use crate::log_points::partitions_of;
 use futures::{StreamExt, stream};
 use pyralog_directory::{LogEntry, RestoreSource};
 use pyralog_model::{ApiError, ErrorCode};
@@ -107,7 +106,7 @@ impl Backups {
             let number_min = catalog.manifests.get(&id).copied().unwrap_or(0);
             folder.partition(id).manifest(number_min).await.map(|it| UploadedRange::from(&it))
         };
-        let loads = stream::iter(partitions_of(log)).map(load).buffered(CONCURRENT_READS).boxed();
+        let loads = stream::iter(log.partition_ids()).map(load).buffered(CONCURRENT_READS).boxed();
         let ranges: Vec<_> = loads.collect().await;
         let has_transactions = ranges.iter().flatten().any(|it| it.transactions_end.0 > 0);
         match ranges.into_iter().collect::<Result<_, _>>() {

@@ -1,7 +1,7 @@
 //! The task that visits each partition that this node leads. It has one thread of low priority.
 
+use super::ColumnFiles;
 use super::partition::{FileBasis, PartitionFiles};
-use super::{ColumnFiles, partitions_of};
 use pyralog_disk::{BackgroundRuntime, BackgroundThreads};
 use pyralog_model::{LogNumber, PartitionId};
 use pyralog_shen::LogMetadata;
@@ -83,7 +83,7 @@ impl FileBuilder {
         let mut earlier = std::mem::take(&mut self.partitions);
         for log in logs {
             let Some(fingerprint) = self.files.fingerprint(log) else { continue };
-            for id in partitions_of(log).filter(|id| self.files.shen.view().leads(*id)) {
+            for id in log.partition_ids().filter(|id| self.files.shen.view().leads(*id)) {
                 let Ok(basis) = FileBasis::of(&self.files, log, id, fingerprint, has_room) else {
                     continue;
                 };

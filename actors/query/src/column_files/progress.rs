@@ -1,6 +1,6 @@
 //! Finds the Iceberg tables that are behind their logs, whatever the cause is.
 
-use super::{ColumnFiles, partitions_of};
+use super::ColumnFiles;
 use futures::future::join_all;
 use pyralog_cluster::{CallServiceId, NodeRequest};
 use pyralog_columns::IcebergDataFile;
@@ -83,7 +83,7 @@ pub(super) async fn watermarks(
     node: &ColumnFiles,
     log: &LogMetadata,
 ) -> Result<Vec<Watermarks>, ApiError> {
-    let ids: Vec<_> = partitions_of(log).collect();
+    let ids: Vec<_> = log.partition_ids().collect();
     node.shen.for_all_nodes().records().offsets(&ids).await.into_iter().collect()
 }
 

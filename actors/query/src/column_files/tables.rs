@@ -3,7 +3,7 @@
 
 use super::progress::{TableProgress, has_all, watermarks};
 use super::publishing::{MetricsCache, TableWriter, write_hint};
-use super::{ColumnFiles, is_uploaded, partitions_of};
+use super::{ColumnFiles, is_uploaded};
 use pyralog_bucket::{ListedObject, TableFolder};
 use pyralog_columns::{IcebergDataFile, IcebergTable};
 use pyralog_directory::BucketId;
@@ -109,7 +109,7 @@ impl TableState {
             return Ok(None);
         };
         let (is_table, mut files) = (log.settings.is_iceberg_table(), Vec::new());
-        for id in partitions_of(log) {
+        for id in log.partition_ids() {
             let list = node.list(id, fingerprint).await?;
             if let Some(error) = list.error {
                 self.progress.obstacle = Some(format!("partition {}: {error}", id.partition.0));

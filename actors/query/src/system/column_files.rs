@@ -6,7 +6,7 @@ use super::table::{
     RequestedColumns, Row, RowStream, SystemTableDefinition, TableAccess, number, optional_number,
     text_of,
 };
-use crate::column_files::{ColumnFile, ColumnFiles, partitions_of};
+use crate::column_files::{ColumnFile, ColumnFiles};
 use datafusion::common::ScalarValue;
 use futures::{StreamExt, stream};
 use pyralog_model::{PartitionId, ResourceType};
@@ -39,7 +39,7 @@ fn read(sources: SystemSources, _: RequestedColumns) -> RowStream {
             && let Some(fingerprint) = files.fingerprint(&log)
         {
             partitions.extend(
-                partitions_of(&log)
+                log.partition_ids()
                     .map(|id| (Arc::clone(files), Arc::clone(&log), id, fingerprint)),
             );
         }

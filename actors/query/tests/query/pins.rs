@@ -74,14 +74,29 @@ async fn a_pin_ends_at_its_deadline_and_its_reader_learns_that() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_snapshot_fails_if_its_log_gets_compaction_later() {
+async fn a_snapshot_keeps_its_keys_if_its_log_gets_compaction_later() {
     let node = Node::start().await;
     let (log, snapshot) =
         (node.create("stock", 1, "n INT").await, node.queries.with_one_snapshot());
+    set(&node, log, &COMPACTION[1..]).await;
+    node.append_keyed(log, 0, "k", r#"{"n": 1}"#).await;
     rows(&snapshot, "SELECT n FROM stock").await.unwrap();
-    set(&node, log, &COMPACTION).await;
-    assert_eq!(
-        rows(&snapshot, "SELECT n FROM stock").await.unwrap_err().code,
-        ErrorCode::Unavailable
-    );
+    let witness = node.create("witness", 1, "").await;
+    for log in [log, witness] {
+        set(&node, log, &COMPACTION).await;
+    }
+    node.append_keyed(log, 0, "k", r#"{"n": 2}"#).await;
+    clean_up(&node, witness).await;
+    assert_eq!(rows(&snapshot, "SELECT n FROM latest.stock").await.unwrap(), ["1"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_log_without_compaction_needs_no_pin() {
+    let node = Node::start().await;
+    let (log, witness) = (node.create("plain", 1, "").await, node.create("witness", 1, "").await);
+    set(&node, witness, &COMPACTION).await;
+    let ids = [pyralog_model::PartitionId::new(log, 0)];
+    let pins = node.shen.records().pin(&ids, Duration::ZERO).await.unwrap();
+    clean_up(&node, witness).await;
+    pins.check(|_| true).await.unwrap();
 }

@@ -2,12 +2,16 @@
 //!
 //! Each replica compacts by itself, so a pin holds only while its node leads. A reader checks its
 //! pins after it has read, and before it uses what it has read.
+//!
+//! A reader pins every partition, because the log can get compaction without its node learning that. A lost pin
+//! does no harm if the current leader neither compacts the partition nor has compacted it.
 
 use super::Records;
 use super::all_nodes::PartitionHost;
 use crate::shen::Shen;
-use futures::future::join_all;
+use futures::future::{join_all, try_join_all};
 use pyralog_cluster::{CallServiceId, NodeRequest};
+use pyralog_env::MonotonicTime;
 use pyralog_log::PartitionPin;
 use pyralog_model::{ApiError, ErrorCode, LeaderEpoch, NodeNumber, Offset, PartitionId};
 use serde::{Deserialize, Serialize};
@@ -47,34 +51,71 @@ enum PinRequest {
     Take { partitions: Vec<PartitionId>, lifetime: Duration },
     Check(Vec<LeaderPin>),
     Release(Vec<LeaderPin>),
-    CheckUncompacted(Vec<PartitionId>),
+}
+
+#[derive(Serialize, Deserialize)]
+enum PinReply {
+    Taken(Vec<LeaderPin>),
+    Lost(PinLoss),
+    Done,
+}
+
+#[derive(Clone, Copy, Serialize, Deserialize)]
+enum PinLoss {
+    LeaderChanged,
+    Expired,
 }
 
 impl NodeRequest for PinRequest {
     const SERVICE: CallServiceId = CallServiceId::Pins;
-    /// The new pins.
-    type Response = Result<Vec<LeaderPin>, ApiError>;
+    type Response = Result<PinReply, ApiError>;
 }
 
 impl ReaderPins {
-    /// The partitions without a pin, because their leader runs an earlier release.
-    pub fn unsupported(&self) -> &[PartitionId] {
-        &self.unsupported
+    /// The partitions of compacted logs that have no pin, because their leader runs an earlier release.
+    pub fn unsupported(&self) -> impl Iterator<Item = PartitionId> {
+        self.unsupported.iter().copied().filter(|id| self.records.is_set_to_compact(*id))
     }
 
-    /// Confirms that the pins of the chosen partitions have held until now.
+    /// Confirms that compaction has removed nothing that the reader needs of the chosen partitions.
     ///
     /// # Errors
-    /// A pin has expired, or its leader has changed or does not respond.
+    /// A compacted partition has lost its pin, or a leader does not respond.
     pub async fn check(&self, is_chosen: impl Fn(PartitionId) -> bool) -> Result<(), ApiError> {
-        let mut checks = Vec::new();
-        for (node, pins) in &self.by_node {
-            let pins: Vec<_> = pins.iter().copied().filter(|it| is_chosen(it.partition)).collect();
-            if let Some(first) = pins.first().map(|it| it.partition) {
-                checks.push(self.records.ask_about_pins(*node, first, PinRequest::Check(pins)));
+        let pins = self.by_node.values().flatten().filter(|it| is_chosen(it.partition));
+        let pins: BTreeMap<_, _> = pins.map(|pin| (pin.partition, *pin)).collect();
+        let ids: Vec<_> = pins.keys().copied().collect();
+        let loss = self.records.repeat_during_failover(&ids, || self.find_loss(&ids, &pins));
+        let cause = match loss.await? {
+            None => return Ok(()),
+            Some(PinLoss::LeaderChanged) => "a leader has changed",
+            Some(PinLoss::Expired) => "the snapshot has expired",
+        };
+        let message =
+            format!("compaction may have removed records that are needed ({cause}); try again");
+        Err(ApiError::new(ErrorCode::Unavailable, message))
+    }
+
+    /// Asks the current leaders.
+    async fn find_loss(
+        &self,
+        ids: &[PartitionId],
+        pins: &BTreeMap<PartitionId, LeaderPin>,
+    ) -> Result<Option<PinLoss>, ApiError> {
+        let records = &self.records;
+        let checks = records.by_leader(ids)?.into_iter().map(|(node, ids)| async move {
+            let request = PinRequest::Check(ids.iter().map(|id| pins[id]).collect());
+            match records.ask_about_pins(node, ids[0], request).await {
+                Ok(PinReply::Lost(loss)) => Ok(Some(loss)),
+                Ok(_) => Ok(None),
+                Err(error) if error.code == ErrorCode::NotSupported => {
+                    let is_compacted = ids.iter().any(|id| records.is_set_to_compact(*id));
+                    Ok(is_compacted.then_some(PinLoss::LeaderChanged))
+                }
+                Err(error) => Err(error),
             }
-        }
-        join_all(checks).await.into_iter().try_for_each(|checked| checked.map(drop))
+        });
+        Ok(try_join_all(checks).await?.into_iter().flatten().next())
     }
 }
 
@@ -122,7 +163,10 @@ impl Records {
             (ReaderPins { records: self.clone(), by_node, unsupported }, None);
         for (taken, (node, ids)) in join_all(calls).await.into_iter().zip(leaders) {
             match taken {
-                Ok(taken) => _ = pins.by_node.insert(node, taken),
+                Ok(PinReply::Taken(taken)) => _ = pins.by_node.insert(node, taken),
+                Ok(_) => {
+                    failure = Some(ApiError::new(ErrorCode::Internal, "a leader took no pins"))
+                }
                 Err(error) if error.code == ErrorCode::NotSupported => pins.unsupported.extend(ids),
                 Err(error) => failure = Some(error),
             }
@@ -130,19 +174,9 @@ impl Records {
         failure.map_or(Ok(pins), Err)
     }
 
-    /// For a reader without pins: confirms that these partitions have no compacted records.
-    ///
-    /// # Errors
-    /// A partition has some, or is not available.
-    pub async fn check_uncompacted(&self, ids: &[PartitionId]) -> Result<(), ApiError> {
-        let check = || async {
-            let calls = self.by_leader(ids)?.into_iter().map(|(node, ids)| {
-                self.ask_about_pins(node, ids[0], PinRequest::CheckUncompacted(ids))
-            });
-            let mut errors = join_all(calls).await.into_iter().filter_map(Result::err);
-            errors.find(|error| error.code != ErrorCode::NotSupported).map_or(Ok(()), Err)
-        };
-        self.repeat_during_failover(ids, check).await
+    /// According to the directory of this node, which may be outdated.
+    fn is_set_to_compact(&self, id: PartitionId) -> bool {
+        self.view.log_by_number(id.log).is_ok_and(|log| log.settings.cleanup.policy.compacts())
     }
 
     fn by_leader(
@@ -166,35 +200,35 @@ impl Records {
         node: NodeNumber,
         partition: PartitionId,
         request: PinRequest,
-    ) -> Result<Vec<LeaderPin>, ApiError> {
+    ) -> Result<PinReply, ApiError> {
         match node == self.view.node() {
             true => self.answer_about_pins(request).await,
             false => self.while_leader(partition, node, self.view.ask(node, request)).await?,
         }
     }
 
-    async fn answer_about_pins(&self, request: PinRequest) -> Result<Vec<LeaderPin>, ApiError> {
-        let mut taken = Vec::new();
+    async fn answer_about_pins(&self, request: PinRequest) -> Result<PinReply, ApiError> {
         match request {
             PinRequest::Take { partitions, lifetime } => {
+                let mut taken = Vec::new();
                 for id in partitions {
                     let pin =
                         self.pin_here(id, lifetime).inspect_err(|_| self.release_here(&taken));
                     taken.push(pin?);
                 }
+                Ok(PinReply::Taken(taken))
             }
-            PinRequest::Check(pins) => self.check_here(pins).await?,
-            PinRequest::Release(pins) => self.release_here(&pins),
-            PinRequest::CheckUncompacted(partitions) => {
-                for id in partitions {
-                    if self.was_compacted(id)? {
-                        let message = "the log was changed, and has compacted segments";
-                        return Err(ApiError::new(ErrorCode::OffsetOutOfRange, message));
-                    }
-                }
+            PinRequest::Check(pins) => {
+                let began = self.read_start();
+                let checks = pins.into_iter().map(|pin| self.find_loss_here(pin, began));
+                let loss = try_join_all(checks).await?.into_iter().flatten().next();
+                Ok(loss.map_or(PinReply::Done, PinReply::Lost))
+            }
+            PinRequest::Release(pins) => {
+                self.release_here(&pins);
+                Ok(PinReply::Done)
             }
         }
-        Ok(taken)
     }
 
     fn pin_here(&self, partition: PartitionId, lifetime: Duration) -> Result<LeaderPin, ApiError> {
@@ -202,24 +236,25 @@ impl Records {
         let deadline = served.store.clock().monotonic() + lifetime.min(LIFETIME_MAX);
         let epoch = served.watermarks().epoch;
         let pin = served.log.pin(deadline).ok_or_else(|| {
-            let message =
-                "too many queries hold back the compaction of a partition; try again later";
+            let message = "too many queries have a snapshot of one partition; try again later";
             ApiError::new(ErrorCode::Overloaded, message)
         })?;
         Ok(LeaderPin { partition, epoch, pin })
     }
 
-    async fn check_here(&self, pins: Vec<LeaderPin>) -> Result<(), ApiError> {
-        let began = self.read_start();
-        for LeaderPin { partition, epoch, pin } in pins {
-            let served = self.confirmed(partition, began).await?;
-            if !served.has_led_since(epoch) {
-                return Err(ApiError::new(ErrorCode::Unavailable, "a leader has changed"));
-            } else if !served.log.has_pin(pin) {
-                return Err(ApiError::new(ErrorCode::Unavailable, "the snapshot has expired"));
-            }
-        }
-        Ok(())
+    async fn find_loss_here(
+        &self,
+        LeaderPin { partition, epoch, pin }: LeaderPin,
+        began: MonotonicTime,
+    ) -> Result<Option<PinLoss>, ApiError> {
+        let served = self.confirmed(partition, began).await?;
+        Ok(if !self.is_set_to_compact(partition) && !served.log.has_compacted_segments() {
+            None
+        } else if !served.has_led_since(epoch) {
+            Some(PinLoss::LeaderChanged)
+        } else {
+            (!served.log.has_pin(pin)).then_some(PinLoss::Expired)
+        })
     }
 
     fn release_here(&self, pins: &[LeaderPin]) {
