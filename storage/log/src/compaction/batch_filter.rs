@@ -104,6 +104,15 @@ impl BatchFilter<'_> {
         is_superseded || ends_key
     }
 
+    /// Returns true if an expired marker may be removed now. It then counts as a removed tombstone.
+    pub(super) fn expire(&self, offset: Offset) -> bool {
+        let is_held = self.keeps_tombstones_from.is_some_and(|from| offset >= from);
+        if !is_held {
+            self.tombstones_removed_below.update(|below| below.max(offset.plus(1)));
+        }
+        !is_held
+    }
+
     /// Decides about a batch without remaining records.
     pub(super) fn filter_emptied(
         &self,

@@ -10,9 +10,9 @@ use crate::mutation::{ActiveMutation, LogMutation};
 use crate::paths::SegmentName;
 use crate::segment::{SEGMENT_HEADER_BYTES, Segment};
 use crate::transactions::ProducerFrame;
-use crate::{LogError, PartitionLog, RetentionTime};
+use crate::{FrameHeader, LogError, PartitionLog, RetentionTime};
 use bytes::Bytes;
-use pyralog_model::{BatchHeader, LeaderEpoch, Offset};
+use pyralog_model::{BatchHeader, LeaderEpoch, Offset, ScarabId};
 use std::cell::Cell;
 use std::collections::{BTreeSet, HashMap};
 use std::ops::{ControlFlow, Range};
@@ -97,7 +97,7 @@ impl CompactionRun<'_> {
         };
         let sessions = self.log.files().sessions_after(first.base(), sources)?;
         if sessions.transactions.end > first.base() {
-            self.find_markers(sources)?;
+            self.find_markers(sources, settings.delete_retention_ms)?;
         }
         let epoch_ends = epoch_ends(sources)?;
         let filter = BatchFilter {
@@ -128,14 +128,25 @@ impl CompactionRun<'_> {
         Ok(())
     }
 
-    fn find_markers(&mut self, sources: &[Arc<Segment>]) -> Result<(), LogError> {
+    /// A marker has no timestamp. Its age is that of its Scarab id, or else that of its segment.
+    fn find_markers(
+        &mut self,
+        sources: &[Arc<Segment>],
+        retention_ms: u64,
+    ) -> Result<(), LogError> {
+        let old = 0..=self.now.earliest.0.saturating_sub_unsigned(retention_ms);
         sources.iter().try_for_each(|segment| {
+            let segment_ms = segment.extent(|extent| extent.index.max_timestamp);
             segment.walk(segment.base(), |header, batch| {
                 self.count_read(header.frame_bytes())?;
                 if let Some(ProducerFrame::Marker(marker, offset)) =
                     ProducerFrame::of(header, batch)
                 {
-                    self.markers.add(&marker, offset, self.log.mutation);
+                    let time_ms = match header.scarab_base {
+                        0 => segment_ms,
+                        id => ScarabId(id).time().unix_ms() as i64,
+                    };
+                    self.markers.add(&marker, offset, old.contains(&time_ms), self.log.mutation);
                 }
                 Ok(ControlFlow::Continue(()))
             })
@@ -156,7 +167,9 @@ impl CompactionRun<'_> {
         source: &SourceBatch<'_>,
     ) -> Result<(FilteredBatch, u64), LogError> {
         if ProducerFrame::is_marker(source.header) {
-            let stays = source.is_last || self.markers.contains(source.header.base_offset);
+            let FrameHeader { producer_id, base_offset: offset, .. } = *source.header;
+            let expires = || self.markers.has_expired(producer_id, offset) && filter.expire(offset);
+            let stays = source.is_last || self.markers.contains(offset) && !expires();
             return Ok((if stays { FilteredBatch::Unchanged } else { FilteredBatch::Removed }, 0));
         }
         Ok(match BatchHeader::parse(source.batch) {

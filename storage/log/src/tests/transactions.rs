@@ -41,6 +41,17 @@ impl TestStore {
         self.writer.seal(&self.logs[&P]).unwrap();
     }
 
+    fn stored_markers(&self) -> Vec<TransactionMarker> {
+        let (log, mut next, mut markers) = (&self.logs[&P], Offset::ZERO, Vec::new());
+        while next < log.end() {
+            for batch in log.read_for_replica(next, 1 << 20).unwrap().batches {
+                markers.extend(TransactionMarker::decode(batch.bytes()));
+                next = batch.end();
+            }
+        }
+        markers
+    }
+
     /// The records as `key=value`, separated by spaces.
     pub(crate) fn visible(&self, isolation: Isolation) -> String {
         let (mut from, mut found) = (self.logs[&P].bounds().0, Vec::new());
@@ -144,9 +155,42 @@ fn a_tombstone_expires_in_a_log_with_transactions() {
         store.compact(P, 1_000 * round as i64).unwrap().unwrap();
         assert_eq!(store.visible(Isolation::ReadCommitted), expect);
     }
-    let stored = store.logs[&P].read_for_replica(Offset::ZERO, 1 << 20).unwrap().batches;
-    let markers = stored.iter().filter_map(|batch| TransactionMarker::decode(batch.bytes()));
-    assert_eq!(markers.map(|marker| marker.transaction.0).collect::<Vec<_>>(), [11, 10, 13]);
+    let markers = store.stored_markers().into_iter().map(|marker| marker.transaction.0);
+    assert_eq!(markers.collect::<Vec<_>>(), [11, 13], "the abort has expired too");
+}
+
+#[test]
+fn the_markers_of_aborts_expire_like_tombstones() {
+    let mut store = TestStore::new(small());
+    let settings = CleanupSettings {
+        policy: CleanupPolicy::Compact,
+        min_dirty_millionths: 0,
+        delete_retention_ms: 1_000,
+        ..CleanupSettings::default()
+    };
+    store.logs[&P].set_cleanup_settings(settings);
+    let mut transactions = 20..;
+    let mut end = |store: &mut TestStore, value, outcome| {
+        store.write_in_transaction(7, "k", Some(value));
+        store.end_transaction(7, transactions.next().unwrap(), outcome);
+    };
+    for _ in 0..20 {
+        end(&mut store, "committed", Commit);
+        end(&mut store, "aborted", Abort);
+    }
+    let last_abort = store.logs[&P].end();
+    for (now_ms, markers, removed_below) in
+        [(500, 41, Offset::ZERO), (2_000, 21, last_abort), (2_001, 1, last_abort)]
+    {
+        end(&mut store, "last", Commit);
+        store.seal_segment();
+        store.compact(P, now_ms).unwrap().unwrap();
+        let count = store.stored_markers().iter().filter(|it| it.producer.id == 7).count();
+        let found = (count, store.logs[&P].tombstones_removed_below());
+        assert_eq!(found, (markers, removed_below), "{now_ms}");
+        assert!(store.visible(Isolation::ReadCommitted).ends_with("k=last"));
+    }
+    assert!(!store.reboot(1).visible(Isolation::ReadUncommitted).contains("aborted"));
 }
 
 #[test]
