@@ -20,10 +20,11 @@ NEEDS = {
     "Chromium": ("command -v chromium || command -v google-chrome", "needs Chromium"),
     "PostgreSQL": ("ls /usr/lib/postgresql/*/bin/initdb", "needs the server of PostgreSQL"),
     "faketime": ("command -v faketime", "needs faketime"),
+    "MinIO": ("command -v minio", "needs the server of MinIO in PATH"),
     "xfs": ("grep -w xfs /proc/filesystems", "the kernel has no xfs"),
     "overlay": ("grep -w overlay /proc/filesystems", "the kernel has no overlay"),
 }
-OPTIONAL_IN_CI = {"xfs", "overlay"}
+OPTIONAL_IN_CI = {"xfs", "overlay", "MinIO"}
 
 
 @cache

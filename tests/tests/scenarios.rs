@@ -66,7 +66,8 @@ scenarios! { tiering
         platform_options,
         restored_positions, restored_calls, restored_cluster_positions, restored_during_upgrade,
         restored_letters, archived_object, lost_call, surviving_call, cold_loss,
-        upload_requests, excluded_log, deletion_without_bucket;
+        upload_requests, excluded_log, deletion_without_bucket, archived_counters;
+    "needs namespaces and faketime": restored_time;
     "needs namespaces and Node": store_azure, wrong_key_azure, renewed_key;
     "soak: needs namespaces, and writes 600 MB": flights_year;
 }
@@ -74,7 +75,9 @@ scenarios! { tiering
 scenarios! { transactions
     "needs namespaces": checker, bank, bank_without_obelisk, pipeline, readers, waiting_readers,
         trigger, outputs, compacted, tiered, restored, restored_cluster, restored_shop,
-        restored_until, restored_deleted_log, restored_busy_log, restored_log_until, full_disk, local_aborts;
+        restored_until, restored_deleted_log, restored_busy_log, restored_log_until, full_disk,
+        local_aborts, lost_abort, lost_abort_and_coordinator, recovered_commit, recovered_groups;
+    "soak: needs namespaces and MinIO": restored_shop_minio;
 }
 
 mod clients {
@@ -140,6 +143,7 @@ fn run_scenario(package: &str, name: &str) {
     let runs_full = match name {
         "agreement" | "faults" | "bank" | "bank_without_obelisk" => 10,
         "pipeline" => 6,
+        "restored_shop_minio" => 20,
         _ => 1,
     };
     for seed in (rng::seed()..).take(choose(1, 1, runs_full)) {

@@ -131,6 +131,7 @@ impl Backups {
             }
             (next.number, next.written_ms, next.directory) =
                 (newest.number + 1, now_ms, directory.version());
+            next.cluster_time_ms = self.pharaoh.lane().time().map_or(0, |it| it.unix_ms() as i64);
             self.check_bucket().await?;
             if self.folder().catalogs().commit(&next).await? {
                 return Ok(());

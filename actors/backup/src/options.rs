@@ -29,6 +29,8 @@ pub struct TierOptions {
     pub block_bytes: usize,
     /// This number of small objects is merged.
     pub small_objects_max: usize,
+    /// The average number of objects in a page of a manifest.
+    pub page_objects: u64,
 }
 
 impl TierOptions {
@@ -49,6 +51,7 @@ impl TierOptions {
             object_bytes,
             block_bytes: 1 << 20,
             small_objects_max: 100,
+            page_objects: 256,
         }
     }
 

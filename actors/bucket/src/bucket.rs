@@ -114,6 +114,11 @@ impl Bucket {
         &self.0.counters
     }
 
+    /// 1, or up to 16 after transfers have timed out. Objects should be smaller by this factor.
+    pub fn slowdown(&self) -> u64 {
+        self.0.line.slowdown()
+    }
+
     /// Runs work on threads of low priority, so that it does not delay clients.
     ///
     /// # Panics

@@ -14,6 +14,7 @@ mod folder;
 mod line_share;
 
 mod cluster_folder;
+mod page_folder;
 mod partition_folder;
 mod series;
 mod table_folder;
@@ -25,6 +26,7 @@ pub use bucket::{Bucket, BucketCounters, ListedObject};
 pub use cache::{COLD_READ_TIMEOUT, ColdCache};
 pub use cluster_folder::ClusterFolder;
 pub use cold_reader::ColdReader;
+pub use page_folder::PageFolder;
 pub use partition_folder::PartitionFolder;
 pub use series::DocumentSeries;
 pub use settings::{BucketCredentials, BucketSettings, BucketSettingsError};

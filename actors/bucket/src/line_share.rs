@@ -55,6 +55,11 @@ impl LineShare {
         }
     }
 
+    /// How many times slower than usual the line is taken to be.
+    pub(crate) fn slowdown(&self) -> u64 {
+        1 << self.halvings.load(Relaxed)
+    }
+
     fn begin(&self, bytes: u64) -> RunningTransfer<'_> {
         self.transfers.fetch_add(1, Relaxed);
         let (halvings, seconds_max) = (self.halvings.load(Relaxed), REQUEST_TIMEOUT.as_secs());

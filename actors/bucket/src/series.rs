@@ -2,6 +2,7 @@
 //! only one can continue the series.
 
 use crate::bucket::Bucket;
+use crate::page_folder::PageFolder;
 use object_store::PutMode;
 use pyralog_model::{ApiError, ErrorCode};
 use pyralog_tier::{BucketDocument, DocumentVersion};
@@ -15,6 +16,7 @@ mod tests;
 pub struct DocumentSeries<T> {
     bucket: Bucket,
     folder: String,
+    pages: PageFolder,
     document: PhantomData<fn() -> T>,
 }
 
@@ -24,7 +26,8 @@ fn name_of(number: u64) -> String {
 
 impl<T: BucketDocument> DocumentSeries<T> {
     pub(crate) fn new(bucket: &Bucket, folder: String) -> DocumentSeries<T> {
-        DocumentSeries { bucket: bucket.clone(), folder, document: PhantomData }
+        let pages = PageFolder::new(bucket, format!("{folder}-pages"));
+        DocumentSeries { bucket: bucket.clone(), folder, pages, document: PhantomData }
     }
 
     /// All documents, oldest first.
@@ -42,7 +45,18 @@ impl<T: BucketDocument> DocumentSeries<T> {
     pub async fn load(&self, number: u64) -> Result<T, ApiError> {
         let path = self.path(number);
         let bytes = self.bucket.get(&path, None).await?.ok_or_else(|| self.missing(number))?;
-        T::decode(&bytes, number).map_err(|error| self.bucket.unreadable(&path, error))
+        let unreadable = |error| self.bucket.unreadable(&path, error);
+        let mut document = T::decode(&bytes, number).map_err(unreadable)?;
+        if !document.pages().is_empty() {
+            let pages = self.pages.load(document.pages()).await?;
+            document.add_pages(&pages).map_err(unreadable)?;
+        }
+        Ok(document)
+    }
+
+    /// The pages of its documents.
+    pub fn pages(&self) -> &PageFolder {
+        &self.pages
     }
 
     /// The document that counts, if there is any.

@@ -188,6 +188,7 @@ impl CoordinatorState {
         self.tasks = JoinSet::new();
         self.tasks.spawn(replay::replay_log(
             Arc::clone(&arguments.logs),
+            Arc::clone(&arguments.clock),
             arguments.number,
             Arc::clone(&arguments.slot.append_lock),
             arguments.vitals.clone(),

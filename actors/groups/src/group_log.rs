@@ -118,6 +118,11 @@ pub trait GroupLog: Debug + Send + Sync + 'static {
     /// Waits until the log is lost.
     fn wait_until_lost(&self) -> BoxFuture<'_, ()>;
 
+    /// True if an operator has recovered or restored the log after its last record was written.
+    fn is_just_recovered(&self) -> bool {
+        false
+    }
+
     /// The first offset, and the offset after the last durable record.
     ///
     /// # Errors

@@ -1,6 +1,7 @@
 //! The durable state of a coordinator, and how it is rebuilt from the log. The running coordinator
 //! holds the same state, and changes it only by durable records.
 
+mod aborts;
 mod transactions;
 
 use crate::protocol::TopicPartition;
@@ -129,6 +130,12 @@ impl StoredState {
     /// All groups, sorted by name.
     pub fn groups(&self) -> impl Iterator<Item = (&String, &StoredGroup)> {
         self.groups.iter()
+    }
+
+    /// The records that abort the open transactions and fence all producers. A coordinator appends them first if its
+    /// log was recovered or restored, because it may have forgotten decisions and epochs.
+    pub fn fences(&self) -> impl Iterator<Item = GroupRecord> {
+        self.transactions.fences()
     }
 
     /// The approximate bytes of a checkpoint.

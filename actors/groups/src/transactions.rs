@@ -2,6 +2,7 @@
 
 mod markers;
 mod orphans;
+mod recoveries;
 mod routing;
 
 use crate::groups::Groups;
@@ -188,7 +189,7 @@ impl Transactions {
     }
 
     /// After the first producer, any other one can start while all Obelisks are away. If a coordinator
-    /// does not answer in time, the periodic check asks it again.
+    /// does not answer in time, a task asks it again.
     async fn lease_ids_everywhere(&self) {
         let lease = || async {
             drop(timeout(FIRST_LEASE_TIMEOUT, self.call_all(&TransactionRequest::LeaseIds)).await)

@@ -44,7 +44,9 @@ pub use partition::{Partition, PartitionArguments, PartitionMessage};
 pub use reconciler::{Reconciler, ReconcilerArguments, ReconcilerMessage, ReplicationArguments};
 pub use registry::PartitionRegistry;
 pub use replication::{ReplicaLinks, replication_child};
-pub use served_partition::{LeaderState, ServedPartition, Watermarks, has_key_index};
+pub use served_partition::{
+    LeaderState, RecoveryProgress, ServedPartition, Watermarks, has_key_index,
+};
 pub use services::{EpochLabelSource, PartitionServices, ScarabIdSource};
 pub use store::{
     CleanupMetrics, CleanupOptions, ClusterTime, ColdKeyRequest, ColdKeySource, CommitSlot,

@@ -157,8 +157,8 @@ impl PartitionRegistry {
         partitions.values().for_each(|partition| partition.apply_settings(directory));
     }
 
-    /// Notifies the receivers of `watch`, because another node leads a partition now.
-    pub(crate) fn notify(&self) {
+    /// Notifies the receivers of `watch`, because a partition has another leader or was recovered.
+    pub fn notify(&self) {
         self.version.send_modify(|version| *version += 1);
     }
 

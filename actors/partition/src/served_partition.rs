@@ -12,8 +12,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 
+mod recovery;
 #[cfg(test)]
 mod tests;
+
+pub use recovery::RecoveryProgress;
 
 /// How long a client waits until all copies have removed its records.
 const START_TIMEOUT: Duration = Duration::from_secs(5);
@@ -43,6 +46,8 @@ pub struct ServedPartition {
     deleted_before: AtomicU64,
     /// Deletions wait while it has receivers.
     deletion_delays: watch::Sender<()>,
+    /// What has been done since the partition was recovered or restored.
+    pub recovery: RecoveryProgress,
 }
 
 /// The state in which a node begins to take the writes.
@@ -124,6 +129,7 @@ impl ServedPartition {
             epoch_label,
             deleted_before: AtomicU64::new(0),
             deletion_delays: watch::Sender::default(),
+            recovery: RecoveryProgress::default(),
         }
     }
 

@@ -75,6 +75,8 @@ struct LaneShared {
     has_joined: AtomicBool,
     /// A wait has timed out, and the lane has not been ready since. So further claims should not wait.
     is_overdue: AtomicBool,
+    /// The time that a restore has set. A lane that has not learned it yet issues no ids.
+    restored_time: AtomicU64,
     /// Changes when one of the above does, or the bound: waiting claims try again.
     progress: watch::Sender<u64>,
 
@@ -152,6 +154,7 @@ impl LaneHandle {
             raises_fail: AtomicBool::new(false),
             has_joined: AtomicBool::new(false),
             is_overdue: AtomicBool::new(false),
+            restored_time: AtomicU64::new(0),
             progress: watch::Sender::new(0),
             requests: Notify::new(),
             raise_requested: AtomicBool::new(false),
@@ -184,7 +187,8 @@ impl LaneHandle {
     pub fn is_ready(&self) -> bool {
         let (active, now) = (self.active(), self.0.clock.monotonic());
         let is_overdue = self.0.is_overdue.load(Ordering::Relaxed);
-        let Some(lane) = active.as_ref().filter(|lane| lane.next(now) < lane.to) else {
+        let is_usable = |lane: &&ActiveLane| lane.next(now) < lane.to && !self.is_behind(lane, now);
+        let Some(lane) = active.as_ref().filter(is_usable) else {
             let expects_lease = self.0.has_joined.load(Ordering::Relaxed)
                 && !self.0.leases_fail.load(Ordering::Relaxed);
             return is_overdue || !expects_lease;
@@ -250,12 +254,11 @@ impl LaneHandle {
         after: LogicalTime,
         claim: impl FnOnce(&LaneIdGenerator, LogicalTime) -> Result<ScarabId, LaneIdError>,
     ) -> Option<ScarabId> {
-        let active = self.active();
-        let Some(lane) = active.as_ref() else {
+        let (active, now) = (self.active(), self.0.clock.monotonic());
+        let Some(lane) = active.as_ref().filter(|lane| !self.is_behind(lane, now)) else {
             self.0.refused.fetch_add(1, Ordering::Relaxed);
             return None;
         };
-        let now = self.0.clock.monotonic();
         let claimed = claim(&lane.generator, lane.start(now));
         let reached = match &claimed {
             Ok(first) => first.time().plus(u64::from(records)),
@@ -281,6 +284,10 @@ impl LaneHandle {
                 None
             }
         }
+    }
+
+    fn is_behind(&self, lane: &ActiveLane, now: MonotonicTime) -> bool {
+        lane.time(now).0 < self.0.restored_time.load(Ordering::Relaxed)
     }
 
     /// Wakes the actor, once until it has raised the bound.
@@ -368,6 +375,10 @@ impl LaneHandle {
         }
         drop(active);
         self.set_leases_fail(false);
+    }
+
+    fn set_restored_time(&self, time: LogicalTime) {
+        self.0.restored_time.store(time.0, Ordering::Relaxed);
     }
 
     fn set_durable(&self, bound: LogicalTime) {

@@ -9,7 +9,9 @@ use crate::protocol::{
 };
 use crate::retry_policy::RetryPolicy;
 use pyralog_counter::ValueBlock;
-use pyralog_directory::{DirectoryCommand, FeatureLevel, PropertyChange};
+use pyralog_directory::{
+    BackupCommand, DirectoryCommand, FeatureLevel, PropertyChange, floor_after_restore,
+};
 use pyralog_model::{
     ApiError, CounterMode, CounterName, CounterNumber, ErrorCode, FencingToken, LeaseHolderId,
     LeaseName, LogicalTime, NodeName, ProducerId, ScarabId,
@@ -39,6 +41,9 @@ pub struct IssuedValues {
     /// The counter's mode.
     pub mode: CounterMode,
 }
+
+/// These fit into one command.
+const FLOORS_PER_COMMAND: usize = 2_000;
 
 /// Ids and counters.
 impl Pharaoh {
@@ -177,13 +182,39 @@ impl Pharaoh {
         let (directory, level) = (self.hub().directory(), FeatureLevel::PROPERTIES);
         let change = PropertyChange::CounterFloor(counter, floor);
         directory.check_property(&change)?;
+        self.raise_level(level).await?;
+        let (index, _) =
+            self.commit(DirectoryCommand::SetProperties { changes: vec![change] }).await?;
+        Ok(index)
+    }
+
+    /// Makes all counters and fencing tokens continue far above their bounds, because the Obelisks have
+    /// returned to an earlier state.
+    ///
+    /// # Errors
+    /// `not-supported` if a node prevents the feature level; `obelisk-away`.
+    pub async fn skip_counters(&self) -> Result<(), ApiError> {
+        self.raise_level(FeatureLevel::RECOVERY_STEPS).await?;
+        let first = CounterNumber::FIRST_USER_COUNTER.0;
+        let end = first + self.hub().directory().counter_count() as u64;
+        let bounds = self.counter_bounds(CounterNumber(end)).await?;
+        let counters = CounterNumber::UNIQUE.into_iter().chain((first..end).map(CounterNumber));
+        let floors: Vec<_> =
+            counters.map(|it| (it, floor_after_restore(bounds[it.0 as usize]))).collect();
+        for floors in floors.chunks(FLOORS_PER_COMMAND) {
+            let command = BackupCommand::RaiseCounters { floors: floors.to_vec() };
+            self.commit(DirectoryCommand::Backup(command)).await?;
+        }
+        Ok(())
+    }
+
+    async fn raise_level(&self, level: FeatureLevel) -> Result<(), ApiError> {
+        let directory = self.hub().directory();
         if directory.level() < level {
             directory.check(&DirectoryCommand::RaiseLevel { level })?;
             self.commit(DirectoryCommand::RaiseLevel { level }).await?;
         }
-        let (index, _) =
-            self.commit(DirectoryCommand::SetProperties { changes: vec![change] }).await?;
-        Ok(index)
+        Ok(())
     }
 
     /// Changes the directory, and waits until this node's copy has the change. Returns the index of the

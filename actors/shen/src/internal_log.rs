@@ -248,6 +248,11 @@ impl LedPartition {
         self.shen.records().delete_records(self.id, offset).await.map(drop)
     }
 
+    /// True if the partition was recovered or restored after its last record was written.
+    pub fn is_just_recovered(&self) -> bool {
+        self.leadership.served().is_ok_and(|served| served.is_just_recovered())
+    }
+
     /// True if the partition was recovered or restored after this offset was written. It may then have
     /// lost committed records.
     ///

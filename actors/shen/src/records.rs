@@ -7,6 +7,7 @@
 //! - `reader`: turns batches into the records that a reader may see.
 //! - `transactions`: markers and open transactions. `hidden`: those that a query must not see.
 //! - `pins`: holds compaction back for a reader.
+//! - `recovered`: the steps after a partition has lost records.
 //! - `leadership`: whether this node leads a partition, and may answer a read.
 //! - `all_nodes`, `failover`: partitions of other nodes, and requests while their leaders change.
 
@@ -24,6 +25,7 @@ mod pins;
 mod reader;
 mod reads;
 mod record_keys;
+mod recovered;
 mod transactions;
 mod validation;
 
@@ -37,6 +39,7 @@ pub use leadership::Leadership;
 pub use pins::ReaderPins;
 pub use reader::{ReaderBatch, RecordReader, VisibleRecord};
 pub use reads::ReadResponse;
+pub use recovered::{InterruptedTransaction, RecoveredPartition};
 pub use transactions::PartitionTransaction;
 pub use validation::{BatchRefusal, ProducedBatches, ValidatedBatches};
 

@@ -32,6 +32,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
+/// After a restart, strict timestamps are up to this far ahead of the clock. Those that a restore has forgotten
+/// must lie in the past.
+const TIMESTAMP_LEAD: Duration = Duration::from_secs(3);
 /// Maximum number of partitions of one log, to limit the damage of a typing error.
 const PARTITIONS_PER_LOG_MAX: u32 = 10_000;
 /// Maximum number of partitions of a node. Each one needs an actor and a segment.
@@ -87,6 +90,8 @@ pub struct RunningNode {
     tree: NodeTree,
     start: NodeStart,
     restored: bool,
+    /// The last process of this data directory has stopped cleanly.
+    was_clean: bool,
     pharaoh_endpoints: Vec<String>,
 }
 
@@ -111,12 +116,18 @@ impl RunningNode {
             ))
         })?;
         let pharaoh_endpoints = options.settings.pharaoh_endpoints.clone();
-        Ok(RunningNode { tree, start, restored: options.restored, pharaoh_endpoints })
+        let (restored, was_clean) = (options.restored, options.data_directory.was_clean());
+        Ok(RunningNode { tree, start, restored, was_clean, pharaoh_endpoints })
     }
 
     /// The tree and the handles that outlive its actors.
     pub fn parts(&self) -> &NodeTree {
         &self.tree
+    }
+
+    /// True for a start with `--restored`.
+    pub fn is_restored(&self) -> bool {
+        self.restored
     }
 
     /// Registers this start with the Obelisks. Waits until an Obelisk responds.
@@ -128,6 +139,10 @@ impl RunningNode {
         let mut start = self.start.clone();
         loop {
             let refused = match self.tree.pharaoh.join(start.clone()).await {
+                Ok(membership) if start.presented == self.start.presented => {
+                    self.skip_counters_if_restored().await;
+                    return Ok(membership);
+                }
                 Ok(membership) => return Ok(membership),
                 Err(refused) => refused,
             };
@@ -143,6 +158,33 @@ impl RunningNode {
                 ),
                 _ => failure,
             });
+        }
+    }
+
+    /// Call this if the cluster knows no later start of this node. A restored Obelisk then shows that all Obelisks
+    /// have gone back, unless it is a snapshot of one running node among several.
+    async fn skip_counters_if_restored(&self) {
+        if !self.restored || !self.start.roles.obelisk {
+            return;
+        }
+        let pharaoh = &self.tree.pharaoh;
+        let directory = pharaoh.hub().directory();
+        if !self.was_clean && directory.nodes().filter(|node| node.roles.obelisk).count() > 1 {
+            return;
+        }
+        loop {
+            match pharaoh.skip_counters().await {
+                Ok(()) => {
+                    tracing::warn!("the Obelisks were restored, so all counters skip 2^32 values");
+                    return tokio::time::sleep(TIMESTAMP_LEAD).await;
+                }
+                Err(error) if error.code == ErrorCode::NotSupported => {
+                    tracing::warn!(%error, "counters can repeat values; use `pyralog counter raise`");
+                    return;
+                }
+                Err(error) => tracing::warn!(%error, "counters have not skipped values yet"),
+            }
+            tokio::time::sleep(ANSWER_TIMEOUT).await;
         }
     }
 

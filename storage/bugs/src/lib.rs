@@ -72,6 +72,12 @@ pub enum ClusterBug {
     PointHasOpenTransactions,
     /// The point of a single log keeps the records of transactions that are open.
     LogPointHasOpenTransactions,
+    /// The leaders take appends while a restore point reads their ends.
+    PointHoldsNothing,
+    /// The restore of a cluster drops the sessions of producers, so an outbox repeats its last outputs.
+    RestoreDropsSessions,
+    /// The restore of a cluster takes the last uploads instead of the ends of its point.
+    RestoreIgnoresPoint,
     /// Compaction goes on while the records of a restore point are uploaded.
     PointTakesNoPins,
     /// A sweep deletes manifests that a restore point names.

@@ -95,6 +95,16 @@ pub enum BackupCommand {
         /// Its origin.
         origin: LogOrigin,
     },
+    /// Raises the floors of counters, also of the cluster's own, after the Obelisks have returned to an earlier state.
+    RaiseCounters {
+        /// The counters with their floors.
+        floors: Vec<(CounterNumber, u64)>,
+    },
+}
+
+/// After a restore, a counter continues this far above its saved bound, because it went on after the backup.
+pub fn floor_after_restore(bound: u64) -> u64 {
+    bound.saturating_add(1 << 32).min(i64::MAX as u64)
 }
 
 impl BackupCommand {
@@ -102,6 +112,7 @@ impl BackupCommand {
         use BackupCommand::*;
         match self {
             RestoreOrigin { .. } => FeatureLevel::LOG_ORIGINS,
+            RaiseCounters { .. } => FeatureLevel::RECOVERY_STEPS,
             ReplicasFilled { .. } | MoveRestores { .. } | AddKnownManifests { .. } => {
                 FeatureLevel::KNOWN_MANIFESTS
             }

@@ -354,7 +354,9 @@ impl DirectoryCommand {
             DirectoryCommand::SetProperties { .. } | DirectoryCommand::ExchangeReplicas { .. } => {
                 10
             }
-            DirectoryCommand::Backup(BackupCommand::RestoreOrigin { .. }) => 14,
+            DirectoryCommand::Backup(
+                BackupCommand::RestoreOrigin { .. } | BackupCommand::RaiseCounters { .. },
+            ) => 14,
             DirectoryCommand::Backup(command)
                 if command.required_level() > FeatureLevel::BUCKET =>
             {

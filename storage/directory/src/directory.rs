@@ -118,13 +118,6 @@ impl Directory {
         self.logs.get(&number).map(|log| &log.entry)
     }
 
-    /// True if both directories have the log, and a command may have changed it since the earlier one. That
-    /// includes a change that a later command has undone.
-    pub fn has_changed_log(&self, number: LogNumber, earlier: &Directory) -> bool {
-        let both = self.logs.get(&number).zip(earlier.logs.get(&number));
-        both.is_some_and(|(current, earlier)| !Arc::ptr_eq(current, earlier))
-    }
-
     /// A partition as operators see it, such as `orders/3`.
     pub fn partition_name(&self, id: PartitionId) -> String {
         let log = self.log_by_number(id.log);
@@ -191,9 +184,14 @@ impl Directory {
         &self.access
     }
 
-    /// The latest clock value of a lane grant.
+    /// The latest clock value of a lane grant, or the time that a restore has set if that is later.
     pub fn clock(&self) -> LogicalTime {
-        self.lanes.clock
+        self.lanes.clock.max(self.restored_time())
+    }
+
+    /// The time of the cluster that this one was restored from, as of that restore.
+    pub fn restored_time(&self) -> LogicalTime {
+        LogicalTime::from_unix_ms(self.counter_floor(CounterNumber::TIME))
     }
 
     /// All lanes that were ever leased, by number.

@@ -58,6 +58,7 @@ impl AllocationLedger {
             CounterNumber::FENCING_TOKENS => {
                 self.leases.last_fence.0.max(directory.counter_floor(counter))
             }
+            CounterNumber::TIME => self.timestamps.unix_ms().max(directory.counter_floor(counter)),
             _ => self.next_range_after(directory, counter),
         }
     }

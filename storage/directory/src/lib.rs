@@ -35,7 +35,7 @@ pub use access::{
 pub use apply::TOKENS_MAX;
 pub use backup::{
     BackupCommand, BucketId, FilledPartition, KnownManifest, LogRestore, RestoreSource,
-    RestoreStage,
+    RestoreStage, floor_after_restore,
 };
 pub use cluster_state::{ClusterCommand, ClusterOutcome, ClusterState};
 pub use command::{DirectoryCommand, DirectoryOutcome, ReplicaExchange};

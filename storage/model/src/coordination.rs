@@ -46,6 +46,15 @@ impl CounterNumber {
     pub const TRANSACTION_IDS: CounterNumber = CounterNumber(9);
     /// The fencing tokens of leases. They have no ranges; the number names their bound and their floor.
     pub const FENCING_TOKENS: CounterNumber = CounterNumber(11);
+    /// The cluster's time in milliseconds since 1970. Its bound is that of strict timestamps. A restore sets its floor.
+    pub const TIME: CounterNumber = CounterNumber(13);
+    /// The cluster's own counters that must repeat no value after a restore.
+    pub const UNIQUE: [CounterNumber; 4] = [
+        CounterNumber::EPOCHS,
+        CounterNumber::PRODUCER_IDS,
+        CounterNumber::TRANSACTION_IDS,
+        CounterNumber::FENCING_TOKENS,
+    ];
     /// The first number of user-created counters.
     pub const FIRST_USER_COUNTER: CounterNumber = CounterNumber(16);
 }

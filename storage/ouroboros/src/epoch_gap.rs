@@ -24,3 +24,8 @@ pub fn is_epoch_gap(earlier: LeaderEpoch, later: LeaderEpoch) -> bool {
 pub fn last_epoch_before_gap(earlier: LeaderEpoch) -> LeaderEpoch {
     LeaderEpoch(earlier.0.saturating_add(SKIPPED_EPOCHS / 2 - 1))
 }
+
+/// The highest epoch that a gap separates from this later one.
+pub fn last_epoch_with_gap_to(later: LeaderEpoch) -> Option<LeaderEpoch> {
+    later.0.checked_sub(SKIPPED_EPOCHS / 2).map(LeaderEpoch)
+}

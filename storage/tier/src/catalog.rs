@@ -3,10 +3,14 @@
 use crate::document::{BucketDocument, TierFormatError, from_postcard};
 use pyralog_directory::{
     AccessState, ClusterSettings, Directory, DirectoryVersion, LogEntry, LogOrigin,
+    floor_after_restore,
 };
 use pyralog_model::{CounterMode, CounterName, CounterNumber, LogNumber, PartitionId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+
+/// Stores round their times to seconds. A floor of time that is too high would keep a cluster ahead of its clocks.
+const CLOCK_ERROR_MS: i64 = 1_000;
 
 /// The logs and counters of a cluster. `default()` is the state before the first catalog.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,6 +41,8 @@ pub struct BackupCatalog {
     pub access: Option<AccessState>,
     /// The origins of restored logs. Catalogs of earlier releases lack this field too.
     pub origins: BTreeMap<LogNumber, LogOrigin>,
+    /// The cluster's time when it was written, which can be ahead of all clocks. It is 0 in catalogs of earlier releases.
+    pub cluster_time_ms: i64,
 }
 
 /// A log that can still be restored.
@@ -64,8 +70,7 @@ impl BackupCatalog {
         let deleted = self.deleted.iter().cloned().chain(earlier);
         let bound =
             |counter: Number| bounds[counter.0 as usize].max(directory.counter_floor(counter));
-        let internal =
-            [Number::EPOCHS, Number::PRODUCER_IDS, Number::TRANSACTION_IDS, Number::FENCING_TOKENS];
+        let internal = Number::UNIQUE.into_iter().chain([Number::TIME]);
         let mut manifests = self.manifests.clone();
         manifests.retain(|id, _| directory.log_by_number(id.log).is_none());
         manifests.extend(directory.known_manifests().iter().map(|(id, it)| (*id, it.number)));
@@ -81,9 +86,26 @@ impl BackupCatalog {
                 .filter(|log| directory.log_by_number(log.entry.number).is_none())
                 .collect(),
             counters: directory.counters().map(|it| (it.name, it.mode, bound(it.number))).collect(),
-            internal_counters: internal.map(|counter| (counter, bound(counter))).to_vec(),
+            internal_counters: internal.map(|counter| (counter, bound(counter))).collect(),
             ..*self
         }
+    }
+
+    /// The floors of the cluster's own counters in a restored cluster. `age_ms` is the age of this catalog by the
+    /// bucket's clock. `known_ms` is a time that the old cluster has reached.
+    pub fn internal_floors(&self, age_ms: i64, known_ms: i64) -> Vec<(CounterNumber, u64)> {
+        let written_ms = self.written_ms.max(self.cluster_time_ms);
+        let current_ms = written_ms.saturating_add((age_ms - CLOCK_ERROR_MS).max(0));
+        let mut time_ms = u64::try_from(current_ms.max(known_ms)).unwrap_or(0);
+        let mut floors = Vec::new();
+        for &(counter, bound) in &self.internal_counters {
+            match counter {
+                CounterNumber::TIME => time_ms = time_ms.max(bound),
+                _ => floors.push((counter, floor_after_restore(bound))),
+            }
+        }
+        floors.push((CounterNumber::TIME, time_ms));
+        floors
     }
 
     /// Drops the deleted logs that can no longer be restored.
@@ -126,8 +148,8 @@ impl BucketDocument for BackupCatalog {
     }
 
     fn decode_fields(body: &[u8]) -> Result<BackupCatalog, TierFormatError> {
-        // The zeros are empty values for the last three fields, if a catalog lacks them. Otherwise they are ignored.
-        from_postcard(&[body, &[0, 0, 0]].concat())
+        // The zeros are empty values for the last four fields, if a catalog lacks them. Otherwise they are ignored.
+        from_postcard(&[body, &[0; 4]].concat())
     }
 
     fn is_consistent(&self) -> bool {

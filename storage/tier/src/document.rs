@@ -4,11 +4,14 @@
 //! ├─ magic, 4 bytes ─┼─ version u16 ─┼─ postcard ─┼─ CRC-32C of all before ─┤     little-endian
 //! ```
 
+use crate::manifest::ObjectName;
+use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
-const VERSION: u16 = 1;
+/// Only a manifest with pages has version 2, so that earlier releases can read all other documents.
+const VERSION_MAX: u16 = 2;
 
 /// Why bytes from the bucket cannot be used. The text follows their name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
@@ -17,7 +20,9 @@ pub enum TierFormatError {
     #[error("is damaged: {0}")]
     Damaged(&'static str),
     /// A later release wrote them.
-    #[error("has format version {0}, and this release reads version {VERSION}; upgrade this node")]
+    #[error(
+        "has format version {0}, and this release reads up to version {VERSION_MAX}; upgrade this node"
+    )]
     Version(u16),
 }
 
@@ -47,14 +52,20 @@ pub trait BucketDocument: Serialize + DeserializeOwned {
 
     /// Its bytes.
     fn encode(&self) -> Vec<u8> {
-        let header = [&Self::MAGIC[..], &VERSION.to_le_bytes()].concat();
-        let mut bytes =
-            postcard::to_extend(self, header).expect("plain data can always be encoded");
-        bytes.extend(crc_fast::crc32_iscsi(&bytes).to_le_bytes());
-        bytes
+        encode_as(self, 1)
     }
 
-    /// Decodes untrusted bytes that were stored under this number.
+    /// The parts that are stored by themselves.
+    fn pages(&self) -> &[ObjectName] {
+        &[]
+    }
+
+    /// Completes a decoded document with the untrusted bytes of its pages.
+    fn add_pages(&mut self, _pages: &[Bytes]) -> Result<(), TierFormatError> {
+        Ok(())
+    }
+
+    /// Decodes untrusted bytes that were stored under this number. The result still lacks its pages.
     fn decode(bytes: &[u8], number: u64) -> Result<Self, TierFormatError> {
         let too_short = TierFormatError::Damaged("it is too short");
         let (checked, crc) = bytes.split_last_chunk().ok_or(too_short)?;
@@ -66,12 +77,26 @@ pub trait BucketDocument: Serialize + DeserializeOwned {
             .strip_prefix(&Self::MAGIC)
             .ok_or(TierFormatError::Damaged("it has another type"))?;
         let (version, body) = rest.split_first_chunk().ok_or(too_short)?;
-        if u16::from_le_bytes(*version) != VERSION {
+        if !(1..=VERSION_MAX).contains(&u16::from_le_bytes(*version)) {
             return Err(TierFormatError::Version(u16::from_le_bytes(*version)));
         }
         let document = Self::decode_fields(body)?;
         require(document.number() == number, "it was written under another name")?;
-        require(document.is_consistent(), "its parts contradict each other")?;
+        if document.pages().is_empty() {
+            check_consistent(&document)?;
+        }
         Ok(document)
     }
+}
+
+pub(crate) fn check_consistent(document: &impl BucketDocument) -> Result<(), TierFormatError> {
+    require(document.is_consistent(), "its parts contradict each other")
+}
+
+pub(crate) fn encode_as<T: BucketDocument>(document: &T, version: u16) -> Vec<u8> {
+    let header = [&T::MAGIC[..], &version.to_le_bytes()].concat();
+    let mut bytes =
+        postcard::to_extend(document, header).expect("plain data can always be encoded");
+    bytes.extend(crc_fast::crc32_iscsi(&bytes).to_le_bytes());
+    bytes
 }

@@ -1,14 +1,18 @@
 //! The manifest of a partition: which objects have its records.
 
-use crate::document::{BucketDocument, TierFormatError, from_postcard};
+use crate::document::{
+    BucketDocument, TierFormatError, check_consistent, encode_as, from_postcard,
+};
 use crate::object::{ObjectPart, overlapping};
+use crate::pages::Paging;
+use bytes::Bytes;
 use pyralog_directory::DirectoryVersion;
 use pyralog_model::{LeaderEpoch, Offset};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::ops::{Range, RangeInclusive};
 
-/// The most objects of a partition. Its manifest then has about 15 MB.
+/// The most objects of a partition. Their list then has about 15 MB.
 pub const OBJECTS_MAX: usize = 200_000;
 
 /// The state of a partition in the bucket. `default()` is the state before the first manifest.
@@ -38,6 +42,8 @@ pub struct TierManifest {
     pub restored_end: Offset,
     /// The last cut that has given up records.
     pub loss: Option<RecordLoss>,
+    /// How the list of objects is stored. Only [`TierManifest::divide`] keeps it current.
+    pub paging: Paging,
 }
 
 /// Cuts have given up cold records. Copies of the records that were made before, such as column files, differ.
@@ -167,8 +173,24 @@ impl BucketDocument for TierManifest {
     }
 
     fn decode_fields(body: &[u8]) -> Result<TierManifest, TierFormatError> {
-        // The zeros are the last three fields, if a manifest lacks them. Otherwise they are ignored.
-        from_postcard(&[body, &[0, 0, 0]].concat())
+        // The zeros are the last four fields, if a manifest lacks them. Otherwise they are ignored.
+        from_postcard(&[body, &[0; 6]].concat())
+    }
+
+    fn encode(&self) -> Vec<u8> {
+        match self.paging.pages.is_empty() {
+            true => encode_as(self, 1),
+            false => encode_as(&self.without_paged_objects(), 2),
+        }
+    }
+
+    fn pages(&self) -> &[ObjectName] {
+        &self.paging.pages
+    }
+
+    fn add_pages(&mut self, pages: &[Bytes]) -> Result<(), TierFormatError> {
+        self.insert_paged_objects(pages)?;
+        check_consistent(self)
     }
 
     fn is_consistent(&self) -> bool {

@@ -1,8 +1,10 @@
 //! Tests of the formats and the rules. `tests/fixtures/bucket-1` has stored bytes of each format.
 
 use super::*;
+use bytes::Bytes;
 use pyralog_log::ReplicaBatch;
-use pyralog_model::{BatchBuilder, CleanupSettings, LeaderEpoch, Offset};
+use pyralog_model::{BatchBuilder, CleanupSettings, CounterNumber, LeaderEpoch, Offset};
+use std::collections::BTreeMap;
 
 /// Ten records with this timestamp. The second one has no key, and the third one is a tombstone.
 fn batch(base: u64, timestamp: i64) -> ReplicaBatch {
@@ -208,4 +210,55 @@ fn a_restore_point_limits_its_manifest_and_notices_a_missing_upload() {
     assert!(limited.is_consistent());
     assert_eq!((limited.start, limited.end, limited.objects.len()), (point.start, point.end, 2));
     assert_eq!(point.limit(manifest(&[1; 2])), None);
+}
+
+#[test]
+fn a_manifest_with_pages_does_not_grow_with_its_objects() {
+    let (template, mut stored) = (manifest(&[0]).objects.remove(0), BTreeMap::new());
+    let mut current = TierManifest::default();
+    for at in 0..2_000 {
+        let (name, offsets) =
+            (ObjectName { random: at + 1, ..template.name }, Offset(at)..Offset(at + 1));
+        current.number += 1;
+        current.push(ObjectEntry { name, offsets, ..template.clone() }, LeaderEpoch(3));
+        current.raise_start(Offset(at / 4));
+        let new = current.divide(50);
+        assert_eq!(new.len(), usize::from(at > 50 && at % 50 == 0), "each page is stored once");
+        stored.extend(new.into_iter().map(|(name, bytes)| (name, Bytes::from(bytes))));
+    }
+    let bytes = current.encode();
+    assert!(bytes.len() < 4_000, "{} bytes for {} objects", bytes.len(), current.objects.len());
+    let decoded = TierManifest::decode(&bytes, current.number).unwrap();
+    let mut pages: Vec<_> = decoded.pages().iter().map(|name| stored[name].clone()).collect();
+    let complete = |pages: &[Bytes]| {
+        let mut manifest = decoded.clone();
+        manifest.add_pages(pages).map(|()| manifest)
+    };
+    assert_eq!(complete(&pages).as_ref(), Ok(&current));
+    assert_eq!(current.unused_pages(stored.keys().copied()).len(), stored.len() - pages.len());
+    assert!(complete(&pages[1..]).is_err());
+    pages[3] = pages[3].slice(1..);
+    assert!(complete(&pages).is_err());
+}
+
+#[test]
+fn a_stored_manifest_with_a_page_is_read() {
+    let mut stored = TierManifest::decode(include_bytes!("../fixtures/v2.manifest"), 5).unwrap();
+    assert_eq!(stored.objects.len(), 3);
+    stored.add_pages(&[Bytes::from_static(include_bytes!("../fixtures/v2.page"))]).unwrap();
+    assert!(stored.objects.iter().map(|object| object.max_timestamp).eq(5..10));
+}
+
+#[test]
+fn a_restored_cluster_begins_at_the_time_that_the_old_one_would_have() {
+    let floor = |catalog: &BackupCatalog, age_ms, known_ms| {
+        catalog.internal_floors(age_ms, known_ms).pop().map(|(_, time_ms)| time_ms)
+    };
+    let mut catalog = BackupCatalog { written_ms: 5_000, ..BackupCatalog::default() };
+    assert_eq!(floor(&catalog, 61_000, 0), Some(65_000));
+    assert_eq!(floor(&catalog, -120_000, 7_000), Some(7_000), "the bucket's clock is behind");
+    catalog.cluster_time_ms = 20_000;
+    assert_eq!(floor(&catalog, 61_000, 0), Some(80_000));
+    catalog.internal_counters.push((CounterNumber::TIME, 90_000));
+    assert_eq!(floor(&catalog, 61_000, 0), Some(90_000), "a strict timestamp was issued");
 }

@@ -249,6 +249,7 @@ pub(crate) fn pyramid_child(
         shen.admin().internal_logs_child(),
         shen.admin().planner_child(),
         transactions.child(),
+        transactions.recoveries_child(),
         ChildSpec::supervisor("doors", move |_| SupervisorSpec::one_for_one(doors.clone())),
     ];
     // They come last, so that their failures close no connection.

@@ -1,8 +1,12 @@
 """Runs scenarios of transactions with real clients and real processes."""
 
-from scenario.runner import Scenarios, main
+from functools import partial
 
-from . import full_disk, log_restores, programs, readers, restore_points, storage
+from scenario.runner import Scenarios, main
+from tiering.servers.folder import Folder
+from tiering.servers.s3 import Minio
+
+from . import full_disk, log_restores, programs, readers, recoveries, restore_points, storage
 from .bank import planted
 from .bank.run import transfers_are_atomic
 from .pipeline.run import each_input_has_one_output
@@ -22,11 +26,16 @@ SCENARIOS: Scenarios = {
     "local-aborts": storage.local_aborts_cost_no_requests,
     "restored": storage.a_restore_keeps_outcomes,
     "restored-cluster": storage.a_restored_cluster_aborts_open_transactions,
-    "restored-shop": restore_points.each_order_has_its_outputs,
+    "restored-shop": partial(restore_points.each_order_has_its_outputs, Folder),
+    "restored-shop-minio": partial(restore_points.each_order_has_its_outputs, Minio),
     "restored-until": restore_points.a_later_commit_is_left_out,
     "restored-deleted-log": log_restores.commits_behind_an_open_transaction_return,
     "restored-busy-log": log_restores.a_busy_log_is_restored_whole,
     "restored-log-until": log_restores.a_time_within_a_transaction_takes_a_point,
+    "lost-abort": partial(recoveries.a_lost_abort_stays_an_abort, 3),
+    "lost-abort-and-coordinator": partial(recoveries.a_lost_abort_stays_an_abort, 1),
+    "recovered-commit": recoveries.a_decided_commit_ends_only_its_own_records,
+    "recovered-groups": recoveries.groups_skip_no_new_record,
     "full-disk": full_disk.retention_frees_a_full_disk,
 }
 

@@ -4,8 +4,10 @@ import itertools
 import random
 import re
 import time
+from collections.abc import Callable
 from contextlib import closing
 from datetime import UTC, datetime
+from pathlib import Path
 
 from confluent_kafka import Consumer, TopicPartition
 from scenario.checks import equal, eventually, note
@@ -13,6 +15,7 @@ from scenario.site import Site
 from tiering.cluster import Cluster
 from tiering.log import BACKED_UP, TIERED, Log
 from tiering.servers.folder import Folder
+from tiering.servers.store import Store
 
 from .background import repeating
 from .clients import idempotent_producer, repeat, settings, transactional_producer
@@ -110,9 +113,9 @@ def check_shop(cluster: Cluster) -> None:
     equal(cluster.sql(f"{sums} FROM sys.durable_actors"), [f"0,{len(orders)}"])
 
 
-def each_order_has_its_outputs(site: Site) -> None:
+def each_order_has_its_outputs(new_store: Callable[[Path], Store], site: Site) -> None:
     chance, numbers = random.Random(site.seed), itertools.count()
-    old = Cluster(site, store := Folder(site.folder), 3, tier_interval="1s")
+    old = Cluster(site, store := new_store(site.folder), 3, tier_interval="1s")
     for log in ["orders", "invoices", "receipts", "shipments"]:
         Log(old, log).create(TIERED)
     Log(old, "notices").create(BACKED_UP)

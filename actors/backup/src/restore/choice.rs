@@ -2,6 +2,7 @@
 
 use crate::backups::{Backups, overtaken};
 use futures::{StreamExt, TryStreamExt, stream};
+use pyralog_bugs::ClusterBug;
 use pyralog_model::{ApiError, ClusterId, ErrorCode};
 use pyralog_tier::{RestoreChoice, RestorePoint, RestoreTarget};
 use std::time::Duration;
@@ -37,7 +38,9 @@ impl Backups {
     ) -> Result<Option<RestorePoint>, ApiError> {
         let choice = self.folder().restore_choice(source).newest().await?;
         self.check_bucket().await?;
-        Ok(choice.and_then(|choice| choice.point))
+        Ok(choice
+            .and_then(|choice| choice.point)
+            .filter(|_| !ClusterBug::RestoreIgnoresPoint.is_planted()))
     }
 
     /// Stores the choice, or returns the stored one. A cluster that has had logs stores none.

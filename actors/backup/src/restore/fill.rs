@@ -3,6 +3,7 @@
 use super::PartitionRestore;
 use super::group_offsets::group_corrections;
 use futures::TryStreamExt;
+use pyralog_bugs::ClusterBug;
 use pyralog_directory::FilledPartition;
 use pyralog_groups::GROUPS_LOG;
 use pyralog_log::{CommitterRequest, CommitterResponse, FollowerPosition, ReplicaBatch};
@@ -68,7 +69,7 @@ impl PartitionRestore<'_> {
             (self.backups.folder().partition(self.id), writer.position.end().max(manifest.start));
         let mut scan = folder.scan(manifest.objects_in(&(from..manifest.end)), from);
         while let Some(mut batches) = scan.try_next().await? {
-            if !self.source.is_whole_cluster {
+            if !self.source.is_whole_cluster || ClusterBug::RestoreDropsSessions.is_planted() {
                 // A running producer begins anew in the new log, and its batches would count as duplicates.
                 batches = batches.into_iter().map(ReplicaBatch::without_session).collect();
             }

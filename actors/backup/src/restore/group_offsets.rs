@@ -1,11 +1,9 @@
 //! Lowers the committed offsets that lie after the end of a restored partition. Their consumers would otherwise
-//! skip the next records. Also aborts the open transactions, because no restore has their records.
+//! skip the next records. Also drops the offsets of open transactions. Their coordinators abort these when they start.
 
 use crate::group_state::replay;
 use pyralog_directory::Directory;
-use pyralog_groups::{
-    GroupRecord, PendingChange, StoredOffset, TransactionRecord, TransactionState,
-};
+use pyralog_groups::{GroupRecord, PendingChange, StoredOffset, TransactionRecord};
 use pyralog_log::{PartitionLog, ReplicaBatch};
 use pyralog_model::{ApiError, BatchBuilder, Offset, PartitionNumber, TransactionOutcome};
 use pyralog_partition::StoreHandle;
@@ -37,14 +35,6 @@ pub(super) async fn group_corrections(
 
 fn aborted(record: TransactionRecord) -> Option<TransactionRecord> {
     match record {
-        TransactionRecord::Transaction(name, Some(mut open))
-            if open.state == TransactionState::Ongoing =>
-        {
-            (open.state, open.last_decision) =
-                (TransactionState::Ending(TransactionOutcome::Abort), None);
-            open.producer.epoch = open.producer.epoch.saturating_add(1);
-            Some(TransactionRecord::Transaction(name, Some(open)))
-        }
         TransactionRecord::Pending(group, producer, PendingChange::Add(id, _)) => {
             let marker = PendingChange::End(id, TransactionOutcome::Abort, 0);
             Some(TransactionRecord::Pending(group, producer, marker))

@@ -1,21 +1,15 @@
 //! Begins restores: adds the logs and counters of a catalog to the directory.
 
 use super::ChosenPoint;
-use super::access::access_changes;
+use super::listing::{ListingStep, missing_steps};
 use crate::backups::Backups;
-use pyralog_directory::{
-    BackupCommand, FeatureLevel, LogEntry, PropertyChange, RestoreSource, RestoreStage,
-};
+use pyralog_directory::{BackupCommand, FeatureLevel, LogEntry, RestoreSource, RestoreStage};
 use pyralog_model::{ApiError, ClusterId, ErrorCode, LogName, LogNumber, LogSettings};
 use pyralog_shen::UploadOrder;
 use pyralog_tier::{BackupCatalog, RestorePoint, RestoreTarget};
 
-/// A counter continues this far above its saved bound, because it went on after the last catalog.
-const SKIPPED_VALUES: u64 = 1 << 32;
-/// The same for log numbers. Groups and actors may name logs that the last catalog lacks.
+/// New logs skip this many numbers. Groups and actors may name logs that the last catalog lacks.
 const SKIPPED_LOGS: u64 = 1_000;
-/// With the longest names, these fit into a command.
-const COUNTERS_PER_COMMAND: usize = 200;
 
 /// A log to be restored.
 #[derive(Debug, Clone)]
@@ -201,70 +195,34 @@ impl Backups {
         admin.require_level(level, "a restore").await.map(|()| point)
     }
 
-    /// Adds what the restore of a cluster still lacks. Only the logs are those of the restore point, because
-    /// no value of a counter and no revoked right should return.
+    /// Adds what the restore of a cluster still lacks.
     pub(crate) async fn continue_listing(&self) -> Result<(), ApiError> {
         let Some((cluster, RestoreStage::Listing)) = self.directory().cluster_restore() else {
             return Ok(());
         };
-        let BackupCatalog {
-            logs,
-            mut counters,
-            mut internal_counters,
-            settings,
-            access,
-            origins,
-            ..
-        } = self.catalog_of(cluster).await?;
-        let (admin, directory) = (self.shen.admin(), self.directory());
-        for log in self.chosen_point(cluster).await?.map_or(logs, |point| point.logs) {
-            if directory.log(&log.name).is_none() && log.number < directory.next_log_number() {
-                let source = RestoreSource {
-                    cluster,
-                    log: log.number,
-                    until_ms: None,
-                    is_whole_cluster: true,
-                };
-                admin.add_restored_log(log, source).await?;
+        let (catalog, point) = (self.catalog_of(cluster).await?, self.chosen_point(cluster).await?);
+        let (admin, age_ms) = (self.shen.admin(), self.catalog_age_ms(cluster).await?);
+        for step in missing_steps(&self.directory(), catalog, point, age_ms) {
+            match step {
+                ListingStep::Log(log) => {
+                    let (until_ms, is_whole_cluster) = (None, true);
+                    let source =
+                        RestoreSource { cluster, log: log.number, until_ms, is_whole_cluster };
+                    admin.add_restored_log(*log, source).await?;
+                }
+                ListingStep::Backup(command) => admin.change_backup(command).await?,
+                ListingStep::Properties(changes) => admin.set_properties(changes).await?,
+                ListingStep::Access(changes) => admin.change_access(&changes).await?,
             }
         }
-        for (number, origin) in origins {
-            if number < directory.next_log_number()
-                && !directory.log_origins().contains_key(&number)
-            {
-                admin.change_backup(BackupCommand::RestoreOrigin { number, origin }).await?;
-            }
-        }
-        counters.retain(|(name, ..)| directory.counter(name).is_none());
-        let bounds = counters
-            .iter_mut()
-            .map(|it| &mut it.2)
-            .chain(internal_counters.iter_mut().map(|it| &mut it.1));
-        bounds.for_each(|bound| *bound = bound.saturating_add(SKIPPED_VALUES).min(i64::MAX as u64));
-        admin
-            .change_backup(BackupCommand::RestoreCounters {
-                named: Vec::new(),
-                internal: internal_counters,
-            })
-            .await?;
-        for named in counters.chunks(COUNTERS_PER_COMMAND) {
-            admin
-                .change_backup(BackupCommand::RestoreCounters {
-                    named: named.to_vec(),
-                    internal: Vec::new(),
-                })
-                .await?;
-        }
-        let changes = vec![
-            PropertyChange::RepairAfter(settings.repair_after),
-            PropertyChange::AutoBalance(settings.auto_balance),
-            PropertyChange::CopyRate(settings.copy_rate),
-        ];
-        admin.set_properties(changes).await?;
-        if let Some(saved) = access {
-            admin.change_access(&access_changes(&saved, directory.access())).await?;
-        }
-        admin.change_backup(BackupCommand::EndListing).await
+        Ok(())
+    }
+
+    /// By the bucket's clock, because the clocks of new machines can be wrong.
+    async fn catalog_age_ms(&self, cluster: ClusterId) -> Result<i64, ApiError> {
+        let versions = self.tier.bucket.cluster(cluster).catalogs().versions().await?;
+        let now_ms = self.folder().time_ms(self.shen.view().node()).await?;
+        Ok(versions.last().map_or(0, |newest| now_ms - newest.written_ms))
     }
 }
 

@@ -5,7 +5,7 @@ use crate::backups::overtaken;
 use futures::{StreamExt, TryStreamExt, stream};
 use pyralog_bucket::PartitionFolder;
 use pyralog_model::{ApiError, ErrorCode, Offset, PartitionId};
-use pyralog_tier::{ObjectEntry, ObjectName, TierManifest, newest_until};
+use pyralog_tier::{ObjectEntry, ObjectName, Paging, TierManifest, newest_until};
 
 const CONCURRENT_COPIES: usize = 8;
 /// Stores round the times of objects down to seconds.
@@ -77,7 +77,7 @@ impl PartitionRestore<'_> {
         }
         (manifest.number, manifest.directory) = (1, backups.directory().version());
         manifest.transactions_end = manifest.transactions_end.min(manifest.end);
-        manifest.restored_end = manifest.end;
+        (manifest.restored_end, manifest.paging) = (manifest.end, Paging::default());
         manifest.is_tiered = self.log.settings.is_tiered();
         target.manifests().commit(&manifest).await?.then_some(manifest).ok_or_else(overtaken)
     }

@@ -4,7 +4,7 @@ use super::Uploader;
 use futures::{StreamExt, TryStreamExt, stream};
 use pyralog_bucket::ListedObject;
 use pyralog_model::{ApiError, ErrorCode, Offset};
-use pyralog_tier::{ObjectEntry, ObjectName, RecordLoss, TierManifest, newest_cover};
+use pyralog_tier::{ObjectEntry, ObjectName, Paging, RecordLoss, TierManifest, newest_cover};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -44,7 +44,7 @@ impl Uploader {
         // Later objects must have higher names than all that are given up.
         let highest = highest.max(listed.keys().next_back().map_or(0, |name| name.manifest));
         next.number = next.number.max(highest.max(known.map_or(0, |it| it.number)) + 1);
-        next.rewrites += 1;
+        (next.rewrites, next.paging) = (next.rewrites + 1, Paging::default());
         let was_tiered = known.map_or(self.manifest.number == 0, |it| it.is_tiered);
         next.is_tiered = (next.is_tiered || was_tiered) && self.settings.is_tiered();
         match next.is_tiered {

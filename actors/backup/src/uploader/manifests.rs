@@ -3,10 +3,14 @@
 use super::Uploader;
 use crate::backups::overtaken;
 use pyralog_bugs::ClusterBug;
+use pyralog_directory::FeatureLevel;
 use pyralog_model::{ApiError, ErrorCode, Offset};
-use pyralog_tier::TierManifest;
+use pyralog_tier::{Paging, TierManifest};
 use std::sync::Arc;
 use tokio::time::Instant;
+
+/// A list of objects gets pages when it would fill this many.
+const PAGES_MIN: u64 = 4;
 
 impl Uploader {
     /// Loads the newest manifest, and checks that the log continues it.
@@ -111,6 +115,7 @@ impl Uploader {
         next.restored_end = next.restored_end.min(next.end);
         let committed = async {
             let _turn = backups.partition_turns.acquire().await;
+            self.store_pages(&mut next).await?;
             self.store(&next).await?.then_some(()).ok_or_else(overtaken)
         };
         if let Err(error) = committed.await
@@ -122,6 +127,21 @@ impl Uploader {
         self.publish(next, local_start);
         self.allow_removal();
         Ok(())
+    }
+
+    /// Pages do not raise the feature level, so that an upgraded cluster can still return to its earlier release.
+    async fn store_pages(&self, next: &mut TierManifest) -> Result<(), ApiError> {
+        let page_objects = self.backups.options.page_objects;
+        let has_pages = next.objects.len() as u64 > PAGES_MIN * page_objects
+            && self.backups.directory().level() >= FeatureLevel::MANIFEST_PAGES;
+        // Only the pages of the newest manifest are certain to exist.
+        if !has_pages || !self.is_checked {
+            next.paging = Paging::default();
+        }
+        match has_pages {
+            true => self.folder.manifests().pages().put(next.divide(page_objects)).await,
+            false => Ok(()),
+        }
     }
 
     /// Returns true if the manifest counts. That usually takes one listing and one write.

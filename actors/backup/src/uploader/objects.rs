@@ -9,6 +9,7 @@ use pyralog_model::{ApiError, ErrorCode, LeaderEpoch, Offset};
 use pyralog_tier::{BuiltObject, MergeLimits, ObjectBuilder, ObjectEntry, TierManifest};
 use std::ops::Range;
 use std::time::Duration;
+use tokio::sync::SemaphorePermit;
 use tokio::time::Instant;
 
 /// An object reserves at least this share of a full one, which limits the uploads of a node to 32.
@@ -20,10 +21,16 @@ impl Uploader {
     /// The size of a full object. `retention.bytes` removes whole objects, so they follow `segment.bytes` then.
     pub(super) fn object_bytes(&self) -> u64 {
         let limit = self.settings.cleanup.retention_bytes.filter(|_| self.settings.is_tiered());
-        self.backups
-            .options
-            .object_bytes
-            .min(limit.map_or(u64::MAX, |_| self.settings.segment_bytes))
+        let on_this_line = self.backups.options.object_bytes / self.backups.tier.bucket.slowdown();
+        on_this_line.min(limit.map_or(u64::MAX, |_| self.settings.segment_bytes))
+    }
+
+    /// On a slow line, an object also reserves what it is smaller by. So fewer bytes share the line, and each upload
+    /// ends within its time limit.
+    async fn reserve_memory(&self, bytes: u64) -> SemaphorePermit<'_> {
+        let (backups, slowdown) = (&self.backups, self.backups.tier.bucket.slowdown());
+        let reserved = (bytes * slowdown).min(backups.options.object_bytes);
+        backups.upload_memory.acquire_many(reserved as u32).await.expect("it is never closed")
     }
 
     /// Uploads the next object of a round.
@@ -32,7 +39,7 @@ impl Uploader {
         let estimate =
             (2 * log.estimated_bytes_from(from)).max(options.object_bytes / SMALLEST_SHARE);
         let bytes_max = estimate.min(self.object_bytes());
-        let _memory = self.backups.upload_memory.acquire_many(bytes_max as u32).await;
+        let _memory = self.reserve_memory(bytes_max).await;
         let mut builder = ObjectBuilder::new(options.block_bytes);
         while from < round.end && builder.bytes() < bytes_max {
             let batches =
@@ -119,7 +126,7 @@ impl Uploader {
     /// Reads from the bucket, because the records may have left the disks.
     async fn merge(&mut self, positions: Range<usize>) -> Result<(), ApiError> {
         let (mut next, small) = (self.successor(), &self.manifest.objects[positions.clone()]);
-        let memory = self.backups.upload_memory.acquire_many(self.object_bytes() as u32).await;
+        let memory = self.reserve_memory(self.object_bytes()).await;
         let mut builder = ObjectBuilder::new(self.backups.options.block_bytes);
         let mut scan = self.folder.scan(small, next.start);
         while let Some(batches) = scan.try_next().await? {

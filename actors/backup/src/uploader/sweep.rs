@@ -1,10 +1,12 @@
 //! The only place that deletes manifests and objects of a log that exists. It keeps the newest manifest that is
-//! older than `tier_delete_delay`, those that restore points name, all later ones, and their objects.
+//! older than `tier_delete_delay`, those that restore points name, all later ones, and their objects and pages.
 
 use super::Uploader;
 use pyralog_bugs::ClusterBug;
+use pyralog_directory::FeatureLevel;
 use pyralog_model::{ApiError, ErrorCode};
 use pyralog_tier::newest_until;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -46,6 +48,8 @@ impl Uploader {
             return Ok(());
         }
         let listed = self.folder.objects().await?;
+        let may_have_pages = backups.directory().level() >= FeatureLevel::MANIFEST_PAGES;
+        let pages = if may_have_pages { manifests.pages().list().await? } else { BTreeSet::new() };
         let needed = backups.oldest_point().await.first_needed_manifest(self.served.log.id());
         let candidates = versions.partition_point(|it| {
             it.number <= needed || ClusterBug::SweepIgnoresPoints.is_planted()
@@ -58,6 +62,7 @@ impl Uploader {
             // The manifests go first, so that none of them names a deleted object.
             manifests.delete_before(&versions, kept.number).await?;
             self.folder.delete_garbage(&kept, &listed).await?;
+            manifests.pages().delete_unused(&kept, &pages).await?;
         }
         drop(turn);
         self.manifest
@@ -65,10 +70,14 @@ impl Uploader {
             .iter()
             .try_for_each(|object| self.folder.check_listed(object, &listed))?;
         // The objects of an interrupted round become garbage only with the next manifest.
-        if listed.iter().any(|(name, object)| {
+        let has_orphans = listed.iter().any(|(name, object)| {
             name.manifest > self.manifest.number && object.written_ms <= horizon_ms
-        }) {
-            self.commit(self.successor()).await?;
+        });
+        // The next manifest also stores lost pages again.
+        if has_orphans || self.manifest.paging.pages.iter().any(|name| !pages.contains(name)) {
+            let mut next = self.successor();
+            next.paging.pages.retain(|name| pages.contains(name));
+            self.commit(next).await?;
         }
         Ok(())
     }

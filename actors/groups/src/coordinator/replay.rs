@@ -4,7 +4,9 @@ use super::CoordinatorMessage;
 use crate::group_log::{GroupLog, GroupLogs};
 use crate::stored_state::{LogReplay, ReplayError, ReplayedLog};
 use pyralog_behaviour::Vitals;
+use pyralog_env::Clock;
 use pyralog_model::ApiError;
+use pyralog_shen::FencedAppendError;
 use ractor::ActorRef;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,6 +26,7 @@ enum ReadError {
 /// Waits until this node leads the partition, replays it, and sends the result to the actor.
 pub(super) async fn replay_log(
     logs: Arc<dyn GroupLogs>,
+    clock: Arc<dyn Clock>,
     number: u32,
     append_lock: Arc<Mutex<()>>,
     vitals: Vitals,
@@ -34,7 +37,7 @@ pub(super) async fn replay_log(
         let log = logs.lead(number).await;
         // An append of the previous actor may still be in progress. Wait for its end.
         let guard = append_lock.lock().await;
-        let replayed = read_log(&*log).await;
+        let replayed = load(&*log, &*clock).await;
         drop(guard);
         if !log.is_led() {
             retry_delay = RETRY_DELAY_MIN;
@@ -69,4 +72,26 @@ async fn read_log(log: &dyn GroupLog) -> Result<ReplayedLog, ReadError> {
         tokio::task::yield_now().await;
     }
     replay.finish().map_err(ReadError::Invalid)
+}
+
+/// Also fences the producers after a recovery. The fences are the first new records, so they are written once.
+async fn load(log: &dyn GroupLog, clock: &dyn Clock) -> Result<ReplayedLog, ReadError> {
+    let replayed = read_log(log).await?;
+    if !log.is_just_recovered() {
+        return Ok(replayed);
+    }
+    let fences: Vec<_> = replayed.state.fences().map(|record| record.encode()).collect();
+    if fences.is_empty() {
+        return Ok(replayed);
+    }
+    let producers = fences.len();
+    log.append(fences, clock.wall()).await.map_err(|error| {
+        let (FencedAppendError::Refused(error) | FencedAppendError::Unknown(error)) = error;
+        ReadError::Unavailable(error)
+    })?;
+    tracing::warn!(
+        producers,
+        "a coordinator was recovered, so its transactional producers are fenced"
+    );
+    read_log(log).await
 }

@@ -218,6 +218,10 @@ impl GroupLog for ShenLog {
         self.0.leadership().ended().boxed()
     }
 
+    fn is_just_recovered(&self) -> bool {
+        self.0.is_just_recovered()
+    }
+
     fn bounds(&self) -> Result<(u64, u64), ApiError> {
         let watermarks = self.0.watermarks()?;
         Ok((watermarks.log_start.0, watermarks.high.0))

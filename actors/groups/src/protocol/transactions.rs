@@ -2,14 +2,15 @@
 //! to each other, so new variants are appended.
 
 use super::TopicPartition;
-use crate::record::{StoredTransaction, TransactionState};
+use crate::record::{StoredTransaction, TransactionState, UnfinishedTransaction};
 use pyralog_model::{
-    ApiError, ErrorCode, PartitionId, ProducerEpoch, TransactionId, TransactionMarker,
-    TransactionOutcome, TransactionSnapshot,
+    ApiError, ErrorCode, LogNumber, Offset, PartitionId, ProducerEpoch, TransactionId,
+    TransactionMarker, TransactionOutcome, TransactionSnapshot,
 };
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::time::Duration;
 use thiserror::Error;
 
 /// A partition or a group that takes part in a transaction.
@@ -81,6 +82,45 @@ pub enum TransactionRequest {
     FindUnstable(String),
     /// The response is `Pending`.
     ListPending,
+    /// The response is `Unfinished`, with the transactions of these producer ids.
+    FindUnfinished(BTreeSet<i64>),
+    /// The response is `Lowered`, when the changes are durable.
+    LowerOffsets(RecoveredEnds),
+}
+
+/// The ends that partitions had after a recovery or a restore.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecoveredEnds {
+    /// By the name of the log. Each end comes with the number of the log.
+    pub ends: BTreeMap<TopicPartition, (LogNumber, Offset)>,
+    /// For how long the partitions have taken new records. Commits within this time stay.
+    pub written_for: Duration,
+}
+
+/// A committed offset that lay after the end of its partition.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LoweredOffset {
+    /// The group.
+    pub group: String,
+    /// The partition.
+    pub partition: TopicPartition,
+    /// The offset before the change.
+    pub from: i64,
+}
+
+/// What a partition needs to know about a producer in order to end an interrupted transaction.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProducerHistory {
+    /// The `transactional.id`.
+    pub name: String,
+    /// The number of its coordinator.
+    pub coordinator: u32,
+    /// The transaction that is open, or lacks markers.
+    pub unfinished: UnfinishedTransaction,
+    /// The state of that transaction.
+    pub state: TransactionState,
+    /// No transaction with a higher id and the same producer epoch was aborted.
+    pub last_abort_max: TransactionId,
 }
 
 /// The response to a [`TransactionRequest`].
@@ -104,6 +144,10 @@ pub enum TransactionResponse {
     Unstable(BTreeSet<TopicPartition>),
     /// The transactions that have pending offsets in the groups of this coordinator.
     Pending(Vec<GroupTransaction>),
+    /// Producers with an unfinished transaction.
+    Unfinished(Vec<ProducerHistory>),
+    /// The offsets that were changed.
+    Lowered(Vec<LoweredOffset>),
 }
 
 /// A transactional id in a list.

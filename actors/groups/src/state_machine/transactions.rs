@@ -16,6 +16,7 @@ mod decisions;
 mod ids;
 mod offsets;
 mod queries;
+mod recovered;
 
 use super::GroupCoordinator;
 use super::context::{AfterWrite, CoordinatorContext};
@@ -77,6 +78,7 @@ pub(super) enum AfterTransactionWrite {
     ListParticipants(CallerId, BTreeSet<i64>),
     OffsetsAdded(CallerId, GroupTransaction, Vec<Result<(), GroupError>>),
     OffsetsEnded(CallerId, String),
+    OffsetsLowered(CallerId, Vec<LoweredOffset>),
 }
 
 impl GroupCoordinator {
@@ -101,6 +103,8 @@ impl GroupCoordinator {
             TransactionRequest::EndOffsets(group, marker) => {
                 return self.end_offsets(caller, group, &marker);
             }
+            TransactionRequest::LowerOffsets(ends) => return self.lower_offsets(caller, &ends),
+            TransactionRequest::FindUnfinished(producers) => Ok(self.find_unfinished(&producers)),
             TransactionRequest::LeaseIds => self.check_ids().map(|()| TransactionResponse::Done),
             TransactionRequest::List => {
                 Ok(self.list_transactions(self.stored.transactions.by_name.keys()))
@@ -163,6 +167,7 @@ impl GroupCoordinator {
             }
             AfterTransactionWrite::ListParticipants(caller, _)
             | AfterTransactionWrite::OffsetsEnded(caller, _)
+            | AfterTransactionWrite::OffsetsLowered(caller, _)
                 if !stored =>
             {
                 self.context.respond_transaction(caller, Err(not_written()));
@@ -172,6 +177,9 @@ impl GroupCoordinator {
             }
             AfterTransactionWrite::OffsetsEnded(caller, group) => {
                 self.offsets_ended(caller, &group)
+            }
+            AfterTransactionWrite::OffsetsLowered(caller, lowered) => {
+                self.context.respond_transaction(caller, Ok(TransactionResponse::Lowered(lowered)))
             }
         }
     }

@@ -1,11 +1,13 @@
 //! The durable state of a coordinator's transactions, and the pending offsets of its groups.
 
+use super::aborts::AbortHistory;
 use super::{ENTRY_BYTES, offset_bytes};
 use crate::protocol::{Participant, TopicPartition};
 use crate::record::{
     GroupRecord, PendingChange, StoredOffset, StoredTransaction, TransactionRecord,
+    TransactionState,
 };
-use pyralog_model::{IdBlocks, TransactionId, TransactionOutcome};
+use pyralog_model::{IdBlocks, ProducerEpoch, TransactionId, TransactionOutcome};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
@@ -18,6 +20,7 @@ pub(crate) struct StoredTransactions {
     /// By group and producer id.
     pub(crate) pending: BTreeMap<(String, i64), PendingOffsets>,
     pub(crate) bytes: usize,
+    pub(crate) aborts: AbortHistory,
 }
 
 /// The last marker and the pending offsets of one producer in a group.
@@ -101,7 +104,28 @@ impl StoredTransactions {
         ids.into_iter().chain(transactions).chain(pending).map(GroupRecord::Transaction)
     }
 
+    pub(super) fn fences(&self) -> impl Iterator<Item = GroupRecord> {
+        self.by_name.iter().map(|(name, stored)| {
+            let fenced = StoredTransaction {
+                // No client has this epoch. The next instance gets a new producer id.
+                producer: ProducerEpoch { epoch: i16::MAX, ..stored.producer },
+                previous: None,
+                last_decision: None,
+                state: match stored.state {
+                    TransactionState::Ongoing => {
+                        TransactionState::Ending(TransactionOutcome::Abort)
+                    }
+                    state => state,
+                },
+                ..stored.clone()
+            };
+            let record = TransactionRecord::Transaction(name.clone(), Some(Box::new(fenced)));
+            GroupRecord::Transaction(record)
+        })
+    }
+
     fn set_transaction(&mut self, name: &str, value: Option<&StoredTransaction>) {
+        self.aborts.apply(name, value, TransactionId(self.ids.transactions.start));
         self.unfinished.remove(name);
         self.bytes -=
             self.by_name.remove(name).map_or(0, |earlier| transaction_bytes(name, &earlier));

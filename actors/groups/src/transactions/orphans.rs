@@ -4,13 +4,16 @@
 //! A node asks all coordinators about the transactions that were open at two checks in a row. If none has
 //! the participant, the transaction is aborted, provided that the same one is still open.
 
-use super::{Transactions, unexpected};
+use super::{RETRY_BACKOFF, Transactions, unexpected};
+use crate::GROUPS_LOG;
 use crate::protocol::*;
 use pyralog_behaviour::{ChildSpec, Vitals};
+use pyralog_directory::{Directory, FeatureLevel};
 use pyralog_model::{ApiError, ProducerEpoch, TransactionMarker, TransactionOutcome};
 use pyralog_shen::PartitionTransaction;
 use ractor::ActorProcessingErr;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 /// An open transaction, as a participant on this node knows it.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,13 +59,26 @@ impl Transactions {
     }
 
     async fn run_checks(self, vitals: Vitals) -> Result<(), ActorProcessingErr> {
-        let (mut earlier, mut all_have_ids) = (BTreeSet::new(), false);
+        tokio::join!(self.lease_first_ids(), self.look_for_orphans(vitals)).1
+    }
+
+    /// Once the cluster has transactions, each coordinator gets ids. So no producer needs an Obelisk later.
+    async fn lease_first_ids(&self) {
+        let has_transactions = |directory: &Arc<Directory>| {
+            directory.level() >= FeatureLevel::TRANSACTIONS
+                && directory.logs().any(|log| log.name.as_str() == GROUPS_LOG)
+        };
+        let _ = self.shen.view().watch_directory().wait_for(has_transactions).await;
+        while self.call_all(&TransactionRequest::LeaseIds).await.is_err() {
+            tokio::time::sleep(RETRY_BACKOFF.max).await;
+        }
+    }
+
+    async fn look_for_orphans(&self, vitals: Vitals) -> Result<(), ActorProcessingErr> {
+        let mut earlier = BTreeSet::new();
         loop {
             tokio::time::sleep(self.groups.settings().transactions.check_interval).await;
             vitals.handled();
-            if !all_have_ids && self.groups.first_producer().initialized() {
-                all_have_ids = self.call_all(&TransactionRequest::LeaseIds).await.is_ok();
-            }
             let open = self.local_transactions().await;
             if let Err(error) = self.abort_orphans(open.intersection(&earlier).collect()).await {
                 vitals.set_last_error(&error.to_string());

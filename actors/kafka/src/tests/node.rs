@@ -62,6 +62,7 @@ pub fn children(obelisk: &SimObelisk, id: StoreId) -> (Vec<ChildSpec>, Shen, Gro
         reconciler(hub, registry, id),
         groups_child(&groups),
         Transactions::new(&groups, &shen).child(),
+        Transactions::new(&groups, &shen).recoveries_child(),
     ];
     (children, shen, groups)
 }

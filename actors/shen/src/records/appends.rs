@@ -159,6 +159,8 @@ impl Records {
         batches: Vec<(BatchHeader, Bytes)>,
         consent: Option<TransactionId>,
     ) -> Result<PendingAppend, ApiError> {
+        let in_transaction = batches.iter().find(|(header, _)| header.is_transactional());
+        self.admit_after_recovery(served, in_transaction.map(|(it, _)| it.producer_id)).await?;
         if !self.has_append_time(served.log.id()) {
             return served.appender.append_with_consent(batches, consent).await;
         }

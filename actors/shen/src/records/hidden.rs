@@ -77,12 +77,10 @@ impl Records {
             match self.host(id)? {
                 PartitionHost::Peer(node) => remote.entry(node).or_default().push(id),
                 PartitionHost::Here(_) => {
-                    let found = self
-                        .confirmed(id, began)
-                        .await?
-                        .log
-                        .hidden_by(snapshot)
-                        .ok_or_else(too_old)?;
+                    let served = self.confirmed(id, began).await?;
+                    let commits = |producer| snapshot.committing.contains_key(&(id, producer));
+                    self.check_uninterrupted(&served, commits).await?;
+                    let found = served.log.hidden_by(snapshot).ok_or_else(too_old)?;
                     hidden
                         .0
                         .extend(found.into_iter().map(|(producer, from)| ((id, producer), from)));

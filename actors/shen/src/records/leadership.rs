@@ -51,7 +51,7 @@ impl Leadership {
         }
     }
 
-    pub(super) fn served(&self) -> Result<Arc<ServedPartition>, ApiError> {
+    pub(crate) fn served(&self) -> Result<Arc<ServedPartition>, ApiError> {
         let present = self.registry.get(self.id);
         let same = present.filter(|present| Arc::as_ptr(present) == self.partition.as_ptr());
         same.ok_or_else(|| {

@@ -44,6 +44,7 @@ impl Records {
     ) -> Result<(), ApiError> {
         let served = self.view.served(partition)?;
         self.check_in_sync(&served)?;
+        self.admit_after_recovery(&served, Some(marker.producer.id)).await?;
         served.appender.append_marker(marker).await?.await.map(drop)
     }
 
@@ -68,6 +69,7 @@ impl Records {
     /// As `write_marker`.
     pub async fn abort_orphan(&self, orphan: PartitionTransaction) -> Result<(), ApiError> {
         let served = self.view.served(orphan.partition)?;
+        self.admit_after_recovery(&served, None).await?;
         served.appender.abort_orphan(orphan.producer, orphan.first).await?.await.map(drop)
     }
 

@@ -169,6 +169,7 @@ fn describe_backup(command: &BackupCommand) -> String {
         BackupCommand::RestoreOrigin { number, .. } => {
             format!("restore the origin of log {}", number.0)
         }
+        BackupCommand::RaiseCounters { .. } => "skip values of counters after a restore".to_owned(),
         BackupCommand::EndListing => "the restore has added all logs and counters".to_owned(),
         BackupCommand::PartitionsFilled { number, .. }
         | BackupCommand::ReplicasFilled { number, .. } => {

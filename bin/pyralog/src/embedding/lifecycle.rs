@@ -201,7 +201,7 @@ impl NodeLifecycle {
                 ended = node.wait_for_exit() => return Ok(Some(ended)),
             }
             let cluster = self.data.node().cluster;
-            if (is_serving || is_copying) && (joined || cluster.is_some()) {
+            if (is_serving || is_copying) && (joined || cluster.is_some() && !node.is_restored()) {
                 let readiness = if is_serving { Readiness::Ready } else { Readiness::Copying };
                 self.readiness.send_replace(readiness);
                 let ready_in = is_serving.then(|| cluster.unwrap_or(ClusterId(0)));

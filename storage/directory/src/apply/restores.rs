@@ -105,6 +105,12 @@ impl Directory {
                 let is_valid = number.0 <= self.last_log && origin.is_valid_for(*number);
                 require(is_valid, "the origin of a log names a later log")
             }
+            BackupCommand::RaiseCounters { floors } => require(
+                floors.iter().all(|(counter, _)| {
+                    CounterNumber::UNIQUE.contains(counter) || self.counter_mode(*counter).is_some()
+                }),
+                "a counter is unknown",
+            ),
             BackupCommand::EndListing => self.check_is_listing(),
             BackupCommand::PartitionsFilled { number, partitions } => partitions
                 .iter()
@@ -155,6 +161,11 @@ impl Directory {
                 internal
                     .iter()
                     .for_each(|(number, floor)| self.set_property(&CounterFloor(*number, *floor)));
+            }
+            BackupCommand::RaiseCounters { floors } => {
+                for &(counter, floor) in floors {
+                    self.set_property(&CounterFloor(counter, floor));
+                }
             }
             BackupCommand::RestoreOrigin { number, origin } => {
                 self.backup_mut().origins.insert(*number, origin.clone());

@@ -247,3 +247,15 @@ fn a_restored_cluster_keeps_its_origins_up_to_the_restored_ends() {
     apply_all(&mut directory, &[delete(7), restore("a", 7, false), filled(21)]);
     assert_eq!(directory.log_origins()[&LogNumber(21)].source, None);
 }
+
+#[test]
+fn restored_obelisks_raise_the_floors_of_their_own_counters() {
+    let raise = |counter| Backup(BackupCommand::RaiseCounters { floors: vec![(counter, 9)] });
+    check(raise(CounterNumber::FENCING_TOKENS), "0e190a010b09");
+    let mut directory = at_level(7);
+    apply_all(&mut directory, &[raise(CounterNumber::FENCING_TOKENS)]);
+    assert_eq!(directory.counter_floor(CounterNumber::FENCING_TOKENS), 9);
+    for other in [CounterNumber::TIME, CounterNumber::FIRST_USER_COUNTER] {
+        assert!(matches!(refused(&directory, raise(other)), DirectoryError::Restore(_)));
+    }
+}

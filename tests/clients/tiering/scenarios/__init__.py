@@ -23,6 +23,7 @@ from . import (
     repairs,
     restore_cluster,
     restore_log,
+    restored_numbers,
     stores,
     uploads,
 )
@@ -53,6 +54,8 @@ SCENARIOS: dict[str, Callable[[Site], None]] = {
     "lost-call": losses.a_new_record_gets_its_own_call,
     "surviving-call": losses.a_surviving_record_keeps_its_call,
     "cold-loss": losses.a_loss_is_found_among_cold_records,
+    "archived-counters": restored_numbers.archives_repeat_no_value,
+    "restored-time": restored_numbers.time_does_not_go_back,
     "upload-requests": uploads.an_upload_takes_three_requests,
     "excluded-log": uploads.a_log_stays_out_of_the_bucket,
     "deletion-without-bucket": uploads.a_deletion_counts_the_lost_records,

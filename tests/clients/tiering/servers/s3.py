@@ -1,5 +1,6 @@
-"""S3, served by moto. It does not check signatures."""
+"""S3, served by moto or by MinIO."""
 
+import shutil
 import sys
 from pathlib import Path
 
@@ -13,15 +14,20 @@ REGION = "us-east-1"
 
 
 class S3:
+    """moto, which does not check signatures."""
+
     def __init__(self, folder: Path) -> None:
         port = free_port()
-        command = [sys.executable, "-m", "moto.server", "-H", HOST, "-p", str(port)]
-        start_server(command, port, folder, {"AWS_EC2_METADATA_DISABLED": "true"})
+        self.start(port, folder)
         self.endpoint = f"http://{HOST}:{port}"
         lines = "".join(f"{name} = {value}\n" for name, value in KEY.items())
         self.key_file = write_key(folder / "s3.key", lines)
         self.client = boto3.client("s3", endpoint_url=self.endpoint, region_name=REGION, **KEY)
         self.client.create_bucket(Bucket=BUCKET)
+
+    def start(self, port: int, folder: Path) -> None:
+        command = [sys.executable, "-m", "moto.server", "-H", HOST, "-p", str(port)]
+        start_server(command, port, folder, {"AWS_EC2_METADATA_DISABLED": "true"})
 
     def settings(self, node: str) -> dict[str, str]:
         return {
@@ -34,3 +40,15 @@ class S3:
     def names(self) -> list[str]:
         pages = self.client.get_paginator("list_objects_v2").paginate(Bucket=BUCKET)
         return [one["Key"] for page in pages for one in page.get("Contents", [])]
+
+
+class Minio(S3):
+    def start(self, port: int, folder: Path) -> None:
+        command = [str(shutil.which("minio")), "server", f"--address={HOST}:{port}", "objects"]
+        variables = {
+            "MINIO_ROOT_USER": KEY["aws_access_key_id"],
+            "MINIO_ROOT_PASSWORD": KEY["aws_secret_access_key"],
+            "MINIO_BROWSER": "off",
+            "MINIO_UPDATE": "off",
+        }
+        start_server(command, port, folder, variables)

@@ -8,7 +8,8 @@ mod points;
 mod server;
 
 pub use backups::check_backups;
-pub use points::take_log_point;
+pub use invariants::check_compacted_state;
+pub use points::{stored_points, take_log_point};
 pub use server::{BucketOutage, OutageScope, RequestMoment, RequestTrap, UploadStep};
 
 use crate::cluster::Cluster;
@@ -50,7 +51,26 @@ impl SimBucket {
         let (fault_percent, latency_ms_max) =
             ([0, 2, 6][random.below(3)], [2, 10, 40][random.below(3)]);
         note(format_args!("{shape:?}, {fault_percent} % faults, up to {latency_ms_max} ms"));
-        let (store, (requests, received)) = (Arc::new(InMemory::new()), mpsc::unbounded_channel());
+        SimBucket::with(shape, fault_percent, latency_ms_max, Arc::new(InMemory::new()))
+    }
+
+    /// The same store, with checks for the folder of another cluster.
+    pub fn for_new_cluster(&self) -> SimBucket {
+        SimBucket::with(
+            self.shape,
+            self.fault_percent.get(),
+            self.latency_ms_max,
+            self.store.clone(),
+        )
+    }
+
+    fn with(
+        shape: UploadShape,
+        fault_percent: u64,
+        latency_ms_max: u64,
+        store: Arc<InMemory>,
+    ) -> SimBucket {
+        let (requests, received) = mpsc::unbounded_channel();
         SimBucket {
             shape,
             contents: BucketContents::new(shape.delete_delay),

@@ -4,10 +4,11 @@ use crate::bucket::SimBucket;
 use crate::model::{LogKind, PartitionModel, RETENTION};
 use crate::random::Random;
 use crate::report::{count, fail, note, require};
+use crate::workload::kafka::TopicPartition;
 use crate::workload::{self, AccessModel, ActorModel, GroupModel, TransferModel};
-use crate::world::{Network, Node, NodeProcess, ProcessPhase};
+use crate::world::{ClusterSetup, Network, Node, NodeProcess, ProcessPhase};
 use pyralog_directory::Directory;
-use pyralog_model::{LogNumber, NodeNumber, PartitionId};
+use pyralog_model::{ClusterId, LogNumber, NodeNumber, PartitionId};
 use pyralog_scheduler::elapsed;
 use pyralog_shen::{CreateLog, PartitionCopies};
 use std::cell::{Cell, RefCell};
@@ -36,10 +37,13 @@ pub struct RunShape {
     pub has_planner: bool,
     /// All logs are backed up, and some are tiered.
     pub has_bucket: bool,
+    /// Workers process the log `events`. All disks are lost, and a new cluster is restored from the bucket.
+    pub has_restore: bool,
 }
 
 pub struct Cluster {
     pub shape: RunShape,
+    pub setup: ClusterSetup,
     pub random: Random,
     pub network: Network,
     pub obelisk: Rc<Node>,
@@ -66,11 +70,31 @@ pub struct Cluster {
 impl Cluster {
     /// No node runs yet.
     pub fn new(shape: RunShape, random: Random) -> Rc<Cluster> {
+        let bucket = shape.has_bucket.then(|| SimBucket::new(&random));
+        Cluster::with(shape, ClusterId(1), bucket, random)
+    }
+
+    /// A cluster on new machines that has the bucket of this one. No node runs yet.
+    pub fn successor(&self, pyramids: usize) -> Rc<Cluster> {
+        let (shape, id) = (RunShape { pyramids, ..self.shape }, ClusterId(self.setup.id.0 + 1));
+        let bucket = self.bucket().for_new_cluster();
+        Cluster::with(shape, id, Some(bucket), Random::new(self.random.seed()))
+    }
+
+    fn with(
+        shape: RunShape,
+        id: ClusterId,
+        bucket: Option<SimBucket>,
+        random: Random,
+    ) -> Rc<Cluster> {
         let network = Network::start(random.seed());
+        let setup =
+            ClusterSetup { id, awaits_restore: id != ClusterId(1), hosts_actors: shape.has_actors };
         let cluster = Rc::new(Cluster {
             shape,
-            obelisk: Rc::new(Node::new(0, &network, random.seed(), false, None)),
-            bucket: shape.has_bucket.then(|| SimBucket::new(&random)),
+            setup,
+            obelisk: Rc::new(Node::new(0, &network, random.seed(), setup, None)),
+            bucket,
             random,
             network,
             group: GroupModel::default(),
@@ -92,7 +116,7 @@ impl Cluster {
     pub fn add_pyramid(self: &Rc<Self>) -> Rc<Node> {
         let host = self.all_pyramids.borrow().len() + 1;
         let (seed, bucket) = (self.random.seed(), self.bucket.as_ref().map(|it| it.client(host)));
-        let node = Rc::new(Node::new(host, &self.network, seed, self.shape.has_actors, bucket));
+        let node = Rc::new(Node::new(host, &self.network, seed, self.setup, bucket));
         self.all_pyramids.borrow_mut().push(node.clone());
         self.watch_deletions(&node);
         node
@@ -208,6 +232,14 @@ impl Cluster {
 
     pub async fn leader(&self, id: PartitionId) -> Option<Rc<Node>> {
         self.pyramid(self.replicas(id).await?.leader?)
+    }
+
+    pub async fn leader_of(
+        &self,
+        TopicPartition(log, partition): TopicPartition<'_>,
+    ) -> Option<Rc<Node>> {
+        let log = self.directory().await?.log(&log.parse().ok()?)?.number;
+        self.leader(PartitionId::new(log.0, partition)).await
     }
 
     /// Repeats an attempt until it succeeds. Fails the run with its last error if that takes too long.

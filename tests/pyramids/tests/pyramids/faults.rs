@@ -97,6 +97,18 @@ pub async fn overlap(cluster: &Rc<Cluster>) {
     join_all(faults).await;
 }
 
+/// One fault of machines or of the bucket. It changes no log and no placement.
+pub async fn disturb(cluster: &Rc<Cluster>) {
+    match cluster.random.below(8) {
+        0..=2 => machines::short_outage(cluster).await,
+        3 => machines::delay(cluster).await,
+        4 => machines::slow_down_disk(cluster).await,
+        5 => machines::stop_obelisk(cluster).await,
+        6 => tier::stop_bucket(cluster).await,
+        _ => tier::interrupt_request(cluster).await,
+    }
+}
+
 fn random_fault(cluster: &Rc<Cluster>) -> LocalBoxFuture<'_, ()> {
     match cluster.random.below(if cluster.shape.has_bucket { 34 } else { 24 }) {
         0..=10 => machines::short_outage(cluster).boxed_local(),

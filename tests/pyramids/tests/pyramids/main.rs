@@ -5,11 +5,12 @@
 //!                                               ├─ faults     kills, cuts, restores, moves …
 //!                                               ├─ workload   clients, which check every answer
 //!                                               ├─ bucket     the object store, and its checks
+//!                                               ├─ restore    the loss of all disks, and a new cluster
 //!                                               └─ world      nodes, their disks and their network
 //! ```
 //!
 //! `PYRALOG_SEED` sets the first seed and `PYRALOG_RUNS` the number of runs. `PYRALOG_FULL=1` runs
-//! 3,000 seeds.
+//! 3,500 seeds.
 
 #![allow(clippy::disallowed_macros, reason = "the runs print their reports")]
 #![allow(
@@ -29,6 +30,7 @@ mod faults;
 mod model;
 mod random;
 mod report;
+mod restore;
 mod run;
 mod seeds;
 mod series;

@@ -130,6 +130,15 @@ impl PartitionModel {
         }
     }
 
+    /// The model of this partition in a restored cluster, where it ends at `end`.
+    pub fn truncated(&self, end: u64) -> PartitionModel {
+        require!(end <= self.sent(), "{self} is restored up to {end}, after all records");
+        let model = self.restored_as(&self.log, self.id.log);
+        model.records.borrow_mut().truncate(end as usize);
+        model.acknowledged.set(end);
+        model
+    }
+
     /// The offset of the newest record of a key.
     pub fn last_offset(&self, key: &Bytes) -> Option<u64> {
         self.records.borrow().iter().rposition(|record| record.key == key).map(|it| it as u64)

@@ -6,7 +6,7 @@ use crate::model::LogKind;
 use crate::random::Random;
 use crate::report::{self, note};
 use crate::series::Series;
-use crate::{bucket, faults, workload};
+use crate::{bucket, faults, restore, workload};
 use futures::future::join_all;
 use std::rc::Rc;
 use tokio::runtime::Builder;
@@ -38,15 +38,17 @@ async fn run_cluster(seed: u64) {
         has_planner: random.chance(35),
         has_bucket: Series::of(seed).has_bucket
             || Series::of(seed).has_transactions && seed.is_multiple_of(2),
+        has_restore: Series::of(seed).has_restore,
     };
+    let shape = if shape.has_restore { restore::shape_of(shape) } else { shape };
     note(format_args!("{shape:?}"));
     let cluster = Cluster::new(shape, random);
-    if shape.has_bucket {
-        bucket::start(&cluster);
-    }
     start_nodes(&cluster).await;
     faults::configure_planner(&cluster).await;
     workload::start(&cluster);
+    if shape.has_restore {
+        return restore::lose_and_restore(&cluster).await;
+    }
     match cluster.random.chance(40) {
         true => _ = tokio::join!(create_logs(&cluster), faults::overlap(&cluster)),
         false => create_logs(&cluster).await,
@@ -71,7 +73,10 @@ async fn run_cluster(seed: u64) {
 }
 
 /// The nodes start in any order.
-async fn start_nodes(cluster: &Cluster) {
+pub async fn start_nodes(cluster: &Rc<Cluster>) {
+    if cluster.shape.has_bucket {
+        bucket::start(cluster);
+    }
     let mut nodes = cluster.pyramids();
     nodes.push(cluster.obelisk.clone());
     for node in cluster.random.shuffled(nodes) {

@@ -1,5 +1,5 @@
 //! The series of seeds, and what each one must achieve: the general one, one with a bucket, one with
-//! actors and logins, and one with transactions and column files.
+//! actors and logins, one with transactions and column files, and one with the restore of a cluster.
 
 use crate::faults::FAULT_COUNTS;
 use pyralog_bugs::ClusterBug;
@@ -9,6 +9,8 @@ pub struct Series {
     pub has_bucket: bool,
     /// Those with an even seed also have a bucket.
     pub has_transactions: bool,
+    /// All disks are lost, and a new cluster is restored from the bucket.
+    pub has_restore: bool,
     /// The share of the runs that have durable actors. The same share has logins.
     pub actors_percent: u64,
     pub runs: u64,
@@ -20,11 +22,12 @@ pub struct Series {
     pub bugs_found_min: usize,
 }
 
-pub static SERIES: [Series; 4] = [
+pub static SERIES: [Series; 5] = [
     Series {
         first_seed: 1,
         has_bucket: false,
         has_transactions: false,
+        has_restore: false,
         actors_percent: 6,
         runs: 36,
         runs_full: 2_000,
@@ -36,6 +39,7 @@ pub static SERIES: [Series; 4] = [
         first_seed: 1_000_001,
         has_bucket: true,
         has_transactions: false,
+        has_restore: false,
         actors_percent: 12,
         runs: 16,
         runs_full: 500,
@@ -47,6 +51,7 @@ pub static SERIES: [Series; 4] = [
         first_seed: 2_000_001,
         has_bucket: false,
         has_transactions: false,
+        has_restore: false,
         actors_percent: 100,
         runs: 4,
         runs_full: 200,
@@ -58,12 +63,25 @@ pub static SERIES: [Series; 4] = [
         first_seed: 3_000_001,
         has_bucket: false,
         has_transactions: true,
+        has_restore: false,
         actors_percent: 0,
         runs: 6,
         runs_full: 300,
         counts: &[&TRANSACTION_COUNTS],
         bugs: &TRANSACTION_BUGS,
         bugs_found_min: 11,
+    },
+    Series {
+        first_seed: 4_000_001,
+        has_bucket: true,
+        has_transactions: true,
+        has_restore: true,
+        actors_percent: 100,
+        runs: 6,
+        runs_full: 500,
+        counts: &[&RESTORE_COUNTS],
+        bugs: &RESTORE_BUGS,
+        bugs_found_min: 3,
     },
 ];
 
@@ -114,7 +132,7 @@ const BUGS: [ClusterBug; 21] = [
     ClusterBug::StagedCountsAsDurable,
 ];
 
-const BUCKET_COUNTS: [&str; 18] = [
+const BUCKET_COUNTS: [&str; 19] = [
     "bucket faults: errors",
     "bucket faults: hangs",
     "bucket faults: interrupted requests",
@@ -123,6 +141,7 @@ const BUCKET_COUNTS: [&str; 18] = [
     "bucket: deleted objects",
     "bucket: deleted orphans",
     "bucket: merges",
+    "bucket: pages",
     "bucket: rewrites",
     "bucket: uploaded objects",
     "checked backups of compacted logs",
@@ -188,4 +207,20 @@ const TRANSACTION_BUGS: [ClusterBug; 11] = [
     ClusterBug::TaskIgnoresSnapshot,
     ClusterBug::FailedTaskHasNoRows,
     ClusterBug::FailedShuffleHasNoRows,
+];
+
+const RESTORE_COUNTS: [&str; 7] = [
+    "restores: clusters",
+    "restores: earlier points",
+    "restores: lost events",
+    "restores: kept deposits",
+    "restores: kept invoices",
+    "restores: kept receipts",
+    "restores: kept transfers",
+];
+
+const RESTORE_BUGS: [ClusterBug; 3] = [
+    ClusterBug::PointHoldsNothing,
+    ClusterBug::RestoreDropsSessions,
+    ClusterBug::RestoreIgnoresPoint,
 ];

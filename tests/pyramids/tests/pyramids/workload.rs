@@ -2,12 +2,14 @@
 
 mod access;
 mod actors;
+pub mod bank;
 mod groups;
 pub mod kafka;
 mod members;
 pub mod messages;
 mod producer;
 pub mod reads;
+mod session;
 mod transfers;
 
 pub use access::AccessModel;

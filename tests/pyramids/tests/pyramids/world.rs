@@ -13,4 +13,4 @@ pub use disk::{NodeDisk, record_mark};
 pub use network::Network;
 pub use node::Node;
 pub use process::{NodeProcess, ProcessPhase};
-pub use settings::CLUSTER_ID;
+pub use settings::ClusterSetup;

@@ -3,7 +3,7 @@
 use super::*;
 use crate::settings::TransactionSettings;
 use pyralog_model::TransactionOutcome::{self, Abort, Commit};
-use pyralog_model::{IdBlocks, ProducerEpoch, TransactionId};
+use pyralog_model::{IdBlocks, Offset, ProducerEpoch, TransactionId};
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
@@ -238,4 +238,70 @@ fn an_abort_after_a_commit_succeeds_only_if_its_client_has_tried_to_begin_again(
     assert_eq!(send(2, add()), Some(TransactionError::Concurrent));
     assert_eq!(send(1, end(Abort)), Some(TransactionError::InvalidState));
     assert_eq!(send(2, end(Abort)), None);
+}
+
+fn lower_offsets(fixture: &mut Fixture, end: u64, written_for: Duration) -> Vec<i64> {
+    let ends = [(partition("log", 0), (LOG, Offset(end)))].into();
+    let request = TransactionRequest::LowerOffsets(RecoveredEnds { ends, written_for });
+    match fixture.respond_now(GroupRequest::Transaction(request)) {
+        Ok(GroupResponse::Transaction(Ok(TransactionResponse::Lowered(lowered)))) => {
+            lowered.iter().map(|it| it.from).collect()
+        }
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn a_recovery_lowers_only_the_offsets_from_before_it() {
+    let mut fixture = Fixture::new();
+    fixture.respond_now(GroupRequest::Commit(commit_without_member(9))).unwrap();
+    let producer = fixture.init_producer("t").unwrap();
+    fixture.send_offsets(producer, commit_without_member(12)).unwrap();
+    fixture.advance(Duration::from_secs(5));
+    assert!(lower_offsets(&mut fixture, 12, Duration::ZERO).is_empty());
+    assert!(lower_offsets(&mut fixture, 4, Duration::from_secs(6)).is_empty(), "they are newer");
+    assert_eq!(lower_offsets(&mut fixture, 4, Duration::from_secs(4)), [9, 12]);
+    fixture.restart();
+    assert_eq!(fixture.committed(), Some(4));
+    fixture.end_transaction(producer, Commit).unwrap();
+    assert_eq!(fixture.committed(), Some(4));
+}
+
+#[test]
+fn a_recovered_coordinator_aborts_and_fences_all_instances() {
+    let mut fixture = Fixture::new();
+    let (open, idle) =
+        (fixture.init_producer("t").unwrap(), fixture.init_producer("idle").unwrap());
+    fixture.send_offsets(open, commit_without_member(7)).unwrap();
+    let fences: Vec<_> = fixture.coordinator.stored().fences().collect();
+    fixture.log.extend(fences);
+    fixture.restart();
+    fixture.advance(Duration::ZERO);
+    for epoch in [open.epoch, open.epoch + 1] {
+        let ended = fixture.end_transaction(ProducerEpoch { epoch, ..open }, Commit);
+        assert_eq!(ended, Err(TransactionError::Fenced), "the coordinator may have lost an epoch");
+    }
+    let add = ProducerAction::Add(idle, [Participant::Group("g".into())].into());
+    assert_eq!(fixture.act("idle", add), Err(TransactionError::Fenced));
+    assert_ne!(fixture.init_producer("t").unwrap().id, open.id);
+    assert_eq!(fixture.committed(), None);
+}
+
+#[test]
+fn a_coordinator_knows_the_last_abort_of_an_epoch_unless_a_checkpoint_hides_it() {
+    let mut fixture = Fixture::new();
+    let producer = fixture.init_producer("t").unwrap();
+    let [aborted, committed] = [Abort, Commit].map(|outcome| {
+        let id = fixture.add_group(producer, "g").unwrap();
+        fixture.act("t", ProducerAction::End { producer, outcome, raises_epoch: false }).unwrap();
+        id
+    });
+    fixture.add_group(producer, "g").unwrap();
+    let last_abort_max = |fixture: &mut Fixture| {
+        fixture.restart();
+        fixture.coordinator.stored().transactions.aborts.last_abort_max("t")
+    };
+    assert_eq!(last_abort_max(&mut fixture), aborted);
+    fixture.log = fixture.coordinator.stored().checkpoint().collect();
+    assert_eq!(last_abort_max(&mut fixture), committed);
 }

@@ -1,7 +1,7 @@
 //! Follows what the bucket has of each partition. Fails the run if the newest manifest lacks an object,
 //! or if an object is deleted before `tier_delete_delay` has passed.
 
-use crate::report::{count, require};
+use crate::report::{count, fail, require};
 use crate::world::BucketVerb;
 use object_store::ObjectStoreExt;
 use object_store::memory::InMemory;
@@ -21,6 +21,7 @@ const ROUNDING: Duration = Duration::from_millis(2);
 pub enum PartitionEntry {
     Manifest(u64),
     Object(ObjectName),
+    Page(ObjectName),
     Folder,
 }
 
@@ -31,9 +32,22 @@ pub fn parse_path(path: &Path) -> Option<(PartitionId, PartitionEntry)> {
     let entry = match rest {
         ["manifests", number] => PartitionEntry::Manifest(number.parse().ok()?),
         ["objects", name] => PartitionEntry::Object(ObjectName::parse(name)?),
+        ["manifests-pages", name] => PartitionEntry::Page(ObjectName::parse(name)?),
         _ => PartitionEntry::Folder,
     };
     Some((PartitionId::new(log.parse().ok()?, partition.parse().ok()?), entry))
+}
+
+async fn add_pages(store: &InMemory, path: &Path, manifest: &mut TierManifest) {
+    let (folder, _) = path.as_ref().rsplit_once('/').expect("a manifest has a folder");
+    let mut pages = Vec::new();
+    for name in manifest.pages() {
+        let page = store.get(&format!("{folder}-pages/{name}").into()).await;
+        let page =
+            page.unwrap_or_else(|_| fail(format_args!("{path} names the missing page {name}")));
+        pages.push(page.bytes().await.expect("it is in memory"));
+    }
+    manifest.add_pages(&pages).expect("valid pages");
 }
 
 #[derive(Default)]
@@ -41,6 +55,7 @@ struct PartitionContents {
     newest: Rc<TierManifest>,
     manifests: BTreeSet<u64>,
     objects: BTreeSet<ObjectName>,
+    pages: BTreeSet<ObjectName>,
     /// When the last manifest that named an object was replaced.
     named_until: BTreeMap<ObjectName, Duration>,
     /// The manifest that the last restore point names.
@@ -97,6 +112,9 @@ impl BucketContents {
         self.partitions.borrow().iter().find_map(|(id, contents)| {
             let exists = contents.deleted_at.is_none();
             let orphan = contents.objects.iter().find(|name| !(exists && contents.names(**name)));
+            // The page of a failed commit becomes garbage only with the next manifest.
+            let unused_pages = contents.newest.unused_pages(contents.pages.iter().copied());
+            let orphan = orphan.or(unused_pages.first());
             (orphan.is_some() || contents.manifests.len() > usize::from(exists)).then(|| {
                 format!("{id} has the manifests {:?} and the orphan {orphan:?}", contents.manifests)
             })
@@ -114,7 +132,10 @@ impl BucketContents {
         match (verb, entry) {
             (BucketVerb::Put, PartitionEntry::Manifest(number)) => {
                 let bytes = store.get(path).await.ok()?.bytes().await.ok()?;
-                let manifest = TierManifest::decode(&bytes, number).expect("a valid manifest");
+                let mut manifest = TierManifest::decode(&bytes, number).expect("a valid manifest");
+                if number > self.manifest(id).number {
+                    add_pages(store, path, &mut manifest).await;
+                }
                 return self.add_manifest(id, manifest).then_some(id);
             }
             (BucketVerb::Put, PartitionEntry::Object(name)) => {
@@ -132,6 +153,17 @@ impl BucketContents {
                     "the last restore point needs manifest {number} of {id}"
                 );
                 contents.manifests.remove(&number);
+            }
+            (BucketVerb::Put, PartitionEntry::Page(name)) => {
+                count("bucket: pages");
+                self.partition(id).pages.insert(name);
+            }
+            (BucketVerb::Delete, PartitionEntry::Page(name)) => {
+                let mut contents = self.partition(id);
+                let is_garbage =
+                    !contents.newest.pages().contains(&name) || self.has_expired(&contents);
+                require!(is_garbage, "page {name} is deleted, but the manifest of {id} names it");
+                contents.pages.remove(&name);
             }
             (BucketVerb::Delete, PartitionEntry::Object(name)) => self.delete_object(id, name),
             _ => {}

@@ -3,7 +3,6 @@
 use crate::cluster::Cluster;
 use crate::model::{KEYS, LogKind, PartitionModel, StoredRecord, decode_batches, key_name};
 use crate::report::{count, fail, require};
-use crate::world::CLUSTER_ID;
 use futures::TryStreamExt;
 use pyralog_model::PartitionId;
 use std::rc::Rc;
@@ -40,7 +39,7 @@ pub async fn check_compacted_backup(cluster: &Cluster, id: PartitionId) {
         return;
     };
     let manifest = cluster.bucket().contents.manifest(id);
-    let folder = cluster.bucket().reader.cluster(CLUSTER_ID).partition(id);
+    let folder = cluster.bucket().reader.cluster(cluster.setup.id).partition(id);
     let (reader, end) = (format!("manifest {}", manifest.number), manifest.end.0);
     let batches = folder.scan(&manifest.objects, manifest.start).try_concat().await;
     let batches = batches.unwrap_or_else(|error| fail(format_args!("{reader} of {id}: {error}")));

@@ -5,15 +5,15 @@ use crate::cluster::Cluster;
 use crate::model::{LogKind, StoredRecord, decode_batches};
 use crate::report::{count, fail};
 use crate::workload::reads::answered;
-use crate::world::{CLUSTER_ID, NodeProcess};
+use crate::world::NodeProcess;
 use futures::TryStreamExt;
 use pyralog_model::{ApiError, LogNumber, PartitionId};
 use pyralog_shen::UploadOrder;
-use pyralog_tier::{LogPointPartition, TierManifest};
+use pyralog_tier::{LogPointPartition, RestorePoint, TierManifest};
 use std::collections::BTreeMap;
 
 pub async fn check_last_point(cluster: &Cluster) {
-    let points = cluster.bucket().reader.cluster(CLUSTER_ID).points();
+    let points = cluster.bucket().reader.cluster(cluster.setup.id).points();
     let point = points.newest().await.expect("a valid point").expect("a point was written");
     let (reader, mut records) = (format!("restore point {}", point.number), BTreeMap::new());
     cluster.bucket().contents.expect_manifests_of(&point);
@@ -34,6 +34,17 @@ pub async fn check_last_point(cluster: &Cluster) {
     }
     cluster.transfers.check_whole(&reader, &records);
     count("checked restore points");
+}
+
+/// The restore points in the bucket, oldest first.
+pub async fn stored_points(cluster: &Cluster) -> Vec<RestorePoint> {
+    let (series, mut points) =
+        (cluster.bucket().reader.cluster(cluster.setup.id).points(), Vec::new());
+    for version in series.versions().await.expect("the reader has no faults") {
+        // A sweep may have deleted it meanwhile.
+        points.extend(series.load(version.number).await);
+    }
+    points
 }
 
 /// The records of each partition in a new point of the log, as its deletion would take it.
@@ -63,7 +74,7 @@ async fn read(
     id: PartitionId,
     saved: &LogPointPartition,
 ) -> Result<Vec<StoredRecord>, ApiError> {
-    let bucket = cluster.bucket().reader.cluster(CLUSTER_ID);
+    let bucket = cluster.bucket().reader.cluster(cluster.setup.id);
     let (folder, tails) = (bucket.partition(id), bucket.tails(id));
     let manifest = match saved.point.manifest {
         0 => TierManifest::default(),

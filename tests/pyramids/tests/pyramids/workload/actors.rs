@@ -4,7 +4,7 @@
 use super::messages::{Arrival, Audit, Auditor, SUBSCRIBED_LOG};
 use super::reads::answered;
 use crate::cluster::Cluster;
-use crate::report::{count, require};
+use crate::report::{add, count, require};
 use crate::world::NodeProcess;
 use pyralog_durable::{CommandEffects, DurableActor, DurableHandle};
 use pyralog_trees::NodeTree;
@@ -59,6 +59,23 @@ impl ActorModel {
         require!(possible.contains(&balance), "account {number} has {balance}, not {possible:?}");
         count("checked actor states");
         Audit::read(process, &format!("a{number}")).await.map(drop)
+    }
+
+    /// Takes over the balances that a restore has kept.
+    pub async fn continue_from(
+        &self,
+        lost: &ActorModel,
+        process: &NodeProcess,
+    ) -> Result<(), String> {
+        for (number, acknowledged) in lost.0.iter().map(Cell::get).enumerate() {
+            let state =
+                process.call(|tree| async move { account(tree, number).state(TIMEOUT).await });
+            let balance = answered(state.await)?;
+            require!(balance <= acknowledged + 1, "account {number} is restored with {balance}");
+            self.0[number].set(balance);
+        }
+        add("restores: kept deposits", self.deposits());
+        Ok(())
     }
 
     /// Fails until all messages, timers and results have arrived.

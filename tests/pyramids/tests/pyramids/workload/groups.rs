@@ -27,7 +27,9 @@ impl GroupModel {
         let offset = kafka::fetch_offset(process, GROUP, TopicPartition(&model.log, 0)).await;
         let offset = offset.map_err(kafka_error)?.max(0);
         let is_possible = (acknowledged..=self.sent.get()).contains(&offset)
-            || self.undecided.borrow().contains(&offset);
+            || self.undecided.borrow().contains(&offset)
+            // A recovery lowers an offset to the end of its partition.
+            || cluster.has_recovered.get() && offset as u64 <= model.sent() && offset < acknowledged;
         require!(is_possible, "the group has offset {offset}, but {acknowledged} was committed");
         count("checked group offsets");
         Ok(())

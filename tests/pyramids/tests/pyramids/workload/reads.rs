@@ -2,6 +2,7 @@
 //! no answer.
 
 use super::kafka::{self, TopicPartition};
+use crate::cluster::Cluster;
 use crate::model::{PartitionModel, StoredRecord, decode_batches, key_name};
 use crate::report::{count, fail, require};
 use crate::world::NodeProcess;
@@ -52,6 +53,41 @@ pub async fn fetch(
     }
     records.retain(|record| record.offset >= from);
     Ok((records, end))
+}
+
+/// The committed records of any partition, from an offset on.
+pub async fn fetch_records(
+    process: &NodeProcess,
+    partition: TopicPartition<'_>,
+    mut next: u64,
+) -> Result<Vec<StoredRecord>, String> {
+    let mut records = Vec::new();
+    loop {
+        let batches = kafka::fetch(process, partition, next, 200).await;
+        let (more, Some(end)) = decode_batches(batches.map_err(kafka_error)?) else {
+            return Ok(records);
+        };
+        records.extend(more.into_iter().filter(|it| it.offset >= next));
+        next = end;
+    }
+}
+
+/// Like `fetch_records`, but has all records up to the end that the leader had at first.
+pub async fn fetch_from_leader(
+    cluster: &Cluster,
+    partition: TopicPartition<'_>,
+    mut next: u64,
+) -> Result<Vec<StoredRecord>, String> {
+    let leader = cluster.leader_of(partition).await.and_then(|node| node.process());
+    let (leader, mut records) = (leader.ok_or("there is no leader")?, Vec::new());
+    let end = kafka::list_offset(&leader, partition, kafka::LATEST).await.map_err(kafka_error)?;
+    while next < end {
+        let batches = kafka::fetch(&leader, partition, next, 1_000).await;
+        let (more, after) = decode_batches(batches.map_err(kafka_error)?);
+        records.extend(more.into_iter().filter(|it| it.offset >= next));
+        next = after.ok_or("a transaction is open, or the bucket is slow")?;
+    }
+    Ok(records)
 }
 
 /// Fetches an offset that no record has.

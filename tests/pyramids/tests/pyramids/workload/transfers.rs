@@ -12,8 +12,8 @@ use super::reads::{self, kafka_error};
 use crate::bucket::take_log_point;
 use crate::cluster::Cluster;
 use crate::expectations::{nodes_of, read_replica};
-use crate::model::{LogKind, StoredRecord, decode_batches, key_name};
-use crate::report::{count, require};
+use crate::model::{LogKind, StoredRecord, key_name};
+use crate::report::{add, count, require};
 use crate::world::NodeProcess;
 use pyralog_model::PartitionId;
 use std::cell::{Cell, OnceCell, RefCell};
@@ -54,13 +54,18 @@ pub struct TransferModel {
 }
 
 pub async fn transfer_and_read(cluster: Rc<Cluster>) {
-    let kind = if cluster.shape.has_bucket { LogKind::Tiered } else { LogKind::Plain };
-    let ledger = cluster.create_unused_log("ledger", kind, 2).await;
-    let balances = cluster.create_unused_log("balances", LogKind::Compacted, 1).await;
     let model = &cluster.transfers;
-    model.ids.get_or_init(|| [ledger, PartitionId::new(ledger.log.0, 1), balances]);
+    if model.ids.get().is_none() {
+        let kind = if cluster.shape.has_bucket { LogKind::Tiered } else { LogKind::Plain };
+        let ledger = cluster.create_unused_log("ledger", kind, 2).await;
+        let balances = cluster.create_unused_log("balances", LogKind::Compacted, 1).await;
+        model.ids.get_or_init(|| [ledger, PartitionId::new(ledger.log.0, 1), balances]);
+    }
     (0..PRODUCERS)
         .for_each(|number| drop(spawn_local(producer::transfer(cluster.clone(), number))));
+    if cluster.shape.has_restore {
+        return;
+    }
     spawn_local(snapshots::read_slowly(cluster.clone()));
     if cluster.shape.has_bucket {
         spawn_local(take_log_points(cluster.clone()));
@@ -139,6 +144,39 @@ impl TransferModel {
         count("checked restore points with transfers");
     }
 
+    /// Takes over the transfers that a restore has kept. They must be whole, and agree with the groups.
+    pub async fn continue_from(
+        &self,
+        lost: &TransferModel,
+        cluster: &Cluster,
+    ) -> Result<(), String> {
+        let (ids, mut records) = (*lost.ids.get().expect("the logs exist"), BTreeMap::new());
+        for (id, partition) in ids.into_iter().zip(PARTITIONS) {
+            records.insert(id, reads::fetch_from_leader(cluster, partition, 0).await?);
+        }
+        lost.check_whole("the restored cluster", &records);
+        let kept = lost.check_records("the restored cluster", &records[&ids[0]]);
+        for producer in 0..PRODUCERS {
+            let coordinator = GroupModel::coordinator_of(cluster, &group_of(producer)).await;
+            let coordinator = coordinator.and_then(|it| it.process()).ok_or("no coordinator")?;
+            // The marker of a decided commit may still be on its way to the group.
+            let (offset, last) =
+                (lost.group_offset(&coordinator, producer).await?, lost.last_of(producer, &kept));
+            if offset != last {
+                return Err(format!("the group has {offset:?} after transfer {last:?}"));
+            }
+        }
+        add("restores: kept transfers", kept.len() as u64);
+        let mut transfers = lost.transfers.borrow().clone();
+        for (_, (_, state)) in transfers.iter_mut().enumerate().filter(|(at, _)| !kept.contains(at))
+        {
+            *state = TransferState::Hidden;
+        }
+        self.transfers.replace(transfers);
+        self.ids.get_or_init(|| ids);
+        Ok(())
+    }
+
     fn last_of(&self, producer: usize, numbers: &BTreeSet<usize>) -> Option<usize> {
         numbers.iter().copied().rfind(|it| self.transfers.borrow()[*it].0 == producer)
     }
@@ -193,13 +231,7 @@ impl TransferModel {
         process: &NodeProcess,
         partition: usize,
     ) -> Result<BTreeSet<usize>, String> {
-        let (mut next, mut records) = (0, Vec::new());
-        loop {
-            let batches = kafka::fetch(process, PARTITIONS[partition], next, 200).await;
-            let (more, Some(end)) = decode_batches(batches.map_err(kafka_error)?) else { break };
-            records.extend(more.into_iter().filter(|it| it.offset >= next));
-            next = end;
-        }
+        let records = reads::fetch_records(process, PARTITIONS[partition], 0).await?;
         count("checked fetches of transfers");
         Ok(self.check_records("a fetch", &records))
     }

@@ -1,7 +1,7 @@
 //! A machine of the cluster: its disk, its backup, and the process that runs on it.
 
 use super::process::ProcessStart;
-use super::settings::{CLUSTER_ID, DATA_DIRECTORY, OBELISK_HOST};
+use super::settings::{ClusterSetup, DATA_DIRECTORY, OBELISK_HOST};
 use super::{BucketClient, Network, NodeDisk, NodeProcess, ProcessPhase};
 use crate::random::Random;
 use crate::report::note;
@@ -46,7 +46,7 @@ pub struct Node {
     pub is_lost: Cell<bool>,
     network: Network,
     random: Random,
-    hosts_actors: bool,
+    setup: ClusterSetup,
     bucket: Option<BucketClient>,
     /// The current disk is the last one.
     disks: RefCell<Vec<NodeDisk>>,
@@ -60,7 +60,7 @@ impl Node {
         host: usize,
         network: &Network,
         seed: u64,
-        hosts_actors: bool,
+        setup: ClusterSetup,
         bucket: Option<BucketClient>,
     ) -> Node {
         let random = Random::new(seed);
@@ -77,7 +77,7 @@ impl Node {
                 (u128::from(random.seed()) << 64 | u128::from(random.seed())) << 8 | host as u128,
             ),
             boot: 0,
-            cluster: (host == OBELISK_HOST).then_some(CLUSTER_ID),
+            cluster: (host == OBELISK_HOST).then_some(setup.id),
             number: None,
             tokens: Vec::new(),
             is_restored: false,
@@ -88,7 +88,7 @@ impl Node {
             is_lost: Cell::new(false),
             network: network.clone(),
             random,
-            hosts_actors,
+            setup,
             bucket,
             disks: RefCell::new(vec![disk]),
             file: Arc::new(Mutex::new(file)),
@@ -137,7 +137,7 @@ impl Node {
             file: self.file.clone(),
             earlier_tokens,
             token: *file.tokens.last().expect("one was added"),
-            hosts_actors: self.hosts_actors,
+            setup: self.setup,
             bucket: self.bucket.clone(),
         });
         self.process.replace(Some(process.clone()));

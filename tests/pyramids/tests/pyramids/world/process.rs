@@ -2,13 +2,16 @@
 //! in the same steps as `bin/pyralog`.
 
 use super::node::NodeFile;
-use super::settings::{DATA_DIRECTORY, SEGMENT_BYTES, client_listener, node_arguments};
+use super::settings::{
+    ClusterSetup, DATA_DIRECTORY, SEGMENT_BYTES, client_listener, node_arguments,
+};
 use super::{BucketClient, NodeDisk};
 use crate::report::{self, fail};
 use crate::workload::Account;
 use crate::workload::messages::host_auditors;
 use pyralog_cluster::SimulatedNetwork;
 use pyralog_counter::slots::BufferedSource;
+use pyralog_directory::Directory;
 use pyralog_disk::DiskHealth;
 use pyralog_model::{ErrorCode, PartitionId, StartToken};
 use pyralog_partition::{StoreHandle, groups_file, mark_restored};
@@ -44,7 +47,7 @@ pub struct ProcessStart {
     pub file: Arc<Mutex<NodeFile>>,
     pub earlier_tokens: Vec<StartToken>,
     pub token: StartToken,
-    pub hosts_actors: bool,
+    pub setup: ClusterSetup,
     pub bucket: Option<BucketClient>,
 }
 
@@ -60,6 +63,7 @@ pub enum ProcessPhase {
 pub struct NodeProcess {
     pub threads: OnceLock<SimProcess>,
     pub kafka_address: SocketAddr,
+    pub http_address: SocketAddr,
     /// Kafka connections that no client uses now.
     pub idle_connections: Mutex<Vec<TcpStream>>,
     phase: watch::Sender<ProcessPhase>,
@@ -71,10 +75,11 @@ pub struct NodeProcess {
 
 impl NodeProcess {
     pub fn start(start: ProcessStart) -> Arc<NodeProcess> {
-        let (kafka, name) = (client_listener(), start.name.clone());
+        let (kafka, http, name) = (client_listener(), client_listener(), start.name.clone());
         let process = Arc::new(NodeProcess {
             threads: OnceLock::new(),
             kafka_address: kafka.local_addr().expect("it is bound"),
+            http_address: http.local_addr().expect("it is bound"),
             idle_connections: Mutex::default(),
             phase: watch::Sender::new(ProcessPhase::Starting),
             stop_request: Notify::new(),
@@ -86,7 +91,7 @@ impl NodeProcess {
         let threads = SimProcess::spawn(move || {
             let mut runtime = Builder::new_multi_thread();
             let runtime = runtime.worker_threads(1).thread_stack_size(8 << 20).enable_all().build();
-            runtime.expect("a runtime").block_on(Box::pin(own.run(start, kafka)));
+            runtime.expect("a runtime").block_on(Box::pin(own.run(start, kafka, http)));
         });
         report::name_process(threads, &name);
         process.threads.get_or_init(|| threads);
@@ -180,13 +185,13 @@ impl NodeProcess {
     }
 
     /// Never returns: the fixture kills the threads after a clean stop, too.
-    async fn run(&self, start: ProcessStart, kafka: TcpListener) {
+    async fn run(&self, start: ProcessStart, kafka: TcpListener, http: TcpListener) {
         let name = &start.name;
         if start.file.lock().unwrap().is_restored {
             let groups = groups_file(&Path::new(DATA_DIRECTORY).join("pyramid"));
             mark_restored(&start.disk, &groups).expect("the disk works");
         }
-        let arguments = node_arguments(&start, kafka);
+        let arguments = node_arguments(&start, kafka, http);
         let registration = arguments.registration.clone();
         let internals = NodeInternals {
             slots: Arc::new(BufferedSource),
@@ -264,13 +269,17 @@ async fn join(tree: &NodeTree, start: &ProcessStart, mut registration: NodeStart
 }
 
 async fn host_actors(tree: &NodeTree, start: &ProcessStart) {
-    let (Some(shen), Some(durable), true) = (&tree.shen, &tree.durable, start.hosts_actors) else {
+    let (Some(shen), Some(durable), true) = (&tree.shen, &tree.durable, start.setup.hosts_actors)
+    else {
         return;
     };
     shen.view().wait_until_joined().await;
     // Hosting creates `__actors`. With fewer Pyramids it would begin with one replica.
-    let _ =
-        shen.view().watch_directory().wait_for(|directory| directory.pyramids().count() >= 3).await;
+    let may_create = |directory: &Arc<Directory>| {
+        directory.pyramids().count() >= 3
+            && (!start.setup.awaits_restore || directory.cluster_restore().is_some())
+    };
+    let _ = shen.view().watch_directory().wait_for(may_create).await;
     while durable.host::<Account>().await.is_err() || host_auditors(durable).await.is_err() {
         sleep(Duration::from_millis(200)).await;
     }

@@ -28,7 +28,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
-pub const CLUSTER_ID: ClusterId = ClusterId(1);
 pub const DATA_DIRECTORY: &str = "/data";
 pub const OBELISK_HOST: usize = 0;
 pub const SEGMENT_BYTES: u64 = 1_024;
@@ -38,6 +37,15 @@ const TIMING: ElectionTiming = ElectionTiming {
     heartbeat_interval: Duration::from_millis(100),
 };
 
+/// What all nodes of a cluster have in common.
+#[derive(Debug, Clone, Copy)]
+pub struct ClusterSetup {
+    pub id: ClusterId,
+    /// The nodes create no log before another cluster is restored into this one.
+    pub awaits_restore: bool,
+    pub hosts_actors: bool,
+}
+
 /// A socket for the clients of the run.
 pub fn client_listener() -> TcpListener {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a free port");
@@ -45,7 +53,11 @@ pub fn client_listener() -> TcpListener {
     listener
 }
 
-pub fn node_arguments(start: &ProcessStart, kafka: TcpListener) -> NodeArguments {
+pub fn node_arguments(
+    start: &ProcessStart,
+    kafka: TcpListener,
+    http: TcpListener,
+) -> NodeArguments {
     // The scheduler simulates the time of the system.
     let clock: Arc<dyn Clock> = Arc::new(RealClock::new());
     let entropy: Arc<dyn Entropy> = Arc::new(SimEntropy::new(start.seed));
@@ -72,7 +84,7 @@ pub fn node_arguments(start: &ProcessStart, kafka: TcpListener) -> NodeArguments
     ]);
     advertised
         .extend(file.number.map(|number| (NodeEntry::NUMBER_KEY.to_owned(), number.0.to_string())));
-    let (name, http) = (NodeName(start.name.clone()), Arc::new(client_listener()));
+    let (name, http) = (NodeName(start.name.clone()), Arc::new(http));
     NodeArguments {
         access: Default::default(),
         disk: Arc::new(start.disk.clone()),
@@ -131,6 +143,7 @@ fn tier_options(client: BucketClient) -> TierOptions {
         object_bytes,
         block_bytes: 600,
         small_objects_max: 3,
+        page_objects: 2,
         ..TierOptions::new(bucket, interval, delete_delay, 64 << 20)
     }
 }

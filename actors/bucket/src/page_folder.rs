@@ -1,0 +1,75 @@
+//! The pages of the manifests of a partition. A page never changes.
+
+use crate::bucket::Bucket;
+use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt, stream};
+use object_store::PutMode;
+use pyralog_model::ApiError;
+use pyralog_tier::{ObjectName, TierManifest};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, PoisonError};
+
+const CONCURRENT_REQUESTS: usize = 16;
+
+/// A folder of pages.
+#[derive(Debug)]
+pub struct PageFolder {
+    bucket: Bucket,
+    folder: String,
+    /// The pages of the last load. A restore to a time loads many manifests that share them.
+    loaded: Mutex<BTreeMap<ObjectName, Bytes>>,
+}
+
+impl PageFolder {
+    pub(crate) fn new(bucket: &Bucket, folder: String) -> PageFolder {
+        PageFolder { bucket: bucket.clone(), folder, loaded: Mutex::default() }
+    }
+
+    /// Stores new pages.
+    pub async fn put(&self, pages: Vec<(ObjectName, Vec<u8>)>) -> Result<(), ApiError> {
+        let put = |(name, bytes): (ObjectName, Vec<u8>)| async move {
+            self.bucket.put(&self.path(name), bytes.into(), PutMode::Overwrite).await.map(drop)
+        };
+        stream::iter(pages).map(Ok).try_for_each_concurrent(CONCURRENT_REQUESTS, put).await
+    }
+
+    /// All pages, also those that no manifest names.
+    pub async fn list(&self) -> Result<BTreeSet<ObjectName>, ApiError> {
+        let listed = self.bucket.list(&self.folder, None).await?;
+        Ok(listed.iter().filter_map(|page| ObjectName::parse(&page.name)).collect())
+    }
+
+    /// Deletes those of the listed pages that are needed neither by this manifest nor by a later one.
+    pub async fn delete_unused(
+        &self,
+        kept: &TierManifest,
+        listed: &BTreeSet<ObjectName>,
+    ) -> Result<(), ApiError> {
+        let unused = kept.unused_pages(listed.iter().copied());
+        self.bucket.delete(unused.into_iter().map(|name| self.path(name)).collect()).await?;
+        self.bucket.remove_incomplete_files(&self.folder, kept.number).await
+    }
+
+    pub(crate) async fn load(&self, names: &[ObjectName]) -> Result<Vec<Bytes>, ApiError> {
+        let loaded = || self.loaded.lock().unwrap_or_else(PoisonError::into_inner);
+        let earlier = &std::mem::take(&mut *loaded());
+        let load = |name: ObjectName| async move {
+            if let Some(bytes) = earlier.get(&name) {
+                return Ok(bytes.clone());
+            }
+            let path = self.path(name);
+            self.bucket
+                .get(&path, None)
+                .await?
+                .ok_or_else(|| self.bucket.corrupt(&path, "is missing"))
+        };
+        let loads = stream::iter(names.to_vec()).map(load).buffered(CONCURRENT_REQUESTS).boxed();
+        let pages: Vec<Bytes> = loads.try_collect().await?;
+        *loaded() = names.iter().copied().zip(pages.iter().cloned()).collect();
+        Ok(pages)
+    }
+
+    fn path(&self, name: ObjectName) -> String {
+        format!("{}/{name}", self.folder)
+    }
+}

@@ -1,0 +1,109 @@
+//! Answers the leaders of partitions that were recovered or restored.
+
+use super::AfterTransactionWrite;
+use crate::protocol::{
+    LoweredOffset, ProducerHistory, RecoveredEnds, TopicPartition, TransactionError,
+    TransactionResponse,
+};
+use crate::record::{GroupRecord, PendingChange, StoredOffset, TransactionRecord};
+use crate::state_machine::context::AfterWrite;
+use crate::state_machine::{CallerId, GroupCoordinator};
+use std::collections::{BTreeMap, BTreeSet};
+
+impl GroupCoordinator {
+    pub(super) fn find_unfinished(&self, producers: &BTreeSet<i64>) -> TransactionResponse {
+        let history = |name: &String| {
+            let stored = self.transaction(name)?;
+            let unfinished = stored.unfinished.as_ref()?;
+            producers.contains(&unfinished.producer.id).then(|| ProducerHistory {
+                name: name.clone(),
+                coordinator: self.transactions.number,
+                unfinished: unfinished.clone(),
+                state: stored.state,
+                last_abort_max: self.stored.transactions.aborts.last_abort_max(name),
+            })
+        };
+        TransactionResponse::Unfinished(self.unfinished_names().filter_map(history).collect())
+    }
+
+    /// Lowers the offsets that lie after these ends. Their groups would otherwise skip new records.
+    pub(super) fn lower_offsets(&mut self, caller: CallerId, recovered: &RecoveredEnds) {
+        // The offsets of transactions are read only from the stored state.
+        if self.context.pending_records().any(|it| self.may_commit_offsets(it, recovered)) {
+            return self.context.respond_transaction(caller, Err(TransactionError::Concurrent));
+        }
+        let age_ms = i64::try_from(recovered.written_for.as_millis()).unwrap_or(i64::MAX);
+        let committed_max_ms = match age_ms {
+            0 => i64::MAX,
+            _ => self.context.now.wall.latest.0.saturating_sub(age_ms),
+        };
+        let (mut records, mut lowered) = (Vec::new(), Vec::new());
+        let mut lower = |group: &str, partition: &TopicPartition, stored: &StoredOffset| {
+            let (log, end) = recovered.ends.get(partition)?;
+            let offset = i64::try_from(end.0).ok().filter(|end| *end < stored.offset)?;
+            if !stored.is_of(Some(*log)) || stored.at_ms > committed_max_ms {
+                return None;
+            }
+            let (group, partition) = (group.to_owned(), partition.clone());
+            lowered.push(LoweredOffset { group, partition, from: stored.offset });
+            Some(StoredOffset { offset, leader_epoch: -1, ..stored.clone() })
+        };
+        for ((group, partition), stored) in self.offsets_after_writes(recovered) {
+            if let Some(value) = lower(group, partition, stored) {
+                let (group, partition) = (group.clone(), partition.clone());
+                records.push(GroupRecord::Offset { group, partition, value: Some(value) });
+            }
+        }
+        for ((group, producer), pending) in &self.stored.transactions.pending {
+            let Some((transaction, offsets)) = &pending.open else { continue };
+            let changed = offsets.iter().filter_map(|(partition, stored)| {
+                Some((partition.clone(), lower(group, partition, stored)?))
+            });
+            let changed: BTreeMap<_, _> = changed.collect();
+            if !changed.is_empty() {
+                let change = PendingChange::Add(*transaction, changed);
+                let record = TransactionRecord::Pending(group.clone(), *producer, change);
+                records.push(GroupRecord::Transaction(record));
+            }
+        }
+        if records.is_empty() {
+            let response = TransactionResponse::Lowered(lowered);
+            return self.context.respond_transaction(caller, Ok(response));
+        }
+        let then = AfterTransactionWrite::OffsetsLowered(caller, lowered);
+        self.context.write(records, AfterWrite::Transaction(then));
+    }
+
+    /// The offsets of these partitions by group, when the writes in flight are done.
+    fn offsets_after_writes(
+        &self,
+        recovered: &RecoveredEnds,
+    ) -> BTreeMap<(&String, &TopicPartition), &StoredOffset> {
+        let stored = self.stored.groups().flat_map(|(name, group)| {
+            group.offsets.iter().map(move |(partition, offset)| ((name, partition), offset))
+        });
+        let mut offsets: BTreeMap<_, _> =
+            stored.filter(|((_, partition), _)| recovered.ends.contains_key(partition)).collect();
+        for record in self.context.pending_records() {
+            if let GroupRecord::Offset { group, partition, value } = record {
+                match value {
+                    Some(offset) => offsets.insert((group, partition), offset),
+                    None => offsets.remove(&(group, partition)),
+                };
+            }
+        }
+        offsets
+    }
+
+    /// True if the record changes the offsets that a transaction has for one of these partitions.
+    fn may_commit_offsets(&self, record: &GroupRecord, recovered: &RecoveredEnds) -> bool {
+        let GroupRecord::Transaction(TransactionRecord::Pending(group, producer, change)) = record
+        else {
+            return false;
+        };
+        let is_recovered = |partition| recovered.ends.contains_key(partition);
+        let stored = self.stored.transactions.pending.get(&(group.clone(), *producer));
+        stored.is_some_and(|pending| pending.partitions().any(is_recovered))
+            || matches!(change, PendingChange::Add(_, added) if added.keys().any(is_recovered))
+    }
+}

@@ -1,0 +1,167 @@
+//! The partitions of this node after a recovery or a restore, which can lose records that others have seen.
+//!
+//! - New records reuse offsets. So appends wait until the consumer groups have been told the end of the partition.
+//! - A transaction that was open then is *interrupted*: its marker may be lost, so the producer's next batch or marker
+//!   may belong to another transaction. The partition refuses both until the transaction is ended.
+//!
+//! `pyralog_groups` takes both steps. A cluster with a node of an earlier release takes neither.
+
+use super::{PartitionTransaction, Records};
+use pyralog_directory::FeatureLevel;
+use pyralog_model::{
+    ApiError, ErrorCode, LeaderEpoch, Offset, PartitionId, ProducerEpoch, TransactionId,
+    TransactionMarker,
+};
+use pyralog_ouroboros::is_epoch_gap;
+use pyralog_partition::ServedPartition;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+/// Longer than the first attempt to reach all coordinators.
+const ANNOUNCEMENT_TIMEOUT: Duration = Duration::from_secs(8);
+const GROUPS_LOG: &str = "__groups";
+
+/// A recovered partition whose appends wait. They go on when this is dropped.
+#[derive(Debug)]
+pub struct RecoveredPartition {
+    served: Arc<ServedPartition>,
+    epoch: LeaderEpoch,
+    /// The partition.
+    pub id: PartitionId,
+    /// The offset of the first new record.
+    pub end: Offset,
+}
+
+impl Drop for RecoveredPartition {
+    fn drop(&mut self) {
+        self.served.set_recovery_announced(self.epoch);
+    }
+}
+
+/// A transaction that was open when its partition was recovered or restored.
+#[derive(Debug, Clone, Copy)]
+pub struct InterruptedTransaction {
+    /// Its place and its producer.
+    pub open: PartitionTransaction,
+    /// The last transaction of this producer that the partition has a marker of. The interrupted one is a later one.
+    pub previous: TransactionId,
+}
+
+impl Records {
+    /// Changes when a partition may need one of the two steps.
+    pub fn watch_recoveries(&self) -> watch::Receiver<u64> {
+        self.view.registry.watch()
+    }
+
+    /// The partitions whose appends wait for the consumer groups.
+    pub fn recovered_partitions(&self) -> Vec<RecoveredPartition> {
+        let waiting = self.view.registry.all().into_iter().filter(|it| self.waits_for_groups(it));
+        let describe = |served: Arc<ServedPartition>| {
+            let (id, end, epoch) = (served.log.id(), served.log.end(), served.appender.epoch());
+            RecoveredPartition { served, epoch, id, end }
+        };
+        waiting.map(describe).collect()
+    }
+
+    /// The interrupted transactions of all partitions that this node leads and can read.
+    pub async fn interrupted_transactions(&self) -> Vec<InterruptedTransaction> {
+        let mut all = Vec::new();
+        for served in self.view.registry.all() {
+            all.extend(self.interrupted_in(&served).await.unwrap_or_default());
+        }
+        all
+    }
+
+    /// Ends an interrupted transaction with the marker of its coordinator.
+    ///
+    /// # Errors
+    /// This node does not lead the partition, or cannot write to it.
+    pub async fn end_interrupted(
+        &self,
+        partition: PartitionId,
+        marker: TransactionMarker,
+    ) -> Result<(), ApiError> {
+        let served = self.view.served(partition)?;
+        self.wait_for_groups(&served).await?;
+        served.appender.append_marker(marker).await?.await.map(drop)
+    }
+
+    /// Call this before each append. `producer` is that of a marker, or of a batch of a transaction.
+    pub(super) async fn admit_after_recovery(
+        &self,
+        served: &ServedPartition,
+        producer: Option<i64>,
+    ) -> Result<(), ApiError> {
+        if !is_epoch_gap(LeaderEpoch(0), served.appender.epoch()) {
+            return Ok(());
+        }
+        // The box keeps the future of an append small.
+        Box::pin(async {
+            self.wait_for_groups(served).await?;
+            match producer {
+                Some(producer) => self.check_uninterrupted(served, |it| it == producer).await,
+                None => Ok(()),
+            }
+        })
+        .await
+    }
+
+    /// Fails if one of the chosen producers has an interrupted transaction.
+    pub(super) async fn check_uninterrupted(
+        &self,
+        served: &ServedPartition,
+        is_chosen: impl Fn(i64) -> bool,
+    ) -> Result<(), ApiError> {
+        if !self.interrupted_in(served).await?.iter().any(|it| is_chosen(it.open.producer.id)) {
+            return Ok(());
+        }
+        self.view.registry.notify();
+        let message = "the partition was recovered during a transaction, and asks all coordinators how to end it; \
+                       try again";
+        Err(ApiError::new(ErrorCode::Unavailable, message))
+    }
+
+    async fn interrupted_in(
+        &self,
+        served: &ServedPartition,
+    ) -> Result<Vec<InterruptedTransaction>, ApiError> {
+        let open = served.log.open_transactions();
+        if open.is_empty() || !self.has_recovery_steps() {
+            return Ok(Vec::new());
+        }
+        let (partition, end) = (served.log.id(), served.recovered_end().await?);
+        let interrupted =
+            open.into_iter().filter(|(_, open)| open.first < end).map(|(id, open)| {
+                let producer = ProducerEpoch { id, epoch: open.epoch };
+                InterruptedTransaction {
+                    open: PartitionTransaction { partition, producer, first: open.first },
+                    previous: served.log.transactions_of(id).0.last_id(),
+                }
+            });
+        Ok(interrupted.collect())
+    }
+
+    async fn wait_for_groups(&self, served: &ServedPartition) -> Result<(), ApiError> {
+        if !self.waits_for_groups(served) {
+            return Ok(());
+        }
+        self.view.registry.notify();
+        timeout(ANNOUNCEMENT_TIMEOUT, served.recovery_announced()).await.map_err(|_| {
+            let message = "the partition was recovered, and corrects the offsets of consumer groups; try again";
+            ApiError::new(ErrorCode::Unavailable, message)
+        })
+    }
+
+    fn waits_for_groups(&self, served: &ServedPartition) -> bool {
+        served.has_unannounced_recovery()
+            && !served.log_name.is_internal()
+            && self.view.log(GROUPS_LOG).is_some()
+            && self.has_recovery_steps()
+    }
+
+    fn has_recovery_steps(&self) -> bool {
+        self.view.directory().supported_level() >= FeatureLevel::RECOVERY_STEPS
+    }
+}

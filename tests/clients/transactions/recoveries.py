@@ -1,0 +1,114 @@
+"""A partition goes back to an older copy of its node, while its producers and groups go on."""
+
+import shutil
+from contextlib import closing
+
+from confluent_kafka import Consumer, KafkaException, TopicPartition
+from nodes import TIMEOUT_S
+from scenario.checks import equal, eventually, note
+from scenario.site import Site
+from tiering import kafka
+from tiering.cluster import Cluster
+from tiering.log import Log
+
+from .clients import read_all, settings
+from .known_log import KnownLog, Writer
+
+
+class OlderCopy:
+    """A copy of the node that has the only replica of a log."""
+
+    def __init__(self, log: KnownLog) -> None:
+        self.log, self.node = log, log.cluster.pyramids[log.leader()]
+        self.folder = self.node.data.with_suffix(".older")
+        self.node.stop()
+        shutil.copytree(self.node.data, self.folder)
+        log.cluster.start(self.node.name)
+
+    def kill_node(self) -> None:
+        self.log.cluster.kill(self.node.name)
+
+    def restore(self) -> None:
+        self.kill_node()
+        shutil.rmtree(self.node.data)
+        shutil.move(self.folder, self.node.data)
+        self.node.command.append("--restored")
+        self.log.cluster.start(self.node.name)
+        self.node.command.pop()
+
+
+def single_replica(site: Site, pyramids: int) -> KnownLog:
+    cluster = Cluster(site, None, pyramids)
+    return KnownLog(cluster, "events").create({}, replication_factor=1)
+
+
+def keys(log: KnownLog) -> list[str]:
+    """The keys of the committed records, when no transaction is open. Fetch and SQL agree."""
+    query = f"SELECT stable = high FROM sys.partitions WHERE log = '{log.name}'"
+    eventually(lambda: log.cluster.sql(query), ["true"].__eq__, "the end of all transactions")
+    values = [one.value for one in read_all(log.cluster.bootstrap(), [log.name], 1)]
+    equal(log.cluster.sql(f"SELECT _value FROM {log.name} ORDER BY _offset"), values)
+    return [value.split("-")[0] for value in values]
+
+
+def a_lost_abort_stays_an_abort(pyramids: int, site: Site) -> None:
+    """With one Pyramid, the coordinator goes back too."""
+    log = single_replica(site, pyramids)
+    writer = Writer(log, "teller")
+    writer.write("kept").commit()
+    writer.write("aborted")
+    older = OlderCopy(log)
+    writer.abort()
+    older.restore()
+    expected = ["kept"]
+    try:
+        writer.producer.begin_transaction()
+        writer.producer.produce(log.name, "next")
+        writer.commit()
+        expected.append("next")
+    except KafkaException as error:
+        note(f"the producer is stopped: {error}")
+    Writer(log, "teller").write("last").commit()
+    equal(keys(log), [*expected, "last"])
+
+
+def a_decided_commit_ends_only_its_own_records(site: Site) -> None:
+    """The marker of each commit waits for the node. Only one producer has aborted since the copy."""
+    log = single_replica(site, 3)
+    steady, unsteady = Writer(log, "steady"), Writer(log, "unsteady")
+    steady.write("aborted").abort()
+    steady.write("committed")
+    unsteady.write("aborted")
+    older = OlderCopy(log)
+    unsteady.abort()
+    unsteady.write("lost")
+    Log(log.cluster, "__groups").wait_in_sync()
+    older.kill_node()
+    steady.commit()
+    unsteady.commit()
+    older.restore()
+    equal(keys(log), ["committed"])
+
+
+def committed_offset(log: KnownLog, group: str) -> int:
+    with closing(Consumer({**settings(log.cluster.bootstrap()), "group.id": group})) as consumer:
+        return int(consumer.committed([TopicPartition(log.name, 0)], TIMEOUT_S)[0].offset)
+
+
+def groups_skip_no_new_record(site: Site) -> None:
+    log = single_replica(site, 3)
+    log.write("old", "old")
+    older = OlderCopy(log)
+    log.write("lost", "lost", "lost")
+    kafka.commit(log.cluster, log.name, "ahead", 5)
+    kafka.commit(log.cluster, log.name, "behind", 1)
+    older.restore()
+    log.write(*["new"] * 5)
+    equal([committed_offset(log, group) for group in ["ahead", "behind"]], [2, 1])
+    assert "a group has read records that are lost" in older.node.log.read_text()
+
+    note("a later start changes no offset")
+    kafka.commit(log.cluster, log.name, "ahead", 7)
+    log.cluster.restart()
+    log.write("later")
+    equal(committed_offset(log, "ahead"), 7)

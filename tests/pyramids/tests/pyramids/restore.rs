@@ -1,0 +1,183 @@
+//! A run in which all disks are lost at a random moment. Nobody has asked for a backup.
+//!
+//! A new cluster is restored from the bucket, and must be in a state that existed (invariant POINT). Then all
+//! clients continue there, and the checks at the end of any run must hold.
+
+use crate::bucket::{check_compacted_state, stored_points};
+use crate::cluster::{Cluster, RunShape};
+use crate::expectations::{check_end_of_run, wait_until_whole};
+use crate::faults;
+use crate::model::{LogKind, PartitionModel};
+use crate::report::{add, count, note, require};
+use crate::run::start_nodes;
+use crate::workload::kafka::{self, TopicPartition};
+use crate::workload::reads::{answered, fetch_from_leader, kafka_error};
+use crate::workload::{self, bank, produce};
+use futures::future::join_all;
+use pyralog_directory::RestoreStage;
+use pyralog_model::{BatchBuilder, ClusterId, split_stored_batches};
+use pyralog_tier::{RestorePoint, RestoreTarget};
+use std::rc::Rc;
+use tokio::task::spawn_local;
+
+/// A point with these logs has the whole bank.
+const LOGS: [&str; 8] =
+    ["events", "states", "archive", "ledger", "balances", "receipts", "__groups", "__programs"];
+
+/// Leaves out what has no part in a restore point, so that a run is short.
+pub fn shape_of(random: RunShape) -> RunShape {
+    RunShape {
+        pyramids: 3,
+        has_groups: false,
+        has_logins: false,
+        has_sql: false,
+        has_planner: false,
+        ..random
+    }
+}
+
+pub async fn lose_and_restore(old: &Rc<Cluster>) {
+    let logs =
+        [("events", LogKind::Plain), ("states", LogKind::Compacted), ("archive", LogKind::Tiered)];
+    join_all(logs.map(|(name, kind)| old.create_log(name, kind, 1))).await;
+    bank::prepare(old).await;
+    bank::start_consumers(old);
+    spawn_local(delete_records(old.clone()));
+    let attempt = async || Ok(points_of_bank(old).await.pop().ok_or("there is none")?);
+    old.eventually("a restore point has all logs", attempt).await;
+    lose_all_disks(old).await;
+
+    let points = points_of_bank(old).await;
+    // A request of a lost node may still store a later point, or delete an earlier one.
+    let chosen = &points[points.len() - 1 - old.random.below(points.len().min(2))];
+    let target = match chosen.number < points[points.len() - 1].number && old.random.chance(50) {
+        true => RestoreTarget::Until(chosen.time_ms),
+        false => RestoreTarget::LastPoint,
+    };
+    let new = old.successor(3 + usize::from(old.random.chance(20)));
+    start_nodes(&new).await;
+    match new.random.chance(40) {
+        true => _ = tokio::join!(restore(&new, old.setup.id, target), interrupt(&new)),
+        false => restore(&new, old.setup.id, target).await,
+    }
+    wait_until_whole(&new).await;
+    let events = adopt_models(old, &new, chosen).await;
+
+    new.partitions().into_iter().for_each(|model| drop(spawn_local(produce(new.clone(), model))));
+    workload::start(&new);
+    bank::start_consumers(&new);
+    new.random.sleep(500..1_500).await;
+    check_end_of_run(&new).await;
+    let attempt = async || bank::check_end(&new, events.sent()).await;
+    new.eventually("each event has its outputs", attempt).await;
+    count("restores: clusters");
+    add("restores: earlier points", u64::from(target != RestoreTarget::LastPoint));
+}
+
+async fn points_of_bank(cluster: &Cluster) -> Vec<RestorePoint> {
+    let mut points = stored_points(cluster).await;
+    points.retain(|point| {
+        LOGS.iter().all(|name| point.logs.iter().any(|it| it.name.as_str() == *name))
+    });
+    points
+}
+
+/// Other faults may be in effect at that moment.
+async fn lose_all_disks(cluster: &Rc<Cluster>) {
+    let faults = async {
+        while cluster.random.chance(60) {
+            faults::disturb(cluster).await;
+        }
+        std::future::pending().await
+    };
+    tokio::select! {
+        () = faults => {}
+        () = cluster.random.sleep(1_000..5_000) => {}
+    }
+    note("all disks are lost");
+    cluster.is_ending.set(true);
+    for node in cluster.pyramids().into_iter().chain([cluster.obelisk.clone()]) {
+        node.cut_power();
+        node.is_lost.set(true);
+    }
+}
+
+/// Writes to a log, and deletes its records again. That must not keep restore points from being taken.
+async fn delete_records(cluster: Rc<Cluster>) {
+    let id = cluster.create_unused_log("scratch", LogKind::Plain, 1).await;
+    while !cluster.is_ending.get() {
+        cluster.pause_client(100..600).await;
+        let Some(process) = cluster.any_process() else { continue };
+        let mut batch = BatchBuilder::new();
+        batch.push(0, None, Some(b"scratch"), &[]);
+        let batches = split_stored_batches(batch.finish().expect("it has a record"));
+        let deleted = process.ask(move |shen| async move {
+            let appended = shen.records().append(id, batches.expect("it is whole")).await?.await?;
+            shen.records().delete_records(id, appended.base_offset).await
+        });
+        add("restores: deletions of records", u64::from(answered(deleted.await).is_ok()));
+    }
+}
+
+async fn interrupt(cluster: &Rc<Cluster>) {
+    cluster.random.sleep(0..1_000).await;
+    faults::disturb(cluster).await;
+}
+
+/// Repeats the command until the restore is done.
+async fn restore(cluster: &Cluster, source: ClusterId, target: RestoreTarget) {
+    note(format_args!("the cluster is to be restored: {target:?}"));
+    let attempt = async || {
+        let directory = cluster.directory().await.ok_or("no answer")?;
+        match directory.cluster_restore() {
+            Some((_, RestoreStage::Done)) => return Ok(()),
+            Some(_) => return Err(format!("{:?}", directory.log_restores().next())),
+            None => {}
+        }
+        let process = cluster.free_process().ok_or("no node runs")?;
+        let begun = process.call(move |tree| async move {
+            tree.backups.expect("a bucket").restore_cluster(source, target).await
+        });
+        answered(process.with_patience(begun).await).and(Err("it has only begun".to_owned()))
+    };
+    cluster.eventually("the cluster is restored", attempt).await;
+}
+
+/// Checks the restored state, and gives the new cluster its models. Returns that of `events`.
+async fn adopt_models(old: &Cluster, new: &Cluster, point: &RestorePoint) -> Rc<PartitionModel> {
+    for lost in old.partitions() {
+        let attempt = async || restored_model(new, &lost).await;
+        let model = new.eventually(format_args!("{lost} is restored"), attempt).await;
+        let (end, needed) = (model.sent(), point.partitions[&lost.id].end.0);
+        require!(end >= needed, "{model} ends at {end}, but the restore point at {needed}");
+        if lost.log == bank::EVENTS.0 {
+            add("restores: lost events", lost.acknowledged.get().saturating_sub(end));
+        }
+        new.add_partition(Rc::new(model));
+    }
+    let events =
+        new.partitions().into_iter().find(|it| it.log == bank::EVENTS.0).expect("it exists");
+    new.eventually("the outputs are right", async || {
+        bank::check_restored(new, events.sent()).await
+    })
+    .await;
+    let attempt = async || new.transfers.continue_from(&old.transfers, new).await;
+    new.eventually("the transfers are right", attempt).await;
+    let attempt = async || {
+        new.actors.continue_from(&old.actors, &*new.free_process().ok_or("no node runs")?).await
+    };
+    new.eventually("the accounts are read", attempt).await;
+    events
+}
+
+async fn restored_model(
+    cluster: &Cluster,
+    lost: &PartitionModel,
+) -> Result<PartitionModel, String> {
+    let partition = TopicPartition(&lost.log, lost.id.partition.0);
+    let leader = cluster.leader(lost.id).await.and_then(|it| it.process()).ok_or("no leader")?;
+    let end = kafka::list_offset(&leader, partition, kafka::LATEST).await.map_err(kafka_error)?;
+    let (model, records) = (lost.truncated(end), fetch_from_leader(cluster, partition, 0).await?);
+    check_compacted_state(&model, "the restored cluster", end, &records);
+    Ok(model)
+}
