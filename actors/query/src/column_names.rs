@@ -4,7 +4,7 @@
 //! `Int64(6) * Int64(7)`. DataFusion also requires unique names, so a second column `n` becomes
 //! `n_2`.
 
-use crate::syntax::{self, normalized};
+use crate::syntax::{self, is_star, normalized};
 use crate::visiting::rewrite;
 use datafusion::arrow::datatypes::{FieldRef, Schema, SchemaRef};
 use datafusion::sql::parser::Statement;
@@ -90,9 +90,7 @@ impl VisitorMut for NeededAliases {
         };
         // A cast has the name of its argument, so `a, a::TEXT` would be one name twice.
         let names: Vec<Option<String>> = select.projection.iter().map(name_without_casts).collect();
-        let has_wildcard = select.projection.iter().any(|item| {
-            matches!(item, SelectItem::Wildcard(_) | SelectItem::QualifiedWildcard(..))
-        });
+        let has_wildcard = select.projection.iter().any(is_star);
         for (index, item) in select.projection.iter_mut().enumerate() {
             let SelectItem::UnnamedExpr(expr) = item else { continue };
             let is_needed = match expr {
@@ -118,9 +116,7 @@ fn name_sorted_casts(select: &mut Select, keys: &mut [OrderByExpr]) {
         (select.distinct == Some(Distinct::Distinct), &mut select.projection);
     let names: Vec<_> =
         items.iter().map(|it| name_without_casts(it).unwrap_or_else(|| name_of(it))).collect();
-    let has_star = items
-        .iter()
-        .any(|it| matches!(it, SelectItem::Wildcard(_) | SelectItem::QualifiedWildcard(..)));
+    let has_star = items.iter().any(is_star);
     for (index, item) in items.iter_mut().enumerate().filter(|_| !has_star) {
         let (SelectItem::UnnamedExpr(cast @ Expr::Cast { .. })
         | SelectItem::ExprWithAlias { expr: cast @ Expr::Cast { .. }, .. }) = item

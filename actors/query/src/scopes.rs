@@ -9,7 +9,9 @@
 mod aliases;
 mod implicit_names;
 mod inner_names;
+mod standard_names;
 mod tables;
+mod used_names;
 mod using;
 mod whole_rows;
 

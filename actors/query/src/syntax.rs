@@ -120,3 +120,26 @@ pub(crate) fn plain_arguments(arguments: &mut [ast::FunctionArg]) -> Option<Vec<
     });
     plain.collect()
 }
+
+/// The query that names the columns of a set operation.
+pub(crate) fn first_select(body: &ast::SetExpr) -> Option<&ast::Select> {
+    match body {
+        ast::SetExpr::Select(select) => Some(select),
+        ast::SetExpr::SetOperation { left, .. } => first_select(left),
+        ast::SetExpr::Query(query) => first_select(&query.body),
+        _ => None,
+    }
+}
+
+pub(crate) fn first_select_mut(body: &mut ast::SetExpr) -> Option<&mut ast::Select> {
+    match body {
+        ast::SetExpr::Select(select) => Some(select),
+        ast::SetExpr::SetOperation { left, .. } => first_select_mut(left),
+        ast::SetExpr::Query(query) => first_select_mut(&mut query.body),
+        _ => None,
+    }
+}
+
+pub(crate) fn is_star(item: &ast::SelectItem) -> bool {
+    matches!(item, ast::SelectItem::Wildcard(_) | ast::SelectItem::QualifiedWildcard(..))
+}

@@ -3,7 +3,7 @@
 //! Tools ask them with correlated subqueries and functions that DataFusion lacks. But a query that needs a
 //! row of such a table has no rows, whatever else it says. So it is replaced by an empty query.
 
-use crate::syntax::{self, short_name};
+use crate::syntax::{self, first_select_mut, short_name};
 use crate::visiting::rewrite_own_expressions;
 use datafusion::sql::sqlparser::ast::{
     Expr, GroupByExpr, Ident, JoinOperator, Query, Select, SelectItem, SetExpr, TableFactor,
@@ -124,22 +124,12 @@ pub(super) fn without_rows(query: &mut Query) -> Option<Query> {
         let alias = name.unwrap_or_else(|| Ident::with_quote('"', format!("?column{position}?")));
         Some(SelectItem::ExprWithAlias { expr: syntax::null(), alias })
     };
-    let columns = first_select(&mut query.body)?
+    let columns = first_select_mut(&mut query.body)?
         .projection
         .iter()
         .enumerate()
         .map(column)
         .collect::<Option<_>>()?;
-    first_select(&mut empty.body)?.projection = columns;
+    first_select_mut(&mut empty.body)?.projection = columns;
     Some(empty)
-}
-
-/// The `SELECT` that names the columns.
-pub(super) fn first_select(body: &mut SetExpr) -> Option<&mut Select> {
-    match body {
-        SetExpr::Select(select) => Some(select),
-        SetExpr::Query(query) => first_select(&mut query.body),
-        SetExpr::SetOperation { left, .. } => first_select(left),
-        _ => None,
-    }
 }

@@ -2,7 +2,7 @@
 //! expression, so the limits of `parsing` still bound the size of the statement.
 
 use super::catalog::{PG_CATALOG, is_catalog_table};
-use super::empty_tables::{EmptyQueries, first_select, without_rows};
+use super::empty_tables::{EmptyQueries, without_rows};
 use super::{PostgresSession, functions};
 use crate::catalog::QuerySnapshot;
 use crate::column_names::standard_name;
@@ -49,13 +49,9 @@ pub(crate) fn adapt(
 /// PostgreSQL allows one name for several columns, but DataFusion needs different ones while it plans.
 fn name_columns(sql: &mut ast::Statement) -> Vec<Option<String>> {
     let ast::Statement::Query(query) = sql else { return Vec::new() };
-    let Some(select) = first_select(&mut query.body) else { return Vec::new() };
+    let Some(select) = syntax::first_select_mut(&mut query.body) else { return Vec::new() };
     let (mut names, mut columns) = (Vec::new(), Vec::new());
-    if select
-        .projection
-        .iter()
-        .any(|item| matches!(item, SelectItem::Wildcard(_) | SelectItem::QualifiedWildcard(..)))
-    {
+    if select.projection.iter().any(syntax::is_star) {
         return names;
     }
     for (position, item) in select.projection.iter_mut().enumerate() {

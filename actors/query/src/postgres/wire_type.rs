@@ -129,7 +129,7 @@ impl PostgresType {
     }
 
     /// Its name in `pg_type`.
-    pub(super) fn catalog_name(self) -> String {
+    pub(crate) fn catalog_name(self) -> String {
         format!("{}{}", if self.is_array { "_" } else { "" }, self.facts().name)
     }
 

@@ -4,7 +4,7 @@ use super::tables::named_tables;
 use super::{Scope, is_name, output_name, reference_to, sort_keys};
 use crate::column_names::distinct_alias;
 use crate::postgres::PUBLIC;
-use crate::syntax::{self, normalized, short_name, take};
+use crate::syntax::{self, is_star, normalized, short_name, take};
 use crate::visiting::{has_expression, rewrite_own_expressions};
 use datafusion::sql::sqlparser::ast::{
     Expr, GroupByExpr, OrderBy, Query, Select, SelectItem, SetExpr, TableAlias,
@@ -96,9 +96,6 @@ pub(super) fn separate_from_input(
     scope: &Scope<'_>,
 ) -> Result<(), String> {
     let SetExpr::Select(select) = &mut *query.body else { return Ok(()) };
-    let is_star = |item: &SelectItem| {
-        matches!(item, SelectItem::Wildcard(_) | SelectItem::QualifiedWildcard(..))
-    };
     let has_star = is_outermost && select.projection.iter().any(is_star);
     let sorts_input = (is_outermost || query.limit_clause.is_some())
         && select.distinct.is_none()

@@ -7,7 +7,7 @@ use super::Scope;
 use super::tables::{NamedTable, named_tables};
 use super::using::constraint_of;
 use crate::column_names::standard_name;
-use crate::syntax::{normalized, quoted, short_name, take};
+use crate::syntax::{first_select, normalized, quoted, short_name, take};
 use crate::visiting::walk;
 use datafusion::sql::sqlparser::ast::{
     Expr, JoinConstraint, OrderBy, Query, Select, SelectItem, SetExpr, Statement, TableAlias,
@@ -179,18 +179,8 @@ fn implicit_names(body: &SetExpr) -> Option<Vec<Option<String>>> {
     }
 }
 
-/// The query that names the columns of a set operation.
-pub(super) fn first_select(body: &SetExpr) -> Option<&Select> {
-    match body {
-        SetExpr::Select(select) => Some(select),
-        SetExpr::SetOperation { left, .. } => first_select(left),
-        SetExpr::Query(query) => first_select(&query.body),
-        _ => None,
-    }
-}
-
 /// In `SELECT * FROM generate_series(1, 3) n`, the alias also names the column.
-pub(super) fn only_function(select: &Select) -> Option<&TableAlias> {
+fn only_function(select: &Select) -> Option<&TableAlias> {
     let ([SelectItem::Wildcard(_)], [from]) = (&select.projection[..], &select.from[..]) else {
         return None;
     };

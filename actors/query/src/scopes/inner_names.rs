@@ -3,18 +3,21 @@
 //!
 //! This runs before all replacements, and plans nothing. `implicit_names` handles the other places later.
 
-use super::implicit_names::{first_select, join_keys, only_function};
+use super::implicit_names::join_keys;
+use super::standard_names::{column_alias, name_of, repeats_star};
+use super::used_names::{planned_names_in, subquery_of, uses_in};
 use crate::catalog::QuerySnapshot;
 use crate::column_names::standard_name;
-use crate::syntax::{inner_statement, normalized, quoted, short_name};
-use crate::visiting::{has_expression, rewrite};
+use crate::syntax::{
+    first_select, first_select_mut, inner_statement, is_star, normalized, quoted, short_name,
+};
+use crate::visiting::rewrite;
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast::{
-    AccessExpr, Expr, Query, Select, SelectItem, TableAlias, TableAliasColumnDef, TableFactor,
-    Visit, VisitorMut,
+    Expr, Query, Select, SelectItem, TableAlias, TableAliasColumnDef, TableFactor, Visit,
+    VisitorMut,
 };
-use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
 pub(crate) fn add_standard_names(statement: &mut Statement, logs: &QuerySnapshot) {
@@ -24,7 +27,8 @@ pub(crate) fn add_standard_names(statement: &mut Statement, logs: &QuerySnapshot
     let schemas = names.tables.iter().filter_map(|table| logs.log(table)?.schema.as_ref());
     let columns = schemas.flat_map(|schema| &schema.columns).map(|it| it.name.clone());
     names.declared.extend(columns);
-    names.planned = vec![names.planned_names_in(sql)];
+    names.uses = uses_in(sql);
+    names.enter_scope(sql);
     names.is_naming = true;
     rewrite(sql, &mut names);
 }
@@ -40,6 +44,8 @@ struct InnerNames {
     inner: Vec<bool>,
     /// The names without a table in inner queries.
     used: BTreeSet<String>,
+    /// How often the statement uses each name.
+    uses: BTreeMap<String, usize>,
     /// All tables of the statement.
     tables: BTreeSet<String>,
     /// The tables of inner queries.
@@ -59,50 +65,85 @@ impl InnerNames {
 
     /// True if the statement may call this column by DataFusion's name. That is no standard SQL, so the table keeps
     /// DataFusion's names.
-    fn uses_planned_name(&self, (name, is_computed): &(Option<String>, bool)) -> bool {
+    fn uses_planned_name(&self, name: Option<String>) -> bool {
         let may_be_own = |planned: &String| {
-            let mut words = planned.split(|it: char| !it.is_alphanumeric() && it != '_');
-            name.as_ref().is_none_or(|name| words.any(|word| word == name))
+            name.as_ref().is_none_or(|name| {
+                planned.starts_with(&format!("{name}(")) || planned.ends_with(&format!(".{name}"))
+            })
         };
-        *is_computed && self.planned.last().into_iter().flatten().any(may_be_own)
+        self.planned.last().into_iter().flatten().any(may_be_own)
     }
 
-    fn planned_names_in(&self, part: &impl Visit) -> BTreeSet<String> {
-        let names = RefCell::new(BTreeSet::new());
-        has_expression(part, |expression| {
-            if let Expr::Identifier(_) | Expr::CompoundIdentifier(_) = expression {
-                let name = standard_name(expression).filter(|name| name.contains(['(', '.']));
-                names.borrow_mut().extend(name);
-            }
-            false
-        });
-        &names.into_inner() - &self.declared
+    fn enter_scope(&mut self, part: &impl Visit) {
+        self.planned.push(&planned_names_in(part) - &self.declared);
     }
 
     fn declare_columns(&mut self, alias: &TableAlias) {
         self.declared.extend(alias.columns.iter().map(|column| normalized(&column.name)));
     }
 
-    /// Returns false if only the planner knows the columns.
-    fn name_columns(&self, query: &Query, alias: &mut TableAlias) -> bool {
+    /// Returns false if the query has a star.
+    fn name_columns(&self, query: &mut Query, alias: &mut TableAlias) -> bool {
         let Some(select) = first_select(&query.body).filter(|_| alias.columns.is_empty()) else {
             return true;
         };
-        let Some(names) = names_of(select) else { return false };
-        let is_needed = |(name, is_computed): &(Option<String>, bool)| {
-            *is_computed
-                && name.as_ref().is_some_and(|it| self.has_natural || self.used.contains(it))
+        let items = &select.projection;
+        if items.iter().any(is_star) {
+            self.name_beside_star(query);
+            return false;
+        }
+        let is_needed = |item: &SelectItem| {
+            computed(item).is_some()
+                && name_of(item).is_some_and(|it| self.has_natural || self.used.contains(&it))
         };
-        if names.iter().any(is_needed) && !names.iter().any(|it| self.uses_planned_name(it)) {
+        let mut planned = items.iter().filter_map(computed).map(standard_name);
+        if items.iter().any(is_needed) && !planned.any(|it| self.uses_planned_name(it)) {
             let mut taken = BTreeSet::new();
-            let column = |(at, (name, _)): (usize, (Option<String>, bool))| {
-                let name = name.filter(|name| taken.insert(name.clone()));
+            let column = |(at, item): (usize, &SelectItem)| {
+                let name = name_of(item).filter(|name| taken.insert(name.clone()));
                 let name = quoted(&name.unwrap_or_else(|| format!("?column{at}?")));
                 TableAliasColumnDef { name, data_type: None }
             };
-            alias.columns = names.into_iter().enumerate().map(column).collect();
+            alias.columns = items.iter().enumerate().map(column).collect();
         }
         true
+    }
+
+    /// The columns of a query with a star have no known positions, so they get their aliases within that query.
+    fn name_beside_star(&self, query: &mut Query) {
+        let inside = uses_in(&*query);
+        let is_used =
+            |name: &String| self.used.contains(name) && self.uses.get(name) > inside.get(name);
+        let is_needed = |name: &String| self.has_natural || is_used(name);
+        let Some(select) = first_select_mut(&mut query.body) else { return };
+        self.name_functions(select, is_used);
+        let named = select.projection.iter().filter(|item| computed(item).is_none());
+        let mut taken: BTreeSet<_> = named.filter_map(name_of).collect();
+        for at in 0..select.projection.len() {
+            let item = &select.projection[at];
+            if let (Some(expr), Some(name)) = (computed(item), name_of(item).filter(is_needed))
+                && !repeats_star(select, expr)
+                && !self.uses_planned_name(standard_name(expr))
+                && taken.insert(name.clone())
+            {
+                select.projection[at] =
+                    SelectItem::ExprWithAlias { expr: expr.clone(), alias: quoted(&name) };
+            }
+        }
+    }
+
+    /// In `FROM generate_series(1, 3) n`, the alias also names the column. DataFusion calls it `value`.
+    fn name_functions(&self, select: &mut Select, is_used: impl Fn(&String) -> bool) {
+        if self.uses.contains_key("value") || self.uses_planned_name(Some("UNNEST".to_owned())) {
+            return;
+        }
+        let tables = select.from.iter_mut().flat_map(|from| {
+            from.joins.iter_mut().map(|join| &mut join.relation).chain([&mut from.relation])
+        });
+        let is_needed = |name| is_used(&name) || self.has_natural && self.declared.contains(&name);
+        for alias in tables.filter_map(column_alias).filter(|it| is_needed(normalized(&it.name))) {
+            alias.columns.push(TableAliasColumnDef { name: alias.name.clone(), data_type: None });
+        }
     }
 }
 
@@ -116,7 +157,7 @@ impl VisitorMut for InnerNames {
         let with = query.with.as_mut().filter(|_| self.is_naming);
         for table in with.into_iter().flat_map(|with| &mut with.cte_tables).rev() {
             let is_read = is_inner || self.inner_tables.contains(&normalized(&table.alias.name));
-            if is_read && !self.name_columns(&table.query, &mut table.alias) && !is_inner {
+            if is_read && !self.name_columns(&mut table.query, &mut table.alias) && !is_inner {
                 // Its star passes on the columns of its own tables.
                 self.inner.push(true);
                 rewrite(&mut table.query, self);
@@ -135,6 +176,9 @@ impl VisitorMut for InnerNames {
     fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<String> {
         if let (true, Some(is_inner)) = (join_keys(&mut select.from).0, self.inner.last_mut()) {
             (self.has_natural, *is_inner) = (true, true);
+            if self.is_naming {
+                self.name_functions(select, |_| false);
+            }
         }
         for item in &select.projection {
             if let SelectItem::ExprWithAlias { alias, .. } = item {
@@ -184,19 +228,18 @@ impl VisitorMut for InnerNames {
     }
 
     fn pre_visit_expr(&mut self, expression: &mut Expr) -> ControlFlow<String> {
-        match expression {
-            Expr::Identifier(name) if self.is_inner() => _ = self.used.insert(normalized(name)),
-            Expr::Exists { .. } | Expr::InSubquery { .. } | Expr::Subquery(_) => {
-                self.planned.push(self.planned_names_in(expression));
-            }
-            _ => {}
+        if let (Expr::Identifier(name), true) = (&*expression, self.is_inner()) {
+            self.used.insert(normalized(name));
+        }
+        if let Some(query) = subquery_of(expression) {
+            self.enter_scope(query);
         }
         self.outer_places += 1;
         ControlFlow::Continue(())
     }
 
     fn post_visit_expr(&mut self, expression: &mut Expr) -> ControlFlow<String> {
-        if let Expr::Exists { .. } | Expr::InSubquery { .. } | Expr::Subquery(_) = expression {
+        if subquery_of(expression).is_some() {
             self.planned.pop();
         }
         self.outer_places -= 1;
@@ -204,38 +247,11 @@ impl VisitorMut for InnerNames {
     }
 }
 
-/// The name of each column, and whether DataFusion has another one. `None` beside a star.
-fn names_of(select: &Select) -> Option<Vec<(Option<String>, bool)>> {
-    // Only `unnest` can use an outer row, so `implicit_names` can plan the other functions.
-    if let Some(alias) = only_function(select)
-        && matches!(select.from[0].relation, TableFactor::UNNEST { .. })
-    {
-        return Some(vec![(Some(normalized(&alias.name)), true)]);
-    }
-    let name = |item: &SelectItem| match item {
-        SelectItem::ExprWithAlias { alias, .. } => Some((Some(normalized(alias)), false)),
-        SelectItem::UnnamedExpr(it) => {
-            Some((name_of(it), !matches!(it, Expr::Identifier(_) | Expr::CompoundIdentifier(_))))
-        }
+/// `None` for a column that has its standard name in DataFusion too.
+fn computed(item: &SelectItem) -> Option<&Expr> {
+    match item {
+        SelectItem::UnnamedExpr(Expr::Identifier(_) | Expr::CompoundIdentifier(_)) => None,
+        SelectItem::UnnamedExpr(expression) => Some(expression),
         _ => None,
-    };
-    select.projection.iter().map(name).collect()
-}
-
-fn name_of(expression: &Expr) -> Option<String> {
-    match expression {
-        Expr::Case { else_result: Some(inner), .. }
-        | Expr::Cast { expr: inner, .. }
-        | Expr::Collate { expr: inner, .. }
-        | Expr::Nested(inner) => name_of(inner),
-        Expr::CompoundFieldAccess { root, access_chain } => {
-            let field = access_chain.iter().rev().find_map(|access| match access {
-                AccessExpr::Dot(field) => Some(field),
-                AccessExpr::Subscript(_) => None,
-            });
-            name_of(field.unwrap_or(root))
-        }
-        Expr::Subquery(query) => names_of(first_select(&query.body)?)?.pop()?.0,
-        _ => standard_name(expression),
     }
 }

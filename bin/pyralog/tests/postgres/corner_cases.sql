@@ -259,3 +259,16 @@ SELECT count(*) AS "n(all)" FROM sales s WHERE EXISTS (SELECT 1 FROM (SELECT id:
 SELECT count(*) AS "buyers.id" FROM sales s WHERE EXISTS (SELECT 1 FROM (SELECT id::varchar(3) FROM buyers) q WHERE id::int = s.id) ORDER BY "buyers.id";
 SELECT count(*) FROM sales s, (VALUES (1)) v ("max(id)") WHERE "max(id)" = 1 AND EXISTS (SELECT 1 FROM (SELECT id::varchar(3), 1 + 1 FROM buyers) q WHERE id::int = s.id);
 SELECT count(*) FROM sales s WHERE EXISTS (SELECT 1 FROM (SELECT * FROM unnest(ARRAY[s.buyer]) id) t WHERE id = 3); -- refused
+SELECT count(*) FROM sales s WHERE EXISTS (SELECT 1 FROM (SELECT v.*, b.id::bigint FROM buyers b, (VALUES (1)) v (one)) q WHERE id = s.id);
+WITH q AS (SELECT *, count(*) OVER (PARTITION BY land) FROM buyers) SELECT count(*) FROM (SELECT id AS sale, 0 AS count FROM sales) s WHERE EXISTS (SELECT 1 FROM q WHERE q.id = sale AND count > 2);
+SELECT count(*) FROM sales s WHERE buyer IN (SELECT parent FROM (SELECT *, id::text FROM buyers) q) AND id IN (SELECT id FROM kinds);
+SELECT count(*) FROM sales NATURAL JOIN (SELECT v.*, b.id::bigint FROM buyers b, (VALUES (1)) v (one)) q;
+SELECT count(*) FROM sales s WHERE EXISTS (SELECT 1 FROM (SELECT id.* FROM unnest(ARRAY[1, 3]) id) q WHERE id = s.id);
+SELECT count(*) FROM sales s WHERE EXISTS (SELECT 1 FROM (SELECT *, 1 AS k FROM generate_series(1, 3) id, (VALUES (1)) v (one)) q WHERE id = s.id);
+SELECT count(*) FROM sales NATURAL JOIN generate_series(1, 2) id;
+SELECT count(*) FROM sales NATURAL JOIN unnest(ARRAY[1, 3]) id;
+SELECT count(*) FROM (SELECT floor(id / 2) FROM sales) a NATURAL JOIN (SELECT floor(id), land FROM buyers) b;
+SELECT count(*) FROM (SELECT substr(state, 2, 1), trim(state) FROM sales) a NATURAL JOIN (SELECT substr(email, 2, 1) FROM buyers) b;
+SELECT count(*) FROM (SELECT extract(day FROM due) FROM sales) a NATURAL JOIN (SELECT extract(day FROM born) FROM buyers) b;
+SELECT count(*) FROM (SELECT due AS date FROM sales) s WHERE EXISTS (SELECT 1 FROM (SELECT (ts + INTERVAL '1 day')::date FROM kinds) q WHERE date = s.date);
+SELECT count(*) FROM (SELECT id AS int8, 'open' AS varchar FROM sales) s NATURAL JOIN (SELECT (id + 1)::bigint, 'open'::character varying(9) FROM buyers) b;
