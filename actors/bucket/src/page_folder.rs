@@ -5,7 +5,7 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::PutMode;
 use pyralog_model::ApiError;
-use pyralog_tier::{ObjectName, TierManifest};
+use pyralog_tier::{ObjectName, TierManifest, check_page};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 
@@ -58,10 +58,10 @@ impl PageFolder {
                 return Ok(bytes.clone());
             }
             let path = self.path(name);
-            self.bucket
-                .get(&path, None)
-                .await?
-                .ok_or_else(|| self.bucket.corrupt(&path, "is missing"))
+            let bytes = self.bucket.get(&path, None).await?;
+            let bytes = bytes.ok_or_else(|| self.bucket.corrupt(&path, "is missing"))?;
+            check_page(&name, &bytes).map_err(|error| self.bucket.unreadable(&path, error))?;
+            Ok::<_, ApiError>(bytes)
         };
         let loads = stream::iter(names.to_vec()).map(load).buffered(CONCURRENT_REQUESTS).boxed();
         let pages: Vec<Bytes> = loads.try_collect().await?;

@@ -43,6 +43,8 @@ pub struct BackupCatalog {
     pub origins: BTreeMap<LogNumber, LogOrigin>,
     /// The cluster's time when it was written, which can be ahead of all clocks. It is 0 in catalogs of earlier releases.
     pub cluster_time_ms: i64,
+    /// No strict timestamp is later. It is not among the counters, because earlier releases add 2³² to each of those.
+    pub timestamp_bound_ms: u64,
 }
 
 /// A log that can still be restored.
@@ -70,7 +72,6 @@ impl BackupCatalog {
         let deleted = self.deleted.iter().cloned().chain(earlier);
         let bound =
             |counter: Number| bounds[counter.0 as usize].max(directory.counter_floor(counter));
-        let internal = Number::UNIQUE.into_iter().chain([Number::TIME]);
         let mut manifests = self.manifests.clone();
         manifests.retain(|id, _| directory.log_by_number(id.log).is_none());
         manifests.extend(directory.known_manifests().iter().map(|(id, it)| (*id, it.number)));
@@ -86,7 +87,8 @@ impl BackupCatalog {
                 .filter(|log| directory.log_by_number(log.entry.number).is_none())
                 .collect(),
             counters: directory.counters().map(|it| (it.name, it.mode, bound(it.number))).collect(),
-            internal_counters: internal.map(|counter| (counter, bound(counter))).collect(),
+            internal_counters: Number::UNIQUE.map(|counter| (counter, bound(counter))).to_vec(),
+            timestamp_bound_ms: bound(Number::TIME),
             ..*self
         }
     }
@@ -96,16 +98,9 @@ impl BackupCatalog {
     pub fn internal_floors(&self, age_ms: i64, known_ms: i64) -> Vec<(CounterNumber, u64)> {
         let written_ms = self.written_ms.max(self.cluster_time_ms);
         let current_ms = written_ms.saturating_add((age_ms - CLOCK_ERROR_MS).max(0));
-        let mut time_ms = u64::try_from(current_ms.max(known_ms)).unwrap_or(0);
-        let mut floors = Vec::new();
-        for &(counter, bound) in &self.internal_counters {
-            match counter {
-                CounterNumber::TIME => time_ms = time_ms.max(bound),
-                _ => floors.push((counter, floor_after_restore(bound))),
-            }
-        }
-        floors.push((CounterNumber::TIME, time_ms));
-        floors
+        let time_ms = u64::try_from(current_ms.max(known_ms)).unwrap_or(0);
+        let floors = self.internal_counters.iter().map(|it| (it.0, floor_after_restore(it.1)));
+        floors.chain([(CounterNumber::TIME, time_ms.max(self.timestamp_bound_ms))]).collect()
     }
 
     /// Drops the deleted logs that can no longer be restored.
@@ -148,8 +143,8 @@ impl BucketDocument for BackupCatalog {
     }
 
     fn decode_fields(body: &[u8]) -> Result<BackupCatalog, TierFormatError> {
-        // The zeros are empty values for the last four fields, if a catalog lacks them. Otherwise they are ignored.
-        from_postcard(&[body, &[0; 4]].concat())
+        // The zeros are empty values for the last five fields, if a catalog lacks them. Otherwise they are ignored.
+        from_postcard(&[body, &[0; 5]].concat())
     }
 
     fn is_consistent(&self) -> bool {

@@ -39,7 +39,7 @@ pub use keys::{KeySection, StoredKey};
 pub use log_point::{LogPoint, LogPointPartition, UploadedRange};
 pub use manifest::{OBJECTS_MAX, ObjectEntry, ObjectName, RecordLoss, TierManifest};
 pub use object::{BlockEntry, ObjectIndex, ObjectPart, append_time_ms};
-pub use pages::Paging;
+pub use pages::{Paging, check_page};
 pub use point::{PointPartition, RestoreChoice, RestorePoint, RestoreTarget};
 pub use recovery::{RECOVERY_TAIL_BYTES, newest_cover};
 pub use upkeep::{DocumentVersion, MergeLimits, newest_until};

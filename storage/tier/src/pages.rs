@@ -26,6 +26,14 @@ pub struct Paging {
     paged: usize,
 }
 
+/// Checks the bytes of a page.
+///
+/// # Errors
+/// They do not have the hash in its name.
+pub fn check_page(name: &ObjectName, bytes: &[u8]) -> Result<(), TierFormatError> {
+    require(XxHash3_64::oneshot(bytes) == name.random, "the hash of the page is wrong")
+}
+
 impl TierManifest {
     /// Moves all but the first and last objects to pages of about `page_objects` each. Keeps those of its pages that
     /// still have the right content. Returns the new ones, which must be stored before the manifest.
@@ -67,7 +75,7 @@ impl TierManifest {
     pub(crate) fn insert_paged_objects(&mut self, pages: &[Bytes]) -> Result<(), TierFormatError> {
         let (Paging { pages: names, head, paged }, mut objects) = (&self.paging, Vec::new());
         for (name, bytes) in names.iter().zip(pages) {
-            require(XxHash3_64::oneshot(bytes) == name.random, "one of its pages has other bytes")?;
+            check_page(name, bytes)?;
             objects.extend(from_postcard::<Vec<ObjectEntry>>(bytes)?);
             require(objects.len() <= OBJECTS_MAX, "its pages have too many objects")?;
         }

@@ -3,7 +3,7 @@
 use super::*;
 use bytes::Bytes;
 use pyralog_log::ReplicaBatch;
-use pyralog_model::{BatchBuilder, CleanupSettings, CounterNumber, LeaderEpoch, Offset};
+use pyralog_model::{BatchBuilder, CleanupSettings, LeaderEpoch, Offset};
 use std::collections::BTreeMap;
 
 /// Ten records with this timestamp. The second one has no key, and the third one is a tombstone.
@@ -259,6 +259,6 @@ fn a_restored_cluster_begins_at_the_time_that_the_old_one_would_have() {
     assert_eq!(floor(&catalog, -120_000, 7_000), Some(7_000), "the bucket's clock is behind");
     catalog.cluster_time_ms = 20_000;
     assert_eq!(floor(&catalog, 61_000, 0), Some(80_000));
-    catalog.internal_counters.push((CounterNumber::TIME, 90_000));
+    catalog.timestamp_bound_ms = 90_000;
     assert_eq!(floor(&catalog, 61_000, 0), Some(90_000), "a strict timestamp was issued");
 }

@@ -1,9 +1,9 @@
-//! Two writers of one series.
+//! Two writers of one series, and its pages.
 
 use crate::Bucket;
 use object_store::memory::InMemory;
-use pyralog_model::{ClusterId, PartitionId};
-use pyralog_tier::TierManifest;
+use pyralog_model::{ClusterId, Offset, PartitionId};
+use pyralog_tier::{ObjectName, TierManifest};
 use std::sync::Arc;
 
 #[tokio::test]
@@ -19,4 +19,14 @@ async fn an_old_writer_commits_neither_a_used_number_nor_a_deleted_one() {
     assert_eq!(series.versions().await.unwrap().len(), 1);
     assert!(!series.commit(&manifest(2)).await.unwrap());
     assert_eq!(series.newest().await.unwrap(), Some(manifest(3)));
+}
+
+#[tokio::test]
+async fn the_error_of_a_damaged_page_names_that_page() {
+    let bucket = Bucket::new(Arc::new(InMemory::new()), "memory").unwrap();
+    let series = bucket.cluster(ClusterId(1)).partition(PartitionId::new(1, 0)).manifests();
+    let name = ObjectName { manifest: 1, base: Offset(0), random: 7 };
+    series.pages().put(vec![(name, b"other bytes".to_vec())]).await.unwrap();
+    let error = series.pages().load(&[name]).await.unwrap_err();
+    assert!(error.message.contains(&format!("manifests-pages/{name} is damaged")), "{error}");
 }
