@@ -76,7 +76,8 @@ scenarios! { transactions
     "needs namespaces": checker, bank, bank_without_obelisk, pipeline, readers, waiting_readers,
         trigger, outputs, compacted, tiered, restored, restored_cluster, restored_shop,
         restored_until, restored_deleted_log, restored_busy_log, restored_log_until, full_disk,
-        local_aborts, lost_abort, lost_abort_and_coordinator, recovered_commit, recovered_groups;
+        local_aborts, lost_abort, lost_abort_and_coordinator, recovered_commit, recovered_earlier,
+        recovered_groups;
     "soak: needs namespaces and MinIO": restored_shop_minio;
 }
 

@@ -1,7 +1,7 @@
 //! The durable state of a coordinator, and how it is rebuilt from the log. The running coordinator
 //! holds the same state, and changes it only by durable records.
 
-mod aborts;
+pub(crate) mod aborts;
 mod transactions;
 
 use crate::protocol::TopicPartition;

@@ -35,6 +35,7 @@ SCENARIOS: Scenarios = {
     "lost-abort": partial(recoveries.a_lost_abort_stays_an_abort, 3),
     "lost-abort-and-coordinator": partial(recoveries.a_lost_abort_stays_an_abort, 1),
     "recovered-commit": recoveries.a_decided_commit_ends_only_its_own_records,
+    "recovered-earlier": recoveries.a_later_transaction_is_not_interrupted,
     "recovered-groups": recoveries.groups_skip_no_new_record,
     "full-disk": full_disk.retention_frees_a_full_disk,
 }

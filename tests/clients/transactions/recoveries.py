@@ -77,6 +77,10 @@ def a_decided_commit_ends_only_its_own_records(site: Site) -> None:
     log = single_replica(site, 3)
     steady, unsteady = Writer(log, "steady"), Writer(log, "unsteady")
     steady.write("aborted").abort()
+    note("an abort in another log does not count")
+    steady.log = KnownLog(log.cluster, "other").create({})
+    steady.write("elsewhere").abort()
+    steady.log = log
     steady.write("committed")
     unsteady.write("aborted")
     older = OlderCopy(log)
@@ -88,6 +92,18 @@ def a_decided_commit_ends_only_its_own_records(site: Site) -> None:
     unsteady.commit()
     older.restore()
     equal(keys(log), ["committed"])
+
+
+def a_later_transaction_is_not_interrupted(site: Site) -> None:
+    """It begins before the start of the log, which has no record from before the recovery."""
+    log = single_replica(site, 1)
+    log.write("old")
+    OlderCopy(log).restore()
+    writer = Writer(log, "teller").write("deleted", "kept")
+    kafka.delete_records(log.cluster, log.name, 2)
+    log.cluster.restart()
+    writer.write("last").commit()
+    equal(keys(log), ["kept", "last"])
 
 
 def committed_offset(log: KnownLog, group: str) -> int:

@@ -3,6 +3,7 @@
 
 use super::TopicPartition;
 use crate::record::{StoredTransaction, TransactionState, UnfinishedTransaction};
+use crate::stored_state::aborts::LastAborts;
 use pyralog_model::{
     ApiError, ErrorCode, LogNumber, Offset, PartitionId, ProducerEpoch, TransactionId,
     TransactionMarker, TransactionOutcome, TransactionSnapshot,
@@ -119,8 +120,8 @@ pub struct ProducerHistory {
     pub unfinished: UnfinishedTransaction,
     /// The state of that transaction.
     pub state: TransactionState,
-    /// No transaction with a higher id and the same producer epoch was aborted.
-    pub last_abort_max: TransactionId,
+    /// The aborts with the same producer epoch.
+    pub aborts: LastAborts,
 }
 
 /// The response to a [`TransactionRequest`].

@@ -169,7 +169,7 @@ fn choose_end(
     histories: &[ProducerHistory],
 ) -> InterruptedEnd {
     let participant = Participant::Partition(open.partition);
-    let Some(ProducerHistory { name, coordinator, unfinished, state, last_abort_max }) =
+    let Some(ProducerHistory { name, coordinator, unfinished, state, aborts }) =
         histories.iter().find(|it| it.unfinished.producer == open.producer)
     else {
         return InterruptedEnd::Abort;
@@ -187,7 +187,7 @@ fn choose_end(
             },
         }),
         TransactionState::Ending(TransactionOutcome::Commit)
-            if last_abort_max <= previous && *previous < unfinished.id =>
+            if aborts.max_in(&participant) <= *previous && *previous < unfinished.id =>
         {
             let (transaction, coordinator) = (unfinished.id, *coordinator);
             InterruptedEnd::Commit(TransactionMarker {
@@ -205,6 +205,7 @@ fn choose_end(
 mod tests {
     use super::*;
     use crate::record::UnfinishedTransaction;
+    use crate::stored_state::aborts::LastAborts;
     use TransactionOutcome::{Abort, Commit};
     use TransactionState::{Ending, Ongoing};
     use pyralog_model::{Offset, PartitionId, ProducerEpoch, TransactionId};
@@ -217,9 +218,8 @@ mod tests {
         let participants = [Participant::Partition(partition)].into();
         let unfinished =
             UnfinishedTransaction { id: TransactionId(20), producer, started_ms: 0, participants };
-        let (name, last_abort_max) = ("teller".to_owned(), TransactionId(10));
-        let mut history =
-            ProducerHistory { name, coordinator: 3, unfinished, state, last_abort_max };
+        let (name, aborts) = ("teller".to_owned(), LastAborts::unknown_until(TransactionId(10)));
+        let mut history = ProducerHistory { name, coordinator: 3, unfinished, state, aborts };
         change(&mut history);
         choose_end(&InterruptedTransaction { open, previous: TransactionId(10) }, &[history])
     }
@@ -229,7 +229,7 @@ mod tests {
         let InterruptedEnd::Commit(marker) = end(Ending(Commit), |_| {}) else { panic!() };
         assert_eq!((marker.transaction, marker.coordinator), (TransactionId(20), 3));
         let changes: [fn(&mut ProducerHistory); 4] = [
-            |it| it.last_abort_max = TransactionId(11),
+            |it| it.aborts = LastAborts::unknown_until(TransactionId(11)),
             |it| it.unfinished.producer.epoch += 1,
             |it| it.unfinished.participants.clear(),
             |it| it.unfinished.id = TransactionId(10),

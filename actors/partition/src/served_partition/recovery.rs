@@ -39,7 +39,7 @@ impl ServedPartition {
         while self.has_unannounced_recovery() && changes.changed().await.is_ok() {}
     }
 
-    /// The records before this offset were written before the last recovery or restore. It is 0 without one.
+    /// The records before this offset were written before the last recovery or restore. It is 0 if there are none.
     ///
     /// # Errors
     /// The log cannot be read.
@@ -55,7 +55,7 @@ impl ServedPartition {
             true => log.end(),
             false => {
                 let found = self.store.read_log(log, move |it| it.epoch_end_for_replica(earlier));
-                found.await?.map_or(log.bounds().0, |(_, end)| end)
+                found.await?.map_or(Offset::ZERO, |(_, end)| end)
             }
         };
         *known() = Some((epoch, end));

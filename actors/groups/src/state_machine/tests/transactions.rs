@@ -299,9 +299,10 @@ fn a_coordinator_knows_the_last_abort_of_an_epoch_unless_a_checkpoint_hides_it()
     fixture.add_group(producer, "g").unwrap();
     let last_abort_max = |fixture: &mut Fixture| {
         fixture.restart();
-        fixture.coordinator.stored().transactions.aborts.last_abort_max("t")
+        let aborts = fixture.coordinator.stored().transactions.aborts.of("t");
+        ["g", "other"].map(|group| aborts.max_in(&Participant::Group(group.to_owned())))
     };
-    assert_eq!(last_abort_max(&mut fixture), aborted);
+    assert_eq!(last_abort_max(&mut fixture), [aborted, TransactionId::default()]);
     fixture.log = fixture.coordinator.stored().checkpoint().collect();
-    assert_eq!(last_abort_max(&mut fixture), committed);
+    assert_eq!(last_abort_max(&mut fixture), [committed; 2]);
 }

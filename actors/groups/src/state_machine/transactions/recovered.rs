@@ -20,7 +20,7 @@ impl GroupCoordinator {
                 coordinator: self.transactions.number,
                 unfinished: unfinished.clone(),
                 state: stored.state,
-                last_abort_max: self.stored.transactions.aborts.last_abort_max(name),
+                aborts: self.stored.transactions.aborts.of(name),
             })
         };
         TransactionResponse::Unfinished(self.unfinished_names().filter_map(history).collect())
