@@ -19,6 +19,8 @@ use tokio::time::{Instant, timeout};
 /// The longest time for which an attempt holds compaction back.
 const PIN_LIFETIME: Duration = Duration::from_secs(3_600);
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(5);
+/// An attempt ends if the uploads of a partition fail for this time, and for the longest pause between them.
+const FAILING_MIN: Duration = Duration::from_secs(5);
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(super) struct HeldPartition {
@@ -120,7 +122,9 @@ impl HeldPartition {
                 slot.request_upload_to(end);
             }
             match &error {
-                Some(error) if worked_at.elapsed() > backups.options.backoff_max() => {
+                Some(error)
+                    if worked_at.elapsed() > backups.options.backoff_max().max(FAILING_MIN) =>
+                {
                     return Err(error.clone());
                 }
                 Some(_) => {}

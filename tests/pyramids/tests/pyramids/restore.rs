@@ -12,10 +12,10 @@ use crate::report::{add, count, note, require};
 use crate::run::start_nodes;
 use crate::workload::kafka::{self, TopicPartition};
 use crate::workload::reads::{answered, fetch_from_leader, kafka_error};
-use crate::workload::{self, bank, produce};
+use crate::workload::{self, bank, produce, sequence};
 use futures::future::join_all;
 use pyralog_directory::RestoreStage;
-use pyralog_model::{BatchBuilder, ClusterId, split_stored_batches};
+use pyralog_model::ClusterId;
 use pyralog_tier::{RestorePoint, RestoreTarget};
 use std::rc::Rc;
 use tokio::task::spawn_local;
@@ -43,7 +43,11 @@ pub async fn lose_and_restore(old: &Rc<Cluster>) {
     bank::prepare(old).await;
     bank::start_consumers(old);
     spawn_local(delete_records(old.clone()));
-    let attempt = async || Ok(points_of_bank(old).await.pop().ok_or("there is none")?);
+    spawn_local(sequence::run(old.clone()));
+    let attempt = async || match points_of_bank(old).await.pop() {
+        Some(point) => Ok(point),
+        None => Err(obstacle_of_points(old).await.unwrap_or_else(|| "there is none".to_owned())),
+    };
     old.eventually("a restore point has all logs", attempt).await;
     lose_all_disks(old).await;
 
@@ -82,6 +86,13 @@ async fn points_of_bank(cluster: &Cluster) -> Vec<RestorePoint> {
     points
 }
 
+async fn obstacle_of_points(cluster: &Cluster) -> Option<String> {
+    let process = cluster.any_process()?;
+    let status =
+        process.call(|tree| async move { tree.backups.expect("a bucket").point_status().await });
+    Some(status.await?.obstacle?.to_string())
+}
+
 /// Other faults may be in effect at that moment.
 async fn lose_all_disks(cluster: &Rc<Cluster>) {
     let faults = async {
@@ -107,14 +118,10 @@ async fn delete_records(cluster: Rc<Cluster>) {
     let id = cluster.create_unused_log("scratch", LogKind::Plain, 1).await;
     while !cluster.is_ending.get() {
         cluster.pause_client(100..600).await;
+        let Some(last) = sequence::append_one(&cluster, id).await else { continue };
         let Some(process) = cluster.any_process() else { continue };
-        let mut batch = BatchBuilder::new();
-        batch.push(0, None, Some(b"scratch"), &[]);
-        let batches = split_stored_batches(batch.finish().expect("it has a record"));
-        let deleted = process.ask(move |shen| async move {
-            let appended = shen.records().append(id, batches.expect("it is whole")).await?.await?;
-            shen.records().delete_records(id, appended.base_offset).await
-        });
+        let deleted =
+            process.ask(move |shen| async move { shen.records().delete_records(id, last).await });
         add("restores: deletions of records", u64::from(answered(deleted.await).is_ok()));
     }
 }

@@ -209,8 +209,9 @@ const TRANSACTION_BUGS: [ClusterBug; 11] = [
     ClusterBug::FailedShuffleHasNoRows,
 ];
 
-const RESTORE_COUNTS: [&str; 7] = [
+const RESTORE_COUNTS: [&str; 8] = [
     "restores: clusters",
+    "restores: points within a sequence",
     "restores: earlier points",
     "restores: lost events",
     "restores: kept deposits",

@@ -9,6 +9,7 @@ mod members;
 pub mod messages;
 mod producer;
 pub mod reads;
+pub mod sequence;
 mod session;
 mod transfers;
 
