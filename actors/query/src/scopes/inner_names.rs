@@ -51,6 +51,8 @@ struct InnerNames {
     /// The tables of inner queries.
     inner_tables: BTreeSet<String>,
     has_natural: bool,
+    /// The number of queries that have a column without a name.
+    nameless_queries: usize,
     /// The used names that DataFusion may have given, such as `"count(*)"`: those of the statement, and of each
     /// subquery expression around the current place. No name outside of such an expression can mean its columns.
     planned: Vec<BTreeSet<String>>,
@@ -74,6 +76,12 @@ impl InnerNames {
         self.planned.last().into_iter().flatten().any(may_be_own)
     }
 
+    /// PostgreSQL calls all other columns `?column?`, and a natural join takes that for a key.
+    fn name_of(&self, item: &SelectItem) -> Option<String> {
+        let may_be_key = self.has_natural && self.nameless_queries > 1;
+        name_of(item).or_else(|| may_be_key.then(|| "?column?".to_owned()))
+    }
+
     fn enter_scope(&mut self, part: &impl Visit) {
         self.planned.push(&planned_names_in(part) - &self.declared);
     }
@@ -94,13 +102,13 @@ impl InnerNames {
         }
         let is_needed = |item: &SelectItem| {
             computed(item).is_some()
-                && name_of(item).is_some_and(|it| self.has_natural || self.used.contains(&it))
+                && self.name_of(item).is_some_and(|it| self.has_natural || self.used.contains(&it))
         };
         let mut planned = items.iter().filter_map(computed).map(standard_name);
         if items.iter().any(is_needed) && !planned.any(|it| self.uses_planned_name(it)) {
             let mut taken = BTreeSet::new();
             let column = |(at, item): (usize, &SelectItem)| {
-                let name = name_of(item).filter(|name| taken.insert(name.clone()));
+                let name = self.name_of(item).filter(|name| taken.insert(name.clone()));
                 let name = quoted(&name.unwrap_or_else(|| format!("?column{at}?")));
                 TableAliasColumnDef { name, data_type: None }
             };
@@ -121,7 +129,7 @@ impl InnerNames {
         let mut taken: BTreeSet<_> = named.filter_map(name_of).collect();
         for at in 0..select.projection.len() {
             let item = &select.projection[at];
-            if let (Some(expr), Some(name)) = (computed(item), name_of(item).filter(is_needed))
+            if let (Some(expr), Some(name)) = (computed(item), self.name_of(item).filter(is_needed))
                 && !repeats_star(select, expr)
                 && !self.uses_planned_name(standard_name(expr))
                 && taken.insert(name.clone())
@@ -180,6 +188,9 @@ impl VisitorMut for InnerNames {
                 self.name_functions(select, |_| false);
             }
         }
+        let is_nameless = |item: &SelectItem| !is_star(item) && name_of(item).is_none();
+        self.nameless_queries +=
+            usize::from(!self.is_naming && select.projection.iter().any(is_nameless));
         for item in &select.projection {
             if let SelectItem::ExprWithAlias { alias, .. } = item {
                 self.declared.insert(normalized(alias));

@@ -272,3 +272,4 @@ SELECT count(*) FROM (SELECT substr(state, 2, 1), trim(state) FROM sales) a NATU
 SELECT count(*) FROM (SELECT extract(day FROM due) FROM sales) a NATURAL JOIN (SELECT extract(day FROM born) FROM buyers) b;
 SELECT count(*) FROM (SELECT due AS date FROM sales) s WHERE EXISTS (SELECT 1 FROM (SELECT (ts + INTERVAL '1 day')::date FROM kinds) q WHERE date = s.date);
 SELECT count(*) FROM (SELECT id AS int8, 'open' AS varchar FROM sales) s NATURAL JOIN (SELECT (id + 1)::bigint, 'open'::character varying(9) FROM buyers) b;
+SELECT count(*) FROM (SELECT buyer, id + 1 FROM sales) a NATURAL JOIN (SELECT id + 9, buyer FROM sales) b;
