@@ -6,7 +6,15 @@ from scenario.runner import Scenarios, main
 from tiering.servers.folder import Folder
 from tiering.servers.s3 import Minio
 
-from . import full_disk, log_restores, programs, readers, recoveries, restore_points, storage
+from . import (
+    full_disk,
+    log_restores,
+    programs,
+    readers,
+    recoveries,
+    restore_points,
+    storage,
+)
 from .bank import planted
 from .bank.run import transfers_are_atomic
 from .pipeline.run import each_input_has_one_output

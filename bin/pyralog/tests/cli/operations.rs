@@ -236,12 +236,13 @@ fn everything_is_restored_together() {
         expect "$(pyralog counter next tickets)" 1
         {back_up}
         id="$(pyralog id)"
+        expect "$(pyralog counter next tickets)" 2
         pyralog log create later
         echo two | pyralog produce flights
         {restore}
         expect "$(pyralog consume flights --until-end)" one
         expect "$(pyralog log list | grep -c later)" 0
-        expect "$(pyralog counter next tickets)" 2
+        [ "$(pyralog counter next tickets)" -gt "$((1 << 32))" ]
         [ "$(pyralog id)" -gt "$id" ]
         "#
     );
