@@ -5,10 +5,13 @@ use crate::series::{SERIES, Series};
 use pyralog_bugs::ClusterBug;
 use pyralog_effort::{choose, number, seed_offset};
 use std::collections::BTreeMap;
+use std::fs::File;
 use std::ops::{ControlFlow, Range};
+use std::os::unix::fs::FileExt;
 use std::process::Command;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::time::Duration;
 
 /// A series has a million seeds. The runs of the soak must not reach the next series.
 const SEED_OFFSET_MAX: u64 = 990_000;
@@ -57,7 +60,9 @@ fn run_child(seed: u64, bug: Option<ClusterBug>, processor: usize) -> RunOutcome
         &format!("ulimit -t {PROCESSOR_SECONDS_MAX}; exec {launcher} \"$0\" \"$@\" 2>&1"),
     ]);
     command.arg(std::env::current_exe().expect("this program has a path"));
-    command.args([MAIN_TEST, "--exact", "--nocapture", "--quiet"]).env_remove("PYRALOG_BUG");
+    // With several threads, the harness would wake after a minute to report a slow test.
+    command.args([MAIN_TEST, "--exact", "--nocapture", "--quiet", "--test-threads=1"]);
+    command.env_remove("PYRALOG_BUG");
     command.env(CHILD_VARIABLE, processor.to_string()).env("PYRALOG_SEED", seed.to_string());
     command.envs(bug.map(|bug| ("PYRALOG_BUG", format!("{bug:?}"))));
     let ended = command.output().expect("a child process starts");
@@ -98,10 +103,23 @@ fn run_seeds(
 fn whole_pyramids_keep_their_promises() {
     let bug = chosen_bugs().map(|bugs| bugs[0]);
     if let Some(processor) = number(CHILD_VARIABLE) {
+        wait_for_idle_harness();
         bug.into_iter().for_each(ClusterBug::plant);
         crate::run::run(number("PYRALOG_SEED").expect("a child has a seed"), processor as usize);
     }
     chosen_series().into_iter().for_each(|series| run_series(series, bug));
+}
+
+/// The main thread allocates memory after it has started this one, and the scheduler does not control it. So the
+/// addresses of a run would depend on when the kernel lets it do that.
+fn wait_for_idle_harness() {
+    let (stat, mut text) = (File::open("/proc/self/stat").expect("Linux has it"), [0; 64]);
+    let is_asleep = (0..6_000).any(|_| {
+        std::thread::sleep(Duration::from_millis(10));
+        stat.read_at(&mut text, 0).expect("it is readable");
+        text.windows(3).any(|it| it == b") S")
+    });
+    assert!(is_asleep, "the main thread has not begun to wait for the test");
 }
 
 fn run_series(series: &Series, bug: Option<ClusterBug>) {
