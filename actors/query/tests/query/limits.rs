@@ -268,6 +268,8 @@ async fn an_idle_query_loses_its_memory_when_another_needs_it() {
         memory_bytes_max,
         memory_bytes_per_query_max,
         spill_bytes_max: 0,
+        // A join then has all its memory before its first row. With more threads, it can still fail after that.
+        threads: Some(1),
         ..settings()
     })
     .await;
