@@ -8,6 +8,8 @@
 //! the whole state, between a begin and an end record. Nothing else is appended in between, so a
 //! complete checkpoint equals the log before it, and an incomplete one does no harm. When it is
 //! durable, the log before it can be deleted.
+//!
+//! After a refusal, decisions of transactions get appends of their own, because a full disk takes only those.
 
 use crate::record::{EncodedGroupRecord, GroupRecord};
 use crate::settings::GroupLimits;
@@ -32,6 +34,8 @@ pub struct AppendQueue {
     log_bytes: u64,
     /// After a failed checkpoint: no other one before the log has this many bytes.
     next_checkpoint_bytes: u64,
+    /// The last append of other records than decisions was refused.
+    was_refused: bool,
     #[cfg(any(test, debug_assertions))]
     stale_checkpoint: Option<StaleCheckpoint>,
 }
@@ -41,6 +45,7 @@ struct QueuedWrite {
     id: WriteId,
     records: Vec<EncodedGroupRecord>,
     bytes: usize,
+    is_decision: bool,
 }
 
 #[derive(Debug)]
@@ -48,6 +53,7 @@ struct AppendInProgress {
     /// Empty for a part of a checkpoint.
     writes: Vec<WriteId>,
     bytes: u64,
+    has_only_decisions: bool,
 }
 
 #[derive(Debug)]
@@ -83,6 +89,7 @@ impl AppendQueue {
             checkpoint: None,
             log_bytes,
             next_checkpoint_bytes: 0,
+            was_refused: false,
             #[cfg(any(test, debug_assertions))]
             stale_checkpoint: None,
         }
@@ -90,10 +97,11 @@ impl AppendQueue {
 
     /// Queues a write. Writes must come in the order of their ids.
     pub fn push(&mut self, id: WriteId, records: &[GroupRecord]) {
+        let is_decision = records.iter().all(GroupRecord::is_decision);
         let records: Vec<EncodedGroupRecord> = records.iter().map(GroupRecord::encode).collect();
         let bytes = WRITE_BYTES + total_bytes(&records);
         self.queue_bytes += bytes;
-        self.queue.push_back(QueuedWrite { id, records, bytes });
+        self.queue.push_back(QueuedWrite { id, records, bytes, is_decision });
     }
 
     /// True if further requests that write should be refused.
@@ -120,20 +128,30 @@ impl AppendQueue {
             Some(checkpoint) => {
                 let part = checkpoint.parts.pop_front().expect("a checkpoint has a part left");
                 let bytes = total_bytes(&part) as u64;
-                self.in_progress = Some(AppendInProgress { writes: Vec::new(), bytes });
+                self.in_progress =
+                    Some(AppendInProgress { writes: Vec::new(), bytes, has_only_decisions: false });
                 Some(part)
             }
             None => self.next_writes(),
         }
     }
 
+    /// True if the append in progress only ends transactions.
+    pub fn is_appending_decisions(&self) -> bool {
+        self.in_progress.as_ref().is_some_and(|it| it.has_only_decisions)
+    }
+
     /// Completes the append in progress. `base_offset` is the offset of its first record, or `None`
     /// if nothing was appended.
     pub fn appended(&mut self, base_offset: Option<u64>) -> AppendOutcome {
-        let Some(AppendInProgress { writes, bytes }) = self.in_progress.take() else {
+        let Some(AppendInProgress { writes, bytes, has_only_decisions }) = self.in_progress.take()
+        else {
             return AppendOutcome::default();
         };
         let stored = base_offset.is_some();
+        if !has_only_decisions {
+            self.was_refused = !stored;
+        }
         self.log_bytes += if stored { bytes } else { 0 };
         let truncate_before = self.checkpoint_part_appended(base_offset, bytes);
         AppendOutcome { writes, stored, truncate_before }
@@ -141,10 +159,12 @@ impl AppendQueue {
 
     fn next_writes(&mut self) -> Option<Vec<EncodedGroupRecord>> {
         let (mut writes, mut records, mut bytes) = (Vec::new(), Vec::new(), 0);
-        while let Some(write) = self
-            .queue
-            .pop_front_if(|write| writes.is_empty() || bytes + write.bytes <= self.append_bytes_max)
-        {
+        let mut has_only_decisions = true;
+        while let Some(write) = self.queue.pop_front_if(|write| {
+            let may_join = !self.was_refused || write.is_decision == has_only_decisions;
+            writes.is_empty() || may_join && bytes + write.bytes <= self.append_bytes_max
+        }) {
+            has_only_decisions &= write.is_decision;
             bytes += write.bytes;
             writes.push(write.id);
             records.extend(write.records);
@@ -154,7 +174,7 @@ impl AppendQueue {
             return None;
         }
         let bytes = total_bytes(&records) as u64;
-        self.in_progress = Some(AppendInProgress { writes, bytes });
+        self.in_progress = Some(AppendInProgress { writes, bytes, has_only_decisions });
         Some(records)
     }
 
@@ -238,4 +258,35 @@ impl AppendQueue {
 
     #[cfg(not(any(test, debug_assertions)))]
     fn remember_state(&mut self, _: &StoredState) {}
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record::{PendingChange, TransactionRecord};
+    use pyralog_model::{TransactionId, TransactionOutcome};
+
+    #[test]
+    fn after_a_refusal_decisions_are_appended_alone() {
+        let end = PendingChange::End(TransactionId(1), TransactionOutcome::Abort, 0);
+        let decision = GroupRecord::Transaction(TransactionRecord::Pending("g".into(), 7, end));
+        let other = GroupRecord::Group { group: "g".into(), value: None };
+        let mut queue = AppendQueue::new(&GroupLimits::default(), 0);
+        // Returns the length of each append, and whether it has only decisions.
+        let mut round = |is_full: bool| {
+            for (id, record) in (0..).zip([&other, &decision, &decision, &other]) {
+                queue.push(WriteId(id), std::slice::from_ref(record));
+            }
+            let append = || {
+                let records = queue.next(&StoredState::default())?.len();
+                let are_decisions = queue.is_appending_decisions();
+                queue.appended((are_decisions || !is_full).then_some(0));
+                Some((records, are_decisions))
+            };
+            std::iter::from_fn(append).collect::<Vec<_>>()
+        };
+        assert_eq!(round(true), [(4, false)]);
+        assert_eq!(round(true), [(1, false), (2, true), (1, false)]);
+        assert_eq!(round(false), [(1, false), (3, false)]);
+    }
 }

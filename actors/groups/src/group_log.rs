@@ -137,6 +137,18 @@ pub trait GroupLog: Debug + Send + Sync + 'static {
         at: WallMillis,
     ) -> BoxFuture<'_, Result<u64, FencedAppendError>>;
 
+    /// Like `append`, for records that end transactions. A full disk takes them too.
+    ///
+    /// # Errors
+    /// As `append`.
+    fn append_decisions(
+        &self,
+        records: Vec<EncodedGroupRecord>,
+        at: WallMillis,
+    ) -> BoxFuture<'_, Result<u64, FencedAppendError>> {
+        self.append(records, at)
+    }
+
     /// Reads records from an offset on: at least one, if the log has one there.
     ///
     /// # Errors

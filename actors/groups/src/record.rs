@@ -75,6 +75,19 @@ pub enum GroupRecord {
 }
 
 impl GroupRecord {
+    /// True if the record decides a transaction, or is its marker in a group.
+    pub(crate) fn is_decision(&self) -> bool {
+        match self {
+            GroupRecord::Transaction(TransactionRecord::Transaction(_, Some(stored))) => {
+                matches!(stored.state, TransactionState::Ending(_))
+            }
+            GroupRecord::Transaction(TransactionRecord::Pending(_, _, change)) => {
+                matches!(change, PendingChange::End(..))
+            }
+            _ => false,
+        }
+    }
+
     /// The group that the record changes, if there is one.
     pub(crate) fn group(&self) -> Option<&str> {
         match self {

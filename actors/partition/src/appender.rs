@@ -76,6 +76,8 @@ pub struct PartitionAppender {
     /// True while the copies agree on the next epoch.
     paused: watch::Sender<bool>,
     is_closed: AtomicBool,
+    /// Commits need a copy whose disk is full.
+    has_full_copy: AtomicBool,
     services: PartitionServices,
     /// The log's settings want Scarab ids.
     assigns_ids: AtomicBool,
@@ -135,6 +137,7 @@ impl PartitionAppender {
             reopening: tokio::sync::Mutex::new(()),
             paused: watch::Sender::new(false),
             is_closed: AtomicBool::new(false),
+            has_full_copy: AtomicBool::new(false),
             services,
             assigns_ids: AtomicBool::new(true),
             inherited_id,
@@ -157,6 +160,10 @@ impl PartitionAppender {
 
     pub(crate) fn set_assigns_ids(&self, assigns_ids: bool) {
         self.assigns_ids.store(assigns_ids, Ordering::Relaxed);
+    }
+
+    pub(crate) fn set_has_full_copy(&self, has_full_copy: bool) {
+        self.has_full_copy.store(has_full_copy, Ordering::Relaxed);
     }
 
     /// Forgets the sessions of producers that are idle for too long.
@@ -227,6 +234,14 @@ impl PartitionAppender {
         self.queue(batches, is_transactional.then_some(TransactionStep::Batch(consent)))
     }
 
+    /// Like `append`, for a coordinator's decisions of transactions. A full disk takes them too.
+    pub fn append_decisions(
+        &self,
+        batches: Vec<(BatchHeader, Bytes)>,
+    ) -> impl Future<Output = Result<PendingAppend, ApiError>> {
+        self.queue(batches, Some(TransactionStep::Decisions))
+    }
+
     /// True unless the producer has an open transaction here.
     pub fn needs_consent(&self, producer: ProducerEpoch) -> bool {
         self.state().transactions.admit_batch(&self.log, producer, None) != BatchAdmission::Accepted
@@ -266,7 +281,7 @@ impl PartitionAppender {
         self.check_copies()?;
         let session_batch = match step {
             None | Some(TransactionStep::Batch(_)) => session_batch(&batches)?,
-            Some(TransactionStep::Marker(_) | TransactionStep::OrphanMarker(..)) => None,
+            Some(_) => None,
         };
         let bytes: usize = batches.iter().map(|(_, batch)| batch.len()).sum();
         let admitted = self.acquire_bytes(bytes).await.inspect_err(|_| {
@@ -408,6 +423,13 @@ impl PartitionAppender {
                 }
             }
         }
+        let may_use_reserve = !matches!(step, None | Some(TransactionStep::Batch(_)));
+        if !may_use_reserve && self.has_full_copy.load(Ordering::Relaxed) {
+            session_batch.iter().for_each(|batch| state.in_flight.add_refused(batch));
+            let message = "the disk of another copy of this partition is full, and min.insync.replicas \
+                           needs that copy; `pyralog status` names its node";
+            return Err(ApiError::new(ErrorCode::DiskFull, message));
+        }
         let base_offset = state.offsets.next();
         let marker = match (step, session_batch) {
             (Some(TransactionStep::Marker(marker)), _) => Some((marker, None)),
@@ -435,6 +457,7 @@ impl PartitionAppender {
             }
         }
         let request = self.request(&mut state, std::mem::take(batches), next);
+        let request = AppendRequest { may_use_reserve, ..request };
         let high_watermark = Some(Arc::clone(&self.durable));
         let response = slot.submit(CommitterRequest::Append(request), high_watermark);
         Ok(AppendAttempt::Queued(response, state.offsets.next()))
@@ -467,6 +490,7 @@ impl PartitionAppender {
             base,
             batches,
             scarab_ids: ScarabIds::From(self.allocate_ids(state, records)),
+            may_use_reserve: false,
         }
     }
 

@@ -65,9 +65,9 @@ pub enum ReplicaNotice {
     MoveStart(Offset),
     /// To the leader: this log start is stored.
     StartMoved(Offset),
-    /// From a leader whose disk is full: is there a member with room?
+    /// From the leader: does this member have room? From a follower: its disk is full; do enough others have room?
     FindRoom,
-    /// To that leader: this member has room.
+    /// The answer yes.
     HasRoom,
 }
 

@@ -334,6 +334,8 @@ fn open(arguments: StoreArguments) -> Result<StoreState, Box<dyn std::error::Err
         gauges: Arc::clone(&gauges),
         clock: Arc::clone(&clock),
         write_watch: Arc::clone(&write_watch),
+        disk: Arc::clone(&disk),
+        directory: pyramid.clone(),
         writer_stalled: None,
         is_refusing: false,
         refused_at: None,

@@ -167,6 +167,7 @@ impl PartitionWriter {
             base: self.end,
             batches,
             scarab_ids: ScarabIds::From(None),
+            may_use_reserve: false,
         }
     }
 }

@@ -215,13 +215,36 @@ impl LedPartition {
     /// # Errors
     /// The error says whether the records may be stored.
     pub async fn append(&self, batches: Vec<Bytes>) -> Result<Range<Offset>, FencedAppendError> {
+        self.append_as(batches, false).await
+    }
+
+    /// Like `append`, for the decisions of transactions. A full disk takes them too.
+    ///
+    /// # Errors
+    /// As `append`.
+    pub async fn append_decisions(
+        &self,
+        batches: Vec<Bytes>,
+    ) -> Result<Range<Offset>, FencedAppendError> {
+        self.append_as(batches, true).await
+    }
+
+    async fn append_as(
+        &self,
+        batches: Vec<Bytes>,
+        are_decisions: bool,
+    ) -> Result<Range<Offset>, FencedAppendError> {
         use FencedAppendError::{Refused, Unknown};
         let parse = |batch: Bytes| (BatchHeader::parse(&batch).expect("a builder made it"), batch);
         let batches: Vec<_> = batches.into_iter().map(parse).collect();
         let count = batches.iter().map(|(header, _)| header.records()).sum();
         let records = self.shen.records();
         let mut high_watermark = records.watch(self.id).map_err(Refused)?;
-        let pending = records.append_under(&self.leadership, batches).await.map_err(Refused)?;
+        let pending = match are_decisions {
+            true => records.append_decisions(&self.leadership, batches).await,
+            false => records.append_under(&self.leadership, batches).await,
+        };
+        let pending = pending.map_err(Refused)?;
         let committed = async {
             let base = pending.await.map_err(queued_append_error)?.base_offset;
             let end = base.plus(count);

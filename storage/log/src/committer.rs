@@ -73,6 +73,8 @@ pub struct AppendRequest {
     pub batches: Vec<(BatchHeader, Bytes)>,
     /// The Scarab ids of the records.
     pub scarab_ids: ScarabIds,
+    /// The caller passes it to [`Committer::step_in_reserve`] while the disk is full.
+    pub may_use_reserve: bool,
 }
 
 /// The Scarab ids of an append.
@@ -155,6 +157,7 @@ pub struct Committer {
     tasks: Vec<WriterTask>,
     is_preparing_file: bool,
     is_writing_behind: bool,
+    is_in_reserve: bool,
     next_lsn: Lsn,
     failure: FailureLatch,
     counts: CommitterCounts,
@@ -200,6 +203,7 @@ impl Committer {
             tasks: Vec::new(),
             is_preparing_file: false,
             is_writing_behind: false,
+            is_in_reserve: false,
             next_lsn,
             failure: FailureLatch::default(),
             counts: CommitterCounts::default(),
@@ -208,13 +212,15 @@ impl Committer {
         }
     }
 
-    /// Takes over WAL files that recovery could not write to segments, because the disk was full.
-    pub(crate) fn add_filled_wal_files(
+    /// Takes over WAL files that recovery could not write to segments, because the disk was full. The last one is the
+    /// active file.
+    pub(crate) fn add_kept_wal_files(
         &mut self,
-        files: Vec<FilledFile>,
+        mut files: Vec<FilledFile>,
         partitions: &BTreeMap<PartitionId, Arc<PartitionLog>>,
     ) {
         self.logs_by_wal_file.extend(files.iter().map(|file| (file.number, partitions.clone())));
+        files.pop();
         self.filled_files.extend(files);
     }
 
@@ -249,6 +255,19 @@ impl Committer {
             .into_iter()
             .map(|response| response.expect("every request has a response"))
             .collect()
+    }
+
+    /// Like `step`, for a full disk. It writes only to the WAL, whose blocks exist, and does not need the file `reserve`.
+    pub fn step_in_reserve(&mut self, requests: Vec<CommitterRequest>) -> Vec<CommitterResponse> {
+        self.is_in_reserve = true;
+        let responses = self.step(requests);
+        self.is_in_reserve = false;
+        responses
+    }
+
+    /// The length of each WAL file.
+    pub fn wal_file_bytes(&self) -> usize {
+        self.options.wal_file_bytes
     }
 
     /// Tasks for the segment writer, in order.

@@ -81,6 +81,7 @@ impl FollowerPosition {
                     base,
                     batches: vec![batch.into_parts()],
                     scarab_ids: ScarabIds::OfBatches(vec![id]),
+                    may_use_reserve: false,
                 }),
             }
         }

@@ -130,7 +130,7 @@ pub fn recover(
         log.set_epoch_floor(loaded.wal.epoch_floor);
     }
     let (wal, is_saved) = save_checkpoints(&mut *checkpoints, &partitions, &loaded, &rounds)?;
-    let (filled, next_round) = match is_saved {
+    let (kept, next_round) = match is_saved {
         true => {
             deferred.remove_replayed(&partitions)?;
             (Vec::new(), wal.first_needed_round)
@@ -140,15 +140,16 @@ pub fn recover(
             replay::keep_wal_files(&rounds, &options)?
         }
     };
+    let position = rounds.rounds.last().map_or(0, |last| last.end());
     // Close the files, because new WAL files may need their space.
     drop((all_rounds, rounds));
 
     let mut committer = Committer::new(
-        open_wal(&disk, pyramid, store, &options, next_round, &filled)?,
+        open_wal(&disk, pyramid, store, &options, next_round, (&kept, position))?,
         wal.next_lsn,
         options.clone(),
     );
-    committer.add_filled_wal_files(filled, &partitions);
+    committer.add_kept_wal_files(kept, &partitions);
     for log in partitions.values().filter(|log| log.durability() != Durability::Memory) {
         let mut file_writer = log.lock_file_writer();
         if let Some(snapshot) = file_writer.resume_snapshot(options.resume_bytes_min) {
@@ -325,14 +326,14 @@ fn save_checkpoints(
     }
 }
 
-/// Opens all WAL files. Creates the first two if necessary.
+/// Opens all WAL files. Creates the first two if necessary. The last of the `kept` files continues at `position`.
 fn open_wal(
     disk: &Arc<dyn Disk>,
     pyramid: &Path,
     store: StoreId,
     options: &LogOptions,
     next_round: u64,
-    filled: &[FilledFile],
+    (kept, position): (&[FilledFile], u64),
 ) -> Result<Wal, LogError> {
     let (bytes, direct) = (options.wal_file_bytes, options.wal_direct);
     let mutation = options.active_mutation();
@@ -342,7 +343,11 @@ fn open_wal(
         if number >= 2 && !disk.exists(&path).map_err(io_error("cannot look at", &path))? {
             break;
         }
-        if filled.iter().any(|file| file.number == number) {
+        if kept.last().is_some_and(|file| file.number == number) {
+            wal.add_active_file(number, position)?;
+            continue;
+        }
+        if kept.iter().any(|file| file.number == number) {
             wal.add_filled_file(number)?;
             continue;
         }
@@ -350,7 +355,7 @@ fn open_wal(
         match prepare_file(&**disk, pyramid, store, number, bytes, sync_directory) {
             // Two files are enough. A full disk must not prevent reads.
             Err(LogError::DiskFull { .. })
-                if number >= 2 && filled.iter().all(|file| file.number < number) =>
+                if number >= 2 && kept.iter().all(|file| file.number < number) =>
             {
                 break;
             }

@@ -130,6 +130,15 @@ impl Wal {
         Ok(())
     }
 
+    /// Like `add_file`, for the file with the last round. The next round is written at `position`.
+    pub(crate) fn add_active_file(&mut self, number: u32, position: u64) -> Result<(), LogError> {
+        self.add_file(number)?;
+        let index = self.files.len() - 1;
+        self.files[index].activate();
+        (self.active, self.position) = (Some(index), position as usize);
+        Ok(())
+    }
+
     pub(crate) fn file_count(&self) -> usize {
         self.files.len()
     }
@@ -193,7 +202,11 @@ impl Wal {
     /// # Errors
     /// After `DiskFull` nothing is stored, and the next round may be written. Any other error is
     /// final, and the caller must stop the store.
-    pub(crate) fn append_round(&mut self, frames: &[Frame]) -> Result<SyncProof, LogError> {
+    pub(crate) fn append_round(
+        &mut self,
+        frames: &[Frame],
+        is_in_reserve: bool,
+    ) -> Result<SyncProof, LogError> {
         let index = self.active.expect("make_room is called first");
         assert!(!frames.is_empty(), "a round has a frame");
         let body = frames_bytes(frames);
@@ -202,7 +215,8 @@ impl Wal {
         self.buffer.pad();
         let path = paths::wal_file(&self.pyramid, self.files[index].number);
         let (pages, position) = (self.buffer.pages(), self.position as u64);
-        let written = self.files[index].write_durably(&path, pages, position, self.mutation);
+        let written =
+            self.files[index].write_durably(&path, pages, position, is_in_reserve, self.mutation);
         self.has_refused_round = written.is_err();
         if matches!(written, Err(LogError::DiskFull { .. })) {
             // The next start would see a torn round, or replay refused frames. If the disk has no

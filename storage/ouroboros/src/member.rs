@@ -85,6 +85,8 @@ pub struct Member {
     source_overlaps: bool,
     /// This head has withdrawn staged records in its current epoch.
     has_withdrawn: bool,
+    /// The tail has sent its commit offset in the current epoch.
+    has_heard_tail: bool,
     /// The number of the last session.
     session: u64,
     /// The last epoch in which this store has served reads.
@@ -139,6 +141,7 @@ impl Member {
             source_start: Offset::ZERO,
             source_overlaps: false,
             has_withdrawn: false,
+            has_heard_tail: false,
             session: 0,
             served_epoch: None,
             source_changes: 0,
@@ -177,6 +180,16 @@ impl Member {
                 && (self.committed >= active.start || self.keeps_commit_offset(active))
         };
         self.stage == Stage::Matched && self.configuration().is_some_and(knows_committed)
+    }
+
+    /// True if this is the head and its commit offset covers all that earlier heads have acknowledged or shown. Every
+    /// member has these records, so the first commit offset of the tail does. Later records of earlier epochs may still
+    /// be committed.
+    pub fn knows_acknowledged(&self) -> bool {
+        let is_head = self.configuration().is_some_and(|active| active.head() == self.store);
+        let has_heard_tail =
+            self.has_heard_tail || self.mutation.is(OuroborosMutation::HeadServesBeforeTail);
+        self.serves_reads() || is_head && self.stage == Stage::Matched && has_heard_tail
     }
 
     /// True if the chain is too short for commits, and this store was also the head of the previous
@@ -352,7 +365,7 @@ impl Member {
             self.assignment = assignment;
             self.order = None;
             self.source_changes = 0;
-            self.has_withdrawn = false;
+            (self.has_withdrawn, self.has_heard_tail) = (false, false);
             self.followers.clear();
             self.stop(effects);
         }
@@ -513,6 +526,7 @@ impl Member {
                             && !self.keeps_commit_offset(active)
                     });
                 if is_valid {
+                    self.has_heard_tail = true;
                     self.commit(end.min(self.durable), effects);
                 }
             }

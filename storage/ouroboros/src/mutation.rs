@@ -14,6 +14,8 @@ pub enum OuroborosMutation {
     SessionContinues,
     /// The commit offset advances although the chain is too short.
     MinInSyncIgnored,
+    /// A new head shows its own commit offset before it has that of the tail.
+    HeadServesBeforeTail,
     /// A member counts records as durable when it appends them.
     DurableBeforeSync,
     /// A store acts by its copy of the table before it has applied its own `Boot`.

@@ -176,7 +176,15 @@ impl ReplicaSimulation {
         let head = &mut self.replicas[self.chain[0]];
         let (generation, base) = (head.generation, head.log().end());
         let partition = PARTITION;
-        let append = AppendRequest { partition, generation, epoch, base, batches, scarab_ids };
+        let append = AppendRequest {
+            partition,
+            generation,
+            epoch,
+            base,
+            batches,
+            scarab_ids,
+            may_use_reserve: false,
+        };
         self.tally.appends += 1;
         head.highest_epoch = epoch;
         head.submit(CommitterRequest::Append(append)).map(|_| ())

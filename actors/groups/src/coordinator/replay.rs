@@ -85,7 +85,7 @@ async fn load(log: &dyn GroupLog, clock: &dyn Clock) -> Result<ReplayedLog, Read
         return Ok(replayed);
     }
     let producers = fences.len();
-    log.append(fences, clock.wall()).await.map_err(|error| {
+    log.append_decisions(fences, clock.wall()).await.map_err(|error| {
         let (FencedAppendError::Refused(error) | FencedAppendError::Unknown(error)) = error;
         ReadError::Unavailable(error)
     })?;

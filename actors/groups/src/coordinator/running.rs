@@ -237,10 +237,14 @@ impl RunningCoordinator {
         let (log, term) = (Arc::clone(&self.log), self.term);
         let append_lock = Arc::clone(&self.arguments.slot.append_lock);
         let (myself, now) = (self.myself.clone(), self.arguments.clock.wall());
+        let are_decisions = self.append_queue.is_appending_decisions();
         // This task does not end with the actor: the next actor must see the append completed.
         tokio::spawn(async move {
             let _guard = append_lock.lock().await;
-            let appended = log.append(records, now).await;
+            let appended = match are_decisions {
+                true => log.append_decisions(records, now).await,
+                false => log.append(records, now).await,
+            };
             let _ = myself.cast(CoordinatorMessage::Appended(term, appended));
         });
     }

@@ -235,6 +235,14 @@ impl GroupLog for ShenLog {
         async move { Ok(self.0.append(batches(&records, at)).await?.start.0) }.boxed()
     }
 
+    fn append_decisions(
+        &self,
+        records: Vec<EncodedGroupRecord>,
+        at: WallMillis,
+    ) -> BoxFuture<'_, Result<u64, FencedAppendError>> {
+        async move { Ok(self.0.append_decisions(batches(&records, at)).await?.start.0) }.boxed()
+    }
+
     fn read(&self, from: u64) -> BoxFuture<'_, Result<Vec<EncodedGroupRecord>, ApiError>> {
         self.read_records(Offset(from)).boxed()
     }

@@ -181,6 +181,7 @@ async fn append_to(
             base,
             batches: batches.clone(),
             scarab_ids: ScarabIds::From(None),
+            may_use_reserve: false,
         };
         let before = store.clock().monotonic();
         let response = store.submit(CommitterRequest::Append(request)).await;

@@ -17,6 +17,8 @@ pub(super) enum TransactionStep {
     Marker(TransactionMarker),
     /// Aborts the transaction that begins at this offset, if it is still open.
     OrphanMarker(TransactionMarker, Offset),
+    /// Records of a coordinator that decide transactions.
+    Decisions,
 }
 
 /// The decision about a marker.

@@ -22,6 +22,8 @@ pub(crate) enum ReplicaObstacle {
     NothingReceived(StoreId),
     /// It lacks little, but the controller does not let it join yet.
     HeldBack,
+    /// It leads, and commits need this store, whose disk is full.
+    FullFollower(StoreId),
 }
 
 impl Circles {
@@ -94,6 +96,12 @@ impl Circles {
                  recover {}`, or give them up by starting it once with --restored",
                 self.node_name(self.0.store)
             ),
+            ReplicaObstacle::FullFollower(store) => {
+                format!(
+                    "it refuses new records, because the disk of {} is full",
+                    self.node_name(store)
+                )
+            }
             ReplicaObstacle::HeldBack => {
                 "it has failed repeatedly, and joins the other copies after a pause".to_owned()
             }

@@ -19,7 +19,7 @@ use pyralog_log::{
     CommitterRequest, CommitterResponse, FollowerPosition, LogError, PartitionGeneration,
     PartitionLog,
 };
-use pyralog_model::{LeaderEpoch, Offset, StoreId};
+use pyralog_model::{Durability, LeaderEpoch, Offset, StoreId};
 use pyralog_ouroboros::{
     Assignment, CatchUp, Chunk, LogEnd, Member, MemberEffect, MemberEvent, MemberMessage, Ticket,
 };
@@ -169,9 +169,14 @@ impl Replica {
         circles.join(log.id(), member);
     }
 
-    /// True if this copy takes the writes and knows which records are committed.
-    pub(crate) fn is_serving(&self) -> bool {
-        self.member.serves_reads() && !self.is_isolated
+    /// True if this copy takes the writes and knows which records are committed. A full follower may never get the
+    /// last records of the previous epoch. Only an internal log waits for them, because its readers replay it once.
+    fn is_serving(&self, server: &PartitionServer) -> bool {
+        let serves_early = self.has_full_follower()
+            && self.member.knows_acknowledged()
+            && self.arguments.log.durability() == Durability::Fsync
+            && server.served().is_some_and(|served| !served.log_name.is_internal());
+        (self.member.serves_reads() || serves_early) && !self.is_isolated
     }
 
     /// Adds details for operators.
@@ -201,6 +206,7 @@ impl Replica {
                     MemberEvent::Assigned(Assignment::Active(configuration)) => {
                         self.epoch = configuration.epoch;
                         self.chain.clone_from(&configuration.chain);
+                        self.disk_room.begin_epoch(configuration);
                     }
                     MemberEvent::Assigned(Assignment::Sealing { epoch, .. }) => {
                         order = self.order.take().filter(|order| order.epoch == *epoch);
@@ -234,7 +240,10 @@ impl Replica {
             ReplicaEvent::Tick => self.tick(server).await?,
         }
         self.advance_start();
-        if self.is_serving() && self.can_show_start() {
+        if let Some(served) = server.served() {
+            served.appender.set_has_full_copy(self.needs_full_follower());
+        }
+        if self.is_serving(server) && self.can_show_start() {
             server.register();
         }
         self.publish_follower();
@@ -280,6 +289,7 @@ impl Replica {
             false => self.step(MemberEvent::Retry, server).await?,
         }
         self.retry_start();
+        self.look_for_room();
         if self.report_progress() {
             self.step(MemberEvent::ChangeSource, server).await?;
         }

@@ -141,7 +141,7 @@ fn generation(request: &CommitterRequest) -> u64 {
     }
 }
 
-fn request_bytes(request: &CommitterRequest) -> usize {
+pub(super) fn request_bytes(request: &CommitterRequest) -> usize {
     match request {
         CommitterRequest::Append(append) => {
             append.batches.iter().map(|(_, batch)| batch.len() + FRAME_BYTES).sum()

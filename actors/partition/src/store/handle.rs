@@ -34,7 +34,7 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
 type Partitions = BTreeMap<PartitionId, Arc<PartitionLog>>;
 /// After a full disk, a copy may take part again when so many bytes are free: room for the next WAL
 /// file and segments.
-const ROOM_BYTES_MIN: u64 = 64 << 20;
+pub(super) const ROOM_BYTES_MIN: u64 = 64 << 20;
 
 type DamagedPartitions = BTreeMap<PartitionId, LogError>;
 

@@ -1,15 +1,20 @@
 //! The committer of logs with the durability `fsync`.
+//!
+//! On a full disk, the rest of the WAL is a reserve. New records cannot use it. It takes the ends of transactions,
+//! which retention and uploads wait for, and the records of other leaders that lie before them.
 
-use super::commit_queue::{GroupObservers, QueuedCommitGroup};
+use super::commit_queue::{GroupObservers, QueuedCommitGroup, request_bytes};
+use super::handle::ROOM_BYTES_MIN;
 use super::metrics::StoreGauges;
 use super::segment_writer_thread::SegmentWriterJob;
 use super::shared_committer::GroupCommitter;
 use super::write_watch::WriteWatch;
 use pyralog_disk::HealthLatch;
-use pyralog_env::{Clock, MonotonicTime};
+use pyralog_env::{Clock, Disk, MonotonicTime};
 use pyralog_log::{
     Committer, CommitterRequest, CommitterResponse, LogError, WriterReport, WriterTask,
 };
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc as std_mpsc;
 use std::time::Duration;
@@ -17,6 +22,11 @@ use std::time::Duration;
 /// Nothing is staged for this long after the disk was full. A refusal of staged records ends their epoch,
 /// and leaves their producer without a certain answer.
 const STAGING_PAUSE: Duration = Duration::from_secs(60);
+/// New records leave this part of a WAL file free.
+const RESERVE_DIVISOR: usize = 2;
+/// Only small writes may use this last part of the reserve.
+const LAST_RESERVE_DIVISOR: usize = 8;
+const SMALL_BYTES_MAX: usize = 16 << 10;
 
 pub(crate) struct SyncedGroupCommitter {
     pub(crate) committer: Committer,
@@ -28,6 +38,8 @@ pub(crate) struct SyncedGroupCommitter {
     pub(crate) gauges: Arc<StoreGauges>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) write_watch: Arc<WriteWatch>,
+    pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) directory: PathBuf,
     /// The file that the segment writer has no room for, while it waits for room.
     pub(crate) writer_stalled: Option<String>,
     /// Appends are refused because the disk is full.
@@ -63,7 +75,47 @@ impl SyncedGroupCommitter {
         if let Some(each) = u32::try_from(syncs).ok().and_then(|syncs| took.checked_div(syncs)) {
             self.write_watch.add_sync(each);
         }
+        self.log_disk_full_change(&responses);
         responses
+    }
+
+    fn commit_on_full_disk(
+        &mut self,
+        requests: Vec<CommitterRequest>,
+        observers: &GroupObservers,
+    ) -> Vec<CommitterResponse> {
+        let (mut requests, mut responses) = (requests.into_iter().peekable(), Vec::new());
+        while let Some(in_reserve) = requests.peek().map(may_use_reserve) {
+            let same = || requests.next_if(|it| may_use_reserve(it) == in_reserve);
+            let run = std::iter::from_fn(same).collect();
+            responses.extend(match (in_reserve, &self.writer_stalled) {
+                (true, _) => self.commit_in_reserve(run),
+                (false, Some(_)) => self.refuse_writes(run),
+                (false, None) => self.commit_requests(run, observers),
+            });
+        }
+        responses
+    }
+
+    fn commit_in_reserve(&mut self, requests: Vec<CommitterRequest>) -> Vec<CommitterResponse> {
+        let bytes: usize = requests.iter().map(request_bytes).sum();
+        let last_reserve = self.committer.wal_file_bytes() / LAST_RESERVE_DIVISOR;
+        if self.committer.has_room(bytes + if bytes > SMALL_BYTES_MAX { last_reserve } else { 0 }) {
+            let before = self.clock.monotonic();
+            let responses = self.committer.step_in_reserve(requests);
+            self.gauges.committed(self.committer.counts(), self.clock.monotonic() - before);
+            responses
+        } else if requests.len() > 1 {
+            requests.into_iter().flat_map(|it| self.commit_in_reserve(vec![it])).collect()
+        } else {
+            self.refuse_writes(requests)
+        }
+    }
+
+    fn is_full(&self) -> bool {
+        self.writer_stalled.is_some()
+            || self.may_be_full(self.clock.monotonic())
+                && self.disk.free_bytes(&self.directory).is_ok_and(|free| free < ROOM_BYTES_MIN)
     }
 
     fn may_be_full(&self, now: MonotonicTime) -> bool {
@@ -73,34 +125,33 @@ impl SyncedGroupCommitter {
 
     /// Refuses everything that would be written. Partitions are still opened and closed, so that
     /// reads go on.
-    fn refuse_writes(
-        &mut self,
-        requests: Vec<CommitterRequest>,
-        error: &LogError,
-    ) -> Vec<CommitterResponse> {
+    fn refuse_writes(&mut self, requests: Vec<CommitterRequest>) -> Vec<CommitterResponse> {
+        let what = self.writer_stalled.clone().unwrap_or_else(|| "the write-ahead log".to_owned());
+        let error = LogError::DiskFull { what };
         let responses = requests.into_iter().map(|request| match request {
             CommitterRequest::Append(_) | CommitterRequest::Truncate { .. } => {
                 CommitterResponse::Refused(error.clone())
             }
             other => self.committer.step(vec![other]).remove(0),
         });
-        responses.collect()
+        let responses: Vec<_> = responses.collect();
+        self.log_disk_full_change(&responses);
+        responses
     }
 
-    /// Waits until the segment writer has freed room in the WAL. Fails at once if the segment
+    /// Waits until the segment writer has freed room in the WAL. Returns at once if the segment
     /// writer itself waits for room on the disk.
-    fn wait_for_wal_room(&mut self, bytes: usize) -> Result<(), LogError> {
-        while self.committer.failure().is_none() && !self.committer.has_room(bytes) {
+    fn wait_for_wal_room(&mut self, bytes: usize) {
+        while self.committer.failure().is_none() && !self.has_room(bytes) {
             self.send_writer_tasks();
-            if let Some(what) = &self.writer_stalled {
-                return Err(LogError::DiskFull { what: what.clone() });
+            if self.writer_stalled.is_some() {
+                return;
             }
             match self.writer_reports.recv() {
                 Ok(report) => self.on_writer_report(report),
                 Err(_) => self.committer.fail("the segment writer ended".to_owned()),
             }
         }
-        Ok(())
     }
 
     /// Logs when the disk becomes full and when it has room again.
@@ -169,11 +220,11 @@ impl GroupCommitter for SyncedGroupCommitter {
         }
         self.check_health();
         let observers = GroupObservers::of(&replies);
-        let responses = match self.wait_for_wal_room(bytes) {
-            Ok(()) => self.commit_requests(requests, &observers),
-            Err(error) => self.refuse_writes(requests, &error),
+        self.wait_for_wal_room(bytes);
+        let responses = match self.committer.failure().is_none() && self.is_full() {
+            true => self.commit_on_full_disk(requests, &observers),
+            false => self.commit_requests(requests, &observers),
         };
-        self.log_disk_full_change(&responses);
         // Before the replies: after a reply with this failure, no other part of the node may go on.
         self.report_failure();
         for (response, reply) in responses.into_iter().zip(replies) {
@@ -184,7 +235,7 @@ impl GroupCommitter for SyncedGroupCommitter {
     }
 
     fn has_room(&mut self, bytes: usize) -> bool {
-        self.committer.has_room(bytes)
+        self.committer.has_room(bytes + self.committer.wal_file_bytes() / RESERVE_DIVISOR)
     }
 
     fn has_writer_tasks(&self) -> bool {
@@ -205,5 +256,12 @@ impl GroupCommitter for SyncedGroupCommitter {
         if clean && self.committer.failure().is_none() && self.finish() {
             self.gauges.ended_clean();
         }
+    }
+}
+
+fn may_use_reserve(request: &CommitterRequest) -> bool {
+    match request {
+        CommitterRequest::Append(append) => append.may_use_reserve,
+        _ => true,
     }
 }

@@ -61,6 +61,18 @@ impl Records {
         self.append_here(leadership.served()?, batches).await
     }
 
+    /// Like `append_under`, for the decisions of transactions.
+    pub(crate) async fn append_decisions(
+        &self,
+        leadership: &Leadership,
+        batches: Vec<(BatchHeader, Bytes)>,
+    ) -> Result<PendingAppend, ApiError> {
+        let served = self.writable(leadership.served()?)?;
+        self.check_in_sync(&served)?;
+        self.admit_after_recovery(&served, None).await?;
+        served.appender.append_decisions(batches).await
+    }
+
     async fn append_here(
         &self,
         served: Arc<ServedPartition>,

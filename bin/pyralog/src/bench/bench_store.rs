@@ -94,6 +94,7 @@ impl BenchPartition {
             base,
             batches,
             scarab_ids: ScarabIds::From(None),
+            may_use_reserve: false,
         };
         CommitterRequest::Append(append)
     }

@@ -173,7 +173,7 @@ impl Committer {
         if self.mutation.is(LogMutation::UnsyncedRoundsSkipped) && frames.iter().all(is_unsynced) {
             return Ok(self.wal.skip_round(bytes));
         }
-        let proof = self.wal.append_round(frames)?;
+        let proof = self.wal.append_round(frames, self.is_in_reserve)?;
         self.counts.rounds += 1;
         Ok(proof)
     }

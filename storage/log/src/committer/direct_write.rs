@@ -65,7 +65,7 @@ impl Committer {
         if group.pending.windows(2).all(|pair| pair[0].partition == pair[1].partition) {
             bytes_min = bytes_min.min(self.options.sole_direct_write_bytes_min);
         }
-        if group.bytes < bytes_min {
+        if group.bytes < bytes_min || self.is_in_reserve {
             return Vec::new();
         }
         let mut parts: BTreeMap<PartitionId, (usize, usize)> = BTreeMap::new();

@@ -263,8 +263,8 @@ impl PendingFrames {
 }
 
 /// For a start on a full disk: keeps the WAL files that have frames for which segments had no room.
-/// These frames also stay in the tails. The files count as filled, so the segment writer continues
-/// with them once there is room. Returns the files, oldest first, and the number of the next round.
+/// These frames also stay in the tails. The segment writer continues with them once there is room,
+/// and new rounds follow in the last file. Returns the files, oldest first, and the number of the next round.
 ///
 /// # Errors
 /// `DiskFull` if the files cannot be kept, because the number or the size of WAL files was changed.

@@ -202,3 +202,24 @@ fn recovery_does_not_see_a_refused_round() {
         assert_eq!(found, (0, u64::from(mutation.is_some())));
     }
 }
+
+/// Each start would otherwise give up the rest of a WAL file.
+#[test]
+fn the_wal_keeps_its_room_over_starts_on_a_full_disk() {
+    let mut store = TestStore::new(LogOptions { direct_write_bytes_min: 2_000, ..small() });
+    store.append_batches(0..12, 1_000);
+    for start in 0..8 {
+        store.disk.crash(start);
+        store.disk.set_capacity(store.disk.used_bytes());
+        store = store.reopen().unwrap();
+        let (base, batch) = (store.logs[&P].end().0, batch(1, 3_000, 20));
+        let request = store.append_request(P, base, std::slice::from_ref(&batch));
+        let response = store.committer.step_in_reserve(vec![request]).remove(0);
+        assert!(matches!(response, CommitterResponse::Appended(_)), "{start}: {response:?}");
+        store.acknowledged.get_mut(&P).unwrap().push((base, batch));
+        store.check();
+    }
+    store.disk.set_capacity(u64::MAX);
+    store.append_batches(0..60, 1_000);
+    store.reboot(3);
+}

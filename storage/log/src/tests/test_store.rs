@@ -302,6 +302,7 @@ impl TestStore {
             base: Offset(base),
             batches,
             scarab_ids: ScarabIds::From(None),
+            may_use_reserve: false,
         })
     }
 

@@ -86,21 +86,25 @@ impl WalFile {
         path: &Path,
         pages: &[u8],
         position: u64,
+        is_in_reserve: bool,
         mutation: ActiveMutation,
     ) -> Result<SyncProof, LogError> {
         assert!(pages.len().is_multiple_of(PAGE_BYTES));
         let write_error = |error| write_error(path, &error);
+        let write = |file: &dyn DiskFile| match is_in_reserve {
+            true => file.rewrite_at(pages, position),
+            false => file.write_all_at(pages, position),
+        };
         if mutation.is(LogMutation::AckBeforeSync) {
-            self.file.write_all_at(pages, position).map_err(write_error)?;
+            write(&*self.file).map_err(write_error)?;
             return Ok(SyncProof::for_deliberate_bug());
         }
         if let Some(durable) = &self.durable {
             // The sync within this write can also report a full disk. Earlier rounds are safe,
             // because each was synced by its own write.
-            return SyncProof::from_sync(durable.write_all_at(pages, position))
-                .map_err(write_error);
+            return SyncProof::from_sync(write(&**durable)).map_err(write_error);
         }
-        self.file.write_all_at(pages, position).map_err(write_error)?;
+        write(&*self.file).map_err(write_error)?;
         let synced = self.file.sync_data();
         if synced.is_err() && mutation.is(LogMutation::RetryAfterFailedSync) {
             return SyncProof::from_sync(self.file.sync_data()).map_err(sync_error(path));

@@ -23,6 +23,13 @@ pub(crate) struct RoundLocation {
     frames: usize,
 }
 
+impl RoundLocation {
+    /// The position after the round.
+    pub(crate) fn end(&self) -> u64 {
+        self.position + super::padded(self.body_bytes) as u64
+    }
+}
+
 /// Finds all rounds with an intact header in a file, including rounds of earlier uses.
 pub(crate) fn scan_file(
     file: &Arc<dyn DiskFile>,

@@ -84,6 +84,8 @@ pub struct Cluster {
     /// The chain of each epoch.
     chains: BTreeMap<LeaderEpoch, Vec<StoreId>>,
     roles: BTreeMap<(LeaderEpoch, StoreId), MemberIncarnation>,
+    /// The last commit offset of the head of each epoch.
+    shown: BTreeMap<LeaderEpoch, u64>,
     checked_changes: u64,
 }
 
@@ -119,6 +121,7 @@ impl Cluster {
             generation: 1,
             chains: BTreeMap::new(),
             roles: BTreeMap::new(),
+            shown: BTreeMap::new(),
             checked_changes: 0,
         };
         let eligible = cluster.circles[0].stores.clone();
@@ -487,6 +490,18 @@ impl Cluster {
         let incarnation = replica.incarnation;
         if *self.roles.entry((epoch, store)).or_insert(incarnation) != incarnation {
             return Err(format!("I5: store {} restarted and continues epoch {epoch}", store.0));
+        }
+        if replica.member.knows_acknowledged() {
+            let end = replica.member.committed().0;
+            self.shown.insert(epoch, end);
+            let is_lost = self.shown.range(..epoch).any(|(_, earlier)| *earlier > end)
+                || self.shown.range(epoch..).any(|(_, later)| *later < end);
+            if is_lost {
+                return Err(format!(
+                    "READ: the commit offsets of the heads go back: {:?}",
+                    self.shown
+                ));
+            }
         }
         Ok(())
     }

@@ -374,6 +374,7 @@ fn deliberate_bugs_are_detected() {
         Bug::MatchingSkipped,
         Bug::MinInSyncIgnored,
         Bug::DurableBeforeSync,
+        Bug::HeadServesBeforeTail,
         Bug::SealIgnored,
         Bug::EligibleStoreLearns,
         Bug::IncarnationIgnored,

@@ -99,6 +99,7 @@ impl DurabilitySimulation {
             base: Offset(end),
             batches,
             scarab_ids: ScarabIds::From(None),
+            may_use_reserve: false,
         };
         (append, kept)
     }
@@ -350,7 +351,9 @@ impl DurabilitySimulation {
 }
 
 fn clone_of(append: &AppendRequest) -> AppendRequest {
-    let AppendRequest { partition, generation, epoch, base, ref batches, ref scarab_ids } = *append;
-    let (batches, scarab_ids) = (batches.clone(), scarab_ids.clone());
-    AppendRequest { partition, generation, epoch, base, batches, scarab_ids }
+    AppendRequest {
+        batches: append.batches.clone(),
+        scarab_ids: append.scarab_ids.clone(),
+        ..*append
+    }
 }

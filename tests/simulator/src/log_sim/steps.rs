@@ -133,6 +133,7 @@ impl LogSimulation {
             base: Offset(*end),
             batches,
             scarab_ids: ScarabIds::From(None),
+            may_use_reserve: false,
         };
         *end += records;
         draft.bytes += bytes;

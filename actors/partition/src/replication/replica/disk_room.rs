@@ -1,12 +1,13 @@
-//! A copy on a full disk leaves the chain if another one has room.
+//! A copy on a full disk leaves the chain, unless commits need it.
 //!
 //! ```text
-//!   leader: an append is refused ──FindRoom──▶ other members ──HasRoom──▶ leader asks for an epoch
-//!                                                                         without itself
+//!   full leader   ──FindRoom──▶ other members ──HasRoom──▶ the leader asks for an epoch without itself
+//!   full follower ──FindRoom──▶ leader        ──HasRoom──▶ the follower asks for an epoch without itself
 //! ```
 //!
-//! If all disks are full, nothing changes: the leader answers reads, and refuses writes. A copy
-//! that has left offers to join again when its disk has room.
+//! If commits need a full follower, the leader refuses new records and asks it for room. The follower stores the
+//! earlier records in the reserve of its WAL, so that the markers of transactions can follow them. A copy
+//! that has left offers to join again when its disk has room, or when commits need it.
 //!
 //! A follower must open its partition again after a refused append. If it cannot leave the chain, that
 //! ends the epoch. So it waits longer after each refusal, unless its disk has room again.
@@ -16,6 +17,8 @@ use crate::circles::ReplicaObstacle;
 use crate::partition::PartitionMessage;
 use crate::replication::ReplicaNotice;
 use pyralog_model::StoreId;
+use pyralog_ouroboros::Configuration;
+use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -37,8 +40,18 @@ pub(super) struct DiskRoom {
     repeated_refusals: u32,
     /// `None` if the partition may be opened again now.
     wait: Option<ReopenWait>,
-    /// When this leader last asked the other members for room.
+    /// When this copy last asked the other members for room.
     asked_at: Option<Instant>,
+    /// The members that have told this leader that their disks are full.
+    full_followers: BTreeSet<StoreId>,
+    min_in_sync: usize,
+}
+
+impl DiskRoom {
+    pub(super) fn begin_epoch(&mut self, configuration: &Configuration) {
+        self.full_followers.retain(|it| configuration.chain[1..].contains(it));
+        (self.min_in_sync, self.asked_at) = (configuration.min_in_sync.max(1).into(), None);
+    }
 }
 
 #[derive(Debug)]
@@ -64,14 +77,23 @@ impl Replica {
         }
         (room.wait, room.repeated_refusals) = (None, 0);
         tracing::warn!(partition = %self.arguments.log.id(), error, "a copy cannot be written; retrying");
-        self.leave_chain();
+        if !self.is_disk_full() || self.chain.len() > self.disk_room.min_in_sync {
+            self.leave_chain();
+        }
     }
 
-    /// The obstacle of a learner that does not offer to join, because its disk is full.
+    /// The obstacle of a leader that refuses records, or of a learner that does not offer to join.
     pub(super) fn lack_of_room(&self) -> Option<ReplicaObstacle> {
-        let waits = self.disk_room.refused_at.is_some()
-            && self.member.is_learner()
-            && self.arguments.store.gauges.is_disk_full();
+        if self.needs_full_follower() {
+            return self
+                .disk_room
+                .full_followers
+                .first()
+                .copied()
+                .map(ReplicaObstacle::FullFollower);
+        }
+        let waits =
+            self.disk_room.refused_at.is_some() && self.member.is_learner() && self.is_disk_full();
         waits.then(|| ReplicaObstacle::WriteRefused("the disk is full".to_owned()))
     }
 
@@ -97,37 +119,89 @@ impl Replica {
         self.disk_room.wait = None;
     }
 
-    /// Calls `then` if the disk has room. The disk may hang, so the actor does not wait for it.
-    fn if_room(&self, then: impl FnOnce() + Send + 'static) {
+    /// Tells `then` whether the disk has room. The disk may hang, so the caller does not wait for it.
+    fn with_room(&self, then: impl FnOnce(bool) + Send + 'static) {
         let store = self.arguments.store.clone();
-        tokio::spawn(async move {
-            if store.has_room().await {
-                then();
-            }
-        });
+        tokio::spawn(async move { then(store.has_room().await) });
     }
 
-    /// Asks the other members for room if this copy leads and its disk is full.
+    fn if_room(&self, then: impl FnOnce() + Send + 'static) {
+        self.with_room(|has_room| has_room.then(then).unwrap_or_default());
+    }
+
+    fn is_disk_full(&self) -> bool {
+        self.arguments.store.gauges.is_disk_full()
+    }
+
+    /// Other learners would use up the reserve.
+    pub(super) fn may_use_reserve(&self) -> bool {
+        !self.member.is_learner() || !self.member.can_commit()
+    }
+
+    pub(super) fn has_full_follower(&self) -> bool {
+        self.leads.is_some() && !self.disk_room.full_followers.is_empty()
+    }
+
+    /// True if this leader must refuse new records.
+    pub(super) fn needs_full_follower(&self) -> bool {
+        self.has_full_follower() && !self.has_enough_members_with_room()
+    }
+
+    fn has_enough_members_with_room(&self) -> bool {
+        let full = self.disk_room.full_followers.len() + usize::from(self.is_disk_full());
+        self.chain.len() >= full + self.disk_room.min_in_sync
+    }
+
+    /// Sends `FindRoom` if this member or one of its followers is full.
     pub(super) fn look_for_room(&mut self) {
+        let is_full = self.is_disk_full();
+        if !is_full && !self.has_full_follower() {
+            return;
+        }
         let interval = self.arguments.circles.timing().election_timeout;
         let was_asked = self.disk_room.asked_at.is_some_and(|at| at.elapsed() < interval);
-        if self.leads.is_none() || was_asked || !self.arguments.store.gauges.is_disk_full() {
+        if was_asked || !self.member.is_in_chain() {
             return;
         }
         self.disk_room.asked_at = Some(Instant::now());
-        for member in self.chain.iter().filter(|store| **store != self.arguments.store_id) {
-            self.send_notice(*member, ReplicaNotice::FindRoom);
+        let (leader, followers) = (self.chain[0], &self.chain[1..]);
+        if self.leads.is_some() {
+            let is_asked = |it: &&StoreId| is_full || self.disk_room.full_followers.contains(it);
+            for follower in followers.iter().filter(is_asked) {
+                self.send_notice(*follower, ReplicaNotice::FindRoom);
+            }
+        } else if leader != self.arguments.store_id {
+            let (links, partition) = (self.arguments.links.clone(), self.arguments.log.id());
+            // Only the next append tells the store that it has room again.
+            self.with_room(move |has_room| {
+                if !has_room {
+                    links.send(leader, partition, ReplicaNotice::FindRoom.into());
+                }
+            });
         }
     }
 
     pub(super) fn on_notice(&mut self, from: StoreId, notice: ReplicaNotice) {
+        let is_from_follower =
+            self.chain.first() == Some(&self.arguments.store_id) && self.chain[1..].contains(&from);
         match notice {
+            ReplicaNotice::FindRoom if is_from_follower => {
+                self.disk_room.full_followers.insert(from);
+                if self.has_enough_members_with_room() {
+                    self.send_notice(from, ReplicaNotice::HasRoom);
+                }
+            }
             ReplicaNotice::FindRoom => {
                 let (links, partition) = (self.arguments.links.clone(), self.arguments.log.id());
                 self.if_room(move || links.send(from, partition, ReplicaNotice::HasRoom.into()));
             }
             ReplicaNotice::HasRoom => {
-                if self.leads.is_some() && self.arguments.store.gauges.is_disk_full() {
+                self.disk_room.full_followers.remove(&from);
+                let may_leave = match self.leads {
+                    Some(_) => self.has_enough_members_with_room(),
+                    None => self.chain.first() == Some(&from),
+                };
+                if may_leave && self.is_disk_full() {
                     self.disk_room.refused_at = Some(Instant::now());
                     self.leave_chain();
                 }
@@ -146,8 +220,8 @@ impl Replica {
         }
     }
 
-    /// Tells the controller that this learner lacks little, unless its disk is full, the node is
-    /// about to stop, or the copy is about to be rebuilt.
+    /// Tells the controller that this learner lacks little, unless the node is about to stop, the copy is about to
+    /// be rebuilt, or its disk is full and commits do not need it.
     pub(super) fn offer_to_join(&self) {
         let (circles, partition) = (self.arguments.circles.clone(), self.arguments.log.id());
         let cause = circles.rebuild_cause(partition);
@@ -156,6 +230,7 @@ impl Replica {
             _ if circles.is_leaving() || is_rebuilt => {}
             None => circles.report(partition, Report::IsNear),
             Some(at) if at.elapsed() < REFUSAL_PAUSE => {}
+            Some(_) if !self.member.can_commit() => circles.report(partition, Report::IsNear),
             Some(_) => self.if_room(move || circles.report(partition, Report::IsNear)),
         }
     }

@@ -85,6 +85,7 @@ impl Replica {
         let is_idle = self.member.is_settled()
             && self.failed_reads.is_empty()
             && self.refusal.is_none()
+            && !self.has_full_follower()
             && self.is_start_settled();
         if !is_idle && self.progress.tick_due.is_none() {
             let interval =

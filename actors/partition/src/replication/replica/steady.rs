@@ -4,6 +4,7 @@ use super::{Replica, ReplicaArguments, ReplicaEvent};
 use crate::replication::outbox::Urgency;
 use crate::replication::{ReplicaMessage, ReplicaRecords};
 use pyralog_bugs::ClusterBug;
+use pyralog_log::AppendRequest;
 use pyralog_ouroboros::{Chunk, MemberEffect, MemberEvent, MemberMessage};
 use ractor::ActorProcessingErr;
 
@@ -115,7 +116,9 @@ impl Replica {
         if self.has_missed_tombstones {
             return Ok(());
         }
+        let may_use_reserve = self.may_use_reserve();
         for append in self.position.appends(batches)? {
+            let append = AppendRequest { may_use_reserve, ..append };
             self.arguments.store.queue_received(append, &self.durable, memory.take())?;
         }
         Ok(())
