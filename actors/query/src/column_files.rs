@@ -5,14 +5,18 @@
 //!
 //! - `coverage`: which files to keep, and which range to build next.
 //! - `builder`: the task that builds, uploads and removes files. `partition` is its work for one partition.
+//! - `encoding`: turns records into a file.
 //! - `folder`: the files on the disk.
 //! - `requests`: how the scans of all nodes list and read files.
 //! - `tables`: the task that publishes Iceberg tables, and deletes unused files from the bucket.
 //!   `publishing` writes the versions of one table, and `progress` says whether it is behind.
+//!   `cut_files` builds the further files that a table with transactions needs.
 //! - `schemas`: which files a new Avro schema has outdated.
 
 mod builder;
 mod coverage;
+mod cut_files;
+mod encoding;
 mod folder;
 mod partition;
 mod progress;
@@ -32,6 +36,7 @@ use pyralog_behaviour::{ChildSpec, SupervisorSpec};
 use pyralog_bucket::TableFolder;
 use pyralog_columns::{ColumnFileName, IcebergDataFile, SchemaRegistry, columns_fingerprint};
 use pyralog_env::{Clock, Disk, Entropy};
+use pyralog_groups::Transactions;
 use pyralog_model::{ApiError, LeaderEpoch, LogNumber, PartitionId};
 use pyralog_shen::{LogMetadata, Shen};
 use serde::{Deserialize, Serialize};
@@ -81,6 +86,8 @@ pub struct ColumnFileArguments {
     pub shen: Shen,
     /// The queries, whose Avro schemas the builder shares.
     pub queries: Queries,
+    /// The coordinators, whose decisions keep the transactions of an Iceberg table whole.
+    pub transactions: Transactions,
     /// The disk.
     pub disk: Arc<dyn Disk>,
     /// The folder of all column files.
@@ -96,6 +103,7 @@ pub struct ColumnFileArguments {
 /// The column files of a node. It outlives its tasks.
 pub struct ColumnFiles {
     shen: Shen,
+    transactions: Transactions,
     registry: RegistryLog,
     counters: Arc<AtomicQueryCounters>,
     folder: ColumnsFolder,
@@ -138,15 +146,28 @@ pub(crate) struct ColumnFile {
 
 impl ColumnFile {
     fn in_table(&self, id: PartitionId) -> IcebergDataFile {
-        IcebergDataFile { partition: id.partition.0, name: self.name, bytes: self.bytes }
+        IcebergDataFile {
+            partition: id.partition.0,
+            name: self.name,
+            bytes: self.bytes,
+            is_partial: false,
+        }
     }
 }
 
 impl ColumnFiles {
     /// The handle. It answers other nodes at once, and has files when its [`child`](ColumnFiles::child) runs.
     pub fn new(arguments: ColumnFileArguments) -> Arc<ColumnFiles> {
-        let ColumnFileArguments { shen, queries, disk, folder, clock, entropy, settings } =
-            arguments;
+        let ColumnFileArguments {
+            shen,
+            queries,
+            transactions,
+            disk,
+            folder,
+            clock,
+            entropy,
+            settings,
+        } = arguments;
         let files = Arc::new(ColumnFiles {
             registry: queries.registry(),
             counters: queries.atomic_counters(),
@@ -154,6 +175,7 @@ impl ColumnFiles {
             runtime: Handle::current(),
             shared: Mutex::default(),
             shen,
+            transactions,
             clock,
             entropy,
             settings,

@@ -304,6 +304,7 @@ impl TableProvider for LogTable {
             nodes,
             join_keys: session.config().get_extension().unwrap_or_default(),
             hidden,
+            published: None,
             log: Arc::clone(&self.log),
             schema: Arc::new(self.schema.project(&projection)?),
             projection,

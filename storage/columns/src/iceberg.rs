@@ -3,16 +3,19 @@
 //! A version adds at most one snapshot, whose sequence number is that of the version.
 //!
 //! - `changes`: which snapshots lead to the wanted files.
+//! - `cuts`: the same for a log with transactions.
 //! - `manifest`, `avro_file` and `metadata`: the files that readers get.
 
 mod avro_file;
 mod changes;
+mod cuts;
 mod manifest;
 mod metadata;
 #[cfg(test)]
 mod tests;
 
 pub use changes::{IcebergChange, IcebergFiles};
+pub use cuts::{CutFiles, PartitionCut};
 
 use crate::{ColumnFileName, ColumnMetrics};
 use changes::IcebergOperation;
@@ -39,6 +42,9 @@ pub struct IcebergTable {
     snapshots: Vec<Snapshot>,
     /// The manifests of the current snapshot.
     manifests: Vec<Manifest>,
+    /// The rows of the current snapshot, for the partitions that have partial files.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    cuts: BTreeMap<u32, PartitionCut>,
 }
 
 /// A column file in the folder of a table.
@@ -50,6 +56,9 @@ pub struct IcebergDataFile {
     pub name: ColumnFileName,
     /// Its size.
     pub bytes: u64,
+    /// It may lack committed records within its offsets. So only the table uses it, and it has a folder of its own.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_partial: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -78,14 +87,17 @@ impl IcebergDataFile {
 
     /// The path below the folder of the table.
     pub fn path(&self) -> String {
-        format!("{}/{}", IcebergDataFile::folder(self.partition), self.name)
+        match self.is_partial {
+            true => format!("partial/{}/{}", self.partition, self.name),
+            false => format!("{}/{}", IcebergDataFile::folder(self.partition), self.name),
+        }
     }
 
-    /// `None` for the path of any other object.
+    /// `None` for the path of a partial file, or of any other object.
     pub fn parse(path: &str, bytes: u64) -> Option<IcebergDataFile> {
         let (partition, name) = path.strip_prefix("data/")?.split_once('/')?;
         let (partition, name) = (partition.parse().ok()?, ColumnFileName::parse(name)?);
-        (bytes > 0).then_some(IcebergDataFile { partition, name, bytes })
+        (bytes > 0).then_some(IcebergDataFile { partition, name, bytes, is_partial: false })
     }
 }
 
@@ -109,9 +121,9 @@ impl IcebergTable {
 
     /// A table without a history. `version` is the newest one at `location`, or 0.
     pub fn new(location: String, fingerprint: u64, version: u64) -> IcebergTable {
-        let (version, (time_ms, snapshots, manifests)) =
+        let (version, (time_ms, snapshots, manifests, cuts)) =
             (SnapshotId { sequence: version, random: 0 }, Default::default());
-        IcebergTable { location, fingerprint, version, time_ms, snapshots, manifests }
+        IcebergTable { location, fingerprint, version, time_ms, snapshots, manifests, cuts }
     }
 
     /// The path of a version's table metadata.
@@ -159,11 +171,17 @@ impl IcebergTable {
 
     /// The snapshots that lead to the wanted files.
     pub fn changes(&self, files: IcebergFiles<'_>) -> Vec<IcebergChange> {
-        let changes = changes::plan(&self.files(), files);
-        // The position of a stream stays at the last append, so that one must not expire while the table is idle.
+        self.or_empty_append(changes::plan(&self.files(), files))
+    }
+
+    /// The position of a stream stays at the last append, so that one must not expire while the table is idle.
+    fn or_empty_append(&self, changes: Vec<IcebergChange>) -> Vec<IcebergChange> {
         let operation = IcebergOperation::Append;
         if changes.is_empty() && self.snapshots.last().is_none_or(|it| it.operation != operation) {
-            return vec![IcebergChange { operation, added: Vec::new(), removed: Vec::new() }];
+            return vec![IcebergChange {
+                cuts: self.cuts.clone(),
+                ..IcebergChange::new(operation)
+            }];
         }
         changes
     }
@@ -202,6 +220,10 @@ impl IcebergTable {
             counts: counts(&change, &self.files()),
             last_uses: Vec::new(),
         });
+        let partial = self.files().into_iter().filter(|file| file.is_partial);
+        let partitions: BTreeSet<_> = partial.map(|file| file.partition).collect();
+        self.cuts = change.cuts;
+        self.cuts.retain(|partition, _| partitions.contains(partition));
     }
 
     /// The files whose metrics `next_manifest` needs. `None` if all manifests are encoded.

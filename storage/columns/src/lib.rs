@@ -23,6 +23,8 @@ pub use file::{
     ColumnFileFooter, ColumnFileName, ColumnFileWriter, ColumnMetrics, RowGroupRead,
     columns_fingerprint, stored_columns,
 };
-pub use iceberg::{IcebergChange, IcebergDataFile, IcebergFiles, IcebergTable};
+pub use iceberg::{
+    CutFiles, IcebergChange, IcebergDataFile, IcebergFiles, IcebergTable, PartitionCut,
+};
 pub use table::{SystemColumn, UTC, has_text_views, table_schema, with_text_views};
 pub use warnings::{QueryWarnings, Tally, WarningSubject};

@@ -193,6 +193,7 @@ pub(crate) fn pyramid_child(
     let column_files = ColumnFiles::new(ColumnFileArguments {
         shen: shen.clone(),
         queries: queries.clone(),
+        transactions: transactions.clone(),
         disk: Arc::clone(&node.disk),
         folder: node.data_dir.join("pyramid").join("columns"),
         clock: Arc::clone(&node.clock),

@@ -35,6 +35,8 @@ SCENARIOS: Scenarios = {
     "iceberg-cut": iceberg.a_cut_removes_rows_from_files,
     "iceberg": storage.a_log_is_an_iceberg_table,
     "iceberg-history": iceberg.appends_have_each_row_once,
+    "iceberg-transactions": iceberg.snapshots_have_whole_transactions,
+    "iceberg-removal": iceberg.removed_records_leave_the_table,
     "iceberg-behind": iceberg.status_names_a_table_that_is_behind,
     "iceberg-upgrade": iceberg.files_that_hide_nan_are_replaced,
     "tiered": storage.cold_records_keep_their_files,

@@ -1,18 +1,25 @@
 """The history and the bounds of an Iceberg table, as pyiceberg reads them."""
 
+import json
 import shutil
+import time
+from collections import Counter
 from pathlib import Path
+from random import Random
 from typing import Any
 
 import duckdb
 import pyarrow.parquet
+from nodes import TIMEOUT_S
 from pyiceberg.manifest import ManifestEntryStatus
 from pyiceberg.table import StaticTable
 from scenario.checks import equal, eventually
 from scenario.site import Site
+from tiering.kafka import delete_records
 from tiering.known_log import KnownLog
 from tiering.log import TIERED, Log
 from tiering.servers.folder import Folder
+from transactions.clients import repeat, transactional_producer
 
 from .cluster import start, wait_for_files
 from .events import Events
@@ -82,6 +89,65 @@ def appends_have_each_row_once(site: Site) -> None:
         table.io.delete(file)
     events.append(1)
     wait_for_rows()
+
+
+def snapshots_have_whole_transactions(site: Site) -> None:
+    """At most times, some transaction is open in each partition."""
+    cluster = start(site, 3, Folder(site.folder), tier_delete_delay="1h")
+    table_settings = {"pyralog.iceberg": "true"}
+    log = Log(cluster, "events").create(table_settings, partitions=PARTITIONS, schema="id BIGINT")
+    (location,) = cluster.sql("SELECT DISTINCT iceberg FROM sys.column_files")
+    producers = [transactional_producer(cluster.bootstrap(), name) for name in "abc"]
+    random, sent, committed = Random(site.seed), Counter[int](), dict[int, int]()
+    ids = dict[int, int]()
+    for step in range(150):
+        producer = producers[at := random.randrange(len(producers))]
+        if at not in ids:
+            ids[at] = step
+            producer.begin_transaction()
+        value = json.dumps({"id": ids[at]})
+        producer.produce(log.name, value, partition=random.randrange(PARTITIONS))
+        equal(producer.flush(TIMEOUT_S), 0)
+        sent[ids[at]] += 1
+        if (end := random.randrange(12)) < 3:
+            repeat(producer.commit_transaction if end else producer.abort_transaction)
+            committed.update({ids[at]: sent[ids[at]]} if end else {})
+            del ids[at]
+        if step == 100:
+            cluster.kill(log.leader())
+        time.sleep(0.03)
+    wait_for_table(location, sum(committed.values()))
+    for at in ids:
+        repeat(producers[at].abort_transaction)
+
+    def paths() -> list[str]:
+        return list(StaticTable.from_metadata(location).inspect.files()["file_path"].to_pylist())
+
+    eventually(paths, lambda all_: not any("/partial/" in it for it in all_), "the last files")
+    table = StaticTable.from_metadata(location)
+    for snapshot in table.snapshots():
+        rows = table.scan(snapshot_id=snapshot.snapshot_id).to_arrow()
+        found = Counter(rows["id"].to_pylist())
+        equal(dict(found), {one: committed.get(one) for one in found})
+    places = appended_places(table)
+    equal((len(places), len(set(places))), (sum(committed.values()),) * 2)
+
+
+def removed_records_leave_the_table(site: Site) -> None:
+    events, cluster = (
+        Events(1, 1, STEP),
+        start(site, 1, Folder(site.folder), tier_delete_delay="1h"),
+    )
+    log = events.create(cluster, {"pyralog.iceberg": "true"})
+    events.append(STEP)
+    (location,) = cluster.sql("SELECT iceberg FROM sys.column_files")
+    wait_for_table(location, STEP)
+    for start_offset in [7, 20]:
+        delete_records(cluster, log.name, start_offset)
+        wait_for_table(location, STEP - start_offset)
+        cluster.restart()
+    operations = StaticTable.from_metadata(location).inspect.snapshots()["operation"].to_pylist()
+    assert "delete" in operations and "overwrite" not in operations, operations
 
 
 def status_names_a_table_that_is_behind(site: Site) -> None:

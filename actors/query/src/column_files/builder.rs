@@ -19,13 +19,7 @@ const CLEANUP_INTERVAL: Duration = Duration::from_secs(60);
 
 pub(super) async fn run(files: Arc<ColumnFiles>) -> Result<(), ActorProcessingErr> {
     files.shen.view().wait_until_joined().await;
-    let threads = BackgroundThreads {
-        name: "column-files",
-        count: 1,
-        stack_bytes: 8 << 20,
-        alive: Arc::default(),
-    };
-    let runtime = BackgroundRuntime::start(threads)?;
+    let runtime = start_thread()?;
     let builder = FileBuilder {
         files,
         partitions: BTreeMap::new(),
@@ -33,6 +27,11 @@ pub(super) async fn run(files: Arc<ColumnFiles>) -> Result<(), ActorProcessingEr
         last_cleanup: None,
     };
     runtime.handle().spawn(builder.run()).await?
+}
+
+pub(super) fn start_thread() -> std::io::Result<BackgroundRuntime> {
+    let (name, alive) = ("column-files", Arc::default());
+    BackgroundRuntime::start(BackgroundThreads { name, count: 1, stack_bytes: 8 << 20, alive })
 }
 
 struct FileBuilder {

@@ -1,47 +1,23 @@
 //! Checks, builds, uploads and removes the files of one partition. It runs on the thread of the builder.
 
-use super::coverage::{FILE_BYTES_MAX, PlannedFile, first_gap, plan_file, without_overlaps};
+use super::coverage::{PlannedFile, first_gap, plan_file, without_overlaps};
+use super::encoding::FileEncoder;
 use super::schemas::FileSchemas;
 use super::{ColumnFile, ColumnFiles, FileList, is_uploaded};
-use crate::QuerySettings;
-use crate::counters::AtomicQueryCounters;
-use crate::errors::{ErrorTranslator, external};
-use crate::predicate::TimeBounds;
-use crate::ranges::OffsetRange;
-use crate::scan::{PartitionScanExec, ScanContext};
-use datafusion::error::DataFusionError;
-use datafusion::execution::TaskContext;
-use datafusion::physical_plan::ExecutionPlan;
-use datafusion::prelude::SessionConfig;
-use futures::TryStreamExt;
 use pyralog_bugs::ClusterBug;
-use pyralog_columns::{
-    ColumnFileFooter, ColumnFileName, ColumnFileWriter, IcebergDataFile, QueryWarnings,
-    stored_columns, table_schema,
-};
-use pyralog_model::{ApiError, ErrorCode, Isolation, LeaderEpoch, PartitionId};
+use pyralog_columns::{ColumnFileFooter, ColumnFileName, IcebergDataFile};
+use pyralog_model::{ApiError, ErrorCode, LeaderEpoch, PartitionId};
 use pyralog_shen::{HiddenBatches, LogMetadata};
 use std::ops::Range;
 use std::sync::Arc;
-use std::thread::available_parallelism;
-use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 /// With less free space, no file is built.
 const FREE_BYTES_MIN: u64 = 256 << 20;
-/// A file is full when its records have this size.
-const RECORD_BYTES_MAX: u64 = 512 << 20;
-const GROUPS_PER_FILE: u64 = 8;
-const BATCH_ROWS_MAX: usize = 8_192;
 /// A partition without new records waits only this part of the delay, so an import soon has its files.
 const IDLE_DIVISOR: u32 = 12;
 /// The pause after a failure doubles up to this number of ticks.
 const BACKOFF_TICKS_MAX: u32 = 256;
-
-/// While producers append, a build takes one part in this number of the machine's processor time.
-const PROCESSOR_SHARE_DIVISOR: u32 = 12;
-/// A batch can be slow because it waits for a bucket. That needs no long pause.
-const PAUSE_MAX: Duration = Duration::from_millis(250);
 
 /// If any of this changes, the files are checked again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -85,6 +61,8 @@ pub(super) struct PartitionFiles {
     schemas: FileSchemas,
     /// The files that were damaged or outdated.
     invalid: Vec<ColumnFileName>,
+    /// When the first file of a table may next lose its removed records.
+    trim_at: Instant,
     /// From the first offset that gets a file, to the end that a complete list must reach.
     required: Range<u64>,
     waiting: Option<WaitingRecords>,
@@ -116,6 +94,7 @@ impl PartitionFiles {
             list,
             schemas: FileSchemas::default(),
             invalid: Vec::new(),
+            trim_at: retry_at,
             required: 0..0,
             waiting: None,
             retry_at,
@@ -189,6 +168,14 @@ impl PartitionFiles {
                 valid.push(file);
             }
         }
+        // The bucket still has the first file from before it lost its removed records.
+        let (log_start, all) = (records.watermarks(id)?.log_start.0, valid.clone());
+        valid.retain(|ColumnFile { name, .. }| {
+            let is_rest = |it: &ColumnFile| {
+                (name.from + 1..=log_start).contains(&it.name.from) && it.name.to >= name.to
+            };
+            name.from >= log_start || !all.iter().any(is_rest)
+        });
         // Only an Iceberg table is worth a download of all cold records.
         let local_start = if self.basis.is_table { 0 } else { records.local_start(id)?.0 };
         let start = valid.iter().map(|file| file.name.from).fold(local_start, u64::min);
@@ -218,12 +205,19 @@ impl PartitionFiles {
         self.upload().await.and(built)
     }
 
-    /// Removes expired, damaged and outdated files. An uploaded file leaves the disk with its records.
+    /// Removes expired, damaged and outdated files, and a table's file with removed records. An uploaded file leaves the disk with its records.
     async fn remove_unused(&mut self, log_start: u64) -> Result<(), ApiError> {
         let local_start = self.node.shen.records().local_start(self.id)?.0;
         let mut invalid =
             self.schemas.outdated(&self.node, &self.log, self.id, &self.list.files).await;
         invalid.extend(self.node.shared().damaged.remove(&self.id).unwrap_or_default());
+        if self.basis.is_table && Instant::now() >= self.trim_at {
+            let mut names = self.list.files.iter().map(|file| file.name);
+            if let Some(first) = names.find(|name| name.from < log_start && log_start < name.to) {
+                invalid.push(first);
+                self.trim_at = Instant::now() + self.node.settings.delay;
+            }
+        }
         self.list.is_complete &= invalid.is_empty();
         let mut files = self.list.files.clone();
         files.retain(|file| file.name.to > log_start && !invalid.contains(&file.name));
@@ -266,6 +260,7 @@ impl PartitionFiles {
         let has_waited = now - waiting.since >= settings.delay;
         let is_idle = now - waiting.grown_at >= settings.delay / IDLE_DIVISOR;
         is_before_file
+            || (self.basis.is_table && self.invalid.iter().any(|name| name.to > gap.start))
             || offsets >= settings.offsets_max
             || (offsets >= settings.offsets_min && (has_waited || is_idle))
             || (self.basis.is_table && has_waited)
@@ -277,16 +272,28 @@ impl PartitionFiles {
             return Err(ApiError::new(ErrorCode::Unavailable, message));
         }
         self.node.registry.catch_up(&self.node.shen.for_all_nodes()).await;
-        let failed =
-            |error| ErrorTranslator::running(&QuerySettings::default()).to_api_error(&error);
+        let encoder = FileEncoder {
+            node: &self.node,
+            shen: &self.node.shen,
+            log: &self.log,
+            id: self.id,
+            epoch: self.basis.epoch,
+            fingerprint: self.basis.fingerprint,
+            hidden: &HiddenBatches::default(),
+            published: None,
+        };
         let new_from = planned.replaced_end;
-        let (name, bytes) = self.encode(planned).await.map_err(failed)?;
+        let (name, bytes) = encoder.encode(planned).await?;
         // The table appends the new rows as a file of their own, before it takes the longer file.
         if self.basis.is_table && name.from < new_from {
             let new = PlannedFile { offsets: new_from..name.to, replaced_end: name.to };
-            let (name, bytes) = self.encode(new).await.map_err(failed)?;
-            let file =
-                IcebergDataFile { partition: self.id.partition.0, name, bytes: bytes.len() as u64 };
+            let (name, bytes) = encoder.encode(new).await?;
+            let file = IcebergDataFile {
+                partition: self.id.partition.0,
+                name,
+                bytes: bytes.len() as u64,
+                is_partial: false,
+            };
             self.node
                 .connected_folder(self.id.log)
                 .await?
@@ -298,67 +305,6 @@ impl PartitionFiles {
         let file =
             ColumnFile { name, bytes: bytes.len() as u64, is_local: true, is_uploaded: false };
         self.set_files([&self.list.files[..], &[file]].concat())
-    }
-
-    /// Decodes the records with the scan of a query, so that both give the same rows.
-    async fn encode(
-        &self,
-        planned: PlannedFile,
-    ) -> Result<(ColumnFileName, Vec<u8>), DataFusionError> {
-        let (schema, settings) =
-            (self.log.schema.as_ref().expect("the log has a fingerprint"), &self.node.settings);
-        let (Range { start: from, end: to }, FileBasis { epoch, fingerprint, .. }) =
-            (planned.offsets, self.basis);
-        let (projection, counters) =
-            (stored_columns(schema), Arc::<AtomicQueryCounters>::default());
-        let registry = self.node.registry.schemas().recording();
-        let scan = ScanContext {
-            join_keys: Arc::default(),
-            nodes: Vec::new(),
-            // The range ends at the last stable offset.
-            shen: self.node.shen.with_isolation(Isolation::ReadUncommitted),
-            log: Arc::clone(&self.log),
-            schema: Arc::new(table_schema(Some(schema)).project(&projection)?),
-            projection,
-            time: TimeBounds::of(&[]),
-            has_gaps: true,
-            hidden: HiddenBatches::default(),
-            counters: Arc::clone(&counters),
-            registry: registry.clone(),
-            files: None,
-        };
-        let (warnings, group_rows) =
-            (QueryWarnings::default(), settings.offsets_max.div_ceil(GROUPS_PER_FILE) as usize);
-        let config = SessionConfig::new()
-            .with_batch_size(group_rows.min(BATCH_ROWS_MAX))
-            .with_extension(Arc::new(warnings.clone()));
-        let context = Arc::new(TaskContext::default().with_session_config(config));
-        let range = OffsetRange { partition: self.id.partition.0, from, to, epoch: epoch.0 };
-        let mut batches = PartitionScanExec::new(scan, vec![vec![range]]).execute(0, context)?;
-
-        let mut writer = ColumnFileWriter::new(schema, group_rows, warnings).map_err(external)?;
-        let is_full = to - from == settings.offsets_max;
-        let mut name =
-            ColumnFileName { from, to, rows: 0, epoch, fingerprint, checksum: 0, is_full };
-        let high = || self.node.shen.records().watermarks(self.id).ok().map(|marks| marks.high);
-        let processors = available_parallelism().map_or(1, |count| count.get() as u32);
-        let (first_high, mut resumed) = (high(), Instant::now());
-        while let Some(batch) = batches.try_next().await? {
-            if high() != first_high {
-                sleep(pause_after(resumed.elapsed(), processors)).await;
-            }
-            resumed = Instant::now();
-            let end = writer.push(&batch).map_err(external)?;
-            name.rows += batch.num_rows() as u64;
-            let is_large = writer.bytes() as u64 >= FILE_BYTES_MAX
-                || counters.snapshot().bytes_read >= RECORD_BYTES_MAX;
-            if is_large && end > planned.replaced_end {
-                (name.to, name.is_full) = (end, true);
-                break;
-            }
-        }
-        let (bytes, checksum) = writer.finish(&registry.used()).map_err(external)?;
-        Ok((ColumnFileName { checksum, ..name }, bytes))
     }
 
     async fn upload(&mut self) -> Result<(), ApiError> {
@@ -386,9 +332,4 @@ impl PartitionFiles {
     fn publish(&self) {
         self.node.shared().lists.insert(self.id, self.list.clone());
     }
-}
-
-/// A low priority is not enough: a busy thread also slows the other thread of its core.
-fn pause_after(work: Duration, processors: u32) -> Duration {
-    (work * PROCESSOR_SHARE_DIVISOR / processors).saturating_sub(work).min(PAUSE_MAX)
 }

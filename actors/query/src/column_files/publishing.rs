@@ -1,15 +1,20 @@
 //! Writes the versions of one Iceberg table.
 
 use super::ColumnFiles;
+use super::builder::start_thread;
+use super::cut_files::CutBuilder;
 use super::requests::read_footer;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use pyralog_bucket::{ListedObject, TableFolder};
-use pyralog_columns::{ColumnMetrics, IcebergChange, IcebergDataFile, IcebergFiles, IcebergTable};
+use pyralog_columns::{
+    ColumnMetrics, CutFiles, IcebergChange, IcebergDataFile, IcebergFiles, IcebergTable,
+};
 use pyralog_model::{ApiError, ErrorCode, PartitionId};
 use pyralog_ouroboros::is_epoch_gap;
 use pyralog_shen::LogMetadata;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 const FOOTERS_AT_ONCE: usize = 16;
 /// With more files in the cache, it keeps only the short ones.
@@ -19,8 +24,8 @@ const CACHED_FILES_MAX: usize = 4_096;
 pub(super) type MetricsCache = BTreeMap<IcebergDataFile, Vec<ColumnMetrics>>;
 
 pub(super) struct TableWriter<'a> {
-    pub(super) node: &'a ColumnFiles,
-    pub(super) log: &'a LogMetadata,
+    pub(super) node: &'a Arc<ColumnFiles>,
+    pub(super) log: &'a Arc<LogMetadata>,
     pub(super) folder: &'a TableFolder,
     /// A new listing of the folder.
     pub(super) objects: &'a [ListedObject],
@@ -43,7 +48,13 @@ impl TableWriter<'_> {
             uploaded.filter(|file| file.name.fingerprint == fingerprint).collect();
         uploaded.sort_unstable();
         self.check_uploaded(wanted, &uploaded).await?;
-        let changes = table.changes(IcebergFiles { wanted, uploaded: &uploaded, is_epoch_gap });
+        let files = IcebergFiles { wanted, uploaded: &uploaded, is_epoch_gap };
+        let changes =
+            match table.has_partial_files() || self.node.has_transactions(self.log).await? {
+                true => table
+                    .changes_to_cuts(files, &self.build_cuts(&table, fingerprint, wanted).await?),
+                false => table.changes(files),
+            };
         let history_ms = self.node.settings.delete_delay.as_millis() as i64;
         if table.expire(self.node.clock.wall().0 - history_ms) && changes.is_empty() {
             self.publish(&mut table, None).await?;
@@ -56,6 +67,20 @@ impl TableWriter<'_> {
         }
         self.metrics.retain(|file, _| wanted.binary_search(file).is_ok());
         Ok(table)
+    }
+
+    async fn build_cuts(
+        &self,
+        table: &IcebergTable,
+        fingerprint: u64,
+        wanted: &[IcebergDataFile],
+    ) -> Result<Vec<CutFiles>, ApiError> {
+        let published = table.cuts(0..self.log.partition_ids().count() as u32);
+        let (node, log, files) = (Arc::clone(self.node), Arc::clone(self.log), wanted.to_vec());
+        let builder = CutBuilder { node, log, fingerprint, files, published };
+        let failed = || ApiError::unavailable("the thread that builds column files");
+        let runtime = start_thread().map_err(|_| failed())?;
+        runtime.handle().spawn(builder.run()).await.map_err(|_| failed())?
     }
 
     /// Requests a rebuild of the wanted files that are missing in the bucket.

@@ -60,7 +60,11 @@ struct TableContent {
 }
 
 impl TableState {
-    async fn visit(&mut self, node: &ColumnFiles, log: &LogMetadata) -> Result<(), ApiError> {
+    async fn visit(
+        &mut self,
+        node: &Arc<ColumnFiles>,
+        log: &Arc<LogMetadata>,
+    ) -> Result<(), ApiError> {
         let is_table = log.settings.is_iceberg_table();
         self.progress.waits_since =
             is_table.then(|| self.progress.waits_since.unwrap_or_else(Instant::now));

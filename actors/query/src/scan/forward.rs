@@ -189,7 +189,13 @@ impl ForwardReader {
         }
         let is_old =
             header.max_timestamp < self.scan.work.time.from_ms && !header.lacks_max_timestamp();
-        let is_hidden = self.scan.work.hidden.contains(self.scan.partition(&range), &header);
+        let is_hidden = self.scan.work.hidden.contains(self.scan.partition(&range), &header)
+            || self
+                .scan
+                .work
+                .published
+                .as_ref()
+                .is_some_and(|it| it.has(header.producer_id, wanted.start));
         if wanted.is_empty() || is_old || is_hidden || header.records() == 0 {
             self.scan.metrics.count_records(wanted.end - wanted.start);
             return Ok(());

@@ -95,6 +95,7 @@ impl PartitionScanExec {
             FileSource::of(sources.column_files.as_ref(), &log).filter(|_| scan.may_read_files);
         let table = if scan.has_text_views { with_text_views(&table) } else { table };
         let work = ScanContext {
+            published: None,
             join_keys: Arc::default(),
             shen: sources.shen.with_isolation(scan.isolation),
             log,

@@ -13,7 +13,7 @@ use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use datafusion::physical_plan::metrics::{
     BaselineMetrics, Count, ExecutionPlanMetricsSet, MetricBuilder, ScopedTimerGuard, Time,
 };
-use pyralog_columns::{QueryWarnings, RowDecoder, SchemaRegistry};
+use pyralog_columns::{PartitionCut, QueryWarnings, RowDecoder, SchemaRegistry};
 use pyralog_model::{NodeNumber, PartitionId};
 use pyralog_shen::{HiddenBatches, LogMetadata, Shen};
 use std::fmt;
@@ -36,6 +36,8 @@ pub(crate) struct ScanContext {
     pub(crate) has_gaps: bool,
     /// The batches of transactions that were not committed when the query began.
     pub(crate) hidden: HiddenBatches,
+    /// The batches to leave out because an Iceberg table has them already.
+    pub(crate) published: Option<PartitionCut>,
     pub(crate) registry: SchemaRegistry,
     /// `None` if all rows must come from records.
     pub(crate) files: Option<Arc<FileSource>>,

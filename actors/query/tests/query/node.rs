@@ -133,6 +133,7 @@ impl Node {
         let column_files = ColumnFiles::new(ColumnFileArguments {
             shen: shen.clone(),
             queries: queries.clone(),
+            transactions: Transactions::new(&groups, &shen),
             disk: Arc::new(RealDisk),
             folder: directory.path().join("columns"),
             clock: Arc::new(RealClock::new()),

@@ -3,9 +3,10 @@
 //! A longer file usually replaces some short ones and also has new rows. The builder uploads these rows as a
 //! file of their own, too. So one snapshot can append that file, and the next one only rewrites.
 
-use super::IcebergDataFile;
+use super::{IcebergDataFile, PartitionCut};
 use pyralog_model::LeaderEpoch;
 use serde::{Deserialize, Serialize};
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What one snapshot does.
@@ -14,6 +15,14 @@ pub struct IcebergChange {
     pub(super) operation: IcebergOperation,
     pub(super) added: Vec<IcebergDataFile>,
     pub(super) removed: Vec<IcebergDataFile>,
+    /// The rows after the change. Empty for a log without transactions.
+    pub(super) cuts: BTreeMap<u32, PartitionCut>,
+}
+
+impl IcebergChange {
+    pub(super) fn new(operation: IcebergOperation) -> IcebergChange {
+        IcebergChange { operation, added: Vec::new(), removed: Vec::new(), cuts: BTreeMap::new() }
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -22,6 +31,7 @@ pub(super) enum IcebergOperation {
     Append,
     /// The files change, and the rows stay.
     Replace,
+    /// The first rows of a partition are removed. A file with the rest of their file may be added.
     Delete,
     Overwrite,
 }
@@ -38,17 +48,15 @@ pub struct IcebergFiles<'a> {
 }
 
 #[derive(Default)]
-struct Changes(BTreeMap<IcebergOperation, IcebergChange>);
+pub(super) struct Changes(pub(super) BTreeMap<IcebergOperation, IcebergChange>);
 
 /// The snapshots that lead from `published` to the wanted files, in their order.
 pub(super) fn plan(published: &[IcebergDataFile], files: IcebergFiles<'_>) -> Vec<IcebergChange> {
     let mut changes = Changes::default();
     let partitions = published.iter().chain(files.wanted).map(|file| file.partition);
     for partition in partitions.collect::<BTreeSet<_>>() {
-        let [published, wanted, uploaded] = [published, files.wanted, files.uploaded].map(|all| {
-            let rest = &all[all.partition_point(|file| file.partition < partition)..];
-            &rest[..rest.partition_point(|file| file.partition == partition)]
-        });
+        let [published, wanted, uploaded] =
+            [published, files.wanted, files.uploaded].map(|all| of_partition(all, partition));
         changes.plan_partition(published, IcebergFiles { wanted, uploaded, ..files });
     }
     changes.0.into_values().collect()
@@ -61,50 +69,77 @@ impl Changes {
         let (expired, mut replaced): (Vec<_>, _) =
             without(published, files.wanted).partition(|file| file.name.to <= start);
         self.add(IcebergOperation::Delete, &[], &expired);
-        let mut rewritten = Vec::new();
+        let (mut rewritten, mut has_pieces) = (Vec::new(), true);
         for file in without(files.wanted, published) {
             if file.name.from >= end {
                 self.add(IcebergOperation::Append, &[file], &[]);
                 continue;
             }
             // Without these pieces the new rows would be in no append, so the file is an overwrite.
-            let pieces = pieces_of(&file, end, files).unwrap_or_default();
+            let pieces = pieces_of(&file, end, files);
+            has_pieces &= pieces.is_some() || file.name.to <= end;
+            let pieces = pieces.unwrap_or_default();
             self.add(IcebergOperation::Append, &pieces, &[]);
             replaced.extend(pieces);
             rewritten.push(file);
         }
-        let rows = |files: &[IcebergDataFile]| files.iter().map(|it| it.name.rows).sum::<u64>();
-        let epochs = replaced.iter().chain(&rewritten).map(|file| file.name.epoch);
-        let epochs = epochs.clone().min().zip(epochs.max());
-        // A file that was built again for the same offsets may have other values.
-        let was_rebuilt = |old: &IcebergDataFile| {
-            files.uploaded.iter().any(|it| {
-                (it.name.from, it.name.to) == (old.name.from, old.name.to)
-                    && it.name.checksum != old.name.checksum
-            })
+        let is_covered = |old: &IcebergDataFile| {
+            let rest = |new: &IcebergDataFile| old.name.from < start && old.name.to <= new.name.to;
+            rewritten.iter().any(|new| is_inside(old, new) || rest(new))
         };
-        let is_merge = rows(&replaced) == rows(&rewritten)
-            && replaced.iter().all(|old| rewritten.iter().any(|new| is_inside(old, new)))
-            && !epochs.is_some_and(|(first, last)| (files.is_epoch_gap)(first, last))
-            && !replaced.iter().any(was_rebuilt);
-        let operation =
-            if is_merge { IcebergOperation::Replace } else { IcebergOperation::Overwrite };
+        let operation = match has_pieces && replaced.iter().all(is_covered) {
+            true => rewriting_operation(&replaced, &rewritten, start, files),
+            false => IcebergOperation::Overwrite,
+        };
         self.add(operation, &rewritten, &replaced);
     }
 
-    fn add(
+    pub(super) fn add(
         &mut self,
         operation: IcebergOperation,
         added: &[IcebergDataFile],
         removed: &[IcebergDataFile],
     ) {
         if !added.is_empty() || !removed.is_empty() {
-            let empty = IcebergChange { operation, added: Vec::new(), removed: Vec::new() };
-            let change = self.0.entry(operation).or_insert(empty);
+            let change = self.0.entry(operation).or_insert(IcebergChange::new(operation));
             change.added.extend(added);
             change.removed.extend(removed);
         }
     }
+}
+
+/// What it means if these files of one partition are exchanged. `start` is the first offset that the table keeps.
+pub(super) fn rewriting_operation(
+    old: &[IcebergDataFile],
+    new: &[IcebergDataFile],
+    start: u64,
+    files: IcebergFiles<'_>,
+) -> IcebergOperation {
+    let rows = |files: &[IcebergDataFile]| files.iter().map(|it| it.name.rows).sum::<u64>();
+    let epochs = old.iter().chain(new).map(|file| file.name.epoch);
+    let epochs = epochs.clone().min().zip(epochs.max());
+    // A file that was built again for the same offsets may have other values.
+    let was_rebuilt = |old: &IcebergDataFile| {
+        files.uploaded.iter().any(|it| {
+            (it.name.from, it.name.to) == (old.name.from, old.name.to)
+                && it.name.checksum != old.name.checksum
+        })
+    };
+    if epochs.is_some_and(|(first, last)| (files.is_epoch_gap)(first, last))
+        || old.iter().filter(|file| !file.is_partial).any(was_rebuilt)
+    {
+        return IcebergOperation::Overwrite;
+    }
+    match rows(new).cmp(&rows(old)) {
+        Ordering::Equal => IcebergOperation::Replace,
+        Ordering::Less if old.iter().any(|it| it.name.from < start) => IcebergOperation::Delete,
+        _ => IcebergOperation::Overwrite,
+    }
+}
+
+pub(super) fn of_partition(sorted: &[IcebergDataFile], partition: u32) -> &[IcebergDataFile] {
+    let rest = &sorted[sorted.partition_point(|file| file.partition < partition)..];
+    &rest[..rest.partition_point(|file| file.partition == partition)]
 }
 
 /// Uploaded files that have exactly the offsets of `whole` from `start` on.
@@ -133,7 +168,7 @@ fn is_inside(inner: &IcebergDataFile, outer: &IcebergDataFile) -> bool {
         && inner.to - inner.from < outer.to - outer.from
 }
 
-fn without(
+pub(super) fn without(
     all: &[IcebergDataFile],
     others: &[IcebergDataFile],
 ) -> impl Iterator<Item = IcebergDataFile> {

@@ -19,7 +19,7 @@ fn files(text: &str) -> Vec<IcebergDataFile> {
             checksum: u32::from(text.contains('@')),
             is_full: true,
         };
-        IcebergDataFile { partition: 0, name, bytes: 1 }
+        IcebergDataFile { partition: 0, name, bytes: 1, is_partial: false }
     };
     BTreeSet::from_iter(text.split_whitespace().map(file)).into_iter().collect()
 }
@@ -65,6 +65,9 @@ fn only_new_rows_are_appended_and_only_equal_rows_replaced() {
     check("0-8 8-12", "10-12", &[(Append, "10-12"), (Replace, "8-12")]);
     check("0-15@2", "8-12 10-12 10-14 12-15@2", &[(Append, "10-12 12-15@2"), (Replace, "0-15@2")]);
     check("8-10 10-20", "", &[(Append, "10-20"), (Delete, "")]);
+    check("3-8 8-10", "", &[(Delete, "3-8")]);
+    check("9-12", "10-12", &[(Append, "10-12"), (Delete, "9-12")]);
+    check("9-11", "", &[(Delete, ""), (Overwrite, "9-11")]);
     check("0-8 8-12", "8-10@2 10-12", &[(Append, "10-12"), (Overwrite, "8-12")]);
     check("0-8 8-12", "", &[(Overwrite, "8-12")]);
     check("0-8 8-10@2", "", &[(Overwrite, "8-10@2")]);
