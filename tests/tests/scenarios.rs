@@ -34,7 +34,8 @@ scenarios! { analytics
     "needs namespaces": agreement, faults, stages, failed_tasks, shuffles, skew, pins, iceberg,
         snapshot_follower, snapshot_policy, snapshot_lookups, snapshot_recovery,
         snapshot_without_begin, cursor_warnings, iceberg_reset, iceberg_cut,
-        iceberg_history, iceberg_behind, iceberg_upgrade, tiered, reused_offsets,
+        iceberg_history, iceberg_transactions, iceberg_removal,
+        iceberg_behind, iceberg_upgrade, tiered, reused_offsets,
         transactions, psql, pandas, arrow, grafana, types, sessions, logins, hostile, avro;
 }
 
@@ -62,6 +63,7 @@ scenarios! { tiering
         missing_bucket, no_create_if_absent, damaged_object, damaged_copy, damaged_backup,
         diverged, reset,
         missing_folder, older_bucket, lost_manifests, missing_object, newest_manifests, local_copy,
+        damaged_object_cut, local_copy_damaged,
         abandoned_records, move_without_local_records, sql_without_bucket, private_ca,
         platform_options,
         restored_positions, restored_calls, restored_cluster_positions, restored_during_upgrade,
@@ -77,7 +79,8 @@ scenarios! { transactions
         trigger, outputs, compacted, tiered, restored, restored_cluster, restored_shop,
         restored_until, restored_deleted_log, restored_busy_log, restored_log_until, full_disk,
         local_aborts, lost_abort, lost_abort_and_coordinator, recovered_commit, recovered_earlier,
-        recovered_groups;
+        recovered_groups, full_disks, point_and_deletions;
+    "soak: needs namespaces": full_followers, full_reserve;
     "soak: needs namespaces and MinIO": restored_shop_minio;
 }
 

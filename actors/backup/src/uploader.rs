@@ -11,6 +11,7 @@
 
 mod arrivals;
 mod cut;
+mod damage;
 mod manifests;
 mod objects;
 mod plan;
@@ -26,7 +27,8 @@ use pyralog_directory::BucketId;
 use pyralog_model::{ApiError, ErrorCode, LogSettings, Offset};
 use pyralog_partition::ServedPartition;
 use pyralog_shen::{UploadOrder, UploadSlot};
-use pyralog_tier::TierManifest;
+use pyralog_tier::{ObjectName, TierManifest};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -58,6 +60,10 @@ struct Uploader {
     next_sweep: Instant,
     /// What the last sweep has found, or why it has failed.
     sweep_error: Option<ApiError>,
+    /// The deletions up to this offset have their start marks.
+    marked_start: Offset,
+    /// The objects of `manifest` that this leader could not read.
+    damaged: BTreeSet<ObjectName>,
 }
 
 /// Runs until it is cancelled.
@@ -84,6 +90,8 @@ pub(crate) async fn run_uploader(
         next_merge: now,
         next_sweep: now + backups.options.sweep_interval().min(FIRST_SWEEP_MAX) * share / 1_000,
         sweep_error: None,
+        marked_start: Offset::ZERO,
+        damaged: BTreeSet::new(),
         served: Arc::clone(&served),
         slot: Arc::clone(&slot),
         backups,
@@ -174,6 +182,15 @@ impl Uploader {
         }
         if order == Some(UploadOrder::Cut) {
             return self.cut().await;
+        }
+        if let Some(UploadOrder::CheckObject(id, offset)) = order {
+            return match id == self.served.log.id() {
+                true => self.check_object(offset).await,
+                false => Ok(()),
+            };
+        }
+        if order == Some(UploadOrder::Check) {
+            self.repair_pages().await?;
         }
         if order == Some(UploadOrder::Check) || order.is_some() && self.sweep_error.is_some() {
             self.next_sweep = Instant::now();

@@ -2,6 +2,7 @@
 
 use crate::backups::Backups;
 use pyralog_model::{ApiError, ErrorCode, Offset, PartitionId};
+use pyralog_shen::UploadOrder;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -41,7 +42,11 @@ impl Backups {
         let manifest = verified.note(self.load_manifest(id).await)?.unwrap_or_default();
         let began = Instant::now();
         for object in manifest.objects_in(&(from..manifest.end)) {
-            verified.note(folder.verify(object).await)?;
+            if verified.note(folder.verify(object).await)?.is_none() {
+                // The leader then keeps its local records, and a cut gives the object up.
+                let order = UploadOrder::CheckObject(id, object.offsets.start);
+                self.shen.admin().order_uploads(Some(id.log), order).await;
+            }
             (verified.objects, verified.bytes) =
                 (verified.objects + 1, verified.bytes + object.bytes());
             if began.elapsed() >= CALL_TIME {

@@ -33,6 +33,21 @@ impl PageFolder {
         stream::iter(pages).map(Ok).try_for_each_concurrent(CONCURRENT_REQUESTS, put).await
     }
 
+    /// Reads all pages of a manifest, and stores those again that are missing or damaged. Returns their names.
+    pub async fn repair(&self, manifest: &TierManifest) -> Result<Vec<ObjectName>, ApiError> {
+        let repair = |(name, bytes): (ObjectName, Vec<u8>)| async move {
+            let stored = self.bucket.get(&self.path(name), None).await?;
+            if stored.is_some_and(|stored| stored == bytes) || check_page(&name, &bytes).is_err() {
+                return Ok(None);
+            }
+            self.put(vec![(name, bytes)]).await.map(|()| Some(name))
+        };
+        let repairs =
+            stream::iter(manifest.encode_pages()).map(repair).buffered(CONCURRENT_REQUESTS);
+        let repaired: Vec<_> = repairs.boxed().try_collect().await?;
+        Ok(repaired.into_iter().flatten().collect())
+    }
+
     /// All pages, also those that no manifest names.
     pub async fn list(&self) -> Result<BTreeSet<ObjectName>, ApiError> {
         let listed = self.bucket.list(&self.folder, None).await?;

@@ -97,6 +97,14 @@ impl PartitionFolder {
         self.put(ObjectName::end_mark(manifest, end), Vec::new()).await
     }
 
+    /// The offset before which clients had deleted the records at a time, by the start marks in a listing.
+    pub fn deleted_before(listed: &BTreeMap<ObjectName, ListedObject>, until_ms: i64) -> Offset {
+        let marks = listed.iter().filter(|(name, object)| {
+            name.deletion_ms(object.bytes).is_some_and(|time_ms| time_ms <= until_ms)
+        });
+        marks.map(|(name, _)| name.base).max().unwrap_or(Offset::ZERO)
+    }
+
     /// Lets the store copy an object of another partition.
     pub async fn copy_from(
         &self,

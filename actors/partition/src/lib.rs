@@ -45,7 +45,7 @@ pub use reconciler::{Reconciler, ReconcilerArguments, ReconcilerMessage, Replica
 pub use registry::PartitionRegistry;
 pub use replication::{ReplicaLinks, replication_child};
 pub use served_partition::{
-    LeaderState, RecoveryProgress, ServedPartition, Watermarks, has_key_index,
+    DeletionDelay, LeaderState, RecoveryProgress, ServedPartition, Watermarks, has_key_index,
 };
 pub use services::{EpochLabelSource, PartitionServices, ScarabIdSource};
 pub use store::{

@@ -6,9 +6,11 @@ use crate::store::{HighWatermark, StartRequest, StoreHandle};
 use pyralog_directory::{Directory, LogEntry};
 use pyralog_log::{CommitterRequest, PartitionGeneration, PartitionLog};
 use pyralog_model::{ApiError, ErrorCode, Isolation, LeaderEpoch, LogName, LogSettings, Offset};
+use serde::{Deserialize, Serialize};
+use std::collections::VecDeque;
 use std::ops::RangeInclusive;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 
@@ -22,6 +24,8 @@ pub use recovery::RecoveryProgress;
 const START_TIMEOUT: Duration = Duration::from_secs(5);
 /// A deletion frees space, so it must not depend on the bucket.
 const DELETION_DELAY_MAX: Duration = Duration::from_secs(2);
+/// More deletions rarely lie between two manifests.
+const DELETIONS_MAX: usize = 16;
 
 /// The log of a partition, with the store to read it and the appender to write it. The actor of the
 /// partition creates this value and closes it.
@@ -43,9 +47,10 @@ pub struct ServedPartition {
     led_epochs: Mutex<RangeInclusive<LeaderEpoch>>,
     /// The last epoch with a label.
     epoch_label: Mutex<Option<(LeaderEpoch, u64)>>,
-    deleted_before: AtomicU64,
+    /// The last deletions by clients, with their times in milliseconds. The offsets rise.
+    deletions: Mutex<VecDeque<(Offset, i64)>>,
     /// Deletions wait while it has receivers.
-    deletion_delays: watch::Sender<()>,
+    deletion_delays: watch::Sender<DeletionDelay>,
     /// What has been done since the partition was recovered or restored.
     pub recovery: RecoveryProgress,
 }
@@ -127,7 +132,7 @@ impl ServedPartition {
             in_sync,
             led_epochs,
             epoch_label,
-            deleted_before: AtomicU64::new(0),
+            deletions: Mutex::default(),
             deletion_delays: watch::Sender::default(),
             recovery: RecoveryProgress::default(),
         }
@@ -200,21 +205,49 @@ impl ServedPartition {
 
     /// The highest offset before which a client has asked this leader to delete records. Retention does not count.
     pub fn deleted_before(&self) -> Offset {
-        Offset(self.deleted_before.load(Ordering::Acquire))
+        self.deletions().back().map_or(Offset::ZERO, |(before, _)| *before)
+    }
+
+    /// The first such deletion that reaches past this offset, with its time in milliseconds.
+    pub fn deletion_after(&self, offset: Offset) -> Option<(Offset, i64)> {
+        self.deletions().iter().find(|(before, _)| *before > offset).copied()
+    }
+
+    fn deletions(&self) -> MutexGuard<'_, VecDeque<(Offset, i64)>> {
+        self.deletions.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Until the result is dropped, each such deletion in a log of users waits for up to 2 s.
-    pub fn delay_deletions(&self) -> watch::Receiver<()> {
+    pub fn delay_deletions(&self, delay: DeletionDelay) -> watch::Receiver<DeletionDelay> {
+        self.deletion_delays.send_replace(delay);
         self.deletion_delays.subscribe()
     }
 
     /// Call this before such a deletion begins.
-    pub async fn announce_deletion(&self, before: Offset) {
+    ///
+    /// # Errors
+    /// A restore point needs the records. A full disk still lets the deletion pass.
+    pub async fn announce_deletion(&self, before: Offset) -> Result<(), ApiError> {
         // A coordinator of groups commits no offsets while it truncates its log.
-        if !self.log_name.is_internal() {
-            let _ = tokio::time::timeout(DELETION_DELAY_MAX, self.deletion_delays.closed()).await;
+        if !self.log_name.is_internal()
+            && tokio::time::timeout(DELETION_DELAY_MAX, self.deletion_delays.closed())
+                .await
+                .is_err()
+            && *self.deletion_delays.borrow() == DeletionDelay::ThenRefuse
+            && !self.store.gauges.is_disk_full()
+        {
+            let message = "a restore point needs these records, and deletions have ended its last attempt; \
+                           `pyralog backup status` says what it waits for. Send the request again";
+            return Err(ApiError::new(ErrorCode::Timeout, message));
         }
-        self.deleted_before.fetch_max(before.0, Ordering::AcqRel);
+        let mut deletions = self.deletions();
+        if deletions.back().is_none_or(|(last, _)| *last < before) {
+            if deletions.len() == DELETIONS_MAX {
+                deletions.pop_front();
+            }
+            deletions.push_back((before, self.store.clock().wall().0));
+        }
+        Ok(())
     }
 
     /// Removes the records before an offset, on all copies. Returns the new log start.
@@ -277,4 +310,14 @@ fn apply_log_settings(
     if log.set_cleanup_settings(settings.local_cleanup()) {
         store.wake_cleanup();
     }
+}
+
+/// What becomes of a deletion of records that a restore point has delayed in vain.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DeletionDelay {
+    /// It runs, which ends the attempt.
+    #[default]
+    ThenDelete,
+    /// It fails.
+    ThenRefuse,
 }

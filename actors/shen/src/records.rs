@@ -196,7 +196,7 @@ impl Records {
                 let message = format!("a transaction is open from offset {stable} on");
                 return Err(ApiError::new(ErrorCode::OffsetOutOfRange, message));
             }
-            served.announce_deletion(before).await;
+            served.announce_deletion(before).await?;
             match is_tiered {
                 true => Box::pin(self.delete_tiered(&served, before)).await,
                 false => served.remove_before(before).await,

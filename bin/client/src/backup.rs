@@ -76,13 +76,21 @@ pub fn run(command: BackupCommand) -> Result<(), Failure> {
     }
 }
 
-pub(crate) fn cut(name: &str, accept_data_loss: bool, api: &ApiFlags) -> Result<(), Failure> {
+pub(crate) fn cut(
+    name: &str,
+    accept_data_loss: bool,
+    verifies: bool,
+    api: &ApiFlags,
+) -> Result<(), Failure> {
     let (client, path) = (api.client()?, format!("{}/backup/cut", Resource::Log.path(name)));
-    client.run(
-        Resource::Log,
-        name,
-        client.post::<BackupResponse>(&path, &DiscardBackupRequest { accept_data_loss }),
-    )?;
+    let request = DiscardBackupRequest { accept_data_loss };
+    let cut = || client.run(Resource::Log, name, client.post::<BackupResponse>(&path, &request));
+    // The check needs a manifest, which the first cut may have to rebuild.
+    let mut status = cut()?;
+    status.partitions.retain(|it| it.log == name);
+    if verifies && verify::has_damaged_objects(&client, &status.partitions)? {
+        cut()?;
+    }
     upload(api, Some(name))?;
     note_tiered_logs(api, Some(name))
 }

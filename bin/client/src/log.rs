@@ -78,6 +78,9 @@ pub enum LogCommand {
         /// Confirm that the backup loses the records that the log lacks
         #[arg(long)]
         accept_data_loss: bool,
+        /// Do not download a tiered log to find its damaged objects
+        #[arg(long)]
+        no_verify: bool,
         #[command(flatten)]
         api: ApiFlags,
     },
@@ -161,8 +164,8 @@ pub fn run(command: LogCommand) -> Result<(), Failure> {
         }
         LogCommand::Alter(arguments) => alter(arguments),
         LogCommand::Restore(arguments) => crate::restore::log(arguments),
-        LogCommand::CutBackup { name, accept_data_loss, api } => {
-            crate::backup::cut(&name, accept_data_loss, &api)
+        LogCommand::CutBackup { name, accept_data_loss, no_verify, api } => {
+            crate::backup::cut(&name, accept_data_loss, !no_verify, &api)
         }
         LogCommand::Delete { name, api } => {
             let deleted: DeleteLogResponse = api.client()?.delete_one(Resource::Log, &name)?;

@@ -37,7 +37,9 @@ pub use catalog::{BackupCatalog, DeletedLog};
 pub use document::{BucketDocument, TierFormatError};
 pub use keys::{KeySection, StoredKey};
 pub use log_point::{LogPoint, LogPointPartition, UploadedRange};
-pub use manifest::{OBJECTS_MAX, ObjectEntry, ObjectName, RecordLoss, TierManifest};
+pub use manifest::{
+    OBJECTS_MAX, ObjectEntry, ObjectName, PAGED_OBJECTS_MAX, RecordLoss, TierManifest,
+};
 pub use object::{BlockEntry, ObjectIndex, ObjectPart, append_time_ms};
 pub use pages::{Paging, check_page};
 pub use point::{PointPartition, RestoreChoice, RestorePoint, RestoreTarget};

@@ -12,8 +12,10 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::ops::{Range, RangeInclusive};
 
-/// The most objects of a partition. Their list then has about 15 MB.
+/// The most objects of a partition without pages. Their list then has about 15 MB.
 pub const OBJECTS_MAX: usize = 200_000;
+/// The same limit with pages. The leader has the whole list in memory.
+pub const PAGED_OBJECTS_MAX: usize = 1_000_000;
 
 /// The state of a partition in the bucket. `default()` is the state before the first manifest.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -227,6 +229,18 @@ impl ObjectName {
     /// True for an [end mark](ObjectName::end_mark).
     pub fn is_end_mark(&self) -> bool {
         self.random == 0
+    }
+
+    /// The name of a *start mark*, an empty object. It says that a client deleted the records before `base` at this
+    /// time. No manifest names it.
+    pub fn start_mark(manifest: u64, base: Offset, time_ms: i64) -> ObjectName {
+        ObjectName { manifest, base, random: time_ms.max(1) as u64 }
+    }
+
+    /// The time of a [start mark](ObjectName::start_mark). `None` for any other object with this size. An object that
+    /// has lost its content has a larger random part.
+    pub fn deletion_ms(&self, bytes: u64) -> Option<i64> {
+        (bytes == 0 && (1..1 << 43).contains(&self.random)).then_some(self.random as i64)
     }
 
     /// `None` for a name that Pyralog has not given.

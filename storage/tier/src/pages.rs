@@ -9,7 +9,7 @@
 //! objects and uploads add further ones.
 
 use crate::document::{TierFormatError, from_postcard, require};
-use crate::manifest::{OBJECTS_MAX, ObjectEntry, ObjectName, TierManifest};
+use crate::manifest::{ObjectEntry, ObjectName, PAGED_OBJECTS_MAX, TierManifest};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -59,6 +59,19 @@ impl TierManifest {
         new
     }
 
+    /// Its pages with their content, so that they can be stored again.
+    pub fn encode_pages(&self) -> impl Iterator<Item = (ObjectName, Vec<u8>)> {
+        let mut rest = &self.objects[self.paging.head..][..self.paging.paged];
+        let pages = self.paging.pages.iter().enumerate();
+        pages.map(move |(at, name)| {
+            let next = self.paging.pages.get(at + 1);
+            let count =
+                rest.partition_point(|it| next.is_none_or(|next| it.offsets.start < next.base));
+            let objects = rest.split_off(..count).expect("they are a part of it");
+            (*name, postcard::to_stdvec(objects).expect("plain data can always be encoded"))
+        })
+    }
+
     /// Those of the listed pages that neither this manifest nor any later one names.
     pub fn unused_pages(&self, listed: impl IntoIterator<Item = ObjectName>) -> Vec<ObjectName> {
         let is_unused =
@@ -77,7 +90,7 @@ impl TierManifest {
         for (name, bytes) in names.iter().zip(pages) {
             check_page(name, bytes)?;
             objects.extend(from_postcard::<Vec<ObjectEntry>>(bytes)?);
-            require(objects.len() <= OBJECTS_MAX, "its pages have too many objects")?;
+            require(objects.len() <= PAGED_OBJECTS_MAX, "its pages have too many objects")?;
         }
         require(objects.len() == *paged && *head <= self.objects.len(), "its pages do not fit")?;
         self.objects.splice(*head..*head, objects);

@@ -236,6 +236,7 @@ fn a_manifest_with_pages_does_not_grow_with_its_objects() {
     };
     assert_eq!(complete(&pages).as_ref(), Ok(&current));
     assert_eq!(current.unused_pages(stored.keys().copied()).len(), stored.len() - pages.len());
+    assert!(current.encode_pages().map(|(_, bytes)| bytes).eq(pages.clone()));
     assert!(complete(&pages[1..]).is_err());
     pages[3] = pages[3].slice(1..);
     assert!(complete(&pages).is_err());

@@ -45,7 +45,11 @@ SCENARIOS: Scenarios = {
     "recovered-commit": recoveries.a_decided_commit_ends_only_its_own_records,
     "recovered-earlier": recoveries.a_later_transaction_is_not_interrupted,
     "recovered-groups": recoveries.groups_skip_no_new_record,
+    "point-and-deletions": restore_points.deletions_end_only_one_attempt,
     "full-disk": full_disk.retention_frees_a_full_disk,
+    "full-disks": partial(full_disk.the_end_of_a_transaction_frees_the_disks, True),
+    "full-followers": partial(full_disk.the_end_of_a_transaction_frees_the_disks, False),
+    "full-reserve": full_disk.a_restarted_leader_does_not_wait_for_a_full_follower,
 }
 
 if __name__ == "__main__":

@@ -10,6 +10,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from confluent_kafka import Consumer, TopicPartition
+from confluent_kafka.admin import AdminClient
 from scenario.checks import equal, eventually, note
 from scenario.site import Site
 from tiering.cluster import Cluster
@@ -178,3 +179,31 @@ def a_later_commit_is_left_out(site: Site) -> None:
     equal(new.sql("SELECT count(*) FROM events"), ["2"])
     equal(Log(new, "events").value("open"), None)
     new.run("backup", "verify")
+
+
+def deletions_end_only_one_attempt(site: Site) -> None:
+    """Each attempt waits for a transaction, and a client deletes records meanwhile."""
+    cluster = Cluster(site, Folder(site.folder))
+    log = KnownLog(cluster, "events").create(BACKED_UP)
+    log.write(*"abcd")
+    admin = AdminClient(settings(cluster.bootstrap()))
+
+    def delete_before(offset: int) -> BaseException | None:
+        (result,) = admin.delete_records([TopicPartition(log.name, 0, offset)]).values()
+        return result.exception()
+
+    def wait_for_attempt() -> None:
+        eventually(lambda: str(cluster.get("/v1/backup")), lambda it: "is open" in it, "a hold")
+
+    first = Writer(log, "first").write("first")
+    wait_for_attempt()
+    equal(delete_before(1), None)
+    second = Writer(log, "second").write("second")
+    first.commit()
+    tree = lambda: cluster.run("actors", "-o", "json")
+    eventually(tree, lambda it: "were deleted" in it, "the end of the attempt")
+    wait_for_attempt()
+    assert delete_before(2), "the deletion has ended another attempt"
+    second.commit()
+    cluster.run("backup", "now")
+    equal(delete_before(2), None)

@@ -4,6 +4,7 @@
 //! stored only once. So a point with a higher number has a later instant.
 
 use super::assembly::{check_leaders, decide_transactions, outline};
+use super::held_partition::DELETED_RECORDS;
 use super::participant::HOLD_MAX;
 use super::protocol::{AttemptRequest, AttemptResponse, AttemptStep, UploadedPartition};
 use super::{PointProgress, unavailable};
@@ -12,6 +13,7 @@ use crate::backups::{Backups, overtaken};
 use futures::future::{join_all, try_join_all};
 use pyralog_behaviour::Vitals;
 use pyralog_model::{ApiError, NodeNumber, PartitionId};
+use pyralog_partition::DeletionDelay;
 use pyralog_tier::RestorePoint;
 use ractor::ActorProcessingErr;
 use std::sync::Arc;
@@ -31,6 +33,8 @@ pub(crate) struct PointCoordinator {
     /// When the next point is due. `None` until this node is the maintainer and knows the last point.
     due_at: Option<Instant>,
     hold_limit: Duration,
+    /// Deletions may end only one attempt for each point.
+    deletions: DeletionDelay,
     attempt: u64,
     /// True if this attempt has begun its uploads.
     has_uploaded: bool,
@@ -48,6 +52,7 @@ impl PointCoordinator {
             vitals,
             due_at: None,
             hold_limit: HOLD_MIN,
+            deletions: DeletionDelay::ThenDelete,
             attempt: 0,
             has_uploaded: false,
             participants: Vec::new(),
@@ -87,6 +92,11 @@ impl PointCoordinator {
         let result = self.take_if_due(is_wanted).await;
         self.vitals.handled();
         self.report(result.clone().err());
+        self.deletions = match &result {
+            Ok(()) => DeletionDelay::ThenDelete,
+            Err(error) if error.message.ends_with(DELETED_RECORDS) => DeletionDelay::ThenRefuse,
+            Err(_) => self.deletions,
+        };
         if let Err(error) = &result {
             tracing::debug!(%error, "an attempt at a restore point has failed");
             self.vitals.set_last_error(&error.message);
@@ -179,7 +189,9 @@ impl PointCoordinator {
     /// Returns the time of the instant.
     async fn hold_and_release(&mut self) -> Result<i64, ApiError> {
         let began = Instant::now();
-        let held = self.ask_all(AttemptStep::Hold { limit: self.hold_limit }).await?;
+        let held = self
+            .ask_all(AttemptStep::Hold { limit: self.hold_limit, deletions: self.deletions })
+            .await?;
         let time_ms = self.backups.clock.wall().0;
         let needs_decisions = held
             .iter()

@@ -8,7 +8,7 @@ use pyralog_bugs::ClusterBug;
 use pyralog_groups::GROUPS_LOG;
 use pyralog_log::PartitionPin;
 use pyralog_model::{ApiError, ErrorCode, Offset};
-use pyralog_partition::{AppendHold, HeldEnd, ServedPartition};
+use pyralog_partition::{AppendHold, DeletionDelay, HeldEnd, ServedPartition};
 use pyralog_shen::UploadState;
 use pyralog_tier::{PointPartition, TierManifest};
 use std::sync::Arc;
@@ -22,6 +22,8 @@ const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(5);
 /// An attempt ends if the uploads of a partition fail for this time, and for the longest pause between them.
 const FAILING_MIN: Duration = Duration::from_secs(5);
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
+/// The end of the error after which the coordinator refuses deletions.
+pub(super) const DELETED_RECORDS: &str = "records were deleted during their upload";
 
 pub(super) struct HeldPartition {
     served: Arc<ServedPartition>,
@@ -30,13 +32,14 @@ pub(super) struct HeldPartition {
     /// The highest offset before which a client had deleted records.
     deleted_before: Offset,
     held: HeldEnd,
-    _deletion_delay: watch::Receiver<()>,
+    _deletion_delay: watch::Receiver<DeletionDelay>,
 }
 
 impl HeldPartition {
     pub(super) fn new(
         served: &Arc<ServedPartition>,
         hold: &AppendHold,
+        deletions: DeletionDelay,
     ) -> Result<HeldPartition, ApiError> {
         let (start, deleted_before) = (served.log.visible_start(), served.deleted_before());
         let held = served.appender.hold(hold).map_err(|error| named(served, error))?;
@@ -51,7 +54,7 @@ impl HeldPartition {
             start: start.min(held.end),
             deleted_before,
             held,
-            _deletion_delay: served.delay_deletions(),
+            _deletion_delay: served.delay_deletions(deletions),
         })
     }
 
@@ -81,7 +84,7 @@ impl HeldPartition {
             if served.deleted_before() > self.deleted_before
                 && manifest.start > self.deleted_before.max(*start)
             {
-                return Err(unavailable("records were deleted during their upload"));
+                return Err(unavailable(DELETED_RECORDS));
             }
             let uncommitted = held.open_transactions.clone();
             let partition = PointPartition {

@@ -118,7 +118,7 @@ impl PointParticipant {
         let limit = match step {
             AttemptStep::Prepare => SILENCE_MAX,
             _ if attempt != state.attempt => return Err(unavailable("another attempt has begun")),
-            AttemptStep::Hold { limit } => limit.min(HOLD_MAX),
+            AttemptStep::Hold { limit, .. } => limit.min(HOLD_MAX),
             _ => SILENCE_MAX,
         };
         let deadline = Instant::now() + limit;
@@ -145,9 +145,9 @@ impl PointParticipant {
                 let ids = led.iter().map(|served| served.log.id()).collect();
                 (Prepared(led), AttemptResponse::Prepared(ids))
             }
-            (Prepared(led), AttemptStep::Hold { .. }) => {
+            (Prepared(led), AttemptStep::Hold { deletions, .. }) => {
                 let hold = AppendHold::default();
-                let held = led.iter().map(|served| HeldPartition::new(served, &hold));
+                let held = led.iter().map(|served| HeldPartition::new(served, &hold, deletions));
                 let held = held.collect::<Result<Vec<_>, _>>()?;
                 let has_open_transactions = held.iter().any(HeldPartition::has_open_transactions);
                 let is_holding = !ClusterBug::PointHoldsNothing.is_planted();

@@ -2,6 +2,7 @@
 
 use pyralog_cluster::{CallServiceId, NodeRequest};
 use pyralog_model::{ApiError, PartitionId};
+use pyralog_partition::DeletionDelay;
 use pyralog_tier::PointPartition;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -19,6 +20,7 @@ pub(super) enum AttemptStep {
     /// The participant ends the hold by itself after `limit`.
     Hold {
         limit: Duration,
+        deletions: DeletionDelay,
     },
     /// `needs_decisions` is true if any partition has an open transaction.
     Release {

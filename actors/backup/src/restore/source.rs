@@ -32,15 +32,18 @@ impl PartitionRestore<'_> {
         if manifest.number == 0 && manifest.end == Offset::ZERO {
             return Ok(manifest);
         }
+        let listed = source.objects().await?;
         if let Some(until_ms) = self.source.until_ms.filter(|_| self.point.is_none()) {
             manifest = TierManifest {
                 writer_epoch: manifest.writer_epoch,
                 transactions_end: manifest.transactions_end,
                 ..self.manifest_until(source, until_ms).await?
             };
+            // The manifest of that time may not have followed the last deletions yet.
+            manifest
+                .raise_start(PartitionFolder::deleted_before(&listed, until_ms).min(manifest.end));
         }
-        let marks =
-            source.objects().await?.into_keys().filter(|name| manifest.needs_end_mark(name));
+        let marks = listed.into_keys().filter(|name| manifest.needs_end_mark(name));
         let may_be_cut = self.source.until_ms.is_some() || self.point.is_some();
         let ends: Vec<_> =
             marks.map(|mark| mark.base).chain(may_be_cut.then_some(manifest.end)).collect();

@@ -2,7 +2,7 @@
 
 use super::Uploader;
 use futures::{StreamExt, TryStreamExt, stream};
-use pyralog_bucket::ListedObject;
+use pyralog_bucket::{ListedObject, PartitionFolder};
 use pyralog_model::{ApiError, ErrorCode, Offset};
 use pyralog_tier::{ObjectEntry, ObjectName, Paging, RecordLoss, TierManifest, newest_cover};
 use std::collections::BTreeMap;
@@ -40,9 +40,10 @@ impl Uploader {
         }
         let known = self.backups.directory().known_manifest(id);
         let (mut next, start) = (self.successor(), self.served.log.bounds().0);
-        let listed = self.folder.objects().await?;
+        let mut listed = self.folder.objects().await?;
         // Later objects must have higher names than all that are given up.
         let highest = highest.max(listed.keys().next_back().map_or(0, |name| name.manifest));
+        listed.retain(|name, _| !self.damaged.contains(name));
         next.number = next.number.max(highest.max(known.map_or(0, |it| it.number)) + 1);
         (next.rewrites, next.paging) = (next.rewrites + 1, Paging::default());
         let was_tiered = known.map_or(self.manifest.number == 0, |it| it.is_tiered);
@@ -59,10 +60,13 @@ impl Uploader {
 
     async fn lacks_objects(&self) -> Result<bool, ApiError> {
         let listed = self.folder.objects().await?;
-        Ok(self.manifest.objects.iter().any(|it| self.folder.check_listed(it, &listed).is_err()))
+        let is_lost = |it: &ObjectEntry| {
+            self.damaged.contains(&it.name) || self.folder.check_listed(it, &listed).is_err()
+        };
+        Ok(self.manifest.objects.iter().any(is_lost))
     }
 
-    /// Makes the manifest end at the log start. It loses the objects that are missing, and gains those of
+    /// Makes the manifest end at the log start. It loses the objects that are missing or damaged, and gains those of
     /// manifests that are lost.
     async fn keep_cold_records(
         &self,
@@ -71,7 +75,8 @@ impl Uploader {
         end: Offset,
     ) -> Result<(), ApiError> {
         next.truncate(end);
-        next.raise_start(self.served.log.visible_start().min(end));
+        let deleted_before = PartitionFolder::deleted_before(&listed, i64::MAX);
+        next.raise_start(self.served.log.visible_start().max(deleted_before).min(end));
         let mut objects = std::mem::take(&mut next.objects);
         objects.retain(|object| self.folder.check_listed(object, &listed).is_ok());
         objects.extend(self.recover_objects(listed, next.end..end).await?);

@@ -5,7 +5,7 @@ use crate::backups::overtaken;
 use pyralog_bugs::ClusterBug;
 use pyralog_directory::FeatureLevel;
 use pyralog_model::{ApiError, ErrorCode, Offset};
-use pyralog_tier::{Paging, TierManifest};
+use pyralog_tier::{ObjectName, Paging, TierManifest};
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -126,7 +126,20 @@ impl Uploader {
         }
         self.publish(next, local_start);
         self.allow_removal();
+        self.mark_deletions().await;
         Ok(())
+    }
+
+    /// Stores when clients have deleted records. After a failure, the next commit tries again.
+    async fn mark_deletions(&mut self) {
+        while let Some((start, time_ms)) = self.served.deletion_after(self.marked_start)
+            && start <= self.manifest.start
+            && !self.served.log_name.is_internal()
+            && let mark = ObjectName::start_mark(self.manifest.number, start, time_ms)
+            && self.folder.put(mark, Vec::new()).await.is_ok()
+        {
+            self.marked_start = start;
+        }
     }
 
     /// Pages do not raise the feature level, so that an upgraded cluster can still return to its earlier release.

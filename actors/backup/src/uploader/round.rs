@@ -2,8 +2,9 @@
 
 use super::Uploader;
 use super::plan::{RoundPlan, UploadFacts, plan_round};
+use pyralog_directory::FeatureLevel;
 use pyralog_model::{ApiError, ErrorCode, Offset};
-use pyralog_tier::{OBJECTS_MAX, TierManifest};
+use pyralog_tier::{OBJECTS_MAX, PAGED_OBJECTS_MAX, TierManifest};
 use tokio::time::Instant;
 
 /// The uploads for one manifest.
@@ -98,13 +99,7 @@ impl Uploader {
     async fn upload_round(&self, round: &mut UploadRound) -> Result<(), ApiError> {
         let began = Instant::now();
         while round.next.end < round.end {
-            if round.next.objects.len() >= OBJECTS_MAX {
-                let message = format!(
-                    "{} has {OBJECTS_MAX} objects; set retention.ms or retention.bytes",
-                    self.name()
-                );
-                return Err(ApiError::new(ErrorCode::TierFull, message));
-            }
+            self.check_object_limit(round.next.objects.len())?;
             self.upload_object(round).await?;
             let should_commit = self.slot.has_order()
                 || began.elapsed() >= self.backups.options.commit_interval()
@@ -114,6 +109,20 @@ impl Uploader {
             }
         }
         Ok(())
+    }
+
+    fn check_object_limit(&self, objects: usize) -> Result<(), ApiError> {
+        let has_pages = || self.backups.directory().level() >= FeatureLevel::MANIFEST_PAGES;
+        let remedy = match objects {
+            PAGED_OBJECTS_MAX.. => "",
+            OBJECTS_MAX.. if !has_pages() => ", or raise the feature level to 7",
+            _ => return Ok(()),
+        };
+        let message = format!(
+            "{} has {objects} objects; set retention.ms or retention.bytes{remedy}",
+            self.name()
+        );
+        Err(ApiError::new(ErrorCode::TierFull, message))
     }
 
     fn fills_object(&self, from: Offset) -> bool {

@@ -5,7 +5,7 @@ use super::Uploader;
 use pyralog_bugs::ClusterBug;
 use pyralog_directory::FeatureLevel;
 use pyralog_model::{ApiError, ErrorCode};
-use pyralog_tier::newest_until;
+use pyralog_tier::{TierManifest, newest_until};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -54,11 +54,9 @@ impl Uploader {
         let candidates = versions.partition_point(|it| {
             it.number <= needed || ClusterBug::SweepIgnoresPoints.is_planted()
         });
-        if let Some(kept) = newest_until(&versions[..candidates], horizon_ms) {
-            let kept = match kept == self.manifest.number {
-                true => Arc::clone(&self.manifest),
-                false => Arc::new(manifests.load(kept).await?),
-            };
+        if let Some(kept) = newest_until(&versions[..candidates], horizon_ms)
+            && let Some(kept) = self.load_kept(kept).await?
+        {
             // The manifests go first, so that none of them names a deleted object.
             manifests.delete_before(&versions, kept.number).await?;
             self.folder.delete_garbage(&kept, &listed).await?;
@@ -69,16 +67,31 @@ impl Uploader {
             .objects
             .iter()
             .try_for_each(|object| self.folder.check_listed(object, &listed))?;
+        self.check_damaged_objects().await?;
         // The objects of an interrupted round become garbage only with the next manifest.
         let has_orphans = listed.iter().any(|(name, object)| {
             name.manifest > self.manifest.number && object.written_ms <= horizon_ms
         });
-        // The next manifest also stores lost pages again.
-        if has_orphans || self.manifest.paging.pages.iter().any(|name| !pages.contains(name)) {
-            let mut next = self.successor();
-            next.paging.pages.retain(|name| pages.contains(name));
-            self.commit(next).await?;
+        if self.manifest.paging.pages.iter().any(|name| !pages.contains(name)) {
+            self.repair_pages().await?;
+        }
+        if has_orphans {
+            self.commit(self.successor()).await?;
         }
         Ok(())
+    }
+
+    /// `None` if an earlier manifest is damaged. An error would stop the restore points, which must move past it.
+    async fn load_kept(&self, number: u64) -> Result<Option<Arc<TierManifest>>, ApiError> {
+        if number == self.manifest.number {
+            return Ok(Some(Arc::clone(&self.manifest)));
+        }
+        match self.folder.manifests().load(number).await {
+            Err(error) if error.code == ErrorCode::StorageCorrupt => {
+                tracing::warn!(partition = self.name(), %error, "an earlier manifest is damaged; the sweep waits for a later one");
+                Ok(None)
+            }
+            loaded => loaded.map(|kept| Some(Arc::new(kept))),
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! Connects the task that uploads a partition with the requests for that partition.
 
 use pyralog_bucket::{Bucket, COLD_READ_TIMEOUT};
-use pyralog_model::{ApiError, Offset};
+use pyralog_model::{ApiError, Offset, PartitionId};
 use pyralog_partition::ServedPartition;
 use pyralog_tier::TierManifest;
 use serde::{Deserialize, Serialize};
@@ -58,6 +58,8 @@ pub enum UploadOrder {
     Cut,
     /// Check that the bucket has the manifest and its objects.
     Check,
+    /// Read the object of this partition and offset, which another reader has found damaged.
+    CheckObject(PartitionId, Offset),
 }
 
 impl UploadSlot {

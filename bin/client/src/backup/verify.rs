@@ -49,8 +49,7 @@ pub(crate) fn check_restored(
     client: &ApiClient,
     restored: &[PartitionBackupDescription],
 ) -> Result<(), Failure> {
-    let tiered: PartitionSet<'_> =
-        restored.iter().filter(|it| it.tiered).map(|it| (&*it.log, it.partition)).collect();
+    let tiered = only_tiered(restored);
     if tiered.is_empty() {
         return Ok(());
     }
@@ -73,6 +72,20 @@ pub(crate) fn check_restored(
     let places = format_count(total.findings.len() as u64, "place");
     Err(Failure::failed(format!("the restored records are damaged in {places}"))
         .help("the others can be read; docs/tiering.md says what to do about storage-corrupt"))
+}
+
+/// Checks the tiered partitions, whose leaders then know their damaged objects.
+pub(super) fn has_damaged_objects(
+    client: &ApiClient,
+    partitions: &[PartitionBackupDescription],
+) -> Result<bool, Failure> {
+    let total = block_on(verify(client, &only_tiered(partitions)))?;
+    total.findings.iter().for_each(|finding| print_note(&escape_control(finding)));
+    Ok(!total.findings.is_empty())
+}
+
+fn only_tiered(partitions: &[PartitionBackupDescription]) -> PartitionSet<'_> {
+    partitions.iter().filter(|it| it.tiered).map(|it| (&*it.log, it.partition)).collect()
 }
 
 async fn verify(

@@ -2,6 +2,7 @@
 
 import subprocess
 import time
+from collections.abc import Callable
 
 from scenario.checks import equal, equal_lines, eventually
 from scenario.site import Site
@@ -80,6 +81,7 @@ def lost_manifests(site: Site) -> None:
     store = Gcs(site.folder)
     cluster = Cluster(site, store)
     log = cold_log(cluster)
+    log.delete_before(30)
     for fault in ["newest is damaged", "all are damaged", "all are missing"]:
         log.write(300)
         log.wait_cold()
@@ -95,7 +97,14 @@ def lost_manifests(site: Site) -> None:
     log.restore_as("restored").check()
 
 
-def missing_object(site: Site) -> None:
+def damage(store: Gcs, name: str) -> None:
+    """Changes one byte, which a listing does not show."""
+    content = bytearray(store.blobs[name].content)
+    content[100] ^= 1
+    store.blobs[name] = Blob(bytes(content))
+
+
+def lost_object(lose: Callable[[Gcs, str], None], site: Site) -> None:
     """A cut gives up only the records of the object."""
     store = Gcs(site.folder)
     cluster = Cluster(site, store, tier_interval="1h")
@@ -105,7 +114,7 @@ def missing_object(site: Site) -> None:
         cluster.run("backup", "now")
     log.wait_cold()
     bases = {int(name.split("-")[-2]): name for name in cluster.objects(log.prefix + "objects/")}
-    store.remove(bases[200])
+    lose(store, bases[200])
     cluster.run("log", "cut-backup", log.name, "--accept-data-loss")
     cluster.restart()
     eventually(cluster.backup_errors, lambda errors: not errors, "the end of the errors")
@@ -134,14 +143,15 @@ def newest_manifests(site: Site) -> None:
     assert restore.returncode != 0 and "is missing" in restore.stderr, restore
 
 
-def local_copy(site: Site) -> None:
+def local_copy(lose: Callable[[Gcs, str], None], site: Site) -> None:
     """The disks keep the records of an object that is known to be lost, and a cut uploads them again."""
     store = Gcs(site.folder)
     cluster = Cluster(site, store, tier_interval="1h")
     log = KnownLog(cluster, "rides").create(TIERED | {"local.retention.bytes": "-1"})
     log.write(300)
     cluster.run("backup", "now")
-    store.remove(log.prefix + "objects/")
+    for name in cluster.objects(log.prefix + "objects/"):
+        lose(store, name)
     cluster.run("backup", "verify", log.name, exit_codes=(1,))
     log.alter(TIERED)
     # A healthy log shows when local retention has run.

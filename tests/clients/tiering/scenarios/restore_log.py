@@ -54,8 +54,6 @@ def until(site: Site) -> None:
         log.delete_before(350)
         log.write(100)
         cluster.run("backup", "now")
-        # Records that were deleted in the last second before the time may return.
-        next_second(cluster)
         expected[next_second(cluster)] = log.expect_as(f"{name}-after-deletion")
         for moment, restored in expected.items():
             note(f"restoring {restored.name} until {moment}")
