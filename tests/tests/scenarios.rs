@@ -34,7 +34,7 @@ scenarios! { analytics
     "needs namespaces": agreement, faults, stages, failed_tasks, shuffles, skew, pins, iceberg,
         snapshot_follower, snapshot_policy, snapshot_lookups, snapshot_recovery,
         snapshot_without_begin, cursor_warnings, iceberg_reset, iceberg_cut,
-        iceberg_history, iceberg_transactions, iceberg_removal,
+        iceberg_history, iceberg_transactions, iceberg_removal, iceberg_open,
         iceberg_behind, iceberg_upgrade, tiered, reused_offsets,
         transactions, psql, pandas, arrow, grafana, types, sessions, logins, hostile, avro;
 }
@@ -57,13 +57,14 @@ scenarios! { security
 }
 
 scenarios! { tiering
+    "release check: needs namespaces and the program of an earlier release": upgrade;
     "needs namespaces": flights_january, restore_without_node, kill_before_steps, kill_after_steps,
         paused_leader, deleted_key, restore_cluster, bucket_hanging, bucket_down, bucket_throttled,
         store_s3, store_gcs, store_folder, memory, restore_until, lost_answers, wrong_key_gcs,
         missing_bucket, no_create_if_absent, damaged_object, damaged_copy, damaged_backup,
         diverged, reset,
         missing_folder, older_bucket, lost_manifests, missing_object, newest_manifests, local_copy,
-        damaged_object_cut, local_copy_damaged,
+        damaged_object_cut, local_copy_damaged, object_put_back,
         abandoned_records, move_without_local_records, sql_without_bucket, private_ca,
         platform_options,
         restored_positions, restored_calls, restored_cluster_positions, restored_during_upgrade,
@@ -80,7 +81,7 @@ scenarios! { transactions
         restored_until, restored_deleted_log, restored_busy_log, restored_log_until, full_disk,
         local_aborts, lost_abort, lost_abort_and_coordinator, recovered_commit, recovered_earlier,
         recovered_groups, full_disks, point_and_deletions;
-    "soak: needs namespaces": full_followers, full_reserve;
+    "soak: needs namespaces": full_followers, full_and_freed, full_reserve;
     "soak: needs namespaces and MinIO": restored_shop_minio;
 }
 

@@ -191,6 +191,7 @@ impl Uploader {
         }
         if order == Some(UploadOrder::Check) {
             self.repair_pages().await?;
+            self.replace_damaged().await?;
         }
         if order == Some(UploadOrder::Check) || order.is_some() && self.sweep_error.is_some() {
             self.next_sweep = Instant::now();
@@ -206,10 +207,12 @@ impl Uploader {
         if let Some(UploadOrder::DeleteBefore(offset)) = order {
             return self.delete_before(offset).await;
         }
+        self.mark_deletions().await;
         let uploaded = self.upload_if_due().await;
         if self.is_checked {
             self.follow_manifest().await?;
             if order.is_none() {
+                self.replace_damaged().await?;
                 self.merge_if_due().await;
                 self.sweep_if_due().await;
             }

@@ -97,12 +97,16 @@ impl PartitionFolder {
         self.put(ObjectName::end_mark(manifest, end), Vec::new()).await
     }
 
-    /// The offset before which clients had deleted the records at a time, by the start marks in a listing.
+    /// The offset before which clients had deleted the records at a time, by the start marks in a listing. A later end
+    /// mark limits them, because the log may have gone back and reused their offsets.
     pub fn deleted_before(listed: &BTreeMap<ObjectName, ListedObject>, until_ms: i64) -> Offset {
-        let marks = listed.iter().filter(|(name, object)| {
-            name.deletion_ms(object.bytes).is_some_and(|time_ms| time_ms <= until_ms)
+        let ends: Vec<_> = listed.keys().filter(|name| name.is_end_mark()).collect();
+        let marks = start_marks(listed).filter(|(_, time_ms)| *time_ms <= until_ms);
+        let starts = marks.map(|(mark, _)| {
+            let later = ends.iter().filter(|end| end.manifest >= mark.manifest);
+            later.map(|end| end.base).fold(mark.base, Offset::min)
         });
-        marks.map(|(name, _)| name.base).max().unwrap_or(Offset::ZERO)
+        starts.max().unwrap_or(Offset::ZERO)
     }
 
     /// Lets the store copy an object of another partition.
@@ -123,8 +127,13 @@ impl PartitionFolder {
         kept: &TierManifest,
         listed: &BTreeMap<ObjectName, ListedObject>,
     ) -> Result<(), ApiError> {
+        // The first object can still have deleted records.
+        let marks = start_marks(listed).map(|(mark, _)| mark);
+        let first_base = kept.objects.first().map_or(kept.start, |first| first.name.base);
+        let needed = marks.filter(|it| first_base < it.base && it.base <= kept.start);
+        let needed = needed.max_by_key(|it| it.base);
         let garbage = kept
-            .garbage(listed.keys().copied())
+            .garbage(listed.keys().copied().filter(|name| Some(*name) != needed))
             .into_iter()
             .map(|name| self.object_path(name))
             .collect();
@@ -269,6 +278,13 @@ impl PartitionFolder {
     }
 }
 
+/// The start marks in a listing, with their times.
+fn start_marks(
+    listed: &BTreeMap<ObjectName, ListedObject>,
+) -> impl Iterator<Item = (ObjectName, i64)> {
+    listed.iter().filter_map(|(name, object)| Some((*name, name.deletion_ms(object.bytes)?)))
+}
+
 /// True if the batch has any of these offsets.
 pub(crate) fn overlaps(batch: &ReplicaBatch, offsets: &Range<Offset>) -> bool {
     batch.end() > offsets.start && batch.base() < offsets.end
@@ -282,4 +298,23 @@ fn first_run(blocks: &[BlockEntry], part: fn(&BlockEntry) -> ObjectPart) -> &[Bl
         bytes <= RUN_BYTES_MAX
     };
     &blocks[..blocks.iter().take_while(fits).count().max(1)]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_start_mark_counts_from_its_time_on_and_up_to_a_later_end_mark() {
+        let deleted_before = |names: &[ObjectName], until_ms| {
+            let empty = || ListedObject { name: String::new(), bytes: 0, written_ms: 0 };
+            let listed = names.iter().map(|name| (*name, empty())).collect();
+            PartitionFolder::deleted_before(&listed, until_ms).0
+        };
+        let (mark, end) = (ObjectName::start_mark(5, Offset(900), 70), Offset(100));
+        assert_eq!([69, 70].map(|until_ms| deleted_before(&[mark], until_ms)), [0, 900]);
+        assert_eq!(deleted_before(&[mark, ObjectName::end_mark(4, end)], 70), 900);
+        assert_eq!(deleted_before(&[mark, ObjectName::end_mark(6, end)], 70), 100);
+        assert_eq!(deleted_before(&[ObjectName { random: 1 << 60, ..mark }], i64::MAX), 0);
+    }
 }

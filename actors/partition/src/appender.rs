@@ -162,6 +162,10 @@ impl PartitionAppender {
         self.assigns_ids.store(assigns_ids, Ordering::Relaxed);
     }
 
+    pub(crate) fn has_full_copy(&self) -> bool {
+        self.has_full_copy.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn set_has_full_copy(&self, has_full_copy: bool) {
         self.has_full_copy.store(has_full_copy, Ordering::Relaxed);
     }
@@ -424,7 +428,7 @@ impl PartitionAppender {
             }
         }
         let may_use_reserve = !matches!(step, None | Some(TransactionStep::Batch(_)));
-        if !may_use_reserve && self.has_full_copy.load(Ordering::Relaxed) {
+        if !may_use_reserve && self.has_full_copy() {
             session_batch.iter().for_each(|batch| state.in_flight.add_refused(batch));
             let message = "the disk of another copy of this partition is full, and min.insync.replicas \
                            needs that copy; `pyralog status` names its node";

@@ -9,7 +9,7 @@ use pyralog_model::{ApiError, ErrorCode, Isolation, LeaderEpoch, LogName, LogSet
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
@@ -24,7 +24,7 @@ pub use recovery::RecoveryProgress;
 const START_TIMEOUT: Duration = Duration::from_secs(5);
 /// A deletion frees space, so it must not depend on the bucket.
 const DELETION_DELAY_MAX: Duration = Duration::from_secs(2);
-/// More deletions rarely lie between two manifests.
+/// The uploader takes them about once a second.
 const DELETIONS_MAX: usize = 16;
 
 /// The log of a partition, with the store to read it and the appender to write it. The actor of the
@@ -47,7 +47,8 @@ pub struct ServedPartition {
     led_epochs: Mutex<RangeInclusive<LeaderEpoch>>,
     /// The last epoch with a label.
     epoch_label: Mutex<Option<(LeaderEpoch, u64)>>,
-    /// The last deletions by clients, with their times in milliseconds. The offsets rise.
+    deleted_before: AtomicU64,
+    /// The last deletions by clients that have succeeded, with their times in milliseconds. The offsets rise.
     deletions: Mutex<VecDeque<(Offset, i64)>>,
     /// Deletions wait while it has receivers.
     deletion_delays: watch::Sender<DeletionDelay>,
@@ -132,6 +133,7 @@ impl ServedPartition {
             in_sync,
             led_epochs,
             epoch_label,
+            deleted_before: AtomicU64::new(0),
             deletions: Mutex::default(),
             deletion_delays: watch::Sender::default(),
             recovery: RecoveryProgress::default(),
@@ -205,10 +207,10 @@ impl ServedPartition {
 
     /// The highest offset before which a client has asked this leader to delete records. Retention does not count.
     pub fn deleted_before(&self) -> Offset {
-        self.deletions().back().map_or(Offset::ZERO, |(before, _)| *before)
+        Offset(self.deleted_before.load(Ordering::Acquire))
     }
 
-    /// The first such deletion that reaches past this offset, with its time in milliseconds.
+    /// The first such deletion that has succeeded and reaches past this offset, with its time in milliseconds.
     pub fn deletion_after(&self, offset: Offset) -> Option<(Offset, i64)> {
         self.deletions().iter().find(|(before, _)| *before > offset).copied()
     }
@@ -230,16 +232,24 @@ impl ServedPartition {
     pub async fn announce_deletion(&self, before: Offset) -> Result<(), ApiError> {
         // A coordinator of groups commits no offsets while it truncates its log.
         if !self.log_name.is_internal()
+            && before > self.log.visible_start()
             && tokio::time::timeout(DELETION_DELAY_MAX, self.deletion_delays.closed())
                 .await
                 .is_err()
             && *self.deletion_delays.borrow() == DeletionDelay::ThenRefuse
             && !self.store.gauges.is_disk_full()
+            && !self.appender.has_full_copy()
         {
             let message = "a restore point needs these records, and deletions have ended its last attempt; \
                            `pyralog backup status` says what it waits for. Send the request again";
             return Err(ApiError::new(ErrorCode::Timeout, message));
         }
+        self.deleted_before.fetch_max(before.0, Ordering::AcqRel);
+        Ok(())
+    }
+
+    /// Call this when such a deletion has succeeded.
+    pub fn remember_deletion(&self, before: Offset) {
         let mut deletions = self.deletions();
         if deletions.back().is_none_or(|(last, _)| *last < before) {
             if deletions.len() == DELETIONS_MAX {
@@ -247,7 +257,6 @@ impl ServedPartition {
             }
             deletions.push_back((before, self.store.clock().wall().0));
         }
-        Ok(())
     }
 
     /// Removes the records before an offset, on all copies. Returns the new log start.

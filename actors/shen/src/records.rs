@@ -197,10 +197,11 @@ impl Records {
                 return Err(ApiError::new(ErrorCode::OffsetOutOfRange, message));
             }
             served.announce_deletion(before).await?;
-            match is_tiered {
+            let start = match is_tiered {
                 true => Box::pin(self.delete_tiered(&served, before)).await,
                 false => served.remove_before(before).await,
-            }
+            };
+            start.inspect(|_| served.remember_deletion(before))
         })
         .await
     }

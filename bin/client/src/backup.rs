@@ -90,6 +90,11 @@ pub(crate) fn cut(
     status.partitions.retain(|it| it.log == name);
     if verifies && verify::has_damaged_objects(&client, &status.partitions)? {
         cut()?;
+        if verify::has_damaged_objects(&client, &status.partitions)? {
+            return Err(Failure::failed("the backup is still damaged").help(
+                "run the command again; with a leader of release 0.1.0, first delete the damaged objects",
+            ));
+        }
     }
     upload(api, Some(name))?;
     note_tiered_logs(api, Some(name))

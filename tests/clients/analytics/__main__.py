@@ -36,6 +36,7 @@ SCENARIOS: Scenarios = {
     "iceberg": storage.a_log_is_an_iceberg_table,
     "iceberg-history": iceberg.appends_have_each_row_once,
     "iceberg-transactions": iceberg.snapshots_have_whole_transactions,
+    "iceberg-open": iceberg.a_commit_behind_an_open_transaction_is_published,
     "iceberg-removal": iceberg.removed_records_leave_the_table,
     "iceberg-behind": iceberg.status_names_a_table_that_is_behind,
     "iceberg-upgrade": iceberg.files_that_hide_nan_are_replaced,

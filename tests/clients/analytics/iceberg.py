@@ -133,6 +133,19 @@ def snapshots_have_whole_transactions(site: Site) -> None:
     equal((len(places), len(set(places))), (sum(committed.values()),) * 2)
 
 
+def a_commit_behind_an_open_transaction_is_published(site: Site) -> None:
+    cluster = start(site, 1, Folder(site.folder), tier_delete_delay="1h")
+    log = Log(cluster, "events").create({"pyralog.iceberg": "true"}, schema="id BIGINT")
+    (location,) = cluster.sql("SELECT iceberg FROM sys.column_files")
+    wait_for_table(location, 0)
+    for name in ["open", "committed"]:
+        (producer := transactional_producer(cluster.bootstrap(), name)).begin_transaction()
+        producer.produce(log.name, "{}")
+        equal(producer.flush(TIMEOUT_S), 0)
+    repeat(producer.commit_transaction)
+    wait_for_table(location, 1)
+
+
 def removed_records_leave_the_table(site: Site) -> None:
     events, cluster = (
         Events(1, 1, STEP),
@@ -189,7 +202,8 @@ def files_that_hide_nan_are_replaced(site: Site) -> None:
 
 
 def wait_for_table(location: str, rows: int) -> None:
-    eventually(lambda: read_table(location), lambda it: it and it.num_rows == rows, "the table")
+    has_rows = lambda table: table is not None and table.num_rows == rows
+    eventually(lambda: read_table(location), has_rows, "the table")
 
 
 def an_idle_table_returns_to_a_new_bucket(site: Site) -> None:

@@ -127,7 +127,10 @@ class Log:
         """Waits until the bucket has only the newest manifest and the objects that it names."""
 
         def surplus() -> dict[str, int]:
-            objects = self.cluster.objects(self.prefix + "objects/")
+            names = self.cluster.objects(self.prefix + "objects/")
+            marks = [name for name in names if 0 < int(name.rpartition("-")[2], 16) < 1 << 43]
+            # The last start mark stays while the first object has deleted records.
+            objects = [name for name in names if name not in marks[-1:]]
             manifests = self.cluster.objects(self.prefix + "manifests/")
             return {
                 "objects": len(objects) - self.backup("objects"),

@@ -49,6 +49,7 @@ SCENARIOS: Scenarios = {
     "full-disk": full_disk.retention_frees_a_full_disk,
     "full-disks": partial(full_disk.the_end_of_a_transaction_frees_the_disks, True),
     "full-followers": partial(full_disk.the_end_of_a_transaction_frees_the_disks, False),
+    "full-and-freed": full_disk.writes_resume_when_enough_disks_have_room,
     "full-reserve": full_disk.a_restarted_leader_does_not_wait_for_a_full_follower,
 }
 

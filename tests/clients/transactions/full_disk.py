@@ -91,6 +91,18 @@ def the_end_of_a_transaction_frees_the_disks(has_full_leader: bool, site: Site) 
     equal(cluster.sql(keys), ["old", "committed"])
 
 
+def writes_resume_when_enough_disks_have_room(site: Site) -> None:
+    cluster = ClusterWithDisks(site, None, 3)
+    log = Log(cluster, "events").create({})
+    for name in cluster.pyramids:
+        cluster.leave_free(name, 0)
+    fill(log)
+    leader = log.leader()
+    for name in [leader, next(name for name in cluster.pyramids if name != leader)]:
+        cluster.leave_free(name, 1 << 30)
+    eventually(lambda: append(log, VALUE_BYTES), lambda error: not error, "an append")
+
+
 def a_restarted_leader_does_not_wait_for_a_full_follower(site: Site) -> None:
     """The leader has more records than the reserve of the follower takes."""
     cluster = ClusterWithDisks(site, None, 3, raft_election_timeout_ms="8000")

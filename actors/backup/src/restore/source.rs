@@ -78,6 +78,10 @@ impl PartitionRestore<'_> {
         for end in ends {
             target.put_end_mark(1, end).await?;
         }
+        if manifest.objects.first().is_some_and(|first| first.name.base < manifest.start) {
+            // The restored log has no earlier state, so the mark holds for any time.
+            target.put(ObjectName::start_mark(1, manifest.start, 0), Vec::new()).await?;
+        }
         (manifest.number, manifest.directory) = (1, backups.directory().version());
         manifest.transactions_end = manifest.transactions_end.min(manifest.end);
         (manifest.restored_end, manifest.paging) = (manifest.end, Paging::default());

@@ -21,6 +21,7 @@ impl Uploader {
     }
 
     async fn correct_manifest(&mut self) -> Result<(), ApiError> {
+        self.recheck_damaged().await?;
         match self.load().await {
             Err(error)
                 if matches!(error.code, ErrorCode::TierDiverged | ErrorCode::StorageCorrupt) => {}

@@ -126,18 +126,24 @@ impl Uploader {
         }
         self.publish(next, local_start);
         self.allow_removal();
-        self.mark_deletions().await;
         Ok(())
     }
 
-    /// Stores when clients have deleted records. After a failure, the next commit tries again.
-    async fn mark_deletions(&mut self) {
+    /// Stores when clients have deleted records. After a failure, the next step tries again.
+    pub(super) async fn mark_deletions(&mut self) {
         while let Some((start, time_ms)) = self.served.deletion_after(self.marked_start)
-            && start <= self.manifest.start
             && !self.served.log_name.is_internal()
-            && let mark = ObjectName::start_mark(self.manifest.number, start, time_ms)
-            && self.folder.put(mark, Vec::new()).await.is_ok()
         {
+            // A sweep keeps the mark until a manifest with this start is old enough.
+            let number = self.manifest.number + u64::from(start > self.manifest.start);
+            if self
+                .folder
+                .put(ObjectName::start_mark(number, start, time_ms), Vec::new())
+                .await
+                .is_err()
+            {
+                return;
+            }
             self.marked_start = start;
         }
     }

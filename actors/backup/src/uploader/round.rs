@@ -4,7 +4,8 @@ use super::Uploader;
 use super::plan::{RoundPlan, UploadFacts, plan_round};
 use pyralog_directory::FeatureLevel;
 use pyralog_model::{ApiError, ErrorCode, Offset};
-use pyralog_tier::{OBJECTS_MAX, PAGED_OBJECTS_MAX, TierManifest};
+use pyralog_tier::{OBJECTS_MAX, ObjectEntry, PAGED_OBJECTS_MAX, TierManifest};
+use std::ops::Range;
 use tokio::time::Instant;
 
 /// The uploads for one manifest.
@@ -109,6 +110,27 @@ impl Uploader {
             }
         }
         Ok(())
+    }
+
+    /// New objects with these local records, for the next manifest of a tiered log.
+    pub(super) async fn upload_again(
+        &self,
+        offsets: Range<Offset>,
+    ) -> Result<Vec<ObjectEntry>, ApiError> {
+        let plan = RoundPlan { restarts: true, is_atomic: false, only_full_objects: false };
+        let tombstones_removed_below = self.served.log.tombstones_removed_below();
+        let mut round = UploadRound {
+            next: self.successor(),
+            end: offsets.end,
+            plan,
+            tombstones_removed_below,
+        };
+        round.next.restart_at(offsets.start);
+        while round.next.end < round.end {
+            self.upload_object(&mut round).await?;
+        }
+        round.next.truncate(offsets.end);
+        Ok(round.next.objects)
     }
 
     fn check_object_limit(&self, objects: usize) -> Result<(), ApiError> {

@@ -67,7 +67,7 @@ impl Uploader {
             .objects
             .iter()
             .try_for_each(|object| self.folder.check_listed(object, &listed))?;
-        self.check_damaged_objects().await?;
+        self.recheck_damaged().await?.map_or(Ok(()), Err)?;
         // The objects of an interrupted round become garbage only with the next manifest.
         let has_orphans = listed.iter().any(|(name, object)| {
             name.manifest > self.manifest.number && object.written_ms <= horizon_ms

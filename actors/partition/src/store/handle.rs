@@ -461,9 +461,13 @@ impl StoreHandle {
         self.run_on_reader(&self.reads, free_bytes).await
     }
 
-    /// True if the disk has room for more than a few records.
+    /// True if the disk has room for more than a few records. The committer then learns that too.
     pub(crate) async fn has_room(&self) -> bool {
-        self.free_bytes().await.is_ok_and(|free| free >= ROOM_BYTES_MIN)
+        let has_room = self.free_bytes().await.is_ok_and(|free| free >= ROOM_BYTES_MIN);
+        if has_room && self.gauges.is_disk_full() {
+            let _ = self.submit(CommitterRequest::Barrier).await;
+        }
+        has_room
     }
 
     /// Runs a read of one log on a reader thread. Damage that it meets becomes a finding.

@@ -12,7 +12,7 @@ use super::write_watch::WriteWatch;
 use pyralog_disk::HealthLatch;
 use pyralog_env::{Clock, Disk, MonotonicTime};
 use pyralog_log::{
-    Committer, CommitterRequest, CommitterResponse, LogError, WriterReport, WriterTask,
+    Committer, CommitterRequest, CommitterResponse, LogError, ScarabIds, WriterReport, WriterTask,
 };
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -112,10 +112,16 @@ impl SyncedGroupCommitter {
         }
     }
 
-    fn is_full(&self) -> bool {
+    /// A refused decision would restart its coordinator, and with it the timeouts of its transactions. So the end of a
+    /// transaction does not wait for a first refusal.
+    fn is_full(&self, requests: &[CommitterRequest]) -> bool {
         self.writer_stalled.is_some()
-            || self.may_be_full(self.clock.monotonic())
-                && self.disk.free_bytes(&self.directory).is_ok_and(|free| free < ROOM_BYTES_MIN)
+            || (self.may_be_full(self.clock.monotonic()) || requests.iter().any(ends_transaction))
+                && !self.has_free_space()
+    }
+
+    fn has_free_space(&self) -> bool {
+        !self.disk.free_bytes(&self.directory).is_ok_and(|free| free < ROOM_BYTES_MIN)
     }
 
     fn may_be_full(&self, now: MonotonicTime) -> bool {
@@ -172,6 +178,10 @@ impl SyncedGroupCommitter {
         } else {
             return;
         };
+        self.set_refusing(is_refusing);
+    }
+
+    fn set_refusing(&mut self, is_refusing: bool) {
         if is_refusing == self.is_refusing {
             return;
         }
@@ -221,7 +231,15 @@ impl GroupCommitter for SyncedGroupCommitter {
         self.check_health();
         let observers = GroupObservers::of(&replies);
         self.wait_for_wal_room(bytes);
-        let responses = match self.committer.failure().is_none() && self.is_full() {
+        // `StoreHandle::has_room` sends a barrier, because an append may never come.
+        if self.is_refusing
+            && self.writer_stalled.is_none()
+            && requests.iter().any(|it| matches!(it, CommitterRequest::Barrier))
+            && self.has_free_space()
+        {
+            self.set_refusing(false);
+        }
+        let responses = match self.committer.failure().is_none() && self.is_full(&requests) {
             true => self.commit_on_full_disk(requests, &observers),
             false => self.commit_requests(requests, &observers),
         };
@@ -264,4 +282,10 @@ fn may_use_reserve(request: &CommitterRequest) -> bool {
         CommitterRequest::Append(append) => append.may_use_reserve,
         _ => true,
     }
+}
+
+/// True for a decision or a marker of a leader on this node.
+fn ends_transaction(request: &CommitterRequest) -> bool {
+    matches!(request, CommitterRequest::Append(append)
+        if append.may_use_reserve && matches!(append.scarab_ids, ScarabIds::From(_)))
 }

@@ -49,6 +49,15 @@ impl CutBuilder {
         let by_partition = files.chunk_by(|a, b| a.partition == b.partition);
         let mut whole = vec![&files[..0]; ids.len()];
         by_partition.for_each(|files| whole[files[0].partition as usize] = files);
+        for ((files, view), earlier) in whole.iter_mut().zip(views).zip(published) {
+            // Records that were removed before the table got them can be in no append.
+            let start = view.watermarks.log_start.0;
+            if (1..start).contains(&earlier.first_missing())
+                && files.first().is_some_and(|it| it.name.from < start)
+            {
+                *files = &[];
+            }
+        }
         let tails = (0..).zip(views.iter().zip(&whole));
         let tails =
             tails.map(|(partition, (view, whole))| self.tail(partition, view.watermarks, whole));
@@ -59,14 +68,27 @@ impl CutBuilder {
         for (at, (id, tail)) in ids.into_iter().zip(tails).enumerate() {
             let Watermarks { log_start, high, epoch, .. } = views[at].watermarks;
             let fingerprint = *fingerprint;
-            let encoder =
-                FileEncoder { node, shen, log, id, epoch, fingerprint, hidden, published: None };
+            let encoder = FileEncoder {
+                node,
+                shen,
+                log,
+                id,
+                epoch,
+                fingerprint,
+                hidden: Some(hidden),
+                published: None,
+            };
             let tail = upload(encoder, tail, folder).await?;
             let missing =
                 published[at].missing_offsets(whole[at].iter().chain(&tail), log_start.0..high.0);
             let encoder = FileEncoder { published: Some(&published[at]), ..encoder };
             let new_rows = upload(encoder, missing, folder).await?;
-            built.push(CutFiles { cut: cut_of(hidden, id, high.0), tail, new_rows });
+            built.push(CutFiles {
+                cut: cut_of(hidden, id, high.0),
+                whole: whole[at].to_vec(),
+                tail,
+                new_rows,
+            });
         }
         snapshot.check(&all, &QueryWarnings::default()).await?;
         Ok(built)

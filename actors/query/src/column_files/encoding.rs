@@ -43,7 +43,7 @@ pub(super) struct FileEncoder<'a> {
     pub(super) epoch: LeaderEpoch,
     pub(super) fingerprint: u64,
     /// The file lacks these batches, and those of `published`.
-    pub(super) hidden: &'a HiddenBatches,
+    pub(super) hidden: Option<&'a HiddenBatches>,
     pub(super) published: Option<&'a PartitionCut>,
 }
 
@@ -80,7 +80,7 @@ impl FileEncoder<'_> {
             projection,
             time: TimeBounds::of(&[]),
             has_gaps: true,
-            hidden: self.hidden.clone(),
+            hidden: self.hidden.cloned().unwrap_or_default(),
             published: self.published.cloned(),
             counters: Arc::clone(&counters),
             registry: registry.clone(),

@@ -7,7 +7,7 @@ use super::{ColumnFile, ColumnFiles, FileList, is_uploaded};
 use pyralog_bugs::ClusterBug;
 use pyralog_columns::{ColumnFileFooter, ColumnFileName, IcebergDataFile};
 use pyralog_model::{ApiError, ErrorCode, LeaderEpoch, PartitionId};
-use pyralog_shen::{HiddenBatches, LogMetadata};
+use pyralog_shen::LogMetadata;
 use std::ops::Range;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -16,6 +16,8 @@ use tokio::time::Instant;
 const FREE_BYTES_MIN: u64 = 256 << 20;
 /// A partition without new records waits only this part of the delay, so an import soon has its files.
 const IDLE_DIVISOR: u32 = 12;
+/// The removal of records from the first file of a table takes one part in this number of the time, at most.
+const TRIM_SHARE_DIVISOR: u32 = 10;
 /// The pause after a failure doubles up to this number of ticks.
 const BACKOFF_TICKS_MAX: u32 = 256;
 
@@ -202,22 +204,41 @@ impl PartitionFiles {
         self.required.end =
             self.required.end.max(self.list.files.last().map_or(0, |file| file.name.to));
         self.list.is_complete = first_gap(&self.list.files, start..self.required.end).is_empty();
-        self.upload().await.and(built)
+        let built = self.upload().await.and(built)?;
+        self.trim_first_file().await?;
+        Ok(built)
     }
 
-    /// Removes expired, damaged and outdated files, and a table's file with removed records. An uploaded file leaves the disk with its records.
+    /// Builds the first file of a table again without its removed records. The old file stays until the bucket has the new one.
+    async fn trim_first_file(&mut self) -> Result<(), ApiError> {
+        let (began, log_start) =
+            (Instant::now(), self.node.shen.records().watermarks(self.id)?.log_start.0);
+        let Some(&ColumnFile { name: old, .. }) = self.list.files.first() else { return Ok(()) };
+        if !self.basis.is_table
+            || began < self.trim_at
+            || !(old.from + 1..old.to).contains(&log_start)
+        {
+            return Ok(());
+        }
+        self.trim_at = began + self.node.settings.delay;
+        self.prepare_build().await?;
+        let planned = PlannedFile { offsets: log_start..old.to, replaced_end: old.to };
+        let (name, bytes) = self.encoder().encode(planned).await?;
+        let file =
+            ColumnFile { name, bytes: bytes.len() as u64, is_local: true, is_uploaded: true };
+        self.node.folder.write(self.id, &name, &bytes)?;
+        let table = self.node.connected_folder(self.id.log).await?;
+        table.write(&file.in_table(self.id).path(), bytes.into()).await?;
+        self.trim_at = self.trim_at.max(began + began.elapsed() * TRIM_SHARE_DIVISOR);
+        self.set_files([&[file], &self.list.files[1..]].concat())
+    }
+
+    /// Removes expired, damaged and outdated files. An uploaded file leaves the disk with its records.
     async fn remove_unused(&mut self, log_start: u64) -> Result<(), ApiError> {
         let local_start = self.node.shen.records().local_start(self.id)?.0;
         let mut invalid =
             self.schemas.outdated(&self.node, &self.log, self.id, &self.list.files).await;
         invalid.extend(self.node.shared().damaged.remove(&self.id).unwrap_or_default());
-        if self.basis.is_table && Instant::now() >= self.trim_at {
-            let mut names = self.list.files.iter().map(|file| file.name);
-            if let Some(first) = names.find(|name| name.from < log_start && log_start < name.to) {
-                invalid.push(first);
-                self.trim_at = Instant::now() + self.node.settings.delay;
-            }
-        }
         self.list.is_complete &= invalid.is_empty();
         let mut files = self.list.files.clone();
         files.retain(|file| file.name.to > log_start && !invalid.contains(&file.name));
@@ -260,34 +281,41 @@ impl PartitionFiles {
         let has_waited = now - waiting.since >= settings.delay;
         let is_idle = now - waiting.grown_at >= settings.delay / IDLE_DIVISOR;
         is_before_file
-            || (self.basis.is_table && self.invalid.iter().any(|name| name.to > gap.start))
             || offsets >= settings.offsets_max
             || (offsets >= settings.offsets_min && (has_waited || is_idle))
             || (self.basis.is_table && has_waited)
     }
 
-    async fn build(&mut self, planned: PlannedFile) -> Result<(), ApiError> {
+    async fn prepare_build(&self) -> Result<(), ApiError> {
         if self.node.folder.free_bytes()? < FREE_BYTES_MIN {
             let message = format!("the disk has less than {} MiB free", FREE_BYTES_MIN >> 20);
             return Err(ApiError::new(ErrorCode::Unavailable, message));
         }
         self.node.registry.catch_up(&self.node.shen.for_all_nodes()).await;
-        let encoder = FileEncoder {
+        Ok(())
+    }
+
+    fn encoder(&self) -> FileEncoder<'_> {
+        FileEncoder {
             node: &self.node,
             shen: &self.node.shen,
             log: &self.log,
             id: self.id,
             epoch: self.basis.epoch,
             fingerprint: self.basis.fingerprint,
-            hidden: &HiddenBatches::default(),
+            hidden: None,
             published: None,
-        };
+        }
+    }
+
+    async fn build(&mut self, planned: PlannedFile) -> Result<(), ApiError> {
+        self.prepare_build().await?;
         let new_from = planned.replaced_end;
-        let (name, bytes) = encoder.encode(planned).await?;
+        let (name, bytes) = self.encoder().encode(planned).await?;
         // The table appends the new rows as a file of their own, before it takes the longer file.
         if self.basis.is_table && name.from < new_from {
             let new = PlannedFile { offsets: new_from..name.to, replaced_end: name.to };
-            let (name, bytes) = encoder.encode(new).await?;
+            let (name, bytes) = self.encoder().encode(new).await?;
             let file = IcebergDataFile {
                 partition: self.id.partition.0,
                 name,

@@ -33,13 +33,14 @@ pub(super) struct TableWriter<'a> {
 }
 
 impl TableWriter<'_> {
-    /// Gives the table the wanted files. `known` is the result of the last call.
+    /// Gives the table the wanted files. `known` is the result of the last call. Also returns true if the table has all
+    /// that a query saw during the call.
     pub(super) async fn update(
         mut self,
         known: Option<IcebergTable>,
         fingerprint: u64,
         wanted: &[IcebergDataFile],
-    ) -> Result<IcebergTable, ApiError> {
+    ) -> Result<(IcebergTable, bool), ApiError> {
         let hinted = known.as_ref().map(IcebergTable::version);
         let mut table = self.newest(known, fingerprint).await?;
         let uploaded =
@@ -49,12 +50,13 @@ impl TableWriter<'_> {
         uploaded.sort_unstable();
         self.check_uploaded(wanted, &uploaded).await?;
         let files = IcebergFiles { wanted, uploaded: &uploaded, is_epoch_gap };
-        let changes =
-            match table.has_partial_files() || self.node.has_transactions(self.log).await? {
-                true => table
-                    .changes_to_cuts(files, &self.build_cuts(&table, fingerprint, wanted).await?),
-                false => table.changes(files),
-            };
+        let takes_cuts = table.has_partial_files() || self.node.has_transactions(self.log).await?;
+        let changes = match takes_cuts {
+            true => {
+                table.changes_to_cuts(files, &self.build_cuts(&table, fingerprint, wanted).await?)
+            }
+            false => table.changes(files),
+        };
         let history_ms = self.node.settings.delete_delay.as_millis() as i64;
         if table.expire(self.node.clock.wall().0 - history_ms) && changes.is_empty() {
             self.publish(&mut table, None).await?;
@@ -66,7 +68,7 @@ impl TableWriter<'_> {
             write_hint(self.folder, &table).await?;
         }
         self.metrics.retain(|file, _| wanted.binary_search(file).is_ok());
-        Ok(table)
+        Ok((table, takes_cuts))
     }
 
     async fn build_cuts(

@@ -43,6 +43,8 @@ struct TableState {
     /// What the last successful visit has left in use.
     content: Option<TableContent>,
     table: Option<IcebergTable>,
+    /// The table had all committed records at its last update.
+    is_current: bool,
     metrics: MetricsCache,
     progress: TableProgress,
     /// The offsets that each partition had at `progress.waits_since`.
@@ -57,6 +59,8 @@ struct TableContent {
     fingerprint: Option<u64>,
     /// It changes when an operator replaces a lost bucket.
     bucket: Option<BucketId>,
+    /// A table with transactions also gets the records after the files.
+    offsets: Vec<Watermarks>,
 }
 
 impl TableState {
@@ -78,13 +82,16 @@ impl TableState {
             let (objects, known) = (&folder.list("").await?, self.table.take());
             if let Some(fingerprint) = content.fingerprint {
                 let writer = TableWriter { node, log, folder, objects, metrics: &mut self.metrics };
-                self.table = Some(writer.update(known, fingerprint, &content.files).await?);
+                let table;
+                (table, self.is_current) =
+                    writer.update(known, fingerprint, &content.files).await?;
+                self.table = Some(table);
             }
             self.sweep(node, folder, &content, objects).await?;
         }
         if is_table {
-            let offsets = watermarks(node, log).await?;
-            if has_all(&content.files, &self.awaited, &offsets) {
+            let offsets = content.offsets.clone();
+            if self.is_current || has_all(&content.files, &self.awaited, &offsets) {
                 (self.awaited, self.progress.waits_since) = (offsets, Some(Instant::now()));
             } else if let Some(at) = offsets
                 .iter()
@@ -125,7 +132,13 @@ impl TableState {
             files.extend(list.files.iter().map(|file| file.in_table(id)));
         }
         let bucket = node.shen.view().directory().bucket();
-        Ok(Some(TableContent { files, fingerprint: is_table.then_some(fingerprint), bucket }))
+        let offsets = if is_table { watermarks(node, log).await? } else { Vec::new() };
+        Ok(Some(TableContent {
+            files,
+            fingerprint: is_table.then_some(fingerprint),
+            bucket,
+            offsets,
+        }))
     }
 
     /// The delay lets readers finish, and protects a new file that the lists did not have yet.

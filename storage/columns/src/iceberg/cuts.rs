@@ -24,12 +24,14 @@ pub struct PartitionCut {
     pub hidden: BTreeMap<i64, u64>,
 }
 
-/// The partial files that lead a partition to its next cut.
+/// The files that lead a partition to its next cut.
 #[derive(Debug, Clone, Default)]
 pub struct CutFiles {
     /// The next cut.
     pub cut: PartitionCut,
-    /// Its rows after the column files.
+    /// The column files that the table keeps.
+    pub whole: Vec<IcebergDataFile>,
+    /// Its rows after these files.
     pub tail: Vec<IcebergDataFile>,
     /// Its rows that the published cut lacks, within [`PartitionCut::missing_offsets`].
     pub new_rows: Vec<IcebergDataFile>,
@@ -41,6 +43,11 @@ impl PartitionCut {
         offset < self.end && self.hidden.get(&producer).is_none_or(|from| offset < *from)
     }
 
+    /// The cut has all records before this offset.
+    pub fn first_missing(&self) -> u64 {
+        self.hidden.values().copied().fold(self.end, u64::min)
+    }
+
     /// The offsets whose new rows need a file of their own. The `next` files after them have only new rows. `log` are
     /// the offsets of the next cut.
     pub fn missing_offsets<'a>(
@@ -49,8 +56,7 @@ impl PartitionCut {
         log: Range<u64>,
     ) -> Range<u64> {
         let later = next.map(|file| file.name.from).filter(|from| *from >= self.end);
-        self.hidden.values().copied().fold(self.end, u64::min).max(log.start)
-            ..later.fold(log.end, u64::min)
+        self.first_missing().max(log.start)..later.fold(log.end, u64::min)
     }
 }
 
@@ -71,7 +77,7 @@ impl IcebergTable {
         partitions.map(cut).collect()
     }
 
-    /// The snapshots that lead to the wanted files and the tails. `next` has all partitions, in order. One snapshot
+    /// The snapshots that lead to the files of the next cuts. `next` has all partitions, in order. One snapshot
     /// adds all new rows.
     pub fn changes_to_cuts(
         &self,
@@ -81,9 +87,9 @@ impl IcebergTable {
         let (published, earlier) = (self.files(), self.cuts(0..next.len() as u32));
         let (mut changes, mut at_once) = (Changes::default(), Changes::default());
         for (partition, (next, earlier)) in (0..).zip(next.iter().zip(earlier)) {
-            let [published, whole, uploaded] = [&published[..], files.wanted, files.uploaded]
-                .map(|all| of_partition(all, partition));
-            let mut wanted = [whole, &next.tail].concat();
+            let [published, uploaded] =
+                [&published[..], files.uploaded].map(|all| of_partition(all, partition));
+            let mut wanted = [&next.whole[..], &next.tail].concat();
             wanted.sort_unstable();
             let (added, removed): (Vec<_>, Vec<_>) =
                 (without(&wanted, published).collect(), without(published, &wanted).collect());
@@ -170,7 +176,7 @@ mod tests {
                     let hidden = hidden.map(|(at, (producer, _))| (*producer, at)).collect();
                     let cut = PartitionCut { end: records.len() as u64, hidden };
                     let end = |files: &[IcebergDataFile]| files.last().map_or(0, |it| it.name.to);
-                    let stable = cut.hidden.values().copied().fold(cut.end, u64::min);
+                    let stable = cut.first_missing();
                     if random.below(2) == 0 && stable > end(files) {
                         files.truncate(random.below(files.len() as u64 + 1) as usize);
                         let range = (partition, end(files)..stable, false);
@@ -182,7 +188,7 @@ mod tests {
                     let range = earlier.missing_offsets(files.iter().chain(&tail), 0..cut.end);
                     let is_new = |at| has(&cut, at) && !has(&earlier, at);
                     let new_rows = build(&mut contents, (partition, range, true), is_new);
-                    next.push(CutFiles { cut, tail, new_rows });
+                    next.push(CutFiles { cut, whole: files.clone(), tail, new_rows });
                 }
                 let (wanted, is_epoch_gap) = (&whole.concat(), |_, _| false);
                 let files = IcebergFiles { wanted, uploaded: wanted, is_epoch_gap };

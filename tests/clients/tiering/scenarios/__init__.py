@@ -25,12 +25,14 @@ from . import (
     restore_log,
     restored_numbers,
     stores,
+    upgrade,
     uploads,
 )
 
 SCENARIOS: dict[str, Callable[[Site], None]] = {
     "flights-year": partial(flights.compare, file="flights-2013.csv.zst"),
     "flights-january": partial(flights.compare, file="flights-2013-01.csv.zst"),
+    "upgrade": upgrade.uploads_go_on_during_the_upgrade,
     "restore-without-node": moves.restore_without_node,
     "kill-before-steps": partial(failovers.kill_at_each_step, after=False),
     "kill-after-steps": partial(failovers.kill_at_each_step, after=True),
@@ -79,8 +81,9 @@ SCENARIOS: dict[str, Callable[[Site], None]] = {
     "missing-object": partial(lost_files.lost_object, Gcs.remove),
     "damaged-object-cut": partial(lost_files.lost_object, lost_files.damage),
     "newest-manifests": lost_files.newest_manifests,
-    "local-copy": partial(lost_files.local_copy, Gcs.remove),
-    "local-copy-damaged": partial(lost_files.local_copy, lost_files.damage),
+    "local-copy": lost_files.local_copy,
+    "local-copy-damaged": lost_files.damaged_local_records,
+    "object-put-back": lost_files.object_put_back,
     "abandoned-records": lost_files.abandoned_records,
     "move-without-local-records": moves.without_local_records,
     "sql-without-bucket": outages.sql_without_bucket,

@@ -143,15 +143,57 @@ def newest_manifests(site: Site) -> None:
     assert restore.returncode != 0 and "is missing" in restore.stderr, restore
 
 
-def local_copy(lose: Callable[[Gcs, str], None], site: Site) -> None:
+def damaged_local_records(site: Site) -> None:
+    """The leader uploads them again, because the next one would not know the damage."""
+    store = Gcs(site.folder)
+    cluster = Cluster(site, store, tier_interval="1h")
+    log = KnownLog(cluster, "rides").create(TIERED | {"local.retention.bytes": "-1"})
+    for _ in range(3):
+        log.write(100)
+        cluster.run("backup", "now")
+    damage(store, cluster.objects(log.prefix + "objects/")[1])
+    cluster.run("backup", "verify", log.name, exit_codes=(1,))
+    cluster.restart()
+    log.alter(TIERED)
+    log.wait_cold(100)
+    log.check()
+    log.verify()
+
+
+def object_put_back(site: Site) -> None:
+    """A cut gives up only the object that is still damaged."""
+    store = Gcs(site.folder)
+    cluster = Cluster(site, store, tier_interval="1h")
+    log = KnownLog(cluster, "rides").create(TIERED)
+    for _ in range(4):
+        log.write(200)
+        cluster.run("backup", "now")
+    log.wait_cold()
+    first, second = cluster.objects(log.prefix + "objects/")[:2]
+    intact = store.blobs[second]
+    for name in [first, second]:
+        damage(store, name)
+    cluster.run("backup", "verify", log.name, exit_codes=(1,))
+    store.blobs[second] = intact
+    cluster.run("log", "cut-backup", log.name, "--accept-data-loss")
+    log.start = int(second.split("-")[-2])
+    log.check()
+
+
+def local_copy(site: Site) -> None:
     """The disks keep the records of an object that is known to be lost, and a cut uploads them again."""
     store = Gcs(site.folder)
     cluster = Cluster(site, store, tier_interval="1h")
     log = KnownLog(cluster, "rides").create(TIERED | {"local.retention.bytes": "-1"})
     log.write(300)
     cluster.run("backup", "now")
-    for name in cluster.objects(log.prefix + "objects/"):
-        lose(store, name)
+    store.remove(log.prefix + "objects/")
+
+    def refuse_uploads(request: Request) -> None:
+        if request.method == "PUT" and log.prefix in request.path:
+            raise ConnectionError
+
+    store.on_request = refuse_uploads
     cluster.run("backup", "verify", log.name, exit_codes=(1,))
     log.alter(TIERED)
     # A healthy log shows when local retention has run.

@@ -12,7 +12,7 @@ from pathlib import Path
 from scenario import isolation
 from scenario.site import Site
 
-from . import cold, hot
+from . import backlog, cold, hot, points
 from .run import Run
 
 FIGURES = {
@@ -22,6 +22,8 @@ FIGURES = {
     "cold-get": cold.get,
     "new-copy": cold.new_replica,
     "idle": cold.idle,
+    "slow-line": backlog.slow_line,
+    "points": points.restore_points,
 }
 
 

@@ -166,13 +166,16 @@ impl Replica {
         self.disk_room.asked_at = Some(Instant::now());
         let (leader, followers) = (self.chain[0], &self.chain[1..]);
         if self.leads.is_some() {
+            if is_full && self.has_full_follower() {
+                // This leader may refuse all appends, so none tells its store that it has room again.
+                self.with_room(drop);
+            }
             let is_asked = |it: &&StoreId| is_full || self.disk_room.full_followers.contains(it);
             for follower in followers.iter().filter(is_asked) {
                 self.send_notice(*follower, ReplicaNotice::FindRoom);
             }
         } else if leader != self.arguments.store_id {
             let (links, partition) = (self.arguments.links.clone(), self.arguments.log.id());
-            // Only the next append tells the store that it has room again.
             self.with_room(move |has_room| {
                 if !has_room {
                     links.send(leader, partition, ReplicaNotice::FindRoom.into());
@@ -199,7 +202,11 @@ impl Replica {
                 self.disk_room.full_followers.remove(&from);
                 let may_leave = match self.leads {
                     Some(_) => self.has_enough_members_with_room(),
-                    None => self.chain.first() == Some(&from),
+                    // A leader of release 0.1.0 answers only for its own disk.
+                    None => {
+                        self.chain.first() == Some(&from)
+                            && self.chain.len() > self.disk_room.min_in_sync
+                    }
                 };
                 if may_leave && self.is_disk_full() {
                     self.disk_room.refused_at = Some(Instant::now());

@@ -68,6 +68,11 @@ impl PartitionContents {
     fn names(&self, name: ObjectName) -> bool {
         self.newest.objects.iter().any(|object| object.name == name)
     }
+
+    fn needs_start_mark(&self, name: &ObjectName) -> bool {
+        let has_deleted = self.newest.objects.first().is_some_and(|it| it.name.base < name.base);
+        name.deletion_ms(0).is_some() && has_deleted && name.base <= self.newest.start
+    }
 }
 
 pub struct BucketContents {
@@ -111,7 +116,9 @@ impl BucketContents {
     pub fn find_garbage(&self) -> Option<String> {
         self.partitions.borrow().iter().find_map(|(id, contents)| {
             let exists = contents.deleted_at.is_none();
-            let orphan = contents.objects.iter().find(|name| !(exists && contents.names(**name)));
+            let is_needed =
+                |name: &ObjectName| contents.names(*name) || contents.needs_start_mark(name);
+            let orphan = contents.objects.iter().find(|name| !(exists && is_needed(name)));
             // The page of a failed commit becomes garbage only with the next manifest.
             let unused_pages = contents.newest.unused_pages(contents.pages.iter().copied());
             let orphan = orphan.or(unused_pages.first());
