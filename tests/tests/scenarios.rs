@@ -80,7 +80,7 @@ scenarios! { transactions
         trigger, outputs, compacted, tiered, restored, restored_cluster, restored_shop,
         restored_until, restored_deleted_log, restored_busy_log, restored_log_until, full_disk,
         local_aborts, lost_abort, lost_abort_and_coordinator, recovered_commit, recovered_earlier,
-        recovered_groups, full_disks, point_and_deletions;
+        recovered_groups, restored_other, full_disks, point_and_deletions;
     "soak: needs namespaces": full_followers, full_and_freed, full_reserve;
     "soak: needs namespaces and MinIO": restored_shop_minio;
 }

@@ -48,6 +48,7 @@ mod frame;
 mod keyed_crc;
 mod little_endian;
 mod mutation;
+mod older_floors;
 mod options;
 mod partition_log;
 mod paths;

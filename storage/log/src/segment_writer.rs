@@ -21,13 +21,14 @@ use crate::checkpoint::{CheckpointStore, PartitionCheckpoint, WalCheckpoint};
 use crate::error::sync_error;
 use crate::failure_latch::FailureLatch;
 use crate::mutation::{ActiveMutation, LogMutation};
+use crate::older_floors::OlderFloors;
 use crate::partition_log::PartitionLog;
 use crate::recovery::{create_partition_dir, open_new_partition};
 use crate::wal::prepare_file;
 use crate::{LogError, LogOptions, paths};
 use parallel::{PARTS_PER_THREAD, run_in_parallel};
 use pyralog_env::Disk;
-use pyralog_model::{Durability, LeaderEpoch, Lsn, PartitionId, StoreId};
+use pyralog_model::{Durability, LeaderEpoch, LogNumber, Lsn, PartitionId, StoreId};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -85,6 +86,7 @@ pub struct SegmentWriter {
     store: StoreId,
     pub(crate) checkpoints: Box<dyn CheckpointStore>,
     wal: WalCheckpoint,
+    older_floors: OlderFloors,
     pub(crate) failure: FailureLatch,
     options: LogOptions,
     mutation: ActiveMutation,
@@ -96,7 +98,7 @@ impl SegmentWriter {
         pyramid: PathBuf,
         store: StoreId,
         checkpoints: Box<dyn CheckpointStore>,
-        wal: WalCheckpoint,
+        (wal, older_floors): (WalCheckpoint, OlderFloors),
         options: LogOptions,
     ) -> SegmentWriter {
         SegmentWriter {
@@ -105,6 +107,7 @@ impl SegmentWriter {
             store,
             checkpoints,
             wal,
+            older_floors,
             failure: FailureLatch::default(),
             mutation: options.active_mutation(),
             options,
@@ -138,6 +141,7 @@ impl SegmentWriter {
         for &(id, _) in partitions {
             let result = self
                 .finish_earlier_deletion(id)
+                .and_then(|()| self.raise_older_floors(id.log, self.wal.epoch_floor))
                 .and_then(|()| create_partition_dir(&*self.disk, &self.pyramid, id));
             logs.extend(result.is_ok().then_some(id.log));
             created.push(unless_failed(result)?);
@@ -170,11 +174,23 @@ impl SegmentWriter {
     /// # Errors
     /// An error of the disk.
     pub fn raise_epoch(&mut self, log: &PartitionLog, last: LeaderEpoch) -> Result<(), LogError> {
+        self.raise_older_floors(log.id().log, last)?;
         if last > self.wal.epoch_floor {
             self.wal.epoch_floor = last;
             self.checkpoints.save(&[], self.wal)?;
         }
         log.set_epoch_floor(last);
+        Ok(())
+    }
+
+    /// Call this before the floor of the node rises to `last`.
+    fn raise_older_floors(&mut self, log: LogNumber, last: LeaderEpoch) -> Result<(), LogError> {
+        let floor = self.wal.epoch_floor;
+        let raised = self.older_floors.raised(log, last, floor);
+        if raised != self.older_floors {
+            raised.save(&*self.disk, &self.pyramid, self.store, floor.max(last))?;
+            self.older_floors = raised;
+        }
         Ok(())
     }
 

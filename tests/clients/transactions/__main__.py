@@ -44,6 +44,7 @@ SCENARIOS: Scenarios = {
     "lost-abort-and-coordinator": partial(recoveries.a_lost_abort_stays_an_abort, 1),
     "recovered-commit": recoveries.a_decided_commit_ends_only_its_own_records,
     "recovered-earlier": recoveries.a_later_transaction_is_not_interrupted,
+    "restored-other": recoveries.a_restored_log_ends_no_other_transaction,
     "recovered-groups": recoveries.groups_skip_no_new_record,
     "point-and-deletions": restore_points.deletions_end_only_one_attempt,
     "full-disk": full_disk.retention_frees_a_full_disk,

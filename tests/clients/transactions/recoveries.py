@@ -10,6 +10,7 @@ from scenario.site import Site
 from tiering import kafka
 from tiering.cluster import Cluster
 from tiering.log import Log
+from tiering.servers.folder import Folder
 
 from .clients import read_all, settings
 from .known_log import KnownLog, Writer
@@ -128,3 +129,14 @@ def groups_skip_no_new_record(site: Site) -> None:
     log.cluster.restart()
     log.write("later")
     equal(committed_offset(log, "ahead"), 7)
+
+
+def a_restored_log_ends_no_other_transaction(site: Site) -> None:
+    cluster = Cluster(site, Folder(site.folder))
+    log, other = (KnownLog(cluster, name).create({}) for name in ["events", "other"])
+    writer = Writer(log, "teller").write("open")
+    other.write("old")
+    cluster.run("log", "restore", other.name, "--as", "restored")
+    cluster.restart()
+    writer.commit()
+    equal(keys(log), ["open"])

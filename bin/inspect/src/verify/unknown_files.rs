@@ -20,6 +20,7 @@ const KNOWN_FILES: [(&str, &[&str]); 3] = [
             "restored",
             "lane",
             "clock",
+            "epoch-floors",
             "meta.redb",
             "wal",
             "logs",

@@ -1,8 +1,8 @@
-//! Compares the ends of epochs with a search through all records.
+//! The ends and the floors of epochs.
 
 use super::test_store::{P, TestStore, batch, small};
 use crate::*;
-use pyralog_model::{LeaderEpoch, Offset, split_produced_batches};
+use pyralog_model::{LeaderEpoch, Offset, PartitionId, split_produced_batches};
 
 /// The end of an epoch, found by reading the whole log.
 fn end_offset_by_scan(log: &PartitionLog, asked: u32) -> Option<(LeaderEpoch, Offset)> {
@@ -72,4 +72,27 @@ fn epoch_ends_are_right_after_a_truncation() {
         store = store.reboot(end);
         check(&store);
     }
+}
+
+#[test]
+fn a_jump_of_epochs_reaches_no_older_log() {
+    let mut store = TestStore::new(small());
+    let [old, restored, new] = [7, 8, 9].map(|log| PartitionId::new(log, 0));
+    let raise = |mut store: TestStore, id, last| {
+        store.writer.raise_epoch(&store.logs[&id], LeaderEpoch(last)).unwrap();
+        store.disk.crash(1);
+        store.reopen().unwrap()
+    };
+    let floors = |store: &TestStore| [old, restored].map(|id| store.logs[&id].highest_epoch().0);
+    store.create(old);
+    store.create(restored);
+    store = raise(store, restored, 100_000);
+    assert_eq!(floors(&store), [0, 100_000]);
+    store.create(new);
+    assert_eq!(store.logs[&new].highest_epoch().0, 100_000);
+    store = raise(store, old, 5);
+    store = raise(store, new, 200_000);
+    assert_eq!(floors(&store), [5, 100_000]);
+    store = raise(store, old, 300_000);
+    assert_eq!(floors(&store), [300_000, 300_000]);
 }
