@@ -9,6 +9,7 @@ use pyralog_tests::kafka::{KafkaClient, code};
 use pyralog_tests::node::{NodePlan, ServerProcess};
 use pyralog_tests::process::{cpu_ticks, peak_bytes, resident_bytes};
 use pyralog_tests::tiers::{TierProcesses, status};
+use pyralog_tests::timing::TimeLimits;
 use pyralog_tests::{binary, wait};
 use std::collections::BTreeSet;
 use std::fs;
@@ -177,11 +178,13 @@ fn many_counters_use_little_memory() {
         if is_optimised() { "" } else { " (a build that is not optimised)" }
     );
     let within = if is_optimised() { READY_WITHIN } else { READY_WITHIN * 20 };
-    assert!(clean < within && killed < within);
+    let mut limits = TimeLimits::default();
+    limits.check(clean < within && killed < within, format!("ready within {within:?}"));
     let again =
         request_values(plan.http(), &IssuedValue::Counter(format!("many-{}", count - 1), 1))
             .unwrap();
     assert!(again[0] > 1, "{again:?}");
     assert_eq!(status(&plan).unwrap()["role"], "obelisk");
     println!("resident after a restart: {} MB", resident_bytes(node.id()).unwrap() / 1_000_000);
+    limits.finish();
 }
