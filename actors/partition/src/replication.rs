@@ -14,6 +14,7 @@
 //! full disk lets another copy lead: see `replica/disk_room.rs`.
 
 mod copy_rate;
+mod epoch_sample;
 mod frame;
 mod inbox;
 mod links;
@@ -21,10 +22,12 @@ mod outbox;
 mod replica;
 mod replicated_start;
 
+pub(crate) use epoch_sample::batches_with_ids;
 pub(crate) use inbox::OwnedReplica;
 pub use links::{ReplicaLinks, replication_child};
 pub(crate) use replica::{Replica, ReplicaArguments, ReplicaEvent};
 
+use epoch_sample::EpochSample;
 use pyralog_log::ReplicaBatch;
 use pyralog_model::Offset;
 use pyralog_ouroboros::MemberMessage;
@@ -52,8 +55,8 @@ impl ReplicaRecords {
 /// A message between two copies of a partition.
 #[derive(Debug)]
 pub(crate) enum ReplicaMessage {
-    /// A message of the protocol.
-    Member(MemberMessage<ReplicaRecords>),
+    /// A message of the protocol. The `MatchResponse` to a learner has a sample of the epoch that it names.
+    Member(MemberMessage<ReplicaRecords>, Option<EpochSample>),
     /// A message that does not concern the protocol.
     Notice(ReplicaNotice),
 }

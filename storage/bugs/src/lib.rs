@@ -68,6 +68,8 @@ pub enum ClusterBug {
     ColdKeysAreSkipped,
     /// The backup of a compacted log continues although a tombstone was removed before its upload.
     BackupMissesTombstone,
+    /// Only the first leader after a recovery tells the consumer groups.
+    LaterLeaderLowersNoOffsets,
     /// A restore point keeps the records of transactions that commit after it.
     PointHasOpenTransactions,
     /// The point of a single log keeps the records of transactions that are open.
@@ -78,6 +80,12 @@ pub enum ClusterBug {
     RestoreDropsSessions,
     /// The restore of a cluster takes the last uploads instead of the ends of its point.
     RestoreIgnoresPoint,
+    /// A restore point is stored without a new catalog, so the saved counters are older than its records.
+    PointSavesNoCatalog,
+    /// A restore takes the newest manifest if the bucket lacks the one that its point names.
+    RestoreIgnoresMissingUpload,
+    /// Only restore points start the upload of a few records, so a delayed point stops the backup.
+    UploadsWaitForPoint,
     /// Compaction goes on while the records of a restore point are uploaded.
     PointTakesNoPins,
     /// A sweep deletes manifests that a restore point names.

@@ -294,6 +294,7 @@ impl Member {
             }
             MemberEvent::Withdrawn if self.has_withdrawn => {}
             MemberEvent::Withdrawn => self.on_withdrawn(effects),
+            MemberEvent::Diverged => self.fail("an epoch was used twice", effects),
             MemberEvent::Durable(end) => {
                 if end > self.durable {
                     self.durable = end;

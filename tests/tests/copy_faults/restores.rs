@@ -175,6 +175,16 @@ fn a_cluster_heals_when_all_nodes_have_lost_their_raft_groups() {
 
 #[test]
 fn a_copy_that_is_ahead_of_a_rolled_back_leader_keeps_its_records() {
+    roll_back_the_leader(0);
+}
+
+#[test]
+fn a_copy_notices_other_records_in_its_epoch() {
+    roll_back_the_leader(30);
+}
+
+/// The leader loses 20 acknowledged records, and takes new ones while the complete copy is down.
+fn roll_back_the_leader(new_records: usize) {
     let mut cluster = Cluster::start(&[]);
     let old_end = cluster.append(5, b"old");
     // A snapshot of a running node.
@@ -190,6 +200,7 @@ fn a_copy_that_is_ahead_of_a_rolled_back_leader_keeps_its_records() {
     cluster.roll_back(0);
     [0, 2].into_iter().for_each(|at| cluster.nodes.spawn(at).unwrap());
     cluster.check_records(old_end);
+    (0..new_records).for_each(|_| _ = cluster.append(1, b"other"));
     cluster.nodes.spawn(1).unwrap();
     cluster.wait_logged(1, "another copy lacks records that were acknowledged");
     let is_advised = || cluster.run(0, &["status"]).stdout.contains("node recover pyramid-2");

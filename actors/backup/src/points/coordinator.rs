@@ -12,6 +12,7 @@ use crate::backoff::{AWAITED_PAUSE_MAX, Backoff};
 use crate::backups::{Backups, overtaken};
 use futures::future::{join_all, try_join_all};
 use pyralog_behaviour::Vitals;
+use pyralog_bugs::ClusterBug;
 use pyralog_model::{ApiError, NodeNumber, PartitionId};
 use pyralog_partition::DeletionDelay;
 use pyralog_tier::RestorePoint;
@@ -131,7 +132,9 @@ impl PointCoordinator {
         if !last.is_some_and(|last| last.number == highest && last.has_state_of(&point)) {
             point.number = highest + 1;
             // The counters of the catalog must cover the values in the records.
-            backups.save_catalog().await?;
+            if !ClusterBug::PointSavesNoCatalog.is_planted() {
+                backups.save_catalog().await?;
+            }
             backups.check_bucket().await?;
             points.commit(&point).await?.then_some(()).ok_or_else(overtaken)?;
             self.vitals.set_detail("point", point.number.to_string());

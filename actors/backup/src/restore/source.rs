@@ -4,6 +4,7 @@ use super::PartitionRestore;
 use crate::backups::overtaken;
 use futures::{StreamExt, TryStreamExt, stream};
 use pyralog_bucket::PartitionFolder;
+use pyralog_bugs::ClusterBug;
 use pyralog_model::{ApiError, ErrorCode, Offset, PartitionId};
 use pyralog_tier::{ObjectEntry, ObjectName, Paging, TierManifest, newest_until};
 
@@ -26,7 +27,15 @@ impl PartitionRestore<'_> {
         let source = &backups.tier.bucket.cluster(self.source.cluster).partition(source_id);
         let number_min = self.catalog.manifests.get(&source_id).copied().unwrap_or(0);
         let mut manifest = match self.point {
-            Some(point) => self.manifest_at(source, point).await?,
+            Some(point) => match self.manifest_at(source, point).await {
+                Err(error)
+                    if error.code == ErrorCode::StorageCorrupt
+                        && ClusterBug::RestoreIgnoresMissingUpload.is_planted() =>
+                {
+                    backups.load_manifest_in(source, 0).await?
+                }
+                found => found?,
+            },
             None => backups.load_manifest_in(source, number_min).await?,
         };
         if manifest.number == 0 && manifest.end == Offset::ZERO {

@@ -2,6 +2,7 @@
 
 use super::Uploader;
 use super::plan::{RoundPlan, UploadFacts, plan_round};
+use pyralog_bugs::ClusterBug;
 use pyralog_directory::FeatureLevel;
 use pyralog_model::{ApiError, ErrorCode, Offset};
 use pyralog_tier::{OBJECTS_MAX, ObjectEntry, PAGED_OBJECTS_MAX, TierManifest};
@@ -68,7 +69,9 @@ impl Uploader {
         let (tombstones_removed_below, start, end) =
             (log.tombstones_removed_below(), log.bounds().0, log.stable_end());
         let pending_since = self.slot.state.borrow().pending_since;
-        if pending_since.is_some_and(|since| since.elapsed() + options.tick() >= options.interval) {
+        if pending_since.is_some_and(|since| since.elapsed() + options.tick() >= options.interval)
+            && !ClusterBug::UploadsWaitForPoint.is_planted()
+        {
             self.urgent_end = end;
         }
         self.urgent_end = self.urgent_end.max(self.slot.state.borrow().requested_end.min(end));

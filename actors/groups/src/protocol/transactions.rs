@@ -92,10 +92,21 @@ pub enum TransactionRequest {
 /// The ends that partitions had after a recovery or a restore.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecoveredEnds {
-    /// By the name of the log. Each end comes with the number of the log.
-    pub ends: BTreeMap<TopicPartition, (LogNumber, Offset)>,
+    /// By the name of the log.
+    pub ends: BTreeMap<TopicPartition, RecoveredEnd>,
     /// For how long the partitions have taken new records. Commits within this time stay.
     pub written_for: Duration,
+}
+
+/// One of the [`RecoveredEnds`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecoveredEnd {
+    /// The number of the log.
+    pub log: LogNumber,
+    /// The offset of the first new record.
+    pub end: Offset,
+    /// Commits after this time stay, in milliseconds since 1970. `None` if no earlier leader has taken new records.
+    pub committed_max_ms: Option<i64>,
 }
 
 /// A committed offset that lay after the end of its partition.

@@ -1,7 +1,8 @@
 //! Corrects groups and transactions after a partition of this node was recovered or restored.
 //!
 //! 1. The coordinators lower the committed offsets that lie after the end of the partition. Appends wait for the first
-//!    attempt. A coordinator that is away then gets the request later.
+//!    attempt. A coordinator that is away then gets the request later. Each later leader repeats the request, for the
+//!    offsets that were committed before the first new record.
 //! 2. Each interrupted transaction is ended. It is aborted unless its records are certain to be committed ones.
 
 use super::{RETRY_BACKOFF, Transactions, unexpected};
@@ -19,6 +20,9 @@ use tokio::time::{Instant, sleep, timeout};
 const BATCHING_DELAY: Duration = Duration::from_millis(20);
 /// Appends wait at most this long for a coordinator that does not answer.
 const APPEND_DELAY_MAX: Duration = Duration::from_secs(3);
+/// The clocks of ids and of commits may differ by this much. A coordinator that has missed a request was away for
+/// `APPEND_DELAY_MAX` before the first new record.
+const CLOCK_ERROR_MS: i64 = 2_000;
 
 /// How a partition ends an interrupted transaction.
 #[derive(Debug, PartialEq, Eq)]
@@ -45,7 +49,7 @@ impl Transactions {
         loop {
             changes.mark_unchanged();
             vitals.handled();
-            let recovered = self.shen.records().recovered_partitions();
+            let recovered = self.shen.records().recovered_partitions().await;
             let ends = self.ends_of(&recovered);
             let failed = self.lower_offsets(&ends).await.err();
             drop(recovered);
@@ -67,9 +71,11 @@ impl Transactions {
     }
 
     fn ends_of(&self, recovered: &[RecoveredPartition]) -> RecoveredEnds {
-        let end = |RecoveredPartition { id, end, .. }: &RecoveredPartition| {
+        let end = |RecoveredPartition { id, end, first_record_ms, .. }: &RecoveredPartition| {
             let topic = self.shen.view().log_by_number(id.log).ok()?.name.to_string();
-            Some((TopicPartition { topic, partition: id.partition.0 }, (id.log, *end)))
+            let committed_max_ms = first_record_ms.map(|ms| ms - CLOCK_ERROR_MS);
+            let end = RecoveredEnd { log: id.log, end: *end, committed_max_ms };
+            Some((TopicPartition { topic, partition: id.partition.0 }, end))
         };
         let ends = recovered.iter().filter_map(end).collect();
         RecoveredEnds { ends, written_for: Duration::ZERO }

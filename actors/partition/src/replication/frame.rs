@@ -6,9 +6,9 @@
 //!
 //! Integers are little-endian. The CRC covers the head; batches have checksums of their own. The head
 //! is encoded with postcard. It has the partition, the message, and for each batch the length and the
-//! Scarab id of the first record. Two optional fields follow: the offset after the last tombstone that the
-//! sender has removed, and the flag of [`MemberMessage::overlaps_mut`]. Earlier releases ignore the fields
-//! that they do not know.
+//! Scarab id of the first record. Three optional fields follow: the offset after the last tombstone that the
+//! sender has removed, the flag of [`MemberMessage::overlaps_mut`], and an `EpochSample`. Earlier releases
+//! ignore the fields that they do not know.
 
 use super::{ReplicaMessage, ReplicaNotice, ReplicaRecords};
 use bytes::{Bytes, BytesMut};
@@ -67,9 +67,10 @@ pub(super) struct EncodedFrame {
 
 impl ReplicaFrame {
     pub(super) fn encode(self) -> EncodedFrame {
-        let (mut records, mut overlaps) = (None, false);
+        let (mut records, mut overlaps, mut sample) = (None, false, None);
         let message = match self.message {
-            ReplicaMessage::Member(mut message) => {
+            ReplicaMessage::Member(mut message, attached) => {
+                sample = attached;
                 overlaps = message.overlaps_mut().is_some_and(|overlaps| *overlaps);
                 HeadMessage::Member(message.map(|payload| records = Some(payload)).encode())
             }
@@ -88,8 +89,8 @@ impl ReplicaFrame {
             postcard::to_extend(&head, vec![0; HEADER_BYTES]).expect("a message can be encoded");
         let removed_below =
             records.as_ref().map_or(Offset::ZERO, |records| records.tombstones_removed_below);
-        if overlaps || removed_below > Offset::ZERO {
-            head = postcard::to_extend(&(removed_below, overlaps), head)
+        if overlaps || removed_below > Offset::ZERO || sample.is_some() {
+            head = postcard::to_extend(&(removed_below, overlaps, sample), head)
                 .expect("an offset can be encoded");
         }
         let head_bytes = u32::try_from(head.len() - HEADER_BYTES).expect("a message is short");
@@ -121,7 +122,8 @@ impl ReplicaFrame {
         let head = postcard::take_from_bytes::<Head>(&head).map_err(|error| invalid(&error))?;
         let (Head { partition, message, batches, log_start }, rest) = head;
         let (tombstones_removed_below, rest) = optional_field(rest)?;
-        let (overlaps, _) = optional_field(rest)?;
+        let (overlaps, rest) = optional_field(rest)?;
+        let (sample, _) = optional_field(rest)?;
         let batches = split_batches(batches, read_bytes(stream, batches_bytes).await?)?;
         let message = match message {
             HeadMessage::Member(message) => {
@@ -136,7 +138,7 @@ impl ReplicaFrame {
                     tombstones_removed_below,
                     memory: None,
                 };
-                ReplicaMessage::Member(message.map(records))
+                ReplicaMessage::Member(message.map(records), sample)
             }
             HeadMessage::Notice(notice) => ReplicaMessage::Notice(notice),
         };

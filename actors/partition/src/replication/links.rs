@@ -270,7 +270,7 @@ impl ReplicaLinks {
 
     async fn deliver(&self, from: StoreId, frame: ReplicaFrame, deliveries: &mut Deliveries) {
         let ReplicaFrame { partition, mut message } = frame;
-        if let ReplicaMessage::Member(MemberMessage::Records { chunk, .. }) = &mut message {
+        if let ReplicaMessage::Member(MemberMessage::Records { chunk, .. }, _) = &mut message {
             let bytes = chunk.payload.bytes() + MESSAGE_BYTES;
             let memory = reserve(&self.0.receive_memory, bytes, RECEIVE_BYTES_MAX);
             chunk.payload.memory = Some(deliveries.wait_for(memory).await);
@@ -286,7 +286,10 @@ impl ReplicaLinks {
         // A partition that does not run yet asks its peers when it starts.
         if let Some(inbox) = inbox {
             let event = match message {
-                ReplicaMessage::Member(message) => {
+                ReplicaMessage::Member(message, sample) => {
+                    if let Some(sample) = sample {
+                        inbox.deliver(ReplicaEvent::SampleReceived(sample));
+                    }
                     ReplicaEvent::Member(MemberEvent::Received { from, message })
                 }
                 ReplicaMessage::Notice(notice) => ReplicaEvent::Notice { from, notice },

@@ -7,7 +7,7 @@ mod reading;
 mod steady;
 
 use super::inbox::ReplicaInbox;
-use super::{ReplicaLinks, ReplicaNotice, ReplicaRecords};
+use super::{EpochSample, ReplicaLinks, ReplicaNotice, ReplicaRecords};
 use crate::circles::{CircleMember, Circles, RebuildCause, Report};
 use crate::follower_partition::FollowerPartition;
 use crate::partition::{PartitionMessage, PartitionServer};
@@ -24,7 +24,7 @@ use pyralog_ouroboros::{
     Assignment, CatchUp, Chunk, LogEnd, Member, MemberEffect, MemberEvent, MemberMessage, Ticket,
 };
 use ractor::{ActorProcessingErr, ActorRef};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Weak};
 
 /// Bytes that are on the way to the next copy of one partition. A single batch may be larger. This
@@ -42,6 +42,10 @@ pub enum ReplicaEvent {
     LogChanged,
     /// A message of another copy that does not concern the protocol.
     Notice { from: StoreId, notice: ReplicaNotice },
+    /// A sample of this log for the next `MatchResponse` to a learner.
+    SampleRead { learner: StoreId, sample: EpochSample },
+    /// A sample of the source's log. Its `MatchResponse` follows.
+    SampleReceived(EpochSample),
     /// Retention or a client wants to remove records.
     MoveStart(StartRequest),
     /// An attempt to store a new log start has ended.
@@ -105,6 +109,8 @@ pub(crate) struct Replica {
     log_start: log_start::LogStart,
     /// Reads to be repeated at the next tick.
     failed_reads: Vec<Ticket>,
+    /// What the next `MatchResponse` to each learner carries.
+    samples: BTreeMap<StoreId, EpochSample>,
     progress: progress::Progress,
     /// An order of the controller. It can arrive before the epoch that it is for.
     order: Option<CatchUp>,
@@ -147,6 +153,7 @@ impl Replica {
             disk_room: disk_room::DiskRoom::default(),
             log_start: log_start::LogStart::new(log.bounds().0),
             failed_reads: Vec::new(),
+            samples: BTreeMap::new(),
             progress: progress::Progress::new(opened.end),
             order: None,
             end_before_move: None,
@@ -231,6 +238,14 @@ impl Replica {
                 self.run(server).await?;
             }
             ReplicaEvent::Notice { from, notice } => self.on_notice(from, notice),
+            ReplicaEvent::SampleRead { learner, sample } => {
+                _ = self.samples.insert(learner, sample)
+            }
+            ReplicaEvent::SampleReceived(sample) => {
+                if self.is_contradicted_by(sample).await {
+                    self.step(MemberEvent::Diverged, server).await?;
+                }
+            }
             ReplicaEvent::MoveStart(request) => self.on_start_request(request),
             ReplicaEvent::StartStored(stored) => self.on_start_stored(stored),
             ReplicaEvent::ReadFailed { ticket, error } => self.on_read_failed(ticket, &error),

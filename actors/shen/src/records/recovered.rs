@@ -7,6 +7,7 @@
 //! `pyralog_groups` takes both steps. A cluster with a node of an earlier release takes neither.
 
 use super::{PartitionTransaction, Records};
+use pyralog_bugs::ClusterBug;
 use pyralog_directory::FeatureLevel;
 use pyralog_model::{
     ApiError, ErrorCode, LeaderEpoch, Offset, PartitionId, ProducerEpoch, TransactionId,
@@ -23,7 +24,7 @@ use tokio::time::timeout;
 const ANNOUNCEMENT_TIMEOUT: Duration = Duration::from_secs(8);
 const GROUPS_LOG: &str = "__groups";
 
-/// A recovered partition whose appends wait. They go on when this is dropped.
+/// A recovered partition whose leader has not told the consumer groups. Appends that wait go on when this is dropped.
 #[derive(Debug)]
 pub struct RecoveredPartition {
     served: Arc<ServedPartition>,
@@ -32,6 +33,8 @@ pub struct RecoveredPartition {
     pub id: PartitionId,
     /// The offset of the first new record.
     pub end: Offset,
+    /// The time of that record in milliseconds since 1970, if an earlier leader has taken it.
+    pub first_record_ms: Option<i64>,
 }
 
 impl Drop for RecoveredPartition {
@@ -55,14 +58,26 @@ impl Records {
         self.view.registry.watch()
     }
 
-    /// The partitions whose appends wait for the consumer groups.
-    pub fn recovered_partitions(&self) -> Vec<RecoveredPartition> {
-        let waiting = self.view.registry.all().into_iter().filter(|it| self.waits_for_groups(it));
-        let describe = |served: Arc<ServedPartition>| {
-            let (id, end, epoch) = (served.log.id(), served.log.end(), served.appender.epoch());
-            RecoveredPartition { served, epoch, id, end }
-        };
-        waiting.map(describe).collect()
+    /// The partitions whose recovery this leader has not told the consumer groups yet.
+    pub async fn recovered_partitions(&self) -> Vec<RecoveredPartition> {
+        let mut all = Vec::new();
+        for served in self.view.registry.all().into_iter().filter(|it| self.must_announce(it)) {
+            let (id, mut end, epoch) = (served.log.id(), served.log.end(), served.appender.epoch());
+            let mut first_record_ms = None;
+            if !served.is_just_recovered() {
+                // The next call repeats a read that has failed.
+                let Ok(first) = served.first_id_after_recovery().await else { continue };
+                let Some((offset, first)) =
+                    first.filter(|_| !ClusterBug::LaterLeaderLowersNoOffsets.is_planted())
+                else {
+                    served.set_recovery_announced(epoch);
+                    continue;
+                };
+                (end, first_record_ms) = (offset, Some(first.time().unix_ms() as i64));
+            }
+            all.push(RecoveredPartition { served, epoch, id, end, first_record_ms });
+        }
+        all
     }
 
     /// The interrupted transactions of all partitions that this node leads and can read.
@@ -144,7 +159,7 @@ impl Records {
     }
 
     async fn wait_for_groups(&self, served: &ServedPartition) -> Result<(), ApiError> {
-        if !self.waits_for_groups(served) {
+        if !(served.is_just_recovered() && self.must_announce(served)) {
             return Ok(());
         }
         self.view.registry.notify();
@@ -154,7 +169,7 @@ impl Records {
         })
     }
 
-    fn waits_for_groups(&self, served: &ServedPartition) -> bool {
+    fn must_announce(&self, served: &ServedPartition) -> bool {
         served.has_unannounced_recovery()
             && !served.log_name.is_internal()
             && self.view.log(GROUPS_LOG).is_some()

@@ -34,6 +34,12 @@ pub fn describe(node: &str, response: &RecoverNodeResponse) -> String {
             "A copy in sync has all acknowledged records, unless {node} was cut off."
         ));
     }
+    if partitions.iter().any(|it| it.log == "__actors" && !it.was_in_sync) {
+        lines.push(
+            "The durable actors and triggers of these partitions of __actors lose their last commands. \
+             Their outputs stay, and can be repeated; their messages can be lost or repeated.".to_owned(),
+        );
+    }
     if response.recovered {
         lines.push(format!("{node} now has the only copy of {count}. Make new copies with:"));
         let logs: BTreeSet<&str> = partitions.iter().map(|one| one.log.as_str()).collect();
@@ -82,7 +88,7 @@ mod tests {
     fn a_longer_copy_is_named() {
         let other = |node: &str, end| OtherCopy { node: node.to_owned(), end };
         let partition = RecoveredPartition {
-            log: "rides".to_owned(),
+            log: "__actors".to_owned(),
             partition: 0,
             end: 7,
             was_in_sync: false,
@@ -93,6 +99,7 @@ mod tests {
             describe("a", &RecoverNodeResponse { recovered: false, partitions: vec![partition] });
         let advice: Vec<&str> = text.lines().filter(|line| line.contains("more records")).collect();
         assert_eq!(advice, ["b is up and has more records."]);
+        assert!(text.contains("lose their last commands"), "{text}");
         assert!(text.contains("b (end 9), c (end 7), d (down)"), "{text}");
     }
 }

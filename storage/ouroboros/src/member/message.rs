@@ -241,6 +241,8 @@ pub enum MemberEvent<P> {
     Staged(Offset),
     /// This head could not store staged records. It must append nothing more in this epoch.
     Withdrawn,
+    /// The source has another record than this log, with the same epoch and offset.
+    Diverged,
     /// All records below this offset are durable: after `Append`, and at the head after each commit.
     Durable(Offset),
     /// The answer to `Stop`: all requested appends and truncations are complete.

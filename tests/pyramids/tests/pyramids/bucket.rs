@@ -7,9 +7,9 @@ mod invariants;
 mod points;
 mod server;
 
-pub use backups::check_backups;
+pub use backups::{check_backups, check_restore, wait_for_backup};
 pub use invariants::check_compacted_state;
-pub use points::{stored_points, take_log_point};
+pub use points::{remove_last_uploads, stored_points, take_log_point};
 pub use server::{BucketOutage, OutageScope, RequestMoment, RequestTrap, UploadStep};
 
 use crate::cluster::Cluster;

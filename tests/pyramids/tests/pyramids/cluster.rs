@@ -5,6 +5,7 @@ use crate::model::{LogKind, PartitionModel, RETENTION};
 use crate::random::Random;
 use crate::report::{count, fail, note, require};
 use crate::workload::kafka::TopicPartition;
+use crate::workload::tickets::TicketModel;
 use crate::workload::{self, AccessModel, ActorModel, GroupModel, TransferModel};
 use crate::world::{ClusterSetup, Network, Node, NodeProcess, ProcessPhase};
 use pyralog_directory::Directory;
@@ -21,7 +22,7 @@ use tokio::task::spawn_local;
 use tokio::time::sleep;
 
 /// The simulated time in which the cluster must do what it promises.
-const PATIENCE: Duration = Duration::from_secs(60);
+pub const PATIENCE: Duration = Duration::from_secs(60);
 
 /// What a run uses besides Kafka's records and lookups by key. Each run leaves something out, because
 /// the rest then happens more often.
@@ -49,6 +50,7 @@ pub struct Cluster {
     pub obelisk: Rc<Node>,
     pub group: GroupModel,
     pub transfers: TransferModel,
+    pub tickets: TicketModel,
     pub actors: ActorModel,
     pub access: AccessModel,
     /// No fault is in effect, and the cluster was whole after the last one.
@@ -99,6 +101,7 @@ impl Cluster {
             network,
             group: GroupModel::default(),
             transfers: TransferModel::default(),
+            tickets: TicketModel::default(),
             actors: ActorModel::default(),
             access: AccessModel::default(),
             is_calm: Cell::new(false),

@@ -2,12 +2,14 @@
 //! fault ends by itself. The next round may begin before the cluster has recovered.
 
 mod damage;
+mod lost_records;
 mod machines;
 mod operations;
 mod planner;
 mod recovery;
 mod tier;
 
+pub use lost_records::recover_with_loss;
 pub use planner::configure_planner;
 pub use tier::{interrupt_request, run_tier_round};
 

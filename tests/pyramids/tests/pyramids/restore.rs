@@ -3,19 +3,22 @@
 //! A new cluster is restored from the bucket, and must be in a state that existed (invariant POINT). Then all
 //! clients continue there, and the checks at the end of any run must hold.
 
-use crate::bucket::{check_compacted_state, stored_points};
+use crate::bucket::{check_compacted_state, remove_last_uploads, stored_points};
 use crate::cluster::{Cluster, RunShape};
 use crate::expectations::{check_end_of_run, wait_until_whole};
 use crate::faults;
 use crate::model::{LogKind, PartitionModel};
 use crate::report::{add, count, note, require};
 use crate::run::start_nodes;
+use crate::workload::kafka::transactions::{TransactionStep, TransactionalClient};
 use crate::workload::kafka::{self, TopicPartition};
 use crate::workload::reads::{answered, fetch_from_leader, kafka_error};
-use crate::workload::{self, bank, produce, sequence};
+use crate::workload::session::TransactionSession;
+use crate::workload::{self, bank, produce, sequence, tickets};
+use futures::FutureExt;
 use futures::future::join_all;
 use pyralog_directory::RestoreStage;
-use pyralog_model::ClusterId;
+use pyralog_model::{BatchBuilder, ClusterId, PartitionId};
 use pyralog_tier::{RestorePoint, RestoreTarget};
 use std::rc::Rc;
 use tokio::task::spawn_local;
@@ -40,6 +43,7 @@ pub async fn lose_and_restore(old: &Rc<Cluster>) {
     let logs =
         [("events", LogKind::Plain), ("states", LogKind::Compacted), ("archive", LogKind::Tiered)];
     join_all(logs.map(|(name, kind)| old.create_log(name, kind, 1))).await;
+    tickets::start(old).await;
     bank::prepare(old).await;
     bank::start_consumers(old);
     spawn_local(delete_records(old.clone()));
@@ -49,6 +53,9 @@ pub async fn lose_and_restore(old: &Rc<Cluster>) {
         None => Err(obstacle_of_points(old).await.unwrap_or_else(|| "there is none".to_owned())),
     };
     old.eventually("a restore point has all logs", attempt).await;
+    if old.random.chance(25) {
+        delay_point(old).await;
+    }
     lose_all_disks(old).await;
 
     let points = points_of_bank(old).await;
@@ -60,12 +67,20 @@ pub async fn lose_and_restore(old: &Rc<Cluster>) {
     };
     let new = old.successor(3 + usize::from(old.random.chance(20)));
     start_nodes(&new).await;
-    match new.random.chance(40) {
-        true => _ = tokio::join!(restore(&new, old.setup.id, target), interrupt(&new)),
-        false => restore(&new, old.setup.id, target).await,
+    let restored = restore(&new, old.setup.id, target);
+    match new.random.below(10) {
+        0..=3 => _ = tokio::join!(restored, interrupt(&new)),
+        4..=5 => {
+            let events = old.partitions().into_iter().find(|it| it.log == bank::EVENTS.0);
+            let put_back = remove_last_uploads(old, chosen, events.expect("it exists").id).await;
+            count("restores: missing uploads");
+            tokio::join!(restored, new.random.sleep(3_000..6_000).then(|()| put_back));
+        }
+        _ => restored.await,
     }
     wait_until_whole(&new).await;
     let events = adopt_models(old, &new, chosen).await;
+    old.tickets.check_restored(&new).await;
 
     new.partitions().into_iter().for_each(|model| drop(spawn_local(produce(new.clone(), model))));
     workload::start(&new);
@@ -91,6 +106,38 @@ async fn obstacle_of_points(cluster: &Cluster) -> Option<String> {
     let status =
         process.call(|tree| async move { tree.backups.expect("a bucket").point_status().await });
     Some(status.await?.obstacle?.to_string())
+}
+
+/// A long transaction delays the next point. The status must name it, and other partitions must be uploaded meanwhile.
+async fn delay_point(cluster: &Rc<Cluster>) {
+    let log = cluster.create_unused_log("slow", LogKind::Plain, 2).await.log;
+    let client = TransactionalClient::new("slow".into(), "slow".into(), cluster.random.chance(50));
+    let (mut session, mut batch) = (TransactionSession::new(cluster, client), BatchBuilder::new());
+    batch.push(0, None, Some(b"open"), &[]);
+    let begun = async {
+        session.call(TransactionStep::Init { timeout_ms: 600_000 }).await?;
+        let batch = session.finish(&mut batch, 1);
+        session.produce(TopicPartition("slow", 0), &batch).await
+    };
+    require!(begun.await.is_ok(), "the slow producer is fenced");
+    let attempt = async || match obstacle_of_points(cluster).await.unwrap_or_default() {
+        cause if cause.contains("slow/0: a transaction is open") => Ok(()),
+        other => Err(other),
+    };
+    cluster.eventually("the status names the open transaction", attempt).await;
+    let other = PartitionId::new(log.0, 1);
+    let attempt = async || Ok(sequence::append_one(cluster, other).await.ok_or("it is not")?);
+    let offset = cluster.eventually("a record is appended", attempt).await;
+    let attempt = async || match cluster.bucket().contents.manifest(other).end > offset {
+        true => Ok(()),
+        false => Err(format!("the bucket lacks offset {offset} of {other}")),
+    };
+    cluster.eventually("uploads go on without a point", attempt).await;
+    if cluster.random.chance(70) {
+        let ended = session.call(TransactionStep::End { commits: true }).await;
+        require!(ended.is_ok(), "the slow producer is fenced");
+    }
+    count("restores: delayed points");
 }
 
 /// Other faults may be in effect at that moment.

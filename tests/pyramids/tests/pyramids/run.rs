@@ -64,6 +64,10 @@ async fn run_cluster(seed: u64) {
     check_end_of_run(&cluster).await;
     if shape.has_bucket {
         bucket::check_backups(&cluster).await;
+        // The planner would replace the replica that is behind.
+        if !shape.has_planner && !shape.has_transactions && cluster.random.chance(60) {
+            faults::recover_with_loss(&cluster).await;
+        }
     }
     cluster
         .pyramids()

@@ -45,7 +45,7 @@ pub static SERIES: [Series; 5] = [
         runs_full: 500,
         counts: &[&BUCKET_COUNTS],
         bugs: &BUCKET_BUGS,
-        bugs_found_min: 6,
+        bugs_found_min: 7,
     },
     Series {
         first_seed: 2_000_001,
@@ -81,7 +81,7 @@ pub static SERIES: [Series; 5] = [
         runs_full: 500,
         counts: &[&RESTORE_COUNTS],
         bugs: &RESTORE_BUGS,
-        bugs_found_min: 3,
+        bugs_found_min: 6,
     },
 ];
 
@@ -132,7 +132,7 @@ const BUGS: [ClusterBug; 21] = [
     ClusterBug::StagedCountsAsDurable,
 ];
 
-const BUCKET_COUNTS: [&str; 19] = [
+const BUCKET_COUNTS: [&str; 22] = [
     "bucket faults: errors",
     "bucket faults: hangs",
     "bucket faults: interrupted requests",
@@ -150,11 +150,15 @@ const BUCKET_COUNTS: [&str; 19] = [
     "checked restore points",
     "checked restores",
     "checks of new leaders of tiered logs",
+    "operations: cuts of backups",
     "operations: deleted logs",
+    "operations: recoveries with a loss",
+    "operations: restores of deleted logs",
     "operations: later tiering",
 ];
 
-const BUCKET_BUGS: [ClusterBug; 7] = [
+const BUCKET_BUGS: [ClusterBug; 8] = [
+    ClusterBug::LaterLeaderLowersNoOffsets,
     ClusterBug::RemovalBeforeCommit,
     ClusterBug::RemovalBeforeUpload,
     ClusterBug::FailedCommitCounts,
@@ -209,7 +213,10 @@ const TRANSACTION_BUGS: [ClusterBug; 11] = [
     ClusterBug::FailedShuffleHasNoRows,
 ];
 
-const RESTORE_COUNTS: [&str; 8] = [
+const RESTORE_COUNTS: [&str; 11] = [
+    "checked counters of restore points",
+    "restores: delayed points",
+    "restores: missing uploads",
     "restores: clusters",
     "restores: points within a sequence",
     "restores: earlier points",
@@ -220,7 +227,10 @@ const RESTORE_COUNTS: [&str; 8] = [
     "restores: kept transfers",
 ];
 
-const RESTORE_BUGS: [ClusterBug; 3] = [
+const RESTORE_BUGS: [ClusterBug; 6] = [
+    ClusterBug::PointSavesNoCatalog,
+    ClusterBug::RestoreIgnoresMissingUpload,
+    ClusterBug::UploadsWaitForPoint,
     ClusterBug::PointHoldsNothing,
     ClusterBug::RestoreDropsSessions,
     ClusterBug::RestoreIgnoresPoint,

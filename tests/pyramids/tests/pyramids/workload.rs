@@ -10,13 +10,14 @@ pub mod messages;
 mod producer;
 pub mod reads;
 pub mod sequence;
-mod session;
+pub mod session;
+pub mod tickets;
 mod transfers;
 
 pub use access::AccessModel;
 pub use actors::{Account, ActorModel};
-pub use groups::GroupModel;
-pub use producer::produce;
+pub use groups::{GroupModel, commit_offset, committed_offset};
+pub use producer::{produce, produce_at_least};
 pub use transfers::TransferModel;
 
 use crate::cluster::Cluster;

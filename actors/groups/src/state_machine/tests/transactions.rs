@@ -241,7 +241,8 @@ fn an_abort_after_a_commit_succeeds_only_if_its_client_has_tried_to_begin_again(
 }
 
 fn lower_offsets(fixture: &mut Fixture, end: u64, written_for: Duration) -> Vec<i64> {
-    let ends = [(partition("log", 0), (LOG, Offset(end)))].into();
+    let end = RecoveredEnd { log: LOG, end: Offset(end), committed_max_ms: None };
+    let ends = [(partition("log", 0), end)].into();
     let request = TransactionRequest::LowerOffsets(RecoveredEnds { ends, written_for });
     match fixture.respond_now(GroupRequest::Transaction(request)) {
         Ok(GroupResponse::Transaction(Ok(TransactionResponse::Lowered(lowered)))) => {

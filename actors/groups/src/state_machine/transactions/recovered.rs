@@ -2,7 +2,7 @@
 
 use super::AfterTransactionWrite;
 use crate::protocol::{
-    LoweredOffset, ProducerHistory, RecoveredEnds, TopicPartition, TransactionError,
+    LoweredOffset, ProducerHistory, RecoveredEnd, RecoveredEnds, TopicPartition, TransactionError,
     TransactionResponse,
 };
 use crate::record::{GroupRecord, PendingChange, StoredOffset, TransactionRecord};
@@ -33,15 +33,17 @@ impl GroupCoordinator {
             return self.context.respond_transaction(caller, Err(TransactionError::Concurrent));
         }
         let age_ms = i64::try_from(recovered.written_for.as_millis()).unwrap_or(i64::MAX);
-        let committed_max_ms = match age_ms {
+        let written_since_ms = match age_ms {
             0 => i64::MAX,
             _ => self.context.now.wall.latest.0.saturating_sub(age_ms),
         };
         let (mut records, mut lowered) = (Vec::new(), Vec::new());
         let mut lower = |group: &str, partition: &TopicPartition, stored: &StoredOffset| {
-            let (log, end) = recovered.ends.get(partition)?;
+            let RecoveredEnd { log, end, committed_max_ms } = recovered.ends.get(partition)?;
             let offset = i64::try_from(end.0).ok().filter(|end| *end < stored.offset)?;
-            if !stored.is_of(Some(*log)) || stored.at_ms > committed_max_ms {
+            if !stored.is_of(Some(*log))
+                || stored.at_ms > committed_max_ms.unwrap_or(written_since_ms)
+            {
                 return None;
             }
             let (group, partition) = (group.to_owned(), partition.clone());

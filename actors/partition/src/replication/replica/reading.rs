@@ -2,8 +2,8 @@
 
 use super::{Replica, ReplicaArguments, ReplicaEvent};
 use crate::partition::PartitionMessage;
-use crate::replication::ReplicaRecords;
 use crate::replication::copy_rate::CopyRate;
+use crate::replication::{EpochSample, ReplicaRecords};
 use pyralog_log::{LogError, PartitionLog, ReplicaBatch};
 use pyralog_model::{LeaderEpoch, Offset, StoreId};
 use pyralog_ouroboros::{Chunk, LogEnd, MemberEvent, Ticket};
@@ -112,18 +112,33 @@ impl Replica {
         });
     }
 
+    /// A read that meets damage proves nothing. It becomes a finding, and the replica is rebuilt.
+    pub(super) async fn is_contradicted_by(&self, sample: EpochSample) -> bool {
+        let ReplicaArguments { log, store, .. } = &self.arguments;
+        self.member.is_learner()
+            && matches!(store.read_log(log, move |log| sample.contradicts(log)).await, Ok(true))
+    }
+
     pub(super) fn find_epoch_end(&self, ticket: Ticket, epoch: LeaderEpoch) {
         let ReplicaArguments { log, store, actor, .. } = &self.arguments;
         let (log, store, actor) = (Arc::clone(log), store.clone(), actor.clone());
         let decided = self.log_start.replicated.decided();
+        let learner = Some(ticket.follower())
+            .filter(|it| self.member.is_in_chain() && !self.chain.contains(it));
         tokio::spawn(async move {
             let find = move |log: &PartitionLog| {
                 let found = log.epoch_end_for_replica(epoch)?;
+                let sample = learner.and(found).map(|(epoch, _)| EpochSample::read(log, epoch));
                 // Afterwards, because the start may move meanwhile.
-                Ok((found, log.bounds().0.max(decided)))
+                Ok((found, sample, log.bounds().0.max(decided)))
             };
             match store.read_log(&log, find).await {
-                Ok((found, log_start)) => {
+                Ok((found, sample, log_start)) => {
+                    // Damage in records that the learner already has must not keep it from following.
+                    if let (Some(learner), Some(Ok(sample))) = (learner, sample) {
+                        let event = ReplicaEvent::SampleRead { learner, sample };
+                        let _ = actor.cast(PartitionMessage::Replicate(event));
+                    }
                     let found = found.map(|(epoch, end)| LogEnd { epoch, end });
                     send(&actor, MemberEvent::EpochEnd { ticket, found, log_start });
                 }

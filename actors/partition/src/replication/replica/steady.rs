@@ -82,7 +82,11 @@ impl Replica {
                 Some(MemberEffect::Send { to, message }) => {
                     let may_delay = self.is_steady && self.member.may_delay(to, &message);
                     let urgency = if may_delay { Urgency::Delayed } else { Urgency::NextFlush };
-                    links.queue(to, log.id(), ReplicaMessage::Member(message), urgency);
+                    let sample = match message {
+                        MemberMessage::MatchResponse { .. } => self.samples.remove(&to),
+                        _ => None,
+                    };
+                    links.queue(to, log.id(), ReplicaMessage::Member(message, sample), urgency);
                 }
                 Some(MemberEffect::Append(chunk)) if !self.may_miss_tombstones(&chunk) => {
                     self.append(chunk)?

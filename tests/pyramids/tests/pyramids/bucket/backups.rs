@@ -11,36 +11,60 @@ use pyralog_backup::RestoreLog;
 use pyralog_model::{ErrorCode, LogName, LogNumber, Offset};
 use pyralog_shen::{Shen, UploadOrder};
 use std::rc::Rc;
+use std::time::Duration;
 
 const RESTORED_LOG: &str = "restored";
 
 pub async fn check_backups(cluster: &Rc<Cluster>) {
     let bucket = cluster.bucket();
     let fault_percent = bucket.fault_percent.replace(0);
-    cluster.eventually("the backup is complete", async || check_complete(cluster).await).await;
+    wait_for_backup(cluster).await;
 
     // A tiered log is twice as likely as another one.
     let mut models = [cluster.partitions(), cluster.tiered_partitions()].concat();
     models.retain(|model| !model.kind.expires());
     let source = cluster.random.pick(&models).expect("there are logs");
-    bucket.fault_percent.set(fault_percent);
-    let log = match cluster.random.chance(40) {
-        true => tokio::join!(restore(cluster, &source), interrupt_request(cluster)).0,
-        false => restore(cluster, &source).await,
-    };
-    bucket.fault_percent.set(0);
-    wait_until_whole(cluster).await;
-    if cluster.random.chance(30) {
+    // The restore of a deleted log must begin within the delay, so it gets no faults.
+    if bucket.shape.delete_delay >= Duration::from_secs(2) && cluster.random.chance(40) {
         delete_log(cluster, source.id.log).await;
+        check_restore(cluster, &source, &source.log).await;
+        count("operations: restores of deleted logs");
+    } else {
+        bucket.fault_percent.set(fault_percent);
+        let restored = restore(cluster, &source, RESTORED_LOG);
+        let restored = match cluster.random.chance(40) {
+            true => tokio::join!(restored, interrupt_request(cluster)).0,
+            false => restored.await,
+        };
+        bucket.fault_percent.set(0);
+        wait_until_whole(cluster).await;
+        if cluster.random.chance(30) {
+            delete_log(cluster, source.id.log).await;
+        }
+        check_restored(cluster, restored).await;
     }
-    let restored = Rc::new(source.restored_as(RESTORED_LOG, log));
+
+    wait_for_backup(cluster).await;
+    let attempt = async || bucket.contents.find_garbage().map_or(Ok(()), Err);
+    cluster.eventually("the bucket has no garbage", attempt).await;
+}
+
+/// Restores a log without faults, and compares it with its source.
+pub async fn check_restore(cluster: &Cluster, source: &PartitionModel, name: &str) {
+    let restored = restore(cluster, source, name).await;
+    wait_until_whole(cluster).await;
+    check_restored(cluster, restored).await;
+}
+
+async fn check_restored(cluster: &Cluster, restored: Rc<PartitionModel>) {
     cluster.add_partition(restored.clone());
     check_partition(cluster, &restored).await;
     count("checked restores");
+}
 
+/// Waits until the bucket has all records. Cuts a backup that contradicts a recovered partition.
+pub async fn wait_for_backup(cluster: &Cluster) {
     cluster.eventually("the backup is complete", async || check_complete(cluster).await).await;
-    let attempt = async || bucket.contents.find_garbage().map_or(Ok(()), Err);
-    cluster.eventually("the bucket has no garbage", attempt).await;
 }
 
 /// Orders no upload, because the leaders must catch up by themselves.
@@ -86,13 +110,13 @@ async fn delete_log(cluster: &Cluster, log: LogNumber) {
     count("operations: deleted logs");
 }
 
-/// Returns the new log when it is filled.
-async fn restore(cluster: &Cluster, source: &PartitionModel) -> LogNumber {
+/// Returns the model of the new partition when it is filled.
+async fn restore(cluster: &Cluster, source: &PartitionModel, name: &str) -> Rc<PartitionModel> {
     note(format_args!("log {} is to be restored", source.log));
-    let new_name: LogName = RESTORED_LOG.parse().expect("a valid name");
+    let new_name: LogName = name.parse().expect("a valid name");
     let attempt = async || {
         let directory = cluster.directory().await.ok_or("no answer")?;
-        if let Some(log) = directory.log(&new_name) {
+        if let Some(log) = directory.log(&new_name).filter(|it| it.number != source.id.log) {
             let running = directory.log_restore(log.number);
             return running.map_or(Ok(log.number), |restore| Err(format!("{restore:?}")));
         }
@@ -109,5 +133,6 @@ async fn restore(cluster: &Cluster, source: &PartitionModel) -> LogNumber {
             .call(|tree| async move { tree.backups.expect("a bucket").restore_log(request).await });
         answered(begun.await).and(Err("it has only begun".to_owned()))
     };
-    cluster.eventually(format_args!("log {} is restored", source.log), attempt).await
+    let log = cluster.eventually(format_args!("log {} is restored", source.log), attempt).await;
+    Rc::new(source.restored_as(name, log))
 }

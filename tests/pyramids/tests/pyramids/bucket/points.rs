@@ -1,5 +1,6 @@
 //! Invariant POINT: checks what a restore of each new restore point, or of a log point, would give.
 
+use super::contents::{PartitionEntry, parse_path};
 use super::invariants::check_compacted_state;
 use crate::cluster::Cluster;
 use crate::model::{LogKind, StoredRecord, decode_batches};
@@ -7,16 +8,20 @@ use crate::report::{count, fail};
 use crate::workload::reads::answered;
 use crate::world::NodeProcess;
 use futures::TryStreamExt;
+use object_store::{ObjectStore, ObjectStoreExt};
 use pyralog_model::{ApiError, LogNumber, PartitionId};
 use pyralog_shen::UploadOrder;
 use pyralog_tier::{LogPointPartition, RestorePoint, TierManifest};
 use std::collections::BTreeMap;
 
 pub async fn check_last_point(cluster: &Cluster) {
-    let points = cluster.bucket().reader.cluster(cluster.setup.id).points();
-    let point = points.newest().await.expect("a valid point").expect("a point was written");
+    let folder = cluster.bucket().reader.cluster(cluster.setup.id);
+    let point =
+        folder.points().newest().await.expect("a valid point").expect("a point was written");
     let (reader, mut records) = (format!("restore point {}", point.number), BTreeMap::new());
     cluster.bucket().contents.expect_manifests_of(&point);
+    let catalog = folder.catalogs().newest().await.expect("a valid catalog");
+    cluster.tickets.check_saved(&point, &catalog.unwrap_or_default());
     let compacted: Vec<_> =
         cluster.partitions().into_iter().filter(|it| it.kind == LogKind::Compacted).collect();
     for (id, partition) in point.partitions.iter().filter(|(_, it)| it.manifest > 0) {
@@ -45,6 +50,31 @@ pub async fn stored_points(cluster: &Cluster) -> Vec<RestorePoint> {
         points.extend(series.load(version.number).await);
     }
     points
+}
+
+/// Removes the manifests of a partition from the one of this point on, as in an incomplete copy of the bucket. The
+/// returned future puts them back.
+pub async fn remove_last_uploads<'a>(
+    cluster: &'a Cluster,
+    point: &RestorePoint,
+    id: PartitionId,
+) -> impl Future<Output = ()> + use<'a> {
+    let (store, mut removed) = (&cluster.bucket().store, Vec::new());
+    for object in store.list(None).try_collect::<Vec<_>>().await.expect("it is in memory") {
+        if let Some((of, PartitionEntry::Manifest(number))) = parse_path(&object.location)
+            && of == id
+            && number >= point.first_needed_manifest(id)
+        {
+            let found = store.get(&object.location).await.expect("it is listed");
+            store.delete(&object.location).await.expect("it is in memory");
+            removed.push((object.location, found.bytes().await.expect("it is in memory")));
+        }
+    }
+    async move {
+        for (path, bytes) in removed {
+            store.put(&path, bytes.into()).await.expect("it is in memory");
+        }
+    }
 }
 
 /// The records of each partition in a new point of the log, as its deletion would take it.

@@ -6,7 +6,7 @@
 //! | a consumer that produces, and then commits | `shipments` | at least once |
 //! | a trigger in Batuta | `receipts` | exactly once |
 
-use super::GroupModel;
+use super::groups::{commit_offset, committed_offset};
 use super::kafka::transactions::{TransactionStep, TransactionalClient};
 use super::kafka::{self, TopicPartition};
 use super::reads::{fetch_from_leader, kafka_error};
@@ -19,7 +19,6 @@ use pyralog_env::{Clock, RealClock};
 use pyralog_model::BatchBuilder;
 use std::ops::Range;
 use std::rc::Rc;
-use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::spawn_local;
@@ -81,7 +80,7 @@ async fn run_cashier(session: &mut TransactionSession) -> Result<(), Restart> {
     let cluster = session.cluster.clone();
     // The earlier instance has ended afterwards, so the group has its last offset.
     session.init().await?;
-    let mut next = committed_offset(&cluster, CASHIER).await.or(Err(Restart))?;
+    let mut next = committed_offset(&cluster, CASHIER, EVENTS).await.or(Err(Restart))?;
     loop {
         let events = next_events(&cluster, next).await;
         let batch = session.finish(&mut outputs_of(events.clone()), events.clone().count());
@@ -103,15 +102,12 @@ async fn write_shipments(cluster: Rc<Cluster>) {
 }
 
 async fn ship_next(cluster: &Cluster) -> Result<(), String> {
-    let events = next_events(cluster, committed_offset(cluster, SHIPPER).await?).await;
+    let events = next_events(cluster, committed_offset(cluster, SHIPPER, EVENTS).await?).await;
     let batch = outputs_of(events.clone()).finish().expect("it has a record");
     let leader =
         cluster.leader_of(SHIPMENTS).await.and_then(|it| it.process()).ok_or("no leader")?;
     kafka::produce(&leader, SHIPMENTS, -1, &[batch]).await[0].map_err(kafka_error)?;
-    let coordinator = coordinator(cluster, SHIPPER).await?;
-    kafka::commit_offset(&coordinator, SHIPPER, EVENTS, events.end as i64)
-        .await
-        .map_err(kafka_error)
+    commit_offset(cluster, SHIPPER, EVENTS, events.end).await
 }
 
 /// Waits for at least one.
@@ -136,16 +132,6 @@ fn outputs_of(events: Range<u64>) -> BatchBuilder {
     batch
 }
 
-async fn coordinator(cluster: &Cluster, group: &str) -> Result<Arc<NodeProcess>, String> {
-    let node = GroupModel::coordinator_of(cluster, group).await;
-    Ok(node.and_then(|node| node.process()).ok_or("there is no coordinator")?)
-}
-
-async fn committed_offset(cluster: &Cluster, group: &str) -> Result<u64, String> {
-    let offset = kafka::fetch_offset(&*coordinator(cluster, group).await?, group, EVENTS).await;
-    Ok(offset.map_err(kafka_error)?.max(0) as u64)
-}
-
 /// Returns the number of events that have their output. Requires that no output lacks its event, and that
 /// none is left out or, unless that is allowed, repeated.
 async fn count_outputs(
@@ -168,10 +154,10 @@ async fn count_outputs(
 /// Checks a restored cluster before its consumers start.
 pub async fn check_restored(cluster: &Cluster, events: u64) -> Result<(), String> {
     let shipped = count_outputs(cluster, SHIPMENTS, events).await?;
-    let offset = committed_offset(cluster, SHIPPER).await?;
+    let offset = committed_offset(cluster, SHIPPER, EVENTS).await?;
     require!(offset <= shipped, "the shipper has the offset {offset}, but {shipped} shipments");
     let invoiced = count_outputs(cluster, INVOICES, events).await?;
-    let offset = committed_offset(cluster, CASHIER).await?;
+    let offset = committed_offset(cluster, CASHIER, EVENTS).await?;
     if offset != invoiced {
         return Err(format!("the cashier has the offset {offset}, but {invoiced} invoices"));
     }

@@ -9,6 +9,7 @@ use pyralog_model::NodeNumber;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::rc::Rc;
+use std::sync::Arc;
 
 const GROUP: &str = "readers";
 
@@ -65,4 +66,28 @@ pub async fn commit_offsets(cluster: Rc<Cluster>) {
             Err(_) => _ = group.undecided.borrow_mut().insert(offset),
         }
     }
+}
+
+pub async fn commit_offset(
+    cluster: &Cluster,
+    group: &str,
+    of: TopicPartition<'_>,
+    offset: u64,
+) -> Result<(), String> {
+    let coordinator = coordinator(cluster, group).await?;
+    kafka::commit_offset(&coordinator, group, of, offset as i64).await.map_err(kafka_error)
+}
+
+pub async fn committed_offset(
+    cluster: &Cluster,
+    group: &str,
+    of: TopicPartition<'_>,
+) -> Result<u64, String> {
+    let offset = kafka::fetch_offset(&*coordinator(cluster, group).await?, group, of).await;
+    Ok(offset.map_err(kafka_error)?.max(0) as u64)
+}
+
+async fn coordinator(cluster: &Cluster, group: &str) -> Result<Arc<NodeProcess>, String> {
+    let node = GroupModel::coordinator_of(cluster, group).await;
+    Ok(node.and_then(|node| node.process()).ok_or("there is no coordinator")?)
 }

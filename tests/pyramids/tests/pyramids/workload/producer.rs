@@ -1,7 +1,7 @@
 //! The idempotent producer of a partition. It has up to five batches in flight and never gives up.
 
 use super::kafka::{self, KafkaResult, TopicPartition};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, PATIENCE};
 use crate::model::{KEYS, LogKind, PartitionModel};
 use crate::report::{add, require};
 use crate::world::{Node, record_mark};
@@ -11,6 +11,7 @@ use pyralog_model::BatchBuilder;
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::rc::Rc;
+use tokio::time::timeout;
 
 const BATCHES_IN_FLIGHT_MAX: usize = 5;
 const ALL_REPLICAS: i16 = -1;
@@ -28,19 +29,36 @@ struct Producer {
 }
 
 pub async fn produce(cluster: Rc<Cluster>, model: Rc<PartitionModel>) {
+    produce_until(&cluster, &model, || cluster.is_ending.get()).await;
+}
+
+/// Returns when the records are acknowledged.
+pub async fn produce_at_least(cluster: &Rc<Cluster>, model: &Rc<PartitionModel>, records: usize) {
+    let end = model.sent() + records as u64;
+    let produced = produce_until(cluster, model, || model.sent() >= end);
+    require!(timeout(PATIENCE, produced).await.is_ok(), "{model} takes no records");
+}
+
+async fn produce_until(
+    cluster: &Rc<Cluster>,
+    model: &Rc<PartitionModel>,
+    is_done: impl Fn() -> bool,
+) {
     let mut producer = Producer {
-        cluster,
-        model,
+        cluster: cluster.clone(),
+        model: model.clone(),
         session: None,
         leader: None,
         sent_end: 0,
         pending: VecDeque::new(),
     };
-    while !producer.cluster.is_ending.get() || !producer.pending.is_empty() {
+    while !is_done() || !producer.pending.is_empty() {
         producer.renew_session().await;
-        producer.add_batches();
+        if !is_done() {
+            producer.add_batches();
+        }
         producer.send().await;
-        producer.cluster.pause_client(10..350).await;
+        cluster.pause_client(10..350).await;
     }
 }
 
@@ -58,9 +76,7 @@ impl Producer {
 
     fn add_batches(&mut self) {
         let (random, model) = (&self.cluster.random, &self.model);
-        let Some((id, first)) = self.session.filter(|_| !self.cluster.is_ending.get()) else {
-            return;
-        };
+        let Some((id, first)) = self.session else { return };
         let batches = [1, 1, 1, 2, 3][random.below(5)];
         for _ in 0..batches.min(BATCHES_IN_FLIGHT_MAX - self.pending.len()) {
             let (base, mut batch) = (model.sent(), BatchBuilder::new());
