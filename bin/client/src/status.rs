@@ -3,12 +3,12 @@
 mod copies;
 mod tiers;
 
-use crate::client::block_on;
+use crate::client::{ApiClient, block_on};
 use crate::flags::ApiFlags;
 use copies::CopiesStatus;
 use pyralog_api::{
-    BackupSummary, LaneLease, NodeDescription, ObeliskEndpointStatus, PlannerDescription,
-    StatusResponse,
+    ActivityResponse, BackupSummary, LaneLease, NodeDescription, ObeliskEndpointStatus,
+    PlannerDescription, StatusResponse,
 };
 use pyralog_text::failure::Failure;
 use pyralog_text::output;
@@ -35,8 +35,11 @@ struct StatusReport {
 pub fn run(api: &ApiFlags) -> Result<(), Failure> {
     let client = api.client()?;
     let scheme = if client.has_tls() { "https" } else { "http" };
-    let ClusterStatus { tiers, node, nodes, partitions, warnings, planner, backup } =
+    let ClusterStatus { tiers, node, nodes, partitions, mut warnings, planner, backup } =
         block_on(tiers::fetch(&client))?;
+    if partitions.is_some() {
+        warnings.extend(full_disks(&client));
+    }
     let copies = partitions.as_deref().map(CopiesStatus::of);
     let report = StatusReport { copies, warnings, planner, backup, tiers, nodes, node };
     api.print(&report, || {
@@ -67,6 +70,16 @@ pub fn run(api: &ApiFlags) -> Result<(), Failure> {
         let copies = copies.map(|copies| format!("{}{remarks}\n\n", copies.describe()));
         let (copies, tiers) = (copies.unwrap_or_default(), tiers::table(&report.tiers));
         format!("{copies}{tiers}\n\n{nodes}{}", lines.join("\n"))
+    })
+}
+
+/// A server of an earlier release does not report them.
+fn full_disks(client: &ApiClient) -> impl Iterator<Item = String> {
+    let activity = block_on(client.get::<ActivityResponse>("/v1/cluster/activity"));
+    let nodes = activity.into_iter().flat_map(|it| it.nodes);
+    let full = nodes.filter(|it| it.activity.as_ref().is_some_and(|it| it.disk_full));
+    full.map(|it| {
+        format!("the disk of {} is full; docs/disk-full.md says how to free it", it.node.name)
     })
 }
 

@@ -31,8 +31,24 @@ impl SegmentWriter {
     /// Removes the records that retention does not keep. Returns the new start of the partition.
     ///
     /// # Errors
-    /// The errors of `move_start`.
+    /// The errors of `move_start`. After `DiskFull`, the sealed segments before the new start may be removed.
     pub fn apply_retention(
+        &mut self,
+        log: &PartitionLog,
+        action: RetentionAction,
+    ) -> Result<Offset, LogError> {
+        let applied = self.seal_and_move_start(log, action);
+        if let Err(LogError::DiskFull { .. }) = applied
+            && let Some(last) = log.segments_before(action.start).last()
+        {
+            // The active segment needs room for the tail and the seal. The sealed ones make that room.
+            self.move_start(log, last.extent(|extent| extent.end))?;
+            return self.seal_and_move_start(log, action);
+        }
+        applied
+    }
+
+    fn seal_and_move_start(
         &mut self,
         log: &PartitionLog,
         action: RetentionAction,
