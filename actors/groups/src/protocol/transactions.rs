@@ -85,7 +85,7 @@ pub enum TransactionRequest {
     ListPending,
     /// The response is `Unfinished`, with the transactions of these producer ids.
     FindUnfinished(BTreeSet<i64>),
-    /// The response is `Lowered`, when the changes are durable.
+    /// Also aborts the transactions that may have lost records. The response is `Lowered`, when the offsets are durable.
     LowerOffsets(RecoveredEnds),
 }
 
@@ -99,7 +99,7 @@ pub struct RecoveredEnds {
 }
 
 /// One of the [`RecoveredEnds`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecoveredEnd {
     /// The number of the log.
     pub log: LogNumber,
@@ -107,6 +107,10 @@ pub struct RecoveredEnd {
     pub end: Offset,
     /// Commits after this time stay, in milliseconds since 1970. `None` if no earlier leader has taken new records.
     pub committed_max_ms: Option<i64>,
+    /// An open transaction that has this partition and began before this time may have lost records.
+    pub lost_before_ms: Option<i64>,
+    /// The deleted logs from which the partition was restored, and how far it has their records.
+    pub earlier_logs: BTreeMap<LogNumber, Offset>,
 }
 
 /// A committed offset that lay after the end of its partition.

@@ -103,7 +103,10 @@ impl GroupCoordinator {
             TransactionRequest::EndOffsets(group, marker) => {
                 return self.end_offsets(caller, group, &marker);
             }
-            TransactionRequest::LowerOffsets(ends) => return self.lower_offsets(caller, &ends),
+            TransactionRequest::LowerOffsets(ends) => {
+                self.abort_incomplete(&ends);
+                return self.lower_offsets(caller, &ends);
+            }
             TransactionRequest::FindUnfinished(producers) => Ok(self.find_unfinished(&producers)),
             TransactionRequest::LeaseIds => self.check_ids().map(|()| TransactionResponse::Done),
             TransactionRequest::List => {

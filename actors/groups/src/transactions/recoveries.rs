@@ -71,10 +71,13 @@ impl Transactions {
     }
 
     fn ends_of(&self, recovered: &[RecoveredPartition]) -> RecoveredEnds {
-        let end = |RecoveredPartition { id, end, first_record_ms, .. }: &RecoveredPartition| {
+        let directory = self.shen.view().directory();
+        let end = |RecoveredPartition { id, end, first_record_ms, lost_before_ms, .. }: &RecoveredPartition| {
             let topic = self.shen.view().log_by_number(id.log).ok()?.name.to_string();
             let committed_max_ms = first_record_ms.map(|ms| ms - CLOCK_ERROR_MS);
-            let end = RecoveredEnd { log: id.log, end: *end, committed_max_ms };
+            let is_deleted = |(log, _): &(_, _)| directory.log_by_number(*log).is_none();
+let earlier_logs = directory.earlier_logs(*id).filter(is_deleted).collect();
+let end = RecoveredEnd { log: id.log, end: *end, committed_max_ms, lost_before_ms: *lost_before_ms, earlier_logs };
             Some((TopicPartition { topic, partition: id.partition.0 }, end))
         };
         let ends = recovered.iter().filter_map(end).collect();

@@ -7,17 +7,32 @@ use pyralog_model::{ApiError, LeaderEpoch, Offset, ScarabId};
 use pyralog_ouroboros::{is_epoch_gap, last_epoch_with_gap_to};
 use std::sync::{Mutex, PoisonError};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 /// The state of one leader.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct RecoveryProgress {
+    served_since: Instant,
     /// The epoch in which the consumer groups were last told of a recovery.
     announced_in: watch::Sender<LeaderEpoch>,
     /// The result of [`ServedPartition::recovered_end`] in an epoch.
     recovered_end: Mutex<Option<(LeaderEpoch, Offset)>>,
 }
 
+impl Default for RecoveryProgress {
+    fn default() -> RecoveryProgress {
+        let (announced_in, recovered_end) = Default::default();
+        RecoveryProgress { served_since: Instant::now(), announced_in, recovered_end }
+    }
+}
+
 impl ServedPartition {
+    /// When this leader began, in milliseconds since 1970.
+    pub fn served_since_ms(&self) -> i64 {
+        self.store.retention_time().latest.0
+            - self.recovery.served_since.elapsed().as_millis() as i64
+    }
+
     /// True if the partition was recovered or restored after its last record was written.
     pub fn is_just_recovered(&self) -> bool {
         is_epoch_gap(self.log.last_epoch(), self.appender.epoch())

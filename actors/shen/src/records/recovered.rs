@@ -35,6 +35,8 @@ pub struct RecoveredPartition {
     pub end: Offset,
     /// The time of that record in milliseconds since 1970, if an earlier leader has taken it.
     pub first_record_ms: Option<i64>,
+    /// Otherwise, when this leader began. `None` also if the partition may be a new one.
+    pub lost_before_ms: Option<i64>,
 }
 
 impl Drop for RecoveredPartition {
@@ -75,7 +77,24 @@ impl Records {
                 };
                 (end, first_record_ms) = (offset, Some(first.time().unix_ms() as i64));
             }
-            all.push(RecoveredPartition { served, epoch, id, end, first_record_ms });
+            // A new partition gets the epochs of a node that has had a restore. A recovery also raises the generation.
+            let is_old = end > Offset::ZERO
+                || self.view.directory().placement(id).is_some_and(|it| {
+                    is_epoch_gap(
+                        LeaderEpoch(0),
+                        LeaderEpoch(u32::try_from(it.generation).unwrap_or(u32::MAX)),
+                    )
+                });
+            let lost_before_ms =
+                (first_record_ms.is_none() && is_old).then(|| served.served_since_ms());
+            all.push(RecoveredPartition {
+                served,
+                epoch,
+                id,
+                end,
+                first_record_ms,
+                lost_before_ms,
+            });
         }
         all
     }

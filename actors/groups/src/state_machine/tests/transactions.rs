@@ -241,7 +241,15 @@ fn an_abort_after_a_commit_succeeds_only_if_its_client_has_tried_to_begin_again(
 }
 
 fn lower_offsets(fixture: &mut Fixture, end: u64, written_for: Duration) -> Vec<i64> {
-    let end = RecoveredEnd { log: LOG, end: Offset(end), committed_max_ms: None };
+    announce(fixture, recovered_end(end), written_for)
+}
+
+fn recovered_end(end: u64) -> RecoveredEnd {
+    let (committed_max_ms, lost_before_ms, earlier_logs) = Default::default();
+    RecoveredEnd { log: LOG, end: Offset(end), committed_max_ms, lost_before_ms, earlier_logs }
+}
+
+fn announce(fixture: &mut Fixture, end: RecoveredEnd, written_for: Duration) -> Vec<i64> {
     let ends = [(partition("log", 0), end)].into();
     let request = TransactionRequest::LowerOffsets(RecoveredEnds { ends, written_for });
     match fixture.respond_now(GroupRequest::Transaction(request)) {
@@ -266,6 +274,19 @@ fn a_recovery_lowers_only_the_offsets_from_before_it() {
     assert_eq!(fixture.committed(), Some(4));
     fixture.end_transaction(producer, Commit).unwrap();
     assert_eq!(fixture.committed(), Some(4));
+}
+
+#[test]
+fn an_inherited_offset_is_lowered_only_after_a_further_loss() {
+    let mut fixture = Fixture::new();
+    fixture.respond_now(GroupRequest::Commit(commit_without_member(9))).unwrap();
+    let restored = |end| RecoveredEnd {
+        log: pyralog_model::LogNumber(LOG.0 + 1),
+        earlier_logs: [(LOG, Offset(6))].into(),
+        ..recovered_end(end)
+    };
+    assert!(announce(&mut fixture, restored(6), Duration::ZERO).is_empty());
+    assert_eq!(announce(&mut fixture, restored(4), Duration::ZERO), [9]);
 }
 
 #[test]

@@ -2,12 +2,15 @@
 
 use super::AfterTransactionWrite;
 use crate::protocol::{
-    LoweredOffset, ProducerHistory, RecoveredEnd, RecoveredEnds, TopicPartition, TransactionError,
-    TransactionResponse,
+    LoweredOffset, Participant, ProducerHistory, RecoveredEnd, RecoveredEnds, TopicPartition,
+    TransactionError, TransactionResponse,
 };
-use crate::record::{GroupRecord, PendingChange, StoredOffset, TransactionRecord};
+use crate::record::{
+    GroupRecord, PendingChange, StoredOffset, TransactionRecord, TransactionState,
+};
 use crate::state_machine::context::AfterWrite;
 use crate::state_machine::{CallerId, GroupCoordinator};
+use pyralog_model::{LogNumber, PartitionId};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl GroupCoordinator {
@@ -26,6 +29,27 @@ impl GroupCoordinator {
         TransactionResponse::Unfinished(self.unfinished_names().filter_map(history).collect())
     }
 
+    /// Lets the open transactions that may have lost records time out now. A partition that has lost all records of a
+    /// transaction does not know of it.
+    pub(super) fn abort_incomplete(&mut self, recovered: &RecoveredEnds) {
+        let mut lost_before_ms = BTreeMap::new();
+        for (TopicPartition { partition, .. }, end) in &recovered.ends {
+            let of = |log: &LogNumber| Participant::Partition(PartitionId::new(log.0, *partition));
+            lost_before_ms.extend(end.lost_before_ms.map(|ms| (of(&end.log), ms)));
+            lost_before_ms.extend(end.earlier_logs.keys().map(|log| (of(log), i64::MAX)));
+        }
+        let is_incomplete = |name: &&String| {
+            let stored = self.transaction(name).filter(|it| it.state == TransactionState::Ongoing);
+            stored.and_then(|it| it.unfinished.as_ref()).is_some_and(|open| {
+                open.participants.iter().any(|it| lost_before_ms.get(it) > Some(&open.started_ms))
+            })
+        };
+        for name in Vec::from_iter(self.unfinished_names().filter(is_incomplete).cloned()) {
+            self.transactions.running(&name).due = Some(self.context.now.monotonic);
+            self.advance_transaction(&name);
+        }
+    }
+
     /// Lowers the offsets that lie after these ends. Their groups would otherwise skip new records.
     pub(super) fn lower_offsets(&mut self, caller: CallerId, recovered: &RecoveredEnds) {
         // The offsets of transactions are read only from the stored state.
@@ -39,9 +63,11 @@ impl GroupCoordinator {
         };
         let (mut records, mut lowered) = (Vec::new(), Vec::new());
         let mut lower = |group: &str, partition: &TopicPartition, stored: &StoredOffset| {
-            let RecoveredEnd { log, end, committed_max_ms } = recovered.ends.get(partition)?;
+            let RecoveredEnd { log, end, committed_max_ms, earlier_logs, .. } =
+                recovered.ends.get(partition)?;
             let offset = i64::try_from(end.0).ok().filter(|end| *end < stored.offset)?;
-            if !stored.is_of(Some(*log))
+            let is_inherited = stored.log.and_then(|it| earlier_logs.get(&it)) > Some(end);
+            if !(stored.is_of(Some(*log)) || is_inherited)
                 || stored.at_ms > committed_max_ms.unwrap_or(written_since_ms)
             {
                 return None;
