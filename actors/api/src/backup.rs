@@ -246,4 +246,7 @@ pub struct RestoreClusterResponse {
     /// The uploaded offsets of users' logs that lie after that point. `null` if they were not counted.
     #[serde(default)]
     pub later_offsets: Option<u64>,
+    /// The number of logs that are left out, because the old cluster was restoring them.
+    #[serde(default)]
+    pub omitted_logs: usize,
 }

@@ -18,6 +18,7 @@ use pyralog_tier::{ObjectBuilder, TierManifest};
 use ractor::ActorProcessingErr;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use tokio::sync::{Mutex, Semaphore, watch};
 use tokio::time::Instant;
@@ -65,6 +66,8 @@ pub struct Backups {
     pub(crate) unknown_manifests: watch::Sender<UnknownManifests>,
     /// Held while this node writes a catalog.
     pub(crate) catalog_turn: Mutex<()>,
+    /// The bucket is that of this cluster, but has failed the first write.
+    pub(crate) is_read_only: AtomicBool,
     pub(crate) points: PointHandles,
     /// The last time that the bucket has told, and when.
     bucket_time: Mutex<Option<(i64, Instant)>>,
@@ -93,6 +96,7 @@ impl Backups {
             partition_turns: Semaphore::new(CONCURRENT_PARTITIONS),
             unknown_manifests: watch::Sender::default(),
             catalog_turn: Mutex::default(),
+            is_read_only: AtomicBool::new(false),
             bucket_time: Mutex::default(),
             confirmations: Mutex::default(),
             shen,
@@ -273,4 +277,12 @@ pub(crate) fn overtaken() -> ApiError {
         ErrorCode::Unavailable,
         "another node has changed the backup at the same time; trying again",
     )
+}
+
+/// Adds the next step to an error that reports damage.
+pub(crate) fn with_remedy(error: ApiError, remedy: &str) -> ApiError {
+    match error.code {
+        ErrorCode::StorageCorrupt => ApiError::new(error.code, format!("{error}; {remedy}")),
+        _ => error,
+    }
 }

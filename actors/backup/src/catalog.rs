@@ -4,7 +4,7 @@
 //! it, only one of them can commit the next catalog.
 
 use crate::backoff::{AWAITED_PAUSE_MAX, Backoff};
-use crate::backups::{Backups, overtaken};
+use crate::backups::{Backups, overtaken, with_remedy};
 use pyralog_behaviour::Vitals;
 use pyralog_directory::Directory;
 use pyralog_model::{ApiError, ClusterId, CounterNumber, ErrorCode, LogNumber};
@@ -39,7 +39,10 @@ impl Backups {
     /// # Errors
     /// `request-invalid` if the cluster has none.
     pub async fn catalog_of(&self, cluster: ClusterId) -> Result<BackupCatalog, ApiError> {
-        self.tier.bucket.cluster(cluster).catalogs().newest().await?.ok_or_else(|| {
+        let remedy = "run `pyralog backup reset` if that cluster still runs. Otherwise put this catalog back, or \
+                      delete it to use the previous one";
+        let newest = self.tier.bucket.cluster(cluster).catalogs().newest().await;
+        newest.map_err(|error| with_remedy(error, remedy))?.ok_or_else(|| {
             let url = self.tier.bucket.url();
             let message = format!(
                 "{url} has no backup of cluster {cluster}; `pyralog backup list` shows its clusters"

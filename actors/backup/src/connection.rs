@@ -8,6 +8,7 @@ use pyralog_directory::{BackupCommand, BucketId};
 use pyralog_model::{ApiError, ErrorCode};
 use ractor::ActorProcessingErr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use tokio::time::timeout;
 
 impl Backups {
@@ -58,8 +59,11 @@ impl Backups {
             self.adopt_bucket(None).await?;
         }
         let id = self.directory().bucket().ok_or_else(|| ApiError::unavailable("the directory"))?;
-        self.folder().check_id(id).await?;
-        self.folder().probe(id).await.map(|()| id)
+        let set_read_only = |value| self.is_read_only.store(value, Ordering::Relaxed);
+        self.folder().check_id(id).await.inspect_err(|_| set_read_only(false))?;
+        let probed = self.folder().probe(id).await;
+        set_read_only(probed.is_err());
+        probed.map(|()| id)
     }
 
     async fn adopt_bucket(&self, before: Option<BucketId>) -> Result<(), ApiError> {

@@ -23,6 +23,10 @@ const CONCURRENT_PARTITIONS: usize = 16;
 impl LogPoints for Backups {
     fn store_last_point<'a>(&'a self, log: &'a LogEntry) -> BoxFuture<'a, Result<bool, ApiError>> {
         Box::pin(in_time(async move {
+            let catalog = self.folder().catalogs().newest().await?.unwrap_or_default();
+            if !catalog.logs.contains(log) {
+                self.save_catalog().await?;
+            }
             if !self.has_transactions(log).await? {
                 return Ok(false);
             }

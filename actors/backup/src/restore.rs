@@ -137,11 +137,16 @@ impl Backups {
         ids: &[PartitionId],
         turns: &Semaphore,
     ) -> Result<(), ApiError> {
-        let source = directory.log_restore(log.number).expect("the log is being restored").source;
+        let mut source =
+            directory.log_restore(log.number).expect("the log is being restored").source;
         let catalog = self.catalog_of(source.cluster).await;
         let catalog = &catalog.inspect_err(|error| self.show_restore_error(ids[0], error))?;
         let point = if source.is_whole_cluster {
-            self.chosen_point(source.cluster).await.map(|point| point?.of_log(source.log))
+            self.chosen_point(source.cluster).await.map(|point| {
+                // The point has no ends of a log whose uploads were stopped then.
+                source.until_ms = point.as_ref().map(|it| it.time_ms);
+                point?.of_log(source.log)
+            })
         } else {
             self.chosen_log_point(source).await
         };

@@ -170,7 +170,11 @@ impl Uploader {
         }
         self.follow_settings()?;
         // A bucket that fails may turn out to be lost.
-        let bucket = connection.inspect_err(|_| self.forget_check())?;
+        if connection.is_err() {
+            self.forget_check();
+            self.load_for_reads().await?;
+        }
+        let bucket = connection?;
         if self.bucket.replace(bucket).is_some_and(|earlier| earlier != bucket) {
             self.must_cut = true;
             (self.manifest, self.sweep_error) = Default::default();

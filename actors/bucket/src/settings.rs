@@ -272,6 +272,9 @@ impl BucketSettings {
                 let s3 = AmazonS3Builder::new()
                     .with_access_key_id(required(text, "aws_access_key_id")?)
                     .with_secret_access_key(required(text, "aws_secret_access_key")?);
+                let s3 = optional(text, "aws_checksum_algorithm")?
+                    .into_iter()
+                    .fold(s3, |s3, name| s3.with_config(AmazonS3ConfigKey::Checksum, name));
                 optional(text, "aws_session_token")?
                     .into_iter()
                     .fold(s3, AmazonS3Builder::with_token)
@@ -399,6 +402,16 @@ mod tests {
             let Ok((StoreBuilder::S3(s3), _)) = settings.builder() else { panic!("not S3") };
             assert_eq!(s3.get_config_value(&AmazonS3ConfigKey::Checksum).is_some(), has_checksum);
         }
+    }
+
+    #[test]
+    fn a_key_file_can_demand_checksums() {
+        let text =
+            "aws_access_key_id = a\naws_secret_access_key = b\naws_checksum_algorithm = sha256";
+        let mut settings = settings("s3://b", Some(BucketCredentials::Key(text.to_owned())));
+        settings.endpoint = Some("https://store.example".to_owned());
+        let Ok((StoreBuilder::S3(s3), _)) = settings.builder() else { panic!("not S3") };
+        assert_eq!(s3.get_config_value(&AmazonS3ConfigKey::Checksum).unwrap(), "sha256");
     }
 
     #[test]

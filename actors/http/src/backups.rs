@@ -59,9 +59,8 @@ pub async fn list(WithLogs(context): WithLogs) -> Result<Json<BackupList>, HttpE
             }
             other => listed.error = other.err(),
         }
-        match point_range(&context.shen, cluster).await {
-            Ok(range) => listed.restore_points = range,
-            Err(error) => _ = listed.error.get_or_insert(error),
+        if let Err(error) = list_points(&context.shen, cluster, &mut listed).await {
+            listed.error.get_or_insert(error);
         }
         clusters.push(listed);
     }
@@ -147,8 +146,15 @@ pub async fn restore_cluster(
         (None, true) => RestoreTarget::Newest,
         (Some(_), true) => return Err(HttpError::invalid("give either until_ms or newest")),
     };
-    let point = backups(&context)?.restore_cluster(parse_cluster(&request.from)?, target).await?;
-    Ok(Json(describe_restore(status(WithLogs(context)).await?.0, point)))
+    let (backups, source) = (backups(&context)?, parse_cluster(&request.from)?);
+    let point = backups.restore_cluster(source, target).await?;
+    let omitted_logs = match point {
+        Some(point) => point.omitted_logs,
+        // The operator may have deleted the folder after an earlier call.
+        None => backups.catalog_of(source).await.map_or(0, |it| it.restoring.len()),
+    };
+    let begun = describe_restore(status(WithLogs(context)).await?.0, point);
+    Ok(Json(RestoreClusterResponse { omitted_logs, ..begun }))
 }
 
 fn describe_restore(status: BackupResponse, point: Option<ChosenPoint>) -> RestoreClusterResponse {
@@ -156,19 +162,28 @@ fn describe_restore(status: BackupResponse, point: Option<ChosenPoint>) -> Resto
         status,
         point_ms: point.map(|it| it.time_ms),
         later_offsets: point.and_then(|it| it.later_offsets),
+        omitted_logs: 0,
     }
 }
 
-async fn point_range(
+/// Fails if the last point is damaged, but lists the earlier ones then too.
+async fn list_points(
     shen: &Shen,
     cluster: ClusterId,
-) -> Result<Option<RestorePointRange>, ApiError> {
+    listed: &mut ClusterBackupDescription,
+) -> Result<(), ApiError> {
     let points = shen.view().tier()?.bucket.cluster(cluster).points();
-    Ok(points.oldest().await?.zip(points.newest().await?).map(|(first, last)| RestorePointRange {
+    let (last, highest) = points.newest_readable().await?;
+    let Some((first, last)) = points.oldest().await?.zip(last) else { return Ok(()) };
+    listed.restore_points = Some(RestorePointRange {
         count: last.number.saturating_sub(first.number) + 1,
         first_ms: first.time_ms,
         last_ms: last.time_ms,
-    }))
+    });
+    if last.number < highest {
+        points.load(highest).await?;
+    }
+    Ok(())
 }
 
 fn describe_point(

@@ -91,7 +91,10 @@ pub fn parse_unix_ms(text: &str) -> Result<i64, String> {
     }
     // `DateTime` also accepts a date without separators, such as `20240131`.
     let in_utc = |time: DateTime| time.to_zoned(TimeZone::UTC).map(|time| time.timestamp());
-    let time = text.parse::<Timestamp>().or_else(|_| text.parse::<DateTime>().and_then(in_utc));
+    let time = text.parse::<Timestamp>().or_else(|_| match text.contains('[') {
+        true => text.parse::<jiff::Zoned>().map(|time| time.timestamp()),
+        false => text.parse::<DateTime>().and_then(in_utc),
+    });
     time.map(Timestamp::as_millisecond).map_err(|_| {
         "expected a time such as 2024-01-31T12:00:00Z or 2024-01-31, or milliseconds since 1970 \
          (13 digits)"
@@ -113,6 +116,9 @@ mod tests {
             ("2024-01-31", Some(noon - 43_200_000)),
             ("20240131", Some(noon - 43_200_000)),
             ("1706702400000", Some(noon)),
+            ("2024-01-31 21:00[+09:00]", Some(noon)),
+            ("2024-01-31 12:00[UTC]", Some(noon)),
+            ("2024-01-31 12:00[No/Where]", None),
             ("0", Some(0)),
             ("-86400000000", Some(-86_400_000_000)),
             ("1706702400", None),

@@ -5,7 +5,7 @@ use pyralog_directory::{
     AccessState, ClusterSettings, Directory, DirectoryVersion, LogEntry, LogOrigin,
     floor_after_restore,
 };
-use pyralog_model::{CounterMode, CounterName, CounterNumber, LogNumber, PartitionId};
+use pyralog_model::{CounterMode, CounterName, CounterNumber, LeaderEpoch, LogNumber, PartitionId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -45,6 +45,9 @@ pub struct BackupCatalog {
     pub cluster_time_ms: i64,
     /// No strict timestamp is later. It is not among the counters, because earlier releases add 2³² to each of those.
     pub timestamp_bound_ms: u64,
+    /// The highest placement generation of each log. A restore and a recovery raise it to their first epoch, which no
+    /// manifest names until the next upload.
+    pub epoch_floors: BTreeMap<LogNumber, LeaderEpoch>,
 }
 
 /// A log that can still be restored.
@@ -75,8 +78,17 @@ impl BackupCatalog {
         let mut manifests = self.manifests.clone();
         manifests.retain(|id, _| directory.log_by_number(id.log).is_none());
         manifests.extend(directory.known_manifests().iter().map(|(id, it)| (*id, it.number)));
+        let mut epoch_floors = self.epoch_floors.clone();
+        epoch_floors.extend(logs.iter().filter_map(|log| {
+            let placements = log.partition_ids().filter_map(|id| directory.placement(id));
+            Some((
+                log.number,
+                LeaderEpoch(placements.map(|it| it.generation).max()?.try_into().ok()?),
+            ))
+        }));
         BackupCatalog {
             manifests,
+            epoch_floors,
             access: Some(&**directory.access()).filter(|it| it.is_used()).cloned(),
             origins: directory.log_origins().clone(),
             next_log: directory.next_log_number(),
@@ -107,6 +119,7 @@ impl BackupCatalog {
     pub fn remove_deleted(&mut self, is_expired: impl Fn(LogNumber) -> bool) {
         self.deleted.retain(|log| !is_expired(log.entry.number));
         self.manifests.retain(|id, _| !is_expired(id.log));
+        self.epoch_floors.retain(|log, _| !is_expired(*log));
     }
 
     /// True if the log had been deleted when this catalog was written.
@@ -143,8 +156,8 @@ impl BucketDocument for BackupCatalog {
     }
 
     fn decode_fields(body: &[u8]) -> Result<BackupCatalog, TierFormatError> {
-        // The zeros are empty values for the last five fields, if a catalog lacks them. Otherwise they are ignored.
-        from_postcard(&[body, &[0; 5]].concat())
+        // The zeros are empty values for the last six fields, if a catalog lacks them. Otherwise they are ignored.
+        from_postcard(&[body, &[0; 6]].concat())
     }
 
     fn is_consistent(&self) -> bool {

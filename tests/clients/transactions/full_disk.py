@@ -152,3 +152,16 @@ def retention_frees_a_full_disk(site: Site) -> None:
     writer.abort()
     writer.write("next").commit()
     log.wait_for_markers()
+
+
+def the_expiry_of_all_records_frees_a_full_disk(site: Site) -> None:
+    """The active segment has expired too, and there is no room to seal it."""
+    cluster = ClusterWithDisks(site, None)
+    log = Log(cluster, "events").create({"segment.bytes": str(4 << 20)})
+    cluster.leave_free(log.leader(), 60 << 20)
+    errors = filter(None, (append(log, WAL_VALUE_BYTES) for _ in range(5_000)))
+    equal(next(errors)["code"], "disk-full")
+    eventually(lambda: cluster.run("status"), lambda it: "pyramid-1 is full" in it, "a warning")
+    log.alter({"retention.ms": "1"})
+    eventually(lambda: log.partitions()[0]["start"], bool, "retention")
+    eventually(lambda: append(log, WAL_VALUE_BYTES), lambda error: not error, "room")

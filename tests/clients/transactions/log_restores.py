@@ -1,7 +1,9 @@
 """A single restored log has each transaction whole or not at all."""
 
 import json
+from contextlib import suppress
 
+from confluent_kafka import KafkaException
 from nodes import TIMEOUT_S
 from scenario.checks import equal, eventually
 from scenario.site import Site
@@ -12,6 +14,8 @@ from tiering.servers.folder import Folder
 
 from .background import repeating
 from .clients import repeat, transactional_producer
+from .known_log import KnownLog
+from .recoveries import OlderCopy
 
 SCHEMA = "--schema=amount BIGINT"
 
@@ -110,3 +114,41 @@ def a_time_within_a_transaction_takes_a_point(site: Site) -> None:
     new = Cluster(site, store)
     new.run(*restore, "--from", old.id)
     equal(totals(new, "transfers"), [2, 0])
+
+
+def no_transaction_spans_a_restore(site: Site) -> None:
+    cluster = Cluster(site, Folder(site.folder), tier_interval="1h")
+    create(cluster, "transfers", BACKED_UP)
+    teller = Teller(cluster, "transfers", "teller")
+    teller.begin()
+    cluster.run("log", "delete", "transfers")
+    cluster.run("log", "restore", "transfers")
+    with suppress(KafkaException):
+        teller.finish()
+    equal(totals(cluster, "transfers"), [0, 0])
+
+
+def lost_records_hide_no_new_ones(site: Site) -> None:
+    """The bucket has lost records at the offsets of the new ones."""
+    cluster = Cluster(site, Folder(site.folder), tier_interval="1h")
+    create(cluster, "transfers", BACKED_UP)
+    diverged = KnownLog(cluster, "diverged").create(BACKED_UP)
+    older = OlderCopy(diverged)
+    diverged.write("lost", "lost")
+    teller = Teller(cluster, "transfers", "first")
+    for _ in range(5):
+        teller.transfer()
+    next_second(cluster)
+    cluster.run("backup", "now")
+    older.restore()
+    diverged.write("new")
+    assert "cannot bring" in cluster.run_once("log", "delete", diverged.name).stderr
+
+    cluster.run("log", "cut-backup", "transfers", "--accept-data-loss")
+    teller = Teller(cluster, "transfers", "second")
+    next_second(cluster)
+    teller.begin()
+    within = next_second(cluster)
+    teller.finish()
+    cluster.run("log", "restore", "transfers", "--as=whole", "--until", within)
+    equal(totals(cluster, "whole")[1], 0)

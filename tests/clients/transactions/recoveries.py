@@ -1,7 +1,7 @@
 """A partition goes back to an older copy of its node, while its producers and groups go on."""
 
 import shutil
-from contextlib import closing
+from contextlib import closing, suppress
 
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 from nodes import TIMEOUT_S
@@ -140,3 +140,20 @@ def a_restored_log_ends_no_other_transaction(site: Site) -> None:
     cluster.restart()
     writer.commit()
     equal(keys(log), ["open"])
+
+
+def a_transaction_that_lost_all_its_records_aborts(site: Site) -> None:
+    """The copy is older than the first record of the transaction."""
+    debits = single_replica(site, 3)
+    credits = KnownLog(debits.cluster, "credits").create({})
+    writer = Writer(debits, "teller")
+    debits.write("old")
+    older = OlderCopy(debits)
+    writer.write("debit")
+    writer.log = credits
+    writer.write("credit")
+    older.restore()
+    debits.write("new")
+    with suppress(KafkaException):
+        writer.commit()
+    equal((keys(debits), keys(credits)), (["old", "new"], []))

@@ -1,7 +1,7 @@
 //! Chooses the restore point of a cluster's restore, once for all its nodes.
 
-use crate::backups::{Backups, overtaken};
-use futures::{StreamExt, TryStreamExt, stream};
+use crate::backups::{Backups, overtaken, with_remedy};
+use futures::{StreamExt, stream};
 use pyralog_bugs::ClusterBug;
 use pyralog_model::{ApiError, ClusterId, ErrorCode};
 use pyralog_tier::{RestoreChoice, RestorePoint, RestoreTarget};
@@ -20,6 +20,8 @@ pub struct ChosenPoint {
     pub time_ms: i64,
     /// The number of uploaded offsets that it leaves out. `None` if they could not be counted.
     pub later_offsets: Option<u64>,
+    /// The number of logs that it lacks because they were being restored.
+    pub omitted_logs: usize,
 }
 
 /// What the logs of users have in the bucket after a point.
@@ -62,7 +64,12 @@ impl Backups {
             None => {}
         }
         let point = match target {
-            RestoreTarget::LastPoint => self.tier.bucket.cluster(source).points().newest().await?,
+            RestoreTarget::LastPoint => {
+                let remedy =
+                    "take an earlier point with --until and a time from `pyralog backup list`";
+                let newest = self.tier.bucket.cluster(source).points().newest().await;
+                newest.map_err(|error| with_remedy(error, remedy))?
+            }
             RestoreTarget::Until(time_ms) => Some(self.point_until(source, time_ms).await?),
             RestoreTarget::Newest => None,
         };
@@ -87,7 +94,11 @@ impl Backups {
         point: &RestorePoint,
     ) -> ChosenPoint {
         let later = self.later_uploads(source, point).await.ok();
-        ChosenPoint { time_ms: point.time_ms, later_offsets: later.and_then(|it| it.offsets) }
+        ChosenPoint {
+            time_ms: point.time_ms,
+            later_offsets: later.and_then(|it| it.offsets),
+            omitted_logs: point.restoring.len(),
+        }
     }
 
     /// Points may have failed for a long time. The operator must then choose between old and inconsistent data.
@@ -126,11 +137,16 @@ impl Backups {
             .map(|number| points.load(number))
             .buffered(CONCURRENT_READS)
             .boxed();
-        let mut found = loads.try_next().await?;
-        while found.as_ref().is_some_and(|point| !is_wanted(point)) {
-            found = loads.try_next().await?;
+        while let Some(loaded) = loads.next().await {
+            match loaded {
+                Err(error) if error.code == ErrorCode::StorageCorrupt => {
+                    tracing::warn!(%error, "a restore skips a damaged point")
+                }
+                Ok(point) if !is_wanted(&point) => {}
+                found => return found.map(Some),
+            }
         }
-        Ok(found)
+        Ok(None)
     }
 
     async fn later_uploads(

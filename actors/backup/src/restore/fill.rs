@@ -2,6 +2,7 @@
 
 use super::PartitionRestore;
 use super::group_offsets::group_corrections;
+use crate::backups::with_remedy;
 use futures::TryStreamExt;
 use pyralog_bugs::ClusterBug;
 use pyralog_directory::FilledPartition;
@@ -21,10 +22,11 @@ struct ReplicaWriter {
 
 impl PartitionRestore<'_> {
     pub(super) async fn fill(&self, manifest: &TierManifest) -> Result<FilledPartition, ApiError> {
+        let floor = self.catalog.epoch_floors.get(&self.source.log).copied().unwrap_or_default();
         // The gap tells consumers, triggers and durable actors that records may be lost.
         let filled = FilledPartition {
             end: manifest.end,
-            epoch: epoch_after_gap(manifest.writer_epoch.max(manifest.last_epoch)),
+            epoch: epoch_after_gap(manifest.writer_epoch.max(manifest.last_epoch).max(floor)),
         };
         if manifest.end == Offset::ZERO {
             return Ok(filled);
@@ -44,7 +46,13 @@ impl PartitionRestore<'_> {
                 // This also saves the marks, without which a restart would not look for the gaps.
                 store.raise_tombstones_removed_below(&log, manifest.end).await?;
             }
-            self.download(manifest, &mut writer).await?;
+            let remedy = format!(
+                "it is a copy of an object in {}/logs/{}. Replace the copy by an intact version of the original",
+                self.source.cluster, self.source.log.0
+            );
+            self.download(manifest, &mut writer)
+                .await
+                .map_err(|error| with_remedy(error, &remedy))?;
         }
         writer.skip_to(manifest.end, manifest.last_epoch).await?;
         store

@@ -6,7 +6,8 @@ use super::ChosenPoint;
 use crate::backups::{Backups, overtaken};
 use futures::{StreamExt, stream};
 use pyralog_directory::{LogEntry, RestoreSource};
-use pyralog_model::{ApiError, ErrorCode};
+use pyralog_model::{ApiError, ErrorCode, PartitionId};
+use pyralog_shen::is_epoch_gap;
 use pyralog_tier::{BackupCatalog, LogPoint, RestorePoint, UploadedRange};
 
 const CONCURRENT_READS: usize = 32;
@@ -52,7 +53,7 @@ impl Backups {
             return Err(overtaken());
         }
         let later_offsets = Some(point.later_offsets(&uploads));
-        Ok(Some(ChosenPoint { time_ms: point.time_ms, later_offsets }))
+        Ok(Some(ChosenPoint { time_ms: point.time_ms, later_offsets, omitted_logs: 0 }))
     }
 
     /// The last point in the bucket up to the time of the restore. `None` if no transaction follows it.
@@ -81,7 +82,9 @@ impl Backups {
                            the uploaded records, but can end within a transaction";
             return Err(ApiError::new(ErrorCode::RequestInvalid, message));
         };
-        Ok(match (point.may_tear_after(uploads, is_cut), is_cut) {
+        let may_tear = point.may_tear_after(uploads, is_cut)
+            || self.was_cut_after(&point, source, uploads).await?;
+        Ok(match (may_tear, is_cut) {
             (true, _) => Some(point),
             // The restore reports the damage.
             (false, false) if uploads.is_empty() => Some(point),
@@ -92,6 +95,30 @@ impl Backups {
                 Some(LogPoint { number: 1, time_ms: self.clock.wall().0, partitions })
             }
         })
+    }
+
+    /// True if a partition with transactions has lost records since the point. Its new records have their offsets.
+    async fn was_cut_after(
+        &self,
+        point: &LogPoint,
+        source: RestoreSource,
+        uploads: &[UploadedRange],
+    ) -> Result<bool, ApiError> {
+        let folder = self.tier.bucket.cluster(source.cluster);
+        for (at, (saved, uploaded)) in (0..).zip(point.partitions.iter().zip(uploads)) {
+            let (earlier, newest) = (saved.point.manifest, uploaded.all.manifest);
+            if uploaded.transactions_end.0 > 0 && (1..newest).contains(&earlier) {
+                let manifests = folder.partition(PartitionId::new(source.log.0, at)).manifests();
+                let (earlier, newest) =
+                    (manifests.load(earlier).await?, manifests.load(newest).await?);
+                if newest.rewrites > earlier.rewrites
+                    && is_epoch_gap(earlier.writer_epoch, newest.writer_epoch)
+                {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
     }
 
     /// A damaged backup without transactions gives no range. Its restore begins, and waits for the repair.

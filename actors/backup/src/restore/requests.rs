@@ -85,6 +85,21 @@ impl Backups {
             };
         }
         let mut warnings = Vec::from_iter(check_is_backed_up(entry, &catalog)?);
+        let horizon_ms = self
+            .clock
+            .wall()
+            .0
+            .saturating_sub_unsigned(self.options.delete_delay.as_millis() as u64);
+        if until_ms.is_some_and(|until_ms| until_ms < horizon_ms) {
+            warnings.push("the time lies more than tier_delete_delay back, so the log can lack records that were removed since".to_owned());
+        }
+        // The catalog notes a deletion late if the bucket is away.
+        if !is_deleted && catalog.find_log(name.as_str(), None, false) != Some(entry) {
+            warnings.push(format!(
+                "several logs have had this name; this is the deleted one with the number {}",
+                entry.number.0
+            ));
+        }
         let mut is_served = false;
         if cluster == own {
             let report =

@@ -36,6 +36,8 @@ impl PartitionRestore<'_> {
                 }
                 found => found?,
             },
+            // Its folder can only have an older log with the same number.
+            None if number_min == 0 && !self.log.settings.is_backed_up() => TierManifest::default(),
             None => backups.load_manifest_in(source, number_min).await?,
         };
         if manifest.number == 0 && manifest.end == Offset::ZERO {

@@ -55,8 +55,13 @@ impl Uploader {
     /// Uploads the local records of the damaged objects again. The next leader would not know the damage, and would
     /// remove these records.
     pub(super) async fn replace_damaged(&mut self) -> Result<(), ApiError> {
-        if self.damaged.is_empty() || !self.is_checked || !self.manifest.is_tiered {
+        if self.damaged.is_empty() || !self.is_checked {
             return Ok(());
+        } else if !self.manifest.is_tiered {
+            self.must_rewrite |=
+                self.manifest.objects.iter().any(|it| self.damaged.contains(&it.name));
+            self.next_sweep = Instant::now();
+            return self.upload_if_due().await;
         }
         let local_start = self.served.log.bounds().0;
         let (mut next, objects) = (self.successor(), &self.manifest.objects);

@@ -7,6 +7,7 @@ use pyralog_directory::FeatureLevel;
 use pyralog_model::{ApiError, ErrorCode, Offset};
 use pyralog_tier::{ObjectName, Paging, TierManifest};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use tokio::time::Instant;
 
 /// A list of objects gets pages when it would fill this many.
@@ -30,17 +31,36 @@ impl Uploader {
             backups.shen.records().confirm_leadership(self.served.log.id()).await?;
         }
         if let Some(why) = contradiction {
+            let log = &self.served.log_name;
+            let save = match log.is_internal() {
+                true => String::new(),
+                false => {
+                    format!("save its records with `pyralog log restore {log} --as NAME`, then ")
+                }
+            };
             let message = format!(
                 "the backup of {} contradicts the log: {why}. If the bucket is an old copy, go back to the \
-                 right one. Otherwise save its records with `pyralog log restore {1} --as NAME`, \
-                 then run `pyralog log cut-backup {1}`",
-                self.name(),
-                self.served.log_name
+                 right one. Otherwise {save}run `pyralog log cut-backup {log}`",
+                self.name()
             );
             return Err(ApiError::new(ErrorCode::TierDiverged, message));
         }
         self.set_checked(true);
         self.allow_removal();
+        Ok(())
+    }
+
+    /// Cold reads need the manifest also while the bucket takes no writes.
+    pub(super) async fn load_for_reads(&mut self) -> Result<(), ApiError> {
+        let is_needed = self.settings.is_tiered() && !self.slot.state.borrow().knows_start;
+        if is_needed && self.backups.is_read_only.load(Ordering::Relaxed) {
+            let (backups, local_start) = (Arc::clone(&self.backups), self.served.log.bounds().0);
+            let (_turn, directory) = (backups.partition_turns.acquire().await, backups.directory());
+            let known = directory.known_manifest(self.served.log.id());
+            let manifest = self.folder.manifest(known.map_or(0, |it| it.number)).await?;
+            self.bucket = self.bucket.or(directory.bucket());
+            self.publish(manifest, local_start);
+        }
         Ok(())
     }
 

@@ -4,10 +4,11 @@ use super::{BackupReport, UploadOrder};
 use crate::view::ClusterView;
 use futures::future::BoxFuture;
 use pyralog_directory::LogEntry;
-use pyralog_model::{ApiError, LogNumber};
+use pyralog_model::{ApiError, ErrorCode, LogNumber};
 
 /// Stores a state of a log in which each transaction is whole.
 pub trait LogPoints: Send + Sync {
+    /// Also saves the catalog, which may lack a new log.
     /// Returns false if the log has no transactions, so that it needs no point. Ends within a few seconds.
     fn store_last_point<'a>(&'a self, log: &'a LogEntry) -> BoxFuture<'a, Result<bool, ApiError>>;
 }
@@ -34,7 +35,7 @@ impl ClusterView {
             Ok(true) => None,
             Ok(false) => report.describe_gap(log),
             Err(error) => Some(format!(
-                "the last transactions were not saved, so `log restore` may take an earlier restore point: {error}"
+                "its last state was not saved, so `log restore` may take an earlier one: {error}"
             )),
         }
     }
@@ -48,7 +49,13 @@ impl BackupReport {
     }
 
     fn describe_gap(&self, log: &LogEntry) -> Option<String> {
-        let known = self.partitions.values().filter_map(|it| it.end.zip(it.uploaded_end));
+        // The end of such a backup says nothing about the records of the log.
+        let is_unusable = |error: &ApiError| {
+            matches!(error.code, ErrorCode::TierDiverged | ErrorCode::StorageCorrupt)
+        };
+        let usable =
+            self.partitions.values().filter(|it| !it.error.as_ref().is_some_and(is_unusable));
+        let known = usable.filter_map(|it| it.end.zip(it.uploaded_end));
         let offsets: u64 = known.clone().map(|(end, done)| end.0.saturating_sub(done.0)).sum();
         let gap = match ((log.partitions as usize).saturating_sub(known.count()), offsets) {
             (0, 0) => return None,

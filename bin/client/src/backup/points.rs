@@ -46,6 +46,18 @@ pub(super) fn describe_range(range: &RestorePointRange) -> String {
 }
 
 pub(crate) fn describe_choice(begun: &RestoreClusterResponse) -> String {
+    match begun.omitted_logs as u64 {
+        0 => describe_point(begun),
+        count => format!(
+            "{}. This leaves out {} that the old cluster was restoring; repeat that `pyralog log restore` \
+             with --from before you delete the old folder",
+            describe_point(begun),
+            format_count(count, "log")
+        ),
+    }
+}
+
+fn describe_point(begun: &RestoreClusterResponse) -> String {
     let Some(point_ms) = begun.point_ms else {
         return "restoring all uploaded records, without a restore point; the partitions may end at different \
                 moments, so transactions can be incomplete, and outputs can be missing or appear twice"

@@ -4,8 +4,8 @@ use super::waiting::repeat;
 use crate::client::{ApiClient, Resource, block_on};
 use crate::flags::ApiFlags;
 use pyralog_api::{
-    BackupResponse, LogDescription, LogList, PartitionBackupDescription, VerifyBackupRequest,
-    VerifyBackupResponse,
+    BackupList, BackupResponse, LogDescription, LogList, PartitionBackupDescription,
+    VerifyBackupRequest, VerifyBackupResponse,
 };
 use pyralog_model::ErrorCode;
 use pyralog_text::failure::Failure;
@@ -21,13 +21,18 @@ type PartitionSet<'a> = BTreeSet<(&'a str, u32)>;
 
 pub(super) fn run(log: Option<String>, api: &ApiFlags) -> Result<(), Failure> {
     let client = api.client()?;
+    let is_whole = log.is_none();
     let logs = match log {
         Some(name) => vec![client.get_one::<LogDescription>(Resource::Log, &name)?.summary],
         None => block_on(client.get::<LogList>("/v1/logs"))?.logs,
     };
     let partitions =
         logs.iter().flat_map(|log| (0..log.partition_count).map(|number| (&*log.name, number)));
-    let total = block_on(verify(&client, &partitions.collect()))?;
+    let mut total = block_on(verify(&client, &partitions.collect()))?;
+    // A sweep can delete a document between its listing and its read, so damage must show twice.
+    if is_whole && block_on(damaged_document(&client))?.is_some() {
+        total.findings.extend(block_on(damaged_document(&client))?);
+    }
     api.print(&total, || {
         let findings =
             total.findings.iter().map(|finding| format!("{}\n", escape_control(finding)));
@@ -42,6 +47,13 @@ pub(super) fn run(log: Option<String>, api: &ApiFlags) -> Result<(), Failure> {
         ))
         .help("docs/tiering.md says what to do about storage-corrupt")),
     }
+}
+
+/// The list of clusters reads the last catalog and the last restore point.
+async fn damaged_document(client: &ApiClient) -> Result<Option<String>, Failure> {
+    let list: BackupList = repeat(async || client.get("/v1/backup/clusters").await).await?;
+    let error = list.clusters.into_iter().find(|it| it.here).and_then(|it| it.error);
+    Ok(error.filter(|it| it.code == ErrorCode::StorageCorrupt).map(|it| it.message))
 }
 
 /// The store has copied the objects of tiered logs. The nodes have read and checked all others.

@@ -1,0 +1,100 @@
+"""The bucket lacks a part of the cluster, or takes no writes."""
+
+from scenario.checks import equal
+from scenario.site import Site
+
+from ..cluster import Cluster
+from ..known_log import KnownLog
+from ..log import BACKED_UP, Log
+from ..servers.folder import Folder
+from ..servers.gcs import Blob, Gcs
+from ..servers.web import Request
+from .lost_files import damage
+from .outages import cold_log
+
+NOT_COPIED = {"remote.log.copy.disable": "true"}
+
+
+def take_point(cluster: Cluster) -> str:
+    """Returns the flag that restores it."""
+    cluster.run("backup", "now")
+    return f"--until={cluster.get('/v1/backup')['restore_point']['time_ms']}"
+
+
+def each_restore_has_new_epochs(site: Site) -> None:
+    """Triggers find a loss by the gap. The log has no manifest that could name its last epoch."""
+    cluster = Cluster(site, store := Folder(site.folder), tier_interval="1h")
+    Log(cluster, "rides").create(NOT_COPIED)
+    for restores in [1, 2]:
+        take_point(old := cluster)
+        old.destroy()
+        cluster = Cluster(site, store, tier_interval="1h")
+        cluster.run("restore", "--from", old.id)
+        equal(Log(cluster, "rides").partitions()[0]["epoch"] // 100_000, restores)
+
+
+def a_damaged_point_leaves_the_earlier_ones(site: Site) -> None:
+    old = Cluster(site, store := Gcs(site.folder), tier_interval="1h")
+    log = KnownLog(old, "rides").create(NOT_COPIED)
+    log.write(10)
+    until = take_point(old)
+    log.alter({"remote.log.copy.disable": "false"})
+    log.write(90)
+    take_point(old)
+    for folder in ["catalogs/", "points/"]:
+        intact = store.blobs[name := old.objects(old.prefix + folder)[-1]]
+        store.blobs[name] = Blob(intact.content[:-1])
+        assert folder in old.run("backup", "verify", exit_codes=(1,))
+        if folder == "catalogs/":
+            store.blobs[name] = intact
+    old.destroy()
+    new = Cluster(site, store)
+    assert "--until" in new.run_once("restore", "--from", old.id).stderr
+    new.run("restore", "--from", old.id, until)
+    equal(new.sql("SELECT count(*) FROM rides"), ["10"])
+
+
+def restores_say_what_they_lack(site: Site) -> None:
+    old = Cluster(site, store := Gcs(site.folder), tier_interval="1h")
+    for name in ["first", "second"]:
+        # No catalog is due between the creation and the deletion.
+        young = Log(old, name).create(BACKED_UP)
+        old.request("POST", f"{young.path}/records", {"value": "kept"})
+        young.delete()
+        old.run("log", "restore", name)
+    early = old.run_once("log", "restore", "first", "--as=early", "--until=2020-01-01")
+    assert "tier_delete_delay" in early.stderr and "several logs" in early.stderr, early
+    store.remove(young.prefix + "objects/")
+    young.delete()
+    old.request("POST", f"{young.path}/restore", {})
+    old.request("POST", "/v1/backup/upload")
+    old.destroy()
+    restore = Cluster(site, store).run_once("restore", "--from", old.id, "--newest")
+    assert "leaves out 1 log" in restore.stderr, restore
+
+
+def a_verification_repairs_a_backup(site: Site) -> None:
+    """The next leader would not know the damage."""
+    cluster = Cluster(site, store := Gcs(site.folder), tier_interval="1h")
+    log = KnownLog(cluster, "rides").create(BACKED_UP)
+    log.write(100)
+    cluster.run("backup", "now")
+    damage(store, cluster.objects(log.prefix + "objects/")[0])
+    cluster.run("backup", "verify", log.name, exit_codes=(1,))
+    cluster.restart()
+    log.verify()
+    log.restore_as("restored").check()
+
+
+def cold_reads_need_no_writes(site: Site) -> None:
+    cluster = Cluster(site, store := Gcs(site.folder))
+    log = cold_log(cluster)
+
+    def refuse_writes(request: Request) -> None:
+        if request.method == "PUT":
+            raise ConnectionError
+
+    store.on_request = refuse_writes
+    cluster.restart()
+    cluster.wait_for_error("tier-unavailable")
+    log.check()
