@@ -2,14 +2,15 @@
 
 use crate::backup::points::describe_choice;
 use crate::backup::verify::check_restored;
-use crate::backup::waiting::{Remaining, error_of, wait_for};
-use crate::client::{Resource, block_on};
+use crate::backup::waiting::{Remaining, error_of, repeat, wait_for};
+use crate::client::{ApiClient, Resource, block_on};
 use crate::flags::{ApiFlags, parse_unix_ms};
 use clap::Args;
 use pyralog_api::{
-    BackupResponse, ExcludedLog, PartitionBackupDescription, RestoreClusterRequest,
+    BackupResponse, ExcludedLog, LogDescription, PartitionBackupDescription, RestoreClusterRequest,
     RestoreLogRequest, RestoreLogResponse,
 };
+use pyralog_model::ErrorCode;
 use pyralog_text::failure::Failure;
 use pyralog_text::output::{escape_control, format_count, or_dash, print_note, table};
 
@@ -98,6 +99,9 @@ fn wait_until_restored(api: &ApiFlags, log: Option<&str>) -> Result<BackupRespon
     if let Some(log) = log.filter(|log| status.partitions.is_empty() && !is_excluded(*log)) {
         return Err(Failure::failed(format!("log '{log}' was deleted during its restore")));
     }
+    for excluded in status.excluded_logs.iter().filter(|it| log.is_none_or(|log| log == it.log)) {
+        block_on(repeat(async || check_served(&client, &excluded.log).await))?;
+    }
     api.print(&status, || {
         let row = |it: &PartitionBackupDescription| {
             vec![it.log.clone(), it.partition.to_string(), or_dash(it.end)]
@@ -112,6 +116,17 @@ fn wait_until_restored(api: &ApiFlags, log: Option<&str>) -> Result<BackupRespon
         )
     })?;
     Ok(status)
+}
+
+/// The state of the backup has no partitions of a log that is not backed up.
+async fn check_served(client: &ApiClient, log: &str) -> Result<(), Failure> {
+    // The user may lack the right to describe the log.
+    let described = client.get::<LogDescription>(&Resource::Log.path(log)).await;
+    if described.is_ok_and(|it| it.partitions.iter().any(|partition| partition.epoch.is_none())) {
+        let message = format!("log '{log}' is restored, but not served yet; see `pyralog status`");
+        return Err(Failure::from_server(ErrorCode::Unavailable.as_str(), &message));
+    }
+    Ok(())
 }
 
 fn remaining(status: &BackupResponse) -> Option<Remaining> {

@@ -62,7 +62,7 @@ pub(crate) async fn wait_for(
 }
 
 /// Repeats a request for a while if the bucket or the node is unavailable.
-pub(super) async fn repeat<T>(ask: impl AsyncFn() -> Result<T, Failure>) -> Result<T, Failure> {
+pub(crate) async fn repeat<T>(ask: impl AsyncFn() -> Result<T, Failure>) -> Result<T, Failure> {
     let mut failed_at = None;
     loop {
         match ask().await {
