@@ -71,7 +71,7 @@ pub async fn recover_with_loss(cluster: &Rc<Cluster>) {
     cluster.add_partition(model.clone());
     wait_for_backup(cluster).await;
     check_partition(cluster, &model).await;
-    check_restore(cluster, &model, "after-cut").await;
+    check_restore(cluster, &model, "after_cut").await;
     let attempt = async || committed_offset(cluster, GROUP, RECOVERED).await;
     let offset = cluster.eventually("the group is read", attempt).await;
     require!(offset == model.sent(), "a later leader has lowered the group to {offset}");
