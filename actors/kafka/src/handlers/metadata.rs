@@ -53,6 +53,21 @@ enum RequestedTopics<'a> {
     },
 }
 
+/// A log with the copies of each partition.
+struct Topic {
+    log: Arc<LogMetadata>,
+    partitions: Vec<PartitionCopies>,
+}
+
+impl Topic {
+    /// `None` if the log was deleted a moment ago.
+    fn of(context: &KafkaContext, log: Arc<LogMetadata>) -> Option<Topic> {
+        let copies = |at| context.shen.view().partition_copies(PartitionId::new(log.number.0, at));
+        let partitions = (0..log.partitions).map(copies).collect::<Option<_>>()?;
+        Some(Topic { log, partitions })
+    }
+}
+
 /// The nodes of a partition, as clients see them.
 #[derive(Debug, PartialEq, Eq)]
 struct PartitionNodes {
@@ -148,15 +163,18 @@ pub(crate) async fn handle(
         RequestedTopics::All => {
             let mut logs = context.shen.view().logs();
             logs.retain(|log| may_describe(request, log));
-            out.count(logs.len());
-            logs.iter().for_each(|log| write_topic(context, request, &down, format, log, &mut out));
+            let topics = Vec::from_iter(logs.into_iter().filter_map(|log| Topic::of(context, log)));
+            out.count(topics.len());
+            topics.iter().for_each(|it| write_topic(context, request, &down, format, it, &mut out));
         }
         RequestedTopics::Listed { names, topic_ids } => {
             out.count(names.len() + topic_ids.len());
             let mut creations_left = if body.may_create { CREATIONS_MAX } else { 0 };
             for name in names {
-                match find_or_create_log(context, request, name, &mut creations_left).await {
-                    Ok(log) => write_topic(context, request, &down, format, &log, &mut out),
+                let log = find_or_create_log(context, request, name, &mut creations_left).await;
+                match log.and_then(|log| Topic::of(context, log).ok_or(UNKNOWN_TOPIC_OR_PARTITION))
+                {
+                    Ok(topic) => write_topic(context, request, &down, format, &topic, &mut out),
                     Err(error) => {
                         write_topic_error(format, error, Some(name), NO_TOPIC_ID, &mut out);
                     }
@@ -258,11 +276,12 @@ fn write_topics_by_id(
     out: &mut WireWriter,
 ) {
     for &topic_id in topic_ids {
-        match context.shen.view().log_by_topic_id(topic_id) {
-            Some(log) if let Err((code, _)) = request.authorize_log(log.name.as_str()) => {
+        match context.shen.view().log_by_topic_id(topic_id).and_then(|log| Topic::of(context, log))
+        {
+            Some(topic) if let Err((code, _)) = request.authorize_log(topic.log.name.as_str()) => {
                 write_topic_error(format, code, None, topic_id, out);
             }
-            Some(log) => write_topic(context, request, down, format, &log, out),
+            Some(topic) => write_topic(context, request, down, format, &topic, out),
             None => write_topic_error(format, UNKNOWN_TOPIC_ID, None, topic_id, out),
         }
     }
@@ -273,20 +292,18 @@ fn write_topic(
     request: &KafkaRequest,
     down: &BTreeSet<NodeNumber>,
     format: TopicFormat,
-    log: &LogMetadata,
+    Topic { log, partitions }: &Topic,
     out: &mut WireWriter,
 ) {
     let version = format.version;
     write_topic_start(version, NONE, Some(log.name.as_str()), log.topic_id, log.internal, out);
     out.count(log.partitions as usize);
     let here = context.shen.view().node();
-    for partition in 0..log.partitions {
+    for (partition, copies) in (0..).zip(partitions) {
         let id = PartitionId::new(log.number.0, partition);
-        // `None` if the log was deleted a moment ago.
-        let copies = context.shen.view().partition_copies(id).unwrap_or_default();
         let is_damaged = || !context.shen.view().leads(id) && context.shen.view().is_damaged(id);
         let is_offline = |node| down.contains(&node) || (node == here && is_damaged());
-        let nodes = PartitionNodes::new(&copies, is_offline);
+        let nodes = PartitionNodes::new(copies, is_offline);
         out.error_code(nodes.error);
         out.i32(partition as i32);
         out.i32(nodes.leader);

@@ -242,3 +242,36 @@ async fn internal_logs_are_read_only() {
     assert_eq!(client.read(&name, 0).await.error_code, 0);
     assert!(client.call(4, &metadata(&[&name])).await.topics[0].is_internal);
 }
+
+/// KafkaJS drops a whole response that has an error.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_list_of_all_topics_has_no_error_while_logs_are_deleted() {
+    let harness = Harness::start().await;
+    // The response has this log first, which leaves time for a deletion.
+    let mut lister = harness.with_log("large", 200).await;
+    let deletions = async {
+        for _ in 0..40 {
+            let mut client = harness.with_log("short-lived", 1).await;
+            let delete =
+                DeleteTopicsRequest::default().with_topic_names(vec![topic_name("short-lived")]);
+            assert_eq!(
+                client.call(1, &delete.with_timeout_ms(10_000)).await.responses[0].error_code,
+                0
+            );
+        }
+    };
+    let lists = tokio::spawn(async move {
+        loop {
+            for topic in lister.call(6, &MetadataRequest::default().with_topics(None)).await.topics
+            {
+                assert!(
+                    topic.error_code == 0 && topic.partitions.iter().all(|it| it.error_code == 0),
+                    "{topic:?}"
+                );
+            }
+        }
+    });
+    deletions.await;
+    lists.abort();
+    assert!(lists.await.is_err_and(|error| error.is_cancelled()));
+}
