@@ -37,12 +37,15 @@ impl SegmentWriter {
         log: &PartitionLog,
         action: RetentionAction,
     ) -> Result<Offset, LogError> {
+        // A segment keeps its space while a list has it, so only the offset is kept.
+        let sealed_end =
+            || log.segments_before(action.start).last().map(|it| it.extent(|it| it.end));
         let applied = self.seal_and_move_start(log, action);
         if let Err(LogError::DiskFull { .. }) = applied
-            && let Some(last) = log.segments_before(action.start).last()
+            && let Some(end) = sealed_end()
         {
             // The active segment needs room for the tail and the seal. The sealed ones make that room.
-            self.move_start(log, last.extent(|extent| extent.end))?;
+            self.move_start(log, end)?;
             return self.seal_and_move_start(log, action);
         }
         applied
