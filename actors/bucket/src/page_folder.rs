@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 
 const CONCURRENT_REQUESTS: usize = 16;
+const READ_ATTEMPTS: usize = 3;
 
 /// A folder of pages.
 #[derive(Debug)]
@@ -73,7 +74,7 @@ impl PageFolder {
                 return Ok(bytes.clone());
             }
             let path = self.path(name);
-            let bytes = self.bucket.get(&path, None).await?;
+            let bytes = self.read_with_retries(&path).await?;
             let bytes = bytes.ok_or_else(|| self.bucket.corrupt(&path, "is missing"))?;
             check_page(&name, &bytes).map_err(|error| self.bucket.unreadable(&path, error))?;
             Ok::<_, ApiError>(bytes)
@@ -82,6 +83,16 @@ impl PageFolder {
         let pages: Vec<Bytes> = loads.try_collect().await?;
         *loaded() = names.iter().copied().zip(pages.iter().cloned()).collect();
         Ok(pages)
+    }
+
+    /// A load needs all its pages. With thousands of them, a small share of failed requests would let no load end.
+    async fn read_with_retries(&self, path: &str) -> Result<Option<Bytes>, ApiError> {
+        for _ in 1..READ_ATTEMPTS {
+            if let Ok(bytes) = self.bucket.get(path, None).await {
+                return Ok(bytes);
+            }
+        }
+        self.bucket.get(path, None).await
     }
 
     fn path(&self, name: ObjectName) -> String {
