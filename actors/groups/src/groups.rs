@@ -12,8 +12,10 @@ use crate::transactions::Transactions;
 use futures::future::try_join_all;
 use pyralog_behaviour::Vitals;
 use pyralog_env::{Clock, Entropy};
-use pyralog_model::{ApiError, ErrorCode, LogNumber, PartitionId, TransactionId};
-use pyralog_shen::{SHARDS_MAX, Shen};
+use pyralog_model::{
+    ApiError, ErrorCode, LeaderEpoch, LogNumber, Offset, PartitionId, TransactionId,
+};
+use pyralog_shen::{CommittedPosition, SHARDS_MAX, Shen};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::OnceCell;
@@ -171,8 +173,12 @@ impl Groups {
         }
         let (group, fetch_all) = (fetch.group.clone(), fetch.partitions.is_none());
         match self.call_when_running(&group, GroupRequest::Fetch(fetch)).await? {
-            GroupResponse::Fetched(found) => {
+            GroupResponse::Fetched(mut found) => {
                 self.await_later_logs(&found).await?;
+                // Consumers name their partitions. Lists and metrics do not wait for leaders.
+                if !fetch_all {
+                    self.lower_lost_offsets(&mut found).await;
+                }
                 self.for_present_logs(found, fetch_all)
             }
             other => Err(unexpected_response(&other)),
@@ -189,6 +195,31 @@ impl Groups {
                 .map_err(|_| GroupError::Loading)?;
         }
         Ok(())
+    }
+
+    /// The coordinator may not have heard of a recovery yet.
+    async fn lower_lost_offsets(&self, found: &mut [OffsetLookup]) {
+        let Some(shen) = &self.shen else { return };
+        let position = |OffsetLookup { partition, stored }: &OffsetLookup| {
+            let (stored, log) = (stored.as_ref()?, self.logs().log_number(&partition.topic)?);
+            let epoch = u32::try_from(stored.leader_epoch).ok().filter(|_| stored.is_of(Some(log)));
+            Some(CommittedPosition {
+                id: PartitionId::new(log.0, partition.partition),
+                offset: Offset(stored.offset.try_into().ok()?),
+                epoch: LeaderEpoch(epoch.unwrap_or(0)),
+                at_ms: stored.at_ms,
+            })
+        };
+        let checked =
+            shen.records().check_positions(found.iter().filter_map(position).collect()).await;
+        for lookup in found {
+            if let Some(position) = position(lookup)
+                && let Some(lowered) = checked.get(&position.id).filter(|it| **it < position.offset)
+                && let Some(stored) = &mut lookup.stored
+            {
+                (stored.offset, stored.leader_epoch) = (lowered.0 as i64, -1);
+            }
+        }
     }
 
     /// An offset of a deleted log counts only in a log that was restored from it.

@@ -68,8 +68,8 @@ pub enum ClusterBug {
     ColdKeysAreSkipped,
     /// The backup of a compacted log continues although a tombstone was removed before its upload.
     BackupMissesTombstone,
-    /// Only the first leader after a recovery tells the consumer groups.
-    LaterLeaderLowersNoOffsets,
+    /// A coordinator that has missed a recovery gives consumers its stored offsets.
+    CoordinatorAsksNoLeader,
     /// A restore point keeps the records of transactions that commit after it.
     PointHasOpenTransactions,
     /// The point of a single log keeps the records of transactions that are open.

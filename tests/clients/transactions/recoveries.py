@@ -19,8 +19,8 @@ from .known_log import KnownLog, Writer
 class OlderCopy:
     """A copy of the node that has the only replica of a log."""
 
-    def __init__(self, log: KnownLog) -> None:
-        self.log, self.node = log, log.cluster.pyramids[log.leader()]
+    def __init__(self, log: KnownLog, node: str | None = None) -> None:
+        self.log, self.node = log, log.cluster.pyramids[node or log.leader()]
         self.folder = self.node.data.with_suffix(".older")
         self.node.stop()
         shutil.copytree(self.node.data, self.folder)
@@ -137,8 +137,13 @@ def a_restored_log_ends_no_other_transaction(site: Site) -> None:
     writer = Writer(log, "teller").write("open")
     other.write("old")
     cluster.run("log", "restore", other.name, "--as", "restored")
+    KnownLog(cluster, "restored").write("new")
+    note("a later transaction outlasts the deletion of the original too")
+    later = Writer(other, "later").write("deleted")
+    other.delete()
     cluster.restart()
     writer.commit()
+    later.commit()
     equal(keys(log), ["open"])
 
 
@@ -157,3 +162,20 @@ def a_transaction_that_lost_all_its_records_aborts(site: Site) -> None:
     with suppress(KafkaException):
         writer.commit()
     equal((keys(debits), keys(credits)), (["old", "new"], []))
+
+
+def a_log_that_the_copy_lacks_has_lost_its_records(site: Site) -> None:
+    credits = KnownLog(cluster := Cluster(site, None, 3), "credits").create({})
+    writer = Writer(credits, "teller")
+    copies = {name: OlderCopy(credits, name) for name in cluster.pyramids}
+    debits = KnownLog(cluster, "debits").create({}, replication_factor=1)
+    debits.write("lost")
+    kafka.commit(cluster, debits.name, "ahead", 1)
+    writer.write("credit")
+    writer.log = debits
+    writer.write("debit")
+    Log(cluster, "__groups").wait_in_sync()
+    copies[debits.leader()].restore()
+    debits.write("new")
+    equal(committed_offset(debits, "ahead"), 0)
+    equal((keys(debits), keys(credits)), (["new"], []))

@@ -85,8 +85,9 @@ pub enum TransactionRequest {
     ListPending,
     /// The response is `Unfinished`, with the transactions of these producer ids.
     FindUnfinished(BTreeSet<i64>),
-    /// Also aborts the transactions that may have lost records. The response is `Lowered`, when the offsets are durable.
-    LowerOffsets(RecoveredEnds),
+    /// Lowers offsets, and aborts the transactions that may have lost records. The response is `Lowered`, when the
+    /// offsets are durable.
+    AnnounceRecovery(RecoveredEnds),
 }
 
 /// The ends that partitions had after a recovery or a restore.

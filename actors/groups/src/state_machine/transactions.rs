@@ -103,7 +103,7 @@ impl GroupCoordinator {
             TransactionRequest::EndOffsets(group, marker) => {
                 return self.end_offsets(caller, group, &marker);
             }
-            TransactionRequest::LowerOffsets(ends) => {
+            TransactionRequest::AnnounceRecovery(ends) => {
                 self.abort_incomplete(&ends);
                 return self.lower_offsets(caller, &ends);
             }

@@ -20,9 +20,6 @@ use tokio::time::{Instant, sleep, timeout};
 const BATCHING_DELAY: Duration = Duration::from_millis(20);
 /// Appends wait at most this long for a coordinator that does not answer.
 const APPEND_DELAY_MAX: Duration = Duration::from_secs(3);
-/// The clocks of ids and of commits may differ by this much. A coordinator that has missed a request was away for
-/// `APPEND_DELAY_MAX` before the first new record.
-const CLOCK_ERROR_MS: i64 = 2_000;
 
 /// How a partition ends an interrupted transaction.
 #[derive(Debug, PartialEq, Eq)]
@@ -51,7 +48,7 @@ impl Transactions {
             vitals.handled();
             let recovered = self.shen.records().recovered_partitions().await;
             let ends = self.ends_of(&recovered);
-            let failed = self.lower_offsets(&ends).await.err();
+            let failed = self.announce(&ends).await.err();
             drop(recovered);
             missed.extend(failed.is_some().then(|| (ends, Instant::now())));
             let ended = self.end_interrupted().await;
@@ -72,12 +69,13 @@ impl Transactions {
 
     fn ends_of(&self, recovered: &[RecoveredPartition]) -> RecoveredEnds {
         let directory = self.shen.view().directory();
-        let end = |RecoveredPartition { id, end, first_record_ms, lost_before_ms, .. }: &RecoveredPartition| {
+        let end = |recovered: &RecoveredPartition| {
+            let &RecoveredPartition { id, end, committed_max_ms, lost_before_ms, .. } = recovered;
             let topic = self.shen.view().log_by_number(id.log).ok()?.name.to_string();
-            let committed_max_ms = first_record_ms.map(|ms| ms - CLOCK_ERROR_MS);
             let is_deleted = |(log, _): &(_, _)| directory.log_by_number(*log).is_none();
-let earlier_logs = directory.earlier_logs(*id).filter(is_deleted).collect();
-let end = RecoveredEnd { log: id.log, end: *end, committed_max_ms, lost_before_ms: *lost_before_ms, earlier_logs };
+            let earlier_logs = directory.earlier_logs(id).filter(is_deleted).collect();
+            let end =
+                RecoveredEnd { log: id.log, end, committed_max_ms, lost_before_ms, earlier_logs };
             Some((TopicPartition { topic, partition: id.partition.0 }, end))
         };
         let ends = recovered.iter().filter_map(end).collect();
@@ -90,12 +88,12 @@ let end = RecoveredEnd { log: id.log, end: *end, committed_max_ms, lost_before_m
     ) -> Result<(), ApiError> {
         let Some((ends, since)) = missed.first_mut() else { return Ok(()) };
         ends.written_for = since.elapsed();
-        self.lower_offsets(ends).await?;
-        missed.remove(0);
-        Ok(())
+        // A coordinator that stays away must not keep the later requests from the other ones.
+        let (outcome, oldest) = (self.announce(ends).await, missed.remove(0));
+        outcome.inspect_err(|_| missed.push(oldest))
     }
 
-    async fn lower_offsets(&self, recovered: &RecoveredEnds) -> Result<(), ApiError> {
+    async fn announce(&self, recovered: &RecoveredEnds) -> Result<(), ApiError> {
         if recovered.ends.is_empty() {
             return Ok(());
         }
@@ -106,7 +104,7 @@ let end = RecoveredEnd { log: id.log, end: *end, committed_max_ms, lost_before_m
                 if !recovered.written_for.is_zero() {
                     recovered.written_for += began.elapsed();
                 }
-                let request = TransactionRequest::LowerOffsets(recovered);
+                let request = TransactionRequest::AnnounceRecovery(recovered);
                 if let Ok(TransactionResponse::Lowered(lowered)) =
                     self.call_anywhere(number, request).await
                 {

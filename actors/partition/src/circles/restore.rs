@@ -7,16 +7,17 @@
 
 use super::restore_file::{Affected, RestoreState, SKIPPED_BOOTS};
 use super::{Circles, circles_of, earlier_stores_of, is_replicated, partitions_on, stores_of};
+use crate::StoreHandle;
 use pyralog_bugs::ClusterBug;
 use pyralog_directory::Directory;
-use pyralog_log::LogError;
+use pyralog_log::{LogError, PartitionLog};
 use pyralog_model::{BootNumber, LeaderEpoch, PartitionId};
 use pyralog_ouroboros::{CircleNumber, epoch_after_gap};
 use pyralog_pharaoh::DirectoryCopyState;
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 use tokio::sync::{Mutex, OnceCell};
 
 /// What this store may have lost.
@@ -28,6 +29,8 @@ pub(super) struct Restore {
     writing: Mutex<()>,
     /// This process knows that the data directory is an old one.
     is_known: AtomicBool,
+    /// The partitions with one copy whose epochs this process has skipped.
+    single_copies: RwLock<BTreeSet<PartitionId>>,
 }
 
 impl Circles {
@@ -38,8 +41,11 @@ impl Circles {
     /// The disk cannot be read or written.
     pub(crate) async fn check_restore(&self) -> io::Result<bool> {
         self.0.restore.loaded.get_or_try_init(|| self.load_restore_state()).await?;
-        if self.restore_state().is_pending() && self.hub().state() == DirectoryCopyState::Following
-        {
+        let is_current = self.hub().state() == DirectoryCopyState::Following;
+        if self.restore_state().partitions == Affected::All {
+            self.replace_missing_copies().await.map_err(io::Error::other)?;
+        }
+        if self.restore_state().is_pending() && is_current {
             let directory = self.hub().directory();
             let partitions = self.shared_partitions(&directory);
             let mut circles = circles_of(&directory, self.0.store);
@@ -93,11 +99,54 @@ impl Circles {
         let single =
             store.partition_ids().into_iter().filter(|id| !self.is_shared(&directory, *id));
         let logs: Vec<_> = single.filter_map(|id| store.partition(id)).collect();
-        let known = logs.iter().map(|log| log.highest_epoch()).max().unwrap_or_default();
-        for log in &logs {
-            store.raise_epoch(log, epoch_after_gap(known)).await?;
+        self.skip_epochs(&store, &logs).await
+    }
+
+    /// A partition with one copy that was created after the backup has lost all its records.
+    async fn replace_missing_copies(&self) -> Result<(), LogError> {
+        let directory = self.hub().directory();
+        let (Some(store), Some(node)) =
+            (self.registry().store(), directory.node_of_store(self.0.store))
+        else {
+            return Ok(());
+        };
+        let (stored, mut logs) = (BTreeSet::from_iter(store.partition_ids()), Vec::new());
+        for id in partitions_on(&directory, node.number) {
+            if !stored.contains(&id)
+                && store.damage(id).is_none()
+                && !self.is_shared(&directory, id)
+                && directory.log_restore(id.log).is_none()
+                && let Some(log) = directory.log_by_number(id.log)
+            {
+                logs.push(store.create_partition(id, log.settings.durability).await?);
+            }
         }
+        self.skip_epochs(&store, &logs).await
+    }
+
+    async fn skip_epochs(
+        &self,
+        store: &StoreHandle,
+        logs: &[Arc<PartitionLog>],
+    ) -> Result<(), LogError> {
+        let known = logs.iter().map(|log| log.highest_epoch()).max().unwrap_or_default();
+        // A new partition has the epochs of its node, which skips them only once.
+        let is_first = self.0.restore.single_copies.read().is_ok_and(|it| it.is_empty());
+        let epoch = if is_first { epoch_after_gap(known) } else { known };
+        for log in logs {
+            store.raise_epoch(log, epoch).await?;
+        }
+        let skipped = self.0.restore.single_copies.write();
+        skipped.unwrap_or_else(PoisonError::into_inner).extend(logs.iter().map(|log| log.id()));
         Ok(())
+    }
+
+    /// True if the partition was ever recovered, or if this process has found its only copy in an old data directory.
+    /// Its epoch does not show that, because a new partition gets the epochs of its node.
+    pub fn has_gone_back(&self, id: PartitionId) -> bool {
+        let restored = self.0.restore.single_copies.read();
+        restored.unwrap_or_else(PoisonError::into_inner).contains(&id)
+            || self.was_recovered_after(id, LeaderEpoch(0))
     }
 
     /// The partitions of this store of which other stores may have newer records.

@@ -6,8 +6,8 @@
 //!
 //! `pyralog_groups` takes both steps. A cluster with a node of an earlier release takes neither.
 
+use super::lost_positions::last_time_before;
 use super::{PartitionTransaction, Records};
-use pyralog_bugs::ClusterBug;
 use pyralog_directory::FeatureLevel;
 use pyralog_model::{
     ApiError, ErrorCode, LeaderEpoch, Offset, PartitionId, ProducerEpoch, TransactionId,
@@ -33,8 +33,8 @@ pub struct RecoveredPartition {
     pub id: PartitionId,
     /// The offset of the first new record.
     pub end: Offset,
-    /// The time of that record in milliseconds since 1970, if an earlier leader has taken it.
-    pub first_record_ms: Option<i64>,
+    /// A time before that record in milliseconds since 1970, if an earlier leader has taken it.
+    pub committed_max_ms: Option<i64>,
     /// Otherwise, when this leader began. `None` also if the partition may be a new one.
     pub lost_before_ms: Option<i64>,
 }
@@ -65,38 +65,39 @@ impl Records {
         let mut all = Vec::new();
         for served in self.view.registry.all().into_iter().filter(|it| self.must_announce(it)) {
             let (id, mut end, epoch) = (served.log.id(), served.log.end(), served.appender.epoch());
-            let mut first_record_ms = None;
+            let mut committed_max_ms = None;
             if !served.is_just_recovered() {
                 // The next call repeats a read that has failed.
                 let Ok(first) = served.first_id_after_recovery().await else { continue };
-                let Some((offset, first)) =
-                    first.filter(|_| !ClusterBug::LaterLeaderLowersNoOffsets.is_planted())
-                else {
+                let Some((offset, first)) = first.filter(|it| self.may_have_lost(id, it.0)) else {
                     served.set_recovery_announced(epoch);
                     continue;
                 };
-                (end, first_record_ms) = (offset, Some(first.time().unix_ms() as i64));
+                (end, committed_max_ms) = (offset, Some(last_time_before(&served, first)));
             }
-            // A new partition gets the epochs of a node that has had a restore. A recovery also raises the generation.
-            let is_old = end > Offset::ZERO
-                || self.view.directory().placement(id).is_some_and(|it| {
-                    is_epoch_gap(
-                        LeaderEpoch(0),
-                        LeaderEpoch(u32::try_from(it.generation).unwrap_or(u32::MAX)),
-                    )
+            // A recovery and a restore leave one copy, whose leader has aborted the transactions.
+            let has_grown = served.is_replicated()
+                && self.view.directory().placement(id).is_some_and(|it| {
+                    u32::try_from(it.generation)
+                        .is_ok_and(|first| !is_epoch_gap(LeaderEpoch(first), epoch))
                 });
-            let lost_before_ms =
-                (first_record_ms.is_none() && is_old).then(|| served.served_since_ms());
+            let aborts = committed_max_ms.is_none() && self.may_have_lost(id, end) && !has_grown;
+            let lost_before_ms = aborts.then(|| served.served_since_ms());
             all.push(RecoveredPartition {
                 served,
                 epoch,
                 id,
                 end,
-                first_record_ms,
+                committed_max_ms,
                 lost_before_ms,
             });
         }
         all
+    }
+
+    /// False for a new partition, which has only got the epochs of its node. `end` is where those epochs begin.
+    pub(super) fn may_have_lost(&self, id: PartitionId, end: Offset) -> bool {
+        end > Offset::ZERO || self.view.circles.as_ref().is_some_and(|it| it.has_gone_back(id))
     }
 
     /// The interrupted transactions of all partitions that this node leads and can read.
@@ -195,7 +196,7 @@ impl Records {
             && self.has_recovery_steps()
     }
 
-    fn has_recovery_steps(&self) -> bool {
+    pub(super) fn has_recovery_steps(&self) -> bool {
         self.view.directory().supported_level() >= FeatureLevel::RECOVERY_STEPS
     }
 }

@@ -158,7 +158,7 @@ const BUCKET_COUNTS: [&str; 22] = [
 ];
 
 const BUCKET_BUGS: [ClusterBug; 8] = [
-    ClusterBug::LaterLeaderLowersNoOffsets,
+    ClusterBug::CoordinatorAsksNoLeader,
     ClusterBug::RemovalBeforeCommit,
     ClusterBug::RemovalBeforeUpload,
     ClusterBug::FailedCommitCounts,

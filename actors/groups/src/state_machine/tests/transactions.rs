@@ -251,7 +251,7 @@ fn recovered_end(end: u64) -> RecoveredEnd {
 
 fn announce(fixture: &mut Fixture, end: RecoveredEnd, written_for: Duration) -> Vec<i64> {
     let ends = [(partition("log", 0), end)].into();
-    let request = TransactionRequest::LowerOffsets(RecoveredEnds { ends, written_for });
+    let request = TransactionRequest::AnnounceRecovery(RecoveredEnds { ends, written_for });
     match fixture.respond_now(GroupRequest::Transaction(request)) {
         Ok(GroupResponse::Transaction(Ok(TransactionResponse::Lowered(lowered)))) => {
             lowered.iter().map(|it| it.from).collect()

@@ -36,7 +36,8 @@ impl GroupCoordinator {
         for (TopicPartition { partition, .. }, end) in &recovered.ends {
             let of = |log: &LogNumber| Participant::Partition(PartitionId::new(log.0, *partition));
             lost_before_ms.extend(end.lost_before_ms.map(|ms| (of(&end.log), ms)));
-            lost_before_ms.extend(end.earlier_logs.keys().map(|log| (of(log), i64::MAX)));
+            let restored_ms = end.committed_max_ms.unwrap_or(i64::MAX);
+            lost_before_ms.extend(end.earlier_logs.keys().map(|log| (of(log), restored_ms)));
         }
         let is_incomplete = |name: &&String| {
             let stored = self.transaction(name).filter(|it| it.state == TransactionState::Ongoing);

@@ -48,21 +48,18 @@ pub async fn recover_with_loss(cluster: &Rc<Cluster>) {
         behind.kill();
         behind.start();
     }
-    others.iter().for_each(|node| _ = node.start());
-    wait_until_whole(cluster).await;
-    let attempt = async || {
-        let offset = committed_offset(cluster, GROUP, RECOVERED).await?;
-        // Compaction may have removed the first new records.
-        let first = fetch_from_leader(cluster, RECOVERED, end)
-            .await?
-            .first()
-            .map_or(model.sent(), |it| it.offset);
-        (end..=first)
-            .contains(&offset)
-            .then_some(())
-            .ok_or(format!("it has {offset} instead of {first}"))
+    // Compaction may remove the first new records.
+    let first_new = async || {
+        let records = fetch_from_leader(cluster, RECOVERED, end).await?;
+        Ok(records.first().map_or(model.sent(), |it| it.offset))
     };
-    cluster.eventually("the group continues with the first new record", attempt).await;
+    cluster.eventually("the partition is served", first_new).await;
+    others.iter().for_each(|node| _ = node.start());
+    let attempt = async || committed_offset(cluster, GROUP, RECOVERED).await;
+    let offset = cluster.eventually("the coordinator is back", attempt).await;
+    wait_until_whole(cluster).await;
+    let first = cluster.eventually("the partition is read", first_new).await;
+    require!((end..=first).contains(&offset), "the group continues at {offset} instead of {first}");
     commit(cluster, model.sent()).await;
     behind.kill();
     behind.start();

@@ -9,6 +9,9 @@ use pyralog_tier::{BackupCatalog, RestorePoint};
 use std::cell::RefCell;
 use std::rc::Rc;
 
+/// An Obelisk reserves values ahead. Small requests would stay below the bound of an old catalog.
+const TICKETS_PER_REQUEST: u32 = 1_000_000;
+
 #[derive(Default)]
 pub struct TicketModel {
     /// The time of each answer in milliseconds since 1970, and its value.
@@ -30,7 +33,7 @@ impl TicketModel {
     }
 
     pub async fn check_restored(&self, new: &Cluster) {
-        let next = new.eventually("a ticket is issued", async || take_one(new).await).await;
+        let next = new.eventually("a ticket is issued", async || take_some(new).await).await;
         let last = self.issued.borrow().last().map(|(_, value)| *value);
         require!(Some(next) > last, "the restored cluster issues ticket {next} after {last:?}");
     }
@@ -49,7 +52,7 @@ pub async fn start(cluster: &Rc<Cluster>) {
     let cluster = cluster.clone();
     tokio::task::spawn_local(async move {
         while !cluster.is_ending.get() {
-            if let Ok(value) = take_one(&cluster).await {
+            if let Ok(value) = take_some(&cluster).await {
                 cluster.tickets.issued.borrow_mut().push((RealClock::new().wall().0, value));
             }
             cluster.pause_client(50..400).await;
@@ -61,8 +64,9 @@ fn name() -> CounterName {
     "tickets".parse().expect("a valid name")
 }
 
-async fn take_one(cluster: &Cluster) -> Result<u64, String> {
+async fn take_some(cluster: &Cluster) -> Result<u64, String> {
     let process = cluster.free_process().ok_or("no node runs")?;
-    let issued = process.call(|tree| async move { tree.pharaoh.next_values(&name(), 1).await });
+    let issued = process
+        .call(|tree| async move { tree.pharaoh.next_values(&name(), TICKETS_PER_REQUEST).await });
     answered(issued.await).map(|it| it.first)
 }
