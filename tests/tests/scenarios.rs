@@ -70,7 +70,8 @@ scenarios! { tiering
         restored_positions, restored_calls, restored_cluster_positions, restored_during_upgrade,
         restored_letters, archived_object, lost_call, surviving_call, cold_loss,
         upload_requests, excluded_log, deletion_without_bucket, archived_counters,
-        restored_twice, damaged_point, restore_warnings, repaired_backup, read_only_bucket;
+        restored_twice, damaged_point, restore_warnings, repaired_backup, read_only_bucket,
+        reused_name, stopped_uploads;
     "needs namespaces and faketime": restored_time;
     "needs namespaces and Node": store_azure, wrong_key_azure, renewed_key;
     "soak: needs namespaces, and writes 600 MB": flights_year;
@@ -82,7 +83,7 @@ scenarios! { transactions
         restored_until, restored_deleted_log, restored_busy_log, restored_log_until, full_disk,
         local_aborts, lost_abort, lost_abort_and_coordinator, recovered_commit, recovered_earlier,
         recovered_groups, restored_other, full_disks, point_and_deletions, lost_transaction,
-        restored_within, restored_after_cut, full_and_expired;
+        restored_within, restored_after_cut, lost_log, full_and_expired;
     "soak: needs namespaces": full_followers, full_and_freed, full_reserve;
     "soak: needs namespaces and MinIO": restored_shop_minio;
 }

@@ -29,6 +29,9 @@ pub struct ExcludedLog {
     pub log: String,
     /// The setting that causes this, with its value.
     pub setting: String,
+    /// Its rows go to the bucket all the same, as an Iceberg table.
+    #[serde(default)]
+    pub iceberg: bool,
 }
 
 /// The last restore point of this cluster.

@@ -10,7 +10,7 @@ use pyralog_directory::{Directory, DirectoryVersion, HistoryMatch};
 use pyralog_env::{Clock, Entropy};
 use pyralog_groups::Transactions;
 use pyralog_log::ReplicaBatch;
-use pyralog_model::{ApiError, ErrorCode, NodeNumber, PartitionId};
+use pyralog_model::{ApiError, ErrorCode, LogNumber, NodeNumber, PartitionId};
 use pyralog_partition::{PartitionRegistry, StoreHandle};
 use pyralog_pharaoh::Pharaoh;
 use pyralog_shen::{Shen, Tier};
@@ -66,6 +66,8 @@ pub struct Backups {
     pub(crate) unknown_manifests: watch::Sender<UnknownManifests>,
     /// Held while this node writes a catalog.
     pub(crate) catalog_turn: Mutex<()>,
+    /// The last deletions that this process has seen, in milliseconds since 1970.
+    pub(crate) deletion_times: Mutex<Vec<(LogNumber, i64)>>,
     /// The bucket is that of this cluster, but has failed the first write.
     pub(crate) is_read_only: AtomicBool,
     pub(crate) points: PointHandles,
@@ -96,6 +98,7 @@ impl Backups {
             partition_turns: Semaphore::new(CONCURRENT_PARTITIONS),
             unknown_manifests: watch::Sender::default(),
             catalog_turn: Mutex::default(),
+            deletion_times: Mutex::default(),
             is_read_only: AtomicBool::new(false),
             bucket_time: Mutex::default(),
             confirmations: Mutex::default(),
@@ -119,6 +122,7 @@ impl Backups {
             BackupWorkers::child(self, "uploads", Backups::run_uploads),
             self.task("known-manifests", Backups::run_known_manifests),
             self.task("catalog", Backups::run_catalog),
+            self.task("deletion-times", |backups, _| backups.run_deletion_times()),
             participant_child(self),
             self.task("point-coordinator", PointCoordinator::run),
             self.task("cold-keys", |backups, _| backups.run_cold_keys()),

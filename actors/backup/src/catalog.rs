@@ -128,6 +128,7 @@ impl Backups {
                 &self.pharaoh.counter_bounds(counters_end).await?,
                 now_ms,
             );
+            self.set_deletion_times(&mut next, now_ms).await;
             next.remove_deleted(|log| is_expired(log) && !is_restore_source(&directory, log));
             if next == newest && conflicts == CatalogConflicts::Refuse {
                 return Ok(());

@@ -20,6 +20,7 @@ mod options;
 mod catalog;
 mod cold_keys;
 mod connection;
+mod deletion_times;
 mod key_renewal;
 mod known_manifests;
 mod points;

@@ -23,22 +23,28 @@ const CONCURRENT_PARTITIONS: usize = 16;
 impl LogPoints for Backups {
     fn store_last_point<'a>(&'a self, log: &'a LogEntry) -> BoxFuture<'a, Result<bool, ApiError>> {
         Box::pin(in_time(async move {
-            let catalog = self.folder().catalogs().newest().await?.unwrap_or_default();
-            if !catalog.logs.contains(log) {
-                self.save_catalog().await?;
-            }
+            // A damaged catalog can be repaired later, but the point can only be taken now.
+            let listed = self.add_to_catalog(log).await;
             if !self.has_transactions(log).await? {
-                return Ok(false);
+                return listed.map(|()| false);
             }
             let points = self.folder().log_points(log.number);
             let number = points.highest_from(0).await?.unwrap_or(0) + 1;
             let point = LogPoint { number, ..self.take_log_point(log).await? };
-            points.commit(&point).await?.then_some(true).ok_or_else(overtaken)
+            listed.and(points.commit(&point).await?.then_some(true).ok_or_else(overtaken))
         }))
     }
 }
 
 impl Backups {
+    async fn add_to_catalog(&self, log: &LogEntry) -> Result<(), ApiError> {
+        let (readable, _) = self.folder().catalogs().newest_readable().await?;
+        match readable.is_some_and(|it| it.logs.contains(log)) {
+            true => Ok(()),
+            false => self.save_catalog().await,
+        }
+    }
+
     /// The uploads of the log must work. Returns a point with the number 1, whose records are in the bucket.
     pub async fn take_log_point(&self, log: &LogEntry) -> Result<LogPoint, ApiError> {
         in_time(async {

@@ -236,7 +236,11 @@ fn describe_logs(
         let has_restore = log.settings.durability == Durability::Fsync
             && directory.log_restore(log.number).is_some();
         if let Some(setting) = log.settings.backup_obstacle().filter(|_| !has_restore) {
-            excluded_logs.push(ExcludedLog { log: log.name.to_string(), setting });
+            excluded_logs.push(ExcludedLog {
+                log: log.name.to_string(),
+                setting,
+                iceberg: log.settings.is_iceberg_table(),
+            });
             continue;
         }
         for id in (0..log.partitions).map(|partition| PartitionId::new(log.number.0, partition)) {

@@ -182,7 +182,10 @@ fn describe(status: &BackupResponse) -> String {
     );
     let mut lines = summary_lines(&status.summary());
     let excluded = status.excluded_logs.iter();
-    let excluded = excluded.map(|it| format!("{} is not backed up: {}", it.log, it.setting));
+    let excluded = excluded.map(|it| {
+        let table = if it.iceberg { "; its Iceberg table still goes to the bucket" } else { "" };
+        format!("{} is not backed up: {}{table}", it.log, it.setting)
+    });
     lines.extend(first_few(&excluded.collect::<Vec<_>>()));
     lines.extend(status.restore_point.as_ref().map(points::describe_state));
     format!("{}\n\n{logs}\n\n{}", or_dash(status.url.as_ref()), lines.join("\n"))

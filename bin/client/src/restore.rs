@@ -80,7 +80,7 @@ pub fn cluster(
     let request = RestoreClusterRequest { from, until_ms: until, newest };
     print_note(&describe_choice(&block_on(api.client()?.post("/v1/backup/restore", &request))?));
     let status = wait_until_restored(&api, None)?;
-    for ExcludedLog { log, setting } in &status.excluded_logs {
+    for ExcludedLog { log, setting, .. } in &status.excluded_logs {
         print_note(&escape_control(&format!("{log} has {setting}, so it may lack records")));
     }
     if no_verify { Ok(()) } else { check_restored(&api.client()?, &status.partitions) }

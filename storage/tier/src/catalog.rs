@@ -55,7 +55,7 @@ pub struct BackupCatalog {
 pub struct DeletedLog {
     /// Its last entry.
     pub entry: LogEntry,
-    /// The time of the first catalog without it.
+    /// When the writer of the catalog learned of the deletion.
     pub deleted_ms: i64,
 }
 

@@ -263,3 +263,12 @@ fn a_restored_cluster_begins_at_the_time_that_the_old_one_would_have() {
     catalog.timestamp_bound_ms = 90_000;
     assert_eq!(floor(&catalog, 61_000, 0), Some(90_000), "a strict timestamp was issued");
 }
+
+/// Its only log was deleted and restored.
+#[test]
+fn a_stored_catalog_has_the_epoch_of_a_restore() {
+    let stored = BackupCatalog::decode(include_bytes!("../fixtures/v1-epochs.catalog"), 4).unwrap();
+    let restored = stored.find_log("rides", None, false).unwrap().number;
+    assert!(stored.origins.contains_key(&restored));
+    assert_eq!(stored.epoch_floors[&restored].0 / 100_000, 1);
+}

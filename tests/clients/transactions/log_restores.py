@@ -150,5 +150,8 @@ def lost_records_hide_no_new_ones(site: Site) -> None:
     teller.begin()
     within = next_second(cluster)
     teller.finish()
-    cluster.run("log", "restore", "transfers", "--as=whole", "--until", within)
-    equal(totals(cluster, "whole")[1], 0)
+    restore = ["log", "restore", "transfers", "--as=whole", "--until"]
+    refusal = cluster.run_once(*restore, within).stderr
+    assert "its backup was cut" in refusal, refusal
+    cluster.run(*restore, refusal.split("--until ")[1].split()[0])
+    equal(list(totals(cluster, "whole")), [10, 0])

@@ -3,12 +3,15 @@
 //! The directory has only the time of the point. The nodes that fill the log find the point by that time.
 
 use super::ChosenPoint;
+use super::source::TIME_RESOLUTION_MS;
 use crate::backups::{Backups, overtaken};
 use futures::{StreamExt, stream};
 use pyralog_directory::{LogEntry, RestoreSource};
 use pyralog_model::{ApiError, ErrorCode, PartitionId};
 use pyralog_shen::is_epoch_gap;
-use pyralog_tier::{BackupCatalog, LogPoint, RestorePoint, UploadedRange};
+use pyralog_tier::{
+    BackupCatalog, LogPoint, RestorePoint, TierManifest, UploadedRange, newest_until,
+};
 
 const CONCURRENT_READS: usize = 32;
 
@@ -82,8 +85,8 @@ impl Backups {
                            the uploaded records, but can end within a transaction";
             return Err(ApiError::new(ErrorCode::RequestInvalid, message));
         };
-        let may_tear = point.may_tear_after(uploads, is_cut)
-            || self.was_cut_after(&point, source, uploads).await?;
+        let may_tear = self.was_cut_after(&point, source, uploads).await?
+            || point.may_tear_after(uploads, is_cut);
         Ok(match (may_tear, is_cut) {
             (true, _) => Some(point),
             // The restore reports the damage.
@@ -98,6 +101,9 @@ impl Backups {
     }
 
     /// True if a partition with transactions has lost records since the point. Its new records have their offsets.
+    ///
+    /// # Errors
+    /// `request-invalid` if that happened before the time of the restore. The point would bring the lost records back.
     async fn was_cut_after(
         &self,
         point: &LogPoint,
@@ -105,20 +111,39 @@ impl Backups {
         uploads: &[UploadedRange],
     ) -> Result<bool, ApiError> {
         let folder = self.tier.bucket.cluster(source.cluster);
+        let until_ms = source.until_ms.unwrap_or(i64::MAX).saturating_sub(TIME_RESOLUTION_MS);
+        let mut was_cut = false;
         for (at, (saved, uploaded)) in (0..).zip(point.partitions.iter().zip(uploads)) {
             let (earlier, newest) = (saved.point.manifest, uploaded.all.manifest);
-            if uploaded.transactions_end.0 > 0 && (1..newest).contains(&earlier) {
-                let manifests = folder.partition(PartitionId::new(source.log.0, at)).manifests();
-                let (earlier, newest) =
-                    (manifests.load(earlier).await?, manifests.load(newest).await?);
-                if newest.rewrites > earlier.rewrites
-                    && is_epoch_gap(earlier.writer_epoch, newest.writer_epoch)
-                {
-                    return Ok(true);
-                }
+            if uploaded.transactions_end.0 == 0 || !(1..newest).contains(&earlier) {
+                continue;
+            }
+            let manifests = folder.partition(PartitionId::new(source.log.0, at)).manifests();
+            let earlier = manifests.load(earlier).await?;
+            let follows_cut = |later: TierManifest| {
+                later.rewrites > earlier.rewrites
+                    && is_epoch_gap(earlier.writer_epoch, later.writer_epoch)
+            };
+            if !follows_cut(manifests.load(newest).await?) {
+                continue;
+            }
+            was_cut = true;
+            // The first manifest of a restored log has the epoch of its source, so a gap follows it in any case.
+            let is_copy = earlier.number == 1 && earlier.restored_end.0 > 0;
+            if !is_copy
+                && let Some(number) = newest_until(&manifests.versions().await?, until_ms)
+                && follows_cut(manifests.load(number).await?)
+            {
+                let message = format!(
+                    "the log has transactions, and its backup was cut after the last restore point up to that time; \
+                     --until {} takes that point, with the records that were lost; --newest takes the uploaded \
+                     records, but can end within a transaction",
+                    point.time_ms
+                );
+                return Err(ApiError::new(ErrorCode::RequestInvalid, message));
             }
         }
-        Ok(false)
+        Ok(was_cut)
     }
 
     /// A damaged backup without transactions gives no range. Its restore begins, and waits for the repair.

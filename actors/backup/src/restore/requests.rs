@@ -93,7 +93,7 @@ impl Backups {
         if until_ms.is_some_and(|until_ms| until_ms < horizon_ms) {
             warnings.push("the time lies more than tier_delete_delay back, so the log can lack records that were removed since".to_owned());
         }
-        // The catalog notes a deletion late if the bucket is away.
+        // The catalog notes a deletion late if the bucket was away, and the node has restarted meanwhile.
         if !is_deleted && catalog.find_log(name.as_str(), None, false) != Some(entry) {
             warnings.push(format!(
                 "several logs have had this name; this is the deleted one with the number {}",

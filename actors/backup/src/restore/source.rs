@@ -5,12 +5,14 @@ use crate::backups::overtaken;
 use futures::{StreamExt, TryStreamExt, stream};
 use pyralog_bucket::PartitionFolder;
 use pyralog_bugs::ClusterBug;
-use pyralog_model::{ApiError, ErrorCode, Offset, PartitionId};
+use pyralog_directory::LogEntry;
+use pyralog_model::{ApiError, ErrorCode, LeaderEpoch, Offset, PartitionId};
+use pyralog_shen::is_epoch_gap;
 use pyralog_tier::{ObjectEntry, ObjectName, Paging, TierManifest, newest_until};
 
 const CONCURRENT_COPIES: usize = 8;
 /// Stores round the times of objects down to seconds.
-const TIME_RESOLUTION_MS: i64 = 1_000;
+pub(super) const TIME_RESOLUTION_MS: i64 = 1_000;
 
 impl PartitionRestore<'_> {
     /// The first manifest of the new partition. Only reads the source.
@@ -36,8 +38,9 @@ impl PartitionRestore<'_> {
                 }
                 found => found?,
             },
-            // Its folder can only have an older log with the same number.
-            None if number_min == 0 && !self.log.settings.is_backed_up() => TierManifest::default(),
+            None if number_min == 0 && !self.log.settings.is_backed_up() => {
+                self.manifest_without_uploads(source).await?
+            }
             None => backups.load_manifest_in(source, number_min).await?,
         };
         if manifest.number == 0 && manifest.end == Offset::ZERO {
@@ -100,6 +103,19 @@ impl PartitionRestore<'_> {
         target.manifests().commit(&manifest).await?.then_some(manifest).ok_or_else(overtaken)
     }
 
+    /// Only a restore gives such a log a manifest. Any other one is of an older log with the same number.
+    async fn manifest_without_uploads(
+        &self,
+        source: &PartitionFolder,
+    ) -> Result<TierManifest, ApiError> {
+        let floor = self.catalog.epoch_floors.get(&self.source.log).copied().unwrap_or_default();
+        if !is_epoch_gap(LeaderEpoch(0), floor) {
+            return Ok(TierManifest::default());
+        }
+        let found = self.backups.load_manifest_in(source, 0).await?;
+        Ok(if found.restored_end > Offset::ZERO { found } else { TierManifest::default() })
+    }
+
     /// A partition without a manifest is empty, unless its log was removed meanwhile.
     pub(super) async fn check_source_exists(&self) -> Result<(), ApiError> {
         match self.backups.catalog_of(self.source.cluster).await?.is_removed(self.source.log) {
@@ -125,6 +141,16 @@ impl PartitionRestore<'_> {
             .chunk_by(|one, next| one.number + 1 == next.number)
             .next_back()
             .unwrap_or_default();
+        // The uploads were stopped at the point. The times of records do not count, because they can be ahead.
+        let is_stopped =
+            |log: &LogEntry| log.number == self.source.log && !log.settings.is_backed_up();
+        let margin_ms =
+            if self.catalog.logs.iter().any(is_stopped) { 0 } else { TIME_RESOLUTION_MS };
+        if self.source.is_whole_cluster
+            && let Some(last) = series.last().filter(|it| it.written_ms + margin_ms <= until_ms)
+        {
+            return manifests.load(last.number).await;
+        }
         let first = newest_until(series, until_ms.saturating_sub(TIME_RESOLUTION_MS))
             .or(series.first().map(|it| it.number))
             .ok_or_else(overtaken)?;

@@ -75,6 +75,8 @@ SCENARIOS: dict[str, Callable[[Site], None]] = {
     "damaged-point": partial_backups.a_damaged_point_leaves_the_earlier_ones,
     "restore-warnings": partial_backups.restores_say_what_they_lack,
     "repaired-backup": partial_backups.a_verification_repairs_a_backup,
+    "stopped-uploads": partial_backups.records_outlast_the_end_of_their_uploads,
+    "reused-name": partial_backups.a_name_is_reused_during_an_outage,
     "read-only-bucket": partial_backups.cold_reads_need_no_writes,
     "damaged-object": repairs.damaged_object,
     "damaged-copy": repairs.damaged_copy,

@@ -1,8 +1,11 @@
 """The bucket lacks a part of the cluster, or takes no writes."""
 
+import time
+
 from scenario.checks import equal
 from scenario.site import Site
 
+from .. import kafka
 from ..cluster import Cluster
 from ..known_log import KnownLog
 from ..log import BACKED_UP, Log
@@ -19,6 +22,11 @@ def take_point(cluster: Cluster) -> str:
     """Returns the flag that restores it."""
     cluster.run("backup", "now")
     return f"--until={cluster.get('/v1/backup')['restore_point']['time_ms']}"
+
+
+def refuse_writes(request: Request) -> None:
+    if request.method == "PUT":
+        raise ConnectionError
 
 
 def each_restore_has_new_epochs(site: Site) -> None:
@@ -89,12 +97,36 @@ def a_verification_repairs_a_backup(site: Site) -> None:
 def cold_reads_need_no_writes(site: Site) -> None:
     cluster = Cluster(site, store := Gcs(site.folder))
     log = cold_log(cluster)
-
-    def refuse_writes(request: Request) -> None:
-        if request.method == "PUT":
-            raise ConnectionError
-
     store.on_request = refuse_writes
     cluster.restart()
     cluster.wait_for_error("tier-unavailable")
     log.check()
+
+
+def a_name_is_reused_during_an_outage(site: Site) -> None:
+    cluster = Cluster(site, store := Gcs(site.folder))
+    KnownLog(cluster, "rides").create(BACKED_UP).write(10)
+    cluster.run("backup", "now")
+    healthy, store.on_request = store.on_request, refuse_writes
+    cluster.run("log", "delete", "rides")
+    KnownLog(cluster, "rides").create(BACKED_UP).write(3)
+    time.sleep(1)
+    until = f"--until={int(time.time() * 1000)}"
+    store.on_request = healthy
+    cluster.run("backup", "now")
+    cluster.run("log", "restore", "rides", "--as=earlier", until)
+    equal(cluster.sql("SELECT count(*) FROM earlier"), ["3"])
+
+
+def records_outlast_the_end_of_their_uploads(site: Site) -> None:
+    cluster = Cluster(site, store := Folder(site.folder))
+    log = Log(cluster, "rides").create({"scarab.ids": "false"})
+    kafka.produce(cluster, log.name, [kafka.Record("a", "ahead", int(time.time() + 600) * 1000)])
+    cluster.run("backup", "now")
+    log.alter(NOT_COPIED)
+    for _ in range(2):
+        take_point(old := cluster)
+        old.destroy()
+        cluster = Cluster(site, store)
+        cluster.run("restore", "--from", old.id)
+        equal(cluster.sql("SELECT count(_value) FROM rides"), ["1"])

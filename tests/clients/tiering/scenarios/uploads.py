@@ -43,6 +43,10 @@ def a_log_stays_out_of_the_bucket(site: Site) -> None:
     assert "may lack" in cluster.run_once("log", "restore", "later", "--as=part").stderr
     equal(cluster.sql("SELECT count(*) FROM part"), ["3"])
 
+    settings = ["--set=remote.log.copy.disable=true", "--set=pyralog.iceberg=true"]
+    cluster.run("log", "create", "table", "--schema=city TEXT", *settings)
+    equal(cluster.run("backup", "status").count("Iceberg table still goes"), 1)
+
     later.alter({"remote.log.copy.disable": "false"})
     cluster.run("backup", "now")
     cluster.destroy()
