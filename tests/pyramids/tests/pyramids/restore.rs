@@ -3,7 +3,10 @@
 //! A new cluster is restored from the bucket, and must be in a state that existed (invariant POINT). Then all
 //! clients continue there, and the checks at the end of any run must hold.
 
-use crate::bucket::{check_compacted_state, remove_last_uploads, stored_points};
+use crate::bucket::{
+    BucketOutage, OutageScope, UploadStep, check_compacted_state, remove_last_uploads,
+    stored_points,
+};
 use crate::cluster::{Cluster, RunShape};
 use crate::expectations::{check_end_of_run, wait_until_whole};
 use crate::faults;
@@ -55,6 +58,8 @@ pub async fn lose_and_restore(old: &Rc<Cluster>) {
     old.eventually("a restore point has all logs", attempt).await;
     if old.random.chance(25) {
         delay_point(old).await;
+    } else if old.random.chance(30) {
+        refuse_catalogs(old).await;
     }
     lose_all_disks(old).await;
 
@@ -126,18 +131,31 @@ async fn delay_point(cluster: &Rc<Cluster>) {
     };
     cluster.eventually("the status names the open transaction", attempt).await;
     let other = PartitionId::new(log.0, 1);
-    let attempt = async || Ok(sequence::append_one(cluster, other).await.ok_or("it is not")?);
-    let offset = cluster.eventually("a record is appended", attempt).await;
-    let attempt = async || match cluster.bucket().contents.manifest(other).end > offset {
-        true => Ok(()),
-        false => Err(format!("the bucket lacks offset {offset} of {other}")),
-    };
-    cluster.eventually("uploads go on without a point", attempt).await;
+    // An attempt that fails for another cause uploads the partition too.
+    for _ in 0..3 {
+        let attempt = async || Ok(sequence::append_one(cluster, other).await.ok_or("it is not")?);
+        let offset = cluster.eventually("a record is appended", attempt).await;
+        let attempt = async || match cluster.bucket().contents.manifest(other).end > offset {
+            true => Ok(()),
+            false => Err(format!("the bucket lacks offset {offset} of {other}")),
+        };
+        cluster.eventually("uploads go on without a point", attempt).await;
+    }
     if cluster.random.chance(70) {
         let ended = session.call(TransactionStep::End { commits: true }).await;
         require!(ended.is_ok(), "the slow producer is fenced");
     }
     count("restores: delayed points");
+}
+
+/// No point may be stored meanwhile that has later tickets than the last catalog.
+async fn refuse_catalogs(cluster: &Cluster) {
+    note("the bucket refuses catalogs");
+    let outage = BucketOutage { scope: OutageScope::Step(UploadStep::PutCatalog), hangs: false };
+    cluster.bucket().outages.borrow_mut().push(Rc::new(outage));
+    cluster.random.sleep(3_000..6_000).await;
+    cluster.bucket().outages.borrow_mut().clear();
+    count("restores: refused catalogs");
 }
 
 /// Other faults may be in effect at that moment.

@@ -11,7 +11,7 @@ use futures::TryStreamExt;
 use object_store::{ObjectStore, ObjectStoreExt};
 use pyralog_model::{ApiError, LogNumber, PartitionId};
 use pyralog_shen::UploadOrder;
-use pyralog_tier::{LogPointPartition, RestorePoint, TierManifest};
+use pyralog_tier::{LogPointPartition, ObjectName, RestorePoint, TierManifest};
 use std::collections::BTreeMap;
 
 pub async fn check_last_point(cluster: &Cluster) {
@@ -52,7 +52,7 @@ pub async fn stored_points(cluster: &Cluster) -> Vec<RestorePoint> {
     points
 }
 
-/// Removes the manifests of a partition from the one of this point on, as in an incomplete copy of the bucket. The
+/// Removes the uploads of a partition from the one of this point on, as in an incomplete copy of the bucket. The
 /// returned future puts them back.
 pub async fn remove_last_uploads<'a>(
     cluster: &'a Cluster,
@@ -61,7 +61,9 @@ pub async fn remove_last_uploads<'a>(
 ) -> impl Future<Output = ()> + use<'a> {
     let (store, mut removed) = (&cluster.bucket().store, Vec::new());
     for object in store.list(None).try_collect::<Vec<_>>().await.expect("it is in memory") {
-        if let Some((of, PartitionEntry::Manifest(number))) = parse_path(&object.location)
+        if let Some((of, entry)) = parse_path(&object.location)
+            && let PartitionEntry::Manifest(number)
+            | PartitionEntry::Object(ObjectName { manifest: number, .. }) = entry
             && of == id
             && number >= point.first_needed_manifest(id)
         {

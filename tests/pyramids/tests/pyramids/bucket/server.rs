@@ -12,9 +12,10 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_local;
 use tokio::time::sleep;
 
-/// The requests in the folder of a partition at which faults aim.
+/// The requests at which faults aim. All but the first are in the folder of a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum UploadStep {
+    PutCatalog,
     PutObject,
     PutManifest,
     List,
@@ -71,7 +72,10 @@ pub async fn serve(cluster: Rc<Cluster>, mut requests: mpsc::UnboundedReceiver<B
 async fn answer(cluster: Rc<Cluster>, BucketRequest { host, verb, path, effect }: BucketRequest) {
     use RequestFault::{Error, Hang, LostAnswer};
     let (bucket, random, place) = (cluster.bucket(), &cluster.random, parse_path(&path));
-    let step = place.and_then(|(_, entry)| step_of(verb, entry));
+    let step = match verb {
+        BucketVerb::Put if path.as_ref().contains("/catalogs/") => Some(UploadStep::PutCatalog),
+        _ => place.and_then(|(_, entry)| step_of(verb, entry)),
+    };
     let fault = random
         .chance(bucket.fault_percent.get())
         .then(|| [Error, Error, LostAnswer, LostAnswer, Hang][random.below(5)]);
