@@ -46,6 +46,7 @@ mod local_cluster;
 #[cfg(feature = "cli")]
 mod node_flags;
 #[cfg(feature = "cli")]
+mod reserved_ports;
 mod run;
 #[cfg(feature = "cli")]
 mod signals;

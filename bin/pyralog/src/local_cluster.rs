@@ -15,6 +15,7 @@ pub use local_node::LocalClusterOptions;
 use crate::build_info::UNOPTIMISED_NOTICE;
 use crate::demo::{self, PyramidAddresses};
 use crate::greeting::{next_steps, server_flag};
+use crate::reserved_ports::ReservedPorts;
 use crate::signals::ShutdownSignals;
 use crate::systemd;
 use control::ControlSocket;
@@ -67,7 +68,8 @@ struct LocalCluster {
 impl LocalCluster {
     async fn run(options: &LocalClusterOptions, folder: &Path) -> Result<(), Failure> {
         let mut signals = ShutdownSignals::install().map_err(Failure::failed)?;
-        let nodes = plan_nodes(options, folder)?;
+        let mut ports = ReservedPorts::default();
+        let nodes = plan_nodes(options, folder, &mut ports)?;
         let control = ControlSocket::open(folder)?;
         let nodes = nodes.into_iter().map(NodeProcess::start).collect::<Result<_, _>>()?;
         let mut cluster = LocalCluster { nodes, control, demo_clients: None };

@@ -1,10 +1,10 @@
 //! Names, addresses and arguments of the nodes in a local cluster.
 
+use crate::reserved_ports::ReservedPorts;
 use crate::telemetry::LogFormat;
 use clap::ValueEnum;
 use pyralog_text::failure::Failure;
 use std::ffi::OsString;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 
 #[derive(Debug, Clone)]
@@ -100,10 +100,11 @@ impl LocalNode {
 pub(super) fn plan_nodes(
     options: &LocalClusterOptions,
     folder: &Path,
+    ports: &mut ReservedPorts,
 ) -> Result<Vec<LocalNode>, Failure> {
-    let mut ports = Ports::new(options.random_ports);
+    let mut take = |port| reserve(ports, if options.random_ports { 0 } else { port });
     let obelisks: Vec<(String, String)> = (0..options.nodes)
-        .map(|at| Ok((ports.take(7070 + 2 * at)?, ports.take(7071 + 2 * at)?)))
+        .map(|at| Ok((take(7070 + 2 * at)?, take(7071 + 2 * at)?)))
         .collect::<Result<_, Failure>>()?;
     let links: Vec<&str> = obelisks.iter().map(|(link, _)| link.as_str()).collect();
     let links = links.join(",");
@@ -127,39 +128,25 @@ pub(super) fn plan_nodes(
         })
         .collect();
     for at in 0..options.nodes {
-        let kafka = ports.take(9092 + 2 * at)?;
-        let (link, http) = (ports.take(9093 + 2 * at)?, ports.take(8080 + at)?);
+        let kafka = take(9092 + 2 * at)?;
+        let (link, http) = (take(9093 + 2 * at)?, take(8080 + at)?);
         // A PostgreSQL server on this machine may have the port.
-        let sql = Some(ports.take(5433 + at).or_else(|_| ports.take(0))?);
+        let sql = Some(take(5433 + at).or_else(|_| take(0))?);
         nodes.push(LocalNode {
             sql,
             ..node(format!("pyramid-{}", at + 1), "pyramid", Some(kafka), link, http)
         });
     }
+    ports.allow_listeners();
     Ok(nodes)
 }
 
-/// Allocates ports. They stay bound until all are allocated, so that each is used once.
-struct Ports {
-    random: bool,
-    reserved: Vec<TcpListener>,
-}
-
-impl Ports {
-    fn new(random: bool) -> Ports {
-        Ports { random, reserved: Vec::new() }
-    }
-
-    fn take(&mut self, default_port: u32) -> Result<String, Failure> {
-        let port = if self.random { 0 } else { default_port };
-        let listener = TcpListener::bind(format!("127.0.0.1:{port}")).map_err(|error| {
-            Failure::failed(format!("cannot listen on 127.0.0.1:{port}: {error}"))
-                .help("stop the process that uses the port, or use `pyralog dev --nodes 3 --random-ports`")
-        })?;
-        let address = listener.local_addr()?.to_string();
-        self.reserved.push(listener);
-        Ok(address)
-    }
+fn reserve(ports: &mut ReservedPorts, port: u32) -> Result<String, Failure> {
+    ports.reserve(port.try_into().map_err(Failure::failed)?).map_err(|error| {
+        Failure::failed(format!("cannot listen on 127.0.0.1:{port}: {error}")).help(
+            "stop the process that uses the port, or use `pyralog dev --nodes 3 --random-ports`",
+        )
+    })
 }
 
 #[cfg(test)]
@@ -177,7 +164,7 @@ mod tests {
             tier_url: None,
             demo: false,
         };
-        let nodes = plan_nodes(&options, Path::new("/d")).unwrap();
+        let nodes = plan_nodes(&options, Path::new("/d"), &mut ReservedPorts::default()).unwrap();
         let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
         let expect = ["obelisk-1", "obelisk-2", "obelisk-3", "pyramid-1", "pyramid-2", "pyramid-3"];
         assert_eq!(names, expect);

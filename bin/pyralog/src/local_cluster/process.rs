@@ -6,7 +6,7 @@ use pyralog_client::client::ApiClient;
 use pyralog_text::failure::Failure;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
-use std::io;
+use std::io::{self, BufRead, BufReader, Seek, SeekFrom};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
@@ -17,6 +17,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub(super) struct NodeProcess {
     node: LocalNode,
     child: Child,
+    /// Where the output of this process begins in the log file.
+    log_start: u64,
     exit_reported: bool,
 }
 
@@ -24,6 +26,7 @@ impl NodeProcess {
     /// Starts the process. Its output is written to its log file.
     pub(super) fn start(node: LocalNode) -> Result<NodeProcess, Failure> {
         let log = File::options().create(true).append(true).open(node.log())?;
+        let log_start = log.metadata()?.len();
         let child = Command::new(std::env::current_exe()?)
             .args(node.arguments(std::process::id()))
             .env_remove(crate::systemd::SOCKET_VARIABLE)
@@ -31,7 +34,7 @@ impl NodeProcess {
             .stdout(log.try_clone()?)
             .stderr(log)
             .spawn()?;
-        Ok(NodeProcess { node, child, exit_reported: false })
+        Ok(NodeProcess { node, child, log_start, exit_reported: false })
     }
 
     pub(super) fn node(&self) -> &LocalNode {
@@ -65,10 +68,8 @@ impl NodeProcess {
         let serves = async {
             while !is_done(&client).await {
                 if let Some(status) = self.child.try_wait()? {
-                    return Err(Failure::failed(format!(
-                        "{} has exited ({status})",
-                        self.node.name
-                    )));
+                    let (name, cause) = (&self.node.name, self.printed_error().unwrap_or_default());
+                    return Err(Failure::failed(format!("{name} has exited ({status}){cause}")));
                 }
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
@@ -79,6 +80,14 @@ impl NodeProcess {
             || Err(Failure::failed(format!("{} was not ready in time", self.node.name)));
         let log = format!("see its log: {}", self.node.log().display());
         outcome.unwrap_or_else(|_| timed_out()).map_err(|failure| failure.help(log))
+    }
+
+    /// The error with which the process has ended, after a colon. A temporary log is gone when the cluster ends.
+    fn printed_error(&self) -> Option<String> {
+        let mut log = File::open(self.node.log()).ok()?;
+        log.seek(SeekFrom::Start(self.log_start)).ok()?;
+        let mut lines = BufReader::new(log).lines().map_while(Result::ok);
+        lines.find_map(|line| Some(format!(": {}", line.strip_prefix("error: ")?)))
     }
 
     /// Returns how the process has exited, but only once.
@@ -105,7 +114,8 @@ impl NodeProcess {
     /// Requests a clean shutdown, and kills the process after a timeout.
     pub(super) async fn stop(&mut self) {
         let process = i32::try_from(self.child.id()).ok().and_then(Pid::from_raw);
-        if let Some(process) = process {
+        // Another process may have got the id of one that has ended.
+        if let Some(process) = process.filter(|_| self.running().is_some()) {
             let _ = kill_process(process, Signal::TERM);
         }
         let ended = async {

@@ -81,6 +81,12 @@ fn a_cluster_continues_without_one_of_its_pyramids() {
     assert!(cluster.run_ok(&["status"]).contains("3 of 3"));
 
     cluster.run_ok(&["dev", "kill", "pyramid-2"]);
+    // No client has used this port, so only the reservation can hold it.
+    let printed = cluster.parent.printed();
+    let row = printed.lines().find(|line| line.starts_with("pyramid-2")).unwrap();
+    let kafka = row.split_whitespace().nth(2).unwrap().parse().unwrap();
+    let taken = tokio::net::TcpSocket::new_v4().unwrap().bind(kafka);
+    assert_eq!(taken.unwrap_err().kind(), std::io::ErrorKind::AddrInUse);
     poll("the failure to be noticed", || {
         let status = status();
         let dead = status["nodes"].as_array()?.iter().find(|node| node["up"] == false)?;
@@ -92,6 +98,12 @@ fn a_cluster_continues_without_one_of_its_pyramids() {
         of_pyramids(&status(), "partitions").into_iter().filter_map(Value::as_u64).collect();
     partitions.sort_unstable();
     assert_eq!(partitions, [12, 12, 12], "the dead node gets its copies when it is back");
+
+    let address = cluster.http("pyramid-2").replace("http://", "");
+    let intruder = std::net::TcpListener::bind(&address).unwrap();
+    let error = String::from_utf8(cluster.run(&["dev", "restart", "pyramid-2"]).stderr).unwrap();
+    assert!(error.contains(&format!("cannot listen on {address}")), "{error}");
+    drop(intruder);
 
     cluster.run_ok(&["dev", "restart", "pyramid-2"]);
     poll("the node to be back", || {

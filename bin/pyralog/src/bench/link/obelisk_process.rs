@@ -1,10 +1,10 @@
 //! An Obelisk in a separate process, for the duration of a benchmark.
 
+use crate::reserved_ports::ReservedPorts;
 use pyralog_cluster::Cookie;
 use pyralog_env::{Disk, RealDisk, RealEntropy};
 use pyralog_text::failure::{Failure, FailureStatus};
 use std::io::{BufRead, BufReader};
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
@@ -50,8 +50,10 @@ fn start(dir: PathBuf) -> Result<ObeliskProcess, Failure> {
     };
     RealDisk.create_dir_all(&dir).map_err(failed)?;
     let made = cookie(&dir).map(drop);
-    let address = free_address().map_err(failed)?;
-    let http = free_address().map_err(failed)?;
+    let mut ports = ReservedPorts::default();
+    let address = ports.reserve(0).map_err(failed)?;
+    let http = ports.reserve(0).map_err(failed)?;
+    ports.allow_listeners();
     let child = Command::new(std::env::current_exe().map_err(failed)?)
         .args(["--role", "obelisk", "--listen-addr", &address, "--http-addr", &http])
         .arg("--data-dir")
@@ -79,10 +81,4 @@ fn start(dir: PathBuf) -> Result<ObeliskProcess, Failure> {
 
 fn cookie(dir: &Path) -> Result<Cookie, Failure> {
     Cookie::read_or_create(&dir.join("cookie"), &RealEntropy).map_err(Failure::failed)
-}
-
-/// Address with a port that is currently free. If another process takes the port first, the
-/// Obelisk reports it.
-fn free_address() -> std::io::Result<String> {
-    Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string())
 }
