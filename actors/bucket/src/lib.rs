@@ -16,6 +16,7 @@ mod line_share;
 mod cluster_folder;
 mod page_folder;
 mod partition_folder;
+mod retries;
 mod series;
 mod table_folder;
 
@@ -28,6 +29,7 @@ pub use cluster_folder::ClusterFolder;
 pub use cold_reader::ColdReader;
 pub use page_folder::PageFolder;
 pub use partition_folder::PartitionFolder;
+pub use retries::{STEP_ATTEMPTS, with_retries};
 pub use series::DocumentSeries;
 pub use settings::{BucketCredentials, BucketSettings, BucketSettingsError};
 pub use table_folder::TableFolder;

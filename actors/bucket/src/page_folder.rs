@@ -1,16 +1,16 @@
 //! The pages of the manifests of a partition. A page never changes.
 
 use crate::bucket::Bucket;
+use crate::retries::with_retries;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
-use object_store::PutMode;
+use object_store::{PutMode, PutPayload};
 use pyralog_model::ApiError;
 use pyralog_tier::{ObjectName, TierManifest, check_page};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 
 const CONCURRENT_REQUESTS: usize = 16;
-const READ_ATTEMPTS: usize = 3;
 
 /// A folder of pages.
 #[derive(Debug)]
@@ -29,7 +29,10 @@ impl PageFolder {
     /// Stores new pages.
     pub async fn put(&self, pages: Vec<(ObjectName, Vec<u8>)>) -> Result<(), ApiError> {
         let put = |(name, bytes): (ObjectName, Vec<u8>)| async move {
-            self.bucket.put(&self.path(name), bytes.into(), PutMode::Overwrite).await.map(drop)
+            let (path, payload) = (self.path(name), PutPayload::from(bytes));
+            with_retries(|| self.bucket.put(&path, payload.clone(), PutMode::Overwrite))
+                .await
+                .map(drop)
         };
         stream::iter(pages).map(Ok).try_for_each_concurrent(CONCURRENT_REQUESTS, put).await
     }
@@ -74,7 +77,7 @@ impl PageFolder {
                 return Ok(bytes.clone());
             }
             let path = self.path(name);
-            let bytes = self.read_with_retries(&path).await?;
+            let bytes = with_retries(|| self.bucket.get(&path, None)).await?;
             let bytes = bytes.ok_or_else(|| self.bucket.corrupt(&path, "is missing"))?;
             check_page(&name, &bytes).map_err(|error| self.bucket.unreadable(&path, error))?;
             Ok::<_, ApiError>(bytes)
@@ -83,16 +86,6 @@ impl PageFolder {
         let pages: Vec<Bytes> = loads.try_collect().await?;
         *loaded() = names.iter().copied().zip(pages.iter().cloned()).collect();
         Ok(pages)
-    }
-
-    /// A load needs all its pages. With thousands of them, a small share of failed requests would let no load end.
-    async fn read_with_retries(&self, path: &str) -> Result<Option<Bytes>, ApiError> {
-        for _ in 1..READ_ATTEMPTS {
-            if let Ok(bytes) = self.bucket.get(path, None).await {
-                return Ok(bytes);
-            }
-        }
-        self.bucket.get(path, None).await
     }
 
     fn path(&self, name: ObjectName) -> String {

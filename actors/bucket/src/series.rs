@@ -79,13 +79,25 @@ impl<T: BucketDocument> DocumentSeries<T> {
     pub async fn newest_readable(&self) -> Result<(Option<T>, u64), ApiError> {
         let versions = self.versions().await?;
         let highest = versions.last().map_or(0, |newest| newest.number);
-        for version in versions.iter().rev() {
+        Ok((self.first_readable(versions.into_iter().rev()).await?, highest))
+    }
+
+    /// The oldest document that is not damaged.
+    pub async fn oldest_readable(&self) -> Result<Option<T>, ApiError> {
+        self.first_readable(self.versions().await?.into_iter()).await
+    }
+
+    async fn first_readable(
+        &self,
+        versions: impl Iterator<Item = DocumentVersion>,
+    ) -> Result<Option<T>, ApiError> {
+        for version in versions {
             match self.load(version.number).await {
                 Err(error) if error.code == ErrorCode::StorageCorrupt => {}
-                loaded => return Ok((Some(loaded?), highest)),
+                loaded => return loaded.map(Some),
             }
         }
-        Ok((None, highest))
+        Ok(None)
     }
 
     /// Returns true if the document is the newest one now. Otherwise, and after an error, it may or may not

@@ -174,13 +174,13 @@ async fn list_points(
 ) -> Result<(), ApiError> {
     let points = shen.view().tier()?.bucket.cluster(cluster).points();
     let (last, highest) = points.newest_readable().await?;
-    let Some((first, last)) = points.oldest().await?.zip(last) else { return Ok(()) };
-    listed.restore_points = Some(RestorePointRange {
+    let first = points.oldest_readable().await?;
+    listed.restore_points = first.zip(last.as_ref()).map(|(first, last)| RestorePointRange {
         count: last.number.saturating_sub(first.number) + 1,
         first_ms: first.time_ms,
         last_ms: last.time_ms,
     });
-    if last.number < highest {
+    if last.map_or(0, |it| it.number) < highest {
         points.load(highest).await?;
     }
     Ok(())

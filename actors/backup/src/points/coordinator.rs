@@ -12,6 +12,7 @@ use crate::backoff::{AWAITED_PAUSE_MAX, Backoff};
 use crate::backups::{Backups, overtaken};
 use futures::future::{join_all, try_join_all};
 use pyralog_behaviour::Vitals;
+use pyralog_bucket::with_retries;
 use pyralog_bugs::ClusterBug;
 use pyralog_model::{ApiError, NodeNumber, PartitionId};
 use pyralog_partition::DeletionDelay;
@@ -133,9 +134,9 @@ impl PointCoordinator {
             point.number = highest + 1;
             // The counters of the catalog must cover the values in the records.
             if !ClusterBug::PointSavesNoCatalog.is_planted() {
-                backups.save_catalog().await?;
+                with_retries(|| backups.save_catalog()).await?;
             }
-            backups.check_bucket().await?;
+            with_retries(|| backups.check_bucket()).await?;
             points.commit(&point).await?.then_some(()).ok_or_else(overtaken)?;
             self.vitals.set_detail("point", point.number.to_string());
             backups.points.progress.send_modify(|it| it.time_ms = Some(point.time_ms));

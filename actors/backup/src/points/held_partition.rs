@@ -111,10 +111,16 @@ impl HeldPartition {
     ) -> Result<Arc<TierManifest>, ApiError> {
         let (slot, end) = (backups.tier.slot(&self.served), self.held.end);
         let (mut states, mut worked_at) = (slot.state.subscribe(), Instant::now());
+        let mut last_number = None;
         loop {
             let UploadState { manifest, is_checked, error, .. } =
                 states.borrow_and_update().clone();
             self.check_still_pinned(backups)?;
+            // An error can stay while uploads go on, for example that of a sweep.
+            let number = manifest.as_ref().map(|it| it.number);
+            if number > last_number {
+                (last_number, worked_at) = (number, Instant::now());
+            }
             let is_damaged = error.as_ref().is_some_and(|it| it.code == ErrorCode::StorageCorrupt);
             if let Some(manifest) = manifest.filter(|it| is_checked && !is_damaged && it.end >= end)
             {
@@ -124,6 +130,7 @@ impl HeldPartition {
             if is_stable {
                 slot.request_upload_to(end);
             }
+            let error = error.filter(|_| is_stable || is_damaged);
             match &error {
                 Some(error)
                     if worked_at.elapsed() > backups.options.backoff_max().max(FAILING_MIN) =>

@@ -2,6 +2,7 @@
 
 use super::Uploader;
 use super::plan::{RoundPlan, UploadFacts, plan_round};
+use pyralog_bucket::STEP_ATTEMPTS;
 use pyralog_bugs::ClusterBug;
 use pyralog_directory::FeatureLevel;
 use pyralog_model::{ApiError, ErrorCode, Offset};
@@ -104,7 +105,7 @@ impl Uploader {
         let began = Instant::now();
         while round.next.end < round.end {
             self.check_object_limit(round.next.objects.len())?;
-            self.upload_object(round).await?;
+            self.extend_round(round).await?;
             let should_commit = self.slot.has_order()
                 || began.elapsed() >= self.backups.options.commit_interval()
                 || round.plan.only_full_objects && !self.fills_object(round.next.end);
@@ -113,6 +114,19 @@ impl Uploader {
             }
         }
         Ok(())
+    }
+
+    /// A failure would discard all objects of an atomic round. Each attempt builds its object again, because a slow line
+    /// needs a smaller one.
+    async fn extend_round(&self, round: &mut UploadRound) -> Result<(), ApiError> {
+        let mut attempts = if round.plan.is_atomic { STEP_ATTEMPTS } else { 1 };
+        loop {
+            attempts -= 1;
+            match self.upload_object(round).await {
+                Err(error) if attempts > 0 && error.code == ErrorCode::TierUnavailable => {}
+                result => return result,
+            }
+        }
     }
 
     /// New objects with these local records, for the next manifest of a tiered log.

@@ -44,6 +44,8 @@ def each_restore_has_new_epochs(site: Site) -> None:
 def a_damaged_point_leaves_the_earlier_ones(site: Site) -> None:
     old = Cluster(site, store := Gcs(site.folder), tier_interval="1h")
     log = KnownLog(old, "rides").create(NOT_COPIED)
+    take_point(old)
+    Log(old, "later").create({})
     log.write(10)
     until = take_point(old)
     log.alter({"remote.log.copy.disable": "false"})
@@ -55,6 +57,8 @@ def a_damaged_point_leaves_the_earlier_ones(site: Site) -> None:
         assert folder in old.run("backup", "verify", exit_codes=(1,))
         if folder == "catalogs/":
             store.blobs[name] = intact
+    store.blobs[old.objects(old.prefix + "points/")[0]] = Blob(b"damaged")
+    equal(old.get("/v1/backup/clusters")["clusters"][0]["restore_points"]["count"], 1)
     old.destroy()
     new = Cluster(site, store)
     assert "--until" in new.run_once("restore", "--from", old.id).stderr

@@ -26,7 +26,7 @@ use pyralog_tier::{RestorePoint, RestoreTarget};
 use std::rc::Rc;
 use tokio::task::spawn_local;
 
-/// A point with these logs has the whole bank.
+/// A point with these logs and an event has the whole bank.
 const LOGS: [&str; 8] =
     ["events", "states", "archive", "ledger", "balances", "receipts", "__groups", "__programs"];
 
@@ -76,8 +76,7 @@ pub async fn lose_and_restore(old: &Rc<Cluster>) {
     match new.random.below(10) {
         0..=3 => _ = tokio::join!(restored, interrupt(&new)),
         4..=5 => {
-            let events = old.partitions().into_iter().find(|it| it.log == bank::EVENTS.0);
-            let put_back = remove_last_uploads(old, chosen, events.expect("it exists").id).await;
+            let put_back = remove_last_uploads(old, chosen, events_of(old).id).await;
             count("restores: missing uploads");
             tokio::join!(restored, new.random.sleep(3_000..6_000).then(|()| put_back));
         }
@@ -98,10 +97,15 @@ pub async fn lose_and_restore(old: &Rc<Cluster>) {
     add("restores: earlier points", u64::from(target != RestoreTarget::LastPoint));
 }
 
+fn events_of(cluster: &Cluster) -> Rc<PartitionModel> {
+    cluster.partitions().into_iter().find(|it| it.log == bank::EVENTS.0).expect("it exists")
+}
+
 async fn points_of_bank(cluster: &Cluster) -> Vec<RestorePoint> {
     let mut points = stored_points(cluster).await;
     points.retain(|point| {
         LOGS.iter().all(|name| point.logs.iter().any(|it| it.name.as_str() == *name))
+            && point.partitions[&events_of(cluster).id].end.0 > 0
     });
     points
 }
@@ -111,6 +115,14 @@ async fn obstacle_of_points(cluster: &Cluster) -> Option<String> {
     let status =
         process.call(|tree| async move { tree.backups.expect("a bucket").point_status().await });
     Some(status.await?.obstacle?.to_string())
+}
+
+async fn wait_for_obstacle(cluster: &Cluster, text: &str) {
+    let attempt = async || match obstacle_of_points(cluster).await.unwrap_or_default() {
+        cause if cause.contains(text) => Ok(()),
+        other => Err(other),
+    };
+    cluster.eventually(format_args!("the status of points has {text:?}"), attempt).await;
 }
 
 /// A long transaction delays the next point. The status must name it, and other partitions must be uploaded meanwhile.
@@ -125,11 +137,7 @@ async fn delay_point(cluster: &Rc<Cluster>) {
         session.produce(TopicPartition("slow", 0), &batch).await
     };
     require!(begun.await.is_ok(), "the slow producer is fenced");
-    let attempt = async || match obstacle_of_points(cluster).await.unwrap_or_default() {
-        cause if cause.contains("slow/0: a transaction is open") => Ok(()),
-        other => Err(other),
-    };
-    cluster.eventually("the status names the open transaction", attempt).await;
+    wait_for_obstacle(cluster, "slow/0: a transaction is open").await;
     let other = PartitionId::new(log.0, 1);
     // An attempt that fails for another cause uploads the partition too.
     for _ in 0..3 {
@@ -153,7 +161,7 @@ async fn refuse_catalogs(cluster: &Cluster) {
     note("the bucket refuses catalogs");
     let outage = BucketOutage { scope: OutageScope::Step(UploadStep::PutCatalog), hangs: false };
     cluster.bucket().outages.borrow_mut().push(Rc::new(outage));
-    cluster.random.sleep(3_000..6_000).await;
+    wait_for_obstacle(cluster, "/catalogs/").await;
     cluster.bucket().outages.borrow_mut().clear();
     count("restores: refused catalogs");
 }
@@ -227,8 +235,7 @@ async fn adopt_models(old: &Cluster, new: &Cluster, point: &RestorePoint) -> Rc<
         }
         new.add_partition(Rc::new(model));
     }
-    let events =
-        new.partitions().into_iter().find(|it| it.log == bank::EVENTS.0).expect("it exists");
+    let events = events_of(new);
     new.eventually("the outputs are right", async || {
         bank::check_restored(new, events.sent()).await
     })
