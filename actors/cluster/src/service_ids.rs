@@ -52,8 +52,8 @@ pub enum CallServiceId {
     RestorePointSteps = 27,
     /// The last restore point, and requests for the next one: `pyralog_backup`.
     RestorePointStatus = 28,
-    /// Compares committed offsets with the last recovery of their partitions.
-    LostPositions = 29,
+    /// The missed recoveries in a Pyramid's copy of the directory.
+    MissedRecoveries = 29,
 }
 
 /// A service that has connections of its own, so that its data does not delay other calls.

@@ -6,16 +6,15 @@ use crate::coordinator::CoordinatorArguments;
 use crate::coordinator_slot::{CoordinatorSlot, unavailable};
 use crate::group_log::{GroupLogs, ShenLogs, coordinator_of};
 use crate::protocol::*;
+use crate::recovery_gate::RecoveryGate;
 use crate::settings::GroupSettings;
 use crate::state_machine::{GroupRequest, GroupResponse, OffsetLookup, dead_group};
 use crate::transactions::Transactions;
 use futures::future::try_join_all;
 use pyralog_behaviour::Vitals;
 use pyralog_env::{Clock, Entropy};
-use pyralog_model::{
-    ApiError, ErrorCode, LeaderEpoch, LogNumber, Offset, PartitionId, TransactionId,
-};
-use pyralog_shen::{CommittedPosition, SHARDS_MAX, Shen};
+use pyralog_model::{ApiError, ErrorCode, LogNumber, PartitionId, TransactionId};
+use pyralog_shen::{SHARDS_MAX, Shen};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::OnceCell;
@@ -48,6 +47,7 @@ struct Shared {
     slots: Vec<Arc<CoordinatorSlot>>,
     /// Set when a transactional producer has come to this node.
     first_producer: OnceCell<()>,
+    recovery_gate: RecoveryGate,
 }
 
 type GroupResult<T> = Result<T, GroupError>;
@@ -89,6 +89,7 @@ impl Groups {
                 settings,
                 slots,
                 first_producer: OnceCell::new(),
+                recovery_gate: RecoveryGate::default(),
             }),
             shen: None,
         }
@@ -147,6 +148,7 @@ impl Groups {
     /// must check that the partitions exist.
     pub async fn commit(&self, commit: CommitOffsets) -> GroupResult<Vec<GroupResult<()>>> {
         self.ensure_coordinator(&commit.group).await?;
+        self.admit_commit(&commit).await?;
         let group = commit.group.clone();
         results(self.call(&group, GroupRequest::Commit(commit)).await?)
     }
@@ -158,6 +160,7 @@ impl Groups {
         producer: i64,
         transaction: TransactionId,
     ) -> GroupResult<Vec<GroupResult<()>>> {
+        self.admit_commit(&commit).await?;
         let group = commit.group.clone();
         let request = GroupRequest::CommitInTransaction { commit, producer, transaction };
         results(self.call(&group, request).await?)
@@ -171,14 +174,11 @@ impl Groups {
             let uncommitted = |partition| PartitionOffset { partition, committed: None };
             return Ok(partitions.map(uncommitted).collect());
         }
+        self.admit_fetch(&fetch).await?;
         let (group, fetch_all) = (fetch.group.clone(), fetch.partitions.is_none());
         match self.call_when_running(&group, GroupRequest::Fetch(fetch)).await? {
-            GroupResponse::Fetched(mut found) => {
+            GroupResponse::Fetched(found) => {
                 self.await_later_logs(&found).await?;
-                // Consumers name their partitions. Lists and metrics do not wait for leaders.
-                if !fetch_all {
-                    self.lower_lost_offsets(&mut found).await;
-                }
                 self.for_present_logs(found, fetch_all)
             }
             other => Err(unexpected_response(&other)),
@@ -197,29 +197,20 @@ impl Groups {
         Ok(())
     }
 
-    /// The coordinator may not have heard of a recovery yet.
-    async fn lower_lost_offsets(&self, found: &mut [OffsetLookup]) {
-        let Some(shen) = &self.shen else { return };
-        let position = |OffsetLookup { partition, stored }: &OffsetLookup| {
-            let (stored, log) = (stored.as_ref()?, self.logs().log_number(&partition.topic)?);
-            let epoch = u32::try_from(stored.leader_epoch).ok().filter(|_| stored.is_of(Some(log)));
-            Some(CommittedPosition {
-                id: PartitionId::new(log.0, partition.partition),
-                offset: Offset(stored.offset.try_into().ok()?),
-                epoch: LeaderEpoch(epoch.unwrap_or(0)),
-                at_ms: stored.at_ms,
-            })
-        };
-        let checked =
-            shen.records().check_positions(found.iter().filter_map(position).collect()).await;
-        for lookup in found {
-            if let Some(position) = position(lookup)
-                && let Some(lowered) = checked.get(&position.id).filter(|it| **it < position.offset)
-                && let Some(stored) = &mut lookup.stored
-            {
-                (stored.offset, stored.leader_epoch) = (lowered.0 as i64, -1);
-            }
-        }
+    async fn admit_commit(&self, commit: &CommitOffsets) -> GroupResult<()> {
+        let Some(shen) = &self.shen else { return Ok(()) };
+        let (gate, number) = (&self.shared.recovery_gate, self.coordinator_of(&commit.group));
+        gate.wait(shen, number, |all| commit.offsets.iter().any(|it| all.contains(&it.partition)))
+            .await
+    }
+
+    /// Consumers name their partitions. Lists and metrics do not, and show the stored offsets at once.
+    async fn admit_fetch(&self, fetch: &FetchOffsets) -> GroupResult<()> {
+        let (Some(shen), Some(partitions)) = (&self.shen, &fetch.partitions) else { return Ok(()) };
+        let (gate, number) = (&self.shared.recovery_gate, self.coordinator_of(&fetch.group));
+        self.wait_for_coordinator(number).await?;
+        Box::pin(gate.refresh(shen)).await;
+        gate.wait(shen, number, |all| partitions.iter().any(|it| all.contains(it))).await
     }
 
     /// An offset of a deleted log counts only in a log that was restored from it.

@@ -27,6 +27,7 @@ mod log_catalog;
 mod mutation;
 mod protocol;
 mod record;
+mod recovery_gate;
 mod settings;
 mod state_machine;
 mod stored_state;

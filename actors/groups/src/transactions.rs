@@ -8,6 +8,7 @@ mod routing;
 use crate::groups::Groups;
 use crate::protocol::*;
 use crate::record::StoredTransaction;
+use crate::recovery_gate::RecoveryGate;
 use pyralog_behaviour::Backoff;
 use pyralog_directory::FeatureLevel;
 use pyralog_model::{ApiError, IdBlocks, ProducerEpoch, TransactionId, TransactionSnapshot};
@@ -39,6 +40,7 @@ impl Transactions {
     pub fn offer_services(&self) {
         self.offer_coordinator_service();
         self.offer_marker_service();
+        RecoveryGate::offer_service(&self.shen);
     }
 
     /// False while a node runs a release without transactions.

@@ -22,7 +22,6 @@ mod outbox;
 mod replica;
 mod replicated_start;
 
-pub(crate) use epoch_sample::batches_with_ids;
 pub(crate) use inbox::OwnedReplica;
 pub use links::{ReplicaLinks, replication_child};
 pub(crate) use replica::{Replica, ReplicaArguments, ReplicaEvent};

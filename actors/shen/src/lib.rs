@@ -42,10 +42,10 @@ pub use pyralog_log::{ActiveProducer, RetentionTime};
 pub use pyralog_ouroboros::{is_epoch_gap, last_epoch_before_gap};
 pub use pyralog_partition::{AppendResponse, FoundRecord, PendingAppend, Watermarks};
 pub use records::{
-    BatchRefusal, CommittedPosition, FindKey, Follower, HiddenBatches, InterruptedTransaction,
-    Leadership, PartitionTransaction, PartitionView, ProducedBatches, ReadResponse, ReaderBatch,
-    ReaderPins, RecordReader, Records, RecoveredPartition, StartedRead, ValidatedAppend,
-    ValidatedBatches, VisibleRecord,
+    BatchRefusal, FindKey, Follower, HiddenBatches, InterruptedTransaction, Leadership,
+    PartitionTransaction, PartitionView, ProducedBatches, ReadResponse, ReaderBatch, ReaderPins,
+    RecordReader, Records, RecoveredPartition, StartedRead, ValidatedAppend, ValidatedBatches,
+    VisibleRecord,
 };
 pub use shen::{NodeIdentity, Shen, ShenSettings};
 pub use tier::{

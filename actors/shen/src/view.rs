@@ -136,7 +136,12 @@ impl ClusterView {
     /// through other Pyramids, because no Obelisk has sent the latest changes.
     pub fn may_lack_logs(&self) -> bool {
         let has_other_pyramids = self.hub.directory().pyramids().nth(1).is_some();
-        has_other_pyramids && self.hub.state() != DirectoryCopyState::Following
+        has_other_pyramids && !self.follows_directory()
+    }
+
+    /// False if this node knows that it gets no changes of the directory at present.
+    pub fn follows_directory(&self) -> bool {
+        self.hub.state() == DirectoryCopyState::Following
     }
 
     /// Waits until this node's copy of the directory has every change that was made before the call.

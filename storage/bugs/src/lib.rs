@@ -69,7 +69,7 @@ pub enum ClusterBug {
     /// The backup of a compacted log continues although a tombstone was removed before its upload.
     BackupMissesTombstone,
     /// A coordinator that has missed a recovery gives consumers its stored offsets.
-    CoordinatorAsksNoLeader,
+    MissedRecoveryIsIgnored,
     /// A restore point keeps the records of transactions that commit after it.
     PointHasOpenTransactions,
     /// The point of a single log keeps the records of transactions that are open.

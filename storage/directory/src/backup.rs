@@ -12,6 +12,7 @@
 use crate::directory::Directory;
 use crate::entry::{LogEntry, PartitionAssignment};
 use crate::level::FeatureLevel;
+use crate::missed_recoveries::{MissedRecoveries, PartitionRecovery};
 use crate::origins::LogOrigin;
 use pyralog_model::{
     ClusterId, CounterMode, CounterName, CounterNumber, LeaderEpoch, LogNumber, NodeNumber, Offset,
@@ -100,6 +101,20 @@ pub enum BackupCommand {
         /// The counters with their floors.
         floors: Vec<(CounterNumber, u64)>,
     },
+    /// Coordinators of consumer groups have missed these recoveries.
+    RecoveriesMissed {
+        /// Their numbers.
+        coordinators: Vec<u32>,
+        /// The recoveries.
+        recoveries: Vec<PartitionRecovery>,
+    },
+    /// A coordinator has lowered its offsets for these missed recoveries.
+    RecoveriesApplied {
+        /// Its number.
+        coordinator: u32,
+        /// The recoveries.
+        recoveries: Vec<PartitionRecovery>,
+    },
 }
 
 /// After a restore, a counter continues this far above its saved bound, because it went on after the backup.
@@ -112,7 +127,9 @@ impl BackupCommand {
         use BackupCommand::*;
         match self {
             RestoreOrigin { .. } => FeatureLevel::LOG_ORIGINS,
-            RaiseCounters { .. } => FeatureLevel::RECOVERY_STEPS,
+            RaiseCounters { .. } | RecoveriesMissed { .. } | RecoveriesApplied { .. } => {
+                FeatureLevel::RECOVERY_STEPS
+            }
             ReplicasFilled { .. } | MoveRestores { .. } | AddKnownManifests { .. } => {
                 FeatureLevel::KNOWN_MANIFESTS
             }
@@ -200,6 +217,9 @@ pub(crate) struct BackupState {
     /// Snapshots end with it, if it has an entry.
     #[serde(skip)]
     pub(crate) origins: BTreeMap<LogNumber, LogOrigin>,
+    /// Snapshots have it after the origins, if it has an entry.
+    #[serde(skip)]
+    pub(crate) missed: MissedRecoveries,
 }
 
 impl Directory {

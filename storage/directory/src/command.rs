@@ -355,7 +355,10 @@ impl DirectoryCommand {
                 10
             }
             DirectoryCommand::Backup(
-                BackupCommand::RestoreOrigin { .. } | BackupCommand::RaiseCounters { .. },
+                BackupCommand::RestoreOrigin { .. }
+                | BackupCommand::RaiseCounters { .. }
+                | BackupCommand::RecoveriesMissed { .. }
+                | BackupCommand::RecoveriesApplied { .. },
             ) => 14,
             DirectoryCommand::Backup(command)
                 if command.required_level() > FeatureLevel::BUCKET =>

@@ -21,6 +21,7 @@ mod history;
 mod lanes;
 mod ledger;
 mod level;
+mod missed_recoveries;
 mod mutation;
 mod origins;
 mod properties;
@@ -53,6 +54,7 @@ pub use ledger::{
     RANGE_REQUESTS_MAX, RangeRequest, UnusedRange,
 };
 pub use level::FeatureLevel;
+pub use missed_recoveries::{MissedRecoveries, PartitionRecovery, RECOVERIES_PER_COMMAND};
 #[cfg(any(test, debug_assertions))]
 pub use mutation::DirectoryMutation;
 pub use origins::LogOrigin;

@@ -38,6 +38,8 @@ const VERSION_WITH_MANIFESTS: u16 = 8;
 const VERSION_WITH_ACCESS: u16 = 9;
 /// Version that also has the origins of restored logs, from the first one on.
 const VERSION_WITH_ORIGINS: u16 = 10;
+/// Version that also has missed recoveries, while there are any.
+const VERSION_WITH_RECOVERIES: u16 = 11;
 
 /// An encoded directory. Writing uses references to logs and counters, reading owns them.
 #[derive(Debug, Serialize, Deserialize)]
@@ -79,6 +81,10 @@ impl Directory {
             let parts = (body, &*self.moves, self.level, &*self.properties);
             if self.level >= FeatureLevel::KNOWN_MANIFESTS {
                 let parts = (parts, &*self.backup, &self.backup.manifests);
+                if !self.backup.missed.is_empty() {
+                    let parts = (parts, &*self.access, &self.backup.origins, &self.backup.missed);
+                    return codec::encode(VERSION_WITH_RECOVERIES, &parts);
+                }
                 if !self.backup.origins.is_empty() {
                     return codec::encode(
                         VERSION_WITH_ORIGINS,
@@ -110,7 +116,7 @@ impl Directory {
     /// # Errors
     /// `TooLong` if there are too many bytes; otherwise the first problem of the encoding.
     pub fn restore(bytes: &[u8]) -> Result<Directory, DecodeError> {
-        let version = codec::version(bytes, SNAPSHOT_BYTES_MAX, VERSION..=VERSION_WITH_ORIGINS)?;
+        let version = codec::version(bytes, SNAPSHOT_BYTES_MAX, VERSION..=VERSION_WITH_RECOVERIES)?;
         let (mut backup, mut access) = (BackupState::default(), AccessState::default());
         let (first, none) = (FeatureLevel::FIRST, ClusterProperties::default());
         let (body, moves, level, properties): (OwnedBody, Moves, _, _) = match version {
@@ -131,8 +137,11 @@ impl Directory {
             }
             _ => {
                 let (parts, state, manifests);
-                let mut origins = BTreeMap::new();
+                let (mut origins, mut missed) = (BTreeMap::new(), BTreeMap::new());
                 match version {
+                    VERSION_WITH_RECOVERIES => {
+                        ((parts, state, manifests), access, origins, missed) = codec::decode(bytes)?
+                    }
                     VERSION_WITH_ORIGINS => {
                         ((parts, state, manifests), access, origins) = codec::decode(bytes)?
                     }
@@ -141,12 +150,13 @@ impl Directory {
                     }
                     _ => (parts, state, manifests) = codec::decode(bytes)?,
                 }
-                backup = BackupState { manifests, origins, ..state };
+                backup = BackupState { manifests, origins, missed, ..state };
                 parts
             }
         };
         require(version != VERSION_WITH_MOVES || !moves.is_empty(), "moves without a partition")?;
         let levels = match version {
+            VERSION_WITH_RECOVERIES => FeatureLevel::RECOVERY_STEPS..=FeatureLevel::LATEST,
             VERSION_WITH_ORIGINS => FeatureLevel::LOG_ORIGINS..=FeatureLevel::LATEST,
             VERSION_WITH_ACCESS => FeatureLevel::ACCESS..=FeatureLevel::LATEST,
             VERSION_WITH_MANIFESTS => FeatureLevel::KNOWN_MANIFESTS..=FeatureLevel::LATEST,
@@ -156,14 +166,19 @@ impl Directory {
             _ => first..=first,
         };
         require(levels.contains(&level), "an unknown feature level")?;
-        let has_origins = version == VERSION_WITH_ORIGINS;
         require(
-            backup.origins.is_empty() != has_origins
+            (version != VERSION_WITH_RECOVERIES || !backup.missed.is_empty())
+                && backup.missed.values().all(|coordinators| !coordinators.is_empty()),
+            "a recovery that no coordinator has missed",
+        )?;
+        require(
+            (version != VERSION_WITH_ORIGINS || !backup.origins.is_empty())
                 && backup.origins.iter().all(|(log, origin)| origin.is_valid_for(*log)),
             "an invalid origin of a log",
         )?;
         require(
-            (has_origins || access.is_used() == (version == VERSION_WITH_ACCESS))
+            (version >= VERSION_WITH_ORIGINS
+                || access.is_used() == (version == VERSION_WITH_ACCESS))
                 && access.is_valid(),
             "invalid users or rules",
         )?;

@@ -47,6 +47,7 @@ SCENARIOS: Scenarios = {
     "restored-other": recoveries.a_restored_log_ends_no_other_transaction,
     "recovered-groups": recoveries.groups_skip_no_new_record,
     "point-and-deletions": restore_points.deletions_end_only_one_attempt,
+    "missed-recoveries": recoveries.a_coordinator_applies_the_recoveries_that_it_has_missed,
     "lost-log": recoveries.a_log_that_the_copy_lacks_has_lost_its_records,
     "lost-transaction": recoveries.a_transaction_that_lost_all_its_records_aborts,
     "restored-within": log_restores.no_transaction_spans_a_restore,

@@ -107,9 +107,9 @@ def a_later_transaction_is_not_interrupted(site: Site) -> None:
     equal(keys(log), ["kept", "last"])
 
 
-def committed_offset(log: KnownLog, group: str) -> int:
+def committed_offset(log: KnownLog, group: str, timeout_s: float = TIMEOUT_S) -> int:
     with closing(Consumer({**settings(log.cluster.bootstrap()), "group.id": group})) as consumer:
-        return int(consumer.committed([TopicPartition(log.name, 0)], TIMEOUT_S)[0].offset)
+        return int(consumer.committed([TopicPartition(log.name, 0)], timeout_s)[0].offset)
 
 
 def groups_skip_no_new_record(site: Site) -> None:
@@ -129,6 +129,43 @@ def groups_skip_no_new_record(site: Site) -> None:
     log.cluster.restart()
     log.write("later")
     equal(committed_offset(log, "ahead"), 7)
+
+
+def a_coordinator_applies_the_recoveries_that_it_has_missed(site: Site) -> None:
+    """pyramid-1 has the only copy of __groups, and pyramid-2 that of the log."""
+    home = KnownLog(cluster := Cluster(site, None), "home").create({})
+    kafka.commit(cluster, home.name, "ahead", 1)
+    cluster.add_pyramids(1)
+    logs = (KnownLog(cluster, f"log{at}").create({}, replication_factor=1) for at in range(6))
+    log = next(it for it in logs if it.leader() == "pyramid-2")
+    older = OlderCopy(log)
+    log.write("lost", "lost", "lost")
+    kafka.commit(cluster, log.name, "ahead", 3)
+    cluster.kill("pyramid-1")
+    older.restore()
+    log.write(*["new"] * 5)
+    OlderCopy(log).restore()
+    log.write("newer")
+
+    note("the coordinator returns with its old directory")
+    cluster.obelisk.kill()
+    cluster.start("pyramid-1")
+    equal(committed_offset(home, "ahead"), 1)
+    try:
+        offset = committed_offset(log, "ahead", 3)
+    except KafkaException as error:
+        note(f"the offset is held back: {error}")
+    else:
+        raise AssertionError(f"the group would continue at {offset}")
+
+    note("it needs the Obelisk, but not the leader")
+    cluster.kill("pyramid-2")
+    cluster.obelisk.start()
+    equal(committed_offset(log, "ahead"), 0)
+    kafka.commit(cluster, log.name, "ahead", 6)
+    cluster.start("pyramid-2")
+    cluster.restart()
+    equal(committed_offset(log, "ahead"), 6)
 
 
 def a_restored_log_ends_no_other_transaction(site: Site) -> None:

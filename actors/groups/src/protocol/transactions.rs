@@ -11,7 +11,6 @@ use pyralog_model::{
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::time::Duration;
 use thiserror::Error;
 
 /// A partition or a group that takes part in a transaction.
@@ -95,8 +94,6 @@ pub enum TransactionRequest {
 pub struct RecoveredEnds {
     /// By the name of the log.
     pub ends: BTreeMap<TopicPartition, RecoveredEnd>,
-    /// For how long the partitions have taken new records. Commits within this time stay.
-    pub written_for: Duration,
 }
 
 /// One of the [`RecoveredEnds`].
@@ -106,8 +103,6 @@ pub struct RecoveredEnd {
     pub log: LogNumber,
     /// The offset of the first new record.
     pub end: Offset,
-    /// Commits after this time stay, in milliseconds since 1970. `None` if no earlier leader has taken new records.
-    pub committed_max_ms: Option<i64>,
     /// An open transaction that has this partition and began before this time may have lost records.
     pub lost_before_ms: Option<i64>,
     /// The deleted logs from which the partition was restored, and how far it has their records.

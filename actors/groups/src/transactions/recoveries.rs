@@ -1,25 +1,30 @@
 //! Corrects groups and transactions after a partition of this node was recovered or restored.
 //!
-//! 1. The coordinators lower the committed offsets that lie after the end of the partition. Appends wait for the first
-//!    attempt. A coordinator that is away then gets the request later. Each later leader repeats the request, for the
-//!    offsets that were committed before the first new record.
+//! 1. The coordinators lower the committed offsets that lie after the end of the partition. Appends wait for that. For
+//!    a coordinator that is away, they wait until the directory has the recovery. It applies that after its return.
 //! 2. Each interrupted transaction is ended. It is aborted unless its records are certain to be committed ones.
 
+use super::routing::coordinator_unavailable;
 use super::{RETRY_BACKOFF, Transactions, unexpected};
 use crate::protocol::*;
 use crate::record::TransactionState;
-use futures::future::try_join_all;
+use futures::future::{join_all, try_join_all};
 use pyralog_behaviour::{ChildSpec, Vitals};
+use pyralog_directory::{PartitionRecovery, RECOVERIES_PER_COMMAND};
 use pyralog_model::{ApiError, TransactionMarker, TransactionOutcome};
 use pyralog_shen::{InterruptedTransaction, RecoveredPartition};
 use ractor::ActorProcessingErr;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
 /// The partitions that start within this time share their requests.
 const BATCHING_DELAY: Duration = Duration::from_millis(20);
 /// Appends wait at most this long for a coordinator that does not answer.
 const APPEND_DELAY_MAX: Duration = Duration::from_secs(3);
+const DIRECTORY_TIMEOUT: Duration = Duration::from_secs(2);
+/// While the directory has a missed recovery, a node checks this often whether it has got the coordinator.
+const COORDINATOR_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How a partition ends an interrupted transaction.
 #[derive(Debug, PartialEq, Eq)]
@@ -35,31 +40,28 @@ impl Transactions {
     pub fn recoveries_child(&self) -> ChildSpec {
         let this = self.clone();
         ChildSpec::task("recoveries", "recoveries", move |context| {
-            Ok(this.clone().run_recoveries(context.vitals()))
+            let (this, vitals) = (this.clone(), context.vitals());
+            Ok(async move {
+                tokio::try_join!(this.follow_partitions(&vitals), this.follow_directory(&vitals))
+                    .map(drop)
+            })
         })
     }
 
-    async fn run_recoveries(self, vitals: Vitals) -> Result<(), ActorProcessingErr> {
+    async fn follow_partitions(&self, vitals: &Vitals) -> Result<(), ActorProcessingErr> {
         let (mut changes, mut failures) = (self.shen.records().watch_recoveries(), 0);
-        // The requests that a coordinator has missed, and since when their partitions take appends.
-        let mut missed: Vec<(RecoveredEnds, Instant)> = Vec::new();
         loop {
             changes.mark_unchanged();
             vitals.handled();
-            let recovered = self.shen.records().recovered_partitions().await;
-            let ends = self.ends_of(&recovered);
-            let failed = self.announce(&ends).await.err();
-            drop(recovered);
-            missed.extend(failed.is_some().then(|| (ends, Instant::now())));
-            let ended = self.end_interrupted().await;
-            match self.repeat_oldest(&mut missed).await.and(ended) {
-                Ok(()) if missed.is_empty() => {
+            let announced = self.announce(self.shen.records().recovered_partitions()).await;
+            match announced.and(self.end_interrupted().await) {
+                Ok(()) => {
                     failures = 0;
                     changes.changed().await?;
                     sleep(BATCHING_DELAY).await;
                 }
-                outcome => {
-                    outcome.unwrap_or_else(|error| vitals.set_last_error(&error.to_string()));
+                Err(error) => {
+                    vitals.set_last_error(&error.to_string());
                     failures += 1;
                     sleep(RETRY_BACKOFF.delay(failures)).await;
                 }
@@ -67,55 +69,75 @@ impl Transactions {
         }
     }
 
-    fn ends_of(&self, recovered: &[RecoveredPartition]) -> RecoveredEnds {
-        let directory = self.shen.view().directory();
-        let end = |recovered: &RecoveredPartition| {
-            let &RecoveredPartition { id, end, committed_max_ms, lost_before_ms, .. } = recovered;
-            let topic = self.shen.view().log_by_number(id.log).ok()?.name.to_string();
-            let is_deleted = |(log, _): &(_, _)| directory.log_by_number(*log).is_none();
-            let earlier_logs = directory.earlier_logs(id).filter(is_deleted).collect();
-            let end =
-                RecoveredEnd { log: id.log, end, committed_max_ms, lost_before_ms, earlier_logs };
-            Some((TopicPartition { topic, partition: id.partition.0 }, end))
-        };
-        let ends = recovered.iter().filter_map(end).collect();
-        RecoveredEnds { ends, written_for: Duration::ZERO }
-    }
-
-    async fn repeat_oldest(
-        &self,
-        missed: &mut Vec<(RecoveredEnds, Instant)>,
-    ) -> Result<(), ApiError> {
-        let Some((ends, since)) = missed.first_mut() else { return Ok(()) };
-        ends.written_for = since.elapsed();
-        // A coordinator that stays away must not keep the later requests from the other ones.
-        let (outcome, oldest) = (self.announce(ends).await, missed.remove(0));
-        outcome.inspect_err(|_| missed.push(oldest))
-    }
-
-    async fn announce(&self, recovered: &RecoveredEnds) -> Result<(), ApiError> {
-        if recovered.ends.is_empty() {
+    async fn announce(&self, mut recovered: Vec<RecoveredPartition>) -> Result<(), ApiError> {
+        if recovered.is_empty() {
             return Ok(());
         }
-        let (began, coordinators) = (Instant::now(), 0..self.groups.logs().coordinators());
-        let lower = |number| async move {
-            for failures in 1.. {
-                let mut recovered = recovered.clone();
-                if !recovered.written_for.is_zero() {
-                    recovered.written_for += began.elapsed();
+        let request = &self.announcement(recovered.iter().map(|it| &it.recovery));
+        let tell = |number| async move {
+            let attempts = async {
+                let mut failures = 0;
+                while self.call_anywhere(number, request.clone()).await.map(report).is_err() {
+                    failures += 1;
+                    sleep(RETRY_BACKOFF.delay(failures)).await;
                 }
-                let request = TransactionRequest::AnnounceRecovery(recovered);
-                if let Ok(TransactionResponse::Lowered(lowered)) =
-                    self.call_anywhere(number, request).await
-                {
-                    return lowered.iter().for_each(report);
-                }
-                sleep(RETRY_BACKOFF.delay(failures)).await;
-            }
+            };
+            timeout(APPEND_DELAY_MAX, attempts).await.is_err().then_some(number)
         };
-        let all = futures::future::join_all(coordinators.map(lower));
-        let late = |_| ApiError::unavailable("a coordinator of consumer groups");
-        timeout(APPEND_DELAY_MAX, all).await.map(drop).map_err(late)
+        let away = join_all((0..self.groups.logs().coordinators()).map(tell)).await;
+        let away = BTreeSet::from_iter(away.into_iter().flatten());
+        recovered.extract_if(.., |it| !it.may_have_lost).for_each(|new| new.allow_appends());
+        let recoveries = recovered.iter().map(|it| it.recovery.clone()).collect();
+        self.shen.admin().add_missed_recoveries(&away, recoveries).await?;
+        recovered.iter().for_each(RecoveredPartition::allow_appends);
+        Ok(())
+    }
+
+    async fn follow_directory(&self, vitals: &Vitals) -> Result<(), ActorProcessingErr> {
+        let mut directories = self.shen.view().watch_directory();
+        loop {
+            let directory =
+                directories.wait_for(|it| !it.missed_recoveries().is_empty()).await?.clone();
+            let mut own =
+                BTreeSet::from_iter(directory.missed_recoveries().values().flatten().copied());
+            own.retain(|number| self.groups.logs().check_leader(*number).is_ok());
+            for applied in join_all(own.into_iter().map(|number| self.apply_missed(number))).await {
+                applied.unwrap_or_else(|error| vitals.set_last_error(&error.to_string()));
+            }
+            sleep(COORDINATOR_CHECK_INTERVAL).await;
+        }
+    }
+
+    /// Applies some of the recoveries that a coordinator of this node has missed, at most one of each partition.
+    async fn apply_missed(&self, number: u32) -> Result<(), ApiError> {
+        // Another node may have applied them, and taken new commits since.
+        self.shen.view().wait_for_current_directory(DIRECTORY_TIMEOUT).await?;
+        let (directory, mut chosen) = (self.shen.view().directory(), BTreeMap::new());
+        for (recovery, coordinators) in directory.missed_recoveries() {
+            if coordinators.contains(&number) && chosen.len() < RECOVERIES_PER_COMMAND {
+                chosen.entry(TopicPartition::from(recovery)).or_insert_with(|| recovery.clone());
+            }
+        }
+        if chosen.is_empty() {
+            return Ok(());
+        }
+        let applied = self.call_here(number, self.announcement(chosen.values()));
+        report(timeout(APPEND_DELAY_MAX, applied).await.or(Err(coordinator_unavailable()))??);
+        self.shen.admin().remove_missed_recoveries(number, chosen.into_values().collect()).await
+    }
+
+    fn announcement<'a>(
+        &self,
+        recoveries: impl Iterator<Item = &'a PartitionRecovery>,
+    ) -> TransactionRequest {
+        let directory = self.shen.view().directory();
+        let end = |recovery: &PartitionRecovery| {
+            let &PartitionRecovery { id, end, lost_before_ms, .. } = recovery;
+            let is_deleted = |(log, _): &(_, _)| directory.log_by_number(*log).is_none();
+            let earlier_logs = directory.earlier_logs(id).filter(is_deleted).collect();
+            (recovery.into(), RecoveredEnd { log: id.log, end, lost_before_ms, earlier_logs })
+        };
+        TransactionRequest::AnnounceRecovery(RecoveredEnds { ends: recoveries.map(end).collect() })
     }
 
     async fn end_interrupted(&self) -> Result<(), ApiError> {
@@ -127,7 +149,7 @@ impl Transactions {
         let request = TransactionRequest::FindUnfinished(producers);
         let responses = timeout(APPEND_DELAY_MAX, self.call_all(&request)).await;
         let mut histories = Vec::new();
-        for response in responses.or(Err(super::routing::coordinator_unavailable()))?? {
+        for response in responses.or(Err(coordinator_unavailable()))?? {
             let TransactionResponse::Unfinished(found) = response else {
                 return Err(unexpected(&response).into());
             };
@@ -161,14 +183,17 @@ impl Transactions {
     }
 }
 
-fn report(LoweredOffset { group, partition, from }: &LoweredOffset) {
-    tracing::warn!(
-        group,
-        log = partition.topic,
-        partition = partition.partition,
-        from,
-        "a group has read records that are lost, and continues with the first new record"
-    );
+fn report(response: TransactionResponse) {
+    let TransactionResponse::Lowered(lowered) = response else { return };
+    for LoweredOffset { group, partition, from } in lowered {
+        tracing::warn!(
+            group,
+            log = partition.topic,
+            partition = partition.partition,
+            from,
+            "a group has read records that are lost, and continues with the first new record"
+        );
+    }
 }
 
 fn choose_end(

@@ -43,10 +43,7 @@ impl EpochSample {
 }
 
 /// Those of one read, from this offset or the start of the log on.
-pub(crate) fn batches_with_ids(
-    log: &PartitionLog,
-    from: Offset,
-) -> Result<Vec<ReplicaBatch>, LogError> {
+fn batches_with_ids(log: &PartitionLog, from: Offset) -> Result<Vec<ReplicaBatch>, LogError> {
     let mut batches = log.read_for_replica(from.max(log.bounds().0), READ_BYTES)?.batches;
     batches.retain(|batch| !batch.is_empty() && batch.scarab_base() != 0);
     Ok(batches)

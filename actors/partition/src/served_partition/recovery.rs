@@ -2,8 +2,7 @@
 //! it, so each later leader knows the same.
 
 use super::ServedPartition;
-use crate::replication::batches_with_ids;
-use pyralog_model::{ApiError, LeaderEpoch, Offset, ScarabId};
+use pyralog_model::{ApiError, LeaderEpoch, Offset};
 use pyralog_ouroboros::{is_epoch_gap, last_epoch_with_gap_to};
 use std::sync::{Mutex, PoisonError};
 use tokio::sync::watch;
@@ -38,9 +37,10 @@ impl ServedPartition {
         is_epoch_gap(self.log.last_epoch(), self.appender.epoch())
     }
 
-    /// True if it was ever recovered, and this leader has not told the consumer groups yet.
+    /// True if it was just recovered, and this leader has not told the consumer groups yet.
     pub fn has_unannounced_recovery(&self) -> bool {
-        is_epoch_gap(*self.recovery.announced_in.borrow(), self.appender.epoch())
+        self.is_just_recovered()
+            && is_epoch_gap(*self.recovery.announced_in.borrow(), self.appender.epoch())
     }
 
     /// Notes that the consumer groups were told in this epoch.
@@ -52,16 +52,6 @@ impl ServedPartition {
     pub async fn recovery_announced(&self) {
         let mut changes = self.recovery.announced_in.subscribe();
         while self.has_unannounced_recovery() && changes.changed().await.is_ok() {}
-    }
-
-    /// The offset and the id of the first record on the disk that follows the last recovery or restore, and has an id.
-    ///
-    /// # Errors
-    /// The log cannot be read.
-    pub async fn first_id_after_recovery(&self) -> Result<Option<(Offset, ScarabId)>, ApiError> {
-        let end = self.recovered_end().await?;
-        let batches = self.store.read_log(&self.log, move |log| batches_with_ids(log, end)).await?;
-        Ok(batches.first().map(|batch| (batch.base(), ScarabId(batch.scarab_base()))))
     }
 
     /// The records before this offset were written before the last recovery or restore. It is 0 if there are none.

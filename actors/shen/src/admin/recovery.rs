@@ -11,7 +11,10 @@ use super::Administration;
 use super::replicas::PARTITIONS_PER_COMMAND;
 use crate::view::{LEADER_CHECK_INTERVAL, LogMetadata, PartitionReplicas, ReplicaState};
 use futures::future::BoxFuture;
-use pyralog_directory::{Directory, DirectoryCommand};
+use pyralog_directory::{
+    BackupCommand, Directory, DirectoryCommand, FeatureLevel, PartitionRecovery,
+    RECOVERIES_PER_COMMAND,
+};
 use pyralog_model::{ApiError, LeaderEpoch, LogNumber, NodeNumber, Offset, PartitionId};
 use pyralog_ouroboros::epoch_after_gap;
 use pyralog_partition::is_replicated;
@@ -48,6 +51,40 @@ pub struct RecoverablePartition {
 }
 
 impl Administration {
+    /// Stores that these coordinators of groups have missed these recoveries.
+    ///
+    /// # Errors
+    /// `obelisk-away`; `not-supported` if a node prevents the feature level.
+    pub async fn add_missed_recoveries(
+        &self,
+        coordinators: &BTreeSet<u32>,
+        mut recoveries: Vec<PartitionRecovery>,
+    ) -> Result<(), ApiError> {
+        let directory = self.view.directory();
+        recoveries.retain(|it| !coordinators.is_empty() && !directory.has_missed(it, coordinators));
+        for chunk in recoveries.chunks(RECOVERIES_PER_COMMAND) {
+            self.require_level(FeatureLevel::RECOVERY_STEPS, "a missed recovery").await?;
+            let coordinators = coordinators.iter().copied().collect();
+            let command =
+                BackupCommand::RecoveriesMissed { coordinators, recoveries: chunk.to_vec() };
+            self.view.pharaoh.commit(DirectoryCommand::Backup(command)).await?;
+        }
+        Ok(())
+    }
+
+    /// Stores that a coordinator has applied these recoveries, at most [`RECOVERIES_PER_COMMAND`].
+    ///
+    /// # Errors
+    /// `obelisk-away`.
+    pub async fn remove_missed_recoveries(
+        &self,
+        coordinator: u32,
+        recoveries: Vec<PartitionRecovery>,
+    ) -> Result<(), ApiError> {
+        let command = BackupCommand::RecoveriesApplied { coordinator, recoveries };
+        self.view.pharaoh.commit(DirectoryCommand::Backup(command)).await.map(drop)
+    }
+
     /// The partitions that this node could recover. With `log`, only of that log. This takes some
     /// seconds if partitions have no leader although their nodes are up.
     ///

@@ -6,9 +6,8 @@
 //!
 //! `pyralog_groups` takes both steps. A cluster with a node of an earlier release takes neither.
 
-use super::lost_positions::last_time_before;
 use super::{PartitionTransaction, Records};
-use pyralog_directory::FeatureLevel;
+use pyralog_directory::{FeatureLevel, PartitionRecovery};
 use pyralog_model::{
     ApiError, ErrorCode, LeaderEpoch, Offset, PartitionId, ProducerEpoch, TransactionId,
     TransactionMarker,
@@ -24,23 +23,20 @@ use tokio::time::timeout;
 const ANNOUNCEMENT_TIMEOUT: Duration = Duration::from_secs(8);
 const GROUPS_LOG: &str = "__groups";
 
-/// A recovered partition whose leader has not told the consumer groups. Appends that wait go on when this is dropped.
+/// A recovered partition whose leader has not told the consumer groups.
 #[derive(Debug)]
 pub struct RecoveredPartition {
     served: Arc<ServedPartition>,
     epoch: LeaderEpoch,
-    /// The partition.
-    pub id: PartitionId,
-    /// The offset of the first new record.
-    pub end: Offset,
-    /// A time before that record in milliseconds since 1970, if an earlier leader has taken it.
-    pub committed_max_ms: Option<i64>,
-    /// Otherwise, when this leader began. `None` also if the partition may be a new one.
-    pub lost_before_ms: Option<i64>,
+    /// What the groups must know.
+    pub recovery: PartitionRecovery,
+    /// False for a new partition, which has only got the epochs of its node.
+    pub may_have_lost: bool,
 }
 
-impl Drop for RecoveredPartition {
-    fn drop(&mut self) {
+impl RecoveredPartition {
+    /// Lets the partition take new records.
+    pub fn allow_appends(&self) {
         self.served.set_recovery_announced(self.epoch);
     }
 }
@@ -61,43 +57,25 @@ impl Records {
     }
 
     /// The partitions whose recovery this leader has not told the consumer groups yet.
-    pub async fn recovered_partitions(&self) -> Vec<RecoveredPartition> {
-        let mut all = Vec::new();
-        for served in self.view.registry.all().into_iter().filter(|it| self.must_announce(it)) {
-            let (id, mut end, epoch) = (served.log.id(), served.log.end(), served.appender.epoch());
-            let mut committed_max_ms = None;
-            if !served.is_just_recovered() {
-                // The next call repeats a read that has failed.
-                let Ok(first) = served.first_id_after_recovery().await else { continue };
-                let Some((offset, first)) = first.filter(|it| self.may_have_lost(id, it.0)) else {
-                    served.set_recovery_announced(epoch);
-                    continue;
-                };
-                (end, committed_max_ms) = (offset, Some(last_time_before(&served, first)));
-            }
-            // A recovery and a restore leave one copy, whose leader has aborted the transactions.
-            let has_grown = served.is_replicated()
-                && self.view.directory().placement(id).is_some_and(|it| {
-                    u32::try_from(it.generation)
-                        .is_ok_and(|first| !is_epoch_gap(LeaderEpoch(first), epoch))
-                });
-            let aborts = committed_max_ms.is_none() && self.may_have_lost(id, end) && !has_grown;
-            let lost_before_ms = aborts.then(|| served.served_since_ms());
-            all.push(RecoveredPartition {
-                served,
-                epoch,
-                id,
-                end,
-                committed_max_ms,
-                lost_before_ms,
-            });
-        }
-        all
+    pub fn recovered_partitions(&self) -> Vec<RecoveredPartition> {
+        let recovered = self.view.registry.all().into_iter().filter(|it| self.must_announce(it));
+        recovered.map(|served| self.describe_recovery(served)).collect()
     }
 
-    /// False for a new partition, which has only got the epochs of its node. `end` is where those epochs begin.
-    pub(super) fn may_have_lost(&self, id: PartitionId, end: Offset) -> bool {
-        end > Offset::ZERO || self.view.circles.as_ref().is_some_and(|it| it.has_gone_back(id))
+    fn describe_recovery(&self, served: Arc<ServedPartition>) -> RecoveredPartition {
+        let (id, end, epoch) = (served.log.id(), served.log.end(), served.appender.epoch());
+        let may_have_lost =
+            end > Offset::ZERO || self.view.circles.as_ref().is_some_and(|it| it.has_gone_back(id));
+        // A recovery and a restore leave one copy, whose leader has aborted the transactions.
+        let has_grown = served.is_replicated()
+            && self.view.directory().placement(id).is_some_and(|it| {
+                u32::try_from(it.generation)
+                    .is_ok_and(|first| !is_epoch_gap(LeaderEpoch(first), epoch))
+            });
+        let lost_before_ms = (may_have_lost && !has_grown).then(|| served.served_since_ms());
+        let recovery =
+            PartitionRecovery { id, log_name: served.log_name.clone(), end, lost_before_ms };
+        RecoveredPartition { served, epoch, recovery, may_have_lost }
     }
 
     /// The interrupted transactions of all partitions that this node leads and can read.
@@ -179,12 +157,12 @@ impl Records {
     }
 
     async fn wait_for_groups(&self, served: &ServedPartition) -> Result<(), ApiError> {
-        if !(served.is_just_recovered() && self.must_announce(served)) {
+        if !self.must_announce(served) {
             return Ok(());
         }
         self.view.registry.notify();
         timeout(ANNOUNCEMENT_TIMEOUT, served.recovery_announced()).await.map_err(|_| {
-            let message = "the partition was recovered, and corrects the offsets of consumer groups; try again";
+            let message = "the partition was recovered, and must tell all coordinators of groups or the Obelisks; try again";
             ApiError::new(ErrorCode::Unavailable, message)
         })
     }
@@ -192,11 +170,12 @@ impl Records {
     fn must_announce(&self, served: &ServedPartition) -> bool {
         served.has_unannounced_recovery()
             && !served.log_name.is_internal()
+            && self.view.log_by_number(served.log.id().log).is_ok()
             && self.view.log(GROUPS_LOG).is_some()
             && self.has_recovery_steps()
     }
 
-    pub(super) fn has_recovery_steps(&self) -> bool {
+    fn has_recovery_steps(&self) -> bool {
         self.view.directory().supported_level() >= FeatureLevel::RECOVERY_STEPS
     }
 }

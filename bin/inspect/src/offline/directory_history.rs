@@ -169,6 +169,12 @@ fn describe_backup(command: &BackupCommand) -> String {
         BackupCommand::RestoreOrigin { number, .. } => {
             format!("restore the origin of log {}", number.0)
         }
+        BackupCommand::RecoveriesMissed { coordinators, .. } => {
+            format!("coordinators {coordinators:?} have missed a recovery")
+        }
+        BackupCommand::RecoveriesApplied { coordinator, .. } => {
+            format!("coordinator {coordinator} has applied a recovery")
+        }
         BackupCommand::RaiseCounters { .. } => "skip values of counters after a restore".to_owned(),
         BackupCommand::EndListing => "the restore has added all logs and counters".to_owned(),
         BackupCommand::PartitionsFilled { number, .. }

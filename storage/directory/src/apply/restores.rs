@@ -60,7 +60,12 @@ impl Directory {
 
     pub(super) fn check_backup(&self, command: &BackupCommand) -> Result<(), DirectoryError> {
         match command {
-            BackupCommand::SetBucket { .. } | BackupCommand::AddKnownManifests { .. } => Ok(()),
+            BackupCommand::SetBucket { .. }
+            | BackupCommand::AddKnownManifests { .. }
+            | BackupCommand::RecoveriesApplied { .. } => Ok(()),
+            BackupCommand::RecoveriesMissed { coordinators, .. } => {
+                require(!coordinators.is_empty(), "no coordinator has missed the recovery")
+            }
             BackupCommand::BeginClusterRestore { last_log, .. } => {
                 require((1..u64::MAX / 2).contains(&last_log.0), "the log number is out of range")?;
                 require(
@@ -169,6 +174,12 @@ impl Directory {
             }
             BackupCommand::RestoreOrigin { number, origin } => {
                 self.backup_mut().origins.insert(*number, origin.clone());
+            }
+            BackupCommand::RecoveriesMissed { coordinators, recoveries } => {
+                self.add_missed(coordinators, recoveries)
+            }
+            BackupCommand::RecoveriesApplied { coordinator, recoveries } => {
+                self.remove_missed(*coordinator, recoveries)
             }
             BackupCommand::EndListing => self.set_restore_stage(RestoreStage::Filling),
             BackupCommand::PartitionsFilled { number, partitions } => {

@@ -5,8 +5,8 @@ use super::levels::{raise, raised_cluster, upgrade};
 use super::*;
 use crate::origins::DELETED_ORIGINS_MAX;
 use crate::{
-    BackupCommand, BucketId, FilledPartition, KnownManifest, LogEntry, LogOrigin, RestoreSource,
-    RestoreStage,
+    BackupCommand, BucketId, FilledPartition, KnownManifest, LogEntry, LogOrigin,
+    PartitionRecovery, RECOVERIES_PER_COMMAND, RestoreSource, RestoreStage,
 };
 use DirectoryCommand::Backup;
 use pyralog_model::{CounterNumber, LeaderEpoch, Offset, PartitionNumber};
@@ -258,4 +258,45 @@ fn restored_obelisks_raise_the_floors_of_their_own_counters() {
     for other in [CounterNumber::TIME, CounterNumber::FIRST_USER_COUNTER] {
         assert!(matches!(refused(&directory, raise(other)), DirectoryError::Restore(_)));
     }
+}
+
+fn recovery(end: u64) -> PartitionRecovery {
+    let (id, log_name) = (PartitionId::new(1, 0), "a".parse().unwrap());
+    PartitionRecovery { id, log_name, end: Offset(end), lost_before_ms: Some(3) }
+}
+
+#[test]
+fn a_missed_recovery_stays_until_each_coordinator_has_applied_it() {
+    let missed = |end| {
+        Backup(BackupCommand::RecoveriesMissed {
+            coordinators: vec![2, 4],
+            recoveries: vec![recovery(end)],
+        })
+    };
+    let applied = |coordinator| {
+        Backup(BackupCommand::RecoveriesApplied { coordinator, recoveries: vec![recovery(9)] })
+    };
+    check(missed(9), "0e190b0202040101000161090106");
+    check(applied(2), "0e190c020101000161090106");
+    assert!(matches!(refused(&at_level(6), missed(9)), DirectoryError::LevelTooLow { .. }));
+    let mut directory = at_level(7);
+    apply_all(&mut directory, &[create("a", 1, 1), missed(9), missed(5), applied(2), delete(1)]);
+    let of_later_leader = PartitionRecovery { lost_before_ms: Some(8), ..recovery(9) };
+    assert!(directory.has_missed(&of_later_leader, &[4].into()));
+    assert!(!directory.has_missed(&of_later_leader, &[2, 4].into()));
+    apply_all(&mut directory, &[applied(4), applied(4)]);
+    assert_eq!(*directory.missed_recoveries(), [(recovery(5), [2, 4].into())].into());
+}
+
+#[test]
+fn the_longest_recoveries_fit_into_a_command() {
+    let longest = PartitionRecovery {
+        id: PartitionId::new(u64::MAX, u32::MAX),
+        log_name: "a".repeat(249).parse().unwrap(),
+        end: Offset(u64::MAX),
+        lost_before_ms: Some(i64::MAX),
+    };
+    let (coordinators, recoveries) = ((0..256).collect(), vec![longest; RECOVERIES_PER_COMMAND]);
+    let command = Backup(BackupCommand::RecoveriesMissed { coordinators, recoveries });
+    assert_eq!(DirectoryCommand::decode(&command.encode()).unwrap(), command);
 }

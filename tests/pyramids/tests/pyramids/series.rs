@@ -158,7 +158,7 @@ const BUCKET_COUNTS: [&str; 22] = [
 ];
 
 const BUCKET_BUGS: [ClusterBug; 8] = [
-    ClusterBug::CoordinatorAsksNoLeader,
+    ClusterBug::MissedRecoveryIsIgnored,
     ClusterBug::RemovalBeforeCommit,
     ClusterBug::RemovalBeforeUpload,
     ClusterBug::FailedCommitCounts,
@@ -213,7 +213,8 @@ const TRANSACTION_BUGS: [ClusterBug; 11] = [
     ClusterBug::FailedShuffleHasNoRows,
 ];
 
-const RESTORE_COUNTS: [&str; 11] = [
+const RESTORE_COUNTS: [&str; 12] = [
+    "restores: refused catalogs",
     "checked counters of restore points",
     "restores: delayed points",
     "restores: missing uploads",

@@ -240,18 +240,14 @@ fn an_abort_after_a_commit_succeeds_only_if_its_client_has_tried_to_begin_again(
     assert_eq!(send(2, end(Abort)), None);
 }
 
-fn lower_offsets(fixture: &mut Fixture, end: u64, written_for: Duration) -> Vec<i64> {
-    announce(fixture, recovered_end(end), written_for)
-}
-
 fn recovered_end(end: u64) -> RecoveredEnd {
-    let (committed_max_ms, lost_before_ms, earlier_logs) = Default::default();
-    RecoveredEnd { log: LOG, end: Offset(end), committed_max_ms, lost_before_ms, earlier_logs }
+    let (lost_before_ms, earlier_logs) = Default::default();
+    RecoveredEnd { log: LOG, end: Offset(end), lost_before_ms, earlier_logs }
 }
 
-fn announce(fixture: &mut Fixture, end: RecoveredEnd, written_for: Duration) -> Vec<i64> {
+fn announce(fixture: &mut Fixture, end: RecoveredEnd) -> Vec<i64> {
     let ends = [(partition("log", 0), end)].into();
-    let request = TransactionRequest::AnnounceRecovery(RecoveredEnds { ends, written_for });
+    let request = TransactionRequest::AnnounceRecovery(RecoveredEnds { ends });
     match fixture.respond_now(GroupRequest::Transaction(request)) {
         Ok(GroupResponse::Transaction(Ok(TransactionResponse::Lowered(lowered)))) => {
             lowered.iter().map(|it| it.from).collect()
@@ -261,15 +257,13 @@ fn announce(fixture: &mut Fixture, end: RecoveredEnd, written_for: Duration) -> 
 }
 
 #[test]
-fn a_recovery_lowers_only_the_offsets_from_before_it() {
+fn a_recovery_lowers_only_the_offsets_after_its_end() {
     let mut fixture = Fixture::new();
     fixture.respond_now(GroupRequest::Commit(commit_without_member(9))).unwrap();
     let producer = fixture.init_producer("t").unwrap();
     fixture.send_offsets(producer, commit_without_member(12)).unwrap();
-    fixture.advance(Duration::from_secs(5));
-    assert!(lower_offsets(&mut fixture, 12, Duration::ZERO).is_empty());
-    assert!(lower_offsets(&mut fixture, 4, Duration::from_secs(6)).is_empty(), "they are newer");
-    assert_eq!(lower_offsets(&mut fixture, 4, Duration::from_secs(4)), [9, 12]);
+    assert!(announce(&mut fixture, recovered_end(12)).is_empty());
+    assert_eq!(announce(&mut fixture, recovered_end(4)), [9, 12]);
     fixture.restart();
     assert_eq!(fixture.committed(), Some(4));
     fixture.end_transaction(producer, Commit).unwrap();
@@ -285,8 +279,8 @@ fn an_inherited_offset_is_lowered_only_after_a_further_loss() {
         earlier_logs: [(LOG, Offset(6))].into(),
         ..recovered_end(end)
     };
-    assert!(announce(&mut fixture, restored(6), Duration::ZERO).is_empty());
-    assert_eq!(announce(&mut fixture, restored(4), Duration::ZERO), [9]);
+    assert!(announce(&mut fixture, restored(6)).is_empty());
+    assert_eq!(announce(&mut fixture, restored(4)), [9]);
 }
 
 #[test]

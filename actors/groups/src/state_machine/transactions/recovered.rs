@@ -36,8 +36,7 @@ impl GroupCoordinator {
         for (TopicPartition { partition, .. }, end) in &recovered.ends {
             let of = |log: &LogNumber| Participant::Partition(PartitionId::new(log.0, *partition));
             lost_before_ms.extend(end.lost_before_ms.map(|ms| (of(&end.log), ms)));
-            let restored_ms = end.committed_max_ms.unwrap_or(i64::MAX);
-            lost_before_ms.extend(end.earlier_logs.keys().map(|log| (of(log), restored_ms)));
+            lost_before_ms.extend(end.earlier_logs.keys().map(|log| (of(log), i64::MAX)));
         }
         let is_incomplete = |name: &&String| {
             let stored = self.transaction(name).filter(|it| it.state == TransactionState::Ongoing);
@@ -57,20 +56,12 @@ impl GroupCoordinator {
         if self.context.pending_records().any(|it| self.may_commit_offsets(it, recovered)) {
             return self.context.respond_transaction(caller, Err(TransactionError::Concurrent));
         }
-        let age_ms = i64::try_from(recovered.written_for.as_millis()).unwrap_or(i64::MAX);
-        let written_since_ms = match age_ms {
-            0 => i64::MAX,
-            _ => self.context.now.wall.latest.0.saturating_sub(age_ms),
-        };
         let (mut records, mut lowered) = (Vec::new(), Vec::new());
         let mut lower = |group: &str, partition: &TopicPartition, stored: &StoredOffset| {
-            let RecoveredEnd { log, end, committed_max_ms, earlier_logs, .. } =
-                recovered.ends.get(partition)?;
+            let RecoveredEnd { log, end, earlier_logs, .. } = recovered.ends.get(partition)?;
             let offset = i64::try_from(end.0).ok().filter(|end| *end < stored.offset)?;
             let is_inherited = stored.log.and_then(|it| earlier_logs.get(&it)) > Some(end);
-            if !(stored.is_of(Some(*log)) || is_inherited)
-                || stored.at_ms > committed_max_ms.unwrap_or(written_since_ms)
-            {
+            if !(stored.is_of(Some(*log)) || is_inherited) {
                 return None;
             }
             let (group, partition) = (group.to_owned(), partition.clone());

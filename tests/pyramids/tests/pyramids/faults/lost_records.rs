@@ -44,20 +44,13 @@ pub async fn recover_with_loss(cluster: &Rc<Cluster>) {
     model.disks_min.set(1);
     // The coordinator of the group is away meanwhile.
     produce_at_least(cluster, &model, 1 + random.below(30)).await;
-    if random.chance(50) {
-        behind.kill();
-        behind.start();
-    }
+    let offset = offset_after_return(cluster, &behind, &others).await;
+    wait_until_whole(cluster).await;
     // Compaction may remove the first new records.
     let first_new = async || {
         let records = fetch_from_leader(cluster, RECOVERED, end).await?;
         Ok(records.first().map_or(model.sent(), |it| it.offset))
     };
-    cluster.eventually("the partition is served", first_new).await;
-    others.iter().for_each(|node| _ = node.start());
-    let attempt = async || committed_offset(cluster, GROUP, RECOVERED).await;
-    let offset = cluster.eventually("the coordinator is back", attempt).await;
-    wait_until_whole(cluster).await;
     let first = cluster.eventually("the partition is read", first_new).await;
     require!((end..=first).contains(&offset), "the group continues at {offset} instead of {first}");
     commit(cluster, model.sent()).await;
@@ -73,6 +66,19 @@ pub async fn recover_with_loss(cluster: &Rc<Cluster>) {
     let offset = cluster.eventually("the group is read", attempt).await;
     require!(offset == model.sent(), "a later leader has lowered the group to {offset}");
     count("operations: recoveries with a loss");
+}
+
+/// The first offset that the coordinator gives. It returns while either the leader or the Obelisk is away.
+async fn offset_after_return(cluster: &Cluster, leader: &Rc<Node>, others: &[Rc<Node>]) -> u64 {
+    let away = if cluster.random.chance(50) { leader } else { &cluster.obelisk };
+    away.kill();
+    others.iter().for_each(|node| _ = node.start());
+    let attempt = async || committed_offset(cluster, GROUP, RECOVERED).await;
+    let returned = async {
+        cluster.random.sleep(1_000..8_000).await;
+        away.start();
+    };
+    tokio::join!(cluster.eventually("the coordinator is back", attempt), returned).0
 }
 
 async fn commit(cluster: &Cluster, offset: u64) {
