@@ -47,6 +47,7 @@ mod local_cluster;
 mod node_flags;
 #[cfg(feature = "cli")]
 mod reserved_ports;
+#[cfg(feature = "cli")]
 mod run;
 #[cfg(feature = "cli")]
 mod signals;
