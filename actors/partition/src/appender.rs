@@ -39,6 +39,7 @@ use pyralog_model::{
     ApiError, BatchHeader, ErrorCode, LeaderEpoch, Offset, ProducerEpoch, ScarabId, TransactionId,
     TransactionMarker, TransactionOutcome,
 };
+use pyralog_ouroboros::is_epoch_gap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -402,7 +403,7 @@ impl PartitionAppender {
         let mut next = None;
         if let Some(batch) = session_batch {
             let (durable, end) = self.log.session(batch.session);
-            if self.may_lack_first_batches(&batch, &durable)
+            if self.may_lack_first_batches(&batch, &durable, state.offsets.epoch)
                 && state.in_flight.must_be_repeated(&batch)
             {
                 return Err(request_to_repeat(&batch));
@@ -467,10 +468,16 @@ impl PartitionAppender {
         Ok(AppendAttempt::Queued(response, state.offsets.next()))
     }
 
-    /// True if the session is new here, and its first batches may have gone to another leader.
-    fn may_lack_first_batches(&self, batch: &SessionBatch, stored: &SessionState) -> bool {
+    /// True if the session is new here, and its first batches may have gone to another leader. A recovery makes a
+    /// single copy the successor of such a leader.
+    fn may_lack_first_batches(
+        &self,
+        batch: &SessionBatch,
+        stored: &SessionState,
+        epoch: LeaderEpoch,
+    ) -> bool {
         *stored == SessionState::Unknown
-            && self.committed.is_some()
+            && (self.committed.is_some() || is_epoch_gap(LeaderEpoch(0), epoch))
             && !self.log.may_have_forgotten_session(batch.session)
             && !ClusterBug::AnyBatchBeginsSession.is_planted()
     }
