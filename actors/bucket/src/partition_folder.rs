@@ -1,6 +1,7 @@
 //! The manifests and objects of a partition. Reads here use no cache.
 
 use crate::bucket::{Bucket, ListedObject};
+use crate::retries::with_retries;
 use crate::series::DocumentSeries;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
@@ -116,9 +117,8 @@ impl PartitionFolder {
         object: &ObjectEntry,
         name: ObjectName,
     ) -> Result<(), ApiError> {
-        self.bucket
-            .copy(&source.object_path(object.name), &self.object_path(name), object.bytes())
-            .await
+        let (from, to) = (source.object_path(object.name), self.object_path(name));
+        with_retries(|| self.bucket.copy(&from, &to, object.bytes())).await
     }
 
     /// Deletes those of the listed objects that are needed neither by this manifest nor by a later one.
@@ -160,14 +160,15 @@ impl PartitionFolder {
     ) -> BoxStream<'a, Result<Vec<ReplicaBatch>, ApiError>> {
         let reads_of = move |object: &'a ObjectEntry| async move {
             let wanted = object.clamp(&(from..object.offsets.end));
-            let index = self.read_index(object).await?;
+            let index = with_retries(|| self.read_index(object)).await?;
             let (mut blocks, mut reads) = (index.blocks_in(&wanted), Vec::new());
             while !blocks.is_empty() {
                 let (run, wanted) =
                     (first_run(blocks, |block| block.batches).to_vec(), wanted.clone());
                 blocks = &blocks[run.len()..];
                 let read = async move {
-                    let mut batches = self.read_blocks(object.name, run).await?;
+                    let mut batches =
+                        with_retries(|| self.read_blocks(object.name, run.clone())).await?;
                     batches.retain(|batch| overlaps(batch, &wanted));
                     Ok(batches)
                 };

@@ -2,18 +2,24 @@
 //! never let such work end.
 
 use pyralog_model::{ApiError, ErrorCode};
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// So often such a step is tried.
 pub const STEP_ATTEMPTS: usize = 4;
+/// No attempt begins after this time, so the error of a bucket that hangs is not delayed.
+const RETRY_PERIOD: Duration = Duration::from_secs(1);
 
 /// Repeats a step while the bucket fails it.
 pub async fn with_retries<T, F>(step: impl Fn() -> F) -> Result<T, ApiError>
 where
     F: Future<Output = Result<T, ApiError>>,
 {
+    let deadline = Instant::now() + RETRY_PERIOD;
     for _ in 1..STEP_ATTEMPTS {
         match step().await {
-            Err(error) if error.code == ErrorCode::TierUnavailable => {}
+            Err(error) if error.code == ErrorCode::TierUnavailable && Instant::now() < deadline => {
+            }
             result => return result,
         }
     }

@@ -34,7 +34,7 @@ impl PartitionRestore<'_> {
                     if error.code == ErrorCode::StorageCorrupt
                         && ClusterBug::RestoreIgnoresMissingUpload.is_planted() =>
                 {
-                    backups.load_manifest_in(source, 0).await?
+                    source.manifests().newest().await?.unwrap_or_default()
                 }
                 found => found?,
             },

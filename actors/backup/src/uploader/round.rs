@@ -123,7 +123,10 @@ impl Uploader {
         loop {
             attempts -= 1;
             match self.upload_object(round).await {
-                Err(error) if attempts > 0 && error.code == ErrorCode::TierUnavailable => {}
+                Err(error)
+                    if attempts > 0
+                        && !self.slot.has_order()
+                        && error.code == ErrorCode::TierUnavailable => {}
                 result => return result,
             }
         }
