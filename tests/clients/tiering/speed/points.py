@@ -1,5 +1,6 @@
 """What a restore point of many partitions costs the producers."""
 
+import json
 import re
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -16,8 +17,8 @@ INTERVAL_S = 280
 
 def pause_ms(cluster: Cluster) -> float:
     """From the first request of the last hold to the last answer of its release."""
-    tree = cluster.run("actors", "-o", "json")
-    return int(re.findall(r'"hold_us": ?"(\d+)"', tree)[0]) / 1e3
+    trees = json.dumps([node.request("/v1/actors") for node in cluster.running()])
+    return int(re.findall(r'"hold_us": ?"(\d+)"', trees)[0]) / 1e3
 
 
 def restore_points(run: Run) -> None:
