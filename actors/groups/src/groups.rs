@@ -200,8 +200,10 @@ impl Groups {
     async fn admit_commit(&self, commit: &CommitOffsets) -> GroupResult<()> {
         let Some(shen) = &self.shen else { return Ok(()) };
         let (gate, number) = (&self.shared.recovery_gate, self.coordinator_of(&commit.group));
-        gate.wait(shen, number, |all| commit.offsets.iter().any(|it| all.contains(&it.partition)))
-            .await
+        gate.admit_commit(shen, number, |all| {
+            commit.offsets.iter().any(|it| all.contains(&it.partition))
+        })
+        .await
     }
 
     /// Consumers name their partitions. Lists and metrics do not, and show the stored offsets at once.
@@ -209,8 +211,7 @@ impl Groups {
         let (Some(shen), Some(partitions)) = (&self.shen, &fetch.partitions) else { return Ok(()) };
         let (gate, number) = (&self.shared.recovery_gate, self.coordinator_of(&fetch.group));
         self.wait_for_coordinator(number).await?;
-        Box::pin(gate.refresh(shen)).await;
-        gate.wait(shen, number, |all| partitions.iter().any(|it| all.contains(it))).await
+        gate.admit_fetch(shen, number, partitions).await
     }
 
     /// An offset of a deleted log counts only in a log that was restored from it.
@@ -329,6 +330,10 @@ impl Groups {
     /// The number of a group's coordinator, which is also its partition of `__groups`.
     pub fn coordinator_of(&self, group: &str) -> u32 {
         coordinator_of(group, self.logs().coordinators())
+    }
+
+    pub(crate) fn recovery_gate(&self) -> &RecoveryGate {
+        &self.shared.recovery_gate
     }
 
     pub(crate) fn logs(&self) -> &dyn GroupLogs {

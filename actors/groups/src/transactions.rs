@@ -70,6 +70,10 @@ impl Transactions {
 
     /// Sends `End` to a coordinator on this node. Returns the id and epoch for the next transaction.
     pub async fn end(&self, request: ProducerRequest) -> TransactionResult<ProducerEpoch> {
+        let (gate, number) = (self.groups.recovery_gate(), self.coordinator_of(&request.name)?);
+        gate.admit_commit(&self.shen, number, |all| !all.is_empty())
+            .await
+            .map_err(routing::unavailable)?;
         self.call_for_epoch(request).await
     }
 

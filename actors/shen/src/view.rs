@@ -139,6 +139,11 @@ impl ClusterView {
         has_other_pyramids && !self.follows_directory()
     }
 
+    /// True if an Obelisk has accepted this start of the node.
+    pub fn is_registered(&self) -> bool {
+        self.pharaoh.watch_membership().borrow().is_some()
+    }
+
     /// False if this node knows that it gets no changes of the directory at present.
     pub fn follows_directory(&self) -> bool {
         self.hub.state() == DirectoryCopyState::Following

@@ -1,6 +1,7 @@
 """A partition goes back to an older copy of its node, while its producers and groups go on."""
 
 import shutil
+from collections.abc import Callable
 from contextlib import closing, suppress
 
 from confluent_kafka import Consumer, KafkaException, TopicPartition
@@ -131,6 +132,15 @@ def groups_skip_no_new_record(site: Site) -> None:
     equal(committed_offset(log, "ahead"), 7)
 
 
+def check_held_back(request: Callable[[], object]) -> None:
+    try:
+        answer = request()
+    except KafkaException as error:
+        note(f"the request is held back: {error}")
+    else:
+        raise AssertionError(f"the coordinator has answered with {answer}")
+
+
 def a_coordinator_applies_the_recoveries_that_it_has_missed(site: Site) -> None:
     """pyramid-1 has the only copy of __groups, and pyramid-2 that of the log."""
     home = KnownLog(cluster := Cluster(site, None), "home").create({})
@@ -141,22 +151,27 @@ def a_coordinator_applies_the_recoveries_that_it_has_missed(site: Site) -> None:
     older = OlderCopy(log)
     log.write("lost", "lost", "lost")
     kafka.commit(cluster, log.name, "ahead", 3)
+    writer = Writer(log, "teller").write("debit")
+    writer.log = home
+    writer.write("credit")
     cluster.kill("pyramid-1")
     older.restore()
+    note("the next start comes before the leader has given up on the coordinator")
+    older.node.stop()
+    cluster.start("pyramid-2")
     log.write(*["new"] * 5)
     OlderCopy(log).restore()
     log.write("newer")
 
     note("the coordinator returns with its old directory")
     cluster.obelisk.kill()
+    cluster.kill("pyramid-2")
     cluster.start("pyramid-1")
     equal(committed_offset(home, "ahead"), 1)
-    try:
-        offset = committed_offset(log, "ahead", 3)
-    except KafkaException as error:
-        note(f"the offset is held back: {error}")
-    else:
-        raise AssertionError(f"the group would continue at {offset}")
+    check_held_back(lambda: committed_offset(log, "ahead", 2))
+    cluster.start("pyramid-2")
+    check_held_back(lambda: writer.producer.commit_transaction(3))
+    check_held_back(lambda: committed_offset(log, "ahead", 2))
 
     note("it needs the Obelisk, but not the leader")
     cluster.kill("pyramid-2")
@@ -166,6 +181,7 @@ def a_coordinator_applies_the_recoveries_that_it_has_missed(site: Site) -> None:
     cluster.start("pyramid-2")
     cluster.restart()
     equal(committed_offset(log, "ahead"), 6)
+    equal(keys(home), [])
 
 
 def a_restored_log_ends_no_other_transaction(site: Site) -> None:

@@ -69,7 +69,7 @@ impl Transactions {
         }
     }
 
-    async fn announce(&self, mut recovered: Vec<RecoveredPartition>) -> Result<(), ApiError> {
+    async fn announce(&self, recovered: Vec<RecoveredPartition>) -> Result<(), ApiError> {
         if recovered.is_empty() {
             return Ok(());
         }
@@ -86,8 +86,7 @@ impl Transactions {
         };
         let away = join_all((0..self.groups.logs().coordinators()).map(tell)).await;
         let away = BTreeSet::from_iter(away.into_iter().flatten());
-        recovered.extract_if(.., |it| !it.may_have_lost).for_each(|new| new.allow_appends());
-        let recoveries = recovered.iter().map(|it| it.recovery.clone()).collect();
+        let recoveries = recovered.iter().map(RecoveredPartition::missed_recovery).collect();
         self.shen.admin().add_missed_recoveries(&away, recoveries).await?;
         recovered.iter().for_each(RecoveredPartition::allow_appends);
         Ok(())

@@ -30,11 +30,17 @@ pub struct RecoveredPartition {
     epoch: LeaderEpoch,
     /// What the groups must know.
     pub recovery: PartitionRecovery,
-    /// False for a new partition, which has only got the epochs of its node.
-    pub may_have_lost: bool,
 }
 
 impl RecoveredPartition {
+    /// What a coordinator that is away must know. It may have missed an earlier leader too.
+    pub fn missed_recovery(&self) -> PartitionRecovery {
+        PartitionRecovery {
+            lost_before_ms: Some(self.served.served_since_ms()),
+            ..self.recovery.clone()
+        }
+    }
+
     /// Lets the partition take new records.
     pub fn allow_appends(&self) {
         self.served.set_recovery_announced(self.epoch);
@@ -64,6 +70,7 @@ impl Records {
 
     fn describe_recovery(&self, served: Arc<ServedPartition>) -> RecoveredPartition {
         let (id, end, epoch) = (served.log.id(), served.log.end(), served.appender.epoch());
+        // A new partition has only got the epochs of its node.
         let may_have_lost =
             end > Offset::ZERO || self.view.circles.as_ref().is_some_and(|it| it.has_gone_back(id));
         // A recovery and a restore leave one copy, whose leader has aborted the transactions.
@@ -75,7 +82,7 @@ impl Records {
         let lost_before_ms = (may_have_lost && !has_grown).then(|| served.served_since_ms());
         let recovery =
             PartitionRecovery { id, log_name: served.log_name.clone(), end, lost_before_ms };
-        RecoveredPartition { served, epoch, recovery, may_have_lost }
+        RecoveredPartition { served, epoch, recovery }
     }
 
     /// The interrupted transactions of all partitions that this node leads and can read.
