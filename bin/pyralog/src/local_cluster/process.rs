@@ -67,19 +67,28 @@ impl NodeProcess {
         let client = ApiClient::new(&format!("http://{}", self.node.http))?;
         let serves = async {
             while !is_done(&client).await {
-                if let Some(status) = self.child.try_wait()? {
-                    let (name, cause) = (&self.node.name, self.printed_error().unwrap_or_default());
-                    return Err(Failure::failed(format!("{name} has exited ({status}){cause}")));
-                }
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
-            Ok(())
         };
-        let outcome = tokio::time::timeout(timeout, serves).await;
+        // A request can hang, if another process has the port.
+        let outcome = tokio::select! {
+            () = serves => return Ok(()),
+            outcome = tokio::time::timeout(timeout, self.fail_at_exit()) => outcome,
+        };
         let timed_out =
             || Err(Failure::failed(format!("{} was not ready in time", self.node.name)));
         let log = format!("see its log: {}", self.node.log().display());
         outcome.unwrap_or_else(|_| timed_out()).map_err(|failure| failure.help(log))
+    }
+
+    async fn fail_at_exit(&mut self) -> Result<(), Failure> {
+        loop {
+            if let Some(status) = self.child.try_wait()? {
+                let (name, cause) = (&self.node.name, self.printed_error().unwrap_or_default());
+                return Err(Failure::failed(format!("{name} has exited ({status}){cause}")));
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
     }
 
     /// The error with which the process has ended, after a colon. A temporary log is gone when the cluster ends.
