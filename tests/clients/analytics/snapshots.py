@@ -108,7 +108,8 @@ def reused_offsets_are_not_read(site: Site) -> None:
     shutil.move(site.folder / "older", node.data)
     node.command.append("--restored")
     cluster.start(node.name)
-    write(log, 777, 5_000, 0)
+    # The last records get no file if they are few. The files must still cover the snapshot.
+    write(log, 777, 10_000, 0)
     wait_for_files(log, 5_000 + KEYS)
     for query in [
         "sum(n) FROM stock",
