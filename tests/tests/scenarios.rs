@@ -83,7 +83,8 @@ scenarios! { transactions
         restored_until, restored_deleted_log, restored_busy_log, restored_log_until, full_disk,
         local_aborts, lost_abort, lost_abort_and_coordinator, recovered_commit, recovered_earlier,
         recovered_groups, restored_other, full_disks, point_and_deletions, lost_transaction,
-        restored_within, restored_after_cut, lost_log, full_and_expired, missed_recoveries;
+        restored_within, restored_after_cut, lost_log, full_and_expired, missed_recoveries,
+        second_loss, second_loss_of_all;
     "soak: needs namespaces": full_followers, full_and_freed, full_reserve;
     "soak: needs namespaces and MinIO": restored_shop_minio;
 }

@@ -4,6 +4,7 @@
 mod shen;
 
 use crate::log_catalog::LogCatalog;
+use crate::lost_offsets::EarlierLosses;
 use crate::record::EncodedGroupRecord;
 use futures::future::BoxFuture;
 use pyralog_behaviour::{ChildSpec, SupervisorSpec};
@@ -84,6 +85,14 @@ pub trait GroupLogs: Debug + Send + Sync + 'static {
         _earlier: LogNumber,
     ) -> Result<Option<Offset>, ApiError> {
         Ok(None)
+    }
+
+    /// What a coordinator must lower again after its log has gone back.
+    ///
+    /// # Errors
+    /// This node's copy of the directory may lack some.
+    fn earlier_losses(&self) -> BoxFuture<'_, Result<EarlierLosses, ApiError>> {
+        Box::pin(async { Ok(EarlierLosses::default()) })
     }
 
     /// How long the offsets of a deleted log are kept for its restore.

@@ -24,6 +24,7 @@ mod coordinator_slot;
 mod group_log;
 mod groups;
 mod log_catalog;
+mod lost_offsets;
 mod mutation;
 mod protocol;
 mod record;
@@ -39,6 +40,7 @@ pub use coordinator::groups_child;
 pub use group_log::{GROUPS_LOG, GroupLog, GroupLogs, LogNumbers, coordinator_of};
 pub use groups::{Groups, check_group_name};
 pub use log_catalog::{AssignableLog, AssignedTopic, LogCatalog, TopicId, TopicIdPartition};
+pub use lost_offsets::EarlierLosses;
 pub use mutation::GroupMutation;
 pub use protocol::{
     CommitOffsets, CommittedOffset, ConsumerGroupDescription, ConsumerHeartbeat,

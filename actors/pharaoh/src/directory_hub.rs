@@ -76,6 +76,11 @@ impl DirectoryHub {
         self.allow_serving();
     }
 
+    /// The index of the command that has registered this start.
+    pub fn registration_index(&self) -> Option<u64> {
+        self.registration.get().map(|(index, _)| *index)
+    }
+
     /// Waits until this node may serve, and its copy has the changes that were made while it was down.
     /// If no Obelisk sends them, the stored copy counts.
     pub async fn wait_until_caught_up(&self) {

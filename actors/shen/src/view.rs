@@ -149,6 +149,22 @@ impl ClusterView {
         self.hub.state() == DirectoryCopyState::Following
     }
 
+    /// Waits until this node's copy of the directory has the changes from before this start. Without an Obelisk the
+    /// stored copy counts, unless it is from a backup.
+    ///
+    /// # Errors
+    /// `unavailable`.
+    pub async fn wait_for_missed_changes(&self) -> Result<(), ApiError> {
+        self.hub.wait_until_caught_up().await;
+        let has_them = match self.hub.registration_index() {
+            Some(index) => index <= self.directory().last_index(),
+            None => !self.circles.as_ref().is_some_and(|it| it.has_restored_directory()),
+        };
+        let message =
+            "this node needs the current directory after a loss of data; start an Obelisk";
+        has_them.then_some(()).ok_or_else(|| ApiError::new(ErrorCode::Unavailable, message))
+    }
+
     /// Waits until this node's copy of the directory has every change that was made before the call.
     ///
     /// # Errors

@@ -12,6 +12,7 @@
 use crate::directory::Directory;
 use crate::entry::{LogEntry, PartitionAssignment};
 use crate::level::FeatureLevel;
+use crate::lost_commits::{LostCommits, LostOffsets};
 use crate::missed_recoveries::{MissedRecoveries, PartitionRecovery};
 use crate::origins::LogOrigin;
 use pyralog_model::{
@@ -115,6 +116,11 @@ pub enum BackupCommand {
         /// The recoveries.
         recoveries: Vec<PartitionRecovery>,
     },
+    /// These commits of consumer groups followed lost records.
+    AddLostCommits {
+        /// The entries of [`LostCommits`].
+        commits: Vec<(LostOffsets, i64)>,
+    },
 }
 
 /// After a restore, a counter continues this far above its saved bound, because it went on after the backup.
@@ -127,9 +133,10 @@ impl BackupCommand {
         use BackupCommand::*;
         match self {
             RestoreOrigin { .. } => FeatureLevel::LOG_ORIGINS,
-            RaiseCounters { .. } | RecoveriesMissed { .. } | RecoveriesApplied { .. } => {
-                FeatureLevel::RECOVERY_STEPS
-            }
+            RaiseCounters { .. }
+            | RecoveriesMissed { .. }
+            | RecoveriesApplied { .. }
+            | AddLostCommits { .. } => FeatureLevel::RECOVERY_STEPS,
             ReplicasFilled { .. } | MoveRestores { .. } | AddKnownManifests { .. } => {
                 FeatureLevel::KNOWN_MANIFESTS
             }
@@ -214,12 +221,15 @@ pub(crate) struct BackupState {
     /// Snapshots have it from level 5 on, after the other fields.
     #[serde(skip)]
     pub(crate) manifests: BTreeMap<PartitionId, KnownManifest>,
-    /// Snapshots end with it, if it has an entry.
+    /// Snapshots have it after the users, if it has an entry.
     #[serde(skip)]
     pub(crate) origins: BTreeMap<LogNumber, LogOrigin>,
     /// Snapshots have it after the origins, if it has an entry.
     #[serde(skip)]
     pub(crate) missed: MissedRecoveries,
+    /// Snapshots have it after the missed recoveries, if it has an entry.
+    #[serde(skip)]
+    pub(crate) lost_commits: LostCommits,
 }
 
 impl Directory {

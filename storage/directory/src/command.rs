@@ -358,7 +358,8 @@ impl DirectoryCommand {
                 BackupCommand::RestoreOrigin { .. }
                 | BackupCommand::RaiseCounters { .. }
                 | BackupCommand::RecoveriesMissed { .. }
-                | BackupCommand::RecoveriesApplied { .. },
+                | BackupCommand::RecoveriesApplied { .. }
+                | BackupCommand::AddLostCommits { .. },
             ) => 14,
             DirectoryCommand::Backup(command)
                 if command.required_level() > FeatureLevel::BUCKET =>

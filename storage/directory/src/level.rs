@@ -12,7 +12,7 @@
 //! | 4 | the bucket, tiered logs and restores |
 //! | 5 | known manifests; restores that change their node; messages, timers and requests of durable actors; users, rules and quotas |
 //! | 6 | transactions; groups of the consumer protocol; `pyralog.iceberg` |
-//! | 7 | the origins of restored logs; floors of counters after a restore from archives; pages of manifests; missed recoveries |
+//! | 7 | the origins of restored logs; floors of counters after a restore from archives; pages of manifests; missed recoveries; lost commits |
 
 use crate::BackupCommand;
 use crate::command::DirectoryCommand;
@@ -57,7 +57,7 @@ impl FeatureLevel {
     /// The level from which a large manifest has pages.
     pub const MANIFEST_PAGES: FeatureLevel = FeatureLevel(7);
     /// The level that skips counters after a restore from archives. Nodes that support it also correct groups and
-    /// transactions after a recovery. That needs the level only if a coordinator is away.
+    /// transactions after a recovery. That needs the level only if a coordinator is away, or lowers an offset.
     pub const RECOVERY_STEPS: FeatureLevel = FeatureLevel(7);
     /// The key under which a node advertises its level, beside its addresses.
     pub const KEY: &str = "level";

@@ -21,6 +21,7 @@ mod history;
 mod lanes;
 mod ledger;
 mod level;
+mod lost_commits;
 mod missed_recoveries;
 mod mutation;
 mod origins;
@@ -54,6 +55,7 @@ pub use ledger::{
     RANGE_REQUESTS_MAX, RangeRequest, UnusedRange,
 };
 pub use level::FeatureLevel;
+pub use lost_commits::{LostCommits, LostOffsets};
 pub use missed_recoveries::{MissedRecoveries, PartitionRecovery, RECOVERIES_PER_COMMAND};
 #[cfg(any(test, debug_assertions))]
 pub use mutation::DirectoryMutation;

@@ -4,6 +4,7 @@
 //! offsets. An entry outlasts its log, because a restored log inherits those offsets.
 
 use crate::directory::Directory;
+use crate::lost_commits::LostOffsets;
 use pyralog_model::{LogName, Offset, PartitionId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,6 +24,13 @@ pub struct PartitionRecovery {
     /// An open transaction that has this partition and began before this time may have lost records. In milliseconds
     /// since 1970.
     pub lost_before_ms: Option<i64>,
+}
+
+impl PartitionRecovery {
+    /// The offsets that lie after its end.
+    pub fn lost_offsets(&self) -> LostOffsets {
+        LostOffsets { id: self.id, log_name: self.log_name.clone(), end: self.end }
+    }
 }
 
 /// Each recovery with the numbers of the coordinators that have missed it.

@@ -40,6 +40,8 @@ const VERSION_WITH_ACCESS: u16 = 9;
 const VERSION_WITH_ORIGINS: u16 = 10;
 /// Version that also has missed recoveries, while there are any.
 const VERSION_WITH_RECOVERIES: u16 = 11;
+/// Version that also has lost commits, from the first one on.
+const VERSION_WITH_LOST_COMMITS: u16 = 12;
 
 /// An encoded directory. Writing uses references to logs and counters, reading owns them.
 #[derive(Debug, Serialize, Deserialize)]
@@ -81,9 +83,16 @@ impl Directory {
             let parts = (body, &*self.moves, self.level, &*self.properties);
             if self.level >= FeatureLevel::KNOWN_MANIFESTS {
                 let parts = (parts, &*self.backup, &self.backup.manifests);
+                let with_missed =
+                    (&parts, &*self.access, &self.backup.origins, &self.backup.missed);
+                if !self.backup.lost_commits.is_empty() {
+                    return codec::encode(
+                        VERSION_WITH_LOST_COMMITS,
+                        &(with_missed, &self.backup.lost_commits),
+                    );
+                }
                 if !self.backup.missed.is_empty() {
-                    let parts = (parts, &*self.access, &self.backup.origins, &self.backup.missed);
-                    return codec::encode(VERSION_WITH_RECOVERIES, &parts);
+                    return codec::encode(VERSION_WITH_RECOVERIES, &with_missed);
                 }
                 if !self.backup.origins.is_empty() {
                     return codec::encode(
@@ -116,7 +125,8 @@ impl Directory {
     /// # Errors
     /// `TooLong` if there are too many bytes; otherwise the first problem of the encoding.
     pub fn restore(bytes: &[u8]) -> Result<Directory, DecodeError> {
-        let version = codec::version(bytes, SNAPSHOT_BYTES_MAX, VERSION..=VERSION_WITH_RECOVERIES)?;
+        let version =
+            codec::version(bytes, SNAPSHOT_BYTES_MAX, VERSION..=VERSION_WITH_LOST_COMMITS)?;
         let (mut backup, mut access) = (BackupState::default(), AccessState::default());
         let (first, none) = (FeatureLevel::FIRST, ClusterProperties::default());
         let (body, moves, level, properties): (OwnedBody, Moves, _, _) = match version {
@@ -137,8 +147,12 @@ impl Directory {
             }
             _ => {
                 let (parts, state, manifests);
-                let (mut origins, mut missed) = (BTreeMap::new(), BTreeMap::new());
+                let (mut origins, mut missed, mut lost_commits) = Default::default();
                 match version {
+                    VERSION_WITH_LOST_COMMITS => {
+                        ((parts, state, manifests), access, origins, missed, lost_commits) =
+                            codec::decode(bytes)?
+                    }
                     VERSION_WITH_RECOVERIES => {
                         ((parts, state, manifests), access, origins, missed) = codec::decode(bytes)?
                     }
@@ -150,13 +164,15 @@ impl Directory {
                     }
                     _ => (parts, state, manifests) = codec::decode(bytes)?,
                 }
-                backup = BackupState { manifests, origins, missed, ..state };
+                backup = BackupState { manifests, origins, missed, lost_commits, ..state };
                 parts
             }
         };
         require(version != VERSION_WITH_MOVES || !moves.is_empty(), "moves without a partition")?;
         let levels = match version {
-            VERSION_WITH_RECOVERIES => FeatureLevel::RECOVERY_STEPS..=FeatureLevel::LATEST,
+            VERSION_WITH_LOST_COMMITS | VERSION_WITH_RECOVERIES => {
+                FeatureLevel::RECOVERY_STEPS..=FeatureLevel::LATEST
+            }
             VERSION_WITH_ORIGINS => FeatureLevel::LOG_ORIGINS..=FeatureLevel::LATEST,
             VERSION_WITH_ACCESS => FeatureLevel::ACCESS..=FeatureLevel::LATEST,
             VERSION_WITH_MANIFESTS => FeatureLevel::KNOWN_MANIFESTS..=FeatureLevel::LATEST,
@@ -166,6 +182,10 @@ impl Directory {
             _ => first..=first,
         };
         require(levels.contains(&level), "an unknown feature level")?;
+        require(
+            version != VERSION_WITH_LOST_COMMITS || !backup.lost_commits.is_empty(),
+            "no lost commit",
+        )?;
         require(
             (version != VERSION_WITH_RECOVERIES || !backup.missed.is_empty())
                 && backup.missed.values().all(|coordinators| !coordinators.is_empty()),

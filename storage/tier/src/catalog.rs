@@ -2,7 +2,7 @@
 
 use crate::document::{BucketDocument, TierFormatError, from_postcard};
 use pyralog_directory::{
-    AccessState, ClusterSettings, Directory, DirectoryVersion, LogEntry, LogOrigin,
+    AccessState, ClusterSettings, Directory, DirectoryVersion, LogEntry, LogOrigin, LostCommits,
     floor_after_restore,
 };
 use pyralog_model::{CounterMode, CounterName, CounterNumber, LeaderEpoch, LogNumber, PartitionId};
@@ -48,6 +48,8 @@ pub struct BackupCatalog {
     /// The highest placement generation of each log. A restore and a recovery raise it to their first epoch, which no
     /// manifest names until the next upload.
     pub epoch_floors: BTreeMap<LogNumber, LeaderEpoch>,
+    /// The commits of groups that followed lost records. Without a restore point, the backup may still have them.
+    pub lost_commits: LostCommits,
 }
 
 /// A log that can still be restored.
@@ -91,6 +93,7 @@ impl BackupCatalog {
             epoch_floors,
             access: Some(&**directory.access()).filter(|it| it.is_used()).cloned(),
             origins: directory.log_origins().clone(),
+            lost_commits: directory.lost_commits().clone(),
             next_log: directory.next_log_number(),
             settings: directory.settings(),
             logs,
@@ -156,8 +159,8 @@ impl BucketDocument for BackupCatalog {
     }
 
     fn decode_fields(body: &[u8]) -> Result<BackupCatalog, TierFormatError> {
-        // The zeros are empty values for the last six fields, if a catalog lacks them. Otherwise they are ignored.
-        from_postcard(&[body, &[0; 6]].concat())
+        // The zeros are empty values for the last seven fields, if a catalog lacks them. Otherwise they are ignored.
+        from_postcard(&[body, &[0; 7]].concat())
     }
 
     fn is_consistent(&self) -> bool {

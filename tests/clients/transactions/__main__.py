@@ -48,6 +48,8 @@ SCENARIOS: Scenarios = {
     "recovered-groups": recoveries.groups_skip_no_new_record,
     "point-and-deletions": restore_points.deletions_end_only_one_attempt,
     "missed-recoveries": recoveries.a_coordinator_applies_the_recoveries_that_it_has_missed,
+    "second-loss": recoveries.a_second_loss_brings_no_lost_offset_back,
+    "second-loss-of-all": recoveries.the_newest_uploads_bring_no_lost_offset_back,
     "lost-log": recoveries.a_log_that_the_copy_lacks_has_lost_its_records,
     "lost-transaction": recoveries.a_transaction_that_lost_all_its_records_aborts,
     "restored-within": log_restores.no_transaction_spans_a_restore,

@@ -141,13 +141,65 @@ def check_held_back(request: Callable[[], object]) -> None:
         raise AssertionError(f"the coordinator has answered with {answer}")
 
 
-def a_coordinator_applies_the_recoveries_that_it_has_missed(site: Site) -> None:
-    """pyramid-1 has the only copy of __groups, and pyramid-2 that of the log."""
-    home = KnownLog(cluster := Cluster(site, None), "home").create({})
+def logs_on_two_nodes(cluster: Cluster) -> tuple[KnownLog, KnownLog]:
+    """pyramid-1 has the only copies of __groups and the first log, and pyramid-2 has the second."""
+    home = KnownLog(cluster, "home").create({})
     kafka.commit(cluster, home.name, "ahead", 1)
     cluster.add_pyramids(1)
     logs = (KnownLog(cluster, f"log{at}").create({}, replication_factor=1) for at in range(6))
-    log = next(it for it in logs if it.leader() == "pyramid-2")
+    return home, next(it for it in logs if it.leader() == "pyramid-2")
+
+
+def a_second_loss_brings_no_lost_offset_back(site: Site) -> None:
+    home, log = logs_on_two_nodes(cluster := Cluster(site, None))
+    log.write("old")
+    older = OlderCopy(log)
+    log.write("lost", "lost")
+    kafka.commit(cluster, log.name, "ahead", 3)
+    older_groups = OlderCopy(home)
+    note("only the older copy of the coordinator has the lost offset")
+    kafka.commit(cluster, log.name, "ahead", 0)
+    older.restore()
+    log.write(*["new"] * 5)
+    older_groups.restore()
+    equal(committed_offset(log, "ahead"), 1)
+
+    note("the same offset is right if it was committed after the loss")
+    kafka.commit(cluster, log.name, "ahead", 3)
+    OlderCopy(home).restore()
+    equal(committed_offset(log, "ahead"), 3)
+
+
+def the_newest_uploads_bring_no_lost_offset_back(site: Site) -> None:
+    """The coordinator never returns, so the bucket has its lost offset beside the new records."""
+    _, log = logs_on_two_nodes(old := Cluster(site, store := Folder(site.folder)))
+    log.write("old")
+    older = OlderCopy(log)
+    log.write("lost", "lost")
+    kafka.commit(old, log.name, "ahead", 3)
+    old.run("backup", "now")
+    old.kill("pyramid-1")
+    older.restore()
+    old.run("log", "cut-backup", log.name, "--accept-data-loss")
+    log.write(*["new"] * 5)
+    log.wait_backup(lambda one: one["uploaded_end"] == 6, "the upload of the new records")
+    note("a catalog with a later counter has the recovery too")
+    old.run("counter", "create", "later")
+    eventually(
+        lambda: [
+            file for file in (store.root / old.prefix).glob("catalogs/*") if file.name.isdigit()
+        ],
+        lambda files: any(b"later" in file.read_bytes() for file in files),
+        "the next catalog",
+    )
+    old.destroy()
+    log.cluster = Cluster(site, store)
+    log.cluster.run("restore", "--from", old.id, "--newest")
+    equal((keys(log), committed_offset(log, "ahead")), (["old", *["new"] * 5], 1))
+
+
+def a_coordinator_applies_the_recoveries_that_it_has_missed(site: Site) -> None:
+    home, log = logs_on_two_nodes(cluster := Cluster(site, None))
     older = OlderCopy(log)
     log.write("lost", "lost", "lost")
     kafka.commit(cluster, log.name, "ahead", 3)

@@ -152,13 +152,24 @@ impl PointCoordinator {
         // Without an Obelisk, the hold would be in vain.
         let earlier = self.current_outline().await?;
         let led = self.prepare(&earlier).await?;
+        self.check_no_missed_recovery()?;
         let time_ms = self.hold_and_release().await?;
         self.has_uploaded = true;
         let outline = self.current_outline().await?;
         check_leaders(&outline, &led)?;
+        self.check_no_missed_recovery()?;
         let uploads: Vec<_> = self.participants.iter().map(|node| self.collect(*node)).collect();
         let partitions = decide_transactions(try_join_all(uploads).await?.concat());
         Ok(RestorePoint { time_ms, partitions, ..outline })
+    }
+
+    /// The point would have offsets of groups that skip new records.
+    fn check_no_missed_recovery(&self) -> Result<(), ApiError> {
+        let directory = self.backups.directory();
+        let Some(number) = directory.missed_recoveries().values().flatten().next() else {
+            return Ok(());
+        };
+        Err(unavailable(format!("partition {number} of __groups has not yet applied a recovery")))
     }
 
     async fn current_outline(&self) -> Result<RestorePoint, ApiError> {

@@ -4,7 +4,7 @@
 
 use pyralog_directory::{
     AccessChange, AccessState, BackupCommand, Directory, LogEntry, PropertyChange,
-    floor_after_restore,
+    RECOVERIES_PER_COMMAND, floor_after_restore,
 };
 use pyralog_tier::{BackupCatalog, RestorePoint};
 
@@ -28,11 +28,17 @@ pub(super) fn missing_steps(
     point: Option<RestorePoint>,
     age_ms: i64,
 ) -> Vec<ListingStep> {
-    use BackupCommand::{EndListing, RestoreCounters, RestoreOrigin};
+    use BackupCommand::{AddLostCommits, EndListing, RestoreCounters, RestoreOrigin};
     // The time comes first, so that the nodes learn it while the logs are filled.
     let internal = catalog.internal_floors(age_ms, point.as_ref().map_or(0, |it| it.time_ms));
     let mut steps = vec![ListingStep::Backup(RestoreCounters { named: Vec::new(), internal })];
-    let BackupCatalog { logs, mut counters, settings, access, origins, .. } = catalog;
+    let BackupCatalog { logs, mut counters, settings, access, origins, lost_commits, .. } = catalog;
+    // The groups of a point match its records, also those that were lost later.
+    if point.is_none() {
+        for commits in Vec::from_iter(lost_commits).chunks(RECOVERIES_PER_COMMAND) {
+            steps.push(ListingStep::Backup(AddLostCommits { commits: commits.to_vec() }));
+        }
+    }
     // The old cluster may still run, and have created more logs than this one has skipped numbers.
     let is_reserved = |number| number < directory.next_log_number();
     for log in point.map_or(logs, |point| point.logs) {

@@ -196,7 +196,7 @@ impl Backups {
             );
             return Err(ApiError::new(ErrorCode::RequestInvalid, message));
         }
-        if !catalog.origins.is_empty()
+        if !(catalog.origins.is_empty() && catalog.lost_commits.is_empty())
             && self.directory().supported_level() < FeatureLevel::LOG_ORIGINS
         {
             self.shen.admin().require_level(FeatureLevel::LOG_ORIGINS, "this backup").await?;

@@ -2,6 +2,7 @@
 
 use super::CoordinatorMessage;
 use crate::group_log::{GroupLog, GroupLogs};
+use crate::lost_offsets::{Lowering, report_lowered};
 use crate::stored_state::{LogReplay, ReplayError, ReplayedLog};
 use pyralog_behaviour::Vitals;
 use pyralog_env::Clock;
@@ -37,7 +38,7 @@ pub(super) async fn replay_log(
         let log = logs.lead(number).await;
         // An append of the previous actor may still be in progress. Wait for its end.
         let guard = append_lock.lock().await;
-        let replayed = load(&*log, &*clock).await;
+        let replayed = load(&*logs, &*log, &*clock).await;
         drop(guard);
         if !log.is_led() {
             retry_delay = RETRY_DELAY_MIN;
@@ -74,24 +75,36 @@ async fn read_log(log: &dyn GroupLog) -> Result<ReplayedLog, ReadError> {
     replay.finish().map_err(ReadError::Invalid)
 }
 
-/// Also fences the producers after a recovery. The fences are the first new records, so they are written once.
-async fn load(log: &dyn GroupLog, clock: &dyn Clock) -> Result<ReplayedLog, ReadError> {
+/// After a recovery, this also lowers offsets and fences producers. These are the first new records, so they are
+/// written once.
+async fn load(
+    logs: &dyn GroupLogs,
+    log: &dyn GroupLog,
+    clock: &dyn Clock,
+) -> Result<ReplayedLog, ReadError> {
     let replayed = read_log(log).await?;
     if !log.is_just_recovered() {
         return Ok(replayed);
     }
-    let fences: Vec<_> = replayed.state.fences().map(|record| record.encode()).collect();
-    if fences.is_empty() {
+    let losses = logs.earlier_losses().await.map_err(ReadError::Unavailable)?;
+    let Lowering { mut records, lowered } = losses.lower_again(&replayed.state);
+    let fences = Vec::from_iter(replayed.state.fences());
+    let producers = fences.len();
+    records.extend(fences);
+    if records.is_empty() {
         return Ok(replayed);
     }
-    let producers = fences.len();
-    log.append_decisions(fences, clock.wall()).await.map_err(|error| {
+    let encoded = records.iter().map(|record| record.encode()).collect();
+    log.append_decisions(encoded, clock.wall()).await.map_err(|error| {
         let (FencedAppendError::Refused(error) | FencedAppendError::Unknown(error)) = error;
         ReadError::Unavailable(error)
     })?;
-    tracing::warn!(
-        producers,
-        "a coordinator was recovered, so its transactional producers are fenced"
-    );
+    report_lowered(&lowered);
+    if producers > 0 {
+        tracing::warn!(
+            producers,
+            "a coordinator was recovered, so its transactional producers are fenced"
+        );
+    }
     read_log(log).await
 }

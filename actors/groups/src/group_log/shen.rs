@@ -2,6 +2,7 @@
 
 use super::{GROUPS_LOG, GroupLog, GroupLogs, LogNumbers};
 use crate::log_catalog::{AssignableLog, LogCatalog, TopicId};
+use crate::lost_offsets::EarlierLosses;
 use crate::record::EncodedGroupRecord;
 use bytes::Bytes;
 use futures::FutureExt;
@@ -109,6 +110,13 @@ impl GroupLogs for ShenLogs {
         let directory = self.shen.view().directory();
         directory.check_log_is_restored(id.log)?;
         Ok(directory.inherited_end(id, earlier))
+    }
+
+    fn earlier_losses(&self) -> BoxFuture<'_, Result<EarlierLosses, ApiError>> {
+        Box::pin(async move {
+            self.shen.view().wait_for_missed_changes().await?;
+            Ok(EarlierLosses::of(&self.shen.view().directory()))
+        })
     }
 
     fn deleted_log_retention(&self) -> Duration {

@@ -118,6 +118,8 @@ pub struct LoweredOffset {
     pub partition: TopicPartition,
     /// The offset before the change.
     pub from: i64,
+    /// The time of its commit in milliseconds since 1970.
+    pub at_ms: i64,
 }
 
 /// What a partition needs to know about a producer in order to end an interrupted transaction.

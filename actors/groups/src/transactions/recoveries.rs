@@ -2,15 +2,17 @@
 //!
 //! 1. The coordinators lower the committed offsets that lie after the end of the partition. Appends wait for that. For
 //!    a coordinator that is away, they wait until the directory has the recovery. It applies that after its return.
+//!    The directory also keeps the end, for a coordinator whose own log goes back later.
 //! 2. Each interrupted transaction is ended. It is aborted unless its records are certain to be committed ones.
 
 use super::routing::coordinator_unavailable;
 use super::{RETRY_BACKOFF, Transactions, unexpected};
+use crate::lost_offsets::report_lowered;
 use crate::protocol::*;
 use crate::record::TransactionState;
 use futures::future::{join_all, try_join_all};
 use pyralog_behaviour::{ChildSpec, Vitals};
-use pyralog_directory::{PartitionRecovery, RECOVERIES_PER_COMMAND};
+use pyralog_directory::{FeatureLevel, LostCommits, PartitionRecovery, RECOVERIES_PER_COMMAND};
 use pyralog_model::{ApiError, TransactionMarker, TransactionOutcome};
 use pyralog_shen::{InterruptedTransaction, RecoveredPartition};
 use ractor::ActorProcessingErr;
@@ -75,19 +77,26 @@ impl Transactions {
         }
         let request = &self.announcement(recovered.iter().map(|it| &it.recovery));
         let tell = |number| async move {
-            let attempts = async {
-                let mut failures = 0;
-                while self.call_anywhere(number, request.clone()).await.map(report).is_err() {
-                    failures += 1;
-                    sleep(RETRY_BACKOFF.delay(failures)).await;
+            let mut failures = 0;
+            loop {
+                match self.call_anywhere(number, request.clone()).await.and_then(reported) {
+                    Ok(lowered) => return lowered,
+                    Err(error) => {
+                        tracing::debug!(number, ?error, "a coordinator has not applied a recovery")
+                    }
                 }
-            };
-            timeout(APPEND_DELAY_MAX, attempts).await.is_err().then_some(number)
+                failures += 1;
+                sleep(RETRY_BACKOFF.delay(failures)).await;
+            }
         };
-        let away = join_all((0..self.groups.logs().coordinators()).map(tell)).await;
-        let away = BTreeSet::from_iter(away.into_iter().flatten());
+        let numbers = 0..self.groups.logs().coordinators();
+        let answers = join_all(numbers.clone().map(|it| timeout(APPEND_DELAY_MAX, tell(it)))).await;
+        let away = BTreeSet::from_iter(numbers.filter(|it| answers[*it as usize].is_err()));
         let recoveries = recovered.iter().map(RecoveredPartition::missed_recovery).collect();
         self.shen.admin().add_missed_recoveries(&away, recoveries).await?;
+        let lowered = answers.into_iter().flatten().flatten().collect();
+        let commits = self.lost_commits(recovered.iter().map(|it| &it.recovery), lowered);
+        self.shen.admin().add_lost_commits(commits).await?;
         recovered.iter().for_each(RecoveredPartition::allow_appends);
         Ok(())
     }
@@ -121,7 +130,10 @@ impl Transactions {
             return Ok(());
         }
         let applied = self.call_here(number, self.announcement(chosen.values()));
-        report(timeout(APPEND_DELAY_MAX, applied).await.or(Err(coordinator_unavailable()))??);
+        let lowered = reported(
+            timeout(APPEND_DELAY_MAX, applied).await.or(Err(coordinator_unavailable()))??,
+        )?;
+        self.shen.admin().add_lost_commits(self.lost_commits(chosen.values(), lowered)).await?;
         self.shen.admin().remove_missed_recoveries(number, chosen.into_values().collect()).await
     }
 
@@ -132,11 +144,35 @@ impl Transactions {
         let directory = self.shen.view().directory();
         let end = |recovery: &PartitionRecovery| {
             let &PartitionRecovery { id, end, lost_before_ms, .. } = recovery;
-            let is_deleted = |(log, _): &(_, _)| directory.log_by_number(*log).is_none();
-            let earlier_logs = directory.earlier_logs(id).filter(is_deleted).collect();
-            (recovery.into(), RecoveredEnd { log: id.log, end, lost_before_ms, earlier_logs })
+            (
+                recovery.into(),
+                RecoveredEnd { lost_before_ms, ..RecoveredEnd::new(&directory, id, end) },
+            )
         };
         TransactionRequest::AnnounceRecovery(RecoveredEnds { ends: recoveries.map(end).collect() })
+    }
+
+    /// What the directory must keep for a coordinator that goes back later. Its earlier states can have lost offsets
+    /// although the present one has none.
+    fn lost_commits<'a>(
+        &self,
+        recoveries: impl Iterator<Item = &'a PartitionRecovery>,
+        mut lowered: Vec<LoweredOffset>,
+    ) -> LostCommits {
+        let (view, directory) = (self.shen.view(), self.shen.view().directory());
+        lowered.sort_by_key(|it| it.at_ms);
+        let mut last_lowered = BTreeMap::new();
+        last_lowered.extend(lowered.into_iter().map(|it| (it.partition, it.at_ms)));
+        let entry = |recovery: &PartitionRecovery| {
+            let (offsets, lowered_ms) =
+                (recovery.lost_offsets(), last_lowered.get(&recovery.into()).copied());
+            // An idle partition repeats its recovery at each start. That must not raise the level or need an Obelisk.
+            let is_optional = directory.level() < FeatureLevel::RECOVERY_STEPS
+                || (directory.lost_commits().contains_key(&offsets) && !view.follows_directory());
+            let last_ms = lowered_ms.max(recovery.lost_before_ms)?;
+            (lowered_ms.is_some() || !is_optional).then_some((offsets, last_ms))
+        };
+        recoveries.filter_map(entry).collect()
     }
 
     async fn end_interrupted(&self) -> Result<(), ApiError> {
@@ -182,17 +218,11 @@ impl Transactions {
     }
 }
 
-fn report(response: TransactionResponse) {
-    let TransactionResponse::Lowered(lowered) = response else { return };
-    for LoweredOffset { group, partition, from } in lowered {
-        tracing::warn!(
-            group,
-            log = partition.topic,
-            partition = partition.partition,
-            from,
-            "a group has read records that are lost, and continues with the first new record"
-        );
-    }
+/// Logs the offsets that a coordinator has lowered.
+fn reported(response: TransactionResponse) -> TransactionResult<Vec<LoweredOffset>> {
+    let TransactionResponse::Lowered(lowered) = response else { return Err(unexpected(&response)) };
+    report_lowered(&lowered);
+    Ok(lowered)
 }
 
 fn choose_end(

@@ -149,6 +149,11 @@ impl Circles {
             || self.was_recovered_after(id, LeaderEpoch(0))
     }
 
+    /// True if the data directory is an old one, and its copy of the directory has not been current since.
+    pub fn has_restored_directory(&self) -> bool {
+        self.restore_state().partitions == Affected::All
+    }
+
     /// The partitions of this store of which other stores may have newer records.
     fn shared_partitions(&self, directory: &Directory) -> BTreeSet<PartitionId> {
         let Some(node) = directory.node_of_store(self.0.store) else { return BTreeSet::new() };

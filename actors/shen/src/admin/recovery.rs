@@ -12,7 +12,7 @@ use super::replicas::PARTITIONS_PER_COMMAND;
 use crate::view::{LEADER_CHECK_INTERVAL, LogMetadata, PartitionReplicas, ReplicaState};
 use futures::future::BoxFuture;
 use pyralog_directory::{
-    BackupCommand, Directory, DirectoryCommand, FeatureLevel, PartitionRecovery,
+    BackupCommand, Directory, DirectoryCommand, FeatureLevel, LostCommits, PartitionRecovery,
     RECOVERIES_PER_COMMAND,
 };
 use pyralog_model::{ApiError, LeaderEpoch, LogNumber, NodeNumber, Offset, PartitionId};
@@ -63,11 +63,10 @@ impl Administration {
         let directory = self.view.directory();
         recoveries.retain(|it| !coordinators.is_empty() && !directory.has_missed(it, coordinators));
         for chunk in recoveries.chunks(RECOVERIES_PER_COMMAND) {
-            self.require_level(FeatureLevel::RECOVERY_STEPS, "a missed recovery").await?;
             let coordinators = coordinators.iter().copied().collect();
             let command =
                 BackupCommand::RecoveriesMissed { coordinators, recoveries: chunk.to_vec() };
-            self.view.pharaoh.commit(DirectoryCommand::Backup(command)).await?;
+            self.commit_recovery_step(command).await?;
         }
         Ok(())
     }
@@ -81,7 +80,27 @@ impl Administration {
         coordinator: u32,
         recoveries: Vec<PartitionRecovery>,
     ) -> Result<(), ApiError> {
-        let command = BackupCommand::RecoveriesApplied { coordinator, recoveries };
+        self.commit_recovery_step(BackupCommand::RecoveriesApplied { coordinator, recoveries })
+            .await
+    }
+
+    /// Stores that these commits of groups followed lost records.
+    ///
+    /// # Errors
+    /// `obelisk-away`; `not-supported` if a node prevents the feature level.
+    pub async fn add_lost_commits(&self, mut commits: LostCommits) -> Result<(), ApiError> {
+        let directory = self.view.directory();
+        commits.retain(|offsets, last_ms| directory.lost_commits().get(offsets) < Some(last_ms));
+        for chunk in Vec::from_iter(commits).chunks(RECOVERIES_PER_COMMAND) {
+            self.commit_recovery_step(BackupCommand::AddLostCommits { commits: chunk.to_vec() })
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Unlike `change_backup`, this does not wait for the other Pyramids. Some are away after a loss.
+    async fn commit_recovery_step(&self, command: BackupCommand) -> Result<(), ApiError> {
+        self.require_level(FeatureLevel::RECOVERY_STEPS, "this recovery").await?;
         self.view.pharaoh.commit(DirectoryCommand::Backup(command)).await.map(drop)
     }
 

@@ -175,6 +175,7 @@ fn describe_backup(command: &BackupCommand) -> String {
         BackupCommand::RecoveriesApplied { coordinator, .. } => {
             format!("coordinator {coordinator} has applied a recovery")
         }
+        BackupCommand::AddLostCommits { .. } => "store the ends of recovered partitions".to_owned(),
         BackupCommand::RaiseCounters { .. } => "skip values of counters after a restore".to_owned(),
         BackupCommand::EndListing => "the restore has added all logs and counters".to_owned(),
         BackupCommand::PartitionsFilled { number, .. }

@@ -62,7 +62,8 @@ impl Directory {
         match command {
             BackupCommand::SetBucket { .. }
             | BackupCommand::AddKnownManifests { .. }
-            | BackupCommand::RecoveriesApplied { .. } => Ok(()),
+            | BackupCommand::RecoveriesApplied { .. }
+            | BackupCommand::AddLostCommits { .. } => Ok(()),
             BackupCommand::RecoveriesMissed { coordinators, .. } => {
                 require(!coordinators.is_empty(), "no coordinator has missed the recovery")
             }
@@ -181,6 +182,7 @@ impl Directory {
             BackupCommand::RecoveriesApplied { coordinator, recoveries } => {
                 self.remove_missed(*coordinator, recoveries)
             }
+            BackupCommand::AddLostCommits { commits } => self.add_lost_commits(commits),
             BackupCommand::EndListing => self.set_restore_stage(RestoreStage::Filling),
             BackupCommand::PartitionsFilled { number, partitions } => {
                 if let Some(restore) = self.backup_mut().logs.get_mut(number) {

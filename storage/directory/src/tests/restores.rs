@@ -3,6 +3,7 @@
 use super::golden::check;
 use super::levels::{raise, raised_cluster, upgrade};
 use super::*;
+use crate::lost_commits::LOST_COMMITS_MAX;
 use crate::origins::DELETED_ORIGINS_MAX;
 use crate::{
     BackupCommand, BucketId, FilledPartition, KnownManifest, LogEntry, LogOrigin,
@@ -286,6 +287,21 @@ fn a_missed_recovery_stays_until_each_coordinator_has_applied_it() {
     assert!(!directory.has_missed(&of_later_leader, &[2, 4].into()));
     apply_all(&mut directory, &[applied(4), applied(4)]);
     assert_eq!(*directory.missed_recoveries(), [(recovery(5), [2, 4].into())].into());
+}
+
+#[test]
+fn lost_commits_keep_their_last_time() {
+    let lost = |end, last_ms| (recovery(end).lost_offsets(), last_ms);
+    let add = |last_ms| Backup(BackupCommand::AddLostCommits { commits: vec![lost(9, last_ms)] });
+    check(add(5), "0e190d0101000161090a");
+    assert!(matches!(refused(&at_level(6), add(5)), DirectoryError::LevelTooLow { .. }));
+    let mut directory = at_level(7);
+    apply_all(&mut directory, &[add(5), add(7), add(6)]);
+    assert_eq!(*directory.lost_commits(), [lost(9, 7)].into());
+
+    let later = Vec::from_iter((10..).take(LOST_COMMITS_MAX).map(|end| lost(end, 8)));
+    directory.add_lost_commits(&later);
+    assert!(directory.lost_commits().clone().into_iter().eq(later));
 }
 
 #[test]

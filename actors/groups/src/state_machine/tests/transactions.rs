@@ -1,6 +1,7 @@
 //! The limits of transactions, and what happens after days. The simulator tests their faults.
 
 use super::*;
+use crate::lost_offsets::{EarlierLosses, committed_offsets};
 use crate::settings::TransactionSettings;
 use pyralog_model::TransactionOutcome::{self, Abort, Commit};
 use pyralog_model::{IdBlocks, Offset, ProducerEpoch, TransactionId};
@@ -267,6 +268,19 @@ fn a_recovery_lowers_only_the_offsets_after_its_end() {
     fixture.restart();
     assert_eq!(fixture.committed(), Some(4));
     fixture.end_transaction(producer, Commit).unwrap();
+    assert_eq!(fixture.committed(), Some(4));
+}
+
+#[test]
+fn a_coordinator_that_has_gone_back_lowers_only_the_commits_before_a_loss() {
+    let mut fixture = Fixture::new();
+    fixture.respond_now(GroupRequest::Commit(commit_without_member(9))).unwrap();
+    let at_ms = committed_offsets(fixture.coordinator.stored()).next().unwrap().1.at_ms;
+    let ends =
+        [(2, at_ms - 1), (4, at_ms), (6, at_ms + 1)].map(|(end, ms)| (recovered_end(end), ms));
+    let losses = EarlierLosses([(partition("log", 0), ends.into())].into());
+    fixture.log.extend(losses.lower_again(fixture.coordinator.stored()).records);
+    fixture.restart();
     assert_eq!(fixture.committed(), Some(4));
 }
 

@@ -1,9 +1,10 @@
 //! Answers the leaders of partitions that were recovered or restored.
 
 use super::AfterTransactionWrite;
+use crate::lost_offsets::{Lowering, committed_offsets};
 use crate::protocol::{
-    LoweredOffset, Participant, ProducerHistory, RecoveredEnd, RecoveredEnds, TopicPartition,
-    TransactionError, TransactionResponse,
+    Participant, ProducerHistory, RecoveredEnds, TopicPartition, TransactionError,
+    TransactionResponse,
 };
 use crate::record::{
     GroupRecord, PendingChange, StoredOffset, TransactionRecord, TransactionState,
@@ -56,36 +57,11 @@ impl GroupCoordinator {
         if self.context.pending_records().any(|it| self.may_commit_offsets(it, recovered)) {
             return self.context.respond_transaction(caller, Err(TransactionError::Concurrent));
         }
-        let (mut records, mut lowered) = (Vec::new(), Vec::new());
-        let mut lower = |group: &str, partition: &TopicPartition, stored: &StoredOffset| {
-            let RecoveredEnd { log, end, earlier_logs, .. } = recovered.ends.get(partition)?;
-            let offset = i64::try_from(end.0).ok().filter(|end| *end < stored.offset)?;
-            let is_inherited = stored.log.and_then(|it| earlier_logs.get(&it)) > Some(end);
-            if !(stored.is_of(Some(*log)) || is_inherited) {
-                return None;
-            }
-            let (group, partition) = (group.to_owned(), partition.clone());
-            lowered.push(LoweredOffset { group, partition, from: stored.offset });
-            Some(StoredOffset { offset, leader_epoch: -1, ..stored.clone() })
-        };
-        for ((group, partition), stored) in self.offsets_after_writes(recovered) {
-            if let Some(value) = lower(group, partition, stored) {
-                let (group, partition) = (group.clone(), partition.clone());
-                records.push(GroupRecord::Offset { group, partition, value: Some(value) });
-            }
-        }
-        for ((group, producer), pending) in &self.stored.transactions.pending {
-            let Some((transaction, offsets)) = &pending.open else { continue };
-            let changed = offsets.iter().filter_map(|(partition, stored)| {
-                Some((partition.clone(), lower(group, partition, stored)?))
-            });
-            let changed: BTreeMap<_, _> = changed.collect();
-            if !changed.is_empty() {
-                let change = PendingChange::Add(*transaction, changed);
-                let record = TransactionRecord::Pending(group.clone(), *producer, change);
-                records.push(GroupRecord::Transaction(record));
-            }
-        }
+        let Lowering { records, lowered } = Lowering::new(
+            &self.stored,
+            self.offsets_after_writes(recovered),
+            |partition, stored| recovered.ends.get(partition)?.lower(stored),
+        );
         if records.is_empty() {
             let response = TransactionResponse::Lowered(lowered);
             return self.context.respond_transaction(caller, Ok(response));
@@ -99,9 +75,7 @@ impl GroupCoordinator {
         &self,
         recovered: &RecoveredEnds,
     ) -> BTreeMap<(&String, &TopicPartition), &StoredOffset> {
-        let stored = self.stored.groups().flat_map(|(name, group)| {
-            group.offsets.iter().map(move |(partition, offset)| ((name, partition), offset))
-        });
+        let stored = committed_offsets(&self.stored);
         let mut offsets: BTreeMap<_, _> =
             stored.filter(|((_, partition), _)| recovered.ends.contains_key(partition)).collect();
         for record in self.context.pending_records() {
