@@ -3,7 +3,7 @@
 use super::cold_reads::ColdReads;
 use super::racks::RackRouting;
 use super::read_ahead::ReadAhead;
-use super::read_records::{ends_in_skipped_records, read_records};
+use super::read_records::{ReadMode, ends_in_skipped_records, read_records};
 use super::request::{FetchPartition, FetchRequest};
 use super::response::FetchResponse;
 use crate::context::KafkaContext;
@@ -25,7 +25,7 @@ const RESPONSE_BYTES_MAX: usize = 32 << 20;
 pub(super) struct FetchPass<'a> {
     response: FetchResponse<'a>,
     ahead: &'a mut ReadAhead,
-    isolation: Isolation,
+    mode: ReadMode,
     /// Bytes of records that were read.
     pub bytes: usize,
     /// A partition has an error, a preferred read replica, or records behind skipped ones. The client should
@@ -65,7 +65,7 @@ impl<'a> FetchPass<'a> {
         let mut pass = FetchPass {
             response,
             ahead,
-            isolation: fetch.isolation,
+            mode: ReadMode { isolation: fetch.isolation, version: request.version },
             bytes: 0,
             must_respond: false,
             bytes_left: fetch.bytes_max.min(RESPONSE_BYTES_MAX),
@@ -124,7 +124,7 @@ impl<'a> FetchPass<'a> {
             return FetchedPartition { preferred_read_replica, ..without_records };
         }
         let is_full = self.bytes_left == 0 && self.bytes > 0;
-        if !without_records.has_records_from(partition.offset, self.isolation) || is_full {
+        if !without_records.has_records_from(partition.offset, self.mode.isolation) || is_full {
             return without_records;
         }
         match is_cold.then(|| cold.is_ready(records, id, offset)) {
@@ -155,13 +155,13 @@ impl<'a> FetchPass<'a> {
             Some(current) => self.ahead.take(id, offset, bytes_max, current).await,
             None => None,
         };
-        match read_records(context, id, follower, offset, bytes_max, self.isolation, ahead).await {
+        match read_records(context, id, follower, offset, bytes_max, self.mode, ahead).await {
             Ok(read) if self.bytes == 0 || read.bytes <= bytes_max => {
                 if follower.is_none() && read.bytes <= bytes_max {
                     self.ahead.start(context, id, &read, bytes_max);
                 }
                 self.bytes_left = self.bytes_left.saturating_sub(read.bytes);
-                self.must_respond |= ends_in_skipped_records(&read, self.isolation);
+                self.must_respond |= ends_in_skipped_records(&read, self.mode.isolation);
                 FetchedPartition {
                     watermarks: Some(read.watermarks),
                     batches: read.batches,

@@ -6,8 +6,8 @@
 //! large. The same holds for a batch that has lost its last records, if a client requests those.
 //!
 //! If no record follows up to the high watermark, the client still has to learn that it has
-//! reached the end. It gets the control batch of a committed transaction, which every client
-//! skips.
+//! reached the end. It gets the control batch of a committed transaction, which most clients
+//! skip. kafka-go and kafka-python 2.0 deliver its record, unless that lies before the requested offset.
 //!
 //! Markers and aborted batches are read as empty batches too. So a client needs no list of aborted
 //! transactions.
@@ -23,12 +23,26 @@ use pyralog_shen::{Follower, ReadResponse};
 /// After this many reads without a record, the client gets the control batch and fetches again. An aborted
 /// transaction can have gigabytes.
 const EMPTY_READS_MAX: usize = 4;
+/// The limit for older clients. Some of them advance by only one offset after a hidden control batch.
+const OLDER_EMPTY_READS_MAX: usize = 1_024;
+/// The clients that deliver control records use earlier versions of Fetch.
+const CONTROL_RECORDS_SKIPPED_SINCE: i16 = 11;
 /// The attributes of the control batch: transactional and control.
 const CONTROL_ATTRIBUTES: i16 = 0x30;
 
 /// The record of the control batch: its length; no attributes and deltas; the key with version
 /// 0 and type 1 (commit); the value with version 0 and coordinator epoch 0; no headers.
 const COMMIT_RECORD: [u8; 17] = [32, 0, 0, 0, 8, 0, 0, 0, 1, 12, 0, 0, 0, 0, 0, 0, 0];
+/// The position of the offset delta in that record.
+const OFFSET_DELTA_AT: usize = 3;
+
+/// How a client reads.
+#[derive(Clone, Copy)]
+pub(super) struct ReadMode {
+    pub isolation: Isolation,
+    /// The version of its Fetch request.
+    pub version: i16,
+}
 
 /// Reads batches from `offset` on, as `Records::read`. Every batch has a record at or after
 /// `offset`, or is a control batch before the high watermark. `ahead` stands for the first read.
@@ -38,11 +52,13 @@ pub(super) async fn read_records(
     follower: Option<&Follower>,
     offset: Offset,
     bytes_max: usize,
-    isolation: Isolation,
+    ReadMode { isolation, version }: ReadMode,
     mut ahead: Option<ReadResponse>,
 ) -> Result<ReadResponse, ApiError> {
     let (records, mut from, mut reads) =
         (context.shen.records().with_isolation(isolation), offset, 0);
+    let is_older = version < CONTROL_RECORDS_SKIPPED_SINCE;
+    let reads_max = if is_older { OLDER_EMPTY_READS_MAX } else { EMPTY_READS_MAX };
     loop {
         let mut read = match (ahead.take(), follower) {
             (Some(read), _) => read,
@@ -56,7 +72,7 @@ pub(super) async fn read_records(
         drop_empty_batches(context, &mut read, offset).await;
         (from, reads) = (Offset(last.base_offset as u64).plus(last.offset_count()), reads + 1);
         let needs_control_batch = match read.batches.is_empty() {
-            true if from < read.watermarks.end(isolation) && reads < EMPTY_READS_MAX => continue,
+            true if from < read.watermarks.end(isolation) && reads < reads_max => continue,
             true => true,
             // This saves a fetch after each transaction.
             false => {
@@ -65,7 +81,15 @@ pub(super) async fn read_records(
             }
         };
         if needs_control_batch {
-            let batch = control_batch(&last);
+            // Aborted batches are read without their timestamps.
+            let is_in_large_abort = reads == reads_max
+                && isolation == Isolation::ReadCommitted
+                && last.base_timestamp < 0;
+            // Kafka gives older clients the markers of real transactions too.
+            let batch = match is_older && !last.is_control() && !is_in_large_abort {
+                true => hidden_control_batch(offset, &last),
+                false => control_batch(&last),
+            };
             read.bytes += batch.len();
             read.batches.push(batch);
         }
@@ -127,15 +151,27 @@ fn has_record(batch: &Bytes, offset: Offset) -> bool {
 
 /// A control batch at the last offset of the batch with the header `last`.
 fn control_batch(last: &BatchHeader) -> Bytes {
-    let offset = last.base_offset + i64::from(last.last_offset_delta);
+    encode_control_batch(last.base_offset + i64::from(last.last_offset_delta), last, &COMMIT_RECORD)
+}
+
+/// A control batch from `requested` to the end of `last`. Its record has the offset before `requested`.
+fn hidden_control_batch(requested: Offset, last: &BatchHeader) -> Bytes {
+    let mut record = COMMIT_RECORD;
+    record[OFFSET_DELTA_AT] = 1; // −1 as a varint
+    encode_control_batch(requested.0 as i64, last, &record)
+}
+
+fn encode_control_batch(offset: i64, last: &BatchHeader, record: &[u8]) -> Bytes {
+    let last_delta = last.base_offset + i64::from(last.last_offset_delta) - offset;
     let mut bytes = vec![0; BATCH_HEADER_BYTES];
-    bytes.extend_from_slice(&COMMIT_RECORD);
+    bytes.extend_from_slice(record);
     let length = (bytes.len() - 12) as i32;
     bytes[0..8].copy_from_slice(&offset.to_be_bytes());
     bytes[8..12].copy_from_slice(&length.to_be_bytes());
     bytes[12..16].copy_from_slice(&last.leader_epoch.to_be_bytes());
     bytes[16] = 2; // magic
     bytes[21..23].copy_from_slice(&CONTROL_ATTRIBUTES.to_be_bytes());
+    bytes[23..27].copy_from_slice(&i32::try_from(last_delta).unwrap_or(i32::MAX).to_be_bytes());
     bytes[27..57].fill(0xff); // no timestamps, no producer
     bytes[57..61].copy_from_slice(&1_i32.to_be_bytes()); // records
     let crc = batch_crc(&bytes);
