@@ -6,7 +6,7 @@ use crate::login::PasswordCache;
 use crate::login_limit::LoginLimit;
 use crate::quota::QuotaAccounts;
 use pyralog_behaviour::{ChildSpec, Vitals};
-use pyralog_directory::AccessState;
+use pyralog_directory::{AccessState, FeatureLevel};
 use pyralog_env::{Clock, Entropy};
 use pyralog_model::{ApiError, ErrorCode};
 use pyralog_pharaoh::DirectoryHub;
@@ -89,6 +89,17 @@ impl Access {
     /// The current users, rules and quotas.
     pub fn state(&self) -> Arc<AccessState> {
         Arc::clone(self.0.hub.directory().access())
+    }
+
+    /// Earlier releases refuse a token with the subject of a certificate. While one of them runs, a token has the subject
+    /// only if a rule names it.
+    pub(crate) fn is_subject_in_tokens(&self, subject: &str) -> bool {
+        let directory = self.0.hub.directory();
+        directory.supported_level() >= FeatureLevel::CERTIFICATE_SUBJECTS
+            || directory
+                .access()
+                .rules()
+                .any(|it| it.principal.strip_prefix("User:") == Some(subject))
     }
 
     /// False while nobody has used logins. Such a node writes no audit log, and ignores unknown credentials.

@@ -38,6 +38,8 @@ struct Principal {
     access: Access,
     /// `User:NAME` or `Program:NAME`.
     name: String,
+    /// `User:SUBJECT` if the login began with a certificate.
+    subject: Option<String>,
     /// The generation of the password with which the user has logged in, or 0.
     generation: u64,
     expires_ms: Option<i64>,
@@ -59,12 +61,13 @@ struct Grants {
 impl Access {
     /// The caller of the code of a program.
     pub fn program(&self, name: &str) -> Caller {
-        self.caller(format!("Program:{name}"), 0, None, None)
+        self.caller(format!("Program:{name}"), None, 0, None, None)
     }
 
     pub(crate) fn caller(
         &self,
         name: String,
+        subject: Option<&str>,
         generation: u64,
         expires_ms: Option<i64>,
         client: Option<&ClientInfo>,
@@ -75,6 +78,7 @@ impl Access {
         Caller(CallerKind::Principal(Arc::new(Principal {
             access,
             name,
+            subject: subject.map(|it| format!("User:{it}")),
             generation,
             expires_ms,
             address,
@@ -93,6 +97,17 @@ impl Caller {
     /// `User:NAME` or `Program:NAME`. It is empty for the node.
     pub fn principal(&self) -> &str {
         if let CallerKind::Principal(principal) = &self.0 { &principal.name } else { "" }
+    }
+
+    /// The subject of its certificate.
+    fn subject(&self) -> Option<&str> {
+        let CallerKind::Principal(principal) = &self.0 else { return None };
+        principal.subject.as_ref()?.strip_prefix("User:")
+    }
+
+    /// True if the same names select the rules of both callers.
+    pub fn is_same_user(&self, other: &Caller) -> bool {
+        (self.principal(), self.subject()) == (other.principal(), other.subject())
     }
 
     /// True for a client without a login.
@@ -267,6 +282,21 @@ impl Caller {
         }
     }
 
+    /// Replaces the text of a fault, unless the caller may read it. It can quote records. `log` counts only for a
+    /// subscription, which has no program.
+    pub fn hide_fault(&self, program: &str, log: &str, fault: &mut Option<String>) {
+        let Some(text) = fault else { return };
+        let (resource, name) = if program.is_empty() {
+            (ResourceType::Log, log)
+        } else {
+            (ResourceType::Program, program)
+        };
+        let may_alter = !program.is_empty() && self.may(Operation::Alter, resource, name);
+        if !may_alter && !self.may(Operation::Read, resource, name) {
+            *text = format!("this text needs the right to read {} '{name}'", resource.as_str());
+        }
+    }
+
     /// Checks again every right that this caller has used.
     ///
     /// # Errors
@@ -297,8 +327,9 @@ impl Caller {
         let (CallerKind::Principal(principal), Some(user)) = (&self.0, self.limited_user()) else {
             return Duration::ZERO;
         };
-        let (access, rate) = (&principal.access.0, principal.access.state().quota(user, kind));
-        rate.map_or(Duration::ZERO, |rate| {
+        let (access, state) = (&principal.access.0, principal.access.state());
+        let user = self.subject().filter(|it| state.has_own_quota(it, kind)).unwrap_or(user);
+        state.quota(user, kind).map_or(Duration::ZERO, |rate| {
             access.quotas.charge(user, kind, rate, bytes, access.clock.monotonic())
         })
     }
@@ -321,8 +352,16 @@ impl Caller {
             .now_ms()
             .saturating_add(lifetime.as_millis().try_into().unwrap_or(i64::MAX));
         let expires_ms = wanted_ms.min(principal.expires_ms.unwrap_or(i64::MAX));
-        let token =
-            LoginToken { user: user.to_owned(), generation: principal.generation, expires_ms };
+        let subject = self
+            .subject()
+            .filter(|it| principal.access.is_subject_in_tokens(it))
+            .map(str::to_owned);
+        let token = LoginToken {
+            user: user.to_owned(),
+            subject,
+            generation: principal.generation,
+            expires_ms,
+        };
         self.record("create", "token");
         Ok((token.sign(&principal.access.cookie()), token))
     }
@@ -380,7 +419,13 @@ impl Principal {
     }
 
     fn question(&self, operation: Operation, resource: ResourceType) -> AccessQuestion<'_> {
-        AccessQuestion { principal: &self.name, address: self.address, operation, resource }
+        AccessQuestion {
+            principal: &self.name,
+            subject: self.subject.as_deref(),
+            address: self.address,
+            operation,
+            resource,
+        }
     }
 
     /// A program needs no rule to see itself, and to call its own functions.

@@ -43,7 +43,7 @@ impl Access {
                 true => Err(unauthenticated(
                     "this node needs a login; use `pyralog login`, or send a password or a token",
                 )),
-                false => Ok(self.caller(format!("User:{ANONYMOUS}"), 0, None, Some(client))),
+                false => Ok(self.caller(format!("User:{ANONYMOUS}"), None, 0, None, Some(client))),
             };
         };
         let is_usable = |name: &&str| {
@@ -54,7 +54,7 @@ impl Access {
             unauthenticated("the certificate needs one common name, without ':' and '*', and not admin or ANONYMOUS")
         })?;
         self.wait_for_rules().await?;
-        self.accept(client, name, 0, Some(certificate.expires_ms))
+        self.accept(client, name, Some(&certificate.subject), 0, Some(certificate.expires_ms))
     }
 
     /// Logs in with a token of the cluster, or with a JWT.
@@ -77,10 +77,9 @@ impl Access {
         if token.as_ref().is_ok_and(|it| it.user != ADMIN) {
             self.wait_for_rules().await?;
         }
-        match token
-            .clone()
-            .and_then(|it| self.accept(client, &it.user, it.generation, Some(it.expires_ms)))
-        {
+        match token.clone().and_then(|it| {
+            self.accept(client, &it.user, it.subject.as_deref(), it.generation, Some(it.expires_ms))
+        }) {
             Ok(caller) => Ok(caller),
             Err(error) => {
                 Err(self.refuse(client, token.ok().map(|it| it.user).as_deref(), error).await)
@@ -101,7 +100,7 @@ impl Access {
     ) -> Result<Caller, ApiError> {
         client.check_is_private()?;
         self.wait_for_rules().await?;
-        self.wait_for_turn(client).await?;
+        self.wait_for_turn(client, user).await?;
         let entry = self.state().users().get(user).cloned();
         let is_right = self.is_password(user, entry.as_ref(), password).await;
         self.end_attempt(client, user, entry.filter(|_| is_right).map(|it| it.generation)).await
@@ -190,8 +189,12 @@ impl Access {
         Ok(self.hash(move || ScramMechanism::ALL.map(verifier).into()).await)
     }
 
-    pub(crate) async fn wait_for_turn(&self, client: &ClientInfo) -> Result<(), ApiError> {
-        match self.0.login_limit.take_turn(client.address, self.0.clock.monotonic()) {
+    pub(crate) async fn wait_for_turn(
+        &self,
+        client: &ClientInfo,
+        user: &str,
+    ) -> Result<(), ApiError> {
+        match self.0.login_limit.take_turn(client.address, user, self.0.clock.monotonic()) {
             Some(wait) if wait.is_zero() => Ok(()),
             Some(wait) => {
                 sleep(wait).await;
@@ -213,8 +216,8 @@ impl Access {
         generation: Option<u64>,
     ) -> Result<Caller, ApiError> {
         if let Some(generation) = generation {
-            self.0.login_limit.give_back(client.address, self.0.clock.monotonic());
-            return self.accept(client, user, generation, None);
+            self.0.login_limit.give_back(client.address, user, self.0.clock.monotonic());
+            return self.accept(client, user, None, generation, None);
         }
         // An unknown name may be a password in the wrong field, and must not reach the audit log.
         let is_known = self.state().users().contains_key(user);
@@ -225,10 +228,12 @@ impl Access {
         &self,
         client: &ClientInfo,
         user: &str,
+        subject: Option<&str>,
         generation: u64,
         expires_ms: Option<i64>,
     ) -> Result<Caller, ApiError> {
-        let caller = self.caller(format!("User:{user}"), generation, expires_ms, Some(client));
+        let caller =
+            self.caller(format!("User:{user}"), subject, generation, expires_ms, Some(client));
         caller.check_login()?;
         caller.record_login();
         Ok(caller)

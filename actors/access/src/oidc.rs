@@ -120,7 +120,12 @@ impl OidcProvider {
         } else if sub.is_empty() || !is_plain_name(&user) {
             Err("its subject cannot be the name of a user")
         } else {
-            Ok(LoginToken { user, generation: 0, expires_ms: (exp * 1_000.0) as i64 })
+            Ok(LoginToken {
+                user,
+                subject: None,
+                generation: 0,
+                expires_ms: (exp * 1_000.0) as i64,
+            })
         }
     }
 }

@@ -113,7 +113,7 @@ impl SaslExchange {
                 ));
             }
             ExchangeState::ScramFinal { challenge, user, generation } => {
-                access.wait_for_turn(client).await?;
+                access.wait_for_turn(client, &user).await?;
                 let answer = challenge.verify(message);
                 let caller =
                     access.end_attempt(client, &user, answer.as_ref().and(generation)).await?;

@@ -68,7 +68,8 @@ fn secure_access(cookie: Cookie) -> Access {
 async fn mutated_logins_stay_small_and_name_no_other_user() {
     let cookie = Cookie::from_bytes([9; 32]);
     let token =
-        LoginToken { user: "robot".into(), generation: 0, expires_ms: i64::MAX }.sign(&cookie);
+        LoginToken { user: "robot".into(), subject: None, generation: 0, expires_ms: i64::MAX }
+            .sign(&cookie);
     let access = secure_access(cookie);
     let bearer =
         |token: &str| format!("n,a=robot,\x01host=a\x01auth=Bearer {token}\x01\x01").into_bytes();

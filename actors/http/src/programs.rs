@@ -56,14 +56,23 @@ fn programs(context: &HttpContext) -> Result<&Programs, HttpError> {
 pub async fn list(context: HttpContext) -> Result<Json<ProgramList>, HttpError> {
     let mut programs = programs(&context)?.list().await?;
     programs.retain(|program| context.caller.may_see(ResourceType::Program, &program.name));
+    let programs = programs.into_iter().map(|it| visible_part(&context, it)).collect();
     Ok(Json(ProgramList { programs }))
+}
+
+fn visible_part(context: &HttpContext, mut status: ProgramStatus) -> ProgramStatus {
+    for fault in [&mut status.last_error, &mut status.rolled_back] {
+        context.caller.hide_fault(&status.name, "", fault);
+    }
+    crate::triggers::keep_visible(&context.caller, &mut status.triggers);
+    status
 }
 
 pub async fn describe(
     context: HttpContext,
     PathName(name): PathName,
 ) -> Result<Json<ProgramStatus>, HttpError> {
-    Ok(Json(programs(&context)?.describe(&name).await?))
+    Ok(Json(visible_part(&context, programs(&context)?.describe(&name).await?)))
 }
 
 /// 201 for a new version, 200 for the sources of the present one.
@@ -82,7 +91,7 @@ pub async fn deploy(
                 new_version: is_new_version,
                 warnings,
                 missing_grants,
-                program: *status,
+                program: visible_part(&context, *status),
             };
             (code, Json(response)).into_response()
         }
@@ -118,7 +127,7 @@ pub async fn stop(
     context: HttpContext,
     PathName(name): PathName,
 ) -> Result<Json<ProgramStatus>, HttpError> {
-    Ok(Json(programs(&context)?.stop(&name).await?))
+    Ok(Json(visible_part(&context, programs(&context)?.stop(&name).await?)))
 }
 
 pub async fn rollback(
@@ -127,7 +136,7 @@ pub async fn rollback(
     OptionalJsonBody(request): OptionalJsonBody<RollbackProgramRequest>,
 ) -> Result<Json<RollbackProgramResponse>, HttpError> {
     let programs = programs(&context)?;
-    let program = programs.rollback(&name, request.version).await?;
+    let program = visible_part(&context, programs.rollback(&name, request.version).await?);
     Ok(Json(RollbackProgramResponse { warnings: programs.state_warnings(&name).await, program }))
 }
 

@@ -4,6 +4,7 @@ use crate::context::{LogContext, WithLogs};
 use crate::error::HttpError;
 use crate::request::JsonBody;
 use axum::Json;
+use pyralog_access::Caller;
 use pyralog_api::{TriggerList, TriggerPosition, TriggerRequest, TriggerStatus};
 use pyralog_durable::{DurableActors, FeedControl, StartPosition};
 use pyralog_model::{ApiError, ErrorCode, Operation, ResourceType};
@@ -12,8 +13,20 @@ type ListResult = Result<Json<TriggerList>, HttpError>;
 
 pub async fn list(WithLogs(context): WithLogs) -> ListResult {
     let mut triggers = actors(&context)?.feed_statuses().await;
-    triggers.retain(|trigger| context.caller.may_see_trigger(&trigger.program, &trigger.log));
+    keep_visible(&context.caller, &mut triggers);
     Ok(Json(TriggerList { triggers }))
+}
+
+/// Removes the triggers and the texts of faults that the caller may not see.
+pub(crate) fn keep_visible(caller: &Caller, triggers: &mut Vec<TriggerStatus>) {
+    triggers.retain(|trigger| caller.may_see_trigger(&trigger.program, &trigger.log));
+    hide_faults(caller, triggers);
+}
+
+fn hide_faults(caller: &Caller, triggers: &mut [TriggerStatus]) {
+    for trigger in triggers {
+        caller.hide_fault(&trigger.program, &trigger.log, &mut trigger.error);
+    }
 }
 
 pub async fn pause(context: WithLogs, request: JsonBody<TriggerRequest>) -> ListResult {
@@ -68,7 +81,9 @@ async fn control(context: &LogContext, request: &TriggerRequest, order: FeedCont
         // A subscription belongs to the Rust code that embeds the nodes.
         None => context.caller.check_cluster(Operation::Alter)?,
     }
-    let triggers = actors(context)?.control_feed(&request.name, request.partition, order).await?;
+    let mut triggers =
+        actors(context)?.control_feed(&request.name, request.partition, order).await?;
+    hide_faults(&context.caller, &mut triggers);
     Ok(Json(TriggerList { triggers }))
 }
 

@@ -84,6 +84,14 @@ impl RunningProgram {
         Ok(address)
     }
 
+    /// A fault can quote records, and the supervision tree needs only the right to describe the cluster.
+    pub fn fault_in_tree(&self, text: String) -> String {
+        match self.services.access.is_secure() {
+            true => format!("a fault; `pyralog batuta logs {}` shows it", self.name),
+            false => text,
+        }
+    }
+
     /// Stops root supervisors. Each stops its children from the last to the first.
     pub async fn stop_supervisors(&self, is_meant: impl Fn(&RootSupervisor) -> bool) {
         let all = lock(&self.root_supervisors).clone();
@@ -210,7 +218,7 @@ async fn start_worker(
     let result = execution.call(child.start, Vec::new()).await;
     let result = result.map_err(|halt| {
         program.is_start_delayed.store(halt.is_transient(), Ordering::Relaxed);
-        failed(halt.report(&program, &child.id).message)
+        failed(program.fault_in_tree(halt.report(&program, &child.id).message))
     })?;
     let mut spawned = execution.host.unlaunched.take().unwrap_or_default();
     let Some(index) = spawned.iter().position(|actor| actor.process().actor == result) else {

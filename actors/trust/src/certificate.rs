@@ -1,4 +1,6 @@
-//! Reads the two fields of an X.509 certificate that a node needs. rustls verifies certificates, but shows no fields.
+//! Reads the fields of an X.509 certificate that a node needs. rustls verifies certificates, but shows no fields.
+
+mod subject;
 
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
@@ -15,6 +17,8 @@ const COMMON_NAME: &[u8] = &[0x55, 4, 3];
 pub struct CertificateFacts {
     /// The common name of its subject, if it has exactly one.
     pub common_name: Option<String>,
+    /// Its whole subject as Kafka names it, such as `CN=shop,O=Acme`.
+    pub subject: String,
     /// When it ends, in milliseconds since 1970.
     pub expires_ms: i64,
 }
@@ -38,7 +42,11 @@ impl CertificateFacts {
             }
             _ => None,
         };
-        Some(CertificateFacts { common_name, expires_ms: time_ms(elements(validity).nth(1)?)? })
+        Some(CertificateFacts {
+            common_name,
+            subject: subject::subject_text(subject)?,
+            expires_ms: time_ms(elements(validity).nth(1)?)?,
+        })
     }
 }
 
@@ -87,6 +95,7 @@ mod tests {
     fn the_name_and_the_end_are_read() {
         let expect = CertificateFacts {
             common_name: Some("Pyralog node".into()),
+            subject: "CN=Pyralog node".into(),
             expires_ms: 20_090 * 86_400_000,
         };
         assert_eq!(CertificateFacts::read(&certificate()), Some(expect));

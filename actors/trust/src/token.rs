@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   pyralog.PAYLOAD.MAC      both in Base64 for URLs; MAC is the HMAC-SHA-256 of PAYLOAD's bytes
-//!   PAYLOAD: end (i64) │ generation (u64) │ user          numbers are big-endian
+//!   PAYLOAD: end (i64) │ generation (u64) │ user │ optional: 0xff, subject      numbers are big-endian
 //! ```
 
 use crate::Cookie;
@@ -11,11 +11,16 @@ use aws_lc_rs::hmac;
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
 
+/// It is no byte of UTF-8, so a release without subjects refuses the token.
+const BEFORE_SUBJECT: u8 = 0xff;
+
 /// What a token says.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LoginToken {
     /// The name of the user.
     pub user: String,
+    /// The subject of the certificate with which the user has logged in.
+    pub subject: Option<String>,
     /// The generation of the user's password. 0 for a user who has logged in without one.
     pub generation: u64,
     /// When the token ends, in milliseconds since 1970.
@@ -28,9 +33,13 @@ impl LoginToken {
 
     /// The text of the token.
     pub fn sign(&self, cookie: &Cookie) -> String {
-        let payload =
+        let mut payload =
             [&self.expires_ms.to_be_bytes(), &self.generation.to_be_bytes(), self.user.as_bytes()]
                 .concat();
+        if let Some(subject) = &self.subject {
+            payload.push(BEFORE_SUBJECT);
+            payload.extend(subject.bytes());
+        }
         let mac = hmac::sign(&key(&cookie.signing), &payload);
         format!("{}{}.{}", LoginToken::PREFIX, BASE64.encode(&payload), BASE64.encode(mac))
     }
@@ -41,9 +50,13 @@ impl LoginToken {
         let (payload, mac) = (BASE64.decode(payload).ok()?, BASE64.decode(mac).ok()?);
         cookie.secrets().find(|secret| hmac::verify(&key(secret), &payload, &mac).is_ok())?;
         let (expires_ms, rest) = payload.split_first_chunk()?;
-        let (generation, user) = rest.split_first_chunk()?;
+        let (generation, names) = rest.split_first_chunk()?;
+        let mut names = names
+            .splitn(2, |byte| *byte == BEFORE_SUBJECT)
+            .map(|it| String::from_utf8(it.to_vec()));
         Some(LoginToken {
-            user: str::from_utf8(user).ok()?.to_owned(),
+            user: names.next()?.ok()?,
+            subject: names.next().transpose().ok()?,
             generation: u64::from_be_bytes(*generation),
             expires_ms: i64::from_be_bytes(*expires_ms),
         })
@@ -61,7 +74,7 @@ mod tests {
     #[test]
     fn a_token_is_valid_only_unchanged_and_with_its_cookie() {
         let cookie = Cookie::from_bytes([1; 32]);
-        let token = LoginToken { user: "shop".into(), generation: 7, expires_ms: 9 };
+        let token = LoginToken { user: "shop".into(), subject: None, generation: 7, expires_ms: 9 };
         // Python's hmac and base64 have computed this text.
         let text =
             "pyralog.AAAAAAAAAAkAAAAAAAAAB3Nob3A.Mm6UBn9eADF7AuAu_ZO1mrBSR7v8I9Av5sa3IBg_Wyg";

@@ -147,7 +147,8 @@ impl LoginArguments {
         let cookie = Cookie::read(&path).map_err(Failure::failed)?;
         let expires_ms = (Timestamp::now().as_millisecond() + CLOCK_MARGIN_MS)
             .saturating_add_unsigned(self.ttl_ms);
-        let token = LoginToken { user: ADMIN.to_owned(), generation: 0, expires_ms }.sign(&cookie);
+        let token = LoginToken { user: ADMIN.to_owned(), subject: None, generation: 0, expires_ms }
+            .sign(&cookie);
         Ok((format!("Bearer {token}"), Some(cookie)))
     }
 }

@@ -82,6 +82,8 @@ pub enum AccessChange {
 pub struct AccessQuestion<'a> {
     /// `User:NAME` or `Program:NAME`.
     pub principal: &'a str,
+    /// `User:SUBJECT` after a login with a certificate. The rules of both names apply.
+    pub subject: Option<&'a str>,
     /// The address of the client. A program has none.
     pub address: Option<IpAddr>,
     /// The operation.
@@ -181,6 +183,11 @@ impl AccessState {
         quotas
     }
 
+    /// True if a quota names this user.
+    pub fn has_own_quota(&self, user: &str, kind: QuotaKind) -> bool {
+        self.quotas.get(&kind).is_some_and(|rates| rates.contains_key(user))
+    }
+
     /// The bytes per second of a user on each node.
     pub fn quota(&self, user: &str, kind: QuotaKind) -> Option<u64> {
         let rates = self.quotas.get(&kind)?;
@@ -193,14 +200,14 @@ impl AccessState {
             .filter(|end| name.is_char_boundary(*end));
         let patterns = ends.map(|end| &name[..end]).chain(["*"]);
         let rules = self
-            .rules_of(question.principal)
+            .rules_of(question)
             .flat_map(|rules| patterns.clone().filter_map(|it| rules.get(it)));
         is_allowed(question, rules.flatten().filter(|rule| rule.matches(question.resource, name)))
     }
 
     /// True if some resource of the type is allowed.
     pub fn authorize_any(&self, question: AccessQuestion<'_>) -> bool {
-        let mut rules = self.rules_of(question.principal).flat_map(BTreeMap::values).flatten();
+        let mut rules = self.rules_of(question).flat_map(BTreeMap::values).flatten();
         rules.any(|rule| {
             let is_candidate = rule.resource == question.resource && !rule.deny;
             // A denial of exactly this name leaves the longer names that a prefix allows.
@@ -212,9 +219,14 @@ impl AccessState {
         })
     }
 
-    fn rules_of(&self, principal: &str) -> impl Iterator<Item = &PrincipalRules> {
+    fn rules_of(&self, question: AccessQuestion<'_>) -> impl Iterator<Item = &PrincipalRules> {
+        let AccessQuestion { principal, subject, .. } = question;
         let all_users = self.rules.get("User:*").filter(|_| principal.starts_with("User:"));
-        self.rules.get(principal).into_iter().chain(all_users)
+        self.rules
+            .get(principal)
+            .into_iter()
+            .chain(subject.and_then(|it| self.rules.get(it)))
+            .chain(all_users)
     }
 
     pub(crate) fn check(&self, changes: &[AccessChange]) -> Result<(), ApiError> {

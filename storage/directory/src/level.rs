@@ -59,6 +59,8 @@ impl FeatureLevel {
     /// The level that skips counters after a restore from archives. Nodes that support it also correct groups and
     /// transactions after a recovery. That needs the level only if a coordinator is away, or lowers an offset.
     pub const RECOVERY_STEPS: FeatureLevel = FeatureLevel(7);
+    /// Nodes that support this level accept tokens with the subject of a certificate. The level need not be raised.
+    pub const CERTIFICATE_SUBJECTS: FeatureLevel = FeatureLevel(7);
     /// The key under which a node advertises its level, beside its addresses.
     pub const KEY: &str = "level";
 

@@ -237,7 +237,8 @@ impl DriverState {
             ));
         }
         run.show("stopped", Some(&text));
-        self.vitals.set_last_error(text.lines().next().unwrap_or_default());
+        // The text can quote a record, and the tree needs only the right to describe the cluster.
+        self.vitals.set_last_error("stopped at a record; `pyralog trigger list` shows the fault");
         if may_pass {
             return run.advance_after(&self.myself, sleep(STOPPED_RETRY_INTERVAL));
         }

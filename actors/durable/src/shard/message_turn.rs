@@ -105,7 +105,10 @@ impl ActorTurn<'_> {
                 pyralog_model::ACTORS_DEAD_LOG
             );
             tracing::warn!("{}", problem.replace(char::is_control, " "));
-            shard.vitals.set_last_error(&problem);
+            // The error can quote the message, and the tree needs only the right to describe the cluster.
+            shard
+                .vitals
+                .set_last_error(&format!("a message is in {}", pyralog_model::ACTORS_DEAD_LOG));
         }
         Ok(())
     }

@@ -6,7 +6,7 @@ use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::{MalformedRequest, WireWriter};
 use pyralog_groups::{GroupState, GroupType};
-use pyralog_model::ResourceType;
+use pyralog_model::{CLUSTER_NAME, ResourceType};
 
 /// The most bytes of a group in the response, without its name and protocol type.
 const GROUP_BYTES_MAX: usize = 48;
@@ -55,9 +55,11 @@ pub(crate) async fn handle(
         Ok(groups) => (NONE, groups),
         Err(error) => (group_error(&error), Vec::new()),
     };
+    let sees_all = request.caller.may_see(ResourceType::Cluster, CLUSTER_NAME);
     groups.retain(|group| {
         types.contains(&group.group_type)
-            && request.caller.may(request.operation(), ResourceType::Group, &group.group)
+            && (sees_all
+                || request.caller.may(request.operation(), ResourceType::Group, &group.group))
     });
     // Reserve everything at once: a growing buffer would take up to three times the bytes.
     let bytes =

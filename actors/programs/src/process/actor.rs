@@ -139,7 +139,9 @@ impl ActorProcess {
         if let Err(halt) = self.initialize(&mut execution).await {
             self.guard.program.is_start_delayed.store(halt.is_transient(), Ordering::Relaxed);
             self.end(execution, &halt).await;
-            return Err(SpawnErr::StartupFailed(halt.first_line().into()));
+            return Err(SpawnErr::StartupFailed(
+                self.guard.program.fault_in_tree(halt.first_line()).into(),
+            ));
         }
         self.guard.program.is_start_delayed.store(false, Ordering::Relaxed);
         self.spawn(context).await
@@ -467,7 +469,7 @@ impl Actor for ProcessActor {
             };
             Box::pin(actor.end(execution, &halt)).await;
             if actor.is_supervised && !halt.is_normal() {
-                return Err(halt.first_line().into());
+                return Err(actor.guard.program.fault_in_tree(halt.first_line()).into());
             }
             myself.stop(None);
             Ok(())

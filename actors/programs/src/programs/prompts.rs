@@ -117,9 +117,8 @@ impl Programs {
         sources: Vec<ProgramSource>,
     ) -> Result<PromptOutcome, ApiError> {
         let prompt = lock(&self.0.prompts).get(name).cloned();
-        let prompt = prompt
-            .filter(|it| it.program.caller.principal() == caller.principal())
-            .ok_or_else(|| {
+        let prompt =
+            prompt.filter(|it| it.program.caller.is_same_user(caller)).ok_or_else(|| {
                 ApiError::new(ErrorCode::ProgramNotFound, "the prompt has ended; start a new one")
             })?;
         let (shared, runtime) = (Arc::clone(&self.0), prompt.program.runtime.clone());

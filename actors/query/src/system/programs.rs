@@ -12,7 +12,12 @@ pub static PROGRAMS: SystemTableDefinition = SystemTableDefinition {
     name: "programs",
     meaning: "the Batuta programs of the cluster",
     access: TableAccess::Rows(|caller, row| {
-        caller.may_see(ResourceType::Program, text_of(&row[0]))
+        let [name, .., ScalarValue::Utf8(last_error), ScalarValue::Utf8(rolled_back)] = row else {
+            return false;
+        };
+        caller.hide_fault(text_of(name), "", last_error);
+        caller.hide_fault(text_of(name), "", rolled_back);
+        caller.may_see(ResourceType::Program, text_of(name))
     }),
     columns: &[
         ("name", Text, "the program"),
@@ -54,7 +59,9 @@ pub static TRIGGERS: SystemTableDefinition = SystemTableDefinition {
     name: "triggers",
     meaning: "the position of each trigger and subscription in each partition of its log",
     access: TableAccess::Rows(|caller, row| {
-        caller.may_see_trigger(text_of(&row[0]), text_of(&row[2]))
+        let [program, _, log, .., ScalarValue::Utf8(error)] = row else { return false };
+        caller.hide_fault(text_of(program), text_of(log), error);
+        caller.may_see_trigger(text_of(program), text_of(log))
     }),
     columns: &[
         ("program", Text, "the program; empty for a subscription"),

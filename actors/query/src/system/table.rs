@@ -45,8 +45,8 @@ pub enum TableAccess {
     Everybody,
     /// Callers that may describe the cluster.
     Cluster,
-    /// The function decides for each row.
-    Rows(fn(&Caller, &[ScalarValue]) -> bool),
+    /// The function decides for each row. It can also hide the values of cells.
+    Rows(fn(&Caller, &mut [ScalarValue]) -> bool),
 }
 
 /// The text in a cell. It is empty for NULL.
@@ -154,12 +154,14 @@ impl PartitionStream for SystemTableStream {
         let rows = (self.table.read)(self.sources.clone(), self.wanted.clone());
         let schema = Arc::clone(&self.schema);
         let (table, caller) = (self.table, Arc::clone(&self.caller));
-        let is_visible = move |row: &Row| match table.access {
+        let is_visible = move |row: &mut Row| match table.access {
             TableAccess::Everybody | TableAccess::Cluster => true,
             TableAccess::Rows(is_visible) => is_visible(&caller, row),
         };
         let batches = rows
-            .try_filter(move |row| std::future::ready(is_visible(row)))
+            .try_filter_map(move |mut row| {
+                std::future::ready(Ok(is_visible(&mut row).then_some(row)))
+            })
             .try_chunks(BATCH_ROWS)
             .map_err(|unfinished| DataFusionError::External(Box::new(unfinished.1)))
             .and_then(move |rows| std::future::ready(batch(&schema, rows)));

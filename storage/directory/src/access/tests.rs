@@ -28,7 +28,7 @@ fn state(rules: &[AccessRule]) -> AccessState {
 
 fn question(principal: &str, operation: Operation) -> AccessQuestion<'_> {
     let address = Some("::ffff:10.0.0.1".parse().unwrap());
-    AccessQuestion { principal, address, operation, resource: ResourceType::Log }
+    AccessQuestion { principal, subject: None, address, operation, resource: ResourceType::Log }
 }
 
 #[test]
