@@ -65,6 +65,12 @@ impl KafkaResponse {
             .with_error(out.first_error())
     }
 
+    /// A frame that has only a length and these bytes.
+    pub(crate) fn without_header(body: &[u8]) -> KafkaResponse {
+        let frame = [&(body.len() as u32).to_be_bytes(), body].concat();
+        KafkaResponse { chunks: vec![frame.into()], permit: None, first_error: NONE }
+    }
+
     /// Names the error code in a body that the codec has encoded.
     pub(crate) fn with_error(self, first_error: i16) -> KafkaResponse {
         KafkaResponse { first_error, ..self }

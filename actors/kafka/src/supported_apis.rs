@@ -228,7 +228,7 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
     SupportedApi {
         key: ApiKey::SaslHandshake,
         permission: Nothing,
-        min_version: 1,
+        min_version: 0,
         max_version: 1,
         first_flexible_version: NEVER,
         schema: access::SASL_HANDSHAKE,

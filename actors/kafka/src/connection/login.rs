@@ -20,6 +20,8 @@ pub(super) struct ConnectionLogin {
     client: ClientInfo,
     caller: Option<Caller>,
     exchange: Option<SaslExchange>,
+    /// After version 0 of SaslHandshake, each frame of the exchange is a SASL message without a header.
+    has_raw_exchange: bool,
     /// True after a login with SASL. A later one must be that of the same user.
     has_sasl_login: bool,
 }
@@ -33,7 +35,13 @@ impl ConnectionLogin {
             client.check_is_private().map_err(|error| CloseReason::Login(error.message))?;
         }
         let caller = access.login_without_credentials(&client).await.ok();
-        Ok(ConnectionLogin { client, caller, exchange: None, has_sasl_login: false })
+        Ok(ConnectionLogin {
+            client,
+            caller,
+            exchange: None,
+            has_raw_exchange: false,
+            has_sasl_login: false,
+        })
     }
 
     /// True from the first login on.
@@ -61,6 +69,21 @@ impl ConnectionLogin {
         Some(self.caller.as_ref()?.charge(kind, 0)).filter(|time| !time.is_zero())
     }
 
+    /// True if the next frame is for `answer_raw`.
+    pub(super) fn expects_raw_message(&self) -> bool {
+        self.has_raw_exchange && self.exchange.is_some()
+    }
+
+    /// Answers a SASL message without a header. Only the end of the connection can show a failure.
+    pub(super) async fn answer_raw(
+        &mut self,
+        access: &Access,
+        message: &[u8],
+    ) -> Result<KafkaResponse, CloseReason> {
+        let answer = self.step(access, message).await.map_err(failed_login)?;
+        Ok(KafkaResponse::without_header(answer.as_bytes()))
+    }
+
     /// Answers a SASL request. After a failure, the connection must end when the response is sent.
     pub(super) async fn answer(
         &mut self,
@@ -70,6 +93,7 @@ impl ConnectionLogin {
         let mut out = WireWriter::new(request.is_flexible(), 128);
         let failure = if request.api.key == ApiKey::SaslHandshake {
             let failure = self.begin(request.reader().string()?).err();
+            self.has_raw_exchange = request.version == 0;
             out.error_code(failure.as_ref().map_or(NONE, |(code, _)| *code));
             out.count(SASL_MECHANISMS.len());
             SASL_MECHANISMS.iter().for_each(|mechanism| out.string(mechanism));
@@ -97,9 +121,7 @@ impl ConnectionLogin {
             result.err()
         };
         out.end_struct();
-        let reason = failure
-            .map(|(_, message)| CloseReason::Login(format!("its login has failed: {message}")));
-        Ok((KafkaResponse::written(request, &mut out), reason))
+        Ok((KafkaResponse::written(request, &mut out), failure.map(failed_login)))
     }
 
     fn begin(&mut self, mechanism: &str) -> Result<(), KafkaError> {
@@ -134,7 +156,7 @@ impl ConnectionLogin {
             }
             SaslStep::Done(caller, answer) => {
                 if self.has_sasl_login
-                    && self.caller.as_ref().is_some_and(|it| it.principal() != caller.principal())
+                    && self.caller.as_ref().is_some_and(|it| !it.is_same_user(&caller))
                 {
                     return Err((
                         SASL_AUTHENTICATION_FAILED,
@@ -146,4 +168,8 @@ impl ConnectionLogin {
             }
         }
     }
+}
+
+fn failed_login((_, message): KafkaError) -> CloseReason {
+    CloseReason::Login(format!("its login has failed: {message}"))
 }

@@ -198,6 +198,9 @@ impl RequestReader<'_> {
             if has_caller { Some(context.acquire_request_memory(bytes).await) } else { None }
         };
         let (frame, memory) = self.frames.read_frame(acquire_memory).await?;
+        if self.login.expects_raw_message() {
+            return Box::pin(self.enqueue_raw_login(frame, memory)).await;
+        }
         let (api, received) = (api_of(&frame), Instant::now());
         let failed_login = self.enqueue(frame, received, memory).await.inspect_err(|_| {
             api.into_iter()
@@ -215,6 +218,20 @@ impl RequestReader<'_> {
                 Ok(())
             }
         }
+    }
+
+    async fn enqueue_raw_login(
+        &mut self,
+        frame: Bytes,
+        memory: Option<OwnedSemaphorePermit>,
+    ) -> Result<(), ConnectionError> {
+        let (api, received) = (ApiKey::SaslAuthenticate, Instant::now());
+        let answer = self.login.answer_raw(&self.context.access, &frame).await;
+        let answer =
+            answer.inspect_err(|_| self.context.metrics.record_closed(api, received.elapsed()))?;
+        let request = QueuedRequest { work: QueuedWork::Answered(answer), api, received, memory };
+        self.queue.push(request, RequestCost { bytes: frame.len(), is_produce: false });
+        Ok(())
     }
 
     /// Waits for a request; false if the client closed its side.

@@ -69,8 +69,6 @@ fn advertised_min_version(api: &SupportedApi) -> i16 {
         // librdkafka compresses with gzip, Snappy or LZ4 only if the broker advertises version
         // 0, which it then never sends. Kafka 4 advertises it, too.
         ApiKey::Produce => 0,
-        // The same holds for its use of SASL.
-        ApiKey::SaslHandshake => 0,
         _ => api.min_version,
     }
 }

@@ -27,8 +27,6 @@ async fn every_version_of_api_versions_returns_the_supported_apis() {
             .collect();
         // Otherwise librdkafka does not compress with gzip, Snappy and LZ4.
         table[0].1 = 0;
-        // It also refuses to log in without version 0 of SaslHandshake.
-        table.iter_mut().find(|api| api.0 == 17).unwrap().1 = 0;
         assert_eq!(rows, table);
     }
 }
@@ -62,7 +60,7 @@ async fn an_unsupported_request_closes_the_connection_after_earlier_responses() 
     let harness = Harness::start().await;
     let mut unknown_key = harness.connect().await;
     unknown_key.send(0, &ApiVersionsRequest::default()).await;
-    unknown_key.send(0, &SaslHandshakeRequest::default()).await;
+    unknown_key.send(1, &CreateDelegationTokenRequest::default()).await;
     assert_eq!(unknown_key.receive::<ApiVersionsRequest>(0).await.error_code, 0);
     assert!(unknown_key.is_closed().await);
     let mut unknown_version = harness.connect().await;
