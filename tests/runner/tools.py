@@ -52,6 +52,14 @@ def install_python_clients() -> None:
     shutil.copy(versions, folder / "installed")
 
 
+def install_older_clients() -> None:
+    versions, folder = CLIENTS / "requirements-older.txt", TARGET / "clients-older"
+    if not is_installed(versions, folder):
+        flags = ["--quiet", "--disable-pip-version-check", "--upgrade", f"--target={folder}"]
+        run(TARGET / "clients/bin/python", "-m", "pip", "install", *flags, "-r", versions)
+        shutil.copy(versions, folder / "installed")
+
+
 def install_node_packages(source: Path, folder: Path) -> None:
     if is_installed(source / "package-lock.json", folder):
         return
@@ -65,6 +73,7 @@ def install_node_packages(source: Path, folder: Path) -> None:
 
 def install_clients() -> None:
     install_python_clients()
+    install_older_clients()
     if machine.has("Node"):
         install_node_packages(CLIENTS / "node", TARGET / "clients-node")
         install_node_packages(CLIENTS / "tiering/azurite", TARGET / "azurite")

@@ -52,7 +52,8 @@ scenarios! { consumer_protocol
 scenarios! { security
     "release check: needs namespaces and the program of an earlier release": upgrade;
     "needs namespaces": migration, rotation, no_rights, programs, revocation, management,
-        transactional_ids, quotas, logins, own_certificate, before_login, manual, restore;
+        transactional_ids, quotas, logins, own_certificate, before_login, manual, restore, subjects,
+        monitor, older_client;
     "needs namespaces and Node": clients;
 }
 

@@ -14,11 +14,15 @@ def certificate(
     file: str, name: str, authority: str | None = None, days: int = 30, host: str = "10.0.0.1"
 ) -> tuple[str, str]:
     """Returns the files of a certificate and its key. Without an authority, it is one."""
-    command = f"openssl req -x509 -newkey rsa:2048 -nodes -days {days} -subj /CN={name} -out {file}.pem -keyout {file}.key"
+    command = (
+        f"openssl req -x509 -newkey rsa:2048 -nodes -days {days} -out {file}.pem -keyout {file}.key"
+    )
     if authority:
         command += f" -CA {authority}.pem -CAkey {authority}.key -addext basicConstraints=CA:false"
         command += f" -addext subjectAltName=IP:{host}"
-    subprocess.run(command.split(), check=True, capture_output=True)
+    subprocess.run(
+        [*command.split(), "-utf8", "-subj", f"/CN={name}"], check=True, capture_output=True
+    )
     return f"{file}.pem", f"{file}.key"
 
 
