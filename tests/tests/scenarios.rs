@@ -85,7 +85,7 @@ scenarios! { transactions
         local_aborts, lost_abort, lost_abort_and_coordinator, recovered_commit, recovered_earlier,
         recovered_groups, restored_other, full_disks, point_and_deletions, lost_transaction,
         restored_within, restored_after_cut, lost_log, full_and_expired, missed_recoveries,
-        second_loss, second_loss_of_all;
+        second_loss, second_loss_of_all, point_and_failure;
     "soak: needs namespaces": full_followers, full_and_freed, full_reserve;
     "soak: needs namespaces and MinIO": restored_shop_minio;
 }

@@ -47,6 +47,7 @@ SCENARIOS: Scenarios = {
     "restored-other": recoveries.a_restored_log_ends_no_other_transaction,
     "recovered-groups": recoveries.groups_skip_no_new_record,
     "point-and-deletions": restore_points.deletions_end_only_one_attempt,
+    "point-and-failure": restore_points.one_failed_upload_ends_no_attempt,
     "missed-recoveries": recoveries.a_coordinator_applies_the_recoveries_that_it_has_missed,
     "second-loss": recoveries.a_second_loss_brings_no_lost_offset_back,
     "second-loss-of-all": recoveries.the_newest_uploads_bring_no_lost_offset_back,

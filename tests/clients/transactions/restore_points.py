@@ -16,7 +16,10 @@ from scenario.site import Site
 from tiering.cluster import Cluster
 from tiering.log import BACKED_UP, TIERED, Log
 from tiering.servers.folder import Folder
+from tiering.servers.gcs import error
+from tiering.servers.proxy import Call, Forward, Proxy
 from tiering.servers.store import Store
+from tiering.servers.web import Response
 
 from .background import repeating
 from .clients import idempotent_producer, repeat, settings, transactional_producer
@@ -25,6 +28,8 @@ from .storage import COMPACTED
 
 TIMEOUT_S = 30
 POINTS = 4
+# An attempt at a point ends after 5 s of failures, and a request after 10 s.
+SLOW_UPLOAD_S = 6.5
 # Each order moves one cent between two accounts, by two messages and a timer.
 PROGRAM = """
 (defactor account [balance] :durable true
@@ -207,3 +212,23 @@ def deletions_end_only_one_attempt(site: Site) -> None:
     second.commit()
     cluster.run("backup", "now")
     equal(delete_before(2), None)
+
+
+def one_failed_upload_ends_no_attempt(site: Site) -> None:
+    cluster = Cluster(site, proxy := Proxy(site.folder))
+    log, uploads = KnownLog(cluster, "events").create(BACKED_UP), itertools.count()
+    objects = f"{log.prefix}objects/"
+
+    def fail_and_delay(call: Call, forward: Forward) -> Response:
+        if call.matches("PUT", objects):
+            if next(uploads) == 0:
+                return error(400, "RequestTimeout")
+            time.sleep(SLOW_UPLOAD_S)
+        return forward()
+
+    proxy.fault = fail_and_delay
+    log.write("late")
+    log.wait_backup(lambda one: one["uploaded_end"] == 1, "the upload")
+    query = "SELECT last_error FROM sys.actors WHERE id = 'point-coordinator'"
+    assert objects not in (cause := str(cluster.sql(query))), cause
+    cluster.run("backup", "now")

@@ -111,7 +111,7 @@ impl HeldPartition {
     ) -> Result<Arc<TierManifest>, ApiError> {
         let (slot, end) = (backups.tier.slot(&self.served), self.held.end);
         let (mut states, mut worked_at) = (slot.state.subscribe(), Instant::now());
-        let mut last_number = None;
+        let (mut last_number, mut has_changed) = (None, false);
         loop {
             let UploadState { manifest, is_checked, error, .. } =
                 states.borrow_and_update().clone();
@@ -132,8 +132,10 @@ impl HeldPartition {
             }
             let error = error.filter(|_| is_stable || is_damaged);
             match &error {
+                // The error stays during the next upload, which may be long and succeed.
                 Some(error)
-                    if worked_at.elapsed() > backups.options.backoff_max().max(FAILING_MIN) =>
+                    if has_changed
+                        && worked_at.elapsed() > backups.options.backoff_max().max(FAILING_MIN) =>
                 {
                     return Err(error.clone());
                 }
@@ -146,7 +148,7 @@ impl HeldPartition {
                 "a transaction is open; see sys.transactions"
             };
             obstacle.send_replace(named(&self.served, error.unwrap_or_else(|| unavailable(cause))));
-            let _ = timeout(CHECK_INTERVAL, states.changed()).await;
+            has_changed = timeout(CHECK_INTERVAL, states.changed()).await.is_ok();
         }
     }
 
