@@ -26,9 +26,9 @@ use pyralog_tier::{RestorePoint, RestoreTarget};
 use std::rc::Rc;
 use tokio::task::spawn_local;
 
-/// A point with these logs and an event has the whole bank.
+/// A point with these logs and an event has the whole bank. `sequence` is created after the trigger is deployed.
 const LOGS: [&str; 8] =
-    ["events", "states", "archive", "ledger", "balances", "receipts", "__groups", "__programs"];
+    ["events", "states", "archive", "ledger", "balances", "receipts", "__groups", "sequence"];
 
 /// Leaves out what has no part in a restore point, so that a run is short.
 pub fn shape_of(random: RunShape) -> RunShape {
