@@ -204,13 +204,16 @@ async fn interrupt(cluster: &Rc<Cluster>) {
     faults::disturb(cluster).await;
 }
 
-/// Repeats the command until the restore is done.
+/// Repeats the command until the restore is done. Its duration depends on the number of objects and hanging requests,
+/// so the time limit begins again with each partition that is filled.
 async fn restore(cluster: &Cluster, source: ClusterId, target: RestoreTarget) {
     note(format_args!("the cluster is to be restored: {target:?}"));
-    let attempt = async || {
+    let attempt = async |before: usize| {
         let directory = cluster.directory().await.ok_or("no answer")?;
+        let filled: usize = directory.log_restores().map(|(_, it)| it.filled.len()).sum();
         match directory.cluster_restore() {
-            Some((_, RestoreStage::Done)) => return Ok(()),
+            Some((_, RestoreStage::Done)) => return Ok(None),
+            Some(_) if filled > before => return Ok(Some(filled)),
             Some(_) => return Err(format!("{:?}", directory.log_restores().next())),
             None => {}
         }
@@ -220,7 +223,10 @@ async fn restore(cluster: &Cluster, source: ClusterId, target: RestoreTarget) {
         });
         answered(process.with_patience(begun).await).and(Err("it has only begun".to_owned()))
     };
-    cluster.eventually("the cluster is restored", attempt).await;
+    let mut filled = Some(0);
+    while let Some(before) = filled {
+        filled = cluster.eventually("the restore goes on", async || attempt(before).await).await;
+    }
 }
 
 /// Checks the restored state, and gives the new cluster its models. Returns that of `events`.
