@@ -72,7 +72,7 @@ fn request(path: &str) -> Request<Empty<Bytes>> {
     Request::get(path).body(Empty::new()).unwrap()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn connections_are_used_for_many_requests() {
     let [one, two] = [Node::start(1).await, Node::start(2).await];
     two.links.serve_http(HTTP, router(&Counts::default()));
@@ -82,9 +82,10 @@ async fn connections_are_used_for_many_requests() {
         let response = client.clone().send(&two.address, request("/peer")).await.unwrap();
         assert_eq!(response.extensions().get::<PeerIdentity>().unwrap().store.0, 2);
         answers.insert(response.into_body().collect().await.unwrap().to_bytes());
+        // A task returns the connection to the pool. On the only thread, it runs before the timer.
+        tokio::time::sleep(Duration::from_millis(1)).await;
     }
-    // A connection becomes idle a moment after its response, so a second one may be opened.
-    assert!(answers.len() < 5, "{answers:?}");
+    assert_eq!(answers.len(), 1, "{answers:?}");
     assert!(answers.iter().all(|answer| answer.starts_with(b"1 127.0.0.1:")), "{answers:?}");
     let response = client.send(&two.address, request("/nothing?a=b")).await.unwrap();
     assert_eq!(response.status(), StatusCode::NOT_FOUND);
