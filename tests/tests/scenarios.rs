@@ -50,13 +50,12 @@ scenarios! { consumer_protocol
 
 scenarios! { expectations
     "needs namespaces": repeated_appends, ignored_settings, newer_requests, dead_coordinator,
-        aborted_times, dead_receiver, kept_reassignment, late_abort;
+        aborted_times, dead_receiver, early_witness, dead_giver, kept_reassignment, late_abort;
     "soak: needs namespaces": idle_failover, next_planner;
 }
 
 scenarios! { kafka_clients
-    "needs namespaces": moved_coordinator, listed_logs;
-    "soak: needs namespaces": dead_cluster;
+    "needs namespaces": moved_coordinator, listed_logs, dead_cluster, lost_search, unstable_offset;
     "needs namespaces and Node": six_clients, created_again;
     "needs namespaces and Go": kafka_go;
     "soak: needs namespaces and Node": platformatic_failover, drained_commits;
@@ -73,7 +72,7 @@ scenarios! { security
     "release check: needs namespaces and the program of an earlier release": upgrade;
     "needs namespaces": migration, rotation, no_rights, programs, revocation, management,
         transactional_ids, quotas, logins, own_certificate, before_login, manual, restore, subjects,
-        monitor, older_client, revoked_logins, oidc_url, chains, passwords, even_quotas, idle_strangers,
+        monitor, older_client, revoked_logins, oidc_url, chains, passwords, even_quotas, mixed_quotas, idle_strangers,
         cut_links;
     "needs namespaces and Node": clients;
 }
