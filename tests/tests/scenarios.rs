@@ -95,6 +95,7 @@ scenarios! { tiering
         reused_name, stopped_uploads, start_without_bucket, archived_moves, archived_in_turn, archived_actors;
     "needs namespaces and faketime": restored_time;
     "needs namespaces and Node": store_azure, wrong_key_azure, renewed_key;
+    "soak: needs namespaces": keys_model;
     "soak: needs namespaces, and writes 600 MB": flights_year;
 }
 
