@@ -130,6 +130,14 @@ impl Transactions {
         }
     }
 
+    /// The transactions of the cluster that are open or lack markers.
+    pub async fn list_unfinished(&self) -> TransactionResult<Vec<TransactionSummary>> {
+        match self.may_have_transactions()? {
+            true => summaries(self.call_all(&TransactionRequest::ListUnfinished).await?),
+            false => Ok(Vec::new()),
+        }
+    }
+
     /// The transactional ids that this node coordinates. Kafka's clients ask every node.
     pub async fn list_local(&self) -> TransactionResult<Vec<TransactionSummary>> {
         summaries(self.call_own(&TransactionRequest::List).await?)

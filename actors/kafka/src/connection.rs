@@ -11,6 +11,8 @@ mod pipeline;
 mod request_queue;
 mod response_writer;
 
+pub(crate) use librdkafka::OldestOffsets;
+
 use crate::connection_threads::ConnectionThread;
 use crate::context::{ConnectionAddresses, KafkaContext};
 use futures::FutureExt;

@@ -3,6 +3,7 @@
 
 use crate::children::ProducerIdSource;
 use crate::client_warnings::ClientWarnings;
+use crate::connection::OldestOffsets;
 use crate::kafka_errors::UNKNOWN_TOPIC_OR_PARTITION;
 use crate::metrics::KafkaMetrics;
 use crate::settings::{KafkaSettings, NamedListener};
@@ -36,6 +37,7 @@ pub(crate) struct KafkaContext {
     pub settings: KafkaSettings,
     pub metrics: KafkaMetrics,
     pub warnings: ClientWarnings,
+    pub oldest_offsets: OldestOffsets,
     /// A permit for each byte of requests in flight.
     request_memory: Arc<Semaphore>,
     /// A permit for each byte of large responses. It is separate from `request_memory`, so that
@@ -76,6 +78,7 @@ impl KafkaContext {
             settings,
             metrics,
             warnings: ClientWarnings::default(),
+            oldest_offsets: OldestOffsets::default(),
             request_memory: Arc::new(Semaphore::new(bytes)),
             response_memory: Arc::new(Semaphore::new(bytes)),
             session_memory: Arc::new(Semaphore::new(bytes / SESSION_MEMORY_DIVISOR)),

@@ -3,7 +3,16 @@
 from expectations import transactional
 from scenario.runner import main
 
-from . import created_again, drains, features, kafka_go, moved_coordinator, platformatic
+from . import (
+    created_again,
+    drains,
+    features,
+    kafka_go,
+    lost_search,
+    moved_coordinator,
+    platformatic,
+    unstable_offset,
+)
 
 SCENARIOS = {
     "six-clients": features.all_work_as_the_manual_says,
@@ -13,6 +22,8 @@ SCENARIOS = {
     "moved-coordinator": moved_coordinator.a_new_partition_is_read,
     "listed-logs": features.a_new_log_spoils_no_list,
     "dead-cluster": transactional.pipelines_outlive_all_nodes,
+    "lost-search": lost_search.each_pipeline_goes_on,
+    "unstable-offset": unstable_offset.no_record_is_repeated,
     "drained-commits": drains.each_partition_gets_commits,
 }
 

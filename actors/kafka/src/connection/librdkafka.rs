@@ -1,40 +1,93 @@
 //! Recognises librdkafka, and ends its hang in `send_offsets_to_transaction`.
 //!
-//! After an outage of all nodes the client drops its brokers, but keeps one of them as the coordinator of the group.
-//! It sends AddOffsetsToTxn, and then waits for that broker. It searches again only when one of its connections
-//! opens or closes. So a new connection that falls silent at this point is closed. A client that was only slow
-//! connects again, and keeps its transaction.
+//! After AddOffsetsToTxn the client needs the coordinator of the group. It may wait for a broker that it has dropped,
+//! or its search may fail. It has no timer for either case (`rd_kafka_coord_req_fsm`), and searches again only when
+//! one of its connections opens or closes.
+//!
+//! So the node closes the client's separate connection to the coordinator of the transaction, if that falls silent.
+//! The client opens it again at once, reports no error, and keeps its transaction. Its other connections must stay,
+//! because the search needs one.
 
+use crate::context::KafkaContext;
 use crate::request::KafkaRequest;
 use kafka_protocol::messages::{ApiKey, ApiVersionsRequest};
+use pyralog_groups::Transactions;
 use std::time::Duration;
+use tokio::sync::Mutex;
+use tokio::time::Instant;
 
 /// The client searches at most once a second.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
+/// The connections of a node ask the coordinators at most this often.
+const LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What the requests of a connection have shown.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Librdkafka {
     /// The client has not named this library.
     Absent,
-    BeforeOffsets,
-    /// The first transaction with offsets is open.
-    InFirstOffsets,
-    AfterOffsets,
+    /// The connection replaced another one at this time, and has not shown its purpose. AddOffsetsToTxn may have
+    /// been sent on the other one.
+    Reconnected(Instant),
+    /// A transaction with offsets is open.
+    InOffsets,
+    Ordinary,
 }
 
 impl Librdkafka {
     pub(super) fn after(self, request: &KafkaRequest) -> Librdkafka {
         match (self, request.api.key) {
-            (Self::Absent, ApiKey::ApiVersions) if is_named_in(request) => Self::BeforeOffsets,
-            (Self::BeforeOffsets, ApiKey::AddOffsetsToTxn) => Self::InFirstOffsets,
-            (Self::InFirstOffsets, ApiKey::EndTxn) => Self::AfterOffsets,
-            _ => self,
+            // The client counts its requests to a broker from 1, over all connections.
+            (Self::Absent, ApiKey::ApiVersions) if is_named_in(request) => {
+                match request.correlation_id > 1 {
+                    true => Self::Reconnected(Instant::now()),
+                    false => Self::Ordinary,
+                }
+            }
+            (Self::Absent, _) => self,
+            (_, ApiKey::AddOffsetsToTxn) => Self::InOffsets,
+            // A client that hangs still sends these.
+            (_, ApiKey::SaslHandshake | ApiKey::SaslAuthenticate) => self,
+            (_, ApiKey::Metadata | ApiKey::AddPartitionsToTxn) => self,
+            _ => Self::Ordinary,
         }
     }
 
     pub(super) fn idle_timeout(self, usual: Duration) -> Duration {
-        if self == Self::InFirstOffsets { usual.min(SILENCE_MAX) } else { usual }
+        match self {
+            Self::Reconnected(_) | Self::InOffsets => usual.min(SILENCE_MAX),
+            Self::Absent | Self::Ordinary => usual,
+        }
+    }
+
+    /// True if the client of a silent connection may hang.
+    pub(super) async fn may_hang(&mut self, context: &KafkaContext) -> bool {
+        let Self::Reconnected(opened) = *self else { return *self == Self::InOffsets };
+        let (at, age) = context.oldest_offsets.look_up(&context.transactions).await;
+        let is_older = age.map(|age| age > at.saturating_duration_since(opened));
+        if is_older == Some(false) {
+            *self = Self::Ordinary;
+        }
+        is_older == Some(true)
+    }
+}
+
+/// The last lookup of the cluster's oldest unfinished transaction with offsets.
+#[derive(Default)]
+pub(crate) struct OldestOffsets(Mutex<Option<(Instant, Option<Duration>)>>);
+
+impl OldestOffsets {
+    /// A recent time, and the age of that transaction then. The age is unknown while a coordinator is missing.
+    async fn look_up(&self, transactions: &Transactions) -> (Instant, Option<Duration>) {
+        let mut last = self.0.lock().await;
+        if let Some(recent) = last.filter(|(at, _)| at.elapsed() < LOOKUP_INTERVAL) {
+            return recent;
+        }
+        let age = transactions.list_unfinished().await.ok().map(|all| {
+            let with_offsets = all.iter().filter(|it| it.groups > 0);
+            with_offsets.filter_map(|it| transactions.age_of(it)).max().unwrap_or_default()
+        });
+        *last.insert((Instant::now(), age))
     }
 }
 

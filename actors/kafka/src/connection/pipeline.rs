@@ -47,6 +47,8 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 const LOGIN_REQUEST_BYTES_MAX: usize = 64 << 10;
 /// How often a connection that pauses looks whether its quota was raised.
 const QUOTA_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Further above its quota, a user cannot avoid its pauses with new connections.
+const QUOTA_DEBT_MAX: Duration = Duration::from_secs(60);
 
 /// Why a connection ended, other than that the client closed it.
 #[derive(Debug, Error)]
@@ -63,6 +65,12 @@ pub(super) enum ConnectionError {
     /// The client sent no request for this long.
     #[error("idle for {0:?}")]
     Idle(Duration),
+    /// The first produce request of the connection was not stored.
+    #[error("the user is more than {QUOTA_DEBT_MAX:?} above its quota; see `pyralog quota`")]
+    AboveQuota,
+    /// The end of the connection wakes the client.
+    #[error("librdkafka is silent, and may hang in send_offsets_to_transaction")]
+    MayHang,
 }
 
 impl ConnectionError {
@@ -73,6 +81,7 @@ impl ConnectionError {
                 Some(ClientLimit::RequestBytes)
             }
             ConnectionError::Close(CloseReason::Login(_)) => Some(ClientLimit::Login),
+            ConnectionError::AboveQuota => Some(ClientLimit::Quota),
             _ => None,
         }
     }
@@ -113,6 +122,7 @@ struct RequestReader<'a> {
     queue: &'a RequestQueue<QueuedRequest>,
     /// What the quota demands after the last produce request.
     pause: Duration,
+    has_produced: bool,
     librdkafka: Librdkafka,
 }
 
@@ -146,6 +156,7 @@ pub(super) async fn serve(
         refused: produce::RefusedBatches::default(),
         queue: &queue,
         pause: Duration::ZERO,
+        has_produced: false,
         librdkafka: Librdkafka::Absent,
     };
     let mut writing = pin!(write_responses(&queue, to, &context, addresses));
@@ -256,14 +267,24 @@ impl RequestReader<'_> {
 
     /// Waits for a request; false if the client closed its side.
     async fn wait_for_request(&mut self) -> Result<bool, ConnectionError> {
-        let idle_timeout = self.librdkafka.idle_timeout(self.context.settings.idle_timeout);
+        let usual = self.context.settings.idle_timeout;
         loop {
+            let idle_timeout = self.librdkafka.idle_timeout(usual);
             let deadline = Instant::now() + idle_timeout;
             match self.idle_timer.until(deadline, self.frames.wait_for_data()).await {
                 Some(has_data) => return Ok(has_data.map_err(FrameError::Io)?),
                 // A client that waits for a response is not idle.
-                None if !self.queue.is_idle() => {}
-                None => return Err(ConnectionError::Idle(idle_timeout)),
+                None if !self.queue.is_idle() => continue,
+                None if idle_timeout == usual => return Err(ConnectionError::Idle(usual)),
+                None => {}
+            }
+            let may_hang = tokio::select! {
+                biased;
+                has_data = self.frames.wait_for_data() => return Ok(has_data.map_err(FrameError::Io)?),
+                may_hang = Box::pin(self.librdkafka.may_hang(self.context)) => may_hang,
+            };
+            if may_hang {
+                return Err(ConnectionError::MayHang);
             }
         }
     }
@@ -294,6 +315,11 @@ impl RequestReader<'_> {
         let work = match parsed {
             ParsedRequest::Known(request) => match request.api.handler {
                 ApiHandler::Produce => {
+                    // After an error, the requests behind this one could overtake its repetition.
+                    if !self.has_produced && !request.caller.has_credit(QUOTA_DEBT_MAX) {
+                        return Err(ConnectionError::AboveQuota);
+                    }
+                    self.has_produced = true;
                     self.queue.wait_for_other_requests().await;
                     let started = produce::start(self.context, request, &mut self.refused).await?;
                     self.pause = started.pause();
