@@ -34,7 +34,7 @@ pub struct WalCheckpoint {
     /// All LSNs that were assigned before the checkpoint are lower.
     pub next_lsn: Lsn,
     /// The highest leader epoch of any deleted partition. Every partition that is created or
-    /// recovered begins above it, unless `OlderFloors` has its log. Kafka clients remember epochs by the name of a log. If a log was
+    /// recovered begins above it, unless its records are in a lower range of `EpochFloors`. Kafka clients remember epochs by the name of a log. If a log was
     /// created again with lower epochs, they would ignore it.
     pub epoch_floor: LeaderEpoch,
 }

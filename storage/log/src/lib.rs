@@ -39,6 +39,7 @@ mod compaction;
 mod compaction_manifest;
 mod derived_file;
 mod durable;
+mod epoch_floors;
 mod error;
 mod failure_latch;
 #[cfg(test)]
@@ -48,7 +49,6 @@ mod frame;
 mod keyed_crc;
 mod little_endian;
 mod mutation;
-mod older_floors;
 mod options;
 mod partition_log;
 mod paths;

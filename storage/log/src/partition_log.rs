@@ -29,6 +29,7 @@ pub use pins::PartitionPin;
 pub use replication::ReplicaRead;
 pub use transactions::ActiveProducer;
 
+use crate::epoch_floors::range_of;
 use crate::error::io_error;
 use crate::mutation::ActiveMutation;
 use crate::reservation_file::ReservationFile;
@@ -94,6 +95,8 @@ pub(crate) struct LogView {
     pub(crate) last_epoch: LeaderEpoch,
     /// Deleted logs have used epochs up to this one.
     pub(crate) epoch_floor: LeaderEpoch,
+    /// The floor of the node when the partition was opened. It does not apply to records of a lower range.
+    pub(crate) node_floor: LeaderEpoch,
     /// The sessions as of `end`.
     pub(crate) sessions: SessionTable,
     /// The last markers that this process has appended, the oldest first.
@@ -226,12 +229,21 @@ impl PartitionLog {
     /// The highest epoch that this log or a deleted one has used. If the log has one copy, its next
     /// epoch must be higher.
     pub fn highest_epoch(&self) -> LeaderEpoch {
-        self.view(|view| view.last_epoch.max(view.epoch_floor))
+        self.view(|view| {
+            let own = view.last_epoch.max(view.epoch_floor);
+            let applies =
+                view.last_epoch == LeaderEpoch(0) || range_of(view.node_floor) == range_of(own);
+            if applies { own.max(view.node_floor) } else { own }
+        })
     }
 
     /// Sets the highest epoch of deleted logs. Does not affect the epochs of appends.
     pub(crate) fn set_epoch_floor(&self, epoch: LeaderEpoch) {
         self.update_view(|view| view.epoch_floor = epoch);
+    }
+
+    pub(crate) fn set_node_floor(&self, epoch: LeaderEpoch) {
+        self.update_view(|view| view.node_floor = epoch);
     }
 
     /// The size of the partition.

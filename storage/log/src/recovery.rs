@@ -22,9 +22,9 @@ pub(crate) use replay::PendingFrames;
 
 use crate::checkpoint::{CheckpointStore, Checkpoints, PartitionCheckpoint, WalCheckpoint};
 use crate::committer::Committer;
+use crate::epoch_floors::EpochFloors;
 use crate::error::{io_error, sync_error};
 use crate::mutation::LogMutation;
-use crate::older_floors::OlderFloors;
 use crate::partition_log::PartitionLog;
 use crate::reservation_file::ReservationFile;
 use crate::segment_writer::{
@@ -127,10 +127,9 @@ pub fn recover(
     // A damaged log may be deleted. Its last epoch cannot be read then.
     let damaged_epochs = damaged.keys().filter_map(|id| Some(loaded.partitions.get(id)?.epoch));
     loaded.wal.epoch_floor = damaged_epochs.fold(loaded.wal.epoch_floor, LeaderEpoch::max);
-    let older_floors = OlderFloors::load(&*disk, pyramid, store, loaded.wal.epoch_floor)?;
-    for (id, log) in &partitions {
-        log.set_epoch_floor(older_floors.of(id.log, loaded.wal.epoch_floor));
-    }
+    let (floor, damaged_ids) = (loaded.wal.epoch_floor, damaged.keys().copied().collect());
+    let epoch_floors =
+        EpochFloors::recover(&*disk, pyramid, store, floor, &partitions, damaged_ids)?;
     let (wal, is_saved) = save_checkpoints(&mut *checkpoints, &partitions, &loaded, &rounds)?;
     let (kept, next_round) = match is_saved {
         true => {
@@ -165,7 +164,7 @@ pub fn recover(
     let unsynced_committer = UnsyncedCommitter::new(options.clone());
     let pyramid = pyramid.to_owned();
     let writer =
-        SegmentWriter::new(disk, pyramid, store, checkpoints, (wal, older_floors), options);
+        SegmentWriter::new(disk, pyramid, store, checkpoints, (wal, epoch_floors), options);
     Ok(RecoveredStore { committer, unsynced_committer, writer, partitions, damaged, report })
 }
 

@@ -18,17 +18,17 @@ pub use parallel::for_each_in_parallel;
 pub(crate) use partition_deletion::resume_partition_deletions;
 
 use crate::checkpoint::{CheckpointStore, PartitionCheckpoint, WalCheckpoint};
+use crate::epoch_floors::EpochFloors;
 use crate::error::sync_error;
 use crate::failure_latch::FailureLatch;
 use crate::mutation::{ActiveMutation, LogMutation};
-use crate::older_floors::OlderFloors;
 use crate::partition_log::PartitionLog;
 use crate::recovery::{create_partition_dir, open_new_partition};
 use crate::wal::prepare_file;
 use crate::{LogError, LogOptions, paths};
 use parallel::{PARTS_PER_THREAD, run_in_parallel};
 use pyralog_env::Disk;
-use pyralog_model::{Durability, LeaderEpoch, LogNumber, Lsn, PartitionId, StoreId};
+use pyralog_model::{Durability, LeaderEpoch, Lsn, PartitionId, StoreId};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -86,7 +86,7 @@ pub struct SegmentWriter {
     store: StoreId,
     pub(crate) checkpoints: Box<dyn CheckpointStore>,
     wal: WalCheckpoint,
-    older_floors: OlderFloors,
+    epoch_floors: EpochFloors,
     pub(crate) failure: FailureLatch,
     options: LogOptions,
     mutation: ActiveMutation,
@@ -98,7 +98,7 @@ impl SegmentWriter {
         pyramid: PathBuf,
         store: StoreId,
         checkpoints: Box<dyn CheckpointStore>,
-        (wal, older_floors): (WalCheckpoint, OlderFloors),
+        (wal, epoch_floors): (WalCheckpoint, EpochFloors),
         options: LogOptions,
     ) -> SegmentWriter {
         SegmentWriter {
@@ -107,7 +107,7 @@ impl SegmentWriter {
             store,
             checkpoints,
             wal,
-            older_floors,
+            epoch_floors,
             failure: FailureLatch::default(),
             mutation: options.active_mutation(),
             options,
@@ -139,9 +139,10 @@ impl SegmentWriter {
     ) -> Result<Vec<Result<Arc<PartitionLog>, LogError>>, LogError> {
         let (mut created, mut logs) = (Vec::new(), BTreeSet::new());
         for &(id, _) in partitions {
+            self.epoch_floors.forget(id);
             let result = self
                 .finish_earlier_deletion(id)
-                .and_then(|()| self.raise_older_floors(id.log, self.wal.epoch_floor))
+                .and_then(|()| self.save_range_floors(&[], self.wal.epoch_floor))
                 .and_then(|()| create_partition_dir(&*self.disk, &self.pyramid, id));
             logs.extend(result.is_ok().then_some(id.log));
             created.push(unless_failed(result)?);
@@ -163,7 +164,7 @@ impl SegmentWriter {
                     &self.options,
                 )
             });
-            unless_failed(opened.inspect(|log| log.set_epoch_floor(self.wal.epoch_floor)))
+            unless_failed(opened.inspect(|log| log.set_node_floor(self.wal.epoch_floor)))
         };
         partitions.iter().zip(created).map(open).collect()
     }
@@ -174,24 +175,35 @@ impl SegmentWriter {
     /// # Errors
     /// An error of the disk.
     pub fn raise_epoch(&mut self, log: &PartitionLog, last: LeaderEpoch) -> Result<(), LogError> {
-        self.raise_older_floors(log.id().log, last)?;
+        self.raise_epochs(&[log], last)
+    }
+
+    /// Like `raise_epoch` for several partitions.
+    ///
+    /// # Errors
+    /// An error of the disk.
+    pub fn raise_epochs(
+        &mut self,
+        logs: &[&PartitionLog],
+        last: LeaderEpoch,
+    ) -> Result<(), LogError> {
+        self.save_range_floors(logs, last)?;
         if last > self.wal.epoch_floor {
             self.wal.epoch_floor = last;
             self.checkpoints.save(&[], self.wal)?;
         }
-        log.set_epoch_floor(last);
+        logs.iter().for_each(|log| log.set_epoch_floor(last));
         Ok(())
     }
 
     /// Call this before the floor of the node rises to `last`.
-    fn raise_older_floors(&mut self, log: LogNumber, last: LeaderEpoch) -> Result<(), LogError> {
-        let floor = self.wal.epoch_floor;
-        let raised = self.older_floors.raised(log, last, floor);
-        if raised != self.older_floors {
-            raised.save(&*self.disk, &self.pyramid, self.store, floor.max(last))?;
-            self.older_floors = raised;
-        }
-        Ok(())
+    fn save_range_floors(
+        &mut self,
+        logs: &[&PartitionLog],
+        last: LeaderEpoch,
+    ) -> Result<(), LogError> {
+        self.epoch_floors.raise(logs, last, self.wal.epoch_floor);
+        self.epoch_floors.save(&*self.disk, &self.pyramid, self.store)
     }
 
     /// Executes a task. After `Stalled`, the caller must pass the same task again. After `Failed`

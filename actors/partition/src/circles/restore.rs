@@ -144,9 +144,7 @@ impl Circles {
         // A new partition has the epochs of its node, which skips them only once.
         let is_first = self.0.restore.single_copies.read().is_ok_and(|it| it.is_empty());
         let epoch = if is_first { epoch_after_gap(known) } else { known };
-        for log in logs {
-            store.raise_epoch(log, epoch).await?;
-        }
+        store.raise_epochs(logs, epoch).await?;
         let skipped = self.0.restore.single_copies.write();
         skipped.unwrap_or_else(PoisonError::into_inner).extend(logs.iter().map(|log| log.id()));
         Ok(())
@@ -208,7 +206,7 @@ impl Circles {
     }
 
     /// True if this store's replica may lack records that it has acknowledged.
-    pub(super) fn is_from_backup(&self, id: PartitionId) -> bool {
+    pub fn is_from_backup(&self, id: PartitionId) -> bool {
         let is_affected = self.restore_state().partitions.contains(&id);
         is_affected && self.is_shared(&self.hub().directory(), id)
     }

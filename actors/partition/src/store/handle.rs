@@ -212,11 +212,20 @@ impl StoreHandle {
         log: &Arc<PartitionLog>,
         last: LeaderEpoch,
     ) -> Result<(), LogError> {
-        if log.highest_epoch() >= last {
+        self.raise_epochs(std::slice::from_ref(log), last).await
+    }
+
+    /// Like `raise_epoch` for several partitions.
+    pub(crate) async fn raise_epochs(
+        &self,
+        logs: &[Arc<PartitionLog>],
+        last: LeaderEpoch,
+    ) -> Result<(), LogError> {
+        let logs: Vec<_> = logs.iter().filter(|log| log.highest_epoch() < last).cloned().collect();
+        if logs.is_empty() {
             return Ok(());
         }
-        let log = Arc::clone(log);
-        self.run_on_writer(|reply| SegmentWriterJob::RaiseEpoch(log, last, reply)).await
+        self.run_on_writer(|reply| SegmentWriterJob::RaiseEpoch(logs, last, reply)).await
     }
 
     /// Raises [`PartitionLog::tombstones_removed_below`] durably, because the source of this replica

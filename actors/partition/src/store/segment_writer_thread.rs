@@ -28,7 +28,7 @@ pub(crate) enum SegmentWriterJob {
     /// Ends the thread at once.
     Stop,
     /// Makes the next generations of a partition begin above this epoch.
-    RaiseEpoch(Arc<PartitionLog>, LeaderEpoch, Reply<()>),
+    RaiseEpoch(Vec<Arc<PartitionLog>>, LeaderEpoch, Reply<()>),
     /// Raises the end of the removed tombstones of a partition.
     RaiseTombstonesRemoved(Arc<PartitionLog>, Offset, Reply<()>),
     /// Creates the directory of a partition.
@@ -101,8 +101,9 @@ impl SegmentWriterThread {
                 Ok(SegmentWriterJob::Create(id, durability, reply)) => {
                     next_job = self.create_partitions((id, durability), reply);
                 }
-                Ok(SegmentWriterJob::RaiseEpoch(log, last, reply)) => {
-                    let _ = reply.send(self.change(|writer| writer.raise_epoch(&log, last)));
+                Ok(SegmentWriterJob::RaiseEpoch(logs, last, reply)) => {
+                    let logs: Vec<&PartitionLog> = logs.iter().map(Arc::as_ref).collect();
+                    let _ = reply.send(self.change(|writer| writer.raise_epochs(&logs, last)));
                 }
                 Ok(SegmentWriterJob::RaiseTombstonesRemoved(log, below, reply)) => {
                     let raised =

@@ -61,7 +61,11 @@ impl SegmentWriter {
             return Ok(());
         }
         // The last leader may have appended no record.
-        self.wal.epoch_floor = LeaderEpoch(self.wal.epoch_floor.max(last_epoch).0 + 1);
+        let floor = LeaderEpoch(self.wal.epoch_floor.max(last_epoch).0 + 1);
+        let saved = self.save_range_floors(&[], floor);
+        // A deletion goes on if the disk is full.
+        self.wal.epoch_floor = floor;
+        saved?;
         self.checkpoints.save(&[], self.wal)
     }
 }

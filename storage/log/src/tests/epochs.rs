@@ -1,7 +1,8 @@
 //! The ends and the floors of epochs.
 
-use super::test_store::{P, TestStore, batch, small};
+use super::test_store::{P, TestStore, batch, pyramid, small};
 use crate::*;
+use pyralog_env::Disk;
 use pyralog_model::{LeaderEpoch, Offset, PartitionId, split_produced_batches};
 
 /// The end of an epoch, found by reading the whole log.
@@ -74,25 +75,50 @@ fn epoch_ends_are_right_after_a_truncation() {
     }
 }
 
+fn create_with_record(store: &mut TestStore, id: PartitionId, epoch: u32) {
+    store.create(id);
+    store.epoch = epoch;
+    store.append(id, &batch(1, 10, 1)).unwrap();
+}
+
+fn raise_and_reboot(mut store: TestStore, id: PartitionId, last: u32) -> TestStore {
+    store.writer.raise_epoch(&store.logs[&id], LeaderEpoch(last)).unwrap();
+    store.reboot(1)
+}
+
 #[test]
-fn a_jump_of_epochs_reaches_no_older_log() {
+fn a_jump_of_epochs_reaches_no_other_partition() {
     let mut store = TestStore::new(small());
-    let [old, restored, new] = [7, 8, 9].map(|log| PartitionId::new(log, 0));
-    let raise = |mut store: TestStore, id, last| {
-        store.writer.raise_epoch(&store.logs[&id], LeaderEpoch(last)).unwrap();
-        store.disk.crash(1);
-        store.reopen().unwrap()
-    };
-    let floors = |store: &TestStore| [old, restored].map(|id| store.logs[&id].highest_epoch().0);
-    store.create(old);
-    store.create(restored);
-    store = raise(store, restored, 100_000);
-    assert_eq!(floors(&store), [0, 100_000]);
+    let ids = [(7, 0), (8, 0), (8, 1), (9, 0)].map(|(log, at)| PartitionId::new(log, at));
+    let floors = |store: &TestStore| ids.map(|id| store.logs[&id].highest_epoch().0);
+    for id in ids {
+        create_with_record(&mut store, id, 1);
+    }
+    store = raise_and_reboot(store, ids[0], 3);
+    store = raise_and_reboot(store, ids[1], 100_000);
+    assert_eq!(floors(&store), [3, 100_000, 3, 3]);
+    store = raise_and_reboot(store, ids[0], 5);
+    store = raise_and_reboot(store, ids[3], 200_000);
+    assert_eq!(floors(&store), [5, 100_000, 5, 200_000]);
+
+    store.disk.remove_file(&pyramid().join("epoch-floors")).unwrap();
+    store = store.reopen().unwrap();
+    assert_eq!(floors(&store), [200_000; 4]);
+    store = raise_and_reboot(store, ids[0], 300_000);
+    assert_eq!(floors(&store), [300_000, 200_000, 200_000, 200_000]);
+}
+
+#[test]
+fn only_a_partition_without_records_inherits_the_jump_of_a_deleted_one() {
+    let mut store = TestStore::new(small());
+    let [kept, deleted, copied, new] = [7, 8, 9, 10].map(|log| PartitionId::new(log, 0));
+    let floors =
+        |store: &TestStore| [kept, copied, new].map(|id| store.logs[&id].highest_epoch().0);
+    create_with_record(&mut store, kept, 1);
+    create_with_record(&mut store, deleted, 100_000);
+    store.delete_partition(deleted).unwrap();
+    create_with_record(&mut store, copied, 2);
     store.create(new);
-    assert_eq!(store.logs[&new].highest_epoch().0, 100_000);
-    store = raise(store, old, 5);
-    store = raise(store, new, 200_000);
-    assert_eq!(floors(&store), [5, 100_000]);
-    store = raise(store, old, 300_000);
-    assert_eq!(floors(&store), [300_000, 300_000]);
+    assert_eq!(floors(&store), [1, 2, 100_001]);
+    assert_eq!(floors(&store.reboot(1)), [1, 2, 100_001]);
 }

@@ -1,0 +1,147 @@
+//! Keeps a jump of one partition's epochs away from the other partitions of the node.
+//!
+//! A restore or a recovery raises the node's epoch floor by many epochs. Another partition would take that jump for a loss
+//! of its records, and abort its transactions. So each *range* of epochs has its own floor. A partition with records stays in
+//! the range of the last one, unless it has jumped itself. Without the file, all partitions have jumped, which is safe.
+//!
+//! ```text
+//! ├─ "PYRAEPO2" 8 ─┼─ CRC 4 ─┼─ range of the node 4 ─┼─ count 4 ─┼─ floors, 4 each ─┼─ jumps: log 8, partition 4, range 4 ─┤
+//! ```
+
+use crate::derived_file::{read_derived_file, write_derived_file};
+use crate::error::sync_error;
+use crate::keyed_crc::keyed_crc;
+use crate::little_endian::{u32_at, u64_at};
+use crate::{LogError, PartitionLog};
+use pyralog_env::Disk;
+use pyralog_model::{LeaderEpoch, PartitionId, StoreId};
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+const FILE_NAME: &str = "epoch-floors";
+const MAGIC: [u8; 8] = *b"PYRAEPO2";
+const HEADER_BYTES: usize = 20;
+/// The smallest distance that counts as a loss of records.
+const RANGE_EPOCHS: u32 = 50_000;
+
+pub(crate) fn range_of(epoch: LeaderEpoch) -> u32 {
+    epoch.0 / RANGE_EPOCHS
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct EpochFloors {
+    /// The range of the node's floor.
+    node_range: u32,
+    /// The floors of lower ranges.
+    lower: BTreeMap<u32, LeaderEpoch>,
+    /// The partitions whose range is above that of their last record.
+    jumps: BTreeMap<PartitionId, u32>,
+    /// These cannot be raised until they are repaired, so they join every jump.
+    damaged: Vec<PartitionId>,
+    is_changed: bool,
+}
+
+impl EpochFloors {
+    /// Reads the file, and gives the partitions their floors. `floor` is that of the node.
+    pub(crate) fn recover(
+        disk: &dyn Disk,
+        pyramid: &Path,
+        store: StoreId,
+        floor: LeaderEpoch,
+        partitions: &BTreeMap<PartitionId, Arc<PartitionLog>>,
+        damaged: Vec<PartitionId>,
+    ) -> Result<EpochFloors, LogError> {
+        let bytes = read_derived_file(disk, &pyramid.join(FILE_NAME))?.unwrap_or_default();
+        // A release that does not know the file may have let the floor jump again.
+        let stored =
+            EpochFloors::decode(&bytes, store).filter(|it| it.node_range >= range_of(floor));
+        let mut floors = stored.unwrap_or_else(|| {
+            let jumps =
+                partitions.keys().chain(&damaged).map(|id| (*id, range_of(floor))).collect();
+            EpochFloors { jumps, ..EpochFloors::default() }
+        });
+        floors.jumps.retain(|id, range| match partitions.get(id) {
+            Some(log) => range_of(log.last_epoch()) < *range,
+            None => damaged.contains(id),
+        });
+        for (id, log) in partitions {
+            let range = floors.jumps.get(id).copied().unwrap_or(range_of(log.last_epoch()));
+            let own = floors.lower.values().chain([&floor]).filter(|it| range_of(**it) <= range);
+            log.set_epoch_floor(own.max().copied().unwrap_or_default());
+            log.set_node_floor(floor);
+        }
+        Ok(EpochFloors { damaged, ..floors })
+    }
+
+    /// Notes that these partitions go on above `last`. `floor` is that of the node before.
+    pub(crate) fn raise(&mut self, logs: &[&PartitionLog], last: LeaderEpoch, floor: LeaderEpoch) {
+        let (range, node_range) = (range_of(last), range_of(floor.max(last)));
+        self.is_changed |= std::mem::replace(&mut self.node_range, node_range) != node_range;
+        if range != range_of(floor) {
+            let lower = floor.min(last);
+            self.is_changed |= raise_entry(&mut self.lower, range_of(lower), lower);
+        }
+        let jumping = logs.iter().filter(|log| range_of(log.last_epoch()) < range);
+        let damaged = self.damaged.iter().copied().filter(|_| range > 0 && !logs.is_empty());
+        for id in jumping.map(|log| log.id()).chain(damaged) {
+            self.is_changed |= raise_entry(&mut self.jumps, id, range);
+        }
+    }
+
+    /// A new copy of a partition does not inherit the jump or the damage of a deleted one.
+    pub(crate) fn forget(&mut self, id: PartitionId) {
+        self.is_changed |= self.jumps.remove(&id).is_some();
+        self.damaged.retain(|it| *it != id);
+    }
+
+    /// Writes the file if it has changed. That must come before the node's floor is saved.
+    pub(crate) fn save(
+        &mut self,
+        disk: &dyn Disk,
+        pyramid: &Path,
+        store: StoreId,
+    ) -> Result<(), LogError> {
+        if self.is_changed {
+            write_derived_file(disk, &pyramid.join(FILE_NAME), &self.encode(store))?;
+            disk.sync_dir(pyramid).map_err(sync_error(pyramid))?;
+            self.is_changed = false;
+        }
+        Ok(())
+    }
+
+    fn encode(&self, store: StoreId) -> Vec<u8> {
+        let mut body = [self.node_range, self.lower.len() as u32].map(u32::to_le_bytes).concat();
+        body.extend(self.lower.values().flat_map(|floor| floor.0.to_le_bytes()));
+        for (id, range) in &self.jumps {
+            body.extend(id.log.0.to_le_bytes());
+            body.extend([id.partition.0, *range].map(u32::to_le_bytes).concat());
+        }
+        [&MAGIC[..], &keyed_crc(store, &[&body]).to_le_bytes(), &body].concat()
+    }
+
+    fn decode(bytes: &[u8], store: StoreId) -> Option<EpochFloors> {
+        let lists = bytes.get(HEADER_BYTES..)?;
+        if bytes[..8] != MAGIC || u32_at(bytes, 8) != keyed_crc(store, &[&bytes[12..]]) {
+            return None;
+        }
+        let (lower, jumps) = lists.split_at_checked(4 * u32_at(bytes, 16) as usize)?;
+        let lower = lower.chunks_exact(4).map(|it| LeaderEpoch(u32_at(it, 0)));
+        let jump = |it: &[u8]| (PartitionId::new(u64_at(it, 0), u32_at(it, 8)), u32_at(it, 12));
+        Some(EpochFloors {
+            node_range: u32_at(bytes, 12),
+            lower: lower.map(|floor| (range_of(floor), floor)).collect(),
+            jumps: jumps.chunks_exact(16).map(jump).collect(),
+            ..EpochFloors::default()
+        })
+    }
+}
+
+/// Returns true if the entry was lower or missing.
+fn raise_entry<K: Ord, V: Ord>(map: &mut BTreeMap<K, V>, key: K, value: V) -> bool {
+    let is_higher = map.get(&key) < Some(&value);
+    if is_higher {
+        map.insert(key, value);
+    }
+    is_higher
+}
