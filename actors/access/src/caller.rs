@@ -22,6 +22,28 @@ const GRANT_AUDIT_MS: i64 = 5 * 60 * 1_000;
 /// How often an open stream looks whether its rights have ended.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(250);
 
+/// Bytes that return to a quota if their request ends while it waits.
+struct UnusedBytes<'a> {
+    caller: &'a Caller,
+    kind: QuotaKind,
+    bytes: usize,
+}
+
+impl UnusedBytes<'_> {
+    async fn use_after(&mut self, wait: Duration) {
+        tokio::time::sleep(wait).await;
+        self.bytes = 0;
+    }
+}
+
+impl Drop for UnusedBytes<'_> {
+    fn drop(&mut self) {
+        if let Some((Access(access), user, _)) = self.caller.quota(self.kind) {
+            access.quotas.refund(user, self.kind, self.bytes);
+        }
+    }
+}
+
 /// On whose behalf a request runs. Clones are the same caller. The default may do nothing.
 #[derive(Clone, Default)]
 pub struct Caller(CallerKind);
@@ -319,6 +341,29 @@ impl Caller {
     pub fn charge(&self, kind: QuotaKind, bytes: usize) -> Duration {
         self.quota(kind).map_or(Duration::ZERO, |(Access(access), user, rate)| {
             access.quotas.charge(user, kind, rate, bytes, access.clock.monotonic())
+        })
+    }
+
+    /// Charges bytes and waits. Dropping the future returns them to the quota.
+    pub async fn pay(&self, kind: QuotaKind, bytes: usize) {
+        let wait = self.charge(kind, bytes);
+        if !wait.is_zero() {
+            let mut unused = UnusedBytes { caller: self, kind, bytes };
+            unused.use_after(wait).await;
+        }
+    }
+
+    /// Like `charge`, for produced bytes that are stored before the wait.
+    pub fn charge_on_credit(&self, bytes: usize) -> Duration {
+        self.quota(QuotaKind::Produce).map_or(Duration::ZERO, |(Access(access), user, rate)| {
+            access.quotas.charge_on_credit(user, rate, bytes, access.clock.monotonic())
+        })
+    }
+
+    /// True if the user may store bytes before the wait. With a wait above `debt_max`, it gets half of its rate.
+    pub fn has_credit(&self, debt_max: Duration) -> bool {
+        self.quota(QuotaKind::Produce).is_none_or(|(Access(access), user, rate)| {
+            access.quotas.has_credit(user, rate, debt_max, access.clock.monotonic())
         })
     }
 

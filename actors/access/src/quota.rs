@@ -1,4 +1,7 @@
 //! A token bucket for each user with a quota. Kafka and HTTP share it.
+//!
+//! An append over HTTP pays before it is stored, and can wait for any time. A batch of Kafka is stored first, *on credit*, and its
+//! connection pauses afterwards. Waiting appends could make that pause longer than a client's timeout. So half of the rate is always open to credit.
 
 use crate::access::lock;
 use pyralog_directory::QuotaKind;
@@ -20,6 +23,8 @@ struct Account {
     bytes: f64,
     time: MonotonicTime,
     rate: f64,
+    /// When half of the rate has paid for all bytes on credit.
+    credit_paid_at: MonotonicTime,
 }
 
 impl Account {
@@ -43,10 +48,49 @@ impl QuotaAccounts {
         if accounts.len() >= ACCOUNTS_MAX {
             accounts.retain(|_, account| account.bytes_at(now) < 0.0);
         }
-        let full = Account { bytes: f64::INFINITY, time: now, rate };
+        let full = Account { bytes: f64::INFINITY, time: now, rate, credit_paid_at: now };
         let account = accounts.entry((user.to_owned(), kind)).or_insert(full);
-        *account = Account { bytes: account.bytes_at(now) - bytes as f64, time: now, rate };
+        *account =
+            Account { bytes: account.bytes_at(now) - bytes as f64, time: now, rate, ..*account };
         Duration::try_from_secs_f64(-account.bytes / rate).unwrap_or_default()
+    }
+
+    /// Like `charge`, for produced bytes that are stored already.
+    pub(crate) fn charge_on_credit(
+        &self,
+        user: &str,
+        rate: u64,
+        bytes: usize,
+        now: MonotonicTime,
+    ) -> Duration {
+        let debt = self.charge(user, QuotaKind::Produce, rate, bytes, now);
+        if let Some(account) = lock(&self.0).get_mut(&(user.to_owned(), QuotaKind::Produce)) {
+            let cost = Duration::try_from_secs_f64(bytes as f64 / account.rate).unwrap_or_default();
+            account.credit_paid_at =
+                now + (account.credit_paid_at.since(now) + 2 * cost).min(2 * debt);
+            return debt.min(account.credit_paid_at.since(now));
+        }
+        debt
+    }
+
+    /// Returns bytes that were charged and not used.
+    pub(crate) fn refund(&self, user: &str, kind: QuotaKind, bytes: usize) {
+        if let Some(account) = lock(&self.0).get_mut(&(user.to_owned(), kind)) {
+            account.bytes += bytes as f64;
+        }
+    }
+
+    pub(crate) fn has_credit(
+        &self,
+        user: &str,
+        rate: u64,
+        debt_max: Duration,
+        now: MonotonicTime,
+    ) -> bool {
+        self.charge(user, QuotaKind::Produce, rate, 0, now) <= debt_max
+            || lock(&self.0)
+                .get(&(user.to_owned(), QuotaKind::Produce))
+                .is_none_or(|it| it.credit_paid_at <= now)
     }
 }
 
@@ -66,5 +110,24 @@ mod tests {
             [0, 3_000, 0, 1_000]
         );
         assert_eq!(wait("a", 1_500, 60), 500);
+    }
+
+    #[test]
+    fn waiting_appends_and_credit_share_the_rate() {
+        for (appenders, expected) in [(0, [0, 10]), (40, [5, 5])] {
+            let (accounts, start) = (QuotaAccounts::default(), MonotonicTime::default());
+            let (mut due, mut bytes) = (vec![start; appenders], [0, 0]);
+            for now in (0..10_000).map(|second| start + Duration::from_secs(second)) {
+                for due in due.iter_mut().filter(|due| **due <= now) {
+                    *due = now + accounts.charge("a", QuotaKind::Produce, 10, 20, now);
+                    bytes[0] += 20;
+                }
+                if accounts.has_credit("a", 10, Duration::from_secs(10), now) {
+                    accounts.charge_on_credit("a", 10, 30, now);
+                    bytes[1] += 30;
+                }
+            }
+            assert_eq!(bytes.map(|it| (it + 5_000) / 10_000), expected, "{bytes:?}");
+        }
     }
 }

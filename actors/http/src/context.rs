@@ -89,11 +89,11 @@ impl HttpContext {
 
     /// Counts bytes against the caller's quota, and waits as long as the quota demands.
     pub async fn throttle(&self, kind: QuotaKind, bytes: usize) -> Result<(), HttpError> {
-        let wait = self.caller.charge(kind, bytes);
-        if wait.is_zero() {
-            return Ok(());
+        tokio::select! {
+            biased;
+            () = self.caller.pay(kind, bytes) => Ok(()),
+            error = self.interrupted() => Err(error),
         }
-        tokio::time::timeout(wait, self.interrupted()).await.map_or(Ok(()), Err)
     }
 
     /// The same context with the caller of a request.

@@ -16,6 +16,8 @@ pub(crate) enum ClientLimit {
     RequestBytes,
     /// The need for TLS and a login.
     Login,
+    /// The quota of its user.
+    Quota,
     /// The connections of all clients.
     Connections,
     /// The connections from one address.

@@ -42,6 +42,7 @@ SCENARIOS = {
     "oidc-url": company_logins.keys_come_from_a_url,
     "chains": company_logins.chains_work_and_refusals_are_logged,
     "passwords": company_logins.any_password_works_on_any_listener,
+    "mixed-quotas": fair_shares.waiting_appends_leave_a_share,
     "even-quotas": fair_shares.connections_share_a_quota,
     "idle-strangers": fair_shares.strangers_keep_no_user_out,
     "cut-links": cut_links.it_stays_unready_and_status_says_why,

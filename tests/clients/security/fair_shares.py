@@ -1,16 +1,18 @@
 """No connection takes the share of the others."""
 
+import json
 import resource
 import socket
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from http.client import HTTPSConnection
 
 from nodes import TIMEOUT_S
 from scenario.checks import equal, eventually
 from scenario.site import Site
 
-from .cluster import Cluster
-from .revocation import REQUEST_TIMED_OUT
+from .cluster import Cluster, basic
 from .wire import KafkaConnection, error_codes, fetch_fields, produce_fields
 
 RATE = 100_000
@@ -49,8 +51,10 @@ def connections_share_a_quota(site: Site) -> None:
     )
 
     large = produce_fields("orders", b"x" * 200_000)
-    codes = [error_codes(one.call("Produce", 8, large)) for one in connections]
-    equal(codes, [set(), *[{REQUEST_TIMED_OUT}] * 7])
+    equal(error_codes(connections[0].call("Produce", 8, large)), set())
+    for connection in connections[1:]:
+        with suppress(ConnectionError):
+            raise AssertionError(f"the node has answered: {connection.call('Produce', 8, large)}")
     equal(cluster.sql("SELECT count(*) FROM orders"), ["202"])
 
     # Strimzi names all four quotas of Kafka in each change.
@@ -65,6 +69,33 @@ def connections_share_a_quota(site: Site) -> None:
     operator = KafkaConnection("10.0.0.1", cluster.tls()).login("operator")
     equal(error_codes(operator.call("AlterClientQuotas", 0, fields)), set())
     assert "7654321" in str(cluster.get("/v1/quotas"))
+
+
+def waiting_appends_leave_a_share(site: Site) -> None:
+    cluster = Cluster(site).start()
+    cluster.run("log", "create", "orders")
+    cluster.add_user("slow", "--produce --log orders")
+    cluster.run("quota", "set", "slow", "--produce=1000")
+    waiting = HTTPSConnection("10.0.0.1", 8080, timeout=TIMEOUT_S, context=cluster.tls())
+    line = json.dumps({"value": "x" * 500_000})
+    waiting.request("POST", "/v1/logs/orders/records", line, {"Authorization": basic("slow")})
+    # Nothing shows when the node has charged the append.
+    time.sleep(1)
+    connection = KafkaConnection("10.0.0.1", cluster.tls()).login("slow")
+    for _ in range(2):
+        equal(error_codes(connection.call("Produce", 8, produce_fields("orders", b"y"))), set())
+    waiting.close()
+    time.sleep(1)
+    equal(
+        cluster.open(basic("slow"), "POST", "/v1/logs/orders/records", {"value": "z"}).status, 200
+    )
+    equal(cluster.sql("SELECT text(_value) FROM orders ORDER BY _offset"), ["y", "y", "z"])
+
+    # An error would let a later request overtake. The client hears of at most 10 s of its pause.
+    large = produce_fields("orders", b"x" * 15_000)
+    for _ in range(3):
+        answer = KafkaConnection("10.0.0.1", cluster.tls()).login("slow").call("Produce", 8, large)
+        equal((error_codes(answer), answer["ThrottleTimeMs"]), (set(), 10_000))
 
 
 def strangers_keep_no_user_out(site: Site) -> None:

@@ -27,7 +27,6 @@ use crate::request_timer::RequestTimer;
 use crate::response::KafkaResponse;
 use bytes::Bytes;
 use consent::RequestConsent;
-use pyralog_access::QuotaKind;
 use pyralog_model::{ApiError, BatchError, BatchHeader, ErrorCode};
 use pyralog_shen::{
     AppendResponse, BatchRefusal, PendingAppend, ProducedBatches, ValidatedAppend, ValidatedBatches,
@@ -41,12 +40,6 @@ use tokio::time::Instant;
 /// The bounds of a client's timeout. Some clients send 0 and mean "no limit".
 const TIMEOUT_MIN: Duration = Duration::from_secs(1);
 const TIMEOUT_MAX: Duration = Duration::from_secs(300);
-
-/// The longest pause for a quota. A longer one would let the requests of the client time out. A user who is further
-/// above its quota gets a retriable error, so that more connections give it no higher rate.
-const QUOTA_PAUSE_MAX: Duration = Duration::from_secs(10);
-const ABOVE_QUOTA: &str =
-    "the user is far above its quota, and nothing was stored; send the batch again";
 
 /// A produce request whose batches are submitted.
 pub(crate) struct PendingProduce {
@@ -140,8 +133,6 @@ pub(crate) async fn start(
     let timeout = Duration::from_millis(reader.i32()?.max(0) as u64);
     let deadline = Instant::now() + timeout.clamp(TIMEOUT_MIN, TIMEOUT_MAX);
     let request_error = request_error(transactional_id.is_some(), acks);
-    let is_above_quota =
-        acks != 0 && request.caller.charge(QuotaKind::Produce, 0) > QUOTA_PAUSE_MAX;
     let consent = match transactional_id.filter(|_| request_error.is_none()) {
         Some(name) => {
             Some(Box::pin(RequestConsent::ask(context, &request, name, reader.clone())).await?)
@@ -168,13 +159,9 @@ pub(crate) async fn start(
                     let sent = || SentBatch::parse(name, index, records);
                     let earlier = refused.find(sent);
                     let batches = request.body.slice_ref(records);
-                    let append = match is_above_quota {
-                        true => Err(ProduceError::with_message(REQUEST_TIMED_OUT, ABOVE_QUOTA)),
-                        false => {
-                            append(context, &log, index, batches, acks, earlier, consent.as_ref())
-                                .await
-                        }
-                    };
+                    let append =
+                        append(context, &log, index, batches, acks, earlier, consent.as_ref())
+                            .await;
                     match &append {
                         Ok(_) if earlier.is_none() => {}
                         Ok(_) => refused.remove(sent()),
@@ -188,8 +175,7 @@ pub(crate) async fn start(
         reader.skip_tagged_fields()?;
         topics.push(ProduceTopic { name: request.body.slice_ref(name.as_bytes()), partitions });
     }
-    let bytes = if is_above_quota { 0 } else { request.body.len() };
-    let throttle = request.caller.charge(QuotaKind::Produce, bytes);
+    let throttle = request.caller.charge_on_credit(request.body.len());
     Ok(PendingProduce { request, acks, deadline, throttle, topics })
 }
 
@@ -268,9 +254,9 @@ async fn validate(
 }
 
 impl PendingProduce {
-    /// How long the connection must wait before it reads on. With acks=0, no error could slow the client down.
+    /// How long the connection must wait before it reads on.
     pub(crate) fn pause(&self) -> Duration {
-        if self.acks == 0 { self.throttle } else { self.throttle.min(QUOTA_PAUSE_MAX) }
+        self.throttle
     }
 
     /// Waits until all batches are as durable as their logs promise. Returns no response with
