@@ -27,6 +27,6 @@ pub use caller::{Caller, grant_command};
 pub use client::{ClientInfo, LOGIN_TIMEOUT};
 pub use oidc::{OidcKeySource, OidcProvider, OidcSettings};
 pub use pyralog_directory::QuotaKind;
-pub use pyralog_trust::LoginToken;
+pub use pyralog_trust::{LoginToken, is_misspelled_subject};
 pub use sasl::{SASL_MECHANISMS, SaslExchange, SaslStep};
 pub use scram::verifier_of_salted;

@@ -77,7 +77,7 @@ impl Access {
         text: &str,
     ) -> Result<Caller, ApiError> {
         client.check_is_private()?;
-        let token = match self.verify_token(text).await {
+        let token = match self.verify_token(text, self.now_ms()).await {
             Ok(token) => token,
             Err(error) => return Err(self.refuse(client, None, error).await),
         };
@@ -92,11 +92,15 @@ impl Access {
     }
 
     /// Checks who has signed a token. It may have ended.
-    pub(crate) async fn verify_token(&self, text: &str) -> Result<LoginToken, ApiError> {
+    pub(crate) async fn verify_token(
+        &self,
+        text: &str,
+        now_ms: i64,
+    ) -> Result<LoginToken, ApiError> {
         match &self.0.settings.oidc {
             // The box keeps the futures of all other logins small.
             Some(oidc) if !text.starts_with(LoginToken::PREFIX) => {
-                Box::pin(oidc.verify(text, self.now_ms())).await
+                Box::pin(oidc.verify(text, now_ms)).await
             }
             _ => LoginToken::verify(text, &self.cookie()).ok_or_else(|| {
                 invalid_token("this cluster has not issued it, or has another cookie now")

@@ -31,10 +31,12 @@ impl Access {
             }
             (facts.id, format!("certificate of {}", facts.subject), facts.expires_ms)
         } else {
-            let token = self.verify_token(text).await.map_err(|error| match error.code {
-                ErrorCode::Unauthenticated => invalid(&error.message),
-                _ => error,
-            })?;
+            // A JWT can be revoked before it is valid.
+            let token =
+                self.verify_token(text, i64::MAX).await.map_err(|error| match error.code {
+                    ErrorCode::Unauthenticated => invalid(&error.message),
+                    _ => error,
+                })?;
             let id = token.ids.last().ok_or_else(|| invalid("the token has no id"))?;
             (*id, format!("token of {}", token.user), token.expires_ms)
         };

@@ -2,6 +2,8 @@
 
 mod subject;
 
+pub use subject::is_misspelled_subject;
+
 use crate::credential_id;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;

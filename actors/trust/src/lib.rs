@@ -17,7 +17,7 @@ mod cookie;
 mod token;
 mod trust;
 
-pub use certificate::CertificateFacts;
+pub use certificate::{CertificateFacts, is_misspelled_subject};
 pub use configs::{TrustError, certificate_refusal, config_for_client};
 pub use cookie::{Cookie, CookieError, RotationStep};
 pub use token::{LoginToken, credential_id};

@@ -32,6 +32,10 @@ def all_methods_work_without_obelisks(site: Site) -> None:
     cluster.add_user("shop")
     for user in ("shop", "meter", "oidc:robot"):
         cluster.run("grant", user, "--consume", "--log=orders")
+    later = cluster.ca_file.with_name("later.jwt")
+    later.write_text(provider.jwt(sub="later", nbf=time.time() + 300))
+    cluster.run("revocation", "add", f"--token-file={later}")
+    assert "token of oidc:later" in str(cluster.get("/v1/revocations"))
     cluster.obelisk.kill()
     cluster.pyramids[0].restart()
 

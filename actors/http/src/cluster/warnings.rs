@@ -1,14 +1,13 @@
 //! What operators should know although no copy is missing: logs that are less safe than they could be,
 //! settings without effect, moves that cannot end, and nodes that some clients cannot reach.
 
+use pyralog_access::is_misspelled_subject;
 use pyralog_directory::{Directory, LogEntry, NodeEntry};
 use pyralog_model::{Durability, NodeNumber, PartitionId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Logs or nodes that a warning lists by name.
 const NAMES_MAX: usize = 8;
-/// The types of attributes that have a keyword in RFC 2253.
-const SUBJECT_KEYWORDS: [&str; 9] = ["CN", "C", "L", "ST", "STREET", "O", "OU", "UID", "DC"];
 
 /// The warnings about a cluster in which the nodes `down` do not answer.
 pub fn of(directory: &Directory, down: &BTreeSet<NodeNumber>) -> Vec<String> {
@@ -77,18 +76,6 @@ fn misspelled_subjects(directory: &Directory) -> Option<String> {
              CN=intern,O=Acme, without spaces around `,` and `=`, and with a number instead of emailAddress"
         )
     })
-}
-
-/// True if a name has a common name among its attributes, but not Java's form of RFC 2253.
-fn is_misspelled_subject(name: &str) -> bool {
-    let unescaped = name.replace("\\\\", "").replace("\\,", "").replace("\\+", "");
-    let types = || unescaped.split([',', '+']).filter_map(|it| Some(it.split_once('=')?.0));
-    let is_valid = |it: &str| {
-        SUBJECT_KEYWORDS.contains(&it) || it.starts_with(|first: char| first.is_ascii_digit())
-    };
-    !name.starts_with("oidc:")
-        && (name.contains("/CN=") || types().any(|it| it.trim().eq_ignore_ascii_case("CN")))
-        && !types().all(is_valid)
 }
 
 /// A warning if these Pyramids answer other nodes, but not the node `here`.
@@ -164,20 +151,5 @@ fn list(all: Vec<&str>) -> Option<String> {
         0 => None,
         1..=NAMES_MAX => Some(all.join(", ")),
         count => Some(format!("{}, and {} more", all[..NAMES_MAX].join(", "), count - NAMES_MAX)),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn subjects_in_the_forms_of_other_tools_are_noticed() {
-        for name in ["CN=x, O=Acme", "cn=x", "CN = x", "/O=Acme/CN=x", "emailAddress=a@b.c,CN=x"] {
-            assert!(is_misspelled_subject(name), "{name}");
-        }
-        for name in ["shop", "YQ==", r"CN=x,O=A\, b\=c", "1.2.3=#16,CN=x", "oidc:o=a,cn=x"] {
-            assert!(!is_misspelled_subject(name), "{name}");
-        }
     }
 }

@@ -62,3 +62,38 @@ fn escaped(value: &str) -> String {
     }
     text
 }
+
+/// True if a name has a common name among its attributes, but not Java's form of RFC 2253.
+pub fn is_misspelled_subject(name: &str) -> bool {
+    let unescaped = name.replace("\\\\", "").replace("\\,", "").replace("\\+", "");
+    let types = || unescaped.split([',', '+']).filter_map(|it| Some(it.split_once('=')?.0));
+    let is_valid = |it: &str| {
+        KEYWORDS.iter().any(|(_, keyword)| *keyword == it)
+            || it.starts_with(|first: char| first.is_ascii_digit())
+    };
+    !name.starts_with("oidc:")
+        && (name.contains("/CN=") || types().any(|it| it.trim().eq_ignore_ascii_case("CN")))
+        && (!types().all(is_valid) || unescaped.contains("\\00"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn subjects_in_the_forms_of_other_tools_are_noticed() {
+        for name in [
+            "CN=x, O=Acme",
+            "cn=x",
+            r"CN=x,O=\00A",
+            "CN = x",
+            "/O=Acme/CN=x",
+            "emailAddress=a@b.c,CN=x",
+        ] {
+            assert!(is_misspelled_subject(name), "{name}");
+        }
+        for name in ["shop", "YQ==", r"CN=x,O=A\, b\=c", "1.2.3=#16,CN=x", "oidc:o=a,cn=x"] {
+            assert!(!is_misspelled_subject(name), "{name}");
+        }
+    }
+}
