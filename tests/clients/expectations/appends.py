@@ -22,7 +22,8 @@ def append(node: Node, key: str, *parts: list[str]) -> Any:
             time.sleep(0.05)
 
     connection = HTTPConnection(node.http, timeout=TIMEOUT_S)
-    connection.request("POST", "/v1/logs/orders/records", body(), {"Idempotency-Key": key})
+    path = "/v1/logs/orders/records?partitions=3"
+    connection.request("POST", path, body(), {"Idempotency-Key": key})
     return json.loads(connection.getresponse().read().splitlines()[-1])
 
 
@@ -37,6 +38,7 @@ def a_key_stores_each_record_once(site: Site) -> None:
     broken = append(cluster.running()[0], "a", lines[:10], [*lines[10:7_000], "no record"])
     assert "error" in broken and broken["acknowledged"], broken
     whole = repeat(cluster.running()[1], "a", lines)
+    cluster.run("log", "alter", log.name, "--partitions=4")
     killed = cluster.pyramids[log.leader()]
     cluster.kill(killed.name)
     equal([repeat(node, "a", lines) for node in cluster.running()], [whole] * 2)

@@ -32,6 +32,7 @@ use serde_json::json;
 use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
 use std::mem;
+use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -56,6 +57,8 @@ const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 #[serde(deny_unknown_fields)]
 pub struct ProduceQuery {
     partition: Option<u32>,
+    /// The records are placed as if the log had this many partitions.
+    partitions: Option<NonZeroU32>,
 }
 
 pub async fn produce(
@@ -72,10 +75,12 @@ pub async fn produce(
     }
     // Earlier releases have ignored the header, so an empty one counts as none.
     let key = idempotency_key(&headers)?.filter(|key| !key.is_empty());
-    let next_partition = next_partition(&context, &log);
+    let partitions = query.partitions.map_or(log.partitions, NonZeroU32::get);
+    logs::check_partition(partitions - 1, log.partitions)?;
+    let next_partition = next_partition(&context, &log, partitions);
     let batch_bytes_max = log.settings.batch_bytes_max() as usize;
     let collector =
-        BatchCollector::new(log.partitions, batch_bytes_max, query.partition, next_partition)?
+        BatchCollector::new(partitions, batch_bytes_max, query.partition, next_partition)?
             .with_timestamp_limits(log.settings.timestamp_limits())
             .with_key(key.map(|key| RequestHash::new(context.caller.principal(), &key)));
     let mut producing = ProduceStream::new(context, log, collector, body.into_data_stream());
@@ -93,9 +98,9 @@ pub async fn produce(
 }
 
 /// The partition for the first records without a key: in turn, but none whose node is down.
-fn next_partition(context: &LogContext, log: &LogMetadata) -> u32 {
+fn next_partition(context: &LogContext, log: &LogMetadata, partitions: u32) -> u32 {
     let down = context.shen.view().pyramids_down();
-    let first = context.next_partition.fetch_add(1, Ordering::Relaxed) as u32 % log.partitions;
+    let first = context.next_partition.fetch_add(1, Ordering::Relaxed) as u32 % partitions;
     if down.is_empty() {
         return first;
     }
@@ -103,7 +108,7 @@ fn next_partition(context: &LogContext, log: &LogMetadata) -> u32 {
         let node = context.shen.view().served_elsewhere(PartitionId::new(log.number.0, *partition));
         node.is_none_or(|node| !down.contains(&node))
     };
-    let mut in_turn = (0..log.partitions).map(|step| (first + step) % log.partitions);
+    let mut in_turn = (0..partitions).map(|step| (first + step) % partitions);
     in_turn.find(is_up).unwrap_or(first)
 }
 

@@ -7,7 +7,7 @@ use crate::report::{add, require};
 use crate::world::{Node, record_mark};
 use bytes::Bytes;
 use pyralog_env::{Clock, RealClock};
-use pyralog_model::BatchBuilder;
+use pyralog_model::{BatchBuilder, HASHED_PRODUCER_ID_MIN};
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::rc::Rc;
@@ -78,7 +78,10 @@ impl Producer {
         let (random, model) = (&self.cluster.random, &self.model);
         let Some((id, first)) = self.session else { return };
         let batches = [1, 1, 1, 2, 3][random.below(5)];
-        for _ in 0..batches.min(BATCHES_IN_FLIGHT_MAX - self.pending.len()) {
+        // An append with an idempotency key has a session for each batch, and one batch in flight.
+        let has_key = first % 5 == 4;
+        let in_flight_max = if has_key { 1 } else { BATCHES_IN_FLIGHT_MAX };
+        for _ in 0..batches.min(in_flight_max - self.pending.len()) {
             let (base, mut batch) = (model.sent(), BatchBuilder::new());
             for offset in base..=base + random.below(6) as u64 {
                 // The last keys are written seldom, so that their records and tombstones grow old.
@@ -91,7 +94,12 @@ impl Producer {
                 let now = RealClock::new().wall().0;
                 batch.push(now, Some(&record.key), record.value.as_deref(), &[("m", Some(&mark))]);
             }
-            let batch = batch.finish_for(id, 0, (base - first) as i32).expect("it has records");
+            let (session, sequence) = match has_key {
+                true => (HASHED_PRODUCER_ID_MIN | base as i64, 0),
+                false => (id, (base - first) as i32),
+            };
+            add("batches with an idempotency key", has_key.into());
+            let batch = batch.finish_for(session, 0, sequence).expect("it has records");
             self.pending.push_back((base..model.sent(), batch));
         }
     }
