@@ -2,7 +2,7 @@
 
 use crate::authorization::cluster_error;
 use crate::context::KafkaContext;
-use crate::kafka_errors::{KafkaError, UNKNOWN_TOPIC_OR_PARTITION};
+use crate::kafka_errors::{KafkaError, REQUEST_TIMED_OUT, UNKNOWN_TOPIC_OR_PARTITION};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use kafka_protocol::messages::describe_quorum_response::{
@@ -53,8 +53,14 @@ async fn describe(
         let end = status.index.saturating_sub(obelisk.lag) as i64;
         Some(ReplicaState::default().with_replica_id(id_of(obelisk)?).with_log_end_offset(end))
     };
+    let leader = with_role(&[ObeliskRole::Leader]).find_map(id_of).ok_or_else(|| {
+        (
+            REQUEST_TIMED_OUT,
+            "the Obelisks have no leader now; see `pyralog obelisk list`".to_owned(),
+        )
+    })?;
     let partition = PartitionData::default()
-        .with_leader_id(with_role(&[ObeliskRole::Leader]).find_map(id_of).unwrap_or(BrokerId(-1)))
+        .with_leader_id(leader)
         .with_leader_epoch(i32::try_from(status.term).unwrap_or(i32::MAX))
         .with_high_watermark(status.index as i64)
         .with_current_voters(

@@ -236,7 +236,18 @@ async fn write_topic(
                 Some(it) if unstable.contains(&it.partition) => (None, UNSTABLE_OFFSET_COMMIT),
                 offset => (offset.and_then(|it| it.committed), error),
             };
-            write_partition(request.version, index, committed.as_ref(), error, out);
+            if error == UNSTABLE_OFFSET_COMMIT && request.is_from_librdkafka {
+                // With -1, the client applies `auto.offset.reset` if its assignment has just changed.
+                write_fields(
+                    request.version,
+                    index,
+                    (LIBRDKAFKA_OFFSET_STORED, -1, ""),
+                    error,
+                    out,
+                );
+            } else {
+                write_partition(request.version, index, committed.as_ref(), error, out);
+            }
         }
         if offsets.peek().is_some() {
             return Err(UNKNOWN_SERVER_ERROR);
