@@ -10,6 +10,8 @@ SCENARIOS = {
     "newer-requests": admin_requests.newer_requests_are_answered,
     "dead-coordinator": transactional.pipelines_outlive_a_coordinator,
     "dead-receiver": healing.a_drain_outlives_its_receiver,
+    "early-witness": healing.a_reassigned_copy_outlives_its_receiver,
+    "dead-giver": healing.a_dead_giver_is_not_replaced,
     "kept-reassignment": healing.balancing_keeps_a_reassignment,
     "idle-failover": healing.an_idle_cluster_notices_a_silent_node,
     "next-planner": healing.a_new_planner_continues_the_wait_for_a_repair,

@@ -47,6 +47,34 @@ def a_drain_outlives_its_receiver(site: Site) -> None:
     equal(cluster.sql("SELECT count(*) FROM single"), ["201"])
 
 
+def moving_copy(site: Site) -> tuple[Log, str]:
+    """A log of 100 records, and the node that has just got the first one."""
+    cluster = Cluster(site, None)
+    log = Log(cluster, "single").create({})
+    record = kafka.Record("key", os.urandom(100_000).hex(), int(time.time() * 1e3))
+    kafka.produce(cluster, log.name, [record] * 100)
+    receiver, _ = cluster.add_pyramids(2)
+    cluster.run("cluster", "set", "copy_rate=1MB")
+    fields = {"topicName": log.name, "Replicas": [cluster.pyramids[receiver].number()]}
+    equal(error_codes(connect(cluster).call("AlterPartitionReassignments", 0, fields)), set())
+    eventually(
+        lambda: [one["end"] for one in log.partitions()[0]["replicas"] if one["node"] == receiver],
+        any,
+        "the first copied record",
+    )
+    return log, receiver
+
+
+def a_reassigned_copy_outlives_its_receiver(site: Site) -> None:
+    log, receiver = moving_copy(site)
+    cluster = log.cluster
+    cluster.kill(receiver)
+    kafka.produce(cluster, log.name, [kafka.Record("key", "last", int(time.time() * 1e3))])
+    cluster.run("log", "alter", log.name, "--cancel-moves")
+    eventually(lambda: nodes_of(log), lambda it: it == ["pyramid-1"], "the end of the move")
+    equal(cluster.sql("SELECT count(*) FROM single"), ["101"])
+
+
 def balancing_keeps_a_reassignment(site: Site) -> None:
     cluster = Cluster(site, None, 3)
     chosen, control = (Log(cluster, name).create({}, partitions=3) for name in "ab")
@@ -84,12 +112,14 @@ def an_idle_cluster_notices_a_silent_node(site: Site) -> None:
     for _ in range(3):
         leader = log.leader()
         others = [cluster.pyramids[name] for name in nodes_of(log) if name != leader]
+        # A list of the nodes would wait for the paused one.
+        numbers = [node.number() for node in others]
         time.sleep(12)
         cluster.pause(leader)
         began, connection = time.monotonic(), connect(cluster, others[0])
         eventually(
             lambda: connection.call("Metadata", 1, {"Name": log.name})["Topics"][0]["Partitions"],
-            lambda it: it[0]["LeaderId"] in [node.number() for node in others],
+            lambda it: it[0]["LeaderId"] in numbers,
             "the next leader",
         )
         times.append(time.monotonic() - began)
@@ -118,3 +148,10 @@ def a_new_planner_continues_the_wait_for_a_repair(site: Site) -> None:
         lambda times: len(times) == 2,
         "the earlier silence",
     )
+
+
+def a_dead_giver_is_not_replaced(site: Site) -> None:
+    log, _ = moving_copy(site)
+    log.cluster.kill("pyramid-1")
+    refused = log.cluster.run_once("node", "replace", "pyramid-1", "--with=pyramid-3")
+    assert refused.returncode and "still being copied" in refused.stdout + refused.stderr, refused

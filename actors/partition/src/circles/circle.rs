@@ -30,6 +30,7 @@ pub(super) struct Circle {
     /// Reports of all members, if this node leads.
     pub(super) inbox: ReportQueue,
     pub(super) leases: CircleLeases,
+    pub(super) started_at: MonotonicTime,
     /// Set if this process has found that the store had lost votes of the circle.
     pub(super) has_lost_votes: OnceLock<()>,
     /// When this process found that all stores were restored from backups.
@@ -54,6 +55,7 @@ impl Circle {
         Circle {
             number,
             leases: CircleLeases::new(&stores, now),
+            started_at: now,
             has_lost_votes: OnceLock::new(),
             restored_together_at: OnceLock::new(),
             stores,

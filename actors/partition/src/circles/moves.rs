@@ -413,10 +413,12 @@ impl Circles {
         Some(PartitionLeader { leader, epoch: row.epoch, in_sync })
     }
 
-    /// True if the partitions with these stores need no circle, or their circle can decide.
+    /// True if the partitions with these stores need no circle, or their circle can decide and has its witness.
     pub(crate) fn is_ready_for(&self, stores: &[StoreId]) -> bool {
         let circle = self.circle(CircleNumber::of(stores));
-        stores.len() < 2 || circle.is_some_and(|circle| self.can_decide(&circle))
+        stores.len() < 2
+            || circle
+                .is_some_and(|circle| self.can_decide(&circle) && !self.awaits_witness(&circle))
     }
 
     /// The last epoch in a circle that the partition has left. A single copy goes on after it.

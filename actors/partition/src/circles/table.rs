@@ -34,7 +34,7 @@ struct TableState {
 }
 
 impl TableState {
-    /// Ignores epochs after a gap, with which a new log would seem to have lost records.
+    /// Ignores the epochs that follow a recovery. A new log with such an epoch would seem to have lost records.
     fn deleted_epoch_with(&self, is_deleted: impl Fn(LogNumber) -> bool) -> LeaderEpoch {
         let rows = self.table.rows().filter(|(id, _)| is_deleted(id.log));
         let epochs = rows.map(|(_, row)| row.epoch).filter(|it| !is_epoch_gap(LeaderEpoch(0), *it));

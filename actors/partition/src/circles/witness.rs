@@ -22,6 +22,8 @@ use tokio::time::sleep;
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(2);
 /// A witness leads for this many election timeouts, so that it can complete a failover.
 const LEADING_FACTOR: u32 = 4;
+/// After this time, a new circle goes on without the vote of its witness, which may be down.
+const FIRST_VOTE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The store that is to be the witness of these stores.
 pub(super) fn witness_of(directory: &Directory, stores: &[StoreId]) -> Option<StoreId> {
@@ -54,6 +56,14 @@ impl Circles {
                 }
             }
         }
+    }
+
+    /// True if a new circle is about to get its third vote. Until then, the death of either store stops it.
+    pub(super) fn awaits_witness(&self, circle: &Circle) -> bool {
+        self.now().since(circle.started_at) < FIRST_VOTE_TIMEOUT
+            && witness_of(&self.hub().directory(), &circle.stores).is_some()
+            && circle.group.state().members.iter().filter(|it| it.voter).count()
+                <= circle.stores.len()
     }
 
     /// The previous witness votes until the next one does.

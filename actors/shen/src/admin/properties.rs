@@ -56,13 +56,13 @@ impl Administration {
             return Ok(());
         }
         partitions.retain(|id| !directory.reassigned().contains(id));
+        if !partitions.is_empty() && directory.supported_level() < FeatureLevel::REASSIGNMENTS {
+            tracing::warn!(
+                "below feature level 7, balancing can undo this reassignment; see auto_balance"
+            );
+            return Ok(());
+        }
         for chunk in partitions.chunks(PARTITIONS_PER_COMMAND) {
-            if directory.supported_level() < FeatureLevel::REASSIGNMENTS {
-                tracing::warn!(
-                    "below feature level 7, balancing can undo this reassignment; see auto_balance"
-                );
-                break;
-            }
             self.set_properties(chunk.iter().copied().map(PropertyChange::Reassigned).collect())
                 .await?;
         }

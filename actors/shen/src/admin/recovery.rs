@@ -230,13 +230,14 @@ impl Administration {
         let knows_this_start =
             self.view.circles.as_ref().is_some_and(|all| all.knows_this_start(id));
         let is_known = knows_this_start || earlier == [here];
+        let is_from_backup = self.view.circles.as_ref().is_some_and(|all| all.is_from_backup(id));
         let has_copy = placement.replicas.contains(&here) || earlier.contains(&here);
         let is_recoverable = has_copy && is_replicated(&directory, id);
         is_recoverable.then(|| RecoverablePartition {
             log: replicas.log,
             partition: id,
             end: copy.end(),
-            was_in_sync: copies.in_sync.contains(&here) && is_known,
+            was_in_sync: copies.in_sync.contains(&here) && is_known && !is_from_backup,
             is_ahead_of_leader: self.view.is_ahead_of_leader(id),
             others: replicas.replicas.into_iter().filter(|other| other.node != here).collect(),
             generation: placement.generation,

@@ -11,7 +11,7 @@ use super::placement::{Copies, NodeLoad, check_not_drained, undrained_pyramids};
 use crate::view::LogMetadata;
 use futures::future::BoxFuture;
 use pyralog_bugs::ClusterBug;
-use pyralog_directory::{Directory, DirectoryCommand, PropertyChange};
+use pyralog_directory::{Directory, DirectoryCommand, FeatureLevel, NodePair, PropertyChange};
 use pyralog_model::{ApiError, ErrorCode, LogNumber, NodeNumber, PartitionId, PartitionNumber};
 use pyralog_partition::minimum_lowered_by_removal;
 use std::collections::{BTreeMap, BTreeSet};
@@ -178,6 +178,9 @@ impl Administration {
                 replacement.replicas += partitions.len();
                 plan.push((log.number, partitions));
             }
+            if !up.contains(&old) {
+                replacement.skipped.extend(moves_without_source(&directory, old));
+            }
             if let (0, Some((_, error))) = (replacement.replicas, replacement.skipped.first()) {
                 return Err(error.clone());
             }
@@ -251,8 +254,48 @@ impl Administration {
         for command in commands {
             self.propose(command).await?;
         }
+        let witnesses = missing_witnesses(&self.view.hub.directory(), up);
+        if !witnesses.is_empty()
+            && let Err(error) = self.set_properties(witnesses).await
+        {
+            tracing::debug!(%error, "the planner must choose the witnesses of these moves");
+        }
         Ok(())
     }
+}
+
+/// The partitions whose only copy is leaving a node that is down, each with its error.
+fn moves_without_source(directory: &Directory, down: NodeNumber) -> Vec<(PartitionId, ApiError)> {
+    let leaving = directory.moves().filter(|(_, it)| it.from == [down] && !it.to.contains(&down));
+    let with_error = |id| {
+        let message = format!(
+            "partition {} is still being copied from the node that is down; start it, or see `pyralog node recover`",
+            directory.partition_name(id)
+        );
+        (id, ApiError::new(ErrorCode::ReplicationInvalid, message))
+    };
+    leaving.map(|(id, _)| with_error(id)).collect()
+}
+
+/// Witnesses for the single copies that move. The next round of the planner would come after their first step.
+fn missing_witnesses(directory: &Directory, up: &BTreeSet<NodeNumber>) -> Vec<PropertyChange> {
+    if directory.level() < FeatureLevel::PROPERTIES {
+        return Vec::new();
+    }
+    let single = directory.moves().filter(|(_, change)| change.to.len() == 1);
+    let pairs: BTreeSet<_> =
+        single.filter_map(|(id, _)| NodePair::of(replicas_of(directory, id))).collect();
+    let candidates = up & &undrained_pyramids(directory);
+    let choose = |pair: NodePair| {
+        let witness = candidates.iter().find(|node| !pair.nodes().contains(node))?;
+        Some(PropertyChange::Witness(pair, Some(*witness)))
+    };
+    // A circle gets a witness only while both of its nodes are up.
+    let is_missing = |pair: &NodePair| {
+        directory.witness_of(pair.nodes()).is_none()
+            && pair.nodes().iter().all(|it| up.contains(it))
+    };
+    pairs.into_iter().filter(is_missing).filter_map(choose).collect()
 }
 
 /// True if new nodes are just taking over one of these partitions. Its replicas cannot change meanwhile.
