@@ -179,7 +179,9 @@ impl Backups {
             let (readable, number) = catalogs.newest_readable().await?;
             return Ok(BackupCatalog { number, ..readable.unwrap_or_default() });
         }
-        let newest = catalogs.newest().await?.unwrap_or_default();
+        let remedy = "put this catalog back, or run `pyralog backup reset`";
+        let newest =
+            catalogs.newest().await.map_err(|it| with_remedy(it, remedy))?.unwrap_or_default();
         if self.follows_directory(&newest.directory).await? {
             return Ok(newest);
         }
