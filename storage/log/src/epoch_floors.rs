@@ -2,26 +2,23 @@
 //!
 //! A restore or a recovery raises the node's epoch floor by many epochs. Another partition would take that jump for a loss
 //! of its records, and abort its transactions. So each *range* of epochs has its own floor. A partition with records stays in
-//! the range of the last one, unless it has jumped itself. Without the file, all partitions have jumped, which is safe.
-//!
-//! ```text
-//! ├─ "PYRAEPO2" 8 ─┼─ CRC 4 ─┼─ range of the node 4 ─┼─ count 4 ─┼─ floors, 4 each ─┼─ jumps: log 8, partition 4, range 4 ─┤
-//! ```
+//! the range of the last one, and an empty one in that of its creation, unless it has jumped itself. Without the file, all
+//! partitions have jumped, which is safe. `docs/formats.md` has the layout.
 
 use crate::derived_file::{read_derived_file, write_derived_file};
-use crate::error::sync_error;
+use crate::error::{io_error, sync_error};
 use crate::keyed_crc::keyed_crc;
 use crate::little_endian::{u32_at, u64_at};
 use crate::{LogError, PartitionLog};
 use pyralog_env::Disk;
-use pyralog_model::{LeaderEpoch, PartitionId, StoreId};
-use std::collections::BTreeMap;
+use pyralog_model::{LeaderEpoch, LogNumber, PartitionId, StoreId};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
 const FILE_NAME: &str = "epoch-floors";
 const MAGIC: [u8; 8] = *b"PYRAEPO2";
-const HEADER_BYTES: usize = 20;
+const HEADER_BYTES: usize = 24;
 /// The smallest distance that counts as a loss of records.
 const RANGE_EPOCHS: u32 = 50_000;
 
@@ -35,10 +32,12 @@ pub(crate) struct EpochFloors {
     node_range: u32,
     /// The floors of lower ranges.
     lower: BTreeMap<u32, LeaderEpoch>,
+    /// The range of the node when it last created a partition of each log, unless that was the first.
+    created: BTreeMap<LogNumber, u32>,
     /// The partitions whose range is above that of their last record.
     jumps: BTreeMap<PartitionId, u32>,
-    /// These cannot be raised until they are repaired, so they join every jump.
-    damaged: Vec<PartitionId>,
+    /// The damaged partitions, until the node has skipped their epochs.
+    pub(crate) damaged: Vec<PartitionId>,
     is_changed: bool,
 }
 
@@ -65,32 +64,37 @@ impl EpochFloors {
             Some(log) => range_of(log.last_epoch()) < *range,
             None => damaged.contains(id),
         });
+        let logs: BTreeSet<_> = partitions.keys().chain(&damaged).map(|id| id.log).collect();
+        floors.created.retain(|log, _| logs.contains(log));
+        let floor_of = |range| {
+            let known = floors.lower.values().chain([&floor]).filter(|it| range_of(**it) <= range);
+            known.max().copied().unwrap_or_default()
+        };
         for (id, log) in partitions {
             let range = floors.jumps.get(id).copied().unwrap_or(range_of(log.last_epoch()));
-            let own = floors.lower.values().chain([&floor]).filter(|it| range_of(**it) <= range);
-            log.set_epoch_floor(own.max().copied().unwrap_or_default());
-            log.set_node_floor(floor);
+            log.set_epoch_floor(floor_of(range));
+            log.set_node_floor(floor_of(floors.created.get(&id.log).copied().unwrap_or(0)));
         }
         Ok(EpochFloors { damaged, ..floors })
     }
 
-    /// Notes that these partitions go on above `last`. `floor` is that of the node before.
-    pub(crate) fn raise(&mut self, logs: &[&PartitionLog], last: LeaderEpoch, floor: LeaderEpoch) {
+    /// Notes that `last` was used, and that these partitions jump to it. `floor` is that of the node before.
+    pub(crate) fn raise(&mut self, ids: &[PartitionId], last: LeaderEpoch, floor: LeaderEpoch) {
         let (range, node_range) = (range_of(last), range_of(floor.max(last)));
         self.is_changed |= std::mem::replace(&mut self.node_range, node_range) != node_range;
         if range != range_of(floor) {
             let lower = floor.min(last);
             self.is_changed |= raise_entry(&mut self.lower, range_of(lower), lower);
         }
-        let jumping = logs.iter().filter(|log| range_of(log.last_epoch()) < range);
-        let damaged = self.damaged.iter().copied().filter(|_| range > 0 && !logs.is_empty());
-        for id in jumping.map(|log| log.id()).chain(damaged) {
+        for &id in ids {
             self.is_changed |= raise_entry(&mut self.jumps, id, range);
         }
     }
 
-    /// A new copy of a partition does not inherit the jump or the damage of a deleted one.
-    pub(crate) fn forget(&mut self, id: PartitionId) {
+    /// Notes a new copy of a partition. It does not inherit the jump or the damage of a deleted one.
+    pub(crate) fn create(&mut self, id: PartitionId, floor: LeaderEpoch) {
+        self.is_changed |=
+            range_of(floor) > 0 && raise_entry(&mut self.created, id.log, range_of(floor));
         self.is_changed |= self.jumps.remove(&id).is_some();
         self.damaged.retain(|it| *it != id);
     }
@@ -103,7 +107,10 @@ impl EpochFloors {
         store: StoreId,
     ) -> Result<(), LogError> {
         if self.is_changed {
-            write_derived_file(disk, &pyramid.join(FILE_NAME), &self.encode(store))?;
+            let path = pyramid.join(FILE_NAME);
+            let next = path.with_extension("new");
+            write_derived_file(disk, &next, &self.encode(store))?;
+            disk.rename(&next, &path).map_err(io_error("cannot rename", &next))?;
             disk.sync_dir(pyramid).map_err(sync_error(pyramid))?;
             self.is_changed = false;
         }
@@ -111,8 +118,13 @@ impl EpochFloors {
     }
 
     fn encode(&self, store: StoreId) -> Vec<u8> {
-        let mut body = [self.node_range, self.lower.len() as u32].map(u32::to_le_bytes).concat();
+        let mut body = [self.node_range, self.lower.len() as u32, self.created.len() as u32]
+            .map(u32::to_le_bytes)
+            .concat();
         body.extend(self.lower.values().flat_map(|floor| floor.0.to_le_bytes()));
+        for (log, range) in &self.created {
+            body.extend(log.0.to_le_bytes().into_iter().chain(range.to_le_bytes()));
+        }
         for (id, range) in &self.jumps {
             body.extend(id.log.0.to_le_bytes());
             body.extend([id.partition.0, *range].map(u32::to_le_bytes).concat());
@@ -125,12 +137,17 @@ impl EpochFloors {
         if bytes[..8] != MAGIC || u32_at(bytes, 8) != keyed_crc(store, &[&bytes[12..]]) {
             return None;
         }
-        let (lower, jumps) = lists.split_at_checked(4 * u32_at(bytes, 16) as usize)?;
+        let (lower, rest) = lists.split_at_checked(4 * u32_at(bytes, 16) as usize)?;
+        let (created, jumps) = rest.split_at_checked(12 * u32_at(bytes, 20) as usize)?;
         let lower = lower.chunks_exact(4).map(|it| LeaderEpoch(u32_at(it, 0)));
         let jump = |it: &[u8]| (PartitionId::new(u64_at(it, 0), u32_at(it, 8)), u32_at(it, 12));
         Some(EpochFloors {
             node_range: u32_at(bytes, 12),
             lower: lower.map(|floor| (range_of(floor), floor)).collect(),
+            created: created
+                .chunks_exact(12)
+                .map(|it| (LogNumber(u64_at(it, 0)), u32_at(it, 8)))
+                .collect(),
             jumps: jumps.chunks_exact(16).map(jump).collect(),
             ..EpochFloors::default()
         })

@@ -95,7 +95,7 @@ pub(crate) struct LogView {
     pub(crate) last_epoch: LeaderEpoch,
     /// Deleted logs have used epochs up to this one.
     pub(crate) epoch_floor: LeaderEpoch,
-    /// The floor of the node when the partition was opened. It does not apply to records of a lower range.
+    /// The floor of the node in the range in which it has created the partition. It does not apply to records of a lower range.
     pub(crate) node_floor: LeaderEpoch,
     /// The sessions as of `end`.
     pub(crate) sessions: SessionTable,
@@ -240,6 +240,11 @@ impl PartitionLog {
     /// Sets the highest epoch of deleted logs. Does not affect the epochs of appends.
     pub(crate) fn set_epoch_floor(&self, epoch: LeaderEpoch) {
         self.update_view(|view| view.epoch_floor = epoch);
+    }
+
+    /// The highest epoch that a deleted log with the same name may have used on this node.
+    pub fn node_floor(&self) -> LeaderEpoch {
+        self.view(|view| view.node_floor)
     }
 
     pub(crate) fn set_node_floor(&self, epoch: LeaderEpoch) {

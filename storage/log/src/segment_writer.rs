@@ -18,7 +18,7 @@ pub use parallel::for_each_in_parallel;
 pub(crate) use partition_deletion::resume_partition_deletions;
 
 use crate::checkpoint::{CheckpointStore, PartitionCheckpoint, WalCheckpoint};
-use crate::epoch_floors::EpochFloors;
+use crate::epoch_floors::{EpochFloors, range_of};
 use crate::error::sync_error;
 use crate::failure_latch::FailureLatch;
 use crate::mutation::{ActiveMutation, LogMutation};
@@ -139,7 +139,7 @@ impl SegmentWriter {
     ) -> Result<Vec<Result<Arc<PartitionLog>, LogError>>, LogError> {
         let (mut created, mut logs) = (Vec::new(), BTreeSet::new());
         for &(id, _) in partitions {
-            self.epoch_floors.forget(id);
+            self.epoch_floors.create(id, self.wal.epoch_floor);
             let result = self
                 .finish_earlier_deletion(id)
                 .and_then(|()| self.save_range_floors(&[], self.wal.epoch_floor))
@@ -175,19 +175,35 @@ impl SegmentWriter {
     /// # Errors
     /// An error of the disk.
     pub fn raise_epoch(&mut self, log: &PartitionLog, last: LeaderEpoch) -> Result<(), LogError> {
-        self.raise_epochs(&[log], last)
+        self.raise_epochs(&[log], Vec::new(), last)
     }
 
-    /// Like `raise_epoch` for several partitions.
+    /// Makes these partitions and the damaged ones skip `count` epochs after the highest one of the node.
     ///
     /// # Errors
     /// An error of the disk.
-    pub fn raise_epochs(
+    pub fn skip_epochs(&mut self, logs: &[Arc<PartitionLog>], count: u32) -> Result<(), LogError> {
+        let (logs, damaged) =
+            (Vec::from_iter(logs.iter().map(Arc::as_ref)), self.epoch_floors.damaged.clone());
+        if !logs.is_empty() || !damaged.is_empty() {
+            let known = logs
+                .iter()
+                .map(|log| log.highest_epoch())
+                .fold(self.wal.epoch_floor, LeaderEpoch::max);
+            self.raise_epochs(&logs, damaged, LeaderEpoch(known.0.saturating_add(count)))?;
+            self.epoch_floors.damaged.clear();
+        }
+        Ok(())
+    }
+
+    fn raise_epochs(
         &mut self,
         logs: &[&PartitionLog],
+        damaged: Vec<PartitionId>,
         last: LeaderEpoch,
     ) -> Result<(), LogError> {
-        self.save_range_floors(logs, last)?;
+        let jumping = logs.iter().filter(|log| range_of(log.last_epoch()) < range_of(last));
+        self.save_range_floors(&Vec::from_iter(jumping.map(|log| log.id()).chain(damaged)), last)?;
         if last > self.wal.epoch_floor {
             self.wal.epoch_floor = last;
             self.checkpoints.save(&[], self.wal)?;
@@ -199,10 +215,10 @@ impl SegmentWriter {
     /// Call this before the floor of the node rises to `last`.
     fn save_range_floors(
         &mut self,
-        logs: &[&PartitionLog],
+        jumping: &[PartitionId],
         last: LeaderEpoch,
     ) -> Result<(), LogError> {
-        self.epoch_floors.raise(logs, last, self.wal.epoch_floor);
+        self.epoch_floors.raise(jumping, last, self.wal.epoch_floor);
         self.epoch_floors.save(&*self.disk, &self.pyramid, self.store)
     }
 

@@ -65,7 +65,11 @@ impl PartitionRestore<'_> {
                 )
                 .await?;
         }
-        Ok(filled)
+        // Clients may remember the epoch of a deleted log with this name.
+        Ok(FilledPartition {
+            epoch: filled.epoch.max(LeaderEpoch(log.node_floor().0 + 1)),
+            ..filled
+        })
     }
 
     async fn download(

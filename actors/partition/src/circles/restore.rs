@@ -140,11 +140,10 @@ impl Circles {
         store: &StoreHandle,
         logs: &[Arc<PartitionLog>],
     ) -> Result<(), LogError> {
-        let known = logs.iter().map(|log| log.highest_epoch()).max().unwrap_or_default();
         // A new partition has the epochs of its node, which skips them only once.
         let is_first = self.0.restore.single_copies.read().is_ok_and(|it| it.is_empty());
-        let epoch = if is_first { epoch_after_gap(known) } else { known };
-        store.raise_epochs(logs, epoch).await?;
+        let count = if is_first { epoch_after_gap(LeaderEpoch(0)).0 } else { 0 };
+        store.skip_epochs(logs, count).await?;
         let skipped = self.0.restore.single_copies.write();
         skipped.unwrap_or_else(PoisonError::into_inner).extend(logs.iter().map(|log| log.id()));
         Ok(())

@@ -212,20 +212,20 @@ impl StoreHandle {
         log: &Arc<PartitionLog>,
         last: LeaderEpoch,
     ) -> Result<(), LogError> {
-        self.raise_epochs(std::slice::from_ref(log), last).await
-    }
-
-    /// Like `raise_epoch` for several partitions.
-    pub(crate) async fn raise_epochs(
-        &self,
-        logs: &[Arc<PartitionLog>],
-        last: LeaderEpoch,
-    ) -> Result<(), LogError> {
-        let logs: Vec<_> = logs.iter().filter(|log| log.highest_epoch() < last).cloned().collect();
-        if logs.is_empty() {
+        if log.highest_epoch() >= last {
             return Ok(());
         }
-        self.run_on_writer(|reply| SegmentWriterJob::RaiseEpoch(logs, last, reply)).await
+        let log = Arc::clone(log);
+        self.run_on_writer(|reply| SegmentWriterJob::RaiseEpoch(log, last, reply)).await
+    }
+
+    /// Makes these partitions and the damaged ones skip `count` epochs after the highest one of the node.
+    pub(crate) async fn skip_epochs(
+        &self,
+        logs: &[Arc<PartitionLog>],
+        count: u32,
+    ) -> Result<(), LogError> {
+        self.run_on_writer(|reply| SegmentWriterJob::SkipEpochs(logs.to_vec(), count, reply)).await
     }
 
     /// Raises [`PartitionLog::tombstones_removed_below`] durably, because the source of this replica

@@ -28,7 +28,8 @@ pub(crate) enum SegmentWriterJob {
     /// Ends the thread at once.
     Stop,
     /// Makes the next generations of a partition begin above this epoch.
-    RaiseEpoch(Vec<Arc<PartitionLog>>, LeaderEpoch, Reply<()>),
+    RaiseEpoch(Arc<PartitionLog>, LeaderEpoch, Reply<()>),
+    SkipEpochs(Vec<Arc<PartitionLog>>, u32, Reply<()>),
     /// Raises the end of the removed tombstones of a partition.
     RaiseTombstonesRemoved(Arc<PartitionLog>, Offset, Reply<()>),
     /// Creates the directory of a partition.
@@ -101,9 +102,11 @@ impl SegmentWriterThread {
                 Ok(SegmentWriterJob::Create(id, durability, reply)) => {
                     next_job = self.create_partitions((id, durability), reply);
                 }
-                Ok(SegmentWriterJob::RaiseEpoch(logs, last, reply)) => {
-                    let logs: Vec<&PartitionLog> = logs.iter().map(Arc::as_ref).collect();
-                    let _ = reply.send(self.change(|writer| writer.raise_epochs(&logs, last)));
+                Ok(SegmentWriterJob::RaiseEpoch(log, last, reply)) => {
+                    let _ = reply.send(self.change(|writer| writer.raise_epoch(&log, last)));
+                }
+                Ok(SegmentWriterJob::SkipEpochs(logs, count, reply)) => {
+                    let _ = reply.send(self.change(|writer| writer.skip_epochs(&logs, count)));
                 }
                 Ok(SegmentWriterJob::RaiseTombstonesRemoved(log, below, reply)) => {
                     let raised =

@@ -21,6 +21,7 @@ const KNOWN_FILES: [(&str, &[&str]); 3] = [
             "lane",
             "clock",
             "epoch-floors",
+            "epoch-floors.new",
             "meta.redb",
             "wal",
             "logs",

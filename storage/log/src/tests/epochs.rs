@@ -122,3 +122,14 @@ fn only_a_partition_without_records_inherits_the_jump_of_a_deleted_one() {
     assert_eq!(floors(&store), [1, 2, 100_001]);
     assert_eq!(floors(&store.reboot(1)), [1, 2, 100_001]);
 }
+
+#[test]
+fn a_restored_node_skips_the_epochs_of_all_its_ranges() {
+    let (mut store, other) = (TestStore::new(small()), PartitionId::new(8, 0));
+    create_with_record(&mut store, other, 1);
+    store = raise_and_reboot(store, other, 100_000);
+    assert_eq!(store.logs[&P].highest_epoch().0, 0, "an older empty partition has jumped");
+    store.writer.skip_epochs(&[store.logs[&P].clone()], 100_000).unwrap();
+    store = store.reboot(1);
+    assert_eq!([P, other].map(|id| store.logs[&id].highest_epoch().0), [200_000, 100_000]);
+}
