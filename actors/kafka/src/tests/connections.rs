@@ -41,13 +41,15 @@ async fn a_killed_listener_refuses_no_client_and_keeps_its_connections() {
     let harness = Harness::start().await;
     let mut old = harness.connect().await;
     old.call(0, &ApiVersionsRequest::default()).await;
-    for _ in 0..5 {
+    for kills in 1..=5 {
         harness.tree.kill("root/kafka").await.unwrap();
         let mut new = harness.connect().await;
         assert_eq!(new.call(0, &ApiVersionsRequest::default()).await.error_code, 0);
         eventually("the listener runs", async || {
             let root = harness.tree.snapshot(Duration::from_secs(5)).await;
-            root.children.iter().any(|child| child.id == "kafka" && child.state == "running")
+            root.children.iter().any(|child| {
+                child.id == "kafka" && child.state == "running" && child.restarts == kills
+            })
         })
         .await;
     }
