@@ -150,7 +150,8 @@ impl ForwardReader {
             return Err(external(self.missing_record(&range)));
         }
         if let Some(next) = offset_after(&slice.batches).filter(|next| *next < range.to) {
-            self.read_bytes = (self.read_bytes * 4).min(READ_BYTES_MAX);
+            // A read that has ended early, as at the end of a segment, is no reason for larger ones.
+            self.read_bytes = (slice.bytes * 4).clamp(self.read_bytes, READ_BYTES_MAX);
             self.read_ahead(&range, next);
         }
         self.reader = Some(RecordReader::new(slice, from));

@@ -170,11 +170,24 @@ impl Node {
 
     /// Creates a log. An empty `schema` means none.
     pub async fn create(&self, name: &str, partitions: u32, schema: &str) -> u64 {
+        self.create_with(name, partitions, schema, &[]).await
+    }
+
+    pub async fn create_with(
+        &self,
+        name: &str,
+        partitions: u32,
+        schema: &str,
+        settings: &[(&str, &str)],
+    ) -> u64 {
         let create = CreateLog {
             name: LogName::for_user(name).unwrap(),
             partitions: Some(partitions),
             replication_factor: None,
-            settings: Vec::new(),
+            settings: settings
+                .iter()
+                .map(|&(key, value)| (key.to_owned(), value.to_owned()))
+                .collect(),
             schema: (!schema.is_empty()).then(|| schema.parse().unwrap()),
             validate_only: false,
         };

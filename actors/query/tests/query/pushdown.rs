@@ -41,6 +41,18 @@ async fn one_offset_reads_little(node: &Node) {
     assert_eq!((rows.len(), cost.bytes_read), (0, 0));
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_short_range_across_two_segments_reads_little() {
+    let node = Node::start().await;
+    let log = node.create_with("numbers", 1, "n BIGINT", &[("segment.bytes", "300000")]).await;
+    node.append_numbers(log, 0, RECORDS, 100).await;
+    for first in (100..7_000).step_by(100) {
+        let sql = format!("SELECT n FROM numbers WHERE _offset BETWEEN {} AND {first}", first - 1);
+        let (rows, cost) = node.measured(&sql).await;
+        assert!(rows.len() == 2 && cost.bytes_read <= 80 << 10, "{sql}: {cost:?}");
+    }
+}
+
 async fn counting_reads_nothing(node: &Node) {
     let counted = "SELECT count(*), min(_offset), max(_offset), max(_partition) FROM numbers";
     let (rows, cost) = node.measured(counted).await;
