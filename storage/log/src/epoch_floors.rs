@@ -19,11 +19,9 @@ use std::sync::Arc;
 const FILE_NAME: &str = "epoch-floors";
 const MAGIC: [u8; 8] = *b"PYRAEPO2";
 const HEADER_BYTES: usize = 24;
-/// The smallest distance that counts as a loss of records.
-const RANGE_EPOCHS: u32 = 50_000;
 
 pub(crate) fn range_of(epoch: LeaderEpoch) -> u32 {
-    epoch.0 / RANGE_EPOCHS
+    epoch.0 / LeaderEpoch::GAP_MIN
 }
 
 #[derive(Debug, Default)]
@@ -32,12 +30,10 @@ pub(crate) struct EpochFloors {
     node_range: u32,
     /// The floors of lower ranges.
     lower: BTreeMap<u32, LeaderEpoch>,
-    /// The range of the node when it last created a partition of each log, unless that was the first.
+    /// The range of the empty partitions of each log. Range 0 has no entry.
     created: BTreeMap<LogNumber, u32>,
     /// The partitions whose range is above that of their last record.
     jumps: BTreeMap<PartitionId, u32>,
-    /// The damaged partitions, until the node has skipped their epochs.
-    pub(crate) damaged: Vec<PartitionId>,
     is_changed: bool,
 }
 
@@ -49,22 +45,21 @@ impl EpochFloors {
         store: StoreId,
         floor: LeaderEpoch,
         partitions: &BTreeMap<PartitionId, Arc<PartitionLog>>,
-        damaged: Vec<PartitionId>,
+        damaged: &[PartitionId],
     ) -> Result<EpochFloors, LogError> {
         let bytes = read_derived_file(disk, &pyramid.join(FILE_NAME))?.unwrap_or_default();
-        // A release that does not know the file may have let the floor jump again.
+        // A full disk may have kept a jump of the floor out of the file.
         let stored =
             EpochFloors::decode(&bytes, store).filter(|it| it.node_range >= range_of(floor));
         let mut floors = stored.unwrap_or_else(|| {
-            let jumps =
-                partitions.keys().chain(&damaged).map(|id| (*id, range_of(floor))).collect();
+            let jumps = partitions.keys().chain(damaged).map(|id| (*id, range_of(floor))).collect();
             EpochFloors { jumps, ..EpochFloors::default() }
         });
         floors.jumps.retain(|id, range| match partitions.get(id) {
             Some(log) => range_of(log.last_epoch()) < *range,
             None => damaged.contains(id),
         });
-        let logs: BTreeSet<_> = partitions.keys().chain(&damaged).map(|id| id.log).collect();
+        let logs: BTreeSet<_> = partitions.keys().chain(damaged).map(|id| id.log).collect();
         floors.created.retain(|log, _| logs.contains(log));
         let floor_of = |range| {
             let known = floors.lower.values().chain([&floor]).filter(|it| range_of(**it) <= range);
@@ -75,7 +70,7 @@ impl EpochFloors {
             log.set_epoch_floor(floor_of(range));
             log.set_node_floor(floor_of(floors.created.get(&id.log).copied().unwrap_or(0)));
         }
-        Ok(EpochFloors { damaged, ..floors })
+        Ok(floors)
     }
 
     /// Notes that `last` was used, and that these partitions jump to it. `floor` is that of the node before.
@@ -91,12 +86,11 @@ impl EpochFloors {
         }
     }
 
-    /// Notes a new copy of a partition. It does not inherit the jump or the damage of a deleted one.
+    /// Notes a new copy of a partition. It does not inherit the jump of a deleted one.
     pub(crate) fn create(&mut self, id: PartitionId, floor: LeaderEpoch) {
         self.is_changed |=
             range_of(floor) > 0 && raise_entry(&mut self.created, id.log, range_of(floor));
         self.is_changed |= self.jumps.remove(&id).is_some();
-        self.damaged.retain(|it| *it != id);
     }
 
     /// Writes the file if it has changed. That must come before the node's floor is saved.

@@ -95,7 +95,7 @@ pub(crate) struct LogView {
     pub(crate) last_epoch: LeaderEpoch,
     /// Deleted logs have used epochs up to this one.
     pub(crate) epoch_floor: LeaderEpoch,
-    /// The floor of the node in the range in which it has created the partition. It does not apply to records of a lower range.
+    /// The node's floor when it created the partition. It applies unless the records are in another range.
     pub(crate) node_floor: LeaderEpoch,
     /// The sessions as of `end`.
     pub(crate) sessions: SessionTable,

@@ -126,10 +126,10 @@ pub fn recover(
     }
     // A damaged log may be deleted. Its last epoch cannot be read then.
     let damaged_epochs = damaged.keys().filter_map(|id| Some(loaded.partitions.get(id)?.epoch));
-    let (floor, damaged_ids) = (loaded.wal.epoch_floor, damaged.keys().copied().collect());
+    let (floor, damaged_ids) = (loaded.wal.epoch_floor, Vec::from_iter(damaged.keys().copied()));
     loaded.wal.epoch_floor = damaged_epochs.fold(floor, LeaderEpoch::max);
     let mut epoch_floors =
-        EpochFloors::recover(&*disk, pyramid, store, floor, &partitions, damaged_ids)?;
+        EpochFloors::recover(&*disk, pyramid, store, floor, &partitions, &damaged_ids)?;
     if loaded.wal.epoch_floor > floor {
         epoch_floors.raise(&[], loaded.wal.epoch_floor, floor);
         ignore_disk_full(epoch_floors.save(&*disk, pyramid, store))?;

@@ -175,23 +175,26 @@ impl SegmentWriter {
     /// # Errors
     /// An error of the disk.
     pub fn raise_epoch(&mut self, log: &PartitionLog, last: LeaderEpoch) -> Result<(), LogError> {
-        self.raise_epochs(&[log], Vec::new(), last)
+        self.raise_epochs(&[log], &[], last)
     }
 
-    /// Makes these partitions and the damaged ones skip `count` epochs after the highest one of the node.
+    /// Makes these open and damaged partitions skip `count` epochs after the highest one of the node.
     ///
     /// # Errors
     /// An error of the disk.
-    pub fn skip_epochs(&mut self, logs: &[Arc<PartitionLog>], count: u32) -> Result<(), LogError> {
-        let (logs, damaged) =
-            (Vec::from_iter(logs.iter().map(Arc::as_ref)), self.epoch_floors.damaged.clone());
+    pub fn skip_epochs(
+        &mut self,
+        logs: &[Arc<PartitionLog>],
+        damaged: &[PartitionId],
+        count: u32,
+    ) -> Result<(), LogError> {
+        let logs = Vec::from_iter(logs.iter().map(Arc::as_ref));
         if !logs.is_empty() || !damaged.is_empty() {
             let known = logs
                 .iter()
                 .map(|log| log.highest_epoch())
                 .fold(self.wal.epoch_floor, LeaderEpoch::max);
             self.raise_epochs(&logs, damaged, LeaderEpoch(known.0.saturating_add(count)))?;
-            self.epoch_floors.damaged.clear();
         }
         Ok(())
     }
@@ -199,11 +202,12 @@ impl SegmentWriter {
     fn raise_epochs(
         &mut self,
         logs: &[&PartitionLog],
-        damaged: Vec<PartitionId>,
+        damaged: &[PartitionId],
         last: LeaderEpoch,
     ) -> Result<(), LogError> {
         let jumping = logs.iter().filter(|log| range_of(log.last_epoch()) < range_of(last));
-        self.save_range_floors(&Vec::from_iter(jumping.map(|log| log.id()).chain(damaged)), last)?;
+        let jumping = jumping.map(|log| log.id()).chain(damaged.iter().copied());
+        self.save_range_floors(&Vec::from_iter(jumping), last)?;
         if last > self.wal.epoch_floor {
             self.wal.epoch_floor = last;
             self.checkpoints.save(&[], self.wal)?;

@@ -39,6 +39,8 @@ pub struct LeaderEpoch(pub u32);
 impl LeaderEpoch {
     /// The largest epoch that fits Kafka's signed field.
     pub const MAX: LeaderEpoch = LeaderEpoch(i32::MAX as u32);
+    /// The smallest distance between two epochs that counts as a loss of records.
+    pub const GAP_MIN: u32 = 50_000;
 }
 
 impl fmt::Display for LeaderEpoch {

@@ -7,7 +7,7 @@
 
 use pyralog_model::LeaderEpoch;
 
-const SKIPPED_EPOCHS: u32 = 100_000;
+const SKIPPED_EPOCHS: u32 = 2 * LeaderEpoch::GAP_MIN;
 
 /// An epoch that no store can have used, if `known` is the last one that a running store knows.
 pub fn epoch_after_gap(known: LeaderEpoch) -> LeaderEpoch {
@@ -17,12 +17,12 @@ pub fn epoch_after_gap(known: LeaderEpoch) -> LeaderEpoch {
 /// True if [`epoch_after_gap`] explains the distance between two epochs. Ordinary epochs without
 /// records leave much smaller gaps.
 pub fn is_epoch_gap(earlier: LeaderEpoch, later: LeaderEpoch) -> bool {
-    later.0.saturating_sub(earlier.0) >= SKIPPED_EPOCHS / 2
+    later.0.saturating_sub(earlier.0) >= LeaderEpoch::GAP_MIN
 }
 
 /// The highest epoch that no gap separates from this one.
 pub fn last_epoch_before_gap(earlier: LeaderEpoch) -> LeaderEpoch {
-    LeaderEpoch(earlier.0.saturating_add(SKIPPED_EPOCHS / 2 - 1))
+    LeaderEpoch(earlier.0.saturating_add(LeaderEpoch::GAP_MIN - 1))
 }
 
 /// The highest epoch that a gap separates from this later one.

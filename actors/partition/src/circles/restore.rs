@@ -109,8 +109,9 @@ impl Circles {
         };
         let single =
             store.partition_ids().into_iter().filter(|id| !self.is_shared(&directory, *id));
-        let logs: Vec<_> = single.filter_map(|id| store.partition(id)).collect();
-        self.skip_epochs(&store, &logs).await
+        let (damaged, open): (Vec<_>, _) = single.partition(|id| store.partition(*id).is_none());
+        let logs: Vec<_> = open.into_iter().filter_map(|id| store.partition(id)).collect();
+        self.skip_epochs(&store, &logs, damaged).await
     }
 
     /// A partition with one copy that was created after the backup has lost all its records.
@@ -132,18 +133,19 @@ impl Circles {
                 logs.push(store.create_partition(id, log.settings.durability).await?);
             }
         }
-        self.skip_epochs(&store, &logs).await
+        self.skip_epochs(&store, &logs, Vec::new()).await
     }
 
     async fn skip_epochs(
         &self,
         store: &StoreHandle,
         logs: &[Arc<PartitionLog>],
+        damaged: Vec<PartitionId>,
     ) -> Result<(), LogError> {
         // A new partition has the epochs of its node, which skips them only once.
         let is_first = self.0.restore.single_copies.read().is_ok_and(|it| it.is_empty());
         let count = if is_first { epoch_after_gap(LeaderEpoch(0)).0 } else { 0 };
-        store.skip_epochs(logs, count).await?;
+        store.skip_epochs(logs, damaged, count).await?;
         let skipped = self.0.restore.single_copies.write();
         skipped.unwrap_or_else(PoisonError::into_inner).extend(logs.iter().map(|log| log.id()));
         Ok(())

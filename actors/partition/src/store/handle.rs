@@ -219,13 +219,17 @@ impl StoreHandle {
         self.run_on_writer(|reply| SegmentWriterJob::RaiseEpoch(log, last, reply)).await
     }
 
-    /// Makes these partitions and the damaged ones skip `count` epochs after the highest one of the node.
+    /// Makes these open and damaged partitions skip `count` epochs after the highest one of the node.
     pub(crate) async fn skip_epochs(
         &self,
         logs: &[Arc<PartitionLog>],
+        damaged: Vec<PartitionId>,
         count: u32,
     ) -> Result<(), LogError> {
-        self.run_on_writer(|reply| SegmentWriterJob::SkipEpochs(logs.to_vec(), count, reply)).await
+        self.run_on_writer(|reply| {
+            SegmentWriterJob::SkipEpochs(logs.to_vec(), damaged, count, reply)
+        })
+        .await
     }
 
     /// Raises [`PartitionLog::tombstones_removed_below`] durably, because the source of this replica

@@ -29,7 +29,8 @@ pub(crate) enum SegmentWriterJob {
     Stop,
     /// Makes the next generations of a partition begin above this epoch.
     RaiseEpoch(Arc<PartitionLog>, LeaderEpoch, Reply<()>),
-    SkipEpochs(Vec<Arc<PartitionLog>>, u32, Reply<()>),
+    /// Skips epochs of open partitions and of damaged ones.
+    SkipEpochs(Vec<Arc<PartitionLog>>, Vec<PartitionId>, u32, Reply<()>),
     /// Raises the end of the removed tombstones of a partition.
     RaiseTombstonesRemoved(Arc<PartitionLog>, Offset, Reply<()>),
     /// Creates the directory of a partition.
@@ -105,8 +106,9 @@ impl SegmentWriterThread {
                 Ok(SegmentWriterJob::RaiseEpoch(log, last, reply)) => {
                     let _ = reply.send(self.change(|writer| writer.raise_epoch(&log, last)));
                 }
-                Ok(SegmentWriterJob::SkipEpochs(logs, count, reply)) => {
-                    let _ = reply.send(self.change(|writer| writer.skip_epochs(&logs, count)));
+                Ok(SegmentWriterJob::SkipEpochs(logs, damaged, count, reply)) => {
+                    let _ = reply
+                        .send(self.change(|writer| writer.skip_epochs(&logs, &damaged, count)));
                 }
                 Ok(SegmentWriterJob::RaiseTombstonesRemoved(log, below, reply)) => {
                     let raised =

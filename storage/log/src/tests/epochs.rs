@@ -1,6 +1,6 @@
 //! The ends and the floors of epochs.
 
-use super::test_store::{P, TestStore, batch, pyramid, small};
+use super::test_store::{P, TestStore, batch, each_power_cut, pyramid, small};
 use crate::*;
 use pyralog_env::Disk;
 use pyralog_model::{LeaderEpoch, Offset, PartitionId, split_produced_batches};
@@ -129,7 +129,63 @@ fn a_restored_node_skips_the_epochs_of_all_its_ranges() {
     create_with_record(&mut store, other, 1);
     store = raise_and_reboot(store, other, 100_000);
     assert_eq!(store.logs[&P].highest_epoch().0, 0, "an older empty partition has jumped");
-    store.writer.skip_epochs(&[store.logs[&P].clone()], 100_000).unwrap();
+    store.writer.skip_epochs(&[store.logs[&P].clone()], &[], 100_000).unwrap();
     store = store.reboot(1);
     assert_eq!([P, other].map(|id| store.logs[&id].highest_epoch().0), [200_000, 100_000]);
+}
+
+/// Opens the store while the directories of these partitions are missing, calls `act`, and repairs them.
+fn while_damaged(
+    store: TestStore,
+    ids: &[PartitionId],
+    act: impl FnOnce(&mut TestStore),
+) -> TestStore {
+    let TestStore { disk, checkpoints, options, .. } = store.reboot(1);
+    let dirs = || ids.iter().map(|id| paths::partition_dir(&pyramid(), *id));
+    dirs().for_each(|dir| disk.rename(&dir, &dir.with_extension("away")).unwrap());
+    let mut store = TestStore::open_with(disk.clone(), checkpoints, options, true).unwrap();
+    assert!(ids.iter().all(|id| !store.logs.contains_key(id)));
+    act(&mut store);
+    dirs().for_each(|dir| disk.rename(&dir.with_extension("away"), &dir).unwrap());
+    store.reopen().unwrap()
+}
+
+#[test]
+fn a_damaged_partition_jumps_only_if_it_is_named() {
+    let mut store = TestStore::new(small());
+    let ids = [8, 9].map(|log| PartitionId::new(log, 0));
+    for id in ids {
+        create_with_record(&mut store, id, 1);
+    }
+    store = while_damaged(store, &ids, |store| {
+        store.writer.raise_epoch(&store.logs[&P], LeaderEpoch(100_000)).unwrap();
+        store.writer.skip_epochs(&[], &ids[..1], 100_000).unwrap();
+    });
+    assert_eq!(ids.map(|id| store.logs[&id].highest_epoch().0), [200_000, 1]);
+}
+
+#[test]
+fn the_epoch_of_a_damaged_partition_reaches_no_other_one() {
+    let mut store = TestStore::new(small());
+    let [kept, damaged] = [8, 9].map(|log| PartitionId::new(log, 0));
+    create_with_record(&mut store, kept, 1);
+    create_with_record(&mut store, damaged, 100_000);
+    let check = |store: &mut TestStore| assert_eq!(store.logs[&kept].highest_epoch().0, 1);
+    check(&mut while_damaged(store, &[damaged], check));
+}
+
+#[test]
+fn a_power_cut_during_a_jump_keeps_the_other_floors() {
+    let operations = each_power_cut(8, |operations, seed| {
+        let (mut store, kept) = (TestStore::new(small()), PartitionId::new(8, 0));
+        create_with_record(&mut store, kept, 1);
+        store = raise_and_reboot(store, P, 100_000);
+        store.disk.arm_crash_at(operations);
+        let is_done = store.writer.raise_epoch(&store.logs[&P], LeaderEpoch(200_000)).is_ok();
+        store = store.reboot(seed);
+        let floors = [kept, P].map(|id| store.logs[&id].highest_epoch().0);
+        assert_eq!(floors, [1, if is_done { 200_000 } else { 100_000 }], "seed {seed}");
+        Ok(is_done)
+    });
+    assert!(operations.unwrap() > 2);
 }

@@ -97,6 +97,7 @@ SCENARIOS: dict[str, Callable[[Site], None]] = {
     "object-put-back": lost_files.object_put_back,
     "abandoned-records": lost_files.abandoned_records,
     "move-without-local-records": moves.without_local_records,
+    "reused-epochs": restore_log.a_reused_name_keeps_its_epochs,
     "archived-moves": archives.moves_continue,
     "archived-in-turn": archives.the_longest_archive_outlasts_a_restart,
     "archived-actors": archives.affected_actors_are_listed,

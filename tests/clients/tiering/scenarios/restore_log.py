@@ -11,6 +11,7 @@ from .. import kafka
 from ..cluster import Cluster
 from ..known_log import KnownLog
 from ..log import BACKED_UP, TIERED
+from ..servers.folder import Folder
 from ..servers.gcs import Gcs
 from ..servers.proxy import Proxy, down, healthy
 
@@ -99,3 +100,19 @@ def deleted_key(site: Site) -> None:
     equal(restored.value(tombstone.key), None)
     expected = [line for line in log.lines(0) if line.split()[2] != tombstone.key]
     equal_lines(kafka.kcat(cluster, restored.name), expected)
+
+
+def a_reused_name_keeps_its_epochs(site: Site) -> None:
+    """Clients ignore a leader whose epoch is below the last one that they saw for its name."""
+    cluster = Cluster(site, Folder(site.folder))
+    first = last = KnownLog(cluster, "rides").create({})
+    for name in ["second", "third"]:
+        last.write(1)
+        cluster.run("backup", "now")
+        last = last.restore_as(name)
+    last.write(1)
+    epoch = last.partitions()[0]["epoch"]
+    last.delete()
+    again = first.restore_as(last.name)
+    again.write(1)
+    assert again.partitions()[0]["epoch"] > epoch, (again.partitions(), epoch)
