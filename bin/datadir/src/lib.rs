@@ -88,6 +88,9 @@ impl DataDirectory {
         if node.cluster.is_none() && expected.creates_cluster {
             node.cluster = Some(ClusterId(entropy.next_u128()));
         }
+        if !std::mem::replace(&mut node.knows_epoch_floors, true) {
+            remove_epoch_floors(&*disk, path)?;
+        }
         node.boot = BootNumber(node.boot.0 + 1);
         node.clean = false;
         node.write(&*disk, path)?;
@@ -175,6 +178,16 @@ impl DataDirectory {
     pub fn mark_clean(&mut self) -> Result<(), DataDirectoryError> {
         self.node.clean = true;
         self.node.write(&*self.disk, &self.path)
+    }
+}
+
+/// An earlier release gives all partitions the node's epoch floor. The file would lower their epochs again.
+fn remove_epoch_floors(disk: &dyn Disk, dir: &Path) -> Result<(), DataDirectoryError> {
+    let pyramid = dir.join("pyramid");
+    let file = pyramid.join("epoch-floors");
+    match disk.remove_file(&file).and_then(|()| disk.sync_dir(&pyramid)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed.map_err(DataDirectoryError::io("remove", &file)),
     }
 }
 

@@ -42,6 +42,8 @@ pub(super) const fn format_version(level: FeatureLevel) -> u32 {
 
 const NAME: &str = "node.toml";
 const NEXT_NAME: &str = "node.toml.new";
+/// Earlier releases refuse an unknown field. They accept a comment, and their start removes it.
+const EPOCH_FLOORS_LINE: &str = "# The last start has kept pyramid/epoch-floors current.";
 
 /// Larger files are rejected.
 const BYTES_MAX: u64 = 64 * 1024;
@@ -70,6 +72,8 @@ pub struct NodeFile {
     /// True if the cluster has accepted a start from this directory, and it was neither copied nor
     /// restored since. `None` if an earlier version wrote the file.
     pub accepted_here: Option<bool>,
+    /// False if the release that wrote the file does not know `pyramid/epoch-floors`.
+    pub(super) knows_epoch_floors: bool,
 }
 
 /// The serialised form of the file.
@@ -111,6 +115,7 @@ impl NodeFile {
             clean: true,
             start_tokens: Vec::new(),
             accepted_here: Some(false),
+            knows_epoch_floors: true,
         }
     }
 
@@ -202,6 +207,7 @@ impl NodeFile {
             store: written.store_id.parse().map_err(identity)?,
             boot: BootNumber(written.boot),
             clean: written.clean,
+            knows_epoch_floors: text.contains(EPOCH_FLOORS_LINE),
         }))
     }
 
@@ -228,6 +234,8 @@ impl NodeFile {
             file_identity: Some(identity),
         };
         let mut text = toml::to_string(&written).expect("plain fields have a TOML form");
+        // A required field follows the comment, so damage cannot hide a line unnoticed.
+        text = text.replacen("\nboot = ", &format!("\n{EPOCH_FLOORS_LINE}\nboot = "), 1);
         text.push_str(&checksum_line(&text));
         let replace = || {
             file.write_all_at(text.as_bytes(), 0)?;

@@ -288,3 +288,21 @@ fn only_directories_of_dead_dev_nodes_are_removed() {
     in_use.remove(&RealDisk).unwrap();
     assert_eq!(std::fs::read_dir(parent.path()).unwrap().count(), 1);
 }
+
+#[test]
+fn only_a_start_of_an_earlier_release_outdates_the_epoch_floors() {
+    let dir = tempfile::tempdir().unwrap();
+    let [node, floors] = ["node.toml", "pyramid/epoch-floors"].map(|name| dir.path().join(name));
+    let start = || drop(open(dir.path(), &ExpectedIdentity::default()).unwrap());
+    start();
+    std::fs::create_dir(dir.path().join("pyramid")).unwrap();
+    std::fs::write(&floors, "").unwrap();
+    start();
+    assert!(floors.exists());
+
+    let text = std::fs::read_to_string(&node).unwrap();
+    let fields = text.lines().filter(|it| !it.starts_with('#') && !it.starts_with("checksum"));
+    std::fs::write(&node, Vec::from_iter(fields).join("\n")).unwrap();
+    start();
+    assert!(!floors.exists());
+}
