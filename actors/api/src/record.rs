@@ -72,6 +72,9 @@ pub struct ProduceSummary {
     pub records: u64,
     /// The partitions with new records, in the order of their numbers.
     pub partitions: Vec<AppendedPartition>,
+    /// Says when a repeat of the request could store records twice, in spite of its idempotency key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
 }
 
 /// The records of one request in one partition.

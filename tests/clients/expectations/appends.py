@@ -13,7 +13,7 @@ from tiering.cluster import Cluster
 from tiering.log import Log
 
 
-def append(node: Node, key: str, *parts: list[str]) -> Any:
+def append(node: Node, key: str, *parts: list[str], query: str = "partitions=3") -> Any:
     """Pauses after each part of the body. Returns the last line of the response."""
 
     def body() -> Iterator[bytes]:
@@ -22,8 +22,9 @@ def append(node: Node, key: str, *parts: list[str]) -> Any:
             time.sleep(0.05)
 
     connection = HTTPConnection(node.http, timeout=TIMEOUT_S)
-    path = "/v1/logs/orders/records?partitions=3"
-    connection.request("POST", path, body(), {"Idempotency-Key": key})
+    path = f"/v1/logs/orders/records?{query}"
+    whole_or_parts = body() if len(parts) > 1 else b"".join(body())
+    connection.request("POST", path, whole_or_parts, {"Idempotency-Key": key})
     return json.loads(connection.getresponse().read().splitlines()[-1])
 
 
@@ -48,3 +49,17 @@ def a_key_stores_each_record_once(site: Site) -> None:
     for key, line in [("b", 0), ("c", 0), ("c", 1), ("c", 1)]:
         repeat(cluster.running()[0], key, [lines[line]])
     equal(cluster.sql("SELECT count(*) FROM orders"), ["20003"])
+
+
+def a_changed_limit_repeats_no_record(site: Site) -> None:
+    cluster = Cluster(site, None)
+    log = Log(cluster, "orders").create({"max.message.bytes": "10000"}, partitions=3)
+    [node], query = cluster.running(), "partitions=3&batch_bytes=10000"
+    lines = [json.dumps({"value": "x" * size}) for size in [100] * 1_000 + [20_000]]
+    assert "batch_bytes=10000" in append(node, "a", [])["error"]["message"]
+    assert append(node, "a", lines, query=query)["acknowledged"]
+    log.alter({"max.message.bytes": "1000000"})
+    equal(list(append(node, "a", lines, query=query)), ["records", "partitions"])
+    equal(cluster.sql("SELECT count(*) FROM orders"), ["1001"])
+    assert "must be from" in append(node, "b", [], query="batch_bytes=0")["error"]["message"]
+    assert "?partitions=3" in append(node, "b", lines, query="")["warning"]

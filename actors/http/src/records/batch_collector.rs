@@ -11,7 +11,7 @@ use pyralog_model::{
 use std::collections::BTreeMap;
 
 /// A batch is full when it has this many bytes …
-const BATCH_BYTES: usize = 256 * 1024;
+pub const BATCH_BYTES: usize = 256 * 1024;
 /// … or this many records.
 const BATCH_RECORDS: usize = 1_000;
 /// All batches count as full when together they have this many bytes.
@@ -50,6 +50,8 @@ pub struct BatchCollector {
     growing_bytes: usize,
     records_added: u64,
     key: Option<RequestHash>,
+    /// The limit of a batch with several records.
+    shared_bytes_max: usize,
 }
 
 impl BatchCollector {
@@ -72,6 +74,7 @@ impl BatchCollector {
             growing_bytes: 0,
             records_added: 0,
             key: None,
+            shared_bytes_max: batch_bytes_max,
         })
     }
 
@@ -80,11 +83,14 @@ impl BatchCollector {
         BatchCollector { timestamp_limits, ..self }
     }
 
-    /// With an idempotency key, the batches depend only on the key and the lines.
-    pub fn with_key(self, key: Option<RequestHash>) -> BatchCollector {
-        let next_partition =
-            key.map_or(self.next_partition, |it| it.first_partition(self.partitions));
-        BatchCollector { key, next_partition, ..self }
+    /// With an idempotency key, the batches depend only on the key, the lines, `batch_bytes` and the number of partitions.
+    pub fn with_key(self, key: RequestHash, batch_bytes: usize) -> BatchCollector {
+        BatchCollector {
+            key: Some(key),
+            next_partition: key.first_partition(self.partitions),
+            shared_bytes_max: batch_bytes.min(self.batch_bytes_max),
+            ..self
+        }
     }
 
     pub fn has_key(&self) -> bool {
@@ -130,9 +136,7 @@ impl BatchCollector {
         }
         let mut full = Vec::new();
         let batch_bytes = self.growing.get(&partition).map_or(0, |growing| growing.bytes);
-        // With a key, all usual values of `max.message.bytes` give the same batches.
-        let bytes_max = if self.has_key() { BATCH_BYTES } else { usize::MAX };
-        if batch_bytes + record_bytes_max > self.batch_bytes_max.min(bytes_max) {
+        if batch_bytes + record_bytes_max > self.shared_bytes_max {
             full.extend(self.finish(partition));
         }
         let first_record = self.records_added;
@@ -289,11 +293,11 @@ mod tests {
 
     #[test]
     fn a_key_gives_the_same_batches_under_a_higher_limit() {
-        let line = format!("{{\"value\":\"{}\"}}", "x".repeat(200_000));
-        let [lower, higher] = [300_000, 1 << 20].map(|limit| {
+        let line = format!("{{\"value\":\"{}\"}}", "x".repeat(60_000));
+        let [lower, higher] = [100_000, 1 << 20].map(|limit| {
             let mut collector = BatchCollector::new(1, limit, None, 0)
                 .unwrap()
-                .with_key(Some(RequestHash::new("shop", "a")));
+                .with_key(RequestHash::new("shop", "a"), 100_000);
             let full = (0..4).flat_map(|_| collector.add(line.as_bytes(), 0).unwrap());
             full.map(|full| full.batch).collect::<Vec<_>>()
         });

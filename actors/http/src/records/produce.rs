@@ -7,7 +7,7 @@
 //! response has the HTTP status of the error. If it fails later, the last line of the response is the
 //! error, with the number of durable records.
 
-use super::batch_collector::{BatchCollector, FullBatch};
+use super::batch_collector::{BATCH_BYTES, BatchCollector, FullBatch};
 use super::idempotency::RequestHash;
 use super::line_reader::{LineEvent, LineReader};
 use super::{NDJSON, json_line};
@@ -39,6 +39,8 @@ use std::time::Duration;
 
 /// The most appends that are submitted and not yet acknowledged.
 const IN_FLIGHT_MAX: usize = 16;
+/// A partition remembers a limited number of batches, so they must not be tiny.
+const BATCH_BYTES_MIN: usize = 1_000;
 /// How long a batch waits for more records. Kafka's producers call this `linger.ms`.
 const LINGER: Duration = Duration::from_millis(5);
 /// The time between two progress lines. There are few of them, because some clients read the
@@ -59,6 +61,38 @@ pub struct ProduceQuery {
     partition: Option<u32>,
     /// The records are placed as if the log had this many partitions.
     partitions: Option<NonZeroU32>,
+    /// The size of the batches of a request with an idempotency key.
+    batch_bytes: Option<usize>,
+}
+
+impl ProduceQuery {
+    fn batch_bytes(&self) -> usize {
+        self.batch_bytes.unwrap_or(BATCH_BYTES)
+    }
+
+    /// Checks that the request makes the same batches after any change of the log. Earlier releases have
+    /// accepted a key without `partitions`, so that case returns a warning.
+    fn check_repeatable(&self, log: &LogMetadata) -> Result<Option<String>, HttpError> {
+        let bytes_max = log.settings.batch_bytes_max() as usize;
+        if !(BATCH_BYTES_MIN..=BATCH_BYTES).contains(&self.batch_bytes()) {
+            let message = format!("batch_bytes must be from {BATCH_BYTES_MIN} to {BATCH_BYTES}");
+            return Err(HttpError::invalid(message));
+        }
+        match self.partitions {
+            None => Ok(Some(format!(
+                "if the log's partitions or max.message.bytes change between two attempts, records \
+                 can be stored twice; send new appends with ?partitions={}&batch_bytes={}",
+                log.partitions,
+                bytes_max.min(BATCH_BYTES)
+            ))),
+            Some(_) if self.batch_bytes() > bytes_max => Err(HttpError::invalid(format!(
+                "batches of {} bytes exceed max.message.bytes of this log; raise it to repeat an \
+                 append, or send new appends with batch_bytes={bytes_max}",
+                self.batch_bytes()
+            ))),
+            Some(_) => Ok(None),
+        }
+    }
 }
 
 pub async fn produce(
@@ -79,11 +113,19 @@ pub async fn produce(
     logs::check_partition(partitions - 1, log.partitions)?;
     let next_partition = next_partition(&context, &log, partitions);
     let batch_bytes_max = log.settings.batch_bytes_max() as usize;
-    let collector =
+    let mut collector =
         BatchCollector::new(partitions, batch_bytes_max, query.partition, next_partition)?
-            .with_timestamp_limits(log.settings.timestamp_limits())
-            .with_key(key.map(|key| RequestHash::new(context.caller.principal(), &key)));
-    let mut producing = ProduceStream::new(context, log, collector, body.into_data_stream());
+            .with_timestamp_limits(log.settings.timestamp_limits());
+    let mut warning = None;
+    if let Some(key) = key {
+        warning = query.check_repeatable(&log)?;
+        let hash = RequestHash::new(context.caller.principal(), &key);
+        collector = collector.with_key(hash, query.batch_bytes());
+    } else if query.batch_bytes.is_some() {
+        return Err(HttpError::invalid("batch_bytes needs the header Idempotency-Key"));
+    }
+    let mut producing =
+        ProduceStream::new(context, log, collector, warning, body.into_data_stream());
     let first = match producing.next_response_line().await {
         Some(Ok(first)) => first,
         Some(Err(error)) => return Ok(producing.error_response(error).await),
@@ -126,6 +168,7 @@ struct ProduceStream {
     log: Arc<LogMetadata>,
     lines: LineReader,
     collector: BatchCollector,
+    warning: Option<String>,
     pending: VecDeque<PendingBatch>,
     appended: BTreeMap<u32, AppendedPartition>,
     acknowledged: u64,
@@ -142,6 +185,7 @@ impl ProduceStream {
         context: LogContext,
         log: Arc<LogMetadata>,
         collector: BatchCollector,
+        warning: Option<String>,
         body: BodyDataStream,
     ) -> ProduceStream {
         let last_progress = context.clock.monotonic();
@@ -151,6 +195,7 @@ impl ProduceStream {
             log,
             lines,
             collector,
+            warning,
             pending: VecDeque::new(),
             appended: BTreeMap::new(),
             acknowledged: 0,
@@ -200,7 +245,11 @@ impl ProduceStream {
         }
         self.finished = true;
         let partitions = mem::take(&mut self.appended).into_values().collect();
-        Ok(json_line(&ProduceSummary { records: self.acknowledged, partitions }))
+        Ok(json_line(&ProduceSummary {
+            records: self.acknowledged,
+            partitions,
+            warning: self.warning.take(),
+        }))
     }
 
     async fn process_next_line(&mut self) -> Result<(), HttpError> {
