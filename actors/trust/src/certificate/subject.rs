@@ -65,15 +65,21 @@ fn escaped(value: &str) -> String {
 
 /// True if a name has a common name among its attributes, but not Java's form of RFC 2253.
 pub fn is_misspelled_subject(name: &str) -> bool {
-    let unescaped = name.replace("\\\\", "").replace("\\,", "").replace("\\+", "");
-    let types = || unescaped.split([',', '+']).filter_map(|it| Some(it.split_once('=')?.0));
+    let escapes = "\\,=+<>#;\" ".chars().map(|it| format!("\\{it}"));
+    let unescaped = escapes.fold(name.to_owned(), |text, escape| text.replace(&escape, "_"));
+    let attributes =
+        || unescaped.split([',', '+']).map(|it| it.split_once('=').unwrap_or_default());
+    let types = || attributes().map(|(kind, _)| kind);
+    let lacks_escape = |(_, value): (_, &str)| {
+        value.trim_matches(' ') != value || value.contains(['=', '<', '>', ';', '"', '\\'])
+    };
     let is_valid = |it: &str| {
         KEYWORDS.iter().any(|(_, keyword)| *keyword == it)
             || it.starts_with(|first: char| first.is_ascii_digit())
     };
     !name.starts_with("oidc:")
         && (name.contains("/CN=") || types().any(|it| it.trim().eq_ignore_ascii_case("CN")))
-        && (!types().all(is_valid) || unescaped.contains("\\00"))
+        && (!types().all(is_valid) || attributes().any(lacks_escape))
 }
 
 #[cfg(test)]
@@ -85,6 +91,12 @@ mod tests {
         for name in [
             "CN=x, O=Acme",
             "cn=x",
+            "CN=x ,O=Acme",
+            "CN= x",
+            "CN=x;O=Acme",
+            "CN=x,O=Acme, Inc.",
+            r#"CN=x,O="Acme""#,
+            r"CN=x,O=M\C3\BCller",
             r"CN=x,O=\00A",
             "CN = x",
             "/O=Acme/CN=x",
@@ -95,5 +107,6 @@ mod tests {
         for name in ["shop", "YQ==", r"CN=x,O=A\, b\=c", "1.2.3=#16,CN=x", "oidc:o=a,cn=x"] {
             assert!(!is_misspelled_subject(name), "{name}");
         }
+        assert!(!is_misspelled_subject(&format!("CN={}", escaped(" a\\,=+<>#;\" "))));
     }
 }
