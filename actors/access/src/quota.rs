@@ -28,6 +28,11 @@ struct Account {
 }
 
 impl Account {
+    fn charge(&mut self, bytes: usize) -> Duration {
+        self.bytes -= bytes as f64;
+        Duration::try_from_secs_f64(-self.bytes / self.rate).unwrap_or_default()
+    }
+
     fn bytes_at(&self, now: MonotonicTime) -> f64 {
         (self.bytes + now.since(self.time).as_secs_f64() * self.rate)
             .min(BURST.as_secs_f64() * self.rate)
@@ -44,15 +49,26 @@ impl QuotaAccounts {
         bytes: usize,
         now: MonotonicTime,
     ) -> Duration {
+        self.with_account(user, kind, rate, now, |account| account.charge(bytes))
+    }
+
+    /// Calls `act` with the account as of `now`.
+    fn with_account<T>(
+        &self,
+        user: &str,
+        kind: QuotaKind,
+        rate: u64,
+        now: MonotonicTime,
+        act: impl FnOnce(&mut Account) -> T,
+    ) -> T {
         let (mut accounts, rate) = (lock(&self.0), rate as f64);
         if accounts.len() >= ACCOUNTS_MAX {
             accounts.retain(|_, account| account.bytes_at(now) < 0.0);
         }
         let full = Account { bytes: f64::INFINITY, time: now, rate, credit_paid_at: now };
         let account = accounts.entry((user.to_owned(), kind)).or_insert(full);
-        *account =
-            Account { bytes: account.bytes_at(now) - bytes as f64, time: now, rate, ..*account };
-        Duration::try_from_secs_f64(-account.bytes / rate).unwrap_or_default()
+        *account = Account { bytes: account.bytes_at(now), time: now, rate, ..*account };
+        act(account)
     }
 
     /// Like `charge`, for produced bytes that are stored already.
@@ -63,14 +79,13 @@ impl QuotaAccounts {
         bytes: usize,
         now: MonotonicTime,
     ) -> Duration {
-        let debt = self.charge(user, QuotaKind::Produce, rate, bytes, now);
-        if let Some(account) = lock(&self.0).get_mut(&(user.to_owned(), QuotaKind::Produce)) {
+        self.with_account(user, QuotaKind::Produce, rate, now, |account| {
+            let debt = account.charge(bytes);
             let cost = Duration::try_from_secs_f64(bytes as f64 / account.rate).unwrap_or_default();
             account.credit_paid_at =
                 now + (account.credit_paid_at.since(now) + 2 * cost).min(2 * debt);
-            return debt.min(account.credit_paid_at.since(now));
-        }
-        debt
+            debt.min(account.credit_paid_at.since(now))
+        })
     }
 
     /// Returns bytes that were charged and not used.
@@ -87,10 +102,9 @@ impl QuotaAccounts {
         debt_max: Duration,
         now: MonotonicTime,
     ) -> bool {
-        self.charge(user, QuotaKind::Produce, rate, 0, now) <= debt_max
-            || lock(&self.0)
-                .get(&(user.to_owned(), QuotaKind::Produce))
-                .is_none_or(|it| it.credit_paid_at <= now)
+        self.with_account(user, QuotaKind::Produce, rate, now, |account| {
+            account.charge(0) <= debt_max || account.credit_paid_at <= now
+        })
     }
 }
 

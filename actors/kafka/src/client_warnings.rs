@@ -18,6 +18,8 @@ pub(crate) enum ClientLimit {
     Login,
     /// The quota of its user.
     Quota,
+    /// A pause for a quota that is longer than its request timeout.
+    QuotaPause,
     /// The connections of all clients.
     Connections,
     /// The connections from one address.

@@ -56,6 +56,7 @@ def connections_share_a_quota(site: Site) -> None:
         with suppress(ConnectionError):
             raise AssertionError(f"the node has answered: {connection.call('Produce', 8, large)}")
     equal(cluster.sql("SELECT count(*) FROM orders"), ["202"])
+    assert "pause for its quota exceeds" in cluster.pyramids[0].log.read_text()
 
     # Strimzi names all four quotas of Kafka in each change.
     unused = ["consumer_byte_rate", "request_percentage", "controller_mutation_rate"]
@@ -92,10 +93,13 @@ def waiting_appends_leave_a_share(site: Site) -> None:
     equal(cluster.sql("SELECT text(_value) FROM orders ORDER BY _offset"), ["y", "y", "z"])
 
     # An error would let a later request overtake. The client hears of at most 10 s of its pause.
-    large = produce_fields("orders", b"x" * 15_000)
-    for _ in range(3):
+    large, began = produce_fields("orders", b"x" * 15_000), time.monotonic()
+    connection.call("Produce", 8, large)
+    for _ in range(2):
         answer = KafkaConnection("10.0.0.1", cluster.tls()).login("slow").call("Produce", 8, large)
         equal((error_codes(answer), answer["ThrottleTimeMs"]), (set(), 10_000))
+    connection.call("Produce", 8, large)
+    assert time.monotonic() - began >= 14, "the first connection has not paused for its whole debt"
 
 
 def strangers_keep_no_user_out(site: Site) -> None:

@@ -15,6 +15,7 @@ mod response;
 pub(crate) use refused_batches::RefusedBatches;
 
 use crate::authorization::NamedLog;
+use crate::client_warnings::ClientLimit;
 use crate::context::{ConnectionAddresses, KafkaContext};
 use crate::handlers::partition_id;
 use crate::kafka_errors::{
@@ -268,6 +269,11 @@ impl PendingProduce {
         timer: &mut RequestTimer,
         answered: &mut RefusedBatches,
     ) -> Result<Option<KafkaResponse>, CloseReason> {
+        if !self.throttle.is_zero() && Instant::now() + self.throttle > self.deadline {
+            let message = "a producer's pause for its quota exceeds its timeout, so it may repeat \
+                           records unless it is idempotent; use smaller requests, or raise the quota";
+            context.warnings.warn(addresses.client.ip(), ClientLimit::QuotaPause, message);
+        }
         let mut response = ProduceResponse::start(context, addresses, &self.request, &self.topics);
         let mut first_error = None;
         for topic in self.topics {
