@@ -200,7 +200,7 @@ async fn write_offsets(
         offsets.retain(|it| {
             request.caller.may(Operation::Describe, ResourceType::Log, &it.partition.topic)
         });
-        write_all_offsets(request.version, offsets, out);
+        write_all_offsets(request, offsets, out);
         return Ok(());
     };
     out.count(topics.len());
@@ -236,18 +236,7 @@ async fn write_topic(
                 Some(it) if unstable.contains(&it.partition) => (None, UNSTABLE_OFFSET_COMMIT),
                 offset => (offset.and_then(|it| it.committed), error),
             };
-            if error == UNSTABLE_OFFSET_COMMIT && request.is_from_librdkafka {
-                // With -1, the client applies `auto.offset.reset` if its assignment has just changed.
-                write_fields(
-                    request.version,
-                    index,
-                    (LIBRDKAFKA_OFFSET_STORED, -1, ""),
-                    error,
-                    out,
-                );
-            } else {
-                write_partition(request.version, index, committed.as_ref(), error, out);
-            }
+            write_partition(request, index, committed.as_ref(), error, out);
         }
         if offsets.peek().is_some() {
             return Err(UNKNOWN_SERVER_ERROR);
@@ -267,7 +256,11 @@ async fn fetch_offsets(
 }
 
 /// Writes all offsets of a group. A partition without one is unstable.
-fn write_all_offsets(version: i16, mut offsets: Vec<PartitionOffset>, out: &mut WireWriter) {
+fn write_all_offsets(
+    request: &KafkaRequest,
+    mut offsets: Vec<PartitionOffset>,
+    out: &mut WireWriter,
+) {
     offsets.sort_unstable_by(|a, b| a.partition.cmp(&b.partition));
     let topics = || offsets.chunk_by(|a, b| a.partition.topic == b.partition.topic);
     out.count(topics().count());
@@ -277,7 +270,7 @@ fn write_all_offsets(version: i16, mut offsets: Vec<PartitionOffset>, out: &mut 
         for PartitionOffset { partition, committed } in topic {
             let index = partition.partition as i32;
             let error = if committed.is_some() { NONE } else { UNSTABLE_OFFSET_COMMIT };
-            write_partition(version, index, committed.as_ref(), error, out);
+            write_partition(request, index, committed.as_ref(), error, out);
         }
         out.end_struct();
     }
@@ -322,14 +315,16 @@ fn write_topics_with_error(
 }
 
 fn write_partition(
-    version: i16,
+    request: &KafkaRequest,
     index: i32,
     committed: Option<&CommittedOffset>,
     error: i16,
     out: &mut WireWriter,
 ) {
     let fields = committed.map(|it| (it.offset, it.leader_epoch, &*it.metadata));
-    write_fields(version, index, fields.unwrap_or((-1, -1, "")), error, out);
+    let asks_again = error == UNSTABLE_OFFSET_COMMIT && request.is_from_librdkafka;
+    let no_offset = if asks_again { LIBRDKAFKA_OFFSET_STORED } else { -1 };
+    write_fields(request.version, index, fields.unwrap_or((no_offset, -1, "")), error, out);
 }
 
 fn write_fields(
