@@ -102,3 +102,13 @@ def a_commit_is_never_reported_as_aborted(site: Site) -> None:
     aborted = connection.call("EndTxn", 1, {**state, "Committed": False})
     equal(error_codes(aborted), {INVALID_TXN_STATE})
     equal(cluster.sql("SELECT _value FROM orders"), ["paid"])
+
+
+def a_timeout_is_logged(site: Site) -> None:
+    cluster = Cluster(site, None)
+    Log(cluster, "orders").create({})
+    producer = transactional_producer(cluster.bootstrap(), "slow", 2_000)
+    producer.begin_transaction()
+    producer.produce("orders", b"x")
+    warning = 'restart its producer if that hangs transactional_id="slow"'
+    eventually(cluster.running()[0].log.read_text, lambda it: warning in it, "the warning")

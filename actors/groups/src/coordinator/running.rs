@@ -200,6 +200,10 @@ impl RunningCoordinator {
                         CoordinatorInput::MarkersWritten { name, transaction: marker.transaction }
                     })
                 }
+                CoordinatorEffect::ReportTimeout(name) => tracing::warn!(
+                    transactional_id = ?name,
+                    "a transaction has timed out and is aborted; restart its producer if that hangs"
+                ),
                 CoordinatorEffect::LeaseIds(last) => self.start_task(|transactions| async move {
                     CoordinatorInput::IdsLeased(transactions.lease_ids(&last).await)
                 }),

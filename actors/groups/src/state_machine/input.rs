@@ -198,4 +198,6 @@ pub enum CoordinatorEffect {
     },
     /// Ask the Obelisks for blocks of ids above these, until they answer.
     LeaseIds(IdBlocks),
+    /// Tell the operator that the transaction with this transactional id has timed out.
+    ReportTimeout(String),
 }

@@ -89,6 +89,7 @@ impl Fixture {
                     let previous = self.responses.insert(caller, response);
                     assert_eq!(previous, None, "{caller:?} got two responses");
                 }
+                CoordinatorEffect::ReportTimeout(_) => {}
                 task => self.tasks.push(task),
             }
         }

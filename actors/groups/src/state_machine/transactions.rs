@@ -218,7 +218,13 @@ impl GroupCoordinator {
                 && due <= now
             {
                 running.due = Some(now + WRITE_DELAY);
-                context.decide_when_due(current)
+                let decision = context.decide_when_due(current);
+                if current.state == TransactionState::Ongoing
+                    && matches!(decision, Decision::Write(..))
+                {
+                    self.context.effects.push(CoordinatorEffect::ReportTimeout(name.to_owned()));
+                }
+                decision
             } else if running.waiting.is_empty() {
                 break;
             } else {

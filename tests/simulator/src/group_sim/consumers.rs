@@ -193,7 +193,9 @@ impl ConsumerSimulation {
         for effect in effects {
             match effect {
                 CoordinatorEffect::Write { id, records } => self.broker.journal.push(id, &records),
-                CoordinatorEffect::SendMarkers { .. } | CoordinatorEffect::LeaseIds(_) => {
+                CoordinatorEffect::SendMarkers { .. }
+                | CoordinatorEffect::LeaseIds(_)
+                | CoordinatorEffect::ReportTimeout(_) => {
                     unreachable!("this simulation has no transactions")
                 }
                 CoordinatorEffect::Respond { caller, response } => {

@@ -250,6 +250,7 @@ impl TransactionSimulation {
                 CoordinatorEffect::Respond { caller, response } => {
                     self.respond(caller, response)?
                 }
+                CoordinatorEffect::ReportTimeout(_) => {}
                 CoordinatorEffect::LeaseIds(_) => {
                     self.after(self.rng.below(100), Event::IdsLeased(start))
                 }
