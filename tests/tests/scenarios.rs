@@ -50,8 +50,10 @@ scenarios! { consumer_protocol
 
 scenarios! { expectations
     "needs namespaces": repeated_appends, ignored_settings, newer_requests, dead_coordinator,
-        aborted_times, dead_receiver, early_witness, dead_giver, kept_reassignment, late_abort;
-    "soak: needs namespaces": idle_failover, next_planner;
+        aborted_times, dead_receiver, early_witness, dead_giver, kept_reassignment, late_abort,
+        changed_limit, logged_timeout;
+    "soak: needs namespaces": idle_failover, next_planner, restored_giver, restored_receiver,
+        silent_receiver;
 }
 
 scenarios! { kafka_clients
@@ -92,7 +94,8 @@ scenarios! { tiering
         restored_letters, archived_object, lost_call, surviving_call, cold_loss,
         upload_requests, excluded_log, deletion_without_bucket, archived_counters,
         restored_twice, damaged_point, restore_warnings, repaired_backup, read_only_bucket,
-        reused_name, stopped_uploads, start_without_bucket, archived_moves, archived_in_turn, archived_actors;
+        reused_name, stopped_uploads, start_without_bucket, archived_moves, archived_in_turn, archived_actors,
+        reused_epochs;
     "needs namespaces and faketime": restored_time;
     "needs namespaces and Node": store_azure, wrong_key_azure, renewed_key;
     "soak: needs namespaces": keys_model;

@@ -17,6 +17,7 @@ use pyralog_text::failure::{Failure, FailureStatus};
 use pyralog_text::output::{escape_control, format_count, format_size, or_dash, print_note, table};
 use pyralog_text::size::parse_bytes;
 use pyralog_text::suggest;
+use std::io::IsTerminal;
 
 #[derive(Debug, Subcommand)]
 pub enum LogCommand {
@@ -172,6 +173,11 @@ pub fn run(command: LogCommand) -> Result<(), Failure> {
             let deleted: DeleteLogResponse = api.client()?.delete_one(Resource::Log, &name)?;
             if let Some(warning) = &deleted.warning {
                 print_note(&format!("warning: {}", escape_control(warning)));
+            }
+            if std::io::stderr().is_terminal() {
+                print_note(
+                    "restart its consumers before you use this name again, or they can skip records",
+                );
             }
             api.print(&deleted, || format!("deleted {}", deleted.log.name))
         }

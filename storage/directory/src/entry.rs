@@ -165,6 +165,11 @@ impl PartitionMove {
         if self.has_arrived { &[] } else { &self.from }
     }
 
+    /// The node of a single copy that the present nodes have not taken over yet.
+    pub fn only_copy(&self) -> Option<NodeNumber> {
+        if let [node] = self.earlier_nodes() { Some(*node) } else { None }
+    }
+
     /// True while the circle of the earlier nodes may still have the partition.
     pub fn can_be_cancelled(&self) -> bool {
         self.earlier_nodes().len() > 1

@@ -102,7 +102,9 @@ pub enum DirectoryError {
     #[error("name the nodes of each new partition: as many different ones as the log has replicas")]
     Assignment,
     /// The replicas of the partition are changing already.
-    #[error("other nodes are just taking over partition {0}; try again in a moment")]
+    #[error(
+        "other nodes are just taking over partition {0}; try again in a moment, or see `pyralog status` if a node is down"
+    )]
     PartitionMoves(String),
     /// All nodes with the records are lost.
     #[error(

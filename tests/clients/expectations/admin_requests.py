@@ -24,6 +24,7 @@ def settings_without_effect_are_named(site: Site) -> None:
     settings = [
         "flush.messages=1",
         "compression.type=zstd",
+        "remote.log.delete.on.disable=true",
         "leader.replication.throttled.replicas=*",
     ]
     flags = [f"--set={one}" for one in [*settings, "pyralog.durability=page-cache"]]

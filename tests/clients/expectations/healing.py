@@ -6,12 +6,16 @@ import statistics
 import time
 from typing import Any
 
+from nodes import TIMEOUT_S
 from scenario.checks import equal, eventually, note
 from scenario.site import Site
 from security.wire import error_codes
 from tiering import kafka
 from tiering.cluster import Cluster
+from tiering.known_log import KnownLog
 from tiering.log import Log
+from tiering.scenarios.archives import start_restored
+from transactions.clients import transactional_producer
 
 from .admin_requests import connect
 
@@ -47,6 +51,11 @@ def a_drain_outlives_its_receiver(site: Site) -> None:
     equal(cluster.sql("SELECT count(*) FROM single"), ["201"])
 
 
+def move_to(log: Log, node: str) -> None:
+    fields = {"topicName": log.name, "Replicas": [log.cluster.pyramids[node].number()]}
+    equal(error_codes(connect(log.cluster).call("AlterPartitionReassignments", 0, fields)), set())
+
+
 def moving_copy(site: Site) -> tuple[Log, str]:
     """A log of 100 records, and the node that has just got the first one."""
     cluster = Cluster(site, None)
@@ -55,8 +64,7 @@ def moving_copy(site: Site) -> tuple[Log, str]:
     kafka.produce(cluster, log.name, [record] * 100)
     receiver, _ = cluster.add_pyramids(2)
     cluster.run("cluster", "set", "copy_rate=1MB")
-    fields = {"topicName": log.name, "Replicas": [cluster.pyramids[receiver].number()]}
-    equal(error_codes(connect(cluster).call("AlterPartitionReassignments", 0, fields)), set())
+    move_to(log, receiver)
     eventually(
         lambda: [one["end"] for one in log.partitions()[0]["replicas"] if one["node"] == receiver],
         any,
@@ -155,3 +163,52 @@ def a_dead_giver_is_not_replaced(site: Site) -> None:
     log.cluster.kill("pyramid-1")
     refused = log.cluster.run_once("node", "replace", "pyramid-1", "--with=pyramid-3")
     assert refused.returncode and "still being copied" in refused.stdout + refused.stderr, refused
+
+
+def a_restored_giver_is_not_called_in_sync(site: Site) -> None:
+    cluster = moving_copy(site)[0].cluster
+    cluster.kill("pyramid-1")
+    start_restored(cluster, "pyramid-1")
+    row = eventually(
+        lambda: re.findall("single/0.*", cluster.run("node", "recover", "pyramid-1")),
+        bool,
+        "the plan of the recovery",
+    )
+    assert "not known" in row[0], row
+
+
+def a_move_to_a_restored_node_keeps_a_transaction(site: Site) -> None:
+    """Another log on that node has skipped epochs."""
+    cluster = Cluster(site, None, 2)
+    logs = [Log(cluster, name).create({}, replication_factor=1) for name in "ab"]
+    giver, receiver = (log.leader() for log in logs)
+    assert giver != receiver
+    cluster.pyramids[receiver].stop()
+    start_restored(cluster, receiver)
+    producer = transactional_producer(cluster.bootstrap(), "payer")
+    producer.begin_transaction()
+    producer.produce("a", b"before")
+    equal(producer.flush(TIMEOUT_S), 0)
+    move_to(logs[0], receiver)
+    eventually(lambda: nodes_of(logs[0]), lambda it: it == [receiver], "the end of the move")
+    producer.produce("a", b"after")
+    producer.commit_transaction(TIMEOUT_S)
+    eventually(lambda: cluster.sql("SELECT count(*) FROM a"), ["2"].__eq__, "the commit")
+
+
+def status_names_the_end_of_a_move_that_never_began(site: Site) -> None:
+    """With two Pyramids there is no witness. The receiver is silent before it learns of the move."""
+    cluster = Cluster(site, None)
+    log = KnownLog(cluster, "single").create({})
+    [receiver] = cluster.add_pyramids(1)
+    fields = {"topicName": log.name, "Replicas": [cluster.pyramids[receiver].number()]}
+    connection = connect(cluster)
+    cluster.pause(receiver)
+    connection.call("AlterPartitionReassignments", 0, fields)
+    cluster.kill(receiver)
+    wait_for_status(cluster, "single; start it, or see `pyralog node recover pyramid-1`")
+    log.write(5)
+    cluster.run("node", "recover", "pyramid-1", "--accept-data-loss")
+    log.write(5)
+    equal(nodes_of(log), ["pyramid-1"])
+    log.check_from(0)

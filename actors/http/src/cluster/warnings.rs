@@ -34,21 +34,33 @@ pub fn of(directory: &Directory, down: &BTreeSet<NodeNumber>) -> Vec<String> {
         )
     }));
     for node in down.iter().filter_map(|node| directory.node(*node)) {
-        let waiting = directory.moves().filter(|(_, change)| change.to.contains(&node.number));
-        let logs: BTreeSet<_> = waiting.map(|(id, _)| id.log).collect();
-        warnings.extend(names(directory, |log| logs.contains(&log.number)).map(|names| {
-            format!(
-                "logs whose moves wait for node {}, which is down: {names}; start it, replace it, or \
-                 use `pyralog log alter NAME --cancel-moves`",
-                node.name
-            )
-        }));
+        warnings.extend(waiting_moves(directory, node));
     }
     warnings.extend(ignored_settings(directory));
     warnings.extend(misspelled_subjects(directory));
     warnings.extend(missing_listeners(directory));
     warnings.extend(insecure_nodes(directory));
     warnings
+}
+
+/// The moves to a node that is down, by their remedy.
+fn waiting_moves(directory: &Directory, down: &NodeEntry) -> impl Iterator<Item = String> {
+    let mut logs = BTreeMap::<_, BTreeSet<_>>::new();
+    for (id, change) in directory.moves().filter(|(_, it)| it.to.contains(&down.number)) {
+        let source = change.only_copy().filter(|node| *node != down.number);
+        logs.entry(source).or_default().insert(id.log);
+    }
+    logs.into_iter().filter_map(|(source, logs)| {
+        let remedy = match source.and_then(|node| directory.node(node)) {
+            Some(source) => format!("or see `pyralog node recover {}`", source.name),
+            None => "replace it, or use `pyralog log alter NAME --cancel-moves`".to_owned(),
+        };
+        let names = names(directory, |log| logs.contains(&log.number))?;
+        Some(format!(
+            "logs whose moves wait for node {}, which is down: {names}; start it, {remedy}",
+            down.name
+        ))
+    })
 }
 
 fn ignored_settings(directory: &Directory) -> impl Iterator<Item = String> {

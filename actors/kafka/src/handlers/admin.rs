@@ -55,6 +55,7 @@ impl ErrorMessages {
         result: Result<(), KafkaError>,
     ) -> (i16, Option<String>) {
         match result {
+            // A success has no warning, because older versions of Sarama take any message for an error.
             Ok(()) => (0, None),
             Err((code, message)) => (code, self.limit(message)),
         }

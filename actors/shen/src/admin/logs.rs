@@ -167,6 +167,10 @@ impl Administration {
             let name = self.view.directory().log_by_number(number).map(|log| log.name.to_string());
             let warning = self.view.upload_before_deletion(number).await;
             self.propose(DirectoryCommand::DeleteLog { number }).await?;
+            tracing::info!(
+                log = name,
+                "restart the consumers of this deleted log before its name is used again"
+            );
             Ok(warning.inspect(|it| tracing::warn!(log = name, "a log is deleted; {it}")))
         })
     }

@@ -77,6 +77,9 @@ impl LogSettings {
                 "unclean.leader.election.enable" if parse_boolean(value) == Some(true) => {
                     "only `pyralog node recover` chooses a copy that may lack records"
                 }
+                "remote.log.delete.on.disable" if parse_boolean(value) == Some(true) => {
+                    "a tiered log stays tiered"
+                }
                 _ if matches!(kind_of(key), Some(ValueKind::Replicas)) && !value.is_empty() => {
                     "`pyralog cluster set copy_rate=RATE` limits moves"
                 }
