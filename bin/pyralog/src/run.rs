@@ -73,6 +73,8 @@ fn in_runtime(parameters: RunParameters) -> Result<(), Failure> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .thread_name("pyralog")
+        // Idle blocking threads take turns. With tokio's 10 s, a light load keeps all threads of a burst.
+        .thread_keep_alive(std::time::Duration::from_millis(500))
         .build()
         .map_err(|error| Failure::failed(format!("cannot start the runtime: {error}")))?;
     runtime.block_on(run_node(parameters))
