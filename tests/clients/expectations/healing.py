@@ -197,14 +197,11 @@ def a_move_to_a_restored_node_keeps_a_transaction(site: Site) -> None:
 
 
 def status_names_the_end_of_a_move_that_never_began(site: Site) -> None:
-    """With two Pyramids there is no witness. The receiver is silent before it learns of the move."""
+    """With two Pyramids there is no witness. The receiver dies before its circle forms."""
     cluster = Cluster(site, None)
     log = KnownLog(cluster, "single").create({})
     [receiver] = cluster.add_pyramids(1)
-    fields = {"topicName": log.name, "Replicas": [cluster.pyramids[receiver].number()]}
-    connection = connect(cluster)
-    cluster.pause(receiver)
-    connection.call("AlterPartitionReassignments", 0, fields)
+    move_to(log, receiver)
     cluster.kill(receiver)
     wait_for_status(cluster, "single; start it, or see `pyralog node recover pyramid-1`")
     log.write(5)
