@@ -33,8 +33,8 @@ const RECORDS_PER_GROUP_MIN: u64 = 2_048;
 const RECORDS_PER_KEY_MAX: usize = 1_000;
 /// Partitions whose indexes are asked at the same time.
 const PARTITIONS_AT_ONCE: usize = 16;
-/// The time limit for a lookup in the key index.
-const KEY_LOOKUP_TIMEOUT: Duration = Duration::from_millis(200);
+/// The time limit for a lookup in the key index. A busy node must not reach it, because a scan adds more load.
+const KEY_LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Clone)]
 pub(crate) struct LogTable {
