@@ -10,14 +10,14 @@ use super::{Circles, circles_of, earlier_stores_of, is_replicated, partitions_on
 use crate::StoreHandle;
 use pyralog_bugs::ClusterBug;
 use pyralog_directory::Directory;
-use pyralog_log::{LogError, PartitionLog};
+use pyralog_log::LogError;
 use pyralog_model::{BootNumber, LeaderEpoch, PartitionId};
 use pyralog_ouroboros::{CircleNumber, epoch_after_gap};
 use pyralog_pharaoh::DirectoryCopyState;
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{PoisonError, RwLock, RwLockReadGuard};
 use tokio::sync::{Mutex, OnceCell};
 
 /// What this store may have lost.
@@ -109,9 +109,7 @@ impl Circles {
         };
         let single =
             store.partition_ids().into_iter().filter(|id| !self.is_shared(&directory, *id));
-        let (damaged, open): (Vec<_>, _) = single.partition(|id| store.partition(*id).is_none());
-        let logs: Vec<_> = open.into_iter().filter_map(|id| store.partition(id)).collect();
-        self.skip_epochs(&store, &logs, damaged).await
+        self.skip_epochs(&store, single.collect()).await
     }
 
     /// A partition with one copy that was created after the backup has lost all its records.
@@ -122,7 +120,7 @@ impl Circles {
         else {
             return Ok(());
         };
-        let (stored, mut logs) = (BTreeSet::from_iter(store.partition_ids()), Vec::new());
+        let (stored, mut created) = (BTreeSet::from_iter(store.partition_ids()), Vec::new());
         for id in partitions_on(&directory, node.number) {
             if !stored.contains(&id)
                 && store.damage(id).is_none()
@@ -130,24 +128,25 @@ impl Circles {
                 && directory.log_restore(id.log).is_none()
                 && let Some(log) = directory.log_by_number(id.log)
             {
-                logs.push(store.create_partition(id, log.settings.durability).await?);
+                store.create_partition(id, log.settings.durability).await?;
+                created.push(id);
             }
         }
-        self.skip_epochs(&store, &logs, Vec::new()).await
+        self.skip_epochs(&store, created).await
     }
 
     async fn skip_epochs(
         &self,
         store: &StoreHandle,
-        logs: &[Arc<PartitionLog>],
-        damaged: Vec<PartitionId>,
+        ids: Vec<PartitionId>,
     ) -> Result<(), LogError> {
         // A new partition has the epochs of its node, which skips them only once.
         let is_first = self.0.restore.single_copies.read().is_ok_and(|it| it.is_empty());
         let count = if is_first { epoch_after_gap(LeaderEpoch(0)).0 } else { 0 };
-        store.skip_epochs(logs, damaged, count).await?;
+        store.skip_epochs(&ids, count).await?;
+        let open = ids.into_iter().filter(|id| store.partition(*id).is_some());
         let skipped = self.0.restore.single_copies.write();
-        skipped.unwrap_or_else(PoisonError::into_inner).extend(logs.iter().map(|log| log.id()));
+        skipped.unwrap_or_else(PoisonError::into_inner).extend(open);
         Ok(())
     }
 

@@ -222,14 +222,12 @@ impl StoreHandle {
     /// Makes these open and damaged partitions skip `count` epochs after the highest one of the node.
     pub(crate) async fn skip_epochs(
         &self,
-        logs: &[Arc<PartitionLog>],
-        damaged: Vec<PartitionId>,
+        ids: &[PartitionId],
         count: u32,
     ) -> Result<(), LogError> {
-        self.run_on_writer(|reply| {
-            SegmentWriterJob::SkipEpochs(logs.to_vec(), damaged, count, reply)
-        })
-        .await
+        let logs = ids.iter().filter_map(|id| self.partition(*id)).collect();
+        let damaged = ids.iter().copied().filter(|id| self.partition(*id).is_none()).collect();
+        self.run_on_writer(|reply| SegmentWriterJob::SkipEpochs(logs, damaged, count, reply)).await
     }
 
     /// Raises [`PartitionLog::tombstones_removed_below`] durably, because the source of this replica
