@@ -294,6 +294,9 @@ impl ControllerTask {
             }
             for report in reports {
                 match report.event() {
+                    // Stores of 0.1.0 do not check this themselves.
+                    Ok(ControllerEvent::LearnerIsNear(store, id))
+                        if self.circles.awaits_arrival(id, store) => {}
                     Ok(event) => active.controller.record(event),
                     Err(partition) => ended.push(partition),
                 }

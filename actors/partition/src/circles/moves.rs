@@ -12,6 +12,9 @@
 //! a new one. A partition leaves only when its new circle can decide, because it has no leader in
 //! between. Each step is repeated until its effect is known.
 //!
+//! A restore from archives reads only the earlier stores until the directory knows of the arrival. So
+//! an added store joins no chain before that.
+//!
 //! A cancelled move leaves the old circle for the same circle, with the next placement generation.
 //! The Raft log of that circle orders this `Leave` and that of the move, so only one of them counts.
 
@@ -129,7 +132,7 @@ impl MovesTask {
                         self.stay_in_circle(&partition, row, &mut steps);
                     }
                     Some(row) => self.leave_circle(&partition, row, &mut steps),
-                    None if self.was_restored_together() => {
+                    None if self.circles.was_restored_together(&self.circle) => {
                         self.enter_restored_circle(&partition, &mut steps)
                     }
                     None => self.enter_first_circle(&partition, &mut steps),
@@ -139,11 +142,6 @@ impl MovesTask {
             }
         }
         steps
-    }
-
-    fn was_restored_together(&self) -> bool {
-        self.circle.restored_together_at.get().is_some()
-            || self.circles.restore_state().restored_together.contains(&self.circle.number)
     }
 
     fn is_circle_of(&self, stores: &[StoreId]) -> bool {
@@ -164,7 +162,8 @@ impl MovesTask {
     }
 
     /// All stores of this circle have lost its table, so the move begins again. A store of both circles first makes sure
-    /// that the next one does not have the partition.
+    /// that the next one does not have the partition. During a replacement, either circle may have the last
+    /// records, so the operator must choose a copy.
     fn enter_restored_circle(&self, partition: &ChangingPartition, steps: &mut MoveSteps) {
         let (id, generation) = (partition.id, partition.generation - 1);
         let lacks_row = |next: Arc<Circle>| {
@@ -175,7 +174,10 @@ impl MovesTask {
         };
         let is_nowhere = partition.present.len() == 1
             || self.circles.circle(CircleNumber::of(&partition.present)).is_some_and(lacks_row);
-        if is_nowhere && self.circles.next_epoch(id).is_some() {
+        if is_nowhere
+            && !is_replacement(&partition.from, &partition.present)
+            && self.circles.next_epoch(id).is_some()
+        {
             let (epoch, eligible) =
                 (self.circles.epoch_after_lost_row(id, generation), partition.from.clone());
             let enter = TableCommand::Enter { partition: id, generation, epoch, eligible };
@@ -353,6 +355,12 @@ fn may_release_earlier_stores(partition: &ChangingPartition, row: &PartitionRow)
         || ClusterBug::ShrinksEarly.is_planted()
 }
 
+/// True if a new store takes the place of a lost one. It joins the chain before the arrival.
+fn is_replacement(earlier: &[StoreId], present: &[StoreId]) -> bool {
+    earlier.iter().any(|store| !present.contains(store))
+        && present.iter().any(|store| !earlier.contains(store))
+}
+
 fn departure(partition: &ChangingPartition, row: &PartitionRow) -> Departure {
     let stays = |store: &StoreId| partition.present.contains(store);
     let drops_complete_replica = row.chain.iter().any(|member| !stays(&member.store));
@@ -388,6 +396,36 @@ impl Circles {
         circle.group.state().leader.is_some()
             && !circle.is_isolated()
             && circle.table.read(|table| table.has_booted(store, boot))
+    }
+
+    fn was_restored_together(&self, circle: &Circle) -> bool {
+        circle.restored_together_at.get().is_some()
+            || self.restore_state().restored_together.contains(&circle.number)
+    }
+
+    /// True if a restore has interrupted a replacement, so that only a recovery ends it.
+    pub(super) fn is_restored_replacement(&self, id: PartitionId) -> bool {
+        let directory = self.hub().directory();
+        let earlier = earlier_stores_of(&directory, id);
+        is_replacement(&earlier, &stores_of(&directory, id))
+            && self.acting_circle(id).is_none()
+            && self
+                .circle(CircleNumber::of(&earlier))
+                .is_some_and(|it| self.was_restored_together(&it))
+    }
+
+    /// True if a move adds the store to all earlier ones, and the directory does not know of its arrival.
+    /// Also true if this node has not heard of the last move.
+    pub(crate) fn awaits_arrival(&self, id: PartitionId, store: StoreId) -> bool {
+        let directory = self.hub().directory();
+        let (earlier, present) = (earlier_stores_of(&directory, id), stores_of(&directory, id));
+        let is_added = !earlier.is_empty()
+            && !earlier.contains(&store)
+            && earlier.iter().all(|store| present.contains(store));
+        let generation =
+            |circle: Arc<Circle>| circle.table.read(|table| Some(table.row(id)?.generation));
+        let known = directory.placement(id).map(|placement| placement.generation);
+        is_added || self.acting_circle(id).and_then(generation) > known
     }
 
     /// The replicas of a partition that has left its circle, and has not entered the next one. Its head

@@ -49,6 +49,7 @@ impl Circles {
             return Some("it cannot start the Raft group of the partition; see its log".to_owned());
         };
         self.circle_obstacle(&circle)
+            .or_else(|| self.move_obstacle(id))
             .or_else(|| self.rebuild_obstacle(id))
             .or_else(|| self.replica_obstacle(id))
             .or_else(|| self.slow_disk())
@@ -73,6 +74,11 @@ impl Circles {
             return None;
         };
         Some(obstacle.to_owned())
+    }
+
+    fn move_obstacle(&self, id: PartitionId) -> Option<String> {
+        let obstacle = "it was restored during a replacement; choose the longest copy with `pyralog node recover`";
+        self.is_restored_replacement(id).then(|| obstacle.to_owned())
     }
 
     fn rebuild_obstacle(&self, id: PartitionId) -> Option<String> {
@@ -101,6 +107,9 @@ impl Circles {
                     "it refuses new records, because the disk of {} is full",
                     self.node_name(store)
                 )
+            }
+            ReplicaObstacle::HeldBack if self.awaits_arrival(id, self.0.store) => {
+                "it joins the other copies when the Obelisks confirm its move".to_owned()
             }
             ReplicaObstacle::HeldBack => {
                 "it has failed repeatedly, and joins the other copies after a pause".to_owned()

@@ -99,6 +99,8 @@ SCENARIOS: dict[str, Callable[[Site], None]] = {
     "move-without-local-records": moves.without_local_records,
     "reused-epochs": restore_log.a_reused_name_keeps_its_epochs,
     "archived-moves": archives.moves_continue,
+    "unconfirmed-copy": archives.a_new_copy_waits_for_the_obelisks,
+    "archived-replacement": archives.a_replacement_needs_a_recovery,
     "archived-in-turn": archives.the_longest_archive_outlasts_a_restart,
     "archived-actors": archives.affected_actors_are_listed,
     "start-without-bucket": outages.start_without_bucket,

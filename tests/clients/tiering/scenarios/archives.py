@@ -2,12 +2,13 @@
 
 import re
 import shutil
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 from scenario.checks import equal, eventually, note
 from scenario.site import Site
 
-from ..cluster import Cluster
+from ..cluster import SETTINGS, Cluster
 from ..known_log import KnownLog
 from .positions import Shop
 
@@ -113,3 +114,52 @@ def affected_actors_are_listed(site: Site) -> None:
     shop.expect("a1 b2 d3 e4")
     times = f"'{lost}' BETWEEN lost_from AND lost_until AND lost_from > now() - INTERVAL '1 hour'"
     equal(cluster.sql(f"{affected} AND {times}"), ["shop"])
+
+
+def a_new_copy_waits_for_the_obelisks(site: Site) -> None:
+    """A restore ignores the new copy until they know of it, so it must not take over."""
+    # The Obelisk must die before the first epoch of the move, which waits for half of this time.
+    cluster = Cluster(site, None, raft_election_timeout_ms="6000")
+    log = KnownLog(cluster, "rides").create({})
+    log.write(20)
+    cluster.add_pyramids(2)
+    cluster.request("PATCH", log.path, {"replication_factor": 3})
+    cluster.obelisk.kill()
+
+    def of_copies(field: str) -> list[object]:
+        return [one[field] for one in log.partitions()[0]["replicas"]]
+
+    eventually(lambda: of_copies("end"), ([20] * 3).__eq__, "the copied records")
+    # A copy asks to join after 3 s.
+    time.sleep(8)
+    equal(of_copies("in_sync").count(True), 1)
+    for name in cluster.pyramids:
+        cluster.kill(name)
+    cluster.obelisk.start()
+    cluster.settings.update(SETTINGS)
+    start_restored(cluster)
+    log.wait_in_sync()
+    log.write(1)
+    log.check_from(0)
+
+
+def a_replacement_needs_a_recovery(site: Site) -> None:
+    """The lost node and its replacement are both restored. Either could have the last records."""
+    cluster = Cluster(site, None, 3, raft_election_timeout_ms="6000")
+    log = KnownLog(cluster, "rides").create({})
+    log.write(20)
+    cluster.add_pyramids(1)
+    cluster.kill("pyramid-2")
+    cluster.run("node", "replace", "pyramid-2", "--with=pyramid-4")
+    for name in cluster.pyramids:
+        cluster.kill(name)
+    cluster.settings.update(SETTINGS)
+    start_restored(cluster)
+    eventually(
+        lambda: cluster.run_once("status").stdout,
+        lambda it: "choose the longest copy" in it,
+        "the remedy",
+    )
+    assert "rides/0" in cluster.run("node", "recover", "pyramid-1", "--accept-data-loss")
+    log.write(1)
+    log.check_from(0)

@@ -228,13 +228,15 @@ impl Replica {
     }
 
     /// Tells the controller that this learner lacks little, unless the node is about to stop, the copy is about to
-    /// be rebuilt, or its disk is full and commits do not need it.
+    /// be rebuilt, its move awaits the Obelisks, or its disk is full and commits do not need it.
     pub(super) fn offer_to_join(&self) {
         let (circles, partition) = (self.arguments.circles.clone(), self.arguments.log.id());
         let cause = circles.rebuild_cause(partition);
         let is_rebuilt = cause.is_some_and(|cause| circles.can_rebuild(partition, &cause));
         match self.disk_room.refused_at {
-            _ if circles.is_leaving() || is_rebuilt => {}
+            _ if circles.is_leaving()
+                || is_rebuilt
+                || circles.awaits_arrival(partition, self.arguments.store_id) => {}
             None => circles.report(partition, Report::IsNear),
             Some(at) if at.elapsed() < REFUSAL_PAUSE => {}
             Some(_) if !self.member.can_commit() => circles.report(partition, Report::IsNear),
