@@ -12,8 +12,6 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
-/// How often a follower loads the manifest, to drop the keys of expired records.
-const FOLLOWER_LOAD_INTERVAL: Duration = Duration::from_secs(3_600);
 /// A manifest serves requests that follow each other within this time.
 const MANIFEST_IDLE_TIME: Duration = Duration::from_secs(1);
 
@@ -75,7 +73,7 @@ impl Backups {
 
     async fn follow_starts(&self) -> Result<(), ApiError> {
         loop {
-            sleep(FOLLOWER_LOAD_INTERVAL).await;
+            sleep(self.options.follower_load_interval()).await;
             let store = self.store()?;
             for id in store.partition_ids() {
                 if let Some(log) =

@@ -86,6 +86,11 @@ impl TierOptions {
         (self.delete_delay / 4).min(Duration::from_secs(6 * 3_600))
     }
 
+    /// How often a follower loads the manifest, to drop the keys of expired records.
+    pub(crate) fn follower_load_interval(&self) -> Duration {
+        self.interval.saturating_mul(12).clamp(Duration::from_secs(120), Duration::from_secs(3_600))
+    }
+
     /// The longest pause after a failure.
     pub(crate) fn backoff_max(&self) -> Duration {
         self.interval.clamp(Duration::from_secs(1), Duration::from_secs(60))
