@@ -63,3 +63,6 @@ def a_changed_limit_repeats_no_record(site: Site) -> None:
     equal(cluster.sql("SELECT count(*) FROM orders"), ["1001"])
     assert "must be from" in append(node, "b", [], query="batch_bytes=0")["error"]["message"]
     assert "?partitions=3" in append(node, "b", lines, query="")["warning"]
+    log.alter({"max.message.bytes": "500"})
+    assert "batch_bytes=1000" in append(node, "c", lines, query="")["warning"]
+    assert "raise it to 10000" in append(node, "d", [], query=query)["error"]["message"]

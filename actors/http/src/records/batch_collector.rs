@@ -51,7 +51,7 @@ pub struct BatchCollector {
     records_added: u64,
     key: Option<RequestHash>,
     /// The limit of a batch with several records.
-    shared_bytes_max: usize,
+    batch_bytes_target: usize,
 }
 
 impl BatchCollector {
@@ -74,7 +74,7 @@ impl BatchCollector {
             growing_bytes: 0,
             records_added: 0,
             key: None,
-            shared_bytes_max: batch_bytes_max,
+            batch_bytes_target: batch_bytes_max,
         })
     }
 
@@ -88,7 +88,7 @@ impl BatchCollector {
         BatchCollector {
             key: Some(key),
             next_partition: key.first_partition(self.partitions),
-            shared_bytes_max: batch_bytes.min(self.batch_bytes_max),
+            batch_bytes_target: batch_bytes.min(self.batch_bytes_max),
             ..self
         }
     }
@@ -136,7 +136,7 @@ impl BatchCollector {
         }
         let mut full = Vec::new();
         let batch_bytes = self.growing.get(&partition).map_or(0, |growing| growing.bytes);
-        if batch_bytes + record_bytes_max > self.shared_bytes_max {
+        if batch_bytes + record_bytes_max > self.batch_bytes_target {
             full.extend(self.finish(partition));
         }
         let first_record = self.records_added;

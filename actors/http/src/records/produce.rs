@@ -83,7 +83,11 @@ impl ProduceQuery {
                 "if the log's partitions or max.message.bytes change between two attempts, records \
                  can be stored twice; send new appends with ?partitions={}&batch_bytes={}",
                 log.partitions,
-                bytes_max.min(BATCH_BYTES)
+                bytes_max.clamp(BATCH_BYTES_MIN, BATCH_BYTES)
+            ))),
+            Some(_) if bytes_max < BATCH_BYTES_MIN => Err(HttpError::invalid(format!(
+                "max.message.bytes of this log is too low for this append; raise it to {}",
+                self.batch_bytes()
             ))),
             Some(_) if self.batch_bytes() > bytes_max => Err(HttpError::invalid(format!(
                 "batches of {} bytes exceed max.message.bytes of this log; raise it to repeat an \
@@ -373,11 +377,15 @@ impl ProduceStream {
 
     /// The last line of a response that fails after records are durable.
     fn error_line(&self, error: &HttpError) -> Bytes {
-        json_line(&json!({
+        let mut line = json!({
             "error": error.body().error,
             "acknowledged": self.acknowledged,
             "without_gap": self.without_gap(),
-        }))
+        });
+        if let Some(warning) = &self.warning {
+            line["warning"] = json!(warning);
+        }
+        json_line(&line)
     }
 }
 
