@@ -93,10 +93,10 @@ def waiting_appends_leave_a_share(site: Site) -> None:
     equal(cluster.sql("SELECT text(_value) FROM orders ORDER BY _offset"), ["y", "y", "z"])
 
     # An error would let a later request overtake. The client hears of at most 10 s of its pause.
+    others = [KafkaConnection("10.0.0.1", cluster.tls()).login("slow") for _ in range(2)]
     large, began = produce_fields("orders", b"x" * 15_000), time.monotonic()
-    connection.call("Produce", 8, large)
-    for _ in range(2):
-        answer = KafkaConnection("10.0.0.1", cluster.tls()).login("slow").call("Produce", 8, large)
+    for sender in [connection, *others]:
+        answer = sender.call("Produce", 8, large)
         equal((error_codes(answer), answer["ThrottleTimeMs"]), (set(), 10_000))
     connection.call("Produce", 8, large)
     assert time.monotonic() - began >= 14, "the first connection has not paused for its whole debt"
