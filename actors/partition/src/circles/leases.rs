@@ -110,6 +110,14 @@ impl Circles {
         })
     }
 
+    /// True if the store has granted a lease recently. Further leases are requested.
+    pub(crate) fn is_answering(&self, id: PartitionId, store: StoreId) -> bool {
+        let (Some(circle), now) = (self.acting_circle(id), self.now()) else { return false };
+        circle.leases.want(now);
+        let until = circle.leases.valid_until.get(&store).map(|it| it.load(Ordering::Acquire));
+        until.is_some_and(|until| MonotonicTime(until) + self.lease_time() > now)
+    }
+
     /// A receiver that is notified when a lease is renewed.
     pub fn watch_leases(&self) -> watch::Receiver<()> {
         self.0.lease_renewed.subscribe()

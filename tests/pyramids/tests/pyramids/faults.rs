@@ -1,6 +1,7 @@
 //! The rounds of faults of a run. A round begins several faults at random times, so they overlap. Each
 //! fault ends by itself. The next round may begin before the cluster has recovered.
 
+mod broken_chain;
 mod damage;
 mod lost_records;
 mod machines;
@@ -9,6 +10,7 @@ mod planner;
 mod recovery;
 mod tier;
 
+pub use broken_chain::cut_during_sync;
 pub use lost_records::recover_with_loss;
 pub use planner::configure_planner;
 pub use tier::{interrupt_request, run_tier_round};
@@ -24,7 +26,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 /// The counts of faults and operations. A long series of runs must have each of them.
-pub const FAULT_COUNTS: [&str; 27] = [
+pub const FAULT_COUNTS: [&str; 28] = [
     "faults: kills",
     "faults: power cuts",
     "faults: power cuts of all nodes",
@@ -32,6 +34,7 @@ pub const FAULT_COUNTS: [&str; 27] = [
     "faults: pauses",
     "faults: isolations",
     "faults: one-way cuts",
+    "faults: cuts during a sync",
     "faults: splits",
     "faults: delays",
     "faults: hung disks",

@@ -68,6 +68,8 @@ async fn run_cluster(seed: u64) {
         if !shape.has_planner && !shape.has_transactions && cluster.random.chance(60) {
             faults::recover_with_loss(&cluster).await;
         }
+    } else if !shape.has_planner {
+        faults::cut_during_sync(&cluster).await;
     }
     cluster
         .pyramids()

@@ -150,14 +150,25 @@ impl Replica {
                     0..=2 => LAST_COPY_TIMEOUT,
                     _ => circles.timing().election_timeout,
                 };
+                // The leases that this requests arrive before the limit.
+                let blamed = self.silent_successor(lagging.0).unwrap_or(lagging.0);
                 if since.elapsed() >= limit + circles.patience() {
-                    circles.report(log.id(), Report::NeighbourStuck(lagging.0, self.epoch));
+                    circles.report(log.id(), Report::NeighbourStuck(blamed, self.epoch));
                 }
             }
             (_, lagging) => {
                 self.progress.waits_for = lagging.map(|lagging| (lagging, Instant::now()));
             }
         }
+    }
+
+    /// The tail also cannot commit if the successor has the records, but never hears that they are stable.
+    fn silent_successor(&self, lagging: StoreId) -> Option<StoreId> {
+        let super::ReplicaArguments { log, circles, store_id, .. } = &self.arguments;
+        let successor = *self.chain.iter().skip_while(|store| *store != store_id).nth(1)?;
+        let is_answering = |store| circles.is_answering(log.id(), store);
+        (successor != lagging && is_answering(lagging) && !is_answering(successor))
+            .then_some(successor)
     }
 
     fn is_source_silent(&mut self, is_served: bool) -> bool {
