@@ -57,7 +57,7 @@ pub use record::{
     StoredMember, StoredOffset, StoredTransaction, TransactionDecision, TransactionRecord,
     TransactionState, UnfinishedTransaction,
 };
-pub use settings::{GroupLimits, GroupSettings, TransactionSettings};
+pub use settings::{CONSENT_LIFETIME, GroupLimits, GroupSettings, TransactionSettings};
 pub use state_machine::{
     CallerId, CoordinatorEffect, CoordinatorInput, CoordinatorTime, GroupCoordinator, GroupRequest,
     GroupResponse, LogIdentity, OffsetLookup, WriteId,

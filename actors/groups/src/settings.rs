@@ -2,6 +2,11 @@
 
 use std::time::Duration;
 
+/// How long a leader accepts further batches of a producer after it has asked for a consent. The coordinator
+/// waits longer for missing markers before it confirms the end of the transaction. So the first batch of the
+/// next transaction is checked, also in a partition that lacks the marker.
+pub const CONSENT_LIFETIME: Duration = Duration::from_millis(800);
+
 /// The settings of all coordinators of a node.
 #[derive(Debug, Clone)]
 pub struct GroupSettings {

@@ -29,11 +29,11 @@ fn a_transaction_simulation_is_repeatable() {
     assert_repeatable(|seed| simulate_transactions(seed, None));
 }
 
-/// This limit is in `docs/transactions.md`. The other runs forget an `Add` at every other moment.
+/// A faulty client begins a transaction without `Add`, in a partition that lacks its last marker.
 #[test]
-fn a_batch_that_overtakes_a_marker_without_an_add_tears_its_transaction() {
+fn a_consent_that_never_expires_is_caught() {
     const WRONG: &[&str] = &["TORN", "ANSWER"];
-    let bugs = [(TransactionBug::BatchOvertakesMarker, WRONG)];
+    let bugs = [(TransactionBug::ConsentNeverExpires, WRONG)];
     catch_bugs(bugs, SIMULATIONS, |bug, seed| simulate_transactions(seed, Some(bug)));
 }
 

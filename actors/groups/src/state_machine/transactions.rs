@@ -35,6 +35,7 @@ use std::time::Duration;
 
 /// How long a request waits for markers or ids.
 const WAIT_MAX: Duration = Duration::from_secs(1);
+const _: () = assert!(crate::CONSENT_LIFETIME.as_millis() < WAIT_MAX.as_millis());
 /// The most requests in the queue of one transactional id.
 const WAITING_MAX: usize = 256;
 /// The state `Ended` is written after this time, unless the next transaction has begun. Written at once,
@@ -321,6 +322,11 @@ impl GroupCoordinator {
             (self.stored.transactions.by_name.get(name), self.transactions.running(name));
         if running.ended.take().is_some() {
             running.due = None;
+        }
+        // Leaders got consents until now. These must expire before an answer without all markers.
+        if stored.is_some_and(|it| matches!(it.state, TransactionState::Ending(_))) {
+            let deadline = self.context.now.monotonic + WAIT_MAX;
+            running.waiting.iter_mut().for_each(|waiting| waiting.deadline = deadline);
         }
         let open = stored.filter(|it| it.state == TransactionState::Ongoing);
         let timeout = open.map(|open| Duration::from_millis(open.timeout_ms.into()));

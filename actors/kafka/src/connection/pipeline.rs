@@ -119,6 +119,7 @@ struct RequestReader<'a> {
     vitals: Vitals,
     idle_timer: RequestTimer,
     refused: produce::RefusedBatches,
+    consent: produce::LastConsent,
     queue: &'a RequestQueue<QueuedRequest>,
     /// What the quota demands after the last produce request.
     pause: Duration,
@@ -154,6 +155,7 @@ pub(super) async fn serve(
         vitals,
         idle_timer: RequestTimer::new(),
         refused: produce::RefusedBatches::default(),
+        consent: produce::LastConsent::default(),
         queue: &queue,
         pause: Duration::ZERO,
         has_produced: false,
@@ -321,7 +323,9 @@ impl RequestReader<'_> {
                     }
                     self.has_produced = true;
                     self.queue.wait_for_other_requests().await;
-                    let started = produce::start(self.context, request, &mut self.refused).await?;
+                    let started =
+                        produce::start(self.context, request, &mut self.refused, &mut self.consent)
+                            .await?;
                     self.pause = started.pause();
                     QueuedWork::Produce(started)
                 }

@@ -12,6 +12,7 @@ mod consent;
 mod refused_batches;
 mod response;
 
+pub(crate) use consent::LastConsent;
 pub(crate) use refused_batches::RefusedBatches;
 
 use crate::authorization::NamedLog;
@@ -127,6 +128,7 @@ pub(crate) async fn start(
     context: &KafkaContext,
     request: KafkaRequest,
     refused: &mut RefusedBatches,
+    last_consent: &mut LastConsent,
 ) -> Result<PendingProduce, CloseReason> {
     let mut reader = request.reader();
     let transactional_id = if request.version >= 3 { reader.nullable_string()? } else { None };
@@ -136,7 +138,8 @@ pub(crate) async fn start(
     let request_error = request_error(transactional_id.is_some(), acks);
     let consent = match transactional_id.filter(|_| request_error.is_none()) {
         Some(name) => {
-            Some(Box::pin(RequestConsent::ask(context, &request, name, reader.clone())).await?)
+            let ask = RequestConsent::ask(context, &request, name, reader.clone(), last_consent);
+            Some(Box::pin(ask).await?)
         }
         None => None,
     };

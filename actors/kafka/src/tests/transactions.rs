@@ -337,6 +337,34 @@ async fn tools_see_an_open_transaction() {
     assert_eq!((active.producer_id, active.current_txn_start_offset), (producer.id, 0));
 }
 
+/// Stores a batch in `flights` without the coordinator.
+async fn open_transaction(harness: &Harness, batch: bytes::Bytes, id: TransactionId) {
+    let batches =
+        ProducedBatches::split(batch, &LogSettings::default()).unwrap().validate().unwrap();
+    let append =
+        ValidatedAppend { batches, waits_for_copies: true, refused: None, consent: Some(id) };
+    let appended = harness.shen.records().append_validated(harness.partition_id("flights"), append);
+    appended.await.unwrap().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_batch_after_a_commit_is_refused_although_the_partition_lacks_the_marker() {
+    let (harness, _, mut producer) = start().await;
+    // The nodes have no link, so the commit is answered without all markers.
+    let second = harness.second_node().await;
+    second.with_log("far", 2).await;
+    eventually("the log", || async { harness.shen.view().log("far").is_some() }).await;
+    assert_eq!(producer.add(3, "far", &[0, 1]).await, [0, 0]);
+    assert_eq!((producer.add(3, "flights", &[0]).await[0], producer.produce(9, "a").await), (0, 0));
+    assert_eq!(producer.commit(3).await, 0);
+    // `flights` has got its marker, so the test opens the transaction there again.
+    let open = with_transactional_bit(&with_producer(&batch(&["b"]), producer.id.0, 0, 1), true);
+    open_transaction(&harness, open, TransactionId(1 << 60)).await;
+    producer.sequence = 2;
+    assert_eq!(producer.produce(9, "not added").await, 48);
+    assert_eq!(producer.reconnected(&harness).await.produce(9, "not added").await, 48);
+}
+
 /// An operator who recovers `__groups` from an old replica leaves such a transaction behind.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_a_transaction_that_no_coordinator_knows_is_aborted() {
@@ -344,22 +372,7 @@ async fn only_a_transaction_that_no_coordinator_knows_is_aborted() {
     let orphan =
         with_transactional_bit(&with_producer(&batch(&["orphan"]), producer.id.0, 0, 0), true);
     assert_eq!((producer.recover().await, producer.add(3, "flights", &[0]).await[0]), (0, 0));
-    let batches =
-        ProducedBatches::split(orphan, &LogSettings::default()).unwrap().validate().unwrap();
-    let append = ValidatedAppend {
-        batches,
-        waits_for_copies: true,
-        refused: None,
-        consent: Some(TransactionId(1)),
-    };
-    harness
-        .shen
-        .records()
-        .append_validated(harness.partition_id("flights"), append)
-        .await
-        .unwrap()
-        .await
-        .unwrap();
+    open_transaction(&harness, orphan, TransactionId(1)).await;
     reader.append("flights", batch(&["plain"])).await;
     wait_for_values(&harness, "plain").await;
     assert_eq!((producer.produce(12, "known").await, producer.send_offset(5, 7).await), (0, 0));

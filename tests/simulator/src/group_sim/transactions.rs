@@ -41,9 +41,8 @@ pub enum TransactionBug {
     Coordinator(GroupMutation),
     /// In the rules of the partitions.
     Partition(LogMutation),
-    /// A client of the old protocol begins a transaction without `Add`, in a partition that lacks the marker of
-    /// its previous one. Both have one epoch, so the partition cannot tell their batches apart. Nor can Kafka.
-    BatchOvertakesMarker,
+    /// A partition with an open transaction never asks the coordinator again.
+    ConsentNeverExpires,
 }
 
 tally! {
@@ -115,7 +114,7 @@ struct TransactionSimulation {
     rules: TransactionRules,
     partitions: Vec<SimPartition>,
     producers: Vec<Producer>,
-    overtakes_markers: bool,
+    consents_expire: bool,
     checker: TransactionChecker,
     tally: TransactionTally,
 }
@@ -126,7 +125,7 @@ impl TransactionSimulation {
         let (in_coordinator, in_partition) = match bug {
             Some(TransactionBug::Coordinator(bug)) => (Some(bug), None),
             Some(TransactionBug::Partition(bug)) => (None, Some(bug)),
-            Some(TransactionBug::BatchOvertakesMarker) | None => (None, None),
+            Some(TransactionBug::ConsentNeverExpires) | None => (None, None),
         };
         TransactionSimulation {
             broker: Broker::new(&rng, in_coordinator, moment(now)),
@@ -139,7 +138,7 @@ impl TransactionSimulation {
             rules: TransactionRules::with_mutation(in_partition),
             partitions: (0..PARTITIONS).map(|_| SimPartition::default()).collect(),
             producers: Vec::new(),
-            overtakes_markers: matches!(bug, Some(TransactionBug::BatchOvertakesMarker)),
+            consents_expire: !matches!(bug, Some(TransactionBug::ConsentNeverExpires)),
             checker: TransactionChecker::default(),
             tally: TransactionTally::default(),
         }

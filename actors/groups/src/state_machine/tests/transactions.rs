@@ -386,3 +386,21 @@ fn no_snapshot_of_a_recovered_coordinator_hides_a_commit_that_it_has_lost() {
         assert_eq!(is_hidden(&mut fixture), Some(false));
     }
 }
+
+#[test]
+fn a_commit_without_its_markers_is_answered_after_all_consents_have_expired() {
+    let mut fixture = Fixture::new();
+    let producer = fixture.init_producer("t").unwrap();
+    fixture.add_group(producer, "g").unwrap();
+    fixture.completes_writes = false;
+    let action = ProducerAction::End { producer, outcome: Commit, raises_epoch: false };
+    let end = ProducerRequest { name: "t".into(), connection: None, action };
+    let caller = fixture.call(GroupRequest::Transaction(TransactionRequest::Producer(end)));
+    fixture.advance(Duration::from_secs(2));
+    fixture.act("t", ProducerAction::Verify(producer, [].into())).unwrap();
+    fixture.complete_writes(true);
+    fixture.advance(crate::CONSENT_LIFETIME);
+    assert!(fixture.is_waiting(caller));
+    fixture.advance(Duration::from_secs(1));
+    assert!(!fixture.is_waiting(caller));
+}

@@ -1,5 +1,5 @@
 //! Asks the coordinator before a batch opens a transaction in a partition. One call serves all partitions
-//! of a request, and further batches of the transaction need none.
+//! of a request, and further batches of the transaction need none for [`CONSENT_LIFETIME`].
 
 use super::ProduceError;
 use crate::context::KafkaContext;
@@ -8,10 +8,12 @@ use crate::kafka_errors::{NOT_ENOUGH_REPLICAS, participant_error};
 use crate::request::KafkaRequest;
 use crate::wire::{MalformedRequest, TopicPartitions, WireArray, WireElement, WireReader};
 use pyralog_groups::{
-    Participant, ProducerAction, ProducerRequest, TransactionError, TransactionResult,
+    CONSENT_LIFETIME, Participant, ProducerAction, ProducerRequest, TransactionError,
+    TransactionResult,
 };
 use pyralog_model::{BatchHeader, PartitionId, ProducerEpoch, TransactionId};
 use std::collections::BTreeSet;
+use tokio::time::Instant;
 
 /// From this version on, the request adds its partitions to the transaction (KIP-890).
 const ADDS_PARTITIONS_SINCE: i16 = 12;
@@ -26,6 +28,16 @@ pub(super) enum RequestConsent {
         partitions: BTreeSet<Participant>,
         answer: TransactionResult<TransactionId>,
     },
+}
+
+/// The producer of a connection's last consent, and the time at which that was requested.
+#[derive(Default)]
+pub(crate) struct LastConsent(Option<(ProducerEpoch, Instant)>);
+
+impl LastConsent {
+    fn is_valid_for(&self, sender: ProducerEpoch, now: Instant) -> bool {
+        self.0.is_some_and(|(producer, asked)| producer == sender && now < asked + CONSENT_LIFETIME)
+    }
 }
 
 /// A partition of the request, and the producer of its batch if that is part of a transaction.
@@ -47,11 +59,12 @@ impl RequestConsent {
         request: &KafkaRequest,
         name: &str,
         mut topics: WireReader<'_>,
+        last: &mut LastConsent,
     ) -> Result<RequestConsent, MalformedRequest> {
         if let Err(denial) = request.authorize_transactional_id(name) {
             return Ok(RequestConsent::Denied(denial));
         }
-        let (mut first, mut partitions) = (None, BTreeSet::new());
+        let (mut first, mut partitions, now) = (None, BTreeSet::new(), Instant::now());
         for topic in
             WireArray::<TopicPartitions<'_, SentPartition>>::read(&mut topics, request.version)?
         {
@@ -59,7 +72,8 @@ impl RequestConsent {
             for SentPartition(index, producer) in topic.partitions {
                 if let (Some(producer), Ok(Participant::Partition(id))) =
                     (producer, participant(context, &log, index))
-                    && context.shen.records().needs_consent(id, producer)
+                    && (!last.is_valid_for(producer, now)
+                        || context.shen.records().needs_consent(id, producer))
                     && *first.get_or_insert(producer) == producer
                 {
                     partitions.insert(Participant::Partition(id));
@@ -75,6 +89,7 @@ impl RequestConsent {
             .transactions
             .consent(ProducerRequest { name: name.to_owned(), connection: None, action })
             .await;
+        last.0 = answer.is_ok().then_some((producer, now));
         Ok(RequestConsent::Asked { producer, partitions, answer })
     }
 

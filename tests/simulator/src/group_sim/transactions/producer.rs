@@ -2,6 +2,7 @@
 
 use super::{Event, PARTITIONS, TransactionSimulation};
 use crate::checker::CheckResult;
+use pyralog_env::MonotonicTime;
 use pyralog_groups::{Participant, TransactionError, TransactionResponse, TransactionResult};
 use pyralog_model::TransactionOutcome::{self, Abort, Commit};
 use pyralog_model::{PartitionId, ProducerEpoch};
@@ -27,6 +28,8 @@ pub(super) struct SentStep {
     pub(super) step: Step,
     pub(super) index: usize,
     pub(super) sender: ProducerState,
+    /// When it reached its server.
+    pub(super) arrived: Option<MonotonicTime>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -77,7 +80,7 @@ impl TransactionSimulation {
         if step == Step::End(Commit) {
             self.checker.commit_sent(sender.transaction);
         }
-        self.transmit(Event::Request(SentStep { step, index, sender }));
+        self.transmit(Event::Request(SentStep { step, index, sender, arrived: None }));
         let timeout_ms = REQUEST_TIMEOUTS_MS[usize::from(self.rng.percent(25))];
         self.after(timeout_ms, Event::Timeout { producer: index, attempt: sender.attempt });
     }
@@ -158,7 +161,7 @@ impl TransactionSimulation {
             let ProducerState { epoch, has_new_protocol, .. } = self.producers[index].state;
             let is_early =
                 steps.is_empty() && epoch.is_some_and(|it| self.lacks_marker(participant, it.id));
-            let is_forgotten = if is_early { self.overtakes_markers } else { self.fails(2) };
+            let is_forgotten = self.fails(if is_early { 50 } else { 2 });
             if !has_new_protocol && !is_forgotten {
                 steps.push_back(Step::Add(participant.clone()));
             }

@@ -3,6 +3,7 @@
 use super::producer::{GROUP, SentStep, Step, TRANSACTION_TIMEOUT_MS};
 use super::{Event, TransactionSimulation, moment};
 use crate::checker::CheckResult;
+use pyralog_env::MonotonicTime;
 use pyralog_groups::*;
 use pyralog_log::{BatchAdmission, ProducerTransactions};
 use pyralog_model::{
@@ -19,6 +20,8 @@ pub(super) struct SimPartition {
     producers: BTreeMap<i64, (ProducerTransactions, Vec<usize>)>,
     /// Sequence numbers recognise a repetition of these.
     stored: BTreeSet<usize>,
+    /// When the last consent for each producer id was requested.
+    consents: BTreeMap<i64, MonotonicTime>,
 }
 
 /// The sender of a request that the coordinator has not answered yet.
@@ -37,7 +40,8 @@ pub(super) struct MarkerDelivery {
 }
 
 impl TransactionSimulation {
-    pub(super) fn receive(&mut self, sent: SentStep) -> CheckResult {
+    pub(super) fn receive(&mut self, mut sent: SentStep) -> CheckResult {
+        sent.arrived = Some(self.now);
         self.tally.late_requests +=
             u64::from(self.producers[sent.index].state.transaction > sent.sender.transaction);
         match sent.step {
@@ -86,17 +90,25 @@ impl TransactionSimulation {
             (sent.sender.epoch.expect("Init comes first"), sent.sender.transaction);
         let is_stored = match (&sent.step, consent) {
             (Step::Write(Participant::Partition(id)), _) => {
-                let SimPartition { producers, stored } =
+                let SimPartition { producers, stored, consents } =
                     &mut self.partitions[id.partition.0 as usize];
                 let (state, open) = producers.entry(producer.id).or_default();
-                if self.rules.admit_batch(state, producer.epoch, consent)
-                    == BatchAdmission::Accepted
+                consents.extend(consent.and(sent.arrived).map(|asked| (producer.id, asked)));
+                let is_expired = self.consents_expire
+                    && consent.is_none()
+                    && state.open.is_some_and(|open| open.epoch == producer.epoch)
+                    && consents
+                        .get(&producer.id)
+                        .is_none_or(|it| *it + CONSENT_LIFETIME <= self.now);
+                if !is_expired
+                    && self.rules.admit_batch(state, producer.epoch, consent)
+                        == BatchAdmission::Accepted
                     && stored.insert(number)
                 {
                     state.add_batch(producer.epoch, Offset::ZERO, Offset::ZERO);
                     open.push(number);
                 }
-                stored.contains(&number)
+                !is_expired && stored.contains(&number)
             }
             (_, Some(transaction)) => {
                 let commit = offset_commit(sent.sender.name, number);
