@@ -94,6 +94,11 @@ impl InboxIndex {
         self.first_waiting(queue, chunk * CHUNK_MESSAGES).is_some_and(|it| chunk_of(it) == chunk)
     }
 
+    /// The queues with the number that their next message gets.
+    pub(crate) fn ends(&self) -> impl Iterator<Item = (&str, u64)> {
+        self.queues.iter().map(|(name, queue)| (name.as_str(), queue.next))
+    }
+
     /// The queues with the numbers of their messages.
     pub(crate) fn lengths(&self) -> impl Iterator<Item = (&str, u64)> {
         let length =
@@ -137,12 +142,21 @@ impl InboxWindow {
         (self.messages, self.bytes) = (self.messages - 1, self.bytes - bytes);
     }
 
+    /// True if messages wait on the disk, and the window has no room to load them.
+    pub(crate) fn is_full(&self, index: &InboxIndex, queue: &str) -> bool {
+        !self.has_room_for_load() && index.first_waiting(queue, self.end).is_some()
+    }
+
     /// The next message that must be read from the disk, if there is room for it.
     pub(crate) fn next_to_load(&self, index: &InboxIndex, queue: &str) -> Option<u64> {
-        let has_room = self.messages < WINDOW_MESSAGES && self.bytes < WINDOW_BYTES;
-        // A load for each handled message would read the same chunk again and again.
-        let is_worth_it = self.messages + CHUNK_MESSAGES as usize / 4 <= WINDOW_MESSAGES;
-        index.first_waiting(queue, self.end).filter(|_| has_room && is_worth_it && !self.is_loading)
+        index
+            .first_waiting(queue, self.end)
+            .filter(|_| self.has_room_for_load() && !self.is_loading)
+    }
+
+    /// A load for each handled message would read the same chunk again and again.
+    fn has_room_for_load(&self) -> bool {
+        self.bytes < WINDOW_BYTES && self.messages + CHUNK_MESSAGES as usize / 4 <= WINDOW_MESSAGES
     }
 }
 

@@ -19,9 +19,9 @@
 //! Messages, timers and HTTP requests are outputs too. The outbox delivers them to a shard, which stores
 //! them, and marks each one as handled in the commit of its receiver (invariant MESSAGE).
 //!
-//! `history`, `reply_cache`, `record_calls`, `outbox`, `inbox`, `timers` and `instances` are state machines
-//! without I/O. `shard` runs them. `record` and `message` have the formats on disk. `feed` has what triggers
-//! and subscriptions share.
+//! `history`, `reply_cache`, `record_calls`, `outbox`, `inbox`, `request_queues`, `timers` and `instances` are
+//! state machines without I/O. `shard` runs them. `record` and `message` have the formats on disk. `feed` has what
+//! triggers and subscriptions share.
 
 mod actors;
 mod calls;
@@ -48,6 +48,7 @@ mod record;
 mod record_calls;
 mod reply_cache;
 mod report;
+mod request_queues;
 mod shard;
 mod subscription;
 #[cfg(test)]

@@ -120,13 +120,4 @@ impl StoredMessage {
     pub(crate) fn decode(bytes: &[u8]) -> Result<StoredMessage, ApiError> {
         postcard::from_bytes(bytes).map_err(malformed)
     }
-
-    /// The queue of the inbox in which it waits: the kind of its receiver, or `http/HOST:PORT`. One queue
-    /// does not delay another.
-    pub(crate) fn queue(&self) -> String {
-        match &self.content {
-            MessageContent::Request(request) => format!("http/{}", request.service),
-            _ => self.to.split('/').next().unwrap_or_default().to_owned(),
-        }
-    }
 }

@@ -7,6 +7,7 @@ mod node;
 mod outputs;
 mod power_cuts;
 mod repeats;
+mod requests;
 
 use crate::{CommandEffects, DurableActor};
 use serde::{Deserialize, Serialize};

@@ -1,11 +1,12 @@
 //! One attempt of a request.
 
+use crate::retries::is_transient_status;
 use crate::{HttpRequest, HttpResponse, OutboundHosts};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use pyralog_model::{ApiError, ErrorCode};
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
-use reqwest::header::{HeaderName, HeaderValue};
+use reqwest::header::{CONTENT_LENGTH, HeaderName, HeaderValue};
 use reqwest::redirect::Policy;
 use reqwest::{Client, Method, Request};
 use std::error::Error;
@@ -40,7 +41,9 @@ pub trait OutboundClient: Debug + Send + Sync {
 /// Why an attempt has no response. The text has no URL, which may contain a secret.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AttemptError {
-    /// A later attempt may succeed.
+    /// The service has not got the request. A later attempt may succeed.
+    NotSent(String),
+    /// The service may have got the request. A later attempt may succeed.
     Transient(String),
     /// A later attempt would have the same result.
     Final(String),
@@ -81,6 +84,12 @@ impl HttpClient {
                 header.ok_or_else(|| format!("it cannot have this header {name:?}"))?;
             request.headers_mut().append(name, value);
         }
+        // The library omits this header for an empty body, and some servers then answer 411.
+        if given.body.is_empty()
+            && [Method::POST, Method::PUT, Method::PATCH].contains(request.method())
+        {
+            request.headers_mut().insert(CONTENT_LENGTH, HeaderValue::from_static("0"));
+        }
         *request.body_mut() = Some(given.body.clone().into());
         Ok(request)
     }
@@ -104,7 +113,7 @@ impl HttpClient {
     }
 
     async fn attempt(&self, request: &HttpRequest) -> Result<HttpResponse, AttemptError> {
-        let request = self.build(request).map_err(AttemptError::Transient)?;
+        let request = self.build(request).map_err(AttemptError::NotSent)?;
         let mut response =
             self.client().map_err(transient)?.execute(request).await.map_err(transient)?;
         let text = |value: &HeaderValue| String::from_utf8_lossy(value.as_bytes()).into_owned();
@@ -117,20 +126,19 @@ impl HttpClient {
             headers.iter().map(|(name, value)| name.len() + value.len()).sum();
         let (status, mut body) = (response.status(), Vec::new());
         // The body of a response that is repeated is of no use.
-        let is_final = !status.is_server_error() && status.as_u16() != 429;
-        while is_final && header_bytes + body.len() <= RESPONSE_BYTES_MAX {
+        if is_transient_status(status.as_u16()) {
+            return Ok(HttpResponse { status: status.as_u16(), headers, body });
+        }
+        while header_bytes + body.len() <= RESPONSE_BYTES_MAX {
             let Some(chunk) = response.chunk().await.map_err(transient)? else {
                 return Ok(HttpResponse { status: status.as_u16(), headers, body });
             };
             body.extend_from_slice(&chunk);
         }
-        Err(match is_final {
-            true => AttemptError::Final(format!(
-                "the response with the status {status} has more than {} KiB",
-                RESPONSE_BYTES_MAX >> 10
-            )),
-            false => AttemptError::Transient(format!("the service has answered {status}")),
-        })
+        Err(AttemptError::Final(format!(
+            "the response with the status {status} has more than {} KiB",
+            RESPONSE_BYTES_MAX >> 10
+        )))
     }
 }
 
@@ -160,7 +168,8 @@ fn service_of(url: &Url) -> String {
 fn transient(error: reqwest::Error) -> AttemptError {
     let error = error.without_url();
     let causes = std::iter::successors(Some(&error as &dyn Error), |error| (*error).source());
-    AttemptError::Transient(causes.last().map(ToString::to_string).unwrap_or_default())
+    let cause = causes.last().map(ToString::to_string).unwrap_or_default();
+    if error.is_connect() { AttemptError::NotSent(cause) } else { AttemptError::Transient(cause) }
 }
 
 /// Checks the addresses that the client then connects to, so a name cannot change in between.

@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use thiserror::Error;
 
+/// The node adds this header to a response if an earlier attempt may have been executed.
+pub(crate) const REPEATED_HEADER: &str = "pyralog-repeated";
+
 /// A request to an outside service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -21,7 +24,7 @@ pub struct HttpRequest {
     pub retry_for: Duration,
 }
 
-/// The final response of a service. Its status is neither 429 nor 5xx, because those are repeated.
+/// The final response of a service. Its status is not 408, 425, 429 or 5xx, because those are repeated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HttpResponse {
     /// Such as 200.
@@ -78,6 +81,16 @@ impl HttpResponse {
     /// True for a status of 2xx.
     pub fn is_success(&self) -> bool {
         (200..300).contains(&self.status)
+    }
+
+    /// True if an earlier attempt may have been executed. A status such as 401 or 404 then does not prove
+    /// that the request had no effect.
+    pub fn is_repeated(&self) -> bool {
+        self.header(REPEATED_HEADER).is_some()
+    }
+
+    pub(crate) fn header(&self, name: &str) -> Option<&str> {
+        self.headers.iter().find(|(other, _)| other == name).map(|(_, value)| value.trim())
     }
 
     /// The body as text. Bytes that are not UTF-8 become U+FFFD.

@@ -16,9 +16,10 @@ const CLIENT: &str = r#"
 
 #[test]
 fn a_request_is_repeated_with_one_key_and_has_one_result() {
-    let mut failures = [0, 429, 503].into_iter();
+    let mut failures = [0, 408, 409, 429, 503].into_iter();
     let service = RecordingService::start(move |request| match request.target.as_str() {
         "PUT /flaky" => (failures.next().unwrap_or(201), request.body.clone()),
+        "POST /empty" => (200, request.headers.get("content-length").cloned().unwrap_or_default()),
         "GET /redirect" => (307, "elsewhere".to_owned()),
         "GET /large" => (200, "x".repeat(300_000)),
         _ => (500, String::new()),
@@ -54,6 +55,7 @@ fn a_request_is_repeated_with_one_key_and_has_one_result() {
         json!({ "url": url("late"), "retry-for": 300 }),
         json!({ "url": url("redirect") }),
         json!({ "url": url("large") }),
+        json!({ "url": url("empty"), "method": "post" }),
         json!({ "url": url("flaky"), "method": "put", "body": { "cents": 5 }, "headers": { "Authorization": "secret" } }),
     ] {
         assert_eq!(ask(request).unwrap().status, 200);
@@ -67,16 +69,17 @@ fn a_request_is_repeated_with_one_key_and_has_one_result() {
         ("flaky", r#"201 {"cents":5}"#),
         ("redirect", "307 elsewhere"),
         ("large", "the response with the status 200 OK has more than 256 KiB"),
+        ("empty", "200 0"),
         ("late", &late),
     ] {
         client.wait_for_rows(&answer(path), &json!([[expect]]));
     }
     let is_reported = || run(client.0, &["status"]).contains("are being repeated").then_some(());
     eventually(is_reported).expect("status names the dead service");
-    assert_eq!(client.sql("SELECT count(*) FROM answers"), json!([[4]]));
+    assert_eq!(client.sql("SELECT count(*) FROM answers"), json!([[5]]));
     let flaky: Vec<_> =
         service.requests().into_iter().filter(|it| it.target == "PUT /flaky").collect();
-    assert!(flaky.len() >= 4 && flaky.iter().all(|it| it.headers == flaky[0].headers), "{flaky:?}");
+    assert!(flaky.len() >= 6 && flaky.iter().all(|it| it.headers == flaky[0].headers), "{flaky:?}");
     let header = |name: &str| flaky[0].headers[name].as_str();
     assert_eq!(
         (header("authorization"), header("content-type"), header("idempotency-key").len()),

@@ -7,22 +7,20 @@ use super::log::ShardLog;
 use super::mail::InboxMessage;
 use super::mailboxes::{Mailboxes, TurnSlots};
 use super::message_turn::{self, HandledMessages};
-use super::{RunEvent, Shard, durable_turn, keyed_turn, requests, respond};
+use super::requests::{AttemptLimits, InboxRequest};
+use super::{RunEvent, Shard, durable_turn, keyed_turn, respond};
 use crate::ActorIdentity;
 use crate::actors::KindCode;
 use crate::calls::overloaded;
 use crate::history::ActorHistory;
 use crate::instances::{Admission, IdleLimits, InstanceTable};
-use crate::message::{MessageContent, StoredMessage};
 use crate::protocol::{MessageBatch, ShardOperation, ShardRequest, ShardResponse};
 use futures::FutureExt;
 use pyralog_messaging::{Delivery, EncodedReply};
 use pyralog_model::{ApiError, ErrorCode, LeaderEpoch};
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
@@ -44,6 +42,7 @@ pub(super) enum DispatcherEvent {
     Request(Delivery),
     /// Messages of the inbox, in their order.
     Messages(Vec<InboxMessage>),
+    Outbound(Box<InboxRequest>),
     /// The state is `None` if the actor is not active any more.
     TurnEnded(ActorIdentity, Option<InstanceState>, Option<HandledMessages>),
     /// The pause of the messages of an actor is over.
@@ -75,8 +74,7 @@ pub(super) struct Dispatcher {
     instances: InstanceTable<TurnWork, InstanceState>,
     mailboxes: Mailboxes,
     slots: TurnSlots,
-    /// Limits the attempts of HTTP requests, for each queue.
-    attempts: HashMap<Arc<str>, Arc<Semaphore>>,
+    attempts: AttemptLimits,
     tasks: JoinSet<()>,
     /// The timer is only set when it has expired. It may fire before an actor is due.
     is_eviction_timer_set: bool,
@@ -107,7 +105,7 @@ impl Dispatcher {
             }),
             mailboxes: Mailboxes::default(),
             slots: TurnSlots::default(),
-            attempts: HashMap::new(),
+            attempts: AttemptLimits::default(),
             tasks: JoinSet::new(),
             is_eviction_timer_set: false,
         })
@@ -119,6 +117,7 @@ impl Dispatcher {
             DispatcherEvent::Messages(messages) => {
                 messages.into_iter().for_each(|it| self.receive_message(it))
             }
+            DispatcherEvent::Outbound(request) => self.send_request(*request),
             DispatcherEvent::TurnEnded(actor, state, handled) => {
                 self.end_turn(actor, state, handled)
             }
@@ -170,18 +169,17 @@ impl Dispatcher {
         });
     }
 
+    fn send_request(&mut self, request: InboxRequest) {
+        self.context.shard.vitals.handled();
+        let (context, limits) = (Arc::clone(&self.context), self.attempts.of(&request));
+        self.spawn(async move {
+            request.run(&context, &limits).await;
+            DispatcherEvent::TaskEnded
+        });
+    }
+
     fn receive_message(&mut self, InboxMessage { id, message }: InboxMessage) {
         self.context.shard.vitals.handled();
-        if let StoredMessage { to, content: MessageContent::Request(request), .. } = message {
-            let new = || Arc::new(Semaphore::new(requests::ATTEMPTS_MAX));
-            let attempts =
-                Arc::clone(self.attempts.entry(Arc::clone(&id.queue)).or_insert_with(new));
-            let context = Arc::clone(&self.context);
-            return self.spawn(async move {
-                requests::run(&context, &attempts, id, to, request).await;
-                DispatcherEvent::TaskEnded
-            });
-        }
         let actor = ActorIdentity::parse(&message.to).expect("the sender has checked the address");
         if self.mailboxes.push(&actor, InboxMessage { id, message }) {
             // The other messages of the same commit arrive before the turn begins.

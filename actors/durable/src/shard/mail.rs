@@ -5,17 +5,20 @@
 
 use super::dispatcher::DispatcherEvent;
 use super::log::ShardLog;
+use super::requests::InboxRequest;
 use super::{RunEvent, Shard};
 use crate::inbox::{InboxIndex, InboxWindow, chunk_of};
-use crate::message::StoredMessage;
+use crate::message::{MessageContent, StoredMessage};
 use crate::protocol::MessageBatch;
 use crate::record::{Blob, INBOX_KEY, ShardRecord, TIMERS_KEY, bucket_key, chunk_key, malformed};
+use crate::request_queues::RequestQueues;
 use crate::timers::{TimerIndex, TimerKey, TimerWindow, WINDOW_BYTES};
 use pyralog_bugs::ClusterBug;
 use pyralog_model::{ApiError, BatchBuilder, Offset};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 /// The timers that fire in one commit, and their size.
@@ -59,10 +62,20 @@ pub(super) struct ShardMail<'a> {
     shard: &'a Shard,
     log: &'a ShardLog,
     inbox: InboxIndex,
-    windows: HashMap<Arc<str>, InboxWindow>,
+    queues: HashMap<Arc<str>, OpenQueue>,
+    request_queues: RequestQueues,
     timers: TimerIndex,
     timer_window: TimerWindow,
     pub(super) loads: JoinSet<Result<LoadedMail, ApiError>>,
+}
+
+/// The state in memory of a queue that has messages.
+#[derive(Default)]
+struct OpenQueue {
+    window: InboxWindow,
+    /// The messages with lower numbers arrived before this run of the shard.
+    inherited_end: u64,
+    is_full: watch::Sender<bool>,
 }
 
 /// What one group commit changes.
@@ -98,15 +111,26 @@ impl<'a> ShardMail<'a> {
             Some(_) => return Err(malformed("the index of the timers has another type")),
             None => TimerIndex::default(),
         };
-        let (windows, timer_window) = (HashMap::new(), TimerWindow::new(WINDOW_BYTES));
-        let mut mail =
-            ShardMail { shard, log, inbox, windows, timers, timer_window, loads: JoinSet::new() };
+        let open = |inherited_end| OpenQueue { inherited_end, ..OpenQueue::default() };
+        let queues = inbox.ends().map(|(queue, end)| (queue.into(), open(end))).collect();
+        let (request_queues, timer_window) =
+            (RequestQueues::default(), TimerWindow::new(WINDOW_BYTES));
+        let mut mail = ShardMail {
+            shard,
+            log,
+            inbox,
+            queues,
+            request_queues,
+            timers,
+            timer_window,
+            loads: JoinSet::new(),
+        };
         mail.follow_indexes();
         Ok(mail)
     }
 
     /// Begins a group commit with the timers that are due.
-    pub(super) fn begin_change(&self) -> Result<MailChange, ApiError> {
+    pub(super) fn begin_change(&mut self) -> Result<MailChange, ApiError> {
         let mut change = MailChange::default();
         if self.timers.len() == 0 {
             return Ok(change);
@@ -117,7 +141,9 @@ impl<'a> ShardMail<'a> {
                 change.ended_buckets.push(slot);
             }
             change.fired.push(key);
-            self.enqueue(&mut change, StoredMessage::decode(message)?.queue(), message.clone());
+            let index = change.inbox.get_or_insert_with(|| self.inbox.clone());
+            let (queue, number) = self.request_queues.push(index, &StoredMessage::decode(message)?);
+            change.add(queue, number, message.clone());
             if change.bytes >= FIRED_BYTES_MAX {
                 break;
             }
@@ -127,7 +153,7 @@ impl<'a> ShardMail<'a> {
 
     /// Adds those messages of a batch that are new.
     pub(super) fn receive(
-        &self,
+        &mut self,
         change: &mut MailChange,
         batch: MessageBatch,
     ) -> Result<(), ApiError> {
@@ -143,7 +169,9 @@ impl<'a> ShardMail<'a> {
         let now_ms = self.shard.node.cluster_time_ms();
         for (encoded, message) in messages.into_iter().zip(decoded).skip(repeats) {
             let Some(due_ms) = message.due_ms else {
-                self.enqueue(change, message.queue(), encoded);
+                let index = change.inbox.get_or_insert_with(|| self.inbox.clone());
+                let (queue, number) = self.request_queues.push(index, &message);
+                change.add(queue, number, encoded);
                 continue;
             };
             let (key, slot) =
@@ -161,12 +189,6 @@ impl<'a> ShardMail<'a> {
         }
     }
 
-    fn enqueue(&self, change: &mut MailChange, queue: String, message: Blob) {
-        let number = change.inbox.get_or_insert_with(|| self.inbox.clone()).push(&queue);
-        change.bytes += message.len();
-        change.added.entry((queue, chunk_of(number))).or_default().push((number, message));
-    }
-
     /// Applies a change that is committed.
     pub(super) fn apply(&mut self, change: MailChange) -> Result<(), ApiError> {
         let MailChange { inbox, timers, added, handled, scheduled, fired, ended_buckets, .. } =
@@ -178,7 +200,12 @@ impl<'a> ShardMail<'a> {
         timers.into_iter().for_each(|index| self.timers = index);
         self.shard.counters().messages_handled.add(handled.len());
         for id in handled {
-            self.windows.get_mut(&id.queue).expect("a message has a window").release(id.bytes);
+            self.queues
+                .get_mut(&id.queue)
+                .expect("a message has a window")
+                .window
+                .release(id.bytes);
+            self.request_queues.remove(&id.queue, id.number);
         }
         fired.into_iter().for_each(|key| self.timer_window.remove(key));
         ended_buckets.into_iter().for_each(|slot| self.timer_window.end_bucket(slot));
@@ -193,12 +220,12 @@ impl<'a> ShardMail<'a> {
 
     /// Keeps a window for each queue, and updates the gauges.
     fn follow_indexes(&mut self) {
-        self.windows.retain(|queue, _| self.inbox.first_waiting(queue, 0).is_some());
+        self.queues.retain(|queue, _| self.inbox.first_waiting(queue, 0).is_some());
         let mut waiting = 0;
         for (queue, length) in self.inbox.lengths() {
             waiting += length;
-            if !self.windows.contains_key(queue) {
-                self.windows.insert(queue.into(), InboxWindow::default());
+            if !self.queues.contains_key(queue) {
+                self.queues.insert(queue.into(), OpenQueue::default());
             }
         }
         self.shard.counters().messages_waiting.set(waiting as usize);
@@ -211,12 +238,26 @@ impl<'a> ShardMail<'a> {
         queue: &str,
         messages: impl IntoIterator<Item = (u64, Blob)>,
     ) -> Result<(), ApiError> {
-        let Some(window) = self.windows.get_mut(queue) else { return Ok(()) };
+        let Some(open) = self.queues.get_mut(queue) else { return Ok(()) };
         let (queue, mut admitted) = (Arc::<str>::from(queue), Vec::new());
         for (number, message) in messages {
-            if window.admit(&self.inbox, &queue, number, message.len()) {
-                let id = MessageId { queue: Arc::clone(&queue), number, bytes: message.len() };
-                admitted.push(InboxMessage { id, message: StoredMessage::decode(&message)? });
+            if !open.window.admit(&self.inbox, &queue, number, message.len()) {
+                continue;
+            }
+            let id = MessageId { queue: Arc::clone(&queue), number, bytes: message.len() };
+            match StoredMessage::decode(&message)? {
+                StoredMessage { to, due_ms, content: MessageContent::Request(stored) } => {
+                    let request = Box::new(InboxRequest {
+                        id,
+                        to,
+                        stored,
+                        is_inherited: number < open.inherited_end,
+                        was_postponed: due_ms.is_some(),
+                        is_queue_full: open.is_full.subscribe(),
+                    });
+                    self.shard.notify(RunEvent::Dispatcher(DispatcherEvent::Outbound(request)));
+                }
+                message => admitted.push(InboxMessage { id, message }),
             }
         }
         if !admitted.is_empty() {
@@ -227,7 +268,9 @@ impl<'a> ShardMail<'a> {
 
     /// Starts to read the messages and timers that are needed next.
     pub(super) fn start_loads(&mut self) {
-        for (queue, window) in &mut self.windows {
+        for (queue, OpenQueue { window, is_full, .. }) in &mut self.queues {
+            let current = window.is_full(&self.inbox, queue);
+            is_full.send_if_modified(|known| std::mem::replace(known, current) != current);
             if let Some(first) = window.next_to_load(&self.inbox, queue) {
                 window.is_loading = true;
                 self.loads.spawn(load_chunk(self.log.clone(), Arc::clone(queue), first));
@@ -244,7 +287,7 @@ impl<'a> ShardMail<'a> {
     pub(super) fn finish_load(&mut self, loaded: LoadedMail) -> Result<(), ApiError> {
         match loaded {
             LoadedMail::Chunk { queue, messages } => {
-                self.windows.get_mut(&queue).expect("its messages wait").is_loading = false;
+                self.queues.get_mut(&queue).expect("its messages wait").window.is_loading = false;
                 self.dispatch(&queue, messages)?;
             }
             LoadedMail::Bucket { slot, timers, next } => {
@@ -272,6 +315,11 @@ impl<'a> ShardMail<'a> {
 }
 
 impl MailChange {
+    fn add(&mut self, queue: String, number: u64, message: Blob) {
+        self.bytes += message.len();
+        self.added.entry((queue, chunk_of(number))).or_default().push((number, message));
+    }
+
     /// Adds its records to the batch of the commit.
     pub(super) fn write(&mut self, batch: &mut BatchBuilder, now: i64) {
         // A slot can end and begin again in one commit, so the tombstones come first.

@@ -2,7 +2,8 @@
 
 use super::{Account, eventually};
 use crate::{
-    DurableActors, DurableArguments, DurableMutation, DurableSettings, HttpClient, durable_child,
+    DurableActors, DurableArguments, DurableMutation, DurableSettings, HttpClient, OutboundClient,
+    durable_child,
 };
 use pyralog_behaviour::{
     ChildSpec, SupervisionTree, Supervisor, SupervisorMessage, SupervisorSpec, Vitals,
@@ -38,6 +39,7 @@ pub(super) struct Machine {
     pub(super) obelisk: SimObelisk,
     /// Replaces the real clock for the shards and their callers.
     pub(super) actor_clock: Option<Arc<SimClock>>,
+    pub(super) outbound: Arc<dyn OutboundClient>,
     starts: AtomicU64,
 }
 
@@ -60,6 +62,7 @@ impl Machine {
             mutation: None,
             obelisk: SimObelisk::new(ClusterId(3), Arc::new(RealClock::default())),
             actor_clock: None,
+            outbound: Arc::new(HttpClient::default()),
             starts: AtomicU64::new(0),
         }
     }
@@ -111,7 +114,7 @@ impl Machine {
             shen: shen.clone(),
             pharaoh,
             messaging,
-            outbound: Arc::new(HttpClient::default()),
+            outbound: Arc::clone(&self.outbound),
             clock: actor_clock,
             entropy: Arc::new(entropy),
             settings: self.settings,
