@@ -49,8 +49,8 @@ pub struct DurableSettings {
     pub producer_id_expiration: Duration,
     /// The size of the segments of `__actors`, if this node creates it.
     pub segment_bytes: u64,
-    /// How long a deleted actor keeps its replies for repeated commands.
-    pub deleted_retention: Duration,
+    /// How long idempotency keys and the replies of a deleted actor are kept. It must be equal on all nodes.
+    pub reply_retention: Duration,
 }
 
 /// The parts of a node that its actors use.
@@ -79,7 +79,7 @@ impl Default for DurableSettings {
             idle_bytes_max: 16 << 20,
             producer_id_expiration: Duration::from_secs(24 * 60 * 60),
             segment_bytes: 16 << 20,
-            deleted_retention: Duration::from_hours(24),
+            reply_retention: Duration::from_hours(24),
         }
     }
 }

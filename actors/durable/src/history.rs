@@ -50,11 +50,13 @@ impl ActorExtras {
 }
 
 /// The value of an actor's next record.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct ActorRecord {
     /// `None` for a tombstone.
     pub(crate) value: Option<Vec<u8>>,
     pub(crate) is_delta: bool,
+    /// The replies that leave the cache with this record.
+    pub(crate) evicted: Vec<CachedReply>,
 }
 
 /// The last records of an actor, decoded and in the order of the log.
@@ -112,7 +114,7 @@ impl ActorHistory {
             match record {
                 ShardRecord::Delta { revision, events, reply } if revision == expect => {
                     all_events.extend(events.into_iter().map(|event| event.0));
-                    reply.into_iter().for_each(|reply| history.replies.insert(reply));
+                    reply.into_iter().for_each(|reply| drop(history.replies.insert(reply)));
                 }
                 _ => return Err(malformed(format!("revision {expect} of the actor is not next"))),
             }
@@ -178,7 +180,7 @@ impl ActorHistory {
             STATE_BYTES_MAX,
         )?;
         let (revision, mut replies) = (self.revision + 1, self.replies.clone());
-        reply.iter().for_each(|reply| replies.insert(reply.clone()));
+        let evicted = reply.clone().map(|reply| replies.insert(reply)).unwrap_or_default();
         let mut next =
             ActorHistory::of_snapshot(revision, state.map(Blob), replies, self.extras.clone());
         if let Some(events) = events.filter(|_| self.revision > 0 && self.deltas < DELTAS_MAX) {
@@ -186,7 +188,7 @@ impl ActorHistory {
             let value = ShardRecord::Delta { revision, events, reply }.encode();
             if self.delta_bytes + value.len() <= DELTA_BYTES_MAX {
                 (next.deltas, next.delta_bytes) = (self.deltas + 1, self.delta_bytes + value.len());
-                return Ok((ActorRecord { value: Some(value), is_delta: true }, next));
+                return Ok((ActorRecord { value: Some(value), is_delta: true, evicted }, next));
             }
         }
         let replies = match mutation.is(DurableMutation::SnapshotLosesReplies) {
@@ -198,7 +200,7 @@ impl ActorHistory {
             true => ShardRecord::Snapshot { revision, state, replies },
             false => ShardRecord::FullSnapshot { revision, state, replies, extras },
         };
-        Ok((ActorRecord { value: Some(snapshot.encode()), is_delta: false }, next))
+        Ok((ActorRecord { value: Some(snapshot.encode()), is_delta: false, evicted }, next))
     }
 
     /// The memory of the state, the cached replies and the timers, in bytes.

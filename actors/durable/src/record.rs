@@ -16,6 +16,10 @@
 //!  shard/timers               7 Timers        the buckets of timers
 //!  shard/inbox/<queue>/<n>    8 Messages      messages of chunk n           (attribute bit 0)
 //!  shard/timers/<slot>        9 TimedMessages timers of a bucket            (attribute bit 0)
+//!
+//!  at every level, because earlier releases do not read these keys:
+//!  shard/replies/<day>/<actor>/<hash>  10 Reply         the reply for an idempotency key that has left the cache
+//!  shard/replies                       11 RepliesSwept  the offset before which such records have tombstones
 //! ```
 //!
 //! A group commit is one batch, which is stored entirely or not at all. It has the snapshots and
@@ -25,9 +29,9 @@
 //! record is used again only after a `Progress` record says that its outputs are delivered. So
 //! compaction never removes an output that is not delivered.
 //!
-//! A tombstone removes a deleted actor, a chunk whose messages are handled, or an empty bucket.
+//! A tombstone removes a deleted actor, a chunk whose messages are handled, an empty bucket, or an old reply.
 //!
-//! Version 1 is the only one. `fixtures/v1.records` and `level-5.records` have a record of each type.
+//! Version 1 is the only one. The files `fixtures/*.records` have a record of each type.
 
 use crate::history::ActorExtras;
 use crate::inbox::InboxIndex;
@@ -83,6 +87,8 @@ pub(crate) enum ShardRecord {
     /// Encoded [`StoredMessage`](crate::message::StoredMessage)s with their numbers.
     Messages(Vec<(u64, Blob)>),
     TimedMessages(Vec<(TimerKey, Blob)>),
+    Reply(CachedReply),
+    RepliesSwept(Offset),
 }
 
 /// The key of the messages of a chunk.

@@ -122,8 +122,8 @@ impl ReplyCache {
         }
     }
 
-    /// Adds a reply, and drops the oldest ones beyond the limits.
-    pub(crate) fn insert(&mut self, reply: CachedReply) {
+    /// Adds a reply. Returns the oldest ones, which it has evicted to stay within the limits.
+    pub(crate) fn insert(&mut self, reply: CachedReply) -> Vec<CachedReply> {
         let expired_before = reply.timestamp.saturating_sub(LANE_LIFETIME_MS);
         let forgotten_until = &mut self.forgotten_until;
         self.replies.retain(|old| {
@@ -135,12 +135,18 @@ impl ReplyCache {
             !is_expired && !old.id.has_same_caller(&reply.id)
         });
         self.replies.push_back(reply);
-        let mut bytes = self.bytes();
+        let (mut bytes, mut evicted) = (self.bytes(), Vec::new());
         while self.replies.len() > CALLERS_MAX || bytes > CACHE_BYTES_MAX {
             let Some(oldest) = self.replies.pop_front() else { break };
             bytes -= oldest.bytes();
             self.forgotten_until = self.forgotten_until.max(Some(oldest.timestamp));
+            evicted.push(oldest);
         }
+        evicted
+    }
+
+    pub(crate) fn forgotten_until(&self) -> Option<i64> {
+        self.forgotten_until
     }
 
     /// The memory of the replies.

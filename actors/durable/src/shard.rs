@@ -21,6 +21,7 @@ mod mailboxes;
 mod message_turn;
 mod pending_commit;
 mod requests;
+mod stored_replies;
 
 use crate::actors::DurableNode;
 use crate::metrics::ShardCounters;

@@ -92,6 +92,15 @@ fn records_of_level_5() -> Vec<ShardRecord> {
     ]
 }
 
+fn records_of_replies() -> Vec<ShardRecord> {
+    let id = CommandId::Key { key: "k".to_owned(), digest: 9 };
+    let reply = Envelope { format: BodyFormat::Json, body: b"70".to_vec() };
+    vec![
+        ShardRecord::Reply(CachedReply::new(id, 5, &reply)),
+        ShardRecord::RepliesSwept(Offset(500)),
+    ]
+}
+
 /// A fixture has one value in each line, in hexadecimal.
 #[test]
 fn records_of_version_1_keep_their_bytes() {
@@ -102,7 +111,11 @@ fn records_of_version_1_keep_their_bytes() {
         let byte = |at| u8::from_str_radix(&line[at..at + 2], 16).unwrap();
         ShardRecord::decode(&(0..line.len()).step_by(2).map(byte).collect::<Vec<_>>()).unwrap()
     };
-    for (name, records) in [("v1.records", records()), ("level-5.records", records_of_level_5())] {
+    for (name, records) in [
+        ("v1.records", records()),
+        ("level-5.records", records_of_level_5()),
+        ("replies.records", records_of_replies()),
+    ] {
         let written: String = records.iter().map(hex).collect();
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures").join(name);
         if !path.exists() && std::env::var_os("PYRALOG_WRITE_FIXTURES").is_some() {
@@ -116,7 +129,7 @@ fn records_of_version_1_keep_their_bytes() {
 
 #[test]
 fn cut_extended_and_newer_records_are_refused() {
-    for record in records().into_iter().chain(records_of_level_5()) {
+    for record in records().into_iter().chain(records_of_level_5()).chain(records_of_replies()) {
         let mut value = record.encode();
         for length in 0..value.len() {
             let error = ShardRecord::decode(&value[..length]).unwrap_err();

@@ -60,6 +60,14 @@ pub(super) struct Commit {
     pub(super) handled: Vec<MessageId>,
     /// Messages for the inbox.
     pub(super) received: Option<MessageBatch>,
+    pub(super) own_records: Vec<OwnRecord>,
+}
+
+/// A record whose key belongs to the shard.
+pub(super) struct OwnRecord {
+    pub(super) key: String,
+    /// `None` for a tombstone.
+    pub(super) value: Option<Vec<u8>>,
 }
 
 type CommitReply = oneshot::Sender<Result<(), ApiError>>;
@@ -210,7 +218,7 @@ impl<'a> ShardCommitter<'a> {
         let mut group = CommitGroup { mail: self.mail.begin_change()?, ..CommitGroup::default() };
         let (mut batch, mut all_outputs, mut output_bytes, mut next) =
             (BatchBuilder::new(), Vec::new(), 0, first);
-        while let Some((Commit { records, outputs, handled, received }, done)) = next {
+        while let Some((Commit { records, outputs, handled, received, own_records }, done)) = next {
             let accepted = self.check_room(&outputs).and_then(|()| {
                 received.map_or(Ok(()), |batch| self.mail.receive(&mut group.mail, batch))
             });
@@ -223,6 +231,9 @@ impl<'a> ShardCommitter<'a> {
                     records.iter().for_each(|it| {
                         push_actor_record(&mut batch, now, &actor, it, keeps_deltas)
                     });
+                }
+                for OwnRecord { key, value } in own_records {
+                    batch.push(now, Some(key.as_bytes()), value.as_deref(), &[]);
                 }
                 self.mail.mark_handled(&mut group.mail, handled);
                 output_bytes += outputs.iter().map(|(_, output)| output.bytes()).sum::<usize>();

@@ -8,7 +8,7 @@ use super::mail::InboxMessage;
 use super::mailboxes::{Mailboxes, TurnSlots};
 use super::message_turn::{self, HandledMessages};
 use super::requests::{AttemptLimits, InboxRequest};
-use super::{RunEvent, Shard, durable_turn, keyed_turn, respond};
+use super::{RunEvent, Shard, durable_turn, keyed_turn, respond, stored_replies};
 use crate::ActorIdentity;
 use crate::actors::KindCode;
 use crate::calls::overloaded;
@@ -90,7 +90,7 @@ impl Dispatcher {
             (KeyedSupervision::start(shard.actor.get_cell()).await?, shard.node.settings);
         // Without the leadership, the run is about to end.
         let epoch = log.epoch().unwrap_or_default();
-        Ok(Dispatcher {
+        let mut dispatcher = Dispatcher {
             context: Arc::new(TurnContext {
                 shard: shard.clone(),
                 log: log.clone(),
@@ -108,7 +108,10 @@ impl Dispatcher {
             attempts: AttemptLimits::default(),
             tasks: JoinSet::new(),
             is_eviction_timer_set: false,
-        })
+        };
+        let context = Arc::clone(&dispatcher.context);
+        dispatcher.spawn(async move { stored_replies::sweep(&context).await });
+        Ok(dispatcher)
     }
 
     pub(super) fn handle(&mut self, event: DispatcherEvent) {

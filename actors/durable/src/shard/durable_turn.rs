@@ -2,6 +2,7 @@
 
 use super::dispatcher::TurnContext;
 use super::pending_commit::{PendingCommit, StoredDecision};
+use super::stored_replies;
 use crate::calls::unknown_outcome;
 use crate::history::{ActorHistory, DELTAS_MAX, RecentRecords};
 use crate::kind::{NotHosted, check_size, guarded, panic_error};
@@ -89,10 +90,12 @@ impl ActorTurn<'_> {
         };
         match operation {
             ShardOperation::ReadState => Ok(ShardResponse::State(history.state.clone().map(Blob))),
-            ShardOperation::Command(command) => match self.earlier_response(&command, history)? {
-                Some(response) => Ok(response),
-                None => self.execute(command, history).await,
-            },
+            ShardOperation::Command(command) => {
+                match self.earlier_response(&command, history).await? {
+                    Some(response) => Ok(response),
+                    None => self.execute(command, history).await,
+                }
+            }
             ShardOperation::Deliver(_) => unreachable!("the dispatcher commits deliveries"),
         }
     }
@@ -119,37 +122,44 @@ impl ActorTurn<'_> {
     }
 
     /// The response to a command that was executed before. `None` if it is new.
-    fn earlier_response(
+    async fn earlier_response(
         &self,
         command: &ShardCommand,
         history: &ActorHistory,
-    ) -> Result<Option<ShardResponse>, ApiError> {
+    ) -> Result<Option<ShardResponse>, TurnError> {
         let (shard, actor) = (&self.context.shard, self.actor);
         let purged_before =
-            shard.now().saturating_sub(shard.node.settings.deleted_retention.as_millis() as i64);
+            shard.now().saturating_sub(shard.node.settings.reply_retention.as_millis() as i64);
         let may_be_purged =
             history.revision == 0 && command.first_sent.is_some_and(|it| it < purged_before);
-        let lookup = match &command.id {
+        let mut lookup = match &command.id {
             _ if may_be_purged => CacheLookup::Forgotten,
             Some(CommandId::Record(call)) => history.extras().record_replies.lookup(call),
             Some(id) => history.replies.lookup(id, command.first_sent),
             None if command.first_sent.is_some() => CacheLookup::Forgotten,
             None => CacheLookup::New,
         };
+        if let (CacheLookup::New | CacheLookup::Forgotten, Some(id)) = (&lookup, &command.id) {
+            let stored = stored_replies::lookup(self.context, actor, &history.replies, id).await;
+            lookup = stored.map_err(TurnError::of_log)?.unwrap_or(lookup);
+        }
         match lookup {
             CacheLookup::New => Ok(None),
             CacheLookup::Replied(reply) => {
                 shard.counters().repeats.add(1);
                 Ok(Some(ShardResponse::Reply(reply)))
             }
-            CacheLookup::Forgotten => Err(unknown_outcome(actor, "it has no reply to it any more")),
+            CacheLookup::Forgotten => {
+                Err(unknown_outcome(actor, "it has no reply to it any more").into())
+            }
             CacheLookup::KeyReused => Err(ApiError::new(
                 ErrorCode::RequestInvalid,
                 format!(
                     "actor '{actor}' has committed another command with this idempotency key; \
                      repeat that command unchanged, and use a new key only for a new command"
                 ),
-            )),
+            )
+            .into()),
         }
     }
 

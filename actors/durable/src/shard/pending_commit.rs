@@ -1,8 +1,8 @@
 //! Turns the decisions of one actor into the records and outputs of a commit.
 
-use super::Shard;
-use super::committer::Commit;
+use super::committer::{Commit, OwnRecord};
 use super::log::ShardLog;
+use super::{Shard, stored_replies};
 use crate::actors::DELAY_MAX;
 use crate::history::{ActorHistory, ActorRecord, ActorTimer};
 use crate::kind::{check_size, guarded};
@@ -20,9 +20,9 @@ const FULL_BYTES: usize = 256 << 10;
 const TIMERS_BYTES_MAX: usize = 256 << 10;
 /// The messages of a decision, with the addresses that [`ActorEffect::bytes`] does not count.
 const MESSAGES_BYTES_MAX: usize = EFFECTS_BYTES_MAX + (1 << 20);
-/// The last decision has a state, replies and timers of less than 1.5 MiB, outputs and messages.
+/// The last decision has a state, replies and timers of less than 1.75 MiB, outputs and messages.
 pub(super) const COMMIT_BYTES_MAX: usize =
-    FULL_BYTES + (3 << 19) + crate::OUTPUTS_BYTES_MAX + MESSAGES_BYTES_MAX;
+    FULL_BYTES + (7 << 18) + crate::OUTPUTS_BYTES_MAX + MESSAGES_BYTES_MAX;
 
 /// The parts of a decision that are stored.
 pub(super) struct StoredDecision {
@@ -43,6 +43,7 @@ pub(super) struct PendingCommit<'a> {
     /// The history once this commit has succeeded.
     pub(super) history: ActorHistory,
     records: Vec<ActorRecord>,
+    evicted_replies: Vec<OwnRecord>,
     outputs: Vec<RoutedOutput>,
     output_bytes: usize,
 }
@@ -60,6 +61,7 @@ impl<'a> PendingCommit<'a> {
             actor,
             history,
             records: Vec::new(),
+            evicted_replies: Vec::new(),
             outputs: Vec::new(),
             output_bytes: 0,
         }
@@ -117,7 +119,7 @@ impl<'a> PendingCommit<'a> {
         if self.history.exists() || self.history.revision == 0 {
             // The actor has begun again, or is removed already.
         } else if self.history.revision == revision {
-            self.push(ActorRecord { value: None, is_delta: false }, ActorHistory::default());
+            self.push(ActorRecord::default(), ActorHistory::default());
         } else {
             self.remove_when_forgotten(now_ms);
         }
@@ -126,7 +128,8 @@ impl<'a> PendingCommit<'a> {
     /// The commit, and the history after it.
     pub(super) fn finish(self) -> (Commit, ActorHistory) {
         let records = (!self.records.is_empty()).then(|| (self.actor.clone(), self.records));
-        (Commit { records, outputs: self.outputs, ..Commit::default() }, self.history)
+        let (outputs, own_records) = (self.outputs, self.evicted_replies);
+        (Commit { records, outputs, own_records, ..Commit::default() }, self.history)
     }
 
     /// A deleted actor keeps its replies for a while, so that a repeated command does not run again.
@@ -135,7 +138,7 @@ impl<'a> PendingCommit<'a> {
         if !self.history.has_replies() {
             return self.purge(revision, now_ms);
         }
-        let due_ms = after(now_ms, self.shard.node.settings.deleted_retention);
+        let due_ms = after(now_ms, self.shard.node.settings.reply_retention);
         self.add_outputs(vec![self.routed(
             self.actor,
             Some(due_ms),
@@ -143,7 +146,10 @@ impl<'a> PendingCommit<'a> {
         )]);
     }
 
-    fn push(&mut self, record: ActorRecord, history: ActorHistory) {
+    fn push(&mut self, mut record: ActorRecord, history: ActorHistory) {
+        let stored =
+            |reply| stored_replies::record_of(self.shard, self.actor, &history.replies, reply);
+        self.evicted_replies.extend(record.evicted.drain(..).filter_map(stored));
         if !record.is_delta {
             self.records.clear();
         }

@@ -224,7 +224,7 @@ async fn timers_survive_a_power_cut_and_fire_in_order_unless_replaced_or_cancell
 #[tokio::test(flavor = "multi_thread")]
 async fn a_deleted_actor_loses_its_timers_and_then_its_records() {
     let mut machine = Machine::new(4);
-    machine.settings.deleted_retention = Duration::from_secs(2);
+    machine.settings.reply_retention = Duration::from_secs(2);
     let node = start(&machine).await;
     node.order("ada", Order::All(vec![Order::Note(1), remind("a", 1_500, 2)])).await;
     node.order("ada", Order::All(vec![Order::Delete, Order::Tell("bob".into(), 5..6)])).await;

@@ -1,7 +1,7 @@
 //! Repeated commands and unreadable replies: no error makes a caller run a command twice.
 
 use super::commands::{assert_error, json};
-use super::node::Machine;
+use super::node::{Machine, TestNode};
 use super::{TIMEOUT, eventually};
 use crate::{
     ActorIdentity, CommandEffects, CommandOptions, DurableActor, DurableDecision, DurableKind,
@@ -167,5 +167,63 @@ async fn a_repeat_may_have_its_keys_in_another_order() {
     for other in [r#"[{"a":{"x":2,"y":1},"b":{}},{}]"#, r#"[{},{"a":{"x":1,"y":2},"b":{}}]"#, "["] {
         assert_error(call(other).await, ErrorCode::RequestInvalid, "another command");
     }
+    node.kill().await;
+}
+
+/// Sends the numbers below 150, each with its own key. That is more than the cache keeps.
+async fn send_numbers(node: &TestNode) {
+    node.actors.host::<Parser>().await.unwrap();
+    let parser = node.actors.durable::<Parser>("a");
+    for number in 0..150 {
+        let reply = parser.call_once(&format!("key-{number}"), number.to_string(), TIMEOUT).await;
+        assert_eq!(reply, Ok(Untagged::Number(number.into())));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_idempotency_key_outlasts_other_callers_a_power_cut_and_midnight() {
+    let (mut machine, clock) = (Machine::new(1), Arc::new(SimClock::default()));
+    machine.actor_clock = Some(Arc::clone(&clock));
+    let node = machine.start().await;
+    send_numbers(&node).await;
+    clock.advance(Duration::from_hours(24));
+    for number in 0..101 {
+        let parser = node.actors.durable::<Parser>("a");
+        parser.call_once(&format!("later-{number}"), String::new(), TIMEOUT).await.unwrap();
+    }
+    node.store.run_cleanup().await.unwrap();
+    node.kill().await;
+    machine.disk.crash(1);
+
+    let node = machine.start().await;
+    send_numbers(&node).await;
+    let parser = node.actors.durable::<Parser>("a");
+    let other = parser.call_once("key-0", "other".into(), TIMEOUT).await;
+    assert_error(other, ErrorCode::RequestInvalid, "another command");
+    assert_eq!(parser.state(TIMEOUT).await, Ok(251));
+    node.kill().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stored_replies_are_removed_after_their_time() {
+    let mut machine = Machine::new(1);
+    machine.settings.reply_retention = Duration::from_secs(3);
+    machine.settings.segment_bytes = 1 << 20;
+    let node = machine.start().await;
+    send_numbers(&node).await;
+    node.kill_shards().await;
+    let replies = async || {
+        let records = node.records(crate::ACTORS_LOG).await.into_iter();
+        let replies = records.filter(|it| it.key.as_ref().unwrap().starts_with(b"shard/replies/"));
+        replies.partition::<Vec<_>, _>(|it| it.value.is_some())
+    };
+    eventually("the tombstones", async || replies().await.1.len() >= 50).await;
+    let (stored, tombstones) = replies().await;
+    assert_eq!((stored.len(), tombstones.len()), (50, 50));
+    for (reply, tombstone) in stored.iter().zip(tombstones) {
+        assert!(reply.key == tombstone.key && tombstone.timestamp >= reply.timestamp + 3_000);
+    }
+    let parser = node.actors.durable::<Parser>("a");
+    parser.call_once("key-0", "other".into(), TIMEOUT).await.unwrap();
     node.kill().await;
 }

@@ -1,0 +1,147 @@
+//! Keeps the reply for an idempotency key after the cache of its actor has evicted it.
+//!
+//! The commit that evicts a reply stores it under a record key of its own. The *sweep* reads the log one
+//! retention time behind its end, and writes tombstones for these records.
+//!
+//! The record key has the day of the actor's newest evicted reply. So an idempotency key that is used again
+//! after its time gets another record key, and a late tombstone cannot remove the new reply.
+
+use super::Shard;
+use super::committer::{Commit, OwnRecord};
+use super::dispatcher::TurnContext;
+use crate::ActorIdentity;
+use crate::record::{ShardRecord, malformed};
+use crate::reply_cache::{CacheLookup, CachedReply, CommandId, ReplyCache};
+use pyralog_model::{ApiError, Offset};
+use pyralog_shen::VisibleRecord;
+use std::time::Duration;
+use tokio::time::sleep;
+use twox_hash::XxHash3_128;
+
+const REPLY_KEY_PREFIX: &str = "shard/replies/";
+const SWEPT_KEY: &str = "shard/replies";
+/// The records that one step of the sweep reads.
+const STEP_RECORDS_MAX: usize = 4_096;
+/// A sweep that has caught up rests for this part of the retention time, which is 5 minutes of a day.
+const SWEEPS_PER_RETENTION: u32 = 288;
+/// The pause between the steps of a sweep that is behind.
+const STEP_PAUSE: Duration = Duration::from_millis(50);
+
+/// The record for an evicted reply, if that belongs to an idempotency key.
+pub(super) fn record_of(
+    shard: &Shard,
+    actor: &ActorIdentity,
+    cache: &ReplyCache,
+    reply: CachedReply,
+) -> Option<OwnRecord> {
+    let CommandId::Key { key, .. } = reply.id() else { return None };
+    let key = record_key(cache.forgotten_until()? / retention_ms(shard), actor, key);
+    Some(OwnRecord { key, value: Some(ShardRecord::Reply(reply).encode()) })
+}
+
+/// Looks for a command that is not in the cache. `None` if no reply is stored for its idempotency key.
+pub(super) async fn lookup(
+    context: &TurnContext,
+    actor: &ActorIdentity,
+    cache: &ReplyCache,
+    id: &CommandId,
+) -> Result<Option<CacheLookup>, ApiError> {
+    let (shard, retention_ms) = (&context.shard, retention_ms(&context.shard));
+    let evicted_ms = cache.forgotten_until().filter(|it| *it >= expired_before(shard));
+    let (CommandId::Key { key, .. }, Some(evicted_ms)) = (id, evicted_ms) else { return Ok(None) };
+    for day in [evicted_ms / retention_ms, evicted_ms / retention_ms - 1] {
+        let found = context.log.find(&record_key(day, actor, key), 1).await?;
+        let Some(value) = found.first().filter(|value| !value.is_empty()) else { continue };
+        return match ShardRecord::decode(value)? {
+            ShardRecord::Reply(reply) if reply.id() == id => {
+                Ok(Some(CacheLookup::Replied(reply.envelope())))
+            }
+            ShardRecord::Reply(_) => Ok(Some(CacheLookup::KeyReused)),
+            _ => Err(malformed("a stored reply has another type")),
+        };
+    }
+    Ok(None)
+}
+
+/// Removes old replies as long as the shard runs.
+pub(super) async fn sweep(context: &TurnContext) -> ! {
+    loop {
+        sleep(context.shard.node.settings.reply_retention / SWEEPS_PER_RETENTION).await;
+        if let Err(error) = sweep_expired(context).await {
+            context.shard.vitals.set_last_error(&format!("old replies were not removed: {error}"));
+        }
+    }
+}
+
+async fn sweep_expired(context: &TurnContext) -> Result<(), ApiError> {
+    let mut position = match context.log.last(SWEPT_KEY).await? {
+        Some(ShardRecord::RepliesSwept(position)) => position,
+        Some(_) => return Err(malformed("the position of the sweep has another type")),
+        None => Offset::ZERO,
+    };
+    loop {
+        let SweepStep { mut tombstones, next, is_last } = read_step(context, position).await?;
+        // An idle shard writes nothing. It reads its last page again instead.
+        if !is_last || !tombstones.is_empty() {
+            let value = Some(ShardRecord::RepliesSwept(next).encode());
+            tombstones.push(OwnRecord { key: SWEPT_KEY.to_owned(), value });
+            let commit = Commit { own_records: tombstones, ..Commit::default() };
+            context
+                .commits
+                .commit(commit)
+                .await
+                .ok_or_else(|| ApiError::unavailable("the shard"))??;
+        }
+        if is_last {
+            return Ok(());
+        }
+        position = next;
+        sleep(STEP_PAUSE).await;
+    }
+}
+
+struct SweepStep {
+    tombstones: Vec<OwnRecord>,
+    next: Offset,
+    /// True if no expired record follows.
+    is_last: bool,
+}
+
+async fn read_step(context: &TurnContext, from: Offset) -> Result<SweepStep, ApiError> {
+    let shard = &context.shard;
+    // A record from a clock that was far ahead must not stop the sweep. If it is a reply, it stays.
+    let recent = expired_before(shard)..shard.node.cluster_time_ms() + retention_ms(shard);
+    let (mut reader, mut tombstones, mut count) =
+        (context.log.partition.reader(from).await?, Vec::new(), 0);
+    while let Some(VisibleRecord { offset, record, .. }) = reader.next_record()? {
+        let is_last = recent.contains(&record.timestamp);
+        if is_last || count == STEP_RECORDS_MAX {
+            return Ok(SweepStep { tombstones, next: offset, is_last });
+        }
+        count += 1;
+        let key = String::from_utf8_lossy(record.key.as_deref().unwrap_or_default());
+        if key.starts_with(REPLY_KEY_PREFIX)
+            && record.value.is_some()
+            && record.timestamp < recent.start
+        {
+            tombstones.push(OwnRecord { key: key.into_owned(), value: None });
+        }
+    }
+    let next = reader.position();
+    Ok(SweepStep { tombstones, next, is_last: next >= reader.watermarks().high })
+}
+
+/// Both clocks must agree, so that one wrong clock ends no key early.
+fn expired_before(shard: &Shard) -> i64 {
+    shard.now().min(shard.node.cluster_time_ms()) - retention_ms(shard)
+}
+
+fn retention_ms(shard: &Shard) -> i64 {
+    shard.node.settings.reply_retention.as_millis() as i64
+}
+
+/// The hash of the actor selects its shard.
+fn record_key(day: i64, actor: &ActorIdentity, key: &str) -> String {
+    let hash = XxHash3_128::oneshot(format!("{actor}\0{key}").as_bytes());
+    format!("{REPLY_KEY_PREFIX}{day}/{:x}/{hash:x}", actor.stable_hash())
+}
