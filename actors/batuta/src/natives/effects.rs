@@ -29,8 +29,8 @@ pub(super) static NATIVES: &[Native] = &[
     effect("spawn", (1, MANY), "(spawn actor state… :on node?)\nStarts an actor with its first state, and returns it.", spawn),
     effect("actor", (2, 2), "(actor kind key)\nThe instance of a durable actor for a key.", keyed_actor),
     effect("send", (2, 2), "(send actor message)\nSends a message and returns :ok.", |a, m, p| Ok(Effect::Send { to: target(&a[0], m, p)?, message: take(&mut a[1]) })),
-    effect("send-after", (3, 3), "(send-after ms actor message)\nSends a message later.", |a, m, p| Ok(Effect::SendAfter { delay_ms: milliseconds(&a[0], m)?, to: target(&a[1], m, p)?, message: take(&mut a[2]) })),
-    effect("start-timer", (3, 3), "(start-timer name ms message)\nSends a message to the running durable actor later. It replaces a timer with the same name.", |a, m, _| Ok(Effect::StartTimer { name: m.name(&a[0])?, delay_ms: milliseconds(&a[1], m)?, message: take(&mut a[2]) })),
+    effect("send-after", (3, 3), "(send-after ms actor message)\nSends a message later.", |a, m, p| Ok(Effect::SendAfter { delay_ms: delay(&a[0], m)?, to: target(&a[1], m, p)?, message: take(&mut a[2]) })),
+    effect("start-timer", (3, 3), "(start-timer name ms message)\nSends a message to the running durable actor later. It replaces a timer with the same name.", |a, m, _| Ok(Effect::StartTimer { name: m.name(&a[0])?, delay_ms: delay(&a[1], m)?, message: take(&mut a[2]) })),
     effect("cancel-timer", (1, 1), "(cancel-timer name)\nCancels the timer of the running durable actor with this name, if there is one.", |a, m, _| m.name(&a[0]).map(Effect::CancelTimer)),
     effect("http/request", (2, 3), "(http/request request actor? message)\nSends a map with :url, and optionally :method, :headers, :body and :retry-for. The durable actor then gets the message, with {:ok response} or {:error cause} as its last item.", request),
     effect("try-call", (2, 4), "(try-call actor message :within ms?)\n{:ok reply}, or an error such as {:error :timeout}. It waits 5 seconds.", call),
@@ -94,6 +94,11 @@ fn target(value: &Value, meter: &Meter, program: &Program) -> Outcome<ActorTarge
 
 fn milliseconds(value: &Value, meter: &Meter) -> Outcome<u64> {
     meter.natural(value, "a number of milliseconds")
+}
+
+/// A negative delay comes from a deadline in the past, which is due at once.
+fn delay(value: &Value, meter: &Meter) -> Outcome<u64> {
+    if value.as_int().is_some_and(i64::is_negative) { Ok(0) } else { milliseconds(value, meter) }
 }
 
 /// The values of keyword arguments, in the order of `known`.
