@@ -36,6 +36,15 @@ impl RecordingService {
     pub fn start(
         answer: impl FnMut(&ServedRequest) -> (u16, String) + Send + 'static,
     ) -> Result<RecordingService> {
+        RecordingService::start_slow(Duration::ZERO, "location: /moved", answer)
+    }
+
+    /// Like `start`. A response with the status 200 takes `delay`, and each response has this header.
+    pub fn start_slow(
+        delay: Duration,
+        header: &'static str,
+        answer: impl FnMut(&ServedRequest) -> (u16, String) + Send + 'static,
+    ) -> Result<RecordingService> {
         let (listener, requests) = (TcpListener::bind("127.0.0.1:0")?, Arc::default());
         let service =
             RecordingService { address: listener.local_addr()?, requests: Arc::clone(&requests) };
@@ -48,9 +57,12 @@ impl RecordingService {
                     let request = read_request(&stream)?;
                     let (status, body) = answer.lock().unwrap()(&request);
                     requests.lock().unwrap().push(ServedRequest { status, ..request });
+                    if status == 200 {
+                        thread::sleep(delay);
+                    }
                     if status > 0 {
                         let headers = format!(
-                            "connection: close\r\nlocation: /moved\r\ncontent-length: {}",
+                            "connection: close\r\n{header}\r\ncontent-length: {}",
                             body.len()
                         );
                         stream.write_all(

@@ -7,6 +7,7 @@ mod deployment;
 mod durable;
 mod kills;
 mod messages;
+mod payments;
 mod requests;
 mod runaways;
 mod sql;
