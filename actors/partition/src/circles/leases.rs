@@ -39,6 +39,8 @@ pub(super) struct CircleLeases {
     valid_until: BTreeMap<StoreId, AtomicU64>,
     /// For each other store: when this one last granted it a lease.
     granted_at: BTreeMap<StoreId, AtomicU64>,
+    /// For each other store: when it last granted or refused a lease.
+    answered_at: BTreeMap<StoreId, AtomicU64>,
     /// The leases are renewed until this time.
     wanted_until: watch::Sender<MonotonicTime>,
     /// Partitions for which this store acts by the table of a later circle, with the placement
@@ -53,6 +55,7 @@ impl CircleLeases {
         CircleLeases {
             valid_until: times(0),
             granted_at: times(now.0),
+            answered_at: times(0),
             wanted_until: watch::Sender::default(),
             moved_on: Mutex::default(),
         }
@@ -110,12 +113,12 @@ impl Circles {
         })
     }
 
-    /// True if the store has granted a lease recently. Further leases are requested.
+    /// True if the store has answered a request for a lease recently. Further leases are requested.
     pub(crate) fn is_answering(&self, id: PartitionId, store: StoreId) -> bool {
         let (Some(circle), now) = (self.acting_circle(id), self.now()) else { return false };
         circle.leases.want(now);
-        let until = circle.leases.valid_until.get(&store).map(|it| it.load(Ordering::Acquire));
-        until.is_some_and(|until| MonotonicTime(until) + self.lease_time() > now)
+        let last = circle.leases.answered_at.get(&store).map(|it| it.load(Ordering::Acquire));
+        last.is_some_and(|last| MonotonicTime(last) + self.lease_time() * 3 / 2 > now)
     }
 
     /// A receiver that is notified when a lease is renewed.
@@ -146,11 +149,13 @@ impl Circles {
     /// Succeeds when this store's table is as new as that of the other store.
     async fn request_lease(&self, circle: &Circle, store: StoreId) -> Option<()> {
         let request = LeaseRequest { holder: circle.store };
-        let version = match self.0.links.call(store, circle.number, request, ANSWER_TIMEOUT).await {
-            Ok(LeaseGrant::Granted { version }) => version,
+        let grant = self.0.links.call(store, circle.number, request, ANSWER_TIMEOUT).await.ok()?;
+        circle.leases.answered_at[&store].store(self.now().0, Ordering::Release);
+        let version = match grant {
+            LeaseGrant::Granted { version } => version,
             // Reads go on without a lease, as they do in that release.
-            Ok(LeaseGrant::NotSupported) => return Some(()),
-            Ok(LeaseGrant::Refused) | Err(_) => return None,
+            LeaseGrant::NotSupported => return Some(()),
+            LeaseGrant::Refused => return None,
         };
         let mut versions = circle.table.watch();
         let applied = versions.wait_for(|own| *own >= version);
