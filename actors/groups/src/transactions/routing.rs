@@ -58,13 +58,33 @@ impl Transactions {
         }
     }
 
+    /// The check of a batch waits through a failover, because kafkajs can repeat a refused batch wrongly.
     pub(super) async fn call_anywhere(
         &self,
         number: u32,
         request: TransactionRequest,
     ) -> TransactionResult {
-        let node = self.shen.view().served_elsewhere(self.partition_of(number)?);
-        let responses = timeout(CONSENT_TIMEOUT, self.call_on(node, vec![number], &request)).await;
+        // A repeat with a connection would pass for the repeat of a live client.
+        let repeats = matches!(
+            request,
+            TransactionRequest::Producer(ProducerRequest {
+                action: ProducerAction::Verify(..),
+                connection: None,
+                ..
+            })
+        );
+        let mut failures = 0;
+        let call = async {
+            loop {
+                let node = self.shen.view().served_elsewhere(self.partition_of(number)?);
+                match self.call_on(node, vec![number], &request).await {
+                    Err(TransactionError::Unavailable(_)) if repeats => failures += 1,
+                    responses => return responses,
+                }
+                sleep(RETRY_BACKOFF.delay(failures)).await;
+            }
+        };
+        let responses = timeout(CONSENT_TIMEOUT, call).await;
         responses
             .or(Err(coordinator_unavailable()))??
             .pop()

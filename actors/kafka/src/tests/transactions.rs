@@ -337,6 +337,20 @@ async fn tools_see_an_open_transaction() {
     assert_eq!((active.producer_id, active.current_txn_start_offset), (producer.id, 0));
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_batch_after_an_expired_consent_waits_for_a_restarting_coordinator() {
+    let (harness, _, mut producer) = start().await;
+    let number = pyralog_groups::coordinator_of("t", pyralog_shen::SHARDS_DEFAULT);
+    assert_eq!(producer.produce(12, "first").await, 0);
+    for version in [9, 12] {
+        tokio::time::sleep(pyralog_groups::CONSENT_LIFETIME).await;
+        harness.tree.kill(&format!("root/groups/{number}")).await.unwrap();
+        assert_eq!(producer.produce(version, "later").await, 0);
+    }
+    assert_eq!(producer.commit(5).await, 0);
+    wait_for_values(&harness, "first later later").await;
+}
+
 /// Stores a batch in `flights` without the coordinator.
 async fn open_transaction(harness: &Harness, batch: bytes::Bytes, id: TransactionId) {
     let batches =

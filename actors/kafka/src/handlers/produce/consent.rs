@@ -65,6 +65,7 @@ impl RequestConsent {
             return Ok(RequestConsent::Denied(denial));
         }
         let (mut first, mut partitions, now) = (None, BTreeSet::new(), Instant::now());
+        let mut adds = false;
         for topic in
             WireArray::<TopicPartitions<'_, SentPartition>>::read(&mut topics, request.version)?
         {
@@ -72,18 +73,21 @@ impl RequestConsent {
             for SentPartition(index, producer) in topic.partitions {
                 if let (Some(producer), Ok(Participant::Partition(id))) =
                     (producer, participant(context, &log, index))
-                    && (!last.is_valid_for(producer, now)
-                        || context.shen.records().needs_consent(id, producer))
-                    && *first.get_or_insert(producer) == producer
                 {
-                    partitions.insert(Participant::Partition(id));
+                    let opens = context.shen.records().needs_consent(id, producer);
+                    if (opens || !last.is_valid_for(producer, now))
+                        && *first.get_or_insert(producer) == producer
+                    {
+                        partitions.insert(Participant::Partition(id));
+                        adds |= opens && request.version >= ADDS_PARTITIONS_SINCE;
+                    }
                 }
             }
         }
         let Some(producer) = first else { return Ok(RequestConsent::NotNeeded) };
-        let action = match request.version {
-            ..ADDS_PARTITIONS_SINCE => ProducerAction::Verify(producer, partitions.clone()),
-            _ => ProducerAction::Add(producer, partitions.clone()),
+        let action = match adds {
+            true => ProducerAction::Add(producer, partitions.clone()),
+            false => ProducerAction::Verify(producer, partitions.clone()),
         };
         let answer = context
             .transactions
@@ -112,6 +116,10 @@ impl RequestConsent {
                 if *producer == sender && partitions.contains(&Participant::Partition(id)) =>
             {
                 answer.as_ref().map(|id| Some(*id)).map_err(refusal)
+            }
+            // The client sends this batch again, and then gets its own answer.
+            RequestConsent::Asked { producer, .. } if *producer != sender => {
+                Err(refusal(&TransactionError::Concurrent))
             }
             _ => Ok(None),
         }
