@@ -1,6 +1,7 @@
 //! What a decision sends to durable actors and to outside services, and the form in which it is stored.
 
 use crate::ActorIdentity;
+use crate::actors::DELAY_MAX;
 use crate::record::{Blob, malformed};
 use pyralog_messaging::{Envelope, MESSAGE_BYTES_MAX};
 use pyralog_model::ApiError;
@@ -110,6 +111,13 @@ pub(crate) struct StoredRequest {
     /// No repeat begins after this time.
     pub(crate) deadline_ms: i64,
     pub(crate) command: Envelope,
+}
+
+impl StoredRequest {
+    /// The time of the command that has made the request.
+    pub(crate) fn created_ms(&self) -> i64 {
+        self.deadline_ms - self.request.retry_for.min(DELAY_MAX).as_millis() as i64
+    }
 }
 
 impl StoredMessage {

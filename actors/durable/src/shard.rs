@@ -10,6 +10,7 @@
 //! All appends of earlier runs are decided by then, so the run reads everything that they stored. After an
 //! append with an unknown outcome the run ends, and its callers repeat their commands.
 
+mod attempt_limits;
 mod committer;
 mod delivery;
 mod dispatcher;

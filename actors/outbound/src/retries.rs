@@ -10,18 +10,20 @@ pub const RETRY_PAUSE_MAX: Duration = Duration::from_secs(30);
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(100);
 /// A service answers this while it executes an earlier attempt with the same `Idempotency-Key`.
 const CONFLICT: u16 = 409;
+/// A conflict that lasts for this time probably has another cause.
+const CONFLICT_TIME_MAX_MS: i64 = 10 * 60 * 1_000;
 
 /// The attempts of one request.
 #[derive(Debug)]
 pub struct RequestRetries<'a> {
-    /// The service as `host:port`.
-    pub service: &'a str,
-    /// No repeat begins after this time, in milliseconds since 1970.
-    pub deadline_ms: i64,
+    service: &'a str,
+    deadline_ms: i64,
     /// True if the service may have executed an earlier attempt.
-    pub may_be_executed: bool,
+    may_be_executed: bool,
     /// The next pause, before its limits and its jitter are applied.
-    pub backoff: Duration,
+    backoff: Duration,
+    /// All attempts since this time have got 409.
+    conflicts_since_ms: Option<i64>,
 }
 
 /// What follows an attempt.
@@ -38,7 +40,23 @@ pub enum AfterAttempt {
     },
 }
 
-impl RequestRetries<'_> {
+impl<'a> RequestRetries<'a> {
+    /// For a request to `host:port` that was never sent. Its repeats end at `deadline_ms`, since 1970.
+    pub fn new(service: &'a str, deadline_ms: i64) -> RequestRetries<'a> {
+        RequestRetries {
+            service,
+            deadline_ms,
+            may_be_executed: false,
+            backoff: Duration::ZERO,
+            conflicts_since_ms: None,
+        }
+    }
+
+    /// Continues with this backoff after attempts whose outcome is unknown.
+    pub fn resume(&mut self, backoff: Duration) {
+        (self.may_be_executed, self.backoff) = (true, backoff);
+    }
+
     /// `random` shortens the pause by up to half, so that the requests of an outage do not return together.
     pub fn after(
         &mut self,
@@ -46,6 +64,8 @@ impl RequestRetries<'_> {
         now_ms: i64,
         random: u64,
     ) -> AfterAttempt {
+        let is_conflict = attempt.as_ref().is_ok_and(|response| response.status == CONFLICT);
+        self.conflicts_since_ms = is_conflict.then(|| self.conflicts_since_ms.unwrap_or(now_ms));
         let (cause, asked) = match attempt {
             Ok(response) if self.repeats(response.status) => {
                 self.may_be_executed |= response.status >= 500;
@@ -68,7 +88,9 @@ impl RequestRetries<'_> {
                 (cause, None)
             }
         };
-        let (left, asked) = (time_between(now_ms, self.deadline_ms), asked.unwrap_or_default());
+        let end_ms = self.conflicts_since_ms.map_or(i64::MAX, |it| it + CONFLICT_TIME_MAX_MS);
+        let (left, asked) =
+            (time_between(now_ms, self.deadline_ms.min(end_ms)), asked.unwrap_or_default());
         if left <= asked {
             let end =
                 if left.is_zero() { "is over" } else { "ends before the service's Retry-After" };
@@ -121,12 +143,7 @@ mod tests {
     const DEADLINE_MS: i64 = 600_000;
 
     fn retries() -> RequestRetries<'static> {
-        RequestRetries {
-            service: "pay:80",
-            deadline_ms: DEADLINE_MS,
-            may_be_executed: false,
-            backoff: Duration::ZERO,
-        }
+        RequestRetries::new("pay:80", DEADLINE_MS)
     }
 
     fn response(status: u16, headers: &[(&str, &str)]) -> HttpResponse {
@@ -163,6 +180,15 @@ mod tests {
             );
             assert!(matches!(after(401, 0), Finish(Ok(it)) if it.is_repeated()));
         }
+    }
+
+    #[test]
+    fn a_lasting_conflict_ends_as_an_error_before_the_deadline() {
+        let mut retries = RequestRetries::new("pay:80", i64::MAX);
+        retries.resume(Duration::ZERO);
+        let mut after = |now_ms| retries.after(Ok(response(409, &[])), now_ms, 0);
+        assert_eq!([5, 600_000].map(|now_ms| pause_ms(after(now_ms))), [100, 5]);
+        assert!(matches!(after(600_005), Finish(Err(_))));
     }
 
     #[test]

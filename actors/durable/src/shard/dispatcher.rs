@@ -1,13 +1,14 @@
 //! Gives each message of a shard to its actor, one *turn* at a time, and stops idle actors. An idle
 //! durable actor is an entry in a table, without a task.
 
+use super::attempt_limits::AttemptLimits;
 use super::committer::{Commit, CommitSender};
 use super::keyed_turn::{KeyedInstance, KeyedSupervision};
 use super::log::ShardLog;
 use super::mail::InboxMessage;
 use super::mailboxes::{Mailboxes, TurnSlots};
 use super::message_turn::{self, HandledMessages};
-use super::requests::{AttemptLimits, InboxRequest};
+use super::requests::InboxRequest;
 use super::{RunEvent, Shard, durable_turn, keyed_turn, respond, stored_replies};
 use crate::ActorIdentity;
 use crate::actors::KindCode;
@@ -174,9 +175,10 @@ impl Dispatcher {
 
     fn send_request(&mut self, request: InboxRequest) {
         self.context.shard.vitals.handled();
-        let (context, limits) = (Arc::clone(&self.context), self.attempts.of(&request));
+        let context = Arc::clone(&self.context);
+        let limit = self.attempts.of(&request.id.queue, &request.stored.service);
         self.spawn(async move {
-            request.run(&context, &limits).await;
+            request.run(&context, &limit).await;
             DispatcherEvent::TaskEnded
         });
     }

@@ -10,7 +10,9 @@ use super::{RunEvent, Shard};
 use crate::inbox::{InboxIndex, InboxWindow, chunk_of};
 use crate::message::{MessageContent, StoredMessage};
 use crate::protocol::MessageBatch;
-use crate::record::{Blob, INBOX_KEY, ShardRecord, TIMERS_KEY, bucket_key, chunk_key, malformed};
+use crate::record::{
+    Blob, INBOX_KEY, LOSS_KEY, ShardRecord, TIMERS_KEY, bucket_key, chunk_key, malformed,
+};
 use crate::request_queues::RequestQueues;
 use crate::timers::{TimerIndex, TimerKey, TimerWindow, WINDOW_BYTES};
 use pyralog_bugs::ClusterBug;
@@ -64,6 +66,8 @@ pub(super) struct ShardMail<'a> {
     inbox: InboxIndex,
     queues: HashMap<Arc<str>, OpenQueue>,
     request_queues: RequestQueues,
+    /// The shard may have sent requests from before this time, and then lost their commits.
+    lost_until_ms: Option<i64>,
     timers: TimerIndex,
     timer_window: TimerWindow,
     pub(super) loads: JoinSet<Result<LoadedMail, ApiError>>,
@@ -121,6 +125,12 @@ impl<'a> ShardMail<'a> {
             inbox,
             queues,
             request_queues,
+            lost_until_ms: log
+                .partition
+                .find(LOSS_KEY, 1)
+                .await?
+                .first()
+                .map(|it| it.record.timestamp),
             timers,
             timer_window,
             loads: JoinSet::new(),
@@ -247,11 +257,13 @@ impl<'a> ShardMail<'a> {
             let id = MessageId { queue: Arc::clone(&queue), number, bytes: message.len() };
             match StoredMessage::decode(&message)? {
                 StoredMessage { to, due_ms, content: MessageContent::Request(stored) } => {
+                    let is_inherited = number < open.inherited_end
+                        || Some(stored.created_ms()) < self.lost_until_ms;
                     let request = Box::new(InboxRequest {
                         id,
                         to,
                         stored,
-                        is_inherited: number < open.inherited_end,
+                        is_inherited,
                         was_postponed: due_ms.is_some(),
                         is_queue_full: open.is_full.subscribe(),
                     });

@@ -3,25 +3,21 @@
 //!
 //! While its queue is full, a failed request is *postponed*: the commit sends it to the timers of the shard.
 
+use super::attempt_limits::{AttemptPermit, QueueLimit};
 use super::committer::Commit;
 use super::dispatcher::TurnContext;
 use super::mail::MessageId;
 use super::pending_commit::output_for_shard;
-use crate::actors::DELAY_MAX;
 use crate::message::{MessageContent, StoredMessage, StoredRequest};
 use crate::request_queues::service_queue;
-use crate::{AttemptError, HttpRequest, HttpResponse, HttpResult};
+use crate::{HttpFailure, HttpResult};
 use pyralog_outbound::{AfterAttempt, RETRY_PAUSE_MAX, RequestRetries};
-use std::collections::HashMap;
-use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-/// The attempts in flight for the first queue of a service, and for all its other queues together.
-const ATTEMPTS_MAX: usize = 16;
-/// The attempts in flight for one of these other queues.
-const QUEUE_ATTEMPTS_MAX: usize = 8;
+/// A postponed request is still sent this long after its deadline, because its last repeat is due at the deadline.
+const DEADLINE_GRACE_MS: i64 = 5_000;
 const COMMIT_PAUSE: Duration = Duration::from_millis(100);
 
 /// A request of the inbox that is in memory.
@@ -36,37 +32,16 @@ pub(super) struct InboxRequest {
     pub(super) is_queue_full: watch::Receiver<bool>,
 }
 
-/// Limits the attempts of a shard, by the names of queues and services.
-#[derive(Default)]
-pub(super) struct AttemptLimits(HashMap<String, Arc<Semaphore>>);
-
 enum RequestEnd {
     Finished(HttpResult),
     Postponed { due_ms: i64 },
 }
 
-impl AttemptLimits {
-    /// An attempt needs a permit of each semaphore, in this order.
-    pub(super) fn of(&mut self, request: &InboxRequest) -> Vec<Arc<Semaphore>> {
-        self.0.retain(|_, semaphore| Arc::strong_count(semaphore) > 1);
-        let mut named = |name: &str, permits| {
-            Arc::clone(
-                self.0.entry(name.to_owned()).or_insert_with(|| Arc::new(Semaphore::new(permits))),
-            )
-        };
-        match request.is_in_first_queue() {
-            true => vec![named(&request.id.queue, ATTEMPTS_MAX)],
-            false => vec![
-                named(&request.id.queue, QUEUE_ATTEMPTS_MAX),
-                named(&request.stored.service, ATTEMPTS_MAX),
-            ],
-        }
-    }
-}
-
 impl InboxRequest {
-    pub(super) async fn run(mut self, context: &TurnContext, limits: &[Arc<Semaphore>]) {
-        let (due_ms, content) = match self.send(context, limits).await {
+    pub(super) async fn run(mut self, context: &TurnContext, limit: &QueueLimit) {
+        // The permit lasts until the commit. That bounds the responses in memory while the disk is full.
+        let (end, _permit) = self.send(context, limit).await;
+        let (due_ms, content) = match end {
             RequestEnd::Finished(result) => {
                 (None, MessageContent::Response { command: self.stored.command, result })
             }
@@ -74,78 +49,74 @@ impl InboxRequest {
                 (Some(due_ms), MessageContent::Request(self.stored))
             }
         };
-        let message = StoredMessage { to: self.to, due_ms, content };
+        let output = output_for_shard(
+            &context.log,
+            context.shard.number,
+            &StoredMessage { to: self.to, due_ms, content },
+        );
         loop {
-            let outputs = vec![output_for_shard(&context.log, context.shard.number, &message)];
-            let commit = Commit { outputs, handled: vec![self.id.clone()], ..Commit::default() };
-            match context.commits.commit(commit).await {
+            let (outputs, handled) = (vec![output.clone()], vec![self.id.clone()]);
+            match context.commits.commit(Commit { outputs, handled, ..Commit::default() }).await {
                 Some(Err(_)) => sleep(COMMIT_PAUSE).await,
                 Some(Ok(())) | None => return,
             }
         }
     }
 
-    async fn send(&mut self, context: &TurnContext, limits: &[Arc<Semaphore>]) -> RequestEnd {
+    async fn send<'a>(
+        &mut self,
+        context: &TurnContext,
+        limit: &'a QueueLimit,
+    ) -> (RequestEnd, Option<AttemptPermit<'a>>) {
         let (node, stored, mut problem) = (&context.shard.node, &self.stored, None);
-        let mut retries = RequestRetries {
-            service: &stored.service,
-            deadline_ms: stored.deadline_ms,
-            may_be_executed: self.is_inherited || self.was_postponed,
+        let (first_queue, began_ms) = (service_queue(&stored.service), node.cluster_time_ms());
+        let age_ms = (began_ms - stored.created_ms()).max(0);
+        let mut retries = RequestRetries::new(&stored.service, stored.deadline_ms);
+        if self.was_postponed && began_ms > stored.deadline_ms + DEADLINE_GRACE_MS {
+            let cause = format!("the time for retries at {} is over", stored.service);
+            return (RequestEnd::Finished(Err(HttpFailure(cause))), None);
+        } else if self.was_postponed {
             // A pause that doubles is about as long as all earlier ones together.
-            backoff: if self.is_in_first_queue() {
-                Duration::ZERO
-            } else {
-                self.age(node.cluster_time_ms())
-            },
-        };
+            retries.resume(Duration::from_millis(age_ms as u64));
+        } else if self.is_inherited {
+            retries.resume(Duration::ZERO);
+        }
         loop {
-            let attempt = attempt(context, limits, &stored.request).await;
+            let permit = limit.acquire().await;
+            // A deposed leader would repeat a request that the next one has completed long ago.
+            while context.log.partition.confirm().await.is_err() {
+                sleep(COMMIT_PAUSE).await;
+            }
+            let attempt = node.outbound.send(&stored.request).await;
             let now_ms = node.cluster_time_ms();
             let next = retries.after(attempt, now_ms, node.entropy.next_u64());
             if !matches!(next, AfterAttempt::Finish(Ok(_))) {
                 context.shard.counters().request_failures.add(1);
             }
             let (pause, cause) = match next {
-                AfterAttempt::Finish(result) => return RequestEnd::Finished(result),
+                AfterAttempt::Finish(result) => {
+                    return (RequestEnd::Finished(result), Some(permit));
+                }
                 AfterAttempt::Repeat { pause, cause } => (pause, cause),
             };
-            problem = Some(
-                node.problems.report(&service_queue(&stored.service), cause).continuing(problem),
-            );
-            // The other queues keep a request during its backoff. That bounds their rate of failures.
-            let kept =
-                if self.is_in_first_queue() { Duration::ZERO } else { pause.min(RETRY_PAUSE_MAX) };
-            sleep(kept).await;
-            if timeout(pause - kept, self.is_queue_full.wait_for(|is_full| *is_full)).await.is_ok()
+            drop(permit);
+            problem = Some(node.problems.report(&first_queue, cause).continuing(problem));
+            let kept = match *self.id.queue == first_queue {
+                true => Duration::ZERO,
+                // The other queues keep a request for its backoff, and for a tenth of its age. That bounds the
+                // attempts and the writes of a long outage.
+                false => Duration::from_millis((began_ms + age_ms / 10 - now_ms).max(0) as u64)
+                    .max(pause.min(RETRY_PAUSE_MAX)),
+            };
+            sleep(kept.min(pause)).await;
+            if let Some(rest) = pause.checked_sub(kept)
+                && timeout(rest, self.is_queue_full.wait_for(|is_full| *is_full)).await.is_ok()
             {
-                return RequestEnd::Postponed { due_ms: now_ms + pause.as_millis() as i64 + 1 };
+                return (
+                    RequestEnd::Postponed { due_ms: now_ms + pause.as_millis() as i64 + 1 },
+                    None,
+                );
             }
         }
     }
-
-    fn is_in_first_queue(&self) -> bool {
-        *self.id.queue == service_queue(&self.stored.service)
-    }
-
-    /// The time since the command that has made the request.
-    fn age(&self, now_ms: i64) -> Duration {
-        let left_ms = self.stored.deadline_ms.saturating_sub(now_ms).try_into().unwrap_or(0);
-        self.stored.request.retry_for.min(DELAY_MAX).saturating_sub(Duration::from_millis(left_ms))
-    }
-}
-
-async fn attempt(
-    context: &TurnContext,
-    limits: &[Arc<Semaphore>],
-    request: &HttpRequest,
-) -> Result<HttpResponse, AttemptError> {
-    let mut permits = Vec::new();
-    for limit in limits {
-        permits.push(limit.acquire().await);
-    }
-    // A deposed leader would repeat a request that the next one has completed long ago.
-    while context.log.partition.confirm().await.is_err() {
-        sleep(COMMIT_PAUSE).await;
-    }
-    context.shard.node.outbound.send(request).await
 }

@@ -117,10 +117,13 @@ async fn a_conflict_is_repeated_only_if_an_earlier_run_may_have_sent_the_request
 
 #[tokio::test(flavor = "multi_thread")]
 async fn actors_with_many_failing_or_hanging_requests_delay_no_other_actor() {
-    let (node, service, keys) = start(3).await;
+    let (node, service, keys) = start(5).await;
     node.fetch(&keys[0], "500", MANY).await;
     service.wait_for_keys(MANY).await;
     node.fetch(&keys[1], "0", MANY).await;
+    for key in &keys[3..] {
+        node.fetch(key, "0", 20).await;
+    }
     node.fetch(&keys[2], "503 201", 10).await;
     node.expect_results(&keys[2], 201, 10).await;
     service.is_repaired.store(true, Ordering::Relaxed);

@@ -23,8 +23,14 @@ impl OutboundClient for EchoService {
     ) -> BoxFuture<'a, Result<HttpResponse, AttemptError>> {
         async move {
             tokio::time::sleep(Duration::from_millis(self.0.next_u64() % 300)).await;
-            match self.0.next_u64() % 3 {
-                0 => Err(AttemptError::Transient("the service has answered 503".to_owned())),
+            match self.0.next_u64() % 9 {
+                0 => Err(AttemptError::Transient("the connection was reset".to_owned())),
+                1 => Err(AttemptError::NotSent("the connection was refused".to_owned())),
+                2 => Ok(HttpResponse {
+                    status: 503,
+                    headers: vec![("retry-after".to_owned(), "0.3".to_owned())],
+                    body: Vec::new(),
+                }),
                 _ => Ok(HttpResponse {
                     status: 200,
                     headers: Vec::new(),
