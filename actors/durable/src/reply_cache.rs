@@ -145,6 +145,11 @@ impl ReplyCache {
         evicted
     }
 
+    /// The time of the last reply.
+    pub(crate) fn newest_ms(&self) -> Option<i64> {
+        self.replies.back().map(|reply| reply.timestamp)
+    }
+
     pub(crate) fn forgotten_until(&self) -> Option<i64> {
         self.forgotten_until
     }

@@ -342,6 +342,11 @@ impl Shard {
     fn now(&self) -> i64 {
         self.node.clock.wall().0
     }
+
+    /// The time from which an idempotency key is kept. A clock that is behind does not lower it.
+    fn latest_now(&self) -> i64 {
+        self.now().max(self.node.cluster_time_ms())
+    }
 }
 
 /// The actor, and the number of its run.

@@ -102,7 +102,7 @@ fn a_record_that_is_tried_again_gets_the_first_replies_of_its_calls() {
     );
     client.produce("payments", [0, 1].map(|_| json!({ "key": "ada", "value": "" }))).unwrap();
     client.wait_for_rows("SELECT state FROM sys.triggers", &json!([["stopped"]]));
-    // The actor remembers only 100 other callers.
+    // The cache of the actor has only 100 other callers.
     for key in 0..110 {
         let header = ("idempotency-key", &*key.to_string());
         pyralog_tests::http::post_with_header(

@@ -233,7 +233,12 @@ impl<'a> ShardCommitter<'a> {
                     });
                 }
                 for OwnRecord { key, value } in own_records {
-                    batch.push(now, Some(key.as_bytes()), value.as_deref(), &[]);
+                    batch.push(
+                        self.shard.latest_now(),
+                        Some(key.as_bytes()),
+                        value.as_deref(),
+                        &[],
+                    );
                 }
                 self.mail.mark_handled(&mut group.mail, handled);
                 output_bytes += outputs.iter().map(|(_, output)| output.bytes()).sum::<usize>();

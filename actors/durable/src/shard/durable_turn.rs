@@ -188,7 +188,9 @@ impl ActorTurn<'_> {
             if !effects.is_empty() {
                 shard.actors().require_messages().await.map_err(TurnError::of_log)?;
             }
-            let reply = id.map(|id| CachedReply::new(id, shard.now(), &reply));
+            let has_key = matches!(id, Some(CommandId::Key { .. }));
+            let time_ms = if has_key { shard.latest_now() } else { shard.now() };
+            let reply = id.map(|id| CachedReply::new(id, time_ms, &reply));
             let mut pending = PendingCommit::new(shard, log, self.actor, history.clone());
             pending.add(
                 StoredDecision { change, reply, outputs, effects, fired: None, now_ms },

@@ -116,9 +116,13 @@ impl<'a> PendingCommit<'a> {
 
     /// Handles the message that `remove_when_forgotten` has sent at this revision.
     pub(super) fn purge(&mut self, revision: u64, now_ms: i64) {
+        // Revisions begin again after a removal, so the message may be older than these replies.
+        let retention = self.shard.node.settings.reply_retention;
+        let has_recent_reply =
+            self.history.replies.newest_ms().is_some_and(|it| after(it, retention) > now_ms);
         if self.history.exists() || self.history.revision == 0 {
             // The actor has begun again, or is removed already.
-        } else if self.history.revision == revision {
+        } else if self.history.revision == revision && !has_recent_reply {
             self.push(ActorRecord::default(), ActorHistory::default());
         } else {
             self.remove_when_forgotten(now_ms);
@@ -138,7 +142,8 @@ impl<'a> PendingCommit<'a> {
         if !self.history.has_replies() {
             return self.purge(revision, now_ms);
         }
-        let due_ms = after(now_ms, self.shard.node.settings.reply_retention);
+        let last_ms = self.history.replies.newest_ms().unwrap_or(now_ms).max(now_ms);
+        let due_ms = after(last_ms, self.shard.node.settings.reply_retention);
         self.add_outputs(vec![self.routed(
             self.actor,
             Some(due_ms),

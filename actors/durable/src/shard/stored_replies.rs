@@ -12,8 +12,10 @@ use super::dispatcher::TurnContext;
 use crate::ActorIdentity;
 use crate::record::{ShardRecord, malformed};
 use crate::reply_cache::{CacheLookup, CachedReply, CommandId, ReplyCache};
+use futures::future::try_join_all;
 use pyralog_model::{ApiError, Offset};
 use pyralog_shen::VisibleRecord;
+use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::sleep;
 use twox_hash::XxHash3_128;
@@ -49,8 +51,12 @@ pub(super) async fn lookup(
     let (shard, retention_ms) = (&context.shard, retention_ms(&context.shard));
     let evicted_ms = cache.forgotten_until().filter(|it| *it >= expired_before(shard));
     let (CommandId::Key { key, .. }, Some(evicted_ms)) = (id, evicted_ms) else { return Ok(None) };
-    for day in [evicted_ms / retention_ms, evicted_ms / retention_ms - 1] {
-        let found = context.log.find(&record_key(day, actor, key), 1).await?;
+    // A clock that was ahead may have moved the actor's day past the keys that were stored before.
+    let days =
+        [evicted_ms, evicted_ms.min(shard.node.cluster_time_ms())].map(|it| it / retention_ms);
+    let days: BTreeSet<i64> = days.into_iter().flat_map(|day| [day - 1, day]).collect();
+    let keys: Vec<String> = days.into_iter().rev().map(|day| record_key(day, actor, key)).collect();
+    for found in try_join_all(keys.iter().map(|key| context.log.find(key, 1))).await? {
         let Some(value) = found.first().filter(|value| !value.is_empty()) else { continue };
         return match ShardRecord::decode(value)? {
             ShardRecord::Reply(reply) if reply.id() == id => {

@@ -184,6 +184,8 @@ async fn send_numbers(node: &TestNode) {
 async fn an_idempotency_key_outlasts_other_callers_a_power_cut_and_midnight() {
     let (mut machine, clock) = (Machine::new(1), Arc::new(SimClock::default()));
     machine.actor_clock = Some(Arc::clone(&clock));
+    // The later clock counts, so this one must be ahead of the Obelisk's.
+    clock.advance(Duration::from_hours(1_000_000));
     let node = machine.start().await;
     send_numbers(&node).await;
     clock.advance(Duration::from_hours(24));
