@@ -54,6 +54,7 @@ scenarios! { expectations
         changed_limit, logged_timeout;
     "soak: needs namespaces": idle_failover, next_planner, restored_giver, restored_receiver,
         silent_receiver;
+    "soak: needs namespaces and root": stale_directory;
 }
 
 scenarios! { kafka_clients

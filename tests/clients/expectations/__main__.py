@@ -16,6 +16,7 @@ SCENARIOS = {
     "restored-giver": healing.a_restored_giver_is_not_called_in_sync,
     "restored-receiver": healing.a_move_to_a_restored_node_keeps_a_transaction,
     "silent-receiver": healing.status_names_the_end_of_a_move_that_never_began,
+    "stale-directory": healing.a_copy_that_missed_a_move_rejoins_without_obelisks,
     "kept-reassignment": healing.balancing_keeps_a_reassignment,
     "idle-failover": healing.an_idle_cluster_notices_a_silent_node,
     "next-planner": healing.a_new_planner_continues_the_wait_for_a_repair,

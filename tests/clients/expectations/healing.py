@@ -3,6 +3,7 @@
 import os
 import re
 import statistics
+import subprocess
 import time
 from typing import Any
 
@@ -209,3 +210,35 @@ def status_names_the_end_of_a_move_that_never_began(site: Site) -> None:
     log.write(5)
     equal(nodes_of(log), ["pyramid-1"])
     log.check_from(0)
+
+
+def a_copy_that_missed_a_move_rejoins_without_obelisks(site: Site) -> None:
+    cluster = Cluster(site, None, 3)
+    log = Log(cluster, "rides").create({})
+    record = kafka.Record("key", "value", int(time.time() * 1e3))
+    kafka.produce(cluster, log.name, [record])
+    [receiver] = cluster.add_pyramids(1)
+    cluster.pyramids[receiver].stop()
+    cluster.pyramids[receiver].command[:0] = ["setpriv", "--regid=1004", "--clear-groups"]
+    cluster.start(receiver)
+    cluster.kill("pyramid-3")
+    kafka.produce(cluster, log.name, [record])
+    # The receiver must not hear of the move before it dies.
+    rule = f"meta skgid 1004 tcp dport {cluster.obelisk.link.split(':')[1]} drop"
+    table = (
+        f"table inet cut {{\nchain out {{\ntype filter hook output priority 0;\n{rule}\n}}\n}}\n"
+    )
+    subprocess.run(["nft", "-f", "-"], input=table, text=True, check=True)
+    cluster.request_once("PATCH", log.path, {"replication_factor": 4})
+    cluster.kill(receiver)
+    eventually(lambda: nodes_of(log), lambda nodes: receiver in nodes, "the move")
+    cluster.request("PATCH", log.path, {"cancel_moves": True})
+    eventually(lambda: nodes_of(log), lambda nodes: receiver not in nodes, "its cancellation")
+    kafka.produce(cluster, log.name, [record])
+    cluster.obelisk.kill()
+    cluster.start("pyramid-3")
+    log.wait_in_sync()
+    cluster.kill("pyramid-2")
+    # A new idempotent producer would need an Obelisk for its id.
+    cluster.request("POST", f"{log.path}/records", {"value": "last"})
+    equal(cluster.sql("SELECT DISTINCT _value FROM rides WHERE _offset >= 3"), ["last"])

@@ -415,7 +415,7 @@ impl Circles {
     }
 
     /// True if a move adds the store to all earlier ones, and the directory does not know of its arrival.
-    /// Also true if this node has not heard of the last move.
+    /// Also true for a store that this node cannot know, because it has not heard of the last move.
     pub(crate) fn awaits_arrival(&self, id: PartitionId, store: StoreId) -> bool {
         let directory = self.hub().directory();
         let (earlier, present) = (earlier_stores_of(&directory, id), stores_of(&directory, id));
@@ -425,7 +425,7 @@ impl Circles {
         let generation =
             |circle: Arc<Circle>| circle.table.read(|table| Some(table.row(id)?.generation));
         let known = directory.placement(id).map(|placement| placement.generation);
-        is_added || self.acting_circle(id).and_then(generation) > known
+        is_added || !present.contains(&store) && self.acting_circle(id).and_then(generation) > known
     }
 
     /// The replicas of a partition that has left its circle, and has not entered the next one. Its head
