@@ -56,11 +56,15 @@ impl Access {
             };
         };
         let is_usable = |name: &&str| {
-            is_plain_name(name) && !name.contains(':') && ![ADMIN, ANONYMOUS].contains(name)
+            // A name with `CN=` would get the rules of the certificate that has this subject.
+            is_plain_name(name)
+                && !name.contains(':')
+                && !name.contains("CN=")
+                && ![ADMIN, ANONYMOUS].contains(name)
         };
         let name = certificate.common_name.as_deref().filter(is_usable).ok_or_else(|| {
             self.audit_failure(client, None);
-            unauthenticated("the certificate needs one common name, without ':' and '*', and not admin or ANONYMOUS")
+            unauthenticated("the certificate needs one common name, without ':', '*' and 'CN=', and not admin or ANONYMOUS")
         })?;
         self.wait_for_rules().await?;
         self.accept(client, name, LoginProof::of_certificate(certificate))

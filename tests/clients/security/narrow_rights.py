@@ -53,6 +53,9 @@ def rules_name_subjects(site: Site) -> None:
         }
         topics = json.loads(cluster.kcat(settings, "-L", "-J").stdout)["topics"]
         equal([one["topic"] for one in topics], ["own"])
+    cluster.run("grant", "CN=boss,O=Acme", "--consume", "--log=own")
+    impostor = certificate("impostor", "CN=boss,O=Acme/O=Other", "ca")
+    equal(cluster.open("", "GET", "/v1/logs", certificate=impostor).status, 401)
 
 
 def a_monitor_sees_names_but_no_records(site: Site) -> None:
