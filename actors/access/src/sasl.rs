@@ -89,9 +89,8 @@ impl SaslExchange {
                 }
             }
             ExchangeState::ScramFirst(mechanism, user)
-                if let Some(mut first) = ClientFirst::parse(message) =>
+                if let Some(first) = ClientFirst::parse(message, user.as_deref()) =>
             {
-                first.user = user.unwrap_or(first.user);
                 access.wait_for_rules().await?;
                 let state = access.state();
                 let found = state
@@ -179,7 +178,7 @@ mod tests {
     proptest::proptest! {
         #[test]
         fn no_message_causes_a_panic(message in "(n,|y,|a=|=2C|=|,|\\x01|\\x00|auth=|Bearer |n=|r=|é){0,12}") {
-            let _ = (parse_plain(&message), parse_bearer(&message), ClientFirst::parse(&message));
+            let _ = (parse_plain(&message), parse_bearer(&message), ClientFirst::parse(&message, None));
         }
     }
 }

@@ -44,19 +44,24 @@ pub(crate) struct ScramChallenge {
 
 impl<'a> ClientFirst<'a> {
     /// `None` for a malformed message, and for one that needs channel binding or an extension.
-    pub(crate) fn parse(message: &'a str) -> Option<ClientFirst<'a>> {
+    /// PostgreSQL knows the `user` before this message, and asyncpg repeats that name without escapes.
+    pub(crate) fn parse(message: &'a str, user: Option<&str>) -> Option<ClientFirst<'a>> {
         let mut parts = message.splitn(3, ',');
         let (binding, authorization, bare) = (parts.next()?, parts.next()?, parts.next()?);
-        let mut attributes = bare.split(',');
-        let (name, nonce) =
-            (attributes.next()?.strip_prefix("n=")?, attributes.next()?.strip_prefix("r=")?);
+        let named = bare.strip_prefix("n=")?;
+        let unescaped =
+            user.filter(|user| named.strip_prefix(user).is_some_and(|it| it.starts_with(",r=")));
+        let (name, rest) =
+            named.split_at(unescaped.map_or_else(|| named.find(','), |it| Some(it.len()))?);
+        let nonce = rest.strip_prefix(",r=")?.split(',').next()?;
         // `y` says that the client could bind the channel, and has seen that the server cannot.
         let is_valid = matches!(binding, "n" | "y")
             && (authorization.is_empty() || authorization.strip_prefix("a=") == Some(name))
             && !nonce.is_empty()
             && nonce.bytes().all(|byte| byte.is_ascii_graphic());
         let header = &message[..message.len() - bare.len()];
-        is_valid.then_some(ClientFirst { user: unescape(name)?, header, bare, nonce })
+        let user = user.map_or_else(|| unescape(name), |user| Some(user.to_owned()))?;
+        is_valid.then_some(ClientFirst { user, header, bare, nonce })
     }
 }
 
@@ -206,7 +211,7 @@ mod tests {
             )
         });
         ScramChallenge::new(
-            &ClientFirst::parse(first)?,
+            &ClientFirst::parse(first, None)?,
             ScramMechanism::Sha256,
             VERIFIER.clone(),
             server_nonce,
@@ -234,7 +239,15 @@ mod tests {
             ("n,,n=a=é,r=x", None),
             ("n,,n=a,r=", None),
         ] {
-            assert_eq!(ClientFirst::parse(message).map(|it| it.user).as_deref(), user, "{message}");
+            assert_eq!(
+                ClientFirst::parse(message, None).map(|it| it.user).as_deref(),
+                user,
+                "{message}"
+            );
+        }
+        for message in ["n,,n=a,b=c,r=x", "n,,n=a=2Cb=3Dc,r=x", "n,,n=,r=x"] {
+            let first = ClientFirst::parse(message, Some("a,b=c")).unwrap();
+            assert_eq!((first.user.as_str(), first.nonce), ("a,b=c", "x"), "{message}");
         }
     }
 
