@@ -63,6 +63,8 @@ pub(crate) struct KafkaRequest {
     pub caller: Caller,
     /// The connection sets it.
     pub is_from_librdkafka: bool,
+    /// The connection sets it.
+    pub is_from_kafka_python: bool,
 }
 
 #[derive(Debug)]
@@ -106,6 +108,7 @@ pub(crate) fn parse_request(frame: Bytes) -> Result<ParsedRequest, CloseReason> 
         body,
         caller: Caller::default(),
         is_from_librdkafka: false,
+        is_from_kafka_python: false,
     }))
 }
 

@@ -21,6 +21,7 @@ SCENARIOS = {
     "idle-failover": healing.an_idle_cluster_notices_a_silent_node,
     "next-planner": healing.a_new_planner_continues_the_wait_for_a_repair,
     "logged-timeout": transactional.a_timeout_is_logged,
+    "python-timeout": transactional.kafka_python_commits_no_expired_transaction,
     "late-abort": transactional.a_commit_is_never_reported_as_aborted,
     "aborted-times": transactional.a_lookup_by_time_skips_aborts,
 }

@@ -3,9 +3,12 @@
 import threading
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 
 from confluent_kafka import Consumer, TopicPartition
+from kafka import KafkaProducer
+from kafka.errors import KafkaError
 from nodes import TIMEOUT_S
 from scenario.checks import equal, eventually
 from scenario.site import Site
@@ -13,7 +16,12 @@ from security.wire import error_codes
 from tiering import kafka
 from tiering.cluster import Cluster
 from tiering.log import Log
-from transactions.clients import repeat, settings, transactional_producer
+from transactions.clients import (
+    LONG_TIMEOUT_MS,
+    repeat,
+    settings,
+    transactional_producer,
+)
 
 from .admin_requests import connect
 
@@ -112,3 +120,25 @@ def a_timeout_is_logged(site: Site) -> None:
     producer.produce("orders", b"x")
     warning = 'restart its producer if that hangs transactional_id="slow"'
     eventually(cluster.running()[0].log.read_text, lambda it: warning in it, "the warning")
+
+
+def kafka_python_commits_no_expired_transaction(site: Site) -> None:
+    cluster = Cluster(site, None)
+    Log(cluster, "orders").create({})
+
+    def begin(timeout_ms: int) -> KafkaProducer:
+        own = {"transactional_id": "slow", "transaction_timeout_ms": timeout_ms}
+        producer = KafkaProducer(bootstrap_servers=cluster.bootstrap(), **own)
+        producer.init_transactions()
+        producer.begin_transaction()
+        producer.send("orders", b"first").get(TIMEOUT_S)
+        return producer
+
+    expired, query = begin(3_000), "SELECT state FROM sys.transactions"
+    eventually(lambda: cluster.sql(query), ["CompleteAbort"].__eq__, "the timeout")
+    expired.send("orders", b"second")
+    with suppress(KafkaError):
+        expired.commit_transaction()
+        raise AssertionError("the client reports the commit of an aborted transaction")
+    begin(LONG_TIMEOUT_MS).commit_transaction()
+    equal(cluster.sql("SELECT _value FROM orders"), ["first"])

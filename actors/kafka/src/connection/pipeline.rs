@@ -20,7 +20,7 @@ use crate::authorization::ApiPermission;
 use crate::client_warnings::ClientLimit;
 use crate::context::{ConnectionAddresses, KafkaContext};
 use crate::frame::{FrameError, FrameReader};
-use crate::handlers::{api_versions, fetch, produce};
+use crate::handlers::{api_versions, fetch, init_producer_id, produce};
 use crate::request::{CloseReason, KafkaRequest, ParsedRequest, api_of, parse_request};
 use crate::request_timer::RequestTimer;
 use crate::response::KafkaResponse;
@@ -125,6 +125,7 @@ struct RequestReader<'a> {
     pause: Duration,
     has_produced: bool,
     librdkafka: Librdkafka,
+    is_kafka_python: bool,
 }
 
 /// Serves until the client closes the connection, an error occurs, or the sender of `stop` is
@@ -160,6 +161,7 @@ pub(super) async fn serve(
         pause: Duration::ZERO,
         has_produced: false,
         librdkafka: Librdkafka::Absent,
+        is_kafka_python: false,
     };
     let mut writing = pin!(write_responses(&queue, to, &context, addresses));
     let ended = tokio::select! {
@@ -303,6 +305,8 @@ impl RequestReader<'_> {
         if let ParsedRequest::Known(request) = &mut parsed {
             self.librdkafka = self.librdkafka.after(request);
             request.is_from_librdkafka = self.librdkafka != Librdkafka::Absent;
+            self.is_kafka_python |= init_producer_id::names_kafka_python(request);
+            request.is_from_kafka_python = self.is_kafka_python;
             if request.api.permission != ApiPermission::Nothing {
                 request.caller = self.login.caller()?;
             }

@@ -17,7 +17,8 @@ use crate::kafka_errors::{COORDINATOR_LOAD_IN_PROGRESS, NONE, kafka_error, trans
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::{MalformedRequest, WireElement, WireWriter};
-use pyralog_groups::{ProducerAction, ProducerRequest};
+use kafka_protocol::messages::{ApiKey, ApiVersionsRequest};
+use pyralog_groups::{ProducerAction, ProducerRequest, TransactionError};
 use pyralog_model::{
     ApiError, CLUSTER_NAME, ErrorCode, Operation, ProducerEpoch, ProducerId, ResourceType,
 };
@@ -46,6 +47,12 @@ pub(crate) fn read(
     Ok(name.map(|name| (name, ProducerAction::Init { timeout_ms, recovering })))
 }
 
+/// True for the ApiVersions of kafka-python.
+pub(crate) fn names_kafka_python(request: &KafkaRequest) -> bool {
+    let is_named = |body: ApiVersionsRequest| body.client_software_name.as_str() == "kafka-python";
+    request.api.key == ApiKey::ApiVersions && request.decode().is_ok_and(is_named)
+}
+
 pub(crate) async fn handle(
     context: &KafkaContext,
     addresses: ConnectionAddresses,
@@ -55,6 +62,13 @@ pub(crate) async fn handle(
         Some((name, action)) => {
             let init = async {
                 request.authorize_transactional_id(name)?;
+                // After a failed batch, kafka-python takes a new epoch in the middle of its transaction. That
+                // aborts the earlier records, but the client would report a commit.
+                if request.is_from_kafka_python
+                    && matches!(action, ProducerAction::Init { recovering: Some(_), .. })
+                {
+                    return Err(TransactionError::Fenced);
+                }
                 let (name, connection) = (name.to_owned(), Some(addresses.client));
                 context.transactions.init(ProducerRequest { name, connection, action }).await
             };
