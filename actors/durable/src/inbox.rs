@@ -6,6 +6,7 @@
 //!
 //! A backlog stays on the disk. The [`InboxWindow`] of a queue limits the messages that are in memory.
 
+use crate::request_queues::is_own_queue;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -14,6 +15,8 @@ const CHUNK_MESSAGES: u64 = 256;
 /// The messages of a queue that are in memory, and their size.
 const WINDOW_MESSAGES: usize = 1_024;
 const WINDOW_BYTES: usize = 1 << 20;
+/// A shard has up to 32 queues of single actors. Together they get about twice the memory of one other queue.
+const OWN_QUEUE_DIVISOR: usize = 16;
 
 /// The state of an inbox. It is stored in postcard.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -127,8 +130,9 @@ impl InboxWindow {
         number: u64,
         bytes: usize,
     ) -> bool {
-        let is_admitted = self.messages < WINDOW_MESSAGES
-            && self.bytes < WINDOW_BYTES
+        let (messages_max, bytes_max) = window_limits(queue);
+        let is_admitted = self.messages < messages_max
+            && self.bytes < bytes_max
             && index.first_waiting(queue, self.end) == Some(number);
         if is_admitted {
             (self.end, self.messages, self.bytes) =
@@ -144,20 +148,28 @@ impl InboxWindow {
 
     /// True if messages wait on the disk, and the window has no room to load them.
     pub(crate) fn is_full(&self, index: &InboxIndex, queue: &str) -> bool {
-        !self.has_room_for_load() && index.first_waiting(queue, self.end).is_some()
+        !self.has_room_for_load(queue) && index.first_waiting(queue, self.end).is_some()
     }
 
     /// The next message that must be read from the disk, if there is room for it.
     pub(crate) fn next_to_load(&self, index: &InboxIndex, queue: &str) -> Option<u64> {
         index
             .first_waiting(queue, self.end)
-            .filter(|_| self.has_room_for_load() && !self.is_loading)
+            .filter(|_| self.has_room_for_load(queue) && !self.is_loading)
     }
 
     /// A load for each handled message would read the same chunk again and again.
-    fn has_room_for_load(&self) -> bool {
-        self.bytes < WINDOW_BYTES && self.messages + CHUNK_MESSAGES as usize / 4 <= WINDOW_MESSAGES
+    fn has_room_for_load(&self, queue: &str) -> bool {
+        let (messages_max, bytes_max) = window_limits(queue);
+        let room_min = messages_max.min(CHUNK_MESSAGES as usize) / 4;
+        self.bytes < bytes_max && self.messages + room_min <= messages_max
     }
+}
+
+/// The most messages of a queue in memory, and their size.
+fn window_limits(queue: &str) -> (usize, usize) {
+    let divisor = if is_own_queue(queue) { OWN_QUEUE_DIVISOR } else { 1 };
+    (WINDOW_MESSAGES / divisor, WINDOW_BYTES / divisor)
 }
 
 #[cfg(test)]
@@ -180,6 +192,16 @@ mod tests {
             (1, 9, 8..9, 0),
         ] {
             assert_eq!(index.accept(source, session, numbers.clone()), repeats, "{numbers:?}");
+        }
+    }
+
+    #[test]
+    fn the_queue_of_one_actor_has_a_small_window() {
+        for (queue, expect) in [("http/a:80", 1_024), ("http/a:80/@7", 64)] {
+            let (mut index, mut window) = (InboxIndex::default(), InboxWindow::default());
+            let numbers: Vec<_> = (0..2_000).map(|_| index.push(queue)).collect();
+            let admitted = numbers.iter().filter(|it| window.admit(&index, queue, **it, 1)).count();
+            assert_eq!((admitted, window.is_full(&index, queue)), (expect, true));
         }
     }
 

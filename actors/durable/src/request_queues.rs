@@ -38,6 +38,11 @@ pub(crate) fn service_queue(service: &str) -> String {
     format!("http/{service}")
 }
 
+/// True if the queue has only the requests of one actor.
+pub(crate) fn is_own_queue(queue: &str) -> bool {
+    queue.contains(OWN_QUEUE_MARK)
+}
+
 impl RequestQueues {
     /// Adds a message to the index, and returns its queue and its number. Other messages than requests wait in
     /// the queue of their receiver's kind.
@@ -75,8 +80,7 @@ impl RequestQueues {
         let own = format!("{first}{OWN_QUEUE_MARK}{owner:016x}");
         let has_many =
             || self.0.iter().filter(|it| it.owner == owner).count() >= SHARED_REQUESTS_MAX;
-        let has_room =
-            || index.ends().filter(|(it, _)| it.contains(OWN_QUEUE_MARK)).count() < OWN_QUEUES_MAX;
+        let has_room = || index.ends().filter(|(it, _)| is_own_queue(it)).count() < OWN_QUEUES_MAX;
         if index.first_waiting(&own, 0).is_some() || has_many() && has_room() {
             return (own, None);
         }
