@@ -15,6 +15,7 @@ use crate::protocol::{
 use crate::reply_cache::CommandId;
 use crate::{ActorIdentity, DurableActors, RecordCall};
 use bytes::Bytes;
+use pyralog_directory::FeatureLevel;
 use pyralog_messaging::{ActorAddress, BodyFormat, Envelope, signature};
 use pyralog_model::{ApiError, ErrorCode, NodeNumber};
 use serde::Serialize;
@@ -46,12 +47,14 @@ pub struct CommandOptions {
     pub idempotency_key: Option<String>,
     /// Commits also if the command has no effects, so that the reply reflects all earlier commits.
     pub latest: bool,
+    /// A durable actor drops the command if it has not begun by the timeout. A sent message must not expire.
+    pub expires: bool,
 }
 
 impl CommandOptions {
     /// A plain command with this timeout.
     pub fn within(timeout: Duration) -> CommandOptions {
-        CommandOptions { timeout, idempotency_key: None, latest: false }
+        CommandOptions { timeout, idempotency_key: None, latest: false, expires: true }
     }
 }
 
@@ -92,6 +95,7 @@ impl DurableActors {
         options: CommandOptions,
     ) -> Result<(), ApiError> {
         let mode = if self.is_keyed(actor) { CallMode::KeyedSend } else { CallMode::Durable };
+        let options = CommandOptions { expires: false, ..options };
         self.command(actor, command, None, &options, mode).await.map(|_| ())
     }
 
@@ -215,7 +219,11 @@ impl DurableActors {
             latest: options.latest,
             awaits_reply: mode != CallMode::KeyedSend,
         };
-        self.request(actor, ShardOperation::Command(command), deadline).await
+        let operation = match mode == CallMode::Durable && options.expires {
+            true => ShardOperation::ExpiringCommand(command, options.timeout),
+            false => ShardOperation::Command(command),
+        };
+        self.request(actor, operation, deadline).await
     }
 
     async fn request(
@@ -225,14 +233,19 @@ impl DurableActors {
         deadline: Instant,
     ) -> Result<ShardResponse, ApiError> {
         let (kind, key) = (actor.kind().to_owned(), actor.key().to_owned());
+        let expiry = matches!(operation, ShardOperation::ExpiringCommand(..)).then_some(deadline);
         let mut request = ShardRequest { kind, key, operation };
         let started = Instant::now();
         let first_sent = self.0.clock.wall().0;
         let (mut pause, mut is_unknown) = (RETRY_PAUSES.0, false);
         loop {
-            if let (true, ShardOperation::Command(command)) = (is_unknown, &mut request.operation) {
-                command.first_sent = Some(first_sent);
-            }
+            request.operation = match request.operation {
+                ShardOperation::Command(command) | ShardOperation::ExpiringCommand(command, _) => {
+                    let first_sent = is_unknown.then_some(first_sent);
+                    self.next_attempt(ShardCommand { first_sent, ..command }, expiry)
+                }
+                other => other,
+            };
             let message = Envelope::encode(BodyFormat::Postcard, &request)?;
             let error = match self.attempt(actor, message, deadline).await {
                 // This attempt failed, but the outcome of the earlier attempt is still unknown.
@@ -269,6 +282,18 @@ impl DurableActors {
                 });
             }
             pause = (pause * 2).min(RETRY_PAUSES.1);
+        }
+    }
+
+    fn next_attempt(&self, command: ShardCommand, expiry: Option<Instant>) -> ShardOperation {
+        let supported = || self.0.shen.view().directory().supported_level();
+        match expiry.filter(|_| supported() >= FeatureLevel::EXPIRING_COMMANDS) {
+            Some(expiry) => {
+                // The shard counts from the arrival. The margin keeps its deadline before the caller's.
+                let time = expiry.saturating_duration_since(Instant::now()) / 20 * 19;
+                ShardOperation::ExpiringCommand(command, time)
+            }
+            None => ShardOperation::Command(command),
         }
     }
 

@@ -6,6 +6,7 @@ use crate::reply_cache::CommandId;
 use pyralog_messaging::Envelope;
 use pyralog_model::ApiError;
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
 
 /// The name under which the leader of a shard receives its messages.
 pub(crate) fn shard_name(shard: u32) -> String {
@@ -25,6 +26,8 @@ pub(crate) enum ShardOperation {
     ReadState,
     /// This request is for the shard itself, so its kind and key are empty.
     Deliver(MessageBatch),
+    /// The shard drops this command unless it begins within the time, because its caller gives up then.
+    ExpiringCommand(ShardCommand, Duration),
 }
 
 /// Messages from the outbox of a shard. A repeated batch may have more or fewer of them.

@@ -137,7 +137,11 @@ impl<K: DurableActor> DurableHandle<K> {
         timeout: Duration,
     ) -> Result<K::Reply, ApiError> {
         let idempotency_key = Some(idempotency_key.to_owned());
-        self.call_with(command, CommandOptions { timeout, idempotency_key, latest: false }).await
+        self.call_with(
+            command,
+            CommandOptions { idempotency_key, ..CommandOptions::within(timeout) },
+        )
+        .await
     }
 
     /// The committed state.
@@ -177,7 +181,8 @@ impl<K: DurableActor> DurableHandle<K> {
 
 impl<K: DurableActor<Reply: Send>> ProxyTarget<K::Command, K::Reply> for DurableHandle<K> {
     async fn send(&self, command: K::Command, timeout: Duration) -> Result<(), ApiError> {
-        DurableHandle::call(self, command, timeout).await.map(drop)
+        let options = CommandOptions { expires: false, ..CommandOptions::within(timeout) };
+        self.call_with(command, options).await.map(drop)
     }
 
     async fn call(&self, command: K::Command, timeout: Duration) -> Result<K::Reply, ApiError> {

@@ -12,7 +12,7 @@ use super::requests::InboxRequest;
 use super::{RunEvent, Shard, durable_turn, keyed_turn, respond, stored_replies};
 use crate::ActorIdentity;
 use crate::actors::KindCode;
-use crate::calls::overloaded;
+use crate::calls::{overloaded, unknown_outcome};
 use crate::history::ActorHistory;
 use crate::instances::{Admission, IdleLimits, InstanceTable};
 use crate::protocol::{MessageBatch, ShardOperation, ShardRequest, ShardResponse};
@@ -23,7 +23,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 /// The timer for idle actors fires at most this often.
 const EVICTION_INTERVAL_MIN: Duration = Duration::from_millis(10);
@@ -55,11 +55,16 @@ pub(super) enum DispatcherEvent {
     TaskEnded,
 }
 
-type TurnMessage = (ShardOperation, EncodedReply);
+struct TurnRequest {
+    operation: ShardOperation,
+    reply: EncodedReply,
+    /// The request is dropped if its turn begins later.
+    deadline: Option<Instant>,
+}
 
 /// What a turn handles.
 enum TurnWork {
-    Request(TurnMessage),
+    Request(TurnRequest),
     /// The messages that are in the mailbox of the actor when the turn begins.
     Messages,
 }
@@ -148,9 +153,15 @@ impl Dispatcher {
             Ok(ShardRequest { kind, key, operation }) => (kind, key, operation),
             Err(error) => return respond(reply, &ShardResponse::Failed(error)),
         };
+        let (operation, deadline) = match operation {
+            ShardOperation::ExpiringCommand(command, time) => {
+                (ShardOperation::Command(command), Instant::now().checked_add(time))
+            }
+            other => (other, None),
+        };
         match ActorIdentity::new(&kind, &key) {
             Ok(actor) if actor.shard(shard.count) == shard.number => {
-                self.admit(actor, TurnWork::Request((operation, reply)));
+                self.admit(actor, TurnWork::Request(TurnRequest { operation, reply, deadline }));
             }
             Ok(_) => {
                 let error = ApiError::new(ErrorCode::MessageInvalid, "another shard has the actor");
@@ -202,7 +213,7 @@ impl Dispatcher {
         match self.instances.admit(&actor, work) {
             Admission::Run(work, state) => self.start_turn(actor, work, state),
             Admission::Queued => {}
-            Admission::Full(TurnWork::Request((_, reply))) => {
+            Admission::Full(TurnWork::Request(TurnRequest { reply, .. })) => {
                 respond(reply, &ShardResponse::Refused(overloaded(&actor)));
             }
             Admission::Full(TurnWork::Messages) => {
@@ -312,9 +323,14 @@ impl Dispatcher {
 async fn turn(
     context: &TurnContext,
     actor: &ActorIdentity,
-    (operation, reply): TurnMessage,
+    TurnRequest { operation, reply, deadline }: TurnRequest,
     state: Option<InstanceState>,
 ) -> Option<InstanceState> {
+    if deadline.is_some_and(|deadline| deadline < Instant::now()) {
+        let error = unknown_outcome(actor, "it was busy until the timeout");
+        respond(reply, &ShardResponse::Failed(error));
+        return state;
+    }
     // The flag is read first, because it is cleared after the last kind is hosted.
     let is_loading = context.shard.node.is_loading_kinds.load(Ordering::Acquire);
     let hosted = context.shard.node.kind(actor.kind());

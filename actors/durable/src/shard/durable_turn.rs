@@ -96,7 +96,9 @@ impl ActorTurn<'_> {
                     None => self.execute(command, history).await,
                 }
             }
-            ShardOperation::Deliver(_) => unreachable!("the dispatcher commits deliveries"),
+            ShardOperation::Deliver(_) | ShardOperation::ExpiringCommand(..) => {
+                unreachable!("the dispatcher handles these")
+            }
         }
     }
 

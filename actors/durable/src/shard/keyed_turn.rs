@@ -77,6 +77,7 @@ fn check(actor: &ActorIdentity, operation: ShardOperation) -> Result<ShardComman
     match operation {
         ShardOperation::ReadState => not_durable("stored state"),
         ShardOperation::Deliver(_) => not_durable("inbox"),
+        ShardOperation::ExpiringCommand(..) => unreachable!("the dispatcher takes the time"),
         ShardOperation::Command(ShardCommand {
             id: Some(CommandId::Key { .. } | CommandId::Record(_)),
             ..

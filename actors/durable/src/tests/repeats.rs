@@ -17,6 +17,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
+use tokio::sync::watch;
 
 /// The command is the size of the reply. The first command of size 0 is never decided. From then
 /// on, loading the actor takes a minute.
@@ -69,6 +70,48 @@ async fn a_repeat_that_waits_in_the_shard_does_not_become_a_new_command() {
     let (repeated, ()) = tokio::join!(call, interrupt);
     assert_error(repeated, ErrorCode::Timeout, "no reply to it any more");
     assert_eq!(decisions(), 1);
+    node.kill().await;
+}
+
+/// Records each command that begins, and decides none until it is released.
+#[derive(Default)]
+struct Blocked {
+    begun: std::sync::Mutex<Vec<u32>>,
+    is_released: watch::Sender<bool>,
+}
+
+impl DurableKind for Blocked {
+    fn decide(&self, turn: DurableTurn) -> BoxFuture<'static, Result<DurableDecision, ApiError>> {
+        self.begun.lock().unwrap().push(turn.command.decode().unwrap());
+        let mut is_released = self.is_released.subscribe();
+        let decision = async move {
+            is_released.wait_for(|it| *it).await.unwrap();
+            Ok(DurableDecision::reply(json("null")))
+        };
+        decision.boxed()
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_call_that_has_timed_out_does_not_begin_later_but_a_sent_message_does() {
+    let (node, kind) = (Machine::new(1).start().await, Arc::new(Blocked::default()));
+    node.actors.host_kind("blocked", Arc::<Blocked>::clone(&kind)).await.unwrap();
+    let actor = ActorIdentity::new("blocked", "a").unwrap();
+    let call =
+        |command, time| node.actors.call(&actor, json(command), CommandOptions::within(time));
+    let impatient = async {
+        eventually("the first command", async || !kind.begun.lock().unwrap().is_empty()).await;
+        let time = Duration::from_secs(1);
+        let sent = node.actors.send(&actor, json("3"), CommandOptions::within(time));
+        let (called, sent) = tokio::join!(call("2", time), sent);
+        assert_eq!([called.unwrap_err().code, sent.unwrap_err().code], [ErrorCode::Timeout; 2]);
+        // The shard counts from the arrival, which a busy machine can delay.
+        tokio::time::sleep(time).await;
+        kind.is_released.send_replace(true);
+    };
+    tokio::join!(call("1", TIMEOUT), impatient).0.unwrap();
+    call("4", TIMEOUT).await.unwrap();
+    assert_eq!(*kind.begun.lock().unwrap(), [1, 3, 4]);
     node.kill().await;
 }
 

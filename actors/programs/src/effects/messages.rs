@@ -162,7 +162,8 @@ impl RunningProgram {
             Receiver::Named { address, format } => (address, encode(&message, format)?),
             Receiver::Durable(identity) => {
                 let command = encode(&message, BodyFormat::Postcard)?;
-                let options = CommandOptions::within(time_max);
+                let expires = call_time_max.is_some();
+                let options = CommandOptions { expires, ..CommandOptions::within(time_max) };
                 let call = async move { services.durable.call(&identity, command, options).await };
                 return address::decode(&run_on(&self.services.main, call).await?, &code.program);
             }
