@@ -304,7 +304,7 @@ impl<'a> Compiler<'a> {
             Some(Variable::CurrentFunction) => {
                 self.produce(to, |d| Operation::CurrentFunction { d })
             }
-            None => match self.loader.resolve(name) {
+            None => match self.used(self.loader.resolve(name)) {
                 Some(Resolved::Global(g)) => self.produce(to, |d| Operation::Global { d, g }),
                 Some(Resolved::Native(native)) => self.constant(&Value::Native(native), to),
                 Some(Resolved::Macro(_) | Resolved::Special(_)) => Err(self
@@ -313,6 +313,11 @@ impl<'a> Compiler<'a> {
                 None => Err(self.undefined(name)),
             },
         }
+    }
+
+    fn used(&mut self, meaning: Option<Resolved>) -> Option<Resolved> {
+        self.loader.uses.add(meaning, self.span);
+        meaning
     }
 
     fn undefined(&self, name: &str) -> SourceError {
@@ -362,7 +367,8 @@ impl<'a> Compiler<'a> {
     fn list(&mut self, form: &Value, items: &[Value], to: ResultTarget) -> Compiled {
         let (head, arguments) = (&items[0], &items[1..]);
         self.loader.charge(items.len(), self.span)?;
-        match self.operator(head)? {
+        let operator = self.operator(head)?;
+        match self.used(operator) {
             Some(Resolved::Special(name)) => self.special(name, arguments, to),
             Some(Resolved::Macro(index)) => {
                 let expansion = self.loader.expand(index, form, self.span)?;

@@ -4,6 +4,7 @@
 mod definitions;
 mod queries;
 mod services;
+mod uses;
 
 use crate::compiler::functions::{Arity, FunctionBody};
 use crate::compiler::{
@@ -23,6 +24,7 @@ use crate::value::pattern::RegexBudget;
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::mem;
+use uses::NameUses;
 
 /// Maximum fuel for one expansion of a macro.
 const MACRO_FUEL: u64 = 10_000_000;
@@ -80,6 +82,7 @@ pub(crate) struct Loader {
     supervised: BTreeSet<String>,
     /// The logs that the forms since the start of the last trigger name in appends.
     pub(crate) appended_logs: Vec<(String, Span)>,
+    pub(crate) uses: NameUses,
     /// The start offsets of the forms that already have a warning. A macro may cause a form to be
     /// compiled several times.
     warned: BTreeSet<u32>,
@@ -128,6 +131,8 @@ pub(crate) fn load(
         loader.diagnostics.truncate(DIAGNOSTICS_MAX);
         return Err(loader.diagnostics);
     }
+    loader.uses.end_form();
+    loader.uses.warnings().into_iter().for_each(|warning| loader.warn(warning));
     for (step, name) in loader.supervisor_steps.iter().rev() {
         if loader.supervised.contains(name) {
             loader.program.top_level.remove(*step);
@@ -193,6 +198,7 @@ impl Loader {
             supervisor_steps: Vec::new(),
             supervised: BTreeSet::new(),
             appended_logs: Vec::new(),
+            uses: NameUses::default(),
             warned: BTreeSet::new(),
             diagnostics: Vec::new(),
         }
@@ -238,6 +244,7 @@ impl Loader {
         sources: &[ProgramSource],
     ) -> Compiled {
         let span = self.span_of(form, span);
+        self.uses.end_form();
         if nesting >= NESTING_MAX {
             return Err(too_deep(span));
         }

@@ -20,6 +20,7 @@ use crate::{ProgramQueries, ProgramSqlFunction, follower, lock};
 use pyralog_access::Access;
 use pyralog_batuta::{MachineLimits, Program, ProgramSource, SourceDiagnostic};
 use pyralog_behaviour::{ChildSpec, RestartIntensity, SupervisorMessage, SupervisorSpec};
+use pyralog_directory::{DirectoryCommand, FeatureLevel};
 use pyralog_disk::{BackgroundRuntime, BackgroundThreads};
 use pyralog_durable::DurableActors;
 use pyralog_env::{Clock, Entropy};
@@ -153,7 +154,25 @@ impl Programs {
         let missing = program.missing_log_warnings(|log| {
             is_hidden(log) || self.0.services.shen.view().log(log).is_some()
         });
-        program.warnings().iter().cloned().chain(missing).collect()
+        program
+            .warnings()
+            .iter()
+            .cloned()
+            .chain(missing)
+            .chain(self.level_warning(&program))
+            .collect()
+    }
+
+    /// Below this feature level, the messages and timers for durable actors are only in memory.
+    fn level_warning(&self, program: &Program) -> Option<SourceDiagnostic> {
+        let (directory, level) =
+            (self.0.services.shen.view().directory(), FeatureLevel::DURABLE_MESSAGES);
+        let cause = directory.check_level(&DirectoryCommand::RaiseLevel { level }).err()?;
+        program.declarations().actors.iter().any(|actor| actor.durable).then(|| SourceDiagnostic {
+            message: "a crash can lose the messages and timers for durable actors".to_owned(),
+            place: None,
+            help: Some(cause.to_string()),
+        })
     }
 
     /// The commands that give the triggers of a program the rights that they lack.

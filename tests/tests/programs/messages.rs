@@ -131,7 +131,8 @@ fn programs_work_as_before_until_all_nodes_have_durable_messages() {
     };
     let cluster = PyramidProcesses::start_with(folder.path(), 3, limited).unwrap();
     let client = ProgramClient(cluster.http(0));
-    client.deploy("t", ALARMS);
+    let warnings = client.deploy("t", ALARMS)["warnings"].to_string();
+    assert!(warnings.contains("a crash can lose") && warnings.contains("pyramid-3"), "{warnings}");
     assert_eq!(client.call("t", "set-all", json!([8, 1])), 8);
     client.wait_for_rows(RINGS, &json!([[r#"{"rings":1}"#, 8]]));
     assert_refused(

@@ -134,6 +134,7 @@ impl Loader {
         let (short_name, name) = (&*symbol.name, format!("{}{}", self.scope.prefix, symbol.name));
         if form == "deftest" {
             let function = self.script(&name, rest, span)?;
+            self.uses.end_committing_form();
             self.program.declarations.tests.push(FunctionDeclaration {
                 name,
                 parameters: 0,
@@ -167,7 +168,15 @@ impl Loader {
             "deftrigger" => self.trigger(&new, rest),
             "defflock" => self.flock(&new, rest),
             _ => self.function_definition(&new, rest),
+        }?;
+        if form == "defproc" {
+            self.uses.add_procedure(index);
         }
+        let is_durable = self.program.declarations.actor(&new.name).is_some_and(|it| it.durable);
+        if is_durable || matches!(form, "defproc" | "deftrigger") {
+            self.uses.end_committing_form();
+        }
+        Ok(())
     }
 
     /// Stores the value of a definition. Without a value, a step of the top level will set it.

@@ -39,6 +39,32 @@ fn a_trigger_that_appends_to_its_own_input_has_a_warning() {
 }
 
 #[test]
+fn a_call_of_a_procedure_without_a_commit_has_a_warning() {
+    for (caller, expect) in [
+        ("(defn f [] (p 1))", &["main.ba:1:12: this call of a procedure is not atomic"][..]),
+        ("(defn f [] (map p [1]))", &["not atomic"]),
+        ("(defactor a [] (receive x -> (p x)))", &["not atomic"]),
+        ("(p 1) (defproc q [] 1)", &["not atomic"]),
+        ("(defn f [p] (p 1))", &[]),
+        ("(defproc q [] (p 1))", &[]),
+        ("(deftrigger t :on :in [r] (p r))", &[]),
+        ("(defactor a [] :durable true (receive x -> (p x)))", &[]),
+        ("(deftest t (p 1))", &[]),
+    ] {
+        check(&format!("{caller} (defproc p [x] (append-value :out x))"), expect);
+    }
+}
+
+#[test]
+fn name_has_a_warning_in_a_program_that_reads_json() {
+    let reader = "(defn g [r] (f (keys (! (json/read (:value r))))))";
+    check(&format!("(defn f [all] (map name all)) {reader}"), &["room1/temp"]);
+    check(&format!("(defn f [[one]] (name one)) {reader}"), &["room1/temp"]);
+    check(&format!("(defn f [name] name) {reader}"), &[]);
+    check("(defn f [all] (map name all))", &[]);
+}
+
+#[test]
 fn a_result_that_is_used_as_its_value_has_a_warning() {
     for (form, expect) in [
         ("(:a (json/read x))", &["has no key :a"][..]),
