@@ -23,6 +23,8 @@ pub struct ServiceRequest {
     pub url: String,
     /// Names and values.
     pub headers: Vec<(String, String)>,
+    /// Names of headers, and of the secrets that are their values.
+    pub secret_headers: Vec<(String, String)>,
     /// The body.
     pub body: Vec<u8>,
     /// For how long it is repeated.

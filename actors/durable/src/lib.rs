@@ -78,7 +78,7 @@ pub use output::{ActorOutput, OUTPUTS_BYTES_MAX, TimedOutput};
 pub use pyralog_model::ACTORS_LOG;
 pub use pyralog_outbound::{
     AttemptError, HttpClient, HttpFailure, HttpRequest, HttpResponse, HttpResult, OutboundClient,
-    OutboundHosts,
+    OutboundHosts, OutboundSecrets,
 };
 pub use record_calls::RecordCall;
 pub use shard::durable_child;

@@ -1,7 +1,8 @@
 //! One attempt of a request.
 
+use crate::request::SECRET_PREFIX;
 use crate::retries::is_transient_status;
-use crate::{HttpRequest, HttpResponse, OutboundHosts};
+use crate::{HttpRequest, HttpResponse, OutboundHosts, OutboundSecrets};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use pyralog_model::{ApiError, ErrorCode};
@@ -11,6 +12,7 @@ use reqwest::redirect::Policy;
 use reqwest::{Client, Method, Request};
 use std::error::Error;
 use std::fmt::Debug;
+use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use url::Url;
@@ -22,6 +24,9 @@ const RESPONSE_BYTES_MAX: usize = 256 << 10;
 /// The client sets these headers. Another `Host` could reach a service that is not allowed.
 const OWN_HEADERS: [&str; 5] =
     ["host", "content-length", "transfer-encoding", "connection", "upgrade"];
+
+/// Headers with the names of their secrets.
+type SecretHeaders<'a> = Vec<(HeaderName, &'a str)>;
 
 /// Reaches outside services. Simulations have a client of their own.
 pub trait OutboundClient: Debug + Send + Sync {
@@ -53,17 +58,19 @@ pub enum AttemptError {
 #[derive(Debug, Default)]
 pub struct HttpClient {
     hosts: Arc<OutboundHosts>,
+    secrets_file: Option<PathBuf>,
     /// It is built for the first request, because that reads the system's certificates.
     client: OnceLock<Client>,
 }
 
 impl HttpClient {
     /// A client for these hosts.
-    pub fn new(hosts: OutboundHosts) -> HttpClient {
-        HttpClient { hosts: Arc::new(hosts), client: OnceLock::new() }
+    pub fn new(hosts: OutboundHosts, secrets_file: Option<PathBuf>) -> HttpClient {
+        HttpClient { hosts: Arc::new(hosts), secrets_file, client: OnceLock::new() }
     }
 
-    fn build(&self, given: &HttpRequest) -> Result<Request, String> {
+    /// Also returns the headers that the request still lacks, with the names of their secrets.
+    fn build<'a>(&self, given: &'a HttpRequest) -> Result<(Request, SecretHeaders<'a>), String> {
         let url =
             Url::parse(&given.url).map_err(|error| format!("its URL is not valid: {error}"))?;
         if !matches!(url.scheme(), "http" | "https") {
@@ -76,13 +83,21 @@ impl HttpClient {
         }
         let method = Method::from_bytes(given.method.as_bytes()).ok();
         let method = method.filter(|it| it != Method::CONNECT).ok_or("its method is not valid")?;
-        let mut request = Request::new(method, url);
-        for (name, value) in &given.headers {
-            let header = HeaderName::try_from(name).ok().zip(HeaderValue::try_from(value).ok());
+        let (mut request, mut secret_headers) = (Request::new(method, url), Vec::new());
+        for (stored_name, text) in &given.headers {
+            let secret_name = stored_name.strip_prefix(SECRET_PREFIX);
+            let name = secret_name.unwrap_or(stored_name);
+            let header = HeaderName::try_from(name).ok().zip(HeaderValue::try_from(text).ok());
             let header = header.filter(|(name, _)| !OWN_HEADERS.contains(&name.as_str()));
             let (name, value) =
                 header.ok_or_else(|| format!("it cannot have this header {name:?}"))?;
-            request.headers_mut().append(name, value);
+            match secret_name {
+                Some(_) => secret_headers.push((name, text.as_str())),
+                None => drop(request.headers_mut().append(name, value)),
+            }
+        }
+        if !secret_headers.is_empty() && self.secrets_file.is_none() {
+            return Err("it names a secret; set outbound_secrets_file on every Pyramid".to_owned());
         }
         // The library omits this header for an empty body, and some servers then answer 411.
         if given.body.is_empty()
@@ -91,6 +106,24 @@ impl HttpClient {
             request.headers_mut().insert(CONTENT_LENGTH, HeaderValue::from_static("0"));
         }
         *request.body_mut() = Some(given.body.clone().into());
+        Ok((request, secret_headers))
+    }
+
+    /// Reads the secrets for each attempt, so a changed file needs no restart.
+    async fn build_with_secrets(&self, given: &HttpRequest) -> Result<Request, String> {
+        let (mut request, headers) = self.build(given)?;
+        let Some(path) = self.secrets_file.clone().filter(|_| !headers.is_empty()) else {
+            return Ok(request);
+        };
+        let secrets = tokio::task::spawn_blocking(move || OutboundSecrets::read(&path)).await;
+        let secrets = secrets.map_err(|error| error.to_string())??;
+        for (header, name) in headers {
+            let value = secrets.find(request.url(), name).ok_or_else(|| {
+                let service = service_of(request.url());
+                format!("outbound_secrets_file has no secret {name:?} for {service}")
+            })?;
+            request.headers_mut().append(header, value);
+        }
         Ok(request)
     }
 
@@ -113,7 +146,7 @@ impl HttpClient {
     }
 
     async fn attempt(&self, request: &HttpRequest) -> Result<HttpResponse, AttemptError> {
-        let request = self.build(request).map_err(AttemptError::NotSent)?;
+        let request = self.build_with_secrets(request).await.map_err(AttemptError::NotSent)?;
         let mut response =
             self.client().map_err(transient)?.execute(request).await.map_err(transient)?;
         let text = |value: &HeaderValue| String::from_utf8_lossy(value.as_bytes()).into_owned();
@@ -144,7 +177,7 @@ impl HttpClient {
 
 impl OutboundClient for HttpClient {
     fn check(&self, request: &HttpRequest) -> Result<String, ApiError> {
-        self.build(request).map(|request| service_of(request.url())).map_err(|cause| {
+        self.build(request).map(|(request, _)| service_of(request.url())).map_err(|cause| {
             ApiError::new(
                 ErrorCode::RequestInvalid,
                 format!("an HTTP request cannot be sent: {cause}"),

@@ -38,6 +38,11 @@ impl OutboundHosts {
         })
     }
 
+    /// True if each entry names its port.
+    pub(crate) fn has_ports(&self) -> bool {
+        self.0.iter().all(|(_, port)| port.is_some())
+    }
+
     /// True if the node may connect to this address of a name. Whoever controls the name could otherwise
     /// reach the node's own machine, or the metadata service of its cloud.
     pub(crate) fn allows_address(&self, name: &str, address: IpAddr) -> bool {

@@ -7,8 +7,10 @@ mod client;
 mod hosts;
 mod request;
 mod retries;
+mod secrets;
 
 pub use client::{AttemptError, HttpClient, OutboundClient};
 pub use hosts::OutboundHosts;
 pub use request::{HttpFailure, HttpRequest, HttpResponse, HttpResult};
 pub use retries::{AfterAttempt, RETRY_PAUSE_MAX, RequestRetries};
+pub use secrets::OutboundSecrets;

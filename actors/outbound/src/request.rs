@@ -7,6 +7,9 @@ use thiserror::Error;
 
 /// The node adds this header to a response if an earlier attempt may have been executed.
 pub(crate) const REPEATED_HEADER: &str = "pyralog-repeated";
+/// Precedes the stored name of a header whose value is the name of a secret. No real header has a colon, so
+/// an earlier release does not send such a request.
+pub(crate) const SECRET_PREFIX: &str = "secret:";
 
 /// A request to an outside service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,6 +67,11 @@ impl HttpRequest {
     pub fn header(mut self, name: impl Into<String>, value: impl Into<String>) -> HttpRequest {
         self.headers.push((name.into(), value.into()));
         self
+    }
+
+    /// Adds a header whose value is a secret in `outbound_secrets_file`. Only the name of the secret is stored.
+    pub fn secret_header(self, name: impl Into<String>, secret: impl Into<String>) -> HttpRequest {
+        self.header(format!("{SECRET_PREFIX}{}", name.into()), secret)
     }
 
     /// Sets for how long the request is repeated.

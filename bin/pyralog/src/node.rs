@@ -458,7 +458,10 @@ fn pyramid_arguments(
         },
         producer_id_expiration: pyramid.producer_id_expiration,
         actor_idle_timeout: pyramid.actor_idle_timeout,
-        outbound: Arc::new(pyralog_durable::HttpClient::new(pyramid.outbound_hosts.clone())),
+        outbound: Arc::new(pyralog_durable::HttpClient::new(
+            pyramid.outbound_hosts.clone(),
+            pyramid.outbound_secrets_file.clone(),
+        )),
         group_settings: GroupSettings {
             initial_rebalance_delay: pyramid.group_rebalance_delay,
             consumer_heartbeat_interval: pyramid.group_heartbeat_interval,

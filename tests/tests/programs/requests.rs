@@ -5,6 +5,7 @@ use crate::replica_changes::run;
 use pyralog_tests::programs::{assert_refused, eventually};
 use pyralog_tests::service::RecordingService;
 use serde_json::json;
+use std::process::Command;
 
 const CLIENT: &str = r#"
 (defactor client [] :durable true
@@ -50,6 +51,11 @@ fn a_request_is_repeated_with_one_key_and_has_one_result() {
         "program-fault",
         "cannot have this header",
     );
+    assert_refused(
+        ask(json!({ "url": url("a"), "secret-headers": { "a": "b" } })),
+        "program-fault",
+        "set outbound_secrets_file",
+    );
     for request in [
         json!({ "url": url("dead") }),
         json!({ "url": url("late"), "retry-for": 300 }),
@@ -89,5 +95,42 @@ fn a_request_is_repeated_with_one_key_and_has_one_result() {
         other.requests().is_empty()
             && service.requests().iter().all(|it| it.target != "GET /moved")
     );
+    node.stop();
+}
+
+#[test]
+fn a_secret_reaches_only_its_service_and_no_file_of_the_node() {
+    let start = || RecordingService::start(|_| (200, String::new())).unwrap();
+    let (service, other, folder) = (start(), start(), tempfile::tempdir().unwrap());
+    let file = folder.path().join("secrets.toml");
+    let write = |secrets: &str| {
+        std::fs::write(&file, format!("\u{feff}[\"{}\"]\r\n{secrets}", service.address)).unwrap()
+    };
+    write("first = \"Bearer hunter1\"");
+    let node = DevNode::start_with(&[
+        ("OUTBOUND_HOSTS", &format!("{},{}", service.address, other.address)),
+        ("OUTBOUND_SECRETS_FILE", file.to_str().unwrap()),
+    ]);
+    let client = node.client;
+    client.create_log("answers", 1);
+    client.deploy("t", CLIENT);
+    for (to, secret) in [(&service, "first"), (&service, "second"), (&other, "first")] {
+        let url = format!("http://{}/{secret}", to.address);
+        let request = json!({ "url": url, "secret-headers": { "Authorization": secret } });
+        assert_eq!(client.try_ask("t.client/a", json!(["ask", request])).unwrap().status, 200);
+    }
+    client.wait_for_rows("SELECT count(*) FROM answers", &json!([[1]]));
+    let is_reported = || run(client.0, &["status"]).contains("has no secret").then_some(());
+    eventually(is_reported).expect("status names the missing secret");
+    write("second = \"Bearer hunter2\"");
+    client.wait_for_rows("SELECT count(*) FROM answers", &json!([[2]]));
+    let requests = service.requests();
+    let sent: Vec<_> = requests.iter().map(|it| it.headers["authorization"].as_str()).collect();
+    assert_eq!((sent, other.requests().len()), (vec!["Bearer hunter1", "Bearer hunter2"], 0));
+    let is_stored = |text| {
+        let mut grep = Command::new("grep");
+        grep.args(["-rqF", text]).arg(node.folder.path()).status().unwrap().success()
+    };
+    assert_eq!([is_stored("secret:Authorization"), is_stored("hunter")], [true, false]);
     node.stop();
 }

@@ -32,7 +32,7 @@ pub(super) static NATIVES: &[Native] = &[
     effect("send-after", (3, 3), "(send-after ms actor message)\nSends a message later.", |a, m, p| Ok(Effect::SendAfter { delay_ms: delay(&a[0], m)?, to: target(&a[1], m, p)?, message: take(&mut a[2]) })),
     effect("start-timer", (3, 3), "(start-timer name ms message)\nSends a message to the running durable actor later. It replaces a timer with the same name.", |a, m, _| Ok(Effect::StartTimer { name: m.name(&a[0])?, delay_ms: delay(&a[1], m)?, message: take(&mut a[2]) })),
     effect("cancel-timer", (1, 1), "(cancel-timer name)\nCancels the timer of the running durable actor with this name, if there is one.", |a, m, _| m.name(&a[0]).map(Effect::CancelTimer)),
-    effect("http/request", (2, 3), "(http/request request actor? message)\nSends a map with :url, and optionally :method, :headers, :body and :retry-for. The durable actor then gets the message, with {:ok response} or {:error cause} as its last item.", request),
+    effect("http/request", (2, 3), "(http/request request actor? message)\nSends a map with :url, and optionally :method, :headers, :secret-headers, :body and :retry-for. The durable actor then gets the message, with {:ok response} or {:error cause} as its last item.", request),
     effect("try-call", (2, 4), "(try-call actor message :within ms?)\n{:ok reply}, or an error such as {:error :timeout}. It waits 5 seconds.", call),
     effect("reply", (1, 2), "(reply to? value)\nAnswers the current call, or the call whose `(caller)` is given.", reply),
     effect("caller", (0, 0), "(caller)\nThe address for a later reply to the current call, or nil.", |_, _, _| Ok(Effect::Caller)),
@@ -184,21 +184,14 @@ fn request(arguments: &mut [Value], meter: &mut Meter, program: &Program) -> Out
         arguments[0].entries().ok_or_else(|| meter.needs("a map with :url", &arguments[0]))?;
     let fields: Vec<Value> =
         entries.flat_map(|(key, value)| [key.clone(), value.clone()]).collect();
-    let [url, method, given, body, retry_for] =
-        options(&fields, ["url", "method", "headers", "body", "retry-for"], meter)?;
+    let [url, method, given, secret, body, retry_for] = options(
+        &fields,
+        ["url", "method", "headers", "secret-headers", "body", "retry-for"],
+        meter,
+    )?;
     let url =
         url.and_then(Value::as_str).ok_or_else(|| meter.needs("a map with :url", &arguments[0]))?;
-    let mut headers = Vec::new();
-    if let Some(given) = given {
-        for (name, value) in
-            given.entries().ok_or_else(|| meter.needs("a map as :headers", given))?
-        {
-            let text = value
-                .as_str()
-                .ok_or_else(|| meter.needs("a string as the value of a header", value))?;
-            headers.push((meter.name(name)?, text.to_owned()));
-        }
-    }
+    let mut headers = headers_of(given, "a map as :headers", meter)?;
     let body = body.filter(|body| !matches!(body, Value::Nil));
     let is_json = body.is_some_and(|body| body.as_str().is_none() && body.as_bytes().is_none());
     if is_json && headers.iter().all(|(name, _)| !name.eq_ignore_ascii_case("content-type")) {
@@ -211,12 +204,29 @@ fn request(arguments: &mut [Value], meter: &mut Meter, program: &Program) -> Out
             .to_ascii_uppercase(),
         url: url.to_owned(),
         headers,
+        secret_headers: headers_of(secret, "a map as :secret-headers", meter)?,
         body: body.map_or(Ok(Vec::new()), |body| records::payload(body, meter))?,
         retry_for_ms: retry_for.map(|time| milliseconds(time, meter)).transpose()?,
     };
     let (message, rest) = arguments.split_last_mut().expect("the arity is checked");
     let to = rest.get(1).map(|to| target(to, meter, program)).transpose()?;
     Ok(Effect::Request { request: Box::new(request), to, message: take(message) })
+}
+
+fn headers_of(
+    given: Option<&Value>,
+    expected: &str,
+    meter: &mut Meter,
+) -> Outcome<Vec<(String, String)>> {
+    let Some(given) = given else { return Ok(Vec::new()) };
+    let mut headers = Vec::new();
+    for (name, value) in given.entries().ok_or_else(|| meter.needs(expected, given))? {
+        let text = value
+            .as_str()
+            .ok_or_else(|| meter.needs("a string as the value of a header", value))?;
+        headers.push((meter.name(name)?, text.to_owned()));
+    }
+    Ok(headers)
 }
 
 fn reply(arguments: &mut [Value], meter: &mut Meter, _: &Program) -> Outcome<Effect> {

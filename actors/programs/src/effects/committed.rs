@@ -101,6 +101,9 @@ impl EffectHost {
         self.require_messages().await?;
         let mut request = HttpRequest::new(given.method, given.url);
         (request.headers, request.body) = (given.headers, given.body);
+        for (name, secret) in given.secret_headers {
+            request = request.secret_header(name, secret);
+        }
         request.retry_for = given.retry_for_ms.map_or(request.retry_for, Duration::from_millis);
         self.add_effect(ActorEffect::Request { request, to, command: self.encode(message)? })
     }

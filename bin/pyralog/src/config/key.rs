@@ -187,6 +187,7 @@ pub static KEYS: &[ConfigKey] = &[
     pyramid("producer_id_expiration", ValueKind::Duration, "24h", "Time after which an idle producer id expires."),
     pyramid("actor_idle_timeout", ValueKind::Duration, "60s", "How long a keyed or durable actor stays in memory without a message."),
     pyramid("outbound_hosts", ValueKind::Services, "", "Hosts to which durable actors may send HTTP requests, each as `HOST` or `HOST:PORT`. Without a port, 80 and 443 are allowed."),
+    pyramid("outbound_secrets_file", ValueKind::Path, "", "TOML file with secrets for the headers of those requests, by host. It is read for each attempt."),
     pyramid("group_rebalance_delay", ValueKind::Duration, "500ms", "How long the first member of an empty consumer group waits for more members before the first rebalance."),
     pyramid("group_heartbeat_interval", ValueKind::Duration, "3s", "How often a consumer with group.protocol=consumer sends heartbeats. It learns of a new assignment within this time."),
     pyramid("group_session_timeout", ValueKind::Duration, "45s", "A consumer with group.protocol=consumer loses its partitions after this time without a heartbeat."),

@@ -76,6 +76,7 @@ pub struct PyramidSettings {
     pub producer_id_expiration: Duration,
     pub actor_idle_timeout: Duration,
     pub outbound_hosts: OutboundHosts,
+    pub outbound_secrets_file: Option<PathBuf>,
     pub group_rebalance_delay: Duration,
     pub group_heartbeat_interval: Duration,
     pub group_session_timeout: Duration,
@@ -196,6 +197,7 @@ impl PyramidSettings {
                 keys.list("outbound_hosts").iter().map(String::as_str),
             )
             .expect("the value was checked"),
+            outbound_secrets_file: keys.path("outbound_secrets_file"),
             group_rebalance_delay: keys.duration("group_rebalance_delay"),
             group_heartbeat_interval: keys.duration("group_heartbeat_interval"),
             group_session_timeout: keys.duration("group_session_timeout"),

@@ -39,6 +39,10 @@ impl NodeSettings {
         if let Some(pyramid) = &self.pyramid {
             pyramid.check()?;
             pyramid.tier.check()?;
+            if let Some(path) = &pyramid.outbound_secrets_file {
+                pyralog_durable::OutboundSecrets::read(path)
+                    .map_err(|cause| ConfigError::new(cause, ErrorLocation::Whole))?;
+            }
         }
         if let Some(obelisk) = &self.obelisk {
             let bytes = obelisk.counter_file_bytes;
