@@ -84,6 +84,24 @@ pub struct TimestampResponse {
     pub unix_ms: u64,
 }
 
+/// The response to `GET /v1/lanes`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LaneList {
+    /// By number.
+    pub lanes: Vec<LeasedLane>,
+}
+
+/// A lane of Scarab ids that a node has leased.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LeasedLane {
+    /// The number of the lane.
+    pub lane: u16,
+    /// The name of the node, unless it was removed from the cluster.
+    pub node: Option<String>,
+    /// The end of the lease, in milliseconds since 1970.
+    pub until_ms: u64,
+}
+
 impl Default for IdsRequest {
     fn default() -> IdsRequest {
         IdsRequest { count: one() }

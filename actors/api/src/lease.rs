@@ -38,7 +38,16 @@ pub struct ReleaseLeaseRequest {
     pub fence: Decimal,
 }
 
-/// The response to all requests of `/v1/leases`.
+/// The response to `GET /v1/leases`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LeaseList {
+    /// Leases that are held, by name.
+    pub leases: Vec<LeaseResponse>,
+    /// The value of `?after=` for the next page, if there may be one.
+    pub next: Option<String>,
+}
+
+/// The response to all requests of `/v1/leases/{name}`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaseResponse {
     /// The name of the lease.

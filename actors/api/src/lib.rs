@@ -51,11 +51,13 @@ pub use group::{
 };
 pub use ids::{
     CausalTimestampRequest, EmptyRequest, IDS_LISTED_MAX, IDS_MAX, IdsRequest, IdsResponse,
-    StrictTimestampsRequest, StrictTimestampsResponse, TimestampResponse, TransactionIdResponse,
+    LaneList, LeasedLane, StrictTimestampsRequest, StrictTimestampsResponse, TimestampResponse,
+    TransactionIdResponse,
 };
 pub use json_bytes::{Base64Error, JsonBytes};
 pub use lease::{
-    AcquireLeaseRequest, LEASE_TTL_MS, LeaseResponse, ReleaseLeaseRequest, RenewLeaseRequest,
+    AcquireLeaseRequest, LEASE_TTL_MS, LeaseList, LeaseResponse, ReleaseLeaseRequest,
+    RenewLeaseRequest,
 };
 pub use log::{
     AlterLogRequest, ColumnDescription, CreateLogRequest, DeleteLogResponse, LogDescription,

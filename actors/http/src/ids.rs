@@ -1,4 +1,4 @@
-//! `/v1/ids`, `/v1/timestamps` and `/v1/transactions`. Scarab ids and the unique and causal
+//! `/v1/ids`, `/v1/lanes`, `/v1/timestamps` and `/v1/transactions`. Scarab ids and the unique and causal
 //! timestamps come from the node's own lane, or from an Obelisk if the node has none. Strict
 //! timestamps and transaction ids come from the Obelisks.
 
@@ -8,10 +8,10 @@ use crate::request::OptionalJsonBody;
 use axum::Json;
 use pyralog_api::{
     CausalTimestampRequest, Decimal, EmptyRequest, IDS_LISTED_MAX, IDS_MAX, IdsRequest,
-    IdsResponse, StrictTimestampsRequest, StrictTimestampsResponse, TimestampResponse,
-    TransactionIdResponse,
+    IdsResponse, LaneList, LeasedLane, StrictTimestampsRequest, StrictTimestampsResponse,
+    TimestampResponse, TransactionIdResponse,
 };
-use pyralog_model::ScarabId;
+use pyralog_model::{LogicalTime, ScarabId};
 
 /// `POST /v1/ids`.
 pub async fn ids(
@@ -21,6 +21,22 @@ pub async fn ids(
     check_count(count)?;
     let first = context.pharaoh.new_ids(count).await?;
     Ok(Json(ids_response(first, count)))
+}
+
+/// `GET /v1/lanes`.
+pub async fn lanes(context: HttpContext) -> Json<LaneList> {
+    Json(LaneList { lanes: leased_lanes(&context) })
+}
+
+/// The lanes whose leases have not ended, by this node's clock and its copy of the directory.
+pub fn leased_lanes(context: &HttpContext) -> Vec<LeasedLane> {
+    let directory = context.pharaoh.hub().directory();
+    let now = LogicalTime::from_unix_ms(u64::try_from(context.clock.wall().0).unwrap_or(0));
+    let leased = directory.lanes().filter(|entry| entry.to > now).filter_map(|entry| {
+        let node = directory.node(entry.holder?.0).map(|node| node.name.0.clone());
+        Some(LeasedLane { lane: entry.lane.number(), node, until_ms: entry.to.unix_ms() })
+    });
+    leased.collect()
 }
 
 /// `POST /v1/timestamps/unique`.

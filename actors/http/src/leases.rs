@@ -3,13 +3,46 @@
 
 use crate::context::HttpContext;
 use crate::error::HttpError;
-use crate::request::{JsonBody, OptionalJsonBody, PathName};
+use crate::request::{JsonBody, OptionalJsonBody, PathName, QueryParameters};
 use axum::Json;
 use pyralog_api::{
-    AcquireLeaseRequest, Decimal, LeaseResponse, ReleaseLeaseRequest, RenewLeaseRequest,
+    AcquireLeaseRequest, Decimal, LeaseList, LeaseResponse, ReleaseLeaseRequest, RenewLeaseRequest,
 };
-use pyralog_model::{ErrorCode, FencingToken, LeaseHolderId, LeaseName, LeaseNameError};
-use pyralog_pharaoh::LeaseView;
+use pyralog_model::{
+    ErrorCode, FencingToken, LeaseHolderId, LeaseName, LeaseNameError, ResourceType,
+};
+use pyralog_pharaoh::{LEASES_LISTED_MAX, LeaseView};
+use serde::Deserialize;
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ListQuery {
+    /// Only leases with later names.
+    after: Option<String>,
+}
+
+/// `GET /v1/leases`: a page of the leases that are held, by name.
+pub async fn list(
+    context: HttpContext,
+    QueryParameters(ListQuery { after }): QueryParameters<ListQuery>,
+) -> Result<Json<LeaseList>, HttpError> {
+    let mut after = after.as_deref().map(parse_name).transpose()?;
+    let mut leases = Vec::new();
+    // `next` must not name a lease that the caller may not see, so this reads on until the page is full.
+    while leases.len() < LEASES_LISTED_MAX {
+        let page = context.pharaoh.list_leases(after).await?;
+        after = page.get(LEASES_LISTED_MAX - 1).map(|last| last.name.clone());
+        let may_see =
+            |it: &LeaseView| context.caller.may_see(ResourceType::Lease, it.name.as_str());
+        leases.extend(page.into_iter().filter(may_see).map(held_lease));
+        if after.is_none() {
+            break;
+        }
+    }
+    leases.truncate(LEASES_LISTED_MAX);
+    let next = leases.get(LEASES_LISTED_MAX - 1).map(|last| last.name.clone());
+    Ok(Json(LeaseList { leases, next }))
+}
 
 /// `POST /v1/leases/{name}/acquire`.
 pub async fn acquire(

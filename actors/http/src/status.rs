@@ -1,11 +1,11 @@
 //! `GET /v1/status`: the node at a glance.
 
 use crate::context::HttpContext;
-use crate::health;
+use crate::{health, ids};
 use axum::Json;
 use pyralog_api::{Decimal, LaneLease, ObeliskEndpointStatus, StatusResponse};
 use pyralog_env::MonotonicTime;
-use pyralog_model::{BootNumber, LogicalTime, PartitionId, StoreId};
+use pyralog_model::{BootNumber, PartitionId, StoreId};
 use pyralog_pharaoh::{DirectoryCopyState, EndpointStatus};
 use pyralog_shen::Shen;
 use std::net::SocketAddr;
@@ -52,8 +52,6 @@ pub async fn status(context: HttpContext) -> Json<StatusResponse> {
     let logs: Vec<_> = directory.logs().filter(|log| !log.name.is_internal()).collect();
     let partitions = logs.iter().map(|log| u64::from(log.partitions)).sum();
     let has_logs = context.shen.is_some();
-    let now = LogicalTime::from_unix_ms(u64::try_from(context.clock.wall().0).unwrap_or(0));
-    let leased = directory.lanes().filter(|lane| lane.holder.is_some() && lane.to > now);
     let uptime = context.clock.monotonic().since(info.started);
     let lease = |lane| LaneLease { lane, remaining_ms: pharaoh.lane.remaining_ms };
     let obelisk = |endpoint: EndpointStatus| ObeliskEndpointStatus {
@@ -90,7 +88,7 @@ pub async fn status(context: HttpContext) -> Json<StatusResponse> {
         partitions: has_logs.then_some(partitions),
         records_appended: context.shen.as_ref().map(|shen| Decimal(records_appended(shen))),
         pyramids: directory.pyramids().count() as u64,
-        lanes_leased: leased.count() as u64,
+        lanes_leased: ids::leased_lanes(&context).len() as u64,
         resident_bytes: resident_bytes(),
     })
 }

@@ -281,6 +281,24 @@ async fn strict_timestamps_and_transaction_ids_increase() {
 }
 
 #[tokio::test]
+async fn leases_are_listed_in_pages() {
+    let server = TestServer::new();
+    let names: Vec<_> = (0..1_002).map(|number| format!("job-{number:04}")).collect();
+    let mut last = Value::Null;
+    for name in &names {
+        let path = format!("/v1/leases/{name}/acquire");
+        (_, last) = server.json("POST", &path, json!({ "ttl_ms": 3_600_000 })).await;
+    }
+    server.json("POST", "/v1/leases/job-1001/release", json!({ "fence": last["fence"] })).await;
+    let (_, first) = server.json("GET", "/v1/leases", Value::Null).await;
+    let (_, second) = server.json("GET", "/v1/leases?after=job-0999", Value::Null).await;
+    assert_eq!((&first["next"], &second["next"]), (&json!("job-0999"), &Value::Null));
+    let listed = [&first, &second].into_iter().flat_map(|page| page["leases"].as_array().unwrap());
+    let listed: Vec<_> = listed.map(|lease| lease["name"].as_str().unwrap()).collect();
+    assert_eq!(listed, names[..1_001]);
+}
+
+#[tokio::test]
 async fn lease_has_one_holder_and_an_increasing_fencing_token() {
     let server = TestServer::new();
     let lease = "/v1/leases/report";

@@ -142,6 +142,7 @@ impl ObeliskShared {
                 self.group.change_ledger(release).await.map(|_| ObeliskResponse::LeaseReleased)
             }
             ObeliskRequest::GetLease(name) => self.get_lease(&name).await,
+            ObeliskRequest::ListLeases { after } => self.list_leases(after.as_ref()).await,
             ObeliskRequest::ListObelisks => {
                 self.membership.call(MembershipMessage::List).await.map(ObeliskResponse::Obelisks)
             }

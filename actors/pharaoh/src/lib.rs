@@ -86,8 +86,8 @@ pub use node_links::NodeState;
 pub use operations::IssuedValues;
 pub use pharaoh::{CALL_TIMEOUT, EndpointFactory, Pharaoh, PharaohOptions, PharaohState};
 pub use protocol::{
-    CHANGES_BYTES_MAX, CLAIM_MAX, CounterView, CreatedObject, LaneGrant, LeaseView, NodeStart,
-    ObeliskFuture, ObeliskRequest, ObeliskResponse, ObeliskResult, ObeliskRole, ObeliskService,
-    ObeliskStatus, ObeliskView, REQUEST_BYTES_MAX, RESPONSE_BYTES_MAX,
+    CHANGES_BYTES_MAX, CLAIM_MAX, CounterView, CreatedObject, LEASES_LISTED_MAX, LaneGrant,
+    LeaseView, NodeStart, ObeliskFuture, ObeliskRequest, ObeliskResponse, ObeliskResult,
+    ObeliskRole, ObeliskService, ObeliskStatus, ObeliskView, REQUEST_BYTES_MAX, RESPONSE_BYTES_MAX,
 };
 pub use remote_obelisk::RemoteObelisk;

@@ -450,6 +450,22 @@ impl Pharaoh {
             held => held.map(Some),
         }
     }
+
+    /// The next [`LEASES_LISTED_MAX`](crate::LEASES_LISTED_MAX) leases that are held, by name.
+    ///
+    /// # Errors
+    /// `obelisk-away`; `request-invalid` while an Obelisk of an earlier release leads.
+    pub async fn list_leases(&self, after: Option<LeaseName>) -> Result<Vec<LeaseView>, ApiError> {
+        match self.call(ObeliskRequest::ListLeases { after }, CALL_TIMEOUT).await {
+            Ok(ObeliskResponse::Leases(page)) => Ok(page),
+            Ok(other) => Err(Pharaoh::unexpected(&other)),
+            Err(error) if error.code == ErrorCode::RequestInvalid => {
+                let message = "an Obelisk of an earlier release cannot list leases; upgrade it";
+                Err(ApiError::new(error.code, message))
+            }
+            Err(error) => Err(error),
+        }
+    }
 }
 
 /// The members of the Obelisks' Raft group.

@@ -23,6 +23,8 @@ pub const CHANGES_BYTES_MAX: usize = 512 * 1024;
 const _: () = assert!(CHANGES_BYTES_MAX < RESPONSE_BYTES_MAX);
 /// The maximum number of values in one claim.
 pub const CLAIM_MAX: u32 = 100_000_000;
+/// The maximum number of leases in one response.
+pub const LEASES_LISTED_MAX: usize = 1_000;
 
 /// Anything that answers requests: an Obelisk in this process, or one behind a link. It outlives
 /// the actors behind it. While they restart it answers `unavailable`.
@@ -206,6 +208,11 @@ pub enum ObeliskRequest {
         /// All of them are greater.
         above: u64,
     },
+    /// The next [`LEASES_LISTED_MAX`] leases that are held, by name.
+    ListLeases {
+        /// Only leases with later names.
+        after: Option<LeaseName>,
+    },
 }
 
 /// The start of a node.
@@ -300,6 +307,8 @@ pub enum ObeliskResponse {
     Obelisks(Vec<ObeliskView>),
     /// To `GetCounterBounds`: no greater values were ever issued.
     CounterBounds(Vec<u64>),
+    /// To `ListLeases`.
+    Leases(Vec<LeaseView>),
 }
 
 /// A lease that is held.

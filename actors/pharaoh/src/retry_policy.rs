@@ -53,6 +53,7 @@ impl RetryPolicy {
             | ObeliskRequest::RenewLease { .. }
             | ObeliskRequest::ReleaseLease { .. }
             | ObeliskRequest::GetLease(_)
+            | ObeliskRequest::ListLeases { .. }
             | ObeliskRequest::GetCounterBounds { .. }
             | ObeliskRequest::ListObelisks
             | ObeliskRequest::AddObelisk { .. }

@@ -4,11 +4,12 @@ use crate::client::{block_on, encode_path_segment};
 use crate::flags::ApiFlags;
 use clap::{Args, Subcommand};
 use pyralog_api::{
-    AcquireLeaseRequest, Decimal, LeaseResponse, ReleaseLeaseRequest, RenewLeaseRequest,
+    AcquireLeaseRequest, Decimal, LeaseList, LeaseResponse, ReleaseLeaseRequest, RenewLeaseRequest,
 };
 use pyralog_env::{Entropy, RealEntropy};
 use pyralog_model::ErrorCode;
 use pyralog_text::failure::Failure;
+use pyralog_text::output;
 use serde::Serialize;
 use std::time::Duration;
 
@@ -44,6 +45,8 @@ pub enum LeaseCommand {
     },
     /// Show whether a lease is held, and its fencing token
     Show(LeaseArguments),
+    /// List the leases that are held
+    List(ApiFlags),
 }
 
 #[derive(Debug, Args)]
@@ -98,7 +101,31 @@ pub fn run(command: LeaseCommand) -> Result<(), Failure> {
                 None => "free".to_owned(),
             })
         }
+        LeaseCommand::List(api) => list(&api),
     }
+}
+
+fn list(api: &ApiFlags) -> Result<(), Failure> {
+    let client = api.client()?;
+    let all = block_on(async {
+        let mut all: LeaseList = client.get("/v1/leases").await?;
+        while let Some(after) = all.next {
+            let page: LeaseList = client.get(&format!("/v1/leases?after={after}")).await?;
+            all.leases.extend(page.leases);
+            all.next = page.next;
+        }
+        Ok(all)
+    })?;
+    api.print(&all, || {
+        if all.leases.is_empty() {
+            return "no lease is held".to_owned();
+        }
+        let rows = all.leases.iter().map(|lease| {
+            let left = format_duration(lease.remaining_ms);
+            vec![lease.name.clone(), output::or_dash(lease.fence.as_ref()), left]
+        });
+        output::table(&["name", "fence", "remaining"], &[1, 2], rows)
+    })
 }
 
 fn acquire(

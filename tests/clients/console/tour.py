@@ -35,6 +35,7 @@ VIEWS = [
     "actors",
     "actors/durable",
     "programs",
+    "coordination",
     "backups",
 ]
 
@@ -66,6 +67,7 @@ def each_view_does_its_job(site: Site) -> None:
         query(page, cluster)
         reset_group(page, cluster)
         follow_log(page, log)
+        watch_coordination(page, cluster)
         fit_a_narrow_window(page)
         delete_log(page, cluster)
 
@@ -185,6 +187,25 @@ def follow_log(page: Page, log: Log) -> None:
     press(page, "Append")
     shows(page, "in partition 2")
     equal(log.value("new"), "two\nlines")
+
+
+def watch_coordination(page: Page, cluster: Cluster) -> None:
+    for number in range(21):
+        cluster.request("POST", f"/v1/counters/c{number}", {"mode": "exact", "count": 70 + number})
+    fence = cluster.run("lease", "acquire", "report", "--ttl=10m").strip()
+    assert ["report", fence] in [
+        row.split()[:2] for row in cluster.run("lease", "list").splitlines()
+    ]
+    visit(page, "coordination")
+    expect(card(page, "Counters").get_by_role("row", name="c19")).to_have_text("c19exact89")
+    lease = card(page, "Leases").get_by_role("row", name="report")
+    expect(lease.get_by_role("cell").nth(1)).to_have_text(fence)
+    for node in cluster.running():
+        expect(card(page, "Id lanes")).to_contain_text(node.name)
+    follow(page, "More counters")
+    expect(card(page, "Counters").get_by_role("cell")).to_have_text(["c20", "exact", "90"])
+    cluster.run("lease", "release", "report", f"--fence={fence}")
+    expect(lease).to_have_count(0)
 
 
 def fit_a_narrow_window(page: Page) -> None:

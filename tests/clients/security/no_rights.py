@@ -44,6 +44,7 @@ LISTS = {
     "/v1/logs",
     "/v1/groups",
     "/v1/counters",
+    "/v1/leases",
     "/v1/programs",
     "/v1/triggers",
     "/v1/actors/{*name}",

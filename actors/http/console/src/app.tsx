@@ -8,6 +8,7 @@ import { usePath } from "./address";
 import { token } from "./api/requests";
 import { BackupView } from "./backups/view";
 import { ConnectionNotice } from "./connection";
+import { CoordinationView } from "./coordination/view";
 import { GroupView } from "./groups/group";
 import { GroupList } from "./groups/list";
 import { logOut, WithLogin } from "./login";
@@ -29,6 +30,7 @@ const SECTIONS = [
   ["groups", "Groups", "M2 10h16M6 10l5-6h7M6 10l5 6h7"],
   ["actors", "Actors", "M8 3h4v4H8zM2 13h4v4H2zM14 13h4v4h-4zM10 7v3M4 13v-3h12v3"],
   ["programs", "Programs", "M6 3q-6 7 0 14M14 3q6 7 0 14M8 6l4 8M10 10l-2 4"],
+  ["coordination", "Coordination", "M7 17l1-11 2-3 2 3 1 11zM4 17h12"],
   ["backups", "Backups", "M2 4h16v4H2zM4 8v9h12V8M8 11h4"],
   ["access", "Access", "M4 9h12v8H4zM7 9V6a3 3 0 0 1 6 0v3M10 12v2"],
 ];
@@ -58,6 +60,8 @@ function View({ path: [section = "", name, tab], user }: { path: string[]; user:
       return <ActorsView isDurable={name === "durable"} />;
     case "programs":
       return name ? <ProgramView name={name} /> : <ProgramList />;
+    case "coordination":
+      return <CoordinationView />;
     case "backups":
       return <BackupView />;
     case "access":

@@ -3,7 +3,7 @@
 use crate::handle::ObeliskShared;
 use pyralog_directory::{LeaseEntry, LedgerCommand, LedgerOutcome};
 use pyralog_model::{ApiError, ErrorCode, FencingToken, LeaseHolderId, LeaseName};
-use pyralog_pharaoh::{LeaseView, ObeliskResponse, ObeliskResult};
+use pyralog_pharaoh::{LEASES_LISTED_MAX, LeaseView, ObeliskResponse, ObeliskResult};
 
 impl ObeliskShared {
     pub(super) async fn acquire_lease(
@@ -35,6 +35,15 @@ impl ObeliskShared {
         held.map(|lease| ObeliskResponse::Lease(view(lease, now_ms))).ok_or_else(|| {
             ApiError::new(ErrorCode::LeaseLost, format!("the lease '{name}' has no holder"))
         })
+    }
+
+    pub(super) async fn list_leases(&self, after: Option<&LeaseName>) -> ObeliskResult {
+        self.group.confirm_leadership().await?;
+        let now_ms = self.lease_clock_ms();
+        let state = self.group.state().read();
+        let later = state.ledger.leases().skip_while(|lease| Some(&lease.name) <= after);
+        let held = later.filter(|lease| lease.until_ms > now_ms).take(LEASES_LISTED_MAX);
+        Ok(ObeliskResponse::Leases(held.map(|lease| view(lease, now_ms)).collect()))
     }
 
     async fn change_lease(&self, command: LedgerCommand, now_ms: u64) -> ObeliskResult {

@@ -2,8 +2,8 @@
 
 use super::SimObelisk;
 use crate::protocol::{
-    CreatedObject, LaneGrant, LeaseView, NodeStart, ObeliskRequest, ObeliskResponse, ObeliskResult,
-    ObeliskRole, ObeliskView,
+    CreatedObject, LEASES_LISTED_MAX, LaneGrant, LeaseView, NodeStart, ObeliskRequest,
+    ObeliskResponse, ObeliskResult, ObeliskRole, ObeliskView,
 };
 use pyralog_directory::{
     ClusterCommand, ClusterOutcome, DirectoryCommand, DirectoryOutcome, LeaseEntry, LedgerCommand,
@@ -53,6 +53,13 @@ impl SimObelisk {
                 self.record(LedgerCommand::ReleaseLease { name, fence })
             }
             ObeliskRequest::GetLease(name) => self.lease_held(&name).map(ObeliskResponse::Lease),
+            ObeliskRequest::ListLeases { after } => {
+                let all: Vec<_> = self.state().cluster.ledger.leases().cloned().collect();
+                let later = all.iter().filter(|entry| Some(&entry.name) > after.as_ref());
+                let held =
+                    later.map(|entry| self.lease_view(entry)).filter(|it| it.remaining_ms > 0);
+                Ok(ObeliskResponse::Leases(held.take(LEASES_LISTED_MAX).collect()))
+            }
             ObeliskRequest::ListObelisks => Ok(ObeliskResponse::Obelisks(self.obelisks())),
             ObeliskRequest::AddObelisk { name } => {
                 let number = self.obelisk_named(&name)?;
