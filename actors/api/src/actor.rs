@@ -1,4 +1,4 @@
-//! The documents of `/v1/actors/{name}`.
+//! The documents of `/v1/actors/{name}` and `/v1/restarts`.
 
 use serde::{Deserialize, Serialize};
 
@@ -20,4 +20,26 @@ pub struct NamedActorSummary {
     pub kind: String,
     /// The Rust types of its messages and replies, if it has any.
     pub signature: Option<String>,
+}
+
+/// `POST /v1/restarts`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RestartActorRequest {
+    /// The path of the actor in the supervision tree, as in `GET /v1/actors`.
+    pub path: String,
+    /// The name of a Pyramid. The default is the node that gets the request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
+}
+
+/// The response of `POST /v1/restarts`. It precedes the kill.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestartActorResponse {
+    /// The name of the actor's node.
+    pub node: String,
+    /// The number of the run that ends. The next run has a higher one.
+    pub generation: u64,
+    /// True if no supervisor starts the actor again, as for a connection.
+    pub temporary: bool,
 }

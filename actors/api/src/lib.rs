@@ -29,7 +29,7 @@ pub use access::{
     TokenResponse, UserList, UserQuota, UserSummary,
 };
 pub use activity::{ActivityResponse, MoveDescription, NodeActivity, NodeWithActivity};
-pub use actor::{NamedActorList, NamedActorSummary};
+pub use actor::{NamedActorList, NamedActorSummary, RestartActorRequest, RestartActorResponse};
 pub use backup::{
     BackupList, BackupResponse, BackupSummary, ClusterBackupDescription, DiscardBackupRequest,
     ExcludedLog, PartitionBackupDescription, RestoreClusterRequest, RestoreClusterResponse,

@@ -1,17 +1,17 @@
-//! `/v1/actors` and `/v1/debug/kill`: the supervision tree, and killing an actor on purpose.
+//! `/v1/actors`, `/v1/restarts` and `/v1/debug/kill`: the supervision tree, and killing an actor on purpose.
 
 pub mod messages;
 
 use crate::context::HttpContext;
 use crate::error::HttpError;
-use crate::groups::forward;
+use crate::groups::relayed;
 use crate::request::{JsonBody, QueryParameters};
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use pyralog_api::KillRequest;
-use pyralog_behaviour::SupervisionTree;
+use pyralog_api::{KillRequest, RestartActorRequest, RestartActorResponse};
+use pyralog_behaviour::{KillError, Restart, SupervisionTree};
 use pyralog_model::ErrorCode;
 use pyralog_shen::ForwardedRequest;
 use serde::Deserialize;
@@ -40,6 +40,60 @@ pub async fn tree(
             Json(supervision_tree(&context)?.snapshot(SNAPSHOT_TIMEOUT).await).into_response()
         );
     };
+    let request =
+        ForwardedRequest { method: "GET".into(), path: "/v1/actors".into(), body: Bytes::new() };
+    forward_to(&context, &name, request).await
+}
+
+/// `POST /v1/restarts`.
+pub async fn restart(
+    context: HttpContext,
+    JsonBody(RestartActorRequest { path, node }): JsonBody<RestartActorRequest>,
+) -> Result<Response, HttpError> {
+    let node = node.unwrap_or_else(|| context.node_info.name.clone());
+    let response = if node == context.node_info.name {
+        restart_here(&context, &path).await?
+    } else {
+        let body = json!({ "path": path }).to_string().into();
+        let request = ForwardedRequest { method: "POST".into(), path: "/v1/restarts".into(), body };
+        forward_to(&context, &node, request).await?
+    };
+    if response.status().is_success() {
+        context.caller.record("restart-actor", &format!("{path} on {node}"));
+    }
+    Ok(response)
+}
+
+async fn restart_here(context: &HttpContext, path: &str) -> Result<Response, HttpError> {
+    if context.own_path.split('/').next() == Some(path) {
+        return Err(HttpError::invalid(format!(
+            "'{path}' is the root, which no supervisor restarts; restart the process instead"
+        )));
+    }
+    let actor = supervision_tree(context)?.find_running(path).await.map_err(|error| {
+        let is_missing = matches!(error, KillError::NoSuchActor(_));
+        let code = if is_missing { ErrorCode::ActorNotFound } else { ErrorCode::Unavailable };
+        HttpError::new(code, error.to_string())
+    })?;
+    tracing::warn!(path, "restarting an actor on request");
+    let response = RestartActorResponse {
+        node: context.node_info.name.clone(),
+        generation: actor.generation,
+        temporary: actor.restart == Restart::Temporary,
+    };
+    // The response may need this actor: the HTTP server, or the link of a forwarded request.
+    tokio::spawn(async move {
+        tokio::time::sleep(KILL_DELAY).await;
+        actor.restart();
+    });
+    Ok((StatusCode::ACCEPTED, Json(response)).into_response())
+}
+
+async fn forward_to(
+    context: &HttpContext,
+    name: &str,
+    request: ForwardedRequest,
+) -> Result<Response, HttpError> {
     let directory = context.pharaoh.hub().directory();
     let node = directory.pyramids().find(|node| node.name.0 == name);
     let unknown = || {
@@ -48,11 +102,12 @@ pub async fn tree(
         ))
     };
     let (shen, node) = context.shen.as_ref().zip(node).ok_or_else(unknown)?;
-    let request =
-        ForwardedRequest { method: "GET".into(), path: "/v1/actors".into(), body: Bytes::new() };
-    let response = forward(shen, node.number, request).await?;
-    // An earlier release does not serve this path to other nodes.
-    if response.status() == StatusCode::NOT_FOUND { Err(unknown()) } else { Ok(response) }
+    let response = shen.forward(node.number, request).await?;
+    // An earlier release does not serve these paths to other nodes, and sends no error document.
+    if response.status == StatusCode::NOT_FOUND && response.body.is_empty() {
+        return Err(unknown());
+    }
+    Ok(relayed(response))
 }
 
 /// `POST /v1/debug/kill`.

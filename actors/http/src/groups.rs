@@ -5,7 +5,7 @@ mod forwarding;
 mod log_rights;
 mod reset;
 
-pub use forwarding::{forward, forward_to_coordinator, peer_handler};
+pub use forwarding::{forward, forward_to_coordinator, peer_handler, relayed};
 pub use log_rights::{check_log_of_reset, hide_logs};
 pub use reset::reset_offsets;
 

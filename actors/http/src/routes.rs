@@ -108,6 +108,7 @@ fn routes(context: &HttpContext) -> Vec<Route> {
         ("/v1/actors", get(actors::tree), OnCluster(Describe)),
         ("/v1/actors/{*name}", get(actors::messages::list), InHandler),
         ("/v1/actors/{*name}", post(actors::messages::send), OnName(Write, Actor)),
+        ("/v1/restarts", post(actors::restart), OnCluster(Alter)),
         ("/v1/programs", get(programs::list), InHandler),
         ("/v1/programs/{name}", get(programs::describe), OnName(Describe, Program)),
         ("/v1/programs/{name}", put(programs::deploy), OnName(Alter, Program)),
@@ -153,6 +154,7 @@ pub fn peer_router(mut context: HttpContext) -> Router {
         .route("/v1/groups/{name}/offsets", post(groups::reset_offsets))
         .route("/v1/nodes/{name}/recover", post(nodes::recover))
         .route("/v1/actors", get(actors::tree))
+        .route("/v1/restarts", post(actors::restart))
         .route(cluster::activity::PEER_PATH, get(cluster::activity::for_peer))
         .layer(Extension(Caller::node()))
         .with_state(context)
@@ -168,7 +170,7 @@ async fn not_found(uri: Uri) -> HttpError {
          /v1/counters/{{name}}, /v1/groups, /v1/groups/{{name}}, /v1/groups/{{name}}/offsets, \
          /v1/sql, /v1/actors, /v1/actors/{{name}}, /v1/programs, /v1/programs/{{name}}, \
          /v1/triggers, /v1/backup, /v1/users, /v1/rules, /v1/quotas, /v1/tokens, /v1/revocations, \
-         /v1/debug/kill, /livez, /readyz, /startupz and /metrics",
+         /v1/leases, /v1/lanes, /v1/restarts, /v1/debug/kill, /livez, /readyz, /startupz and /metrics",
         uri.path()
     );
     HttpError::invalid(message).with_status(StatusCode::NOT_FOUND)

@@ -1,10 +1,11 @@
 //! `pyralog actors`: shows the supervision tree.
 
 mod named;
+mod restart;
 
 use crate::client::block_on;
 use crate::flags::ApiFlags;
-use clap::Args;
+use clap::{Args, Subcommand};
 use named::NamedActorCommand;
 use pyralog_text::failure::{Failure, FailureStatus};
 use pyralog_text::output;
@@ -18,11 +19,19 @@ const LINE_WIDTH: usize = 80;
 #[command(args_conflicts_with_subcommands = true)]
 pub struct ActorsArguments {
     #[command(subcommand)]
-    pub command: Option<NamedActorCommand>,
+    pub command: Option<ActorsCommand>,
     /// Show only the tree below this path
     pub path: Option<String>,
     #[command(flatten)]
     pub api: ApiFlags,
+}
+
+#[derive(Debug, Subcommand)]
+pub enum ActorsCommand {
+    #[command(flatten)]
+    Named(NamedActorCommand),
+    /// Kill an actor of the tree, and wait until its supervisor has restarted it
+    Restart(restart::RestartArguments),
 }
 
 /// An actor in the tree. Unknown fields are kept for the JSON output.
@@ -33,6 +42,8 @@ struct ActorNode {
     kind: String,
     strategy: Option<String>,
     restarts: u64,
+    #[serde(default)]
+    generation: u64,
     state: String,
     mailbox_depth: u64,
     handled: u64,
@@ -45,8 +56,10 @@ struct ActorNode {
 
 /// Prints the tree, or the subtree below a path.
 pub fn run(command: ActorsArguments) -> Result<(), Failure> {
-    if let Some(command) = command.command {
-        return named::run(command);
+    match command.command {
+        Some(ActorsCommand::Named(command)) => return named::run(command),
+        Some(ActorsCommand::Restart(arguments)) => return restart::run(arguments),
+        None => {}
     }
     let root: ActorNode = block_on(command.api.client()?.get("/v1/actors"))?;
     let top = match &command.path {

@@ -38,4 +38,4 @@ pub use supervisor::{
     InternalMessage, KillError, StartChildError, Supervisor, SupervisorArguments,
     SupervisorMessage, SupervisorState, TooManyRestarts,
 };
-pub use tree::{ShutdownError, SupervisionTree, TreeNode, TreeOutcome};
+pub use tree::{RunningChild, ShutdownError, SupervisionTree, TreeNode, TreeOutcome};

@@ -6,13 +6,14 @@
 //! registry has a weak reference to its parent.
 
 use std::collections::{BTreeMap, HashMap};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 
 use ractor::ActorCell;
 
 use crate::restart_logic::ChildPhase;
 use crate::spec::ObserveFn;
-use crate::{ChildSpec, RestartStrategy, Vitals};
+use crate::{ChildSpec, Restart, RestartStrategy, Vitals};
 
 pub(crate) struct ChildRegistry {
     pub(crate) path: String,
@@ -35,13 +36,15 @@ pub(crate) struct ChildEntry {
     pub(crate) path: Arc<str>,
     pub(crate) kind: &'static str,
     pub(crate) is_supervisor: bool,
-    pub(crate) restart: &'static str,
+    pub(crate) restart: Restart,
     pub(crate) phase: ChildPhase,
     pub(crate) restarts: u64,
     pub(crate) generation: u64,
     pub(crate) last_error: Option<String>,
     pub(crate) vitals: Vitals,
     pub(crate) cell: Option<ActorCell>,
+    /// True if an operator has ended this run.
+    pub(crate) is_restart_requested: Arc<AtomicBool>,
     pub(crate) observe: Option<ObserveFn>,
     /// The child's own registry, when it is a supervisor.
     pub(crate) registry: Option<Arc<ChildRegistry>>,
@@ -71,13 +74,14 @@ impl ChildRegistry {
             path: self.path_of(&spec.id).into(),
             kind: spec.kind,
             is_supervisor: spec.is_supervisor(),
-            restart: spec.restart.name(),
+            restart: spec.restart,
             phase: ChildPhase::Down,
             restarts: 0,
             generation: 0,
             last_error: None,
             vitals: Vitals::default(),
             cell: None,
+            is_restart_requested: Arc::default(),
             observe: None,
             registry: None,
         };

@@ -74,6 +74,8 @@ impl ChildPhase {
 pub(crate) enum ExitKind {
     Normal,
     Abnormal,
+    /// An operator has killed it. That leads neither to a quarantine nor to an escalation.
+    Requested,
 }
 
 /// What happened to the child at a position.
@@ -204,6 +206,11 @@ impl RestartLogic {
             (ChildPhase::StopPending | ChildPhase::Stopping, _, _) => self.stopped(position),
             (ChildPhase::Running, Restart::Temporary, _) => self.finish(position),
             (ChildPhase::Running, Restart::Transient, ExitKind::Normal) => self.finish(position),
+            (ChildPhase::Running, _, ExitKind::Requested) => {
+                child.end_run(now);
+                let delay = child.backoff.first;
+                self.restart_after(position, delay);
+            }
             (ChildPhase::Running, _, _) => self.failed(now, position),
             _ => {}
         }
@@ -237,8 +244,13 @@ impl RestartLogic {
             self.has_escalated = true;
             return self.actions.push(SupervisorAction::Escalate(position));
         }
-        child.phase = ChildPhase::Waiting;
         let delay = child.backoff.delay(failures);
+        self.restart_after(position, delay);
+    }
+
+    fn restart_after(&mut self, position: u64, delay: Duration) {
+        let Some(child) = self.children.get_mut(&position) else { return };
+        child.phase = ChildPhase::Waiting;
         self.actions.push(SupervisorAction::StartAfter(position, delay));
         self.restart_siblings(position);
     }
@@ -350,11 +362,15 @@ impl Child {
         }
     }
 
-    fn count_failure(&mut self, now: MonotonicTime) -> u32 {
+    fn end_run(&mut self, now: MonotonicTime) {
         let uptime = self.running_since.take().map(|since| now.since(since));
         if uptime.is_some_and(|uptime| self.backoff.is_healthy_after(uptime)) {
             self.failures = 0;
         }
+    }
+
+    fn count_failure(&mut self, now: MonotonicTime) -> u32 {
+        self.end_run(now);
         self.failures = self.failures.saturating_add(1);
         self.failures
     }

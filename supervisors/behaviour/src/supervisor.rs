@@ -34,8 +34,8 @@ use crate::restart_logic::{ChildEvent, ExitKind, RestartLogic};
 use crate::subtree::WeakSubtreeToken;
 use crate::tree::{OBSERVE_TIMEOUT, describe_root};
 use crate::{
-    ActorSnapshot, ChildSpec, RestartIntensity, RestartStrategy, SupervisorReports, SupervisorSpec,
-    TreeNode, TreeOutcome, Vitals,
+    ActorSnapshot, ChildSpec, RestartIntensity, RestartStrategy, RunningChild, SupervisorReports,
+    SupervisorSpec, TreeNode, TreeOutcome, Vitals,
 };
 
 /// The arguments of a supervisor. [`Supervisor::start`] and parent supervisors make them.
@@ -275,22 +275,24 @@ impl SupervisorState {
             let _ = reply.send(Ok(()));
             return self.myself.kill();
         }
+        let _ = reply.send(self.find_running(path).map(|child| child.cell.kill()));
+    }
+
+    fn find_running(&self, path: &str) -> Result<RunningChild, KillError> {
         let relative = path.strip_prefix(&self.registry.path);
         let relative = relative.and_then(|rest| rest.strip_prefix('/'));
-        let killed = match relative.and_then(|relative| self.registry.find(relative)) {
-            None => Err(KillError::NoSuchActor(path.to_owned())),
-            Some(entry) => match entry.cell {
-                Some(cell) => {
-                    cell.kill();
-                    Ok(())
-                }
-                None => {
-                    let (path, state) = (path.to_owned(), entry.phase.name().to_owned());
-                    Err(KillError::NotRunning { path, state })
-                }
-            },
+        let entry = relative.and_then(|relative| self.registry.find(relative));
+        let entry = entry.ok_or_else(|| KillError::NoSuchActor(path.to_owned()))?;
+        let Some(cell) = entry.cell else {
+            let (path, state) = (path.to_owned(), entry.phase.name().to_owned());
+            return Err(KillError::NotRunning { path, state });
         };
-        let _ = reply.send(killed);
+        Ok(RunningChild {
+            generation: entry.generation,
+            restart: entry.restart,
+            cell,
+            is_restart_requested: entry.is_restart_requested,
+        })
     }
 
     fn on_internal_event(&mut self, message: InternalEvent) -> Result<(), TooManyRestarts> {
@@ -303,6 +305,9 @@ impl SupervisorState {
                 }
             }
             InternalEvent::DescribeTree { timeout, reply } => self.describe_tree(timeout, reply),
+            InternalEvent::FindRunning { path, reply } => {
+                drop(reply.send(self.find_running(&path)))
+            }
             InternalEvent::WatchOutcome(watcher) => self.outcome_watchers.push(watcher),
             InternalEvent::Shutdown => return self.shut_down(None),
         }

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
 use ractor::concurrency::oneshot;
-use ractor::{ActorRef, call_t};
+use ractor::{ActorCell, ActorRef, call_t};
 use serde::Serialize;
 use tokio::sync::watch;
 
@@ -15,7 +16,9 @@ use crate::registry::{ChildEntry, ChildRegistry};
 use crate::restart_logic::ChildPhase;
 use crate::spec::ObserveFn;
 use crate::supervisor::InternalEvent;
-use crate::{ActorSnapshot, KillError, Observe, SupervisorMessage, TooManyRestarts, Vitals};
+use crate::{
+    ActorSnapshot, KillError, Observe, Restart, SupervisorMessage, TooManyRestarts, Vitals,
+};
 
 /// The root never waits for a child, so one round trip is enough.
 const KILL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -81,6 +84,12 @@ impl SupervisionTree {
         call_t!(self.root, message, millis(KILL_TIMEOUT)).unwrap_or(Err(KillError::Unreachable))
     }
 
+    /// The current run of the actor at `path`. The root has none, because no supervisor restarts it.
+    pub async fn find_running(&self, path: &str) -> Result<RunningChild, KillError> {
+        let message = |reply| InternalEvent::FindRunning { path: path.to_owned(), reply }.into();
+        call_t!(self.root, message, millis(KILL_TIMEOUT)).unwrap_or(Err(KillError::Unreachable))
+    }
+
     /// Stops all actors in reverse start order and waits for them. Kills the tree when that
     /// takes longer than `timeout`. Does nothing if the tree has ended already.
     pub async fn shutdown(&self, timeout: Duration) -> Result<(), ShutdownError> {
@@ -102,6 +111,25 @@ impl SupervisionTree {
         };
         self.root.wait(None).await.ok();
         published.unwrap_or(TreeOutcome::Killed)
+    }
+}
+
+/// One run of an actor.
+#[derive(Debug)]
+pub struct RunningChild {
+    /// The number of this run. The next one gets a higher number.
+    pub generation: u64,
+    /// When the actor is started again.
+    pub restart: Restart,
+    pub(crate) cell: ActorCell,
+    pub(crate) is_restart_requested: Arc<AtomicBool>,
+}
+
+impl RunningChild {
+    /// Kills this run. The supervisor reacts as to a failure, but does not count it against its limits.
+    pub fn restart(self) {
+        self.is_restart_requested.store(true, Ordering::Release);
+        self.cell.kill();
     }
 }
 
@@ -209,7 +237,7 @@ async fn describe(entry: ChildEntry, timeout: Duration) -> TreeNode {
         kind: entry.kind.to_owned(),
         role: if entry.is_supervisor { "supervisor" } else { "worker" },
         strategy: entry.registry.as_deref().and_then(strategy_name),
-        restart: entry.restart.to_owned(),
+        restart: entry.restart.name().to_owned(),
         restarts: entry.restarts,
         generation: entry.generation,
         state: if is_running { answer.state } else { entry.phase.name().to_owned() },

@@ -53,9 +53,13 @@ pub async fn forward(
     node: NodeNumber,
     request: ForwardedRequest,
 ) -> Result<Response, HttpError> {
-    let ForwardedResponse { status, body } = shen.forward(node, request).await?;
+    Ok(relayed(shen.forward(node, request).await?))
+}
+
+/// The response of another node, for this node's client.
+pub fn relayed(ForwardedResponse { status, body }: ForwardedResponse) -> Response {
     let status = StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_GATEWAY);
-    Ok((status, [(CONTENT_TYPE, "application/json")], body).into_response())
+    (status, [(CONTENT_TYPE, "application/json")], body).into_response()
 }
 
 /// Lets `router` answer the requests that other nodes forward to this one.

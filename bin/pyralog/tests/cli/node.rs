@@ -84,6 +84,24 @@ fn a_killed_actor_is_restarted() {
 }
 
 #[test]
+fn an_operator_restarts_actors_more_often_than_they_may_fail() {
+    let node = TestNode::dev(&[]);
+    // The root gives up after five failures in ten seconds.
+    for restarts in 1..=7 {
+        let output = node.run_ok(&["actors", "restart", "pyralog/console"]);
+        assert!(output.starts_with("restarted pyralog/console on "), "{output}");
+        let tree = node.run_ok(&["actors", "pyralog/console", "-o", "json"]);
+        let tree: Value = serde_json::from_str(&tree).unwrap();
+        assert_eq!(tree["restarts"], restarts, "{tree}");
+        assert_eq!(tree["last_error"], "killed on request");
+    }
+    node.assert_fails(&["actors", "restart", "pyralog/nobody"], 3, &["actor-not-found"]);
+    node.assert_fails(&["actors", "restart", "pyralog"], 1, &["restart the process"]);
+    node.assert_fails(&["actors", "restart", "pyralog/console", "--node=x"], 1, &["no Pyramid"]);
+    node.stop();
+}
+
+#[test]
 fn settings_without_effect_are_logged_at_startup() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("pyralog.toml");

@@ -10,6 +10,7 @@ use tokio::sync::oneshot;
 use super::child_run::{ChildRun, RunArguments, StartResult};
 use super::message::RunEvent;
 use super::{ChildSlot, InternalEvent, StartChildError, SupervisorState};
+use crate::registry::ChildEntry;
 use crate::restart_logic::{ChildEvent, ChildPhase, ExitKind, SupervisorAction};
 use crate::spec::ObserveFn;
 use crate::{ChildContext, ChildSpec, ReportKind, SupervisorReport, Vitals};
@@ -77,6 +78,7 @@ impl SupervisorState {
             entry.phase = ChildPhase::Starting;
             entry.generation = generation;
             entry.vitals = vitals.clone();
+            entry.is_restart_requested = Arc::default();
             entry.registry = child_registry.clone();
         });
         // None means that this supervisor is being killed.
@@ -179,11 +181,15 @@ impl SupervisorState {
     fn on_ended(&mut self, position: u64) {
         let cell = self.clear_run(position);
         let exit = cell.and_then(|cell| self.exits.remove(&cell.get_id()));
-        let (exit, reason) =
-            exit.unwrap_or_else(|| (ExitKind::Abnormal, "ended without a reason".to_owned()));
+        let is_requested =
+            |entry: &mut ChildEntry| entry.is_restart_requested.load(Ordering::Acquire);
+        let (exit, reason) = match self.registry.update(position, is_requested) {
+            Some(true) => (ExitKind::Requested, "killed on request".to_owned()),
+            _ => exit.unwrap_or_else(|| (ExitKind::Abnormal, "ended without a reason".to_owned())),
+        };
         let should_run =
             self.shutdown.is_none() && self.logic.phase(position) == Some(ChildPhase::Running);
-        if should_run && exit == ExitKind::Abnormal {
+        if should_run && exit != ExitKind::Normal {
             self.record_failure(position, reason);
         } else {
             self.report(position, ReportKind::Stopped, Some(reason));

@@ -7,7 +7,7 @@ use ractor_cluster_derive::RactorMessage;
 use tokio::sync::watch;
 
 use crate::spec::ObserveFn;
-use crate::{ActorSnapshot, ChildSpec, Observe, TreeNode, TreeOutcome};
+use crate::{ActorSnapshot, ChildSpec, Observe, RunningChild, TreeNode, TreeOutcome};
 
 /// The messages of a supervisor.
 #[derive(RactorMessage)]
@@ -53,6 +53,10 @@ pub(crate) enum InternalEvent {
     DescribeTree {
         timeout: Duration,
         reply: RpcReplyPort<TreeNode>,
+    },
+    FindRunning {
+        path: String,
+        reply: RpcReplyPort<Result<RunningChild, KillError>>,
     },
     WatchOutcome(watch::Sender<Option<TreeOutcome>>),
     /// Like `SupervisorMessage::Shutdown`, without an answer.

@@ -72,6 +72,26 @@ async fn a_root_that_gives_up_publishes_the_reason() {
 }
 
 #[tokio::test]
+async fn requested_restarts_lead_to_no_escalation_and_no_quarantine() {
+    let log = EventLog::new();
+    let children = [probe("a", &log), probe("b", &log).quarantine_after(2)];
+    let spec = SupervisorSpec::rest_for_one(children.map(|it| it.backoff(NO_DELAY)).to_vec());
+    let mut test_tree = TestTree::open(spec.intensity(TWICE), &log).await;
+    test_tree.until_report("root/b", ReportKind::Started).await;
+    for path in ["root/a", "root/b"].repeat(4) {
+        test_tree.tree.find_running(path).await.unwrap().restart();
+        test_tree.until_report("root/b", ReportKind::Started).await;
+    }
+    let (a, b) = (test_tree.node("root/a").await, test_tree.node("root/b").await);
+    assert_eq!((a.restarts, b.restarts), (4, 8));
+    assert_eq!(b.last_error.as_deref(), Some("killed on request"));
+    fail_repeatedly(&log, "b", 1).await;
+    log.send("b", ProbeMessage::Fail);
+    test_tree.until_report("root/b", ReportKind::Quarantined).await;
+    test_tree.close().await;
+}
+
+#[tokio::test]
 async fn failures_outside_the_period_do_not_count() {
     let log = EventLog::new();
     let spec = SupervisorSpec::one_for_one(vec![probe("a", &log).backoff(NO_DELAY)]);

@@ -5,8 +5,9 @@ import { useState } from "preact/hooks";
 import { change, parameter, queryString } from "../address";
 import type { TreeNode } from "../api/documents";
 import { pollDelayMs, useDocument } from "../api/polling";
+import { request } from "../api/requests";
 import { isPyramid, useNodes } from "../connection";
-import { Filter, filtered } from "../parts/forms";
+import { closeDialog, Dialog, Filter, Form, filtered } from "../parts/forms";
 import { Badge, State } from "../parts/layout";
 import { Loaded } from "../parts/states";
 import { Table } from "../parts/table";
@@ -45,7 +46,28 @@ function Remarks({ actor: { last_error, details } }: TreeRow): VNode {
   return <small title={text}>{text}</small>;
 }
 
+function RestartDialog({ actor, onClose }: { actor: TreeNode; onClose: () => void }): VNode {
+  const restart = async (): Promise<void> => {
+    await request("restarts", { body: { path: actor.path, node: parameter("node") } });
+    closeDialog();
+  };
+  return (
+    <Dialog title="Restart actor" onClose={onClose}>
+      <Form action="Kill it" destroys run={restart}>
+        <p>
+          This kills <code>{visible(actor.path)}</code>.{" "}
+          {actor.restart === "temporary"
+            ? "It is temporary, so no supervisor starts it again."
+            : "Its supervisor starts it again, with the actors that depend on it."}{" "}
+          Clients may have to repeat requests.
+        </p>
+      </Form>
+    </Dialog>
+  );
+}
+
 function Tree({ root }: { root: TreeNode }): VNode {
+  const [restarting, setRestarting] = useState<TreeNode>();
   const [chosen, setChosen] = useState(new Map<string, boolean>());
   const isFlat = Boolean(parameter("filter") || parameter("restarted"));
   const matches = (): TreeNode[] =>
@@ -71,26 +93,41 @@ function Tree({ root }: { root: TreeNode }): VNode {
       )}
     </div>
   );
+  const restartButton = ({ actor }: TreeRow): VNode | false =>
+    actor !== root && (
+      <button
+        type="button"
+        class="bare"
+        aria-label={`Restart ${visible(actor.path)}`}
+        onClick={() => setRestarting(actor)}
+      >
+        Restart
+      </button>
+    );
   return (
-    <Table
-      rows={rows}
-      rowKey={({ actor }) => actor.path}
-      pageRows={200}
-      empty="No actor matches. Change the filter."
-      columns={[
-        { title: "Actor", cell: isFlat ? ({ actor }) => visible(actor.path) : name },
-        { title: "Kind", cell: ({ actor }) => <small>{visible(actor.strategy ?? actor.kind)}</small> },
-        { title: "State", cell: ({ actor }) => <State state={actor.state} /> },
-        {
-          title: "Restarts",
-          kind: "number",
-          cell: ({ actor }) => (actor.restarts ? <Badge tone="warning">{whole(actor.restarts)}</Badge> : 0),
-        },
-        { title: "Handled", kind: "number", cell: ({ actor }) => whole(actor.handled) },
-        { title: "Waiting", kind: "number", cell: ({ actor }) => whole(actor.mailbox_depth) },
-        { title: "Last error, or details", kind: "wide", cell: Remarks },
-      ]}
-    />
+    <>
+      {restarting && <RestartDialog actor={restarting} onClose={() => setRestarting(undefined)} />}
+      <Table
+        rows={rows}
+        rowKey={({ actor }) => actor.path}
+        pageRows={200}
+        empty="No actor matches. Change the filter."
+        columns={[
+          { title: "Actor", cell: isFlat ? ({ actor }) => visible(actor.path) : name },
+          { title: "Kind", cell: ({ actor }) => <small>{visible(actor.strategy ?? actor.kind)}</small> },
+          { title: "State", cell: ({ actor }) => <State state={actor.state} /> },
+          {
+            title: "Restarts",
+            kind: "number",
+            cell: ({ actor }) => (actor.restarts ? <Badge tone="warning">{whole(actor.restarts)}</Badge> : 0),
+          },
+          { title: "Handled", kind: "number", cell: ({ actor }) => whole(actor.handled) },
+          { title: "Waiting", kind: "number", cell: ({ actor }) => whole(actor.mailbox_depth) },
+          { title: "Last error, or details", kind: "wide", cell: Remarks },
+          { title: "Action", cell: restartButton },
+        ]}
+      />
+    </>
   );
 }
 

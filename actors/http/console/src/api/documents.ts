@@ -143,6 +143,7 @@ export interface TreeNode {
   id: string;
   kind: string;
   strategy: string | null;
+  restart: string;
   state: string;
   restarts: number;
   handled: number;
