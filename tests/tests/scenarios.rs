@@ -68,7 +68,7 @@ scenarios! { long_runs
     "release check: needs namespaces and the program of an earlier release": upgrade;
     "needs namespaces": paused_node;
     "soak: needs namespaces": all_features;
-    "soak of 240 minutes: needs namespaces": steady_hour, first_commands;
+    "soak of 240 minutes: needs namespaces": steady_hour, first_commands, actor_restarts;
 }
 
 scenarios! { security

@@ -18,6 +18,8 @@ PROGRAM = """
   (send (actor :account (:key record)) [:pay (:value record)]))
 (defn payments-of [name] (call (actor :account name) [:count]))
 """
+# Beside a compiler, an unoptimised node can be silent for seconds.
+PATIENT = {"raft_election_timeout_ms": "4000", "raft_heartbeat_interval_ms": "400"}
 SEGMENTS = ["segment.bytes=65536", "segment.ms=20000"]
 LOGS = {
     "events": ["remote.storage.enable=true", "local.retention.ms=10000"],
@@ -30,12 +32,9 @@ LOGS = {
 
 def open_shop(site: Site, retention_ms: int = -1, **settings: str) -> Cluster:
     """`settings` are keys of `[pyramid]`."""
-    cluster = Cluster(site, 3, tier_url=str(site.folder / "bucket"), **settings)
+    cluster = Cluster(site, 3, tier_url=str(site.folder / "bucket"), **(PATIENT | settings))
     for node in cluster.pyramids:
         node.settings["sql_addr"] = f"{node.host}:5433"
-        # Beside a compiler, an unoptimised node can be silent for seconds.
-        node.settings["raft_election_timeout_ms"] = "4000"
-        node.settings["raft_heartbeat_interval_ms"] = "400"
     cluster.start()
     cluster.add_user(USER, "--produce --consume --log=* --group=* --transactional-id=*")
     cluster.run("quota", "set", USER, "--produce=1MB", "--consume=1MB")

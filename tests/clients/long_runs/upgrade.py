@@ -1,6 +1,5 @@
 """The shop is upgraded from the third release under load. `.ci/run --full` builds its program."""
 
-import json
 import os
 import shutil
 from dataclasses import replace
@@ -8,18 +7,18 @@ from pathlib import Path
 
 from confluent_kafka import Producer
 from nodes import TIMEOUT_S, wait_until
-from scenario.checks import equal, equal_lines, eventually, note
+from scenario.checks import equal, eventually, note
 from scenario.site import Site
 from security.cluster import Cluster
 from transactions.background import repeating
 from transactions.clients import LONG_TIMEOUT_MS, repeat
 
+from .audit import PROTOCOLS, check_shop
 from .http_load import WebClient
 from .kafka_load import PRICES, Member, Payer, Writer, login, value
-from .shop import PARTITIONS, USER, open_shop
+from .shop import PARTITIONS, open_shop
 
 EARLIER_LEVEL = 6
-PROTOCOLS = ("classic", "consumer")
 
 
 def levels(cluster: Cluster) -> set[int]:
@@ -35,29 +34,6 @@ def begin_order(cluster: Cluster, number: int) -> Producer:
         producer.produce("orders", value(number), partition=at)
     equal(producer.flush(TIMEOUT_S), 0)
     return producer
-
-
-def check_shop(web: WebClient, events: int, payments: int) -> None:
-    cluster = web.cluster
-    for log, count in [("events", events), ("payments", payments), ("orders", 1)]:
-        expected = [str(number) for number in range(count)]
-        stored = cluster.sql(f"SELECT n FROM {log} ORDER BY _partition, _offset")
-        equal_lines(stored, expected * PARTITIONS)
-        for at in range(PARTITIONS):
-            read = cluster.kcat(cluster.kafka_settings(USER), "-Ceq", f"-t{log}", f"-p{at}").stdout
-            equal_lines([str(json.loads(line)["n"]) for line in read.splitlines()], expected)
-    for number in range(events - PRICES, events):
-        record = web.request(web.token, f"/v1/logs/prices/keys/{number % PRICES}")
-        equal(json.loads(record["value"])["n"], number)
-    receipts = [str(number) for number in range(payments) for _ in range(PARTITIONS)]
-    eventually(
-        lambda: cluster.sql("SELECT n FROM receipts ORDER BY n"), receipts.__eq__, "receipts"
-    )
-    equal(web.count_payments(), len(receipts))
-    for group in PROTOCOLS:
-        offsets = web.request(web.token, f"/v1/groups/{group}")["offsets"]
-        equal([one["committed"] for one in offsets], [events] * PARTITIONS)
-    web.take_ticket()
 
 
 def access(cluster: Cluster) -> list[object]:
