@@ -1,6 +1,7 @@
 //! The rounds of faults of a run. A round begins several faults at random times, so they overlap. Each
 //! fault ends by itself. The next round may begin before the cluster has recovered.
 
+mod actors;
 mod broken_chain;
 mod damage;
 mod lost_records;
@@ -26,8 +27,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 /// The counts of faults and operations. A long series of runs must have each of them.
-pub const FAULT_COUNTS: [&str; 28] = [
+pub const FAULT_COUNTS: [&str; 29] = [
     "faults: kills",
+    "faults: killed actors",
     "faults: power cuts",
     "faults: power cuts of all nodes",
     "faults: clean stops",
@@ -115,7 +117,7 @@ pub async fn disturb(cluster: &Rc<Cluster>) {
 }
 
 fn random_fault(cluster: &Rc<Cluster>) -> LocalBoxFuture<'_, ()> {
-    match cluster.random.below(if cluster.shape.has_bucket { 34 } else { 24 }) {
+    match cluster.random.below(if cluster.shape.has_bucket { 38 } else { 28 }) {
         0..=10 => machines::short_outage(cluster).boxed_local(),
         11 => machines::cut_all_power(cluster).boxed_local(),
         12..=13 => machines::cut_one_way(cluster).boxed_local(),
@@ -126,7 +128,8 @@ fn random_fault(cluster: &Rc<Cluster>) -> LocalBoxFuture<'_, ()> {
         18..=20 => operations::move_partition(cluster).boxed_local(),
         21..=22 => operations::resize(cluster).boxed_local(),
         23 => operations::create_log(cluster).boxed_local(),
-        24..=27 => tier::stop_bucket(cluster).boxed_local(),
+        24..=27 => actors::kill_actor(cluster).boxed_local(),
+        28..=31 => tier::stop_bucket(cluster).boxed_local(),
         _ => tier::interrupt_request(cluster).boxed_local(),
     }
 }
