@@ -5,6 +5,7 @@ use crate::expectations::wait_until_whole;
 use crate::model::LogKind;
 use crate::report::{count, note, require};
 use crate::workload::kafka::{self, TopicPartition};
+use crate::world::Node;
 use pyralog_env::{Clock, RealClock};
 use pyralog_model::BatchBuilder;
 use std::time::Duration;
@@ -17,7 +18,14 @@ pub async fn cut_during_sync(cluster: &Cluster) {
     let id = cluster.create_unused_log("cut", LogKind::Plain, 1).await;
     sleep(Duration::from_secs(1)).await;
     wait_until_whole(cluster).await;
-    let chain = cluster.replicas(id).await.expect("the log exists").in_sync;
+    // A node outside the circle knows no chain at its first question, so only the members are asked.
+    let in_sync_at = async |node: &Node| {
+        let process = node.process().expect("it runs");
+        let copies = process.ask(move |shen| async move { shen.view().partition_copies(id) }).await;
+        copies.flatten().expect("the log exists").in_sync
+    };
+    let member = cluster.replicas(id).await.expect("the log exists").nodes[0];
+    let chain = in_sync_at(&cluster.pyramid(member).expect("it runs")).await;
     let [head, middle, tail] = [0, 1, 2].map(|at| cluster.pyramid(chain[at]).expect("it runs"));
     let routes = [(head.host, middle.host), (middle.host, head.host)];
     let (process, mut batch) = (head.process().expect("it runs"), BatchBuilder::new());
@@ -32,7 +40,7 @@ pub async fn cut_during_sync(cluster: &Cluster) {
         head.disk().speed_up(SYNC_TIME);
         for _ in 0..15 {
             sleep(SYNC_TIME).await;
-            let in_sync = cluster.replicas(id).await.expect("the log exists").in_sync;
+            let in_sync = in_sync_at(&tail).await;
             require!(in_sync.contains(&chain[2]), "{tail} reaches all nodes, but was left out");
         }
         routes.iter().for_each(|(from, to)| cluster.network.mend(*from, *to));
