@@ -4,7 +4,6 @@ use pyralog_tests::programs::{PROGRAM_TIMEOUT, ProgramClient};
 use pyralog_tests::pyramids::PyramidProcesses;
 use pyralog_tests::service::{RecordingService, ServedRequest};
 use pyralog_tests::wait;
-use rustix::process::Signal;
 use serde_json::json;
 use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
@@ -63,7 +62,7 @@ fn each_charged_order_is_paid_and_none_is_charged_twice() {
     for at in 0..3 {
         assert!(wait::holds(PROGRAM_TIMEOUT, || answered(200).count() > 200 * (at + 1)));
         match at {
-            1 => cluster.process(at).unwrap().signal(Signal::KILL).unwrap(),
+            1 => cluster.kill(at).unwrap(),
             _ => cluster.stop_one(at).unwrap(),
         }
         cluster.restart(at).unwrap();
