@@ -16,6 +16,7 @@
 //! longer names it.
 
 mod admission;
+mod arrival;
 mod assignments;
 mod calls;
 mod circle;

@@ -294,9 +294,8 @@ impl ControllerTask {
             }
             for report in reports {
                 match report.event() {
-                    // Stores of 0.1.0 do not check this themselves.
                     Ok(ControllerEvent::LearnerIsNear(store, id))
-                        if self.circles.awaits_arrival(id, store) => {}
+                        if !self.circles.arrival(id, store).admits(report.report) => {}
                     Ok(event) => active.controller.record(event),
                     Err(partition) => ended.push(partition),
                 }

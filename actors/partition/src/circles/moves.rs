@@ -12,9 +12,6 @@
 //! a new one. A partition leaves only when its new circle can decide, because it has no leader in
 //! between. Each step is repeated until its effect is known.
 //!
-//! A restore from archives reads only the earlier stores until the directory knows of the arrival. So
-//! an added store joins no chain before that.
-//!
 //! A cancelled move leaves the old circle for the same circle, with the next placement generation.
 //! The Raft log of that circle orders this `Leave` and that of the move, so only one of them counts.
 
@@ -412,20 +409,6 @@ impl Circles {
             && self
                 .circle(CircleNumber::of(&earlier))
                 .is_some_and(|it| self.was_restored_together(&it))
-    }
-
-    /// True if a move adds the store to all earlier ones, and the directory does not know of its arrival.
-    /// Also true for a store that this node cannot know, because it has not heard of the last move.
-    pub(crate) fn awaits_arrival(&self, id: PartitionId, store: StoreId) -> bool {
-        let directory = self.hub().directory();
-        let (earlier, present) = (earlier_stores_of(&directory, id), stores_of(&directory, id));
-        let is_added = !earlier.is_empty()
-            && !earlier.contains(&store)
-            && earlier.iter().all(|store| present.contains(store));
-        let generation =
-            |circle: Arc<Circle>| circle.table.read(|table| Some(table.row(id)?.generation));
-        let known = directory.placement(id).map(|placement| placement.generation);
-        is_added || !present.contains(&store) && self.acting_circle(id).and_then(generation) > known
     }
 
     /// The replicas of a partition that has left its circle, and has not entered the next one. Its head

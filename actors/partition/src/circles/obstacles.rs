@@ -1,6 +1,7 @@
 //! Why a replica of this node makes no progress, in words for operators.
 
 use super::admission::StoreLoss;
+use super::arrival::Arrival;
 use super::{Circle, Circles, stores_of};
 use pyralog_model::{PartitionId, StoreId};
 use pyralog_ouroboros::CircleNumber;
@@ -108,7 +109,7 @@ impl Circles {
                     self.node_name(store)
                 )
             }
-            ReplicaObstacle::HeldBack if self.awaits_arrival(id, self.0.store) => {
+            ReplicaObstacle::HeldBack if self.arrival(id, self.0.store) != Arrival::Confirmed => {
                 "it joins the other copies when the Obelisks confirm its move".to_owned()
             }
             ReplicaObstacle::HeldBack => {

@@ -1,0 +1,109 @@
+//! Whether a move lets a store join the chain.
+//!
+//! A restore from archives reads only the earlier stores until the directory knows of the arrival. So
+//! an added store joins no chain before that. A node that has missed moves cannot tell whether they have
+//! added a store. The learner or the controller must know it.
+
+use super::reports::Report;
+use super::{Circle, Circles, earlier_stores_of, stores_of};
+use pyralog_directory::FeatureLevel;
+use pyralog_model::{PartitionId, StoreId};
+use std::sync::Arc;
+
+/// What a node's copy of the directory says about a store of a partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Arrival {
+    /// A restore would read the store.
+    Confirmed,
+    /// A move adds the store to all earlier ones, or may do so.
+    Awaited,
+    /// The store had the partition, but missed moves may have removed it and added it again.
+    Unknown,
+}
+
+impl Arrival {
+    /// `missed` counts the placement generations by which the circle is ahead of the directory.
+    fn of(store: StoreId, earlier: &[StoreId], present: &[StoreId], missed: u64) -> Arrival {
+        let is_added = !earlier.is_empty()
+            && !earlier.contains(&store)
+            && earlier.iter().all(|store| present.contains(store));
+        if is_added || missed > 0 && !present.contains(&store) {
+            Arrival::Awaited
+        } else if missed > 1 {
+            Arrival::Unknown
+        } else {
+            Arrival::Confirmed
+        }
+    }
+
+    /// The controller's check of a learner's request to join. Stores of 0.1.0 check nothing themselves.
+    pub(super) fn admits(self, request: Report) -> bool {
+        match self {
+            Arrival::Confirmed => true,
+            Arrival::Awaited => false,
+            Arrival::Unknown => request == Report::IsNear,
+        }
+    }
+}
+
+impl Circles {
+    pub(super) fn arrival(&self, id: PartitionId, store: StoreId) -> Arrival {
+        let directory = self.hub().directory();
+        let generation =
+            |circle: Arc<Circle>| circle.table.read(|table| Some(table.row(id)?.generation));
+        let acting = self.acting_circle(id).and_then(generation).unwrap_or(0);
+        let known = directory.placement(id).map_or(0, |placement| placement.generation);
+        let (earlier, present) = (earlier_stores_of(&directory, id), stores_of(&directory, id));
+        Arrival::of(store, &earlier, &present, acting.saturating_sub(known))
+    }
+
+    /// The report with which this store asks to join the chain. `None` if it must wait.
+    pub(crate) fn request_to_join(&self, id: PartitionId) -> Option<Report> {
+        let level = || self.hub().directory().supported_level();
+        match self.arrival(id, self.0.store) {
+            Arrival::Awaited => None,
+            Arrival::Unknown if level() >= FeatureLevel::MISSED_MOVES => {
+                Some(Report::IsNearAfterMissedMoves)
+            }
+            Arrival::Unknown | Arrival::Confirmed => Some(Report::IsNear),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Arrival::{Awaited, Confirmed, Unknown};
+    use super::*;
+
+    fn arrival_of_3(earlier: &[u128], present: &[u128], missed: u64) -> Arrival {
+        let stores = |numbers: &[u128]| numbers.iter().copied().map(StoreId).collect::<Vec<_>>();
+        Arrival::of(StoreId(3), &stores(earlier), &stores(present), missed)
+    }
+
+    #[test]
+    fn only_a_store_that_no_move_can_have_added_is_confirmed() {
+        for (earlier, present, missed, expect) in [
+            (&[][..], &[1, 2, 3][..], 0, Confirmed),
+            (&[], &[1, 2, 3], 1, Confirmed),
+            (&[], &[1, 2, 3], 2, Unknown),
+            (&[], &[1, 2], 1, Awaited),
+            (&[1, 2], &[1, 2, 3], 0, Awaited),
+            (&[1, 2], &[1, 2, 3], 2, Awaited),
+            (&[1, 2, 3], &[1, 2, 3, 4], 0, Confirmed),
+            (&[1, 2, 4], &[1, 2, 3], 0, Confirmed),
+        ] {
+            let found = arrival_of_3(earlier, present, missed);
+            assert_eq!(found, expect, "{earlier:?} to {present:?}, and {missed} missed moves");
+        }
+    }
+
+    #[test]
+    fn the_learner_or_the_controller_must_know_all_moves() {
+        let (current, outdated) =
+            (arrival_of_3(&[], &[1, 2, 3], 0), arrival_of_3(&[], &[1, 2, 3], 2));
+        assert!(current.admits(Report::IsNearAfterMissedMoves));
+        assert!(outdated.admits(Report::IsNear));
+        assert!(!outdated.admits(Report::IsNearAfterMissedMoves));
+        assert!(!arrival_of_3(&[1, 2], &[1, 2, 3], 0).admits(Report::IsNear));
+    }
+}
