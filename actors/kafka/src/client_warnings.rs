@@ -24,6 +24,8 @@ pub(crate) enum ClientLimit {
     Connections,
     /// The connections from one address.
     ConnectionsPerAddress,
+    /// The need to repeat the end of a transaction on a new connection.
+    RepeatedEnd,
 }
 
 /// The warnings that were logged.

@@ -12,6 +12,7 @@
 
 mod authorization;
 mod children;
+mod client_library;
 mod client_warnings;
 mod connection;
 mod connection_threads;

@@ -8,6 +8,7 @@
 //! client could not read a response. The exception is ApiVersions, by which a client finds out
 //! what it may send.
 
+use crate::client_library::ClientLibrary;
 use crate::request_validation::validate_body;
 use crate::supported_apis::{SupportedApi, supported_api};
 use crate::wire::{MalformedRequest, WireReader};
@@ -62,9 +63,7 @@ pub(crate) struct KafkaRequest {
     /// The connection sets it. Until then the request may do nothing.
     pub caller: Caller,
     /// The connection sets it.
-    pub is_from_librdkafka: bool,
-    /// The connection sets it.
-    pub is_from_kafka_python: bool,
+    pub library: ClientLibrary,
 }
 
 #[derive(Debug)]
@@ -107,8 +106,7 @@ pub(crate) fn parse_request(frame: Bytes) -> Result<ParsedRequest, CloseReason> 
         client_id,
         body,
         caller: Caller::default(),
-        is_from_librdkafka: false,
-        is_from_kafka_python: false,
+        library: ClientLibrary::default(),
     }))
 }
 

@@ -2,7 +2,7 @@
 
 from scenario.runner import main
 
-from . import admin_requests, appends, healing, transactional
+from . import admin_requests, appends, healing, kafkajs, transactional
 
 SCENARIOS = {
     "repeated-appends": appends.a_key_stores_each_record_once,
@@ -22,6 +22,8 @@ SCENARIOS = {
     "next-planner": healing.a_new_planner_continues_the_wait_for_a_repair,
     "logged-timeout": transactional.a_timeout_is_logged,
     "python-timeout": transactional.kafka_python_commits_no_expired_transaction,
+    "kafkajs-restart": kafkajs.transactions_end_after_a_restart,
+    "kafkajs-batches": kafkajs.later_batches_need_no_coordinator,
     "late-abort": transactional.a_commit_is_never_reported_as_aborted,
     "aborted-times": transactional.a_lookup_by_time_skips_aborts,
 }

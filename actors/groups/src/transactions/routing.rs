@@ -7,7 +7,7 @@ use crate::protocol::*;
 use crate::state_machine::{GroupRequest, GroupResponse};
 use futures::future::{join_all, try_join_all};
 use pyralog_cluster::{CallServiceId, NodeRequest};
-use pyralog_model::{ApiError, ErrorCode, NodeNumber, PartitionId};
+use pyralog_model::{ApiError, ErrorCode, NodeNumber, PartitionId, TransactionId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -58,33 +58,35 @@ impl Transactions {
         }
     }
 
-    /// The check of a batch waits through a failover, because kafkajs can repeat a refused batch wrongly.
+    /// Like `consent`, but repeats a `Verify` until a coordinator answers.
+    pub async fn consent_through_failover(
+        &self,
+        request: ProducerRequest,
+    ) -> TransactionResult<TransactionId> {
+        // A repeat with a connection would pass for the repeat of a live client.
+        debug_assert!(request.connection.is_none());
+        let mut failures = 0;
+        let repeated = async {
+            loop {
+                match self.consent(request.clone()).await {
+                    Err(TransactionError::Unavailable(error)) if is_temporary(&error) => {
+                        failures += 1
+                    }
+                    answer => return answer,
+                }
+                sleep(RETRY_BACKOFF.delay(failures)).await;
+            }
+        };
+        timeout(CONSENT_TIMEOUT, repeated).await.or(Err(coordinator_unavailable()))?
+    }
+
     pub(super) async fn call_anywhere(
         &self,
         number: u32,
         request: TransactionRequest,
     ) -> TransactionResult {
-        // A repeat with a connection would pass for the repeat of a live client.
-        let repeats = matches!(
-            request,
-            TransactionRequest::Producer(ProducerRequest {
-                action: ProducerAction::Verify(..),
-                connection: None,
-                ..
-            })
-        );
-        let mut failures = 0;
-        let call = async {
-            loop {
-                let node = self.shen.view().served_elsewhere(self.partition_of(number)?);
-                match self.call_on(node, vec![number], &request).await {
-                    Err(TransactionError::Unavailable(_)) if repeats => failures += 1,
-                    responses => return responses,
-                }
-                sleep(RETRY_BACKOFF.delay(failures)).await;
-            }
-        };
-        let responses = timeout(CONSENT_TIMEOUT, call).await;
+        let node = self.shen.view().served_elsewhere(self.partition_of(number)?);
+        let responses = timeout(CONSENT_TIMEOUT, self.call_on(node, vec![number], &request)).await;
         responses
             .or(Err(coordinator_unavailable()))??
             .pop()
@@ -178,6 +180,11 @@ impl Transactions {
         let (partition, request) = (self.partition_of(numbers[0])?, request.clone());
         self.shen.ask_leader(partition, node, AskCoordinators { numbers, request }).await?
     }
+}
+
+/// False if the cluster does not support transactions.
+fn is_temporary(error: &ApiError) -> bool {
+    !matches!(error.code, ErrorCode::Forbidden | ErrorCode::NotSupported)
 }
 
 pub(super) fn unavailable(error: GroupError) -> TransactionError {

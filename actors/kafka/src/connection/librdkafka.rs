@@ -1,4 +1,4 @@
-//! Recognises librdkafka, and ends its hang in `send_offsets_to_transaction`.
+//! Ends the hang of librdkafka in `send_offsets_to_transaction`.
 //!
 //! After AddOffsetsToTxn the client needs the coordinator of the group. It may wait for a broker that it has dropped,
 //! or its search may fail. It has no timer for either case (`rd_kafka_coord_req_fsm`), and searches again only when
@@ -8,9 +8,10 @@
 //! The client opens it again at once, reports no error, and keeps its transaction. Its other connections must stay,
 //! because the search needs one.
 
+use crate::client_library::ClientLibrary;
 use crate::context::KafkaContext;
 use crate::request::KafkaRequest;
-use kafka_protocol::messages::{ApiKey, ApiVersionsRequest};
+use kafka_protocol::messages::ApiKey;
 use pyralog_groups::Transactions;
 use std::time::Duration;
 use tokio::sync::Mutex;
@@ -38,7 +39,7 @@ impl Librdkafka {
     pub(super) fn after(self, request: &KafkaRequest) -> Librdkafka {
         match (self, request.api.key) {
             // The client counts its requests to a broker from 1, over all connections.
-            (Self::Absent, ApiKey::ApiVersions) if is_named_in(request) => {
+            (Self::Absent, ApiKey::ApiVersions) if request.library == ClientLibrary::Librdkafka => {
                 match request.correlation_id > 1 {
                     true => Self::Reconnected(Instant::now()),
                     false => Self::Ordinary,
@@ -89,14 +90,4 @@ impl OldestOffsets {
         });
         *last.insert((Instant::now(), age))
     }
-}
-
-/// Bindings send their own names, such as `rust-rdkafka` and `confluent-kafka-python`.
-fn is_named_in(request: &KafkaRequest) -> bool {
-    request.decode::<ApiVersionsRequest>().is_ok_and(|body| {
-        let name = body.client_software_name.as_str();
-        name.contains("rdkafka")
-            || name.starts_with("confluent-kafka")
-            || body.client_software_version.contains("rdkafka")
-    })
 }

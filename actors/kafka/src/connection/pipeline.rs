@@ -17,10 +17,11 @@ use super::login::ConnectionLogin;
 use super::request_queue::{RequestCost, RequestQueue};
 use super::response_writer::ResponseWriter;
 use crate::authorization::ApiPermission;
+use crate::client_library::ClientLibrary;
 use crate::client_warnings::ClientLimit;
 use crate::context::{ConnectionAddresses, KafkaContext};
 use crate::frame::{FrameError, FrameReader};
-use crate::handlers::{api_versions, fetch, init_producer_id, produce};
+use crate::handlers::{api_versions, fetch, produce};
 use crate::request::{CloseReason, KafkaRequest, ParsedRequest, api_of, parse_request};
 use crate::request_timer::RequestTimer;
 use crate::response::KafkaResponse;
@@ -125,7 +126,7 @@ struct RequestReader<'a> {
     pause: Duration,
     has_produced: bool,
     librdkafka: Librdkafka,
-    is_kafka_python: bool,
+    library: ClientLibrary,
 }
 
 /// Serves until the client closes the connection, an error occurs, or the sender of `stop` is
@@ -161,7 +162,7 @@ pub(super) async fn serve(
         pause: Duration::ZERO,
         has_produced: false,
         librdkafka: Librdkafka::Absent,
-        is_kafka_python: false,
+        library: ClientLibrary::default(),
     };
     let mut writing = pin!(write_responses(&queue, to, &context, addresses));
     let ended = tokio::select! {
@@ -303,10 +304,9 @@ impl RequestReader<'_> {
         let (bytes, mut failed_login) = (frame.len(), None);
         let mut parsed = parse_request(frame)?;
         if let ParsedRequest::Known(request) = &mut parsed {
+            self.library = self.library.after(request);
+            request.library = self.library;
             self.librdkafka = self.librdkafka.after(request);
-            request.is_from_librdkafka = self.librdkafka != Librdkafka::Absent;
-            self.is_kafka_python |= init_producer_id::names_kafka_python(request);
-            request.is_from_kafka_python = self.is_kafka_python;
             if request.api.permission != ApiPermission::Nothing {
                 request.caller = self.login.caller()?;
             }

@@ -11,13 +11,13 @@
 //! A request with a transactional id goes to its coordinator, which needs no Obelisk for it.
 
 use crate::authorization::cluster_error;
+use crate::client_library::ClientLibrary;
 use crate::context::{ConnectionAddresses, KafkaContext};
 use crate::handlers::transactions::{NO_PRODUCER, write_producer};
 use crate::kafka_errors::{COORDINATOR_LOAD_IN_PROGRESS, NONE, kafka_error, transaction_error};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::{MalformedRequest, WireElement, WireWriter};
-use kafka_protocol::messages::{ApiKey, ApiVersionsRequest};
 use pyralog_groups::{ProducerAction, ProducerRequest, TransactionError};
 use pyralog_model::{
     ApiError, CLUSTER_NAME, ErrorCode, Operation, ProducerEpoch, ProducerId, ResourceType,
@@ -47,12 +47,6 @@ pub(crate) fn read(
     Ok(name.map(|name| (name, ProducerAction::Init { timeout_ms, recovering })))
 }
 
-/// True for the ApiVersions of kafka-python.
-pub(crate) fn names_kafka_python(request: &KafkaRequest) -> bool {
-    let is_named = |body: ApiVersionsRequest| body.client_software_name.as_str() == "kafka-python";
-    request.api.key == ApiKey::ApiVersions && request.decode().is_ok_and(is_named)
-}
-
 pub(crate) async fn handle(
     context: &KafkaContext,
     addresses: ConnectionAddresses,
@@ -64,7 +58,7 @@ pub(crate) async fn handle(
                 request.authorize_transactional_id(name)?;
                 // After a failed batch, kafka-python takes a new epoch in the middle of its transaction. That
                 // aborts the earlier records, but the client would report a commit.
-                if request.is_from_kafka_python
+                if request.library == ClientLibrary::KafkaPython
                     && matches!(action, ProducerAction::Init { recovering: Some(_), .. })
                 {
                     return Err(TransactionError::Fenced);

@@ -6,6 +6,7 @@
 //! takes little more memory than its response. A duplicate group or partition is refused, so that
 //! the response cannot be many times larger than the request.
 
+use crate::client_library::ClientLibrary;
 use crate::context::KafkaContext;
 use crate::handlers::partition_id;
 use crate::kafka_errors::{
@@ -283,7 +284,7 @@ fn write_all_offsets(
 fn failed_partition(request: &KafkaRequest, error: i16) -> Option<(i64, i16)> {
     match error {
         _ if request.version < GROUP_ERROR_SINCE => Some((-1, error)),
-        _ if request.version < STABLE_SINCE || !request.is_from_librdkafka => None,
+        _ if request.version < STABLE_SINCE || request.library != ClientLibrary::Librdkafka => None,
         NOT_COORDINATOR | COORDINATOR_NOT_AVAILABLE | COORDINATOR_LOAD_IN_PROGRESS => {
             Some((LIBRDKAFKA_OFFSET_STORED, UNSTABLE_OFFSET_COMMIT))
         }
@@ -322,7 +323,8 @@ fn write_partition(
     out: &mut WireWriter,
 ) {
     let fields = committed.map(|it| (it.offset, it.leader_epoch, &*it.metadata));
-    let asks_again = error == UNSTABLE_OFFSET_COMMIT && request.is_from_librdkafka;
+    let asks_again =
+        error == UNSTABLE_OFFSET_COMMIT && request.library == ClientLibrary::Librdkafka;
     let no_offset = if asks_again { LIBRDKAFKA_OFFSET_STORED } else { -1 };
     write_fields(request.version, index, fields.unwrap_or((no_offset, -1, "")), error, out);
 }

@@ -6,11 +6,12 @@
 pub(crate) mod admin;
 
 use crate::authorization::NamedLog;
+use crate::client_warnings::ClientLimit;
 use crate::context::{ConnectionAddresses, KafkaContext};
 use crate::handlers::partition_id;
 use crate::kafka_errors::{
-    COORDINATOR_LOAD_IN_PROGRESS, INVALID_TOPIC, NONE, OPERATION_NOT_ATTEMPTED, group_error,
-    transaction_error,
+    CONCURRENT_TRANSACTIONS, COORDINATOR_LOAD_IN_PROGRESS, INVALID_TOPIC, NONE,
+    OPERATION_NOT_ATTEMPTED, group_error, transaction_error,
 };
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
@@ -62,7 +63,7 @@ impl<'a> ProducerCall<'a> {
     fn with(&self, action: ProducerAction) -> ProducerRequest {
         ProducerRequest {
             name: self.name.to_owned(),
-            connection: Some(self.addresses.client),
+            connection: (!self.request.is_sent_once()).then_some(self.addresses.client),
             action,
         }
     }
@@ -182,6 +183,14 @@ pub(crate) async fn end(
         context.transactions.end(end).await.map_err(|error| call.code(&error))
     };
     let (ended, mut out) = (ended.await, WireWriter::new(request.is_flexible(), 24));
+    if ended == Err(CONCURRENT_TRANSACTIONS)
+        && request.may_be_from_kafkajs()
+        && !request.is_sent_once()
+    {
+        let message = "a producer must repeat the end of its transaction after a new connection or a \
+                       failover; kafkajs cannot, so put \"kafkajs\" into its clientId";
+        context.warnings.warn(addresses.client.ip(), ClientLimit::RepeatedEnd, message);
+    }
     out.i32(0); // throttle time
     out.error_code(ended.err().unwrap_or(NONE));
     if raises_epoch {

@@ -3,7 +3,9 @@
 use super::{LEADER_EPOCH_SINCE, OffsetCommitRequest, commit_offsets, for_all_partitions, respond};
 use crate::context::{ConnectionAddresses, KafkaContext};
 use crate::handlers::transactions::group_participant;
-use crate::kafka_errors::{COORDINATOR_LOAD_IN_PROGRESS, group_error, participant_error};
+use crate::kafka_errors::{
+    COORDINATOR_LOAD_IN_PROGRESS, UNKNOWN_TOPIC_OR_PARTITION, group_error, participant_error,
+};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::{MalformedRequest, WireArray, WireElement};
@@ -40,7 +42,12 @@ pub(crate) async fn handle(
     request: &KafkaRequest,
 ) -> Result<KafkaResponse, CloseReason> {
     let (name, producer, mut body) = read(request)?;
-    let code = |error| participant_error(&error, COORDINATOR_LOAD_IN_PROGRESS);
+    // Every client repeats the request after both codes, but kafkajs only after the first.
+    let retriable = match request.may_be_from_kafkajs() {
+        true => UNKNOWN_TOPIC_OR_PARTITION,
+        false => COORDINATOR_LOAD_IN_PROGRESS,
+    };
+    let code = |error| participant_error(&error, retriable);
     let consent = async {
         request.authorize_transactional_id(name).map_err(code)?;
         let group = [group_participant(request, body.group)?].into();

@@ -1,5 +1,8 @@
 //! Asks the coordinator before a batch opens a transaction in a partition. One call serves all partitions
 //! of a request, and further batches of the transaction need none for [`CONSENT_LIFETIME`].
+//!
+//! kafkajs stores a batch twice if it waits here while another part of its `send` fails. So its consent does
+//! not expire, and it never waits for a failover.
 
 use super::ProduceError;
 use crate::context::KafkaContext;
@@ -65,7 +68,7 @@ impl RequestConsent {
             return Ok(RequestConsent::Denied(denial));
         }
         let (mut first, mut partitions, now) = (None, BTreeSet::new(), Instant::now());
-        let mut adds = false;
+        let (mut adds, may_wait) = (false, !request.may_be_from_kafkajs());
         for topic in
             WireArray::<TopicPartitions<'_, SentPartition>>::read(&mut topics, request.version)?
         {
@@ -75,7 +78,7 @@ impl RequestConsent {
                     (producer, participant(context, &log, index))
                 {
                     let opens = context.shen.records().needs_consent(id, producer);
-                    if (opens || !last.is_valid_for(producer, now))
+                    if (opens || may_wait && !last.is_valid_for(producer, now))
                         && *first.get_or_insert(producer) == producer
                     {
                         partitions.insert(Participant::Partition(id));
@@ -89,10 +92,11 @@ impl RequestConsent {
             true => ProducerAction::Add(producer, partitions.clone()),
             false => ProducerAction::Verify(producer, partitions.clone()),
         };
-        let answer = context
-            .transactions
-            .consent(ProducerRequest { name: name.to_owned(), connection: None, action })
-            .await;
+        let asked = ProducerRequest { name: name.to_owned(), connection: None, action };
+        let answer = match may_wait && !adds {
+            true => context.transactions.consent_through_failover(asked).await,
+            false => context.transactions.consent(asked).await,
+        };
         last.0 = answer.is_ok().then_some((producer, now));
         Ok(RequestConsent::Asked { producer, partitions, answer })
     }
