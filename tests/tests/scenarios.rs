@@ -55,7 +55,7 @@ scenarios! { expectations
     "needs namespaces and Node": kafkajs_restart, kafkajs_batches;
     "soak: needs namespaces": idle_failover, next_planner, restored_giver, restored_receiver,
         silent_receiver;
-    "soak: needs namespaces and root": stale_directory;
+    "soak: needs namespaces and root": stale_directory, stale_controller;
 }
 
 scenarios! { kafka_clients

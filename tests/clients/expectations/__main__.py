@@ -2,7 +2,7 @@
 
 from scenario.runner import main
 
-from . import admin_requests, appends, healing, kafkajs, transactional
+from . import admin_requests, appends, healing, kafkajs, missed_moves, transactional
 
 SCENARIOS = {
     "repeated-appends": appends.a_key_stores_each_record_once,
@@ -17,6 +17,7 @@ SCENARIOS = {
     "restored-receiver": healing.a_move_to_a_restored_node_keeps_a_transaction,
     "silent-receiver": healing.status_names_the_end_of_a_move_that_never_began,
     "stale-directory": healing.a_copy_that_missed_a_move_rejoins_without_obelisks,
+    "stale-controller": missed_moves.a_controller_that_missed_moves_does_not_admit_itself,
     "kept-reassignment": healing.balancing_keeps_a_reassignment,
     "idle-failover": healing.an_idle_cluster_notices_a_silent_node,
     "next-planner": healing.a_new_planner_continues_the_wait_for_a_repair,

@@ -2,13 +2,10 @@
 //!
 //! A restore from archives reads only the earlier stores until the directory knows of the arrival. So
 //! an added store joins no chain before that. A node that has missed moves cannot tell whether they have
-//! added a store. The learner or the controller must know it.
+//! added a store. So such a controller admits no store in doubt, and lets another node lead the circle.
 
-use super::reports::Report;
 use super::{Circle, Circles, earlier_stores_of, stores_of};
-use pyralog_directory::FeatureLevel;
 use pyralog_model::{PartitionId, StoreId};
-use std::sync::Arc;
 
 /// What a node's copy of the directory says about a store of a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,38 +32,24 @@ impl Arrival {
             Arrival::Confirmed
         }
     }
-
-    /// The controller's check of a learner's request to join. Stores of 0.1.0 check nothing themselves.
-    pub(super) fn admits(self, request: Report) -> bool {
-        match self {
-            Arrival::Confirmed => true,
-            Arrival::Awaited => false,
-            Arrival::Unknown => request == Report::IsNear,
-        }
-    }
 }
 
 impl Circles {
-    pub(super) fn arrival(&self, id: PartitionId, store: StoreId) -> Arrival {
+    pub(super) fn arrival(&self, circle: &Circle, id: PartitionId, store: StoreId) -> Arrival {
         let directory = self.hub().directory();
-        let generation =
-            |circle: Arc<Circle>| circle.table.read(|table| Some(table.row(id)?.generation));
-        let acting = self.acting_circle(id).and_then(generation).unwrap_or(0);
+        let generation = circle.table.read(|table| table.row(id).map_or(0, |row| row.generation));
         let known = directory.placement(id).map_or(0, |placement| placement.generation);
         let (earlier, present) = (earlier_stores_of(&directory, id), stores_of(&directory, id));
-        Arrival::of(store, &earlier, &present, acting.saturating_sub(known))
+        Arrival::of(store, &earlier, &present, generation.saturating_sub(known))
     }
 
-    /// The report with which this store asks to join the chain. `None` if it must wait.
-    pub(crate) fn request_to_join(&self, id: PartitionId) -> Option<Report> {
-        let level = || self.hub().directory().supported_level();
-        match self.arrival(id, self.0.store) {
-            Arrival::Awaited => None,
-            Arrival::Unknown if level() >= FeatureLevel::MISSED_MOVES => {
-                Some(Report::IsNearAfterMissedMoves)
-            }
-            Arrival::Unknown | Arrival::Confirmed => Some(Report::IsNear),
-        }
+    pub(super) fn own_arrival(&self, id: PartitionId) -> Option<Arrival> {
+        self.acting_circle(id).map(|circle| self.arrival(&circle, id, self.0.store))
+    }
+
+    /// True if this store must not ask to join the chain. A controller of 0.1.0 would admit it.
+    pub(crate) fn awaits_arrival(&self, id: PartitionId) -> bool {
+        self.own_arrival(id) == Some(Arrival::Awaited)
     }
 }
 
@@ -95,15 +78,5 @@ mod tests {
             let found = arrival_of_3(earlier, present, missed);
             assert_eq!(found, expect, "{earlier:?} to {present:?}, and {missed} missed moves");
         }
-    }
-
-    #[test]
-    fn the_learner_or_the_controller_must_know_all_moves() {
-        let (current, outdated) =
-            (arrival_of_3(&[], &[1, 2, 3], 0), arrival_of_3(&[], &[1, 2, 3], 2));
-        assert!(current.admits(Report::IsNearAfterMissedMoves));
-        assert!(outdated.admits(Report::IsNear));
-        assert!(!outdated.admits(Report::IsNearAfterMissedMoves));
-        assert!(!arrival_of_3(&[1, 2], &[1, 2, 3], 0).admits(Report::IsNear));
     }
 }

@@ -1,5 +1,6 @@
 //! Registers the start of this node in a circle, and runs the controller while this node leads.
 
+use super::arrival::Arrival;
 use super::circle::leader_of;
 use super::{Circle, Circles, first_generation, partition_placement, stores_of};
 use futures::{StreamExt, stream};
@@ -12,6 +13,7 @@ use pyralog_ouroboros::{
     CatchUp, CircleNumber, ConfigurationTable, Controller, ControllerEffect, ControllerEvent,
     PartitionRow, TableCommand,
 };
+use pyralog_pharaoh::DirectoryCopyState;
 use ractor::ActorProcessingErr;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,6 +29,8 @@ const SEALED_PARTITIONS_MAX: usize = 2_000;
 const LONG_TURN: Duration = Duration::from_millis(2);
 /// A circle is idle after this many election timeouts without a change.
 const IDLE_FACTOR: u32 = 4;
+/// A controller that cannot admit a learner leads for this many election timeouts before it resigns.
+const RESIGNING_FACTOR: u32 = 8;
 
 pub(super) struct ControllerTask {
     circles: Circles,
@@ -218,7 +222,13 @@ impl ControllerTask {
                 directory_index: None,
             },
         };
-        self.seal_reported(&mut active).await;
+        if self.seal_reported(&mut active).await
+            && now.since(active.since) >= timeout * RESIGNING_FACTOR
+            && self.circles.hub().state() != DirectoryCopyState::Following
+        {
+            // Another node may know the moves that this one has missed.
+            return self.circle.group.resign().await;
+        }
         if active.directory_index != Some(directory.last_index())
             && self.follow_directory(directory).await
         {
@@ -285,7 +295,9 @@ impl ControllerTask {
     }
 
     /// Passes the reports of members to the controller, and ends the epochs that cannot continue.
-    async fn seal_reported(&self, active: &mut ActiveController) {
+    /// Returns true if it has refused a learner.
+    async fn seal_reported(&self, active: &mut ActiveController) -> bool {
+        let mut has_refused = false;
         let mut ended: Vec<(PartitionId, LeaderEpoch)> = Vec::new();
         loop {
             let reports = self.circle.inbox.take();
@@ -295,7 +307,10 @@ impl ControllerTask {
             for report in reports {
                 match report.event() {
                     Ok(ControllerEvent::LearnerIsNear(store, id))
-                        if !self.circles.arrival(id, store).admits(report.report) => {}
+                        if self.circles.arrival(&self.circle, id, store) != Arrival::Confirmed =>
+                    {
+                        has_refused = true;
+                    }
                     Ok(event) => active.controller.record(event),
                     Err(partition) => ended.push(partition),
                 }
@@ -305,6 +320,7 @@ impl ControllerTask {
             let command = TableCommand::SealPartitions { partitions: partitions.to_vec() };
             self.propose(command).await;
         }
+        has_refused
     }
 
     /// Adds new partitions to the table. Removes deleted logs, and partitions that an operator has

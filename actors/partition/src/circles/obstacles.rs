@@ -109,7 +109,9 @@ impl Circles {
                     self.node_name(store)
                 )
             }
-            ReplicaObstacle::HeldBack if self.arrival(id, self.0.store) != Arrival::Confirmed => {
+            ReplicaObstacle::HeldBack
+                if self.own_arrival(id).is_some_and(|it| it != Arrival::Confirmed) =>
+            {
                 "it joins the other copies when the Obelisks confirm its move".to_owned()
             }
             ReplicaObstacle::HeldBack => {

@@ -24,8 +24,6 @@ pub(crate) enum Report {
     NeighbourStuck(StoreId, LeaderEpoch),
     /// It cannot continue in this epoch.
     MustSeal(LeaderEpoch),
-    /// Like `IsNear`, but it does not know whether a move has added it.
-    IsNearAfterMissedMoves,
 }
 
 /// A report with its sender.
@@ -43,9 +41,7 @@ impl MemberReport {
         Ok(match report {
             Report::Sealed(sealed) => ControllerEvent::Sealed(from, partition, sealed),
             Report::CaughtUp(report) => ControllerEvent::CaughtUp(from, partition, report),
-            Report::IsNear | Report::IsNearAfterMissedMoves => {
-                ControllerEvent::LearnerIsNear(from, partition)
-            }
+            Report::IsNear => ControllerEvent::LearnerIsNear(from, partition),
             Report::NeighbourStuck(store, epoch) if store == from => {
                 ControllerEvent::MemberLeaves(store, partition, epoch)
             }
@@ -109,7 +105,7 @@ fn kind(report: &Report) -> u8 {
     match report {
         Report::Sealed(_) => 0,
         Report::CaughtUp(_) => 1,
-        Report::IsNear | Report::IsNearAfterMissedMoves => 2,
+        Report::IsNear => 2,
         Report::NeighbourStuck(..) => 3,
         Report::MustSeal(_) => 4,
     }

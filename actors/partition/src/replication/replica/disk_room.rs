@@ -233,13 +233,12 @@ impl Replica {
         let (circles, partition) = (self.arguments.circles.clone(), self.arguments.log.id());
         let cause = circles.rebuild_cause(partition);
         let is_rebuilt = cause.is_some_and(|cause| circles.can_rebuild(partition, &cause));
-        let Some(request) = circles.request_to_join(partition) else { return };
         match self.disk_room.refused_at {
-            _ if circles.is_leaving() || is_rebuilt => {}
-            None => circles.report(partition, request),
+            _ if circles.is_leaving() || is_rebuilt || circles.awaits_arrival(partition) => {}
+            None => circles.report(partition, Report::IsNear),
             Some(at) if at.elapsed() < REFUSAL_PAUSE => {}
-            Some(_) if !self.member.can_commit() => circles.report(partition, request),
-            Some(_) => self.if_room(move || circles.report(partition, request)),
+            Some(_) if !self.member.can_commit() => circles.report(partition, Report::IsNear),
+            Some(_) => self.if_room(move || circles.report(partition, Report::IsNear)),
         }
     }
 }
