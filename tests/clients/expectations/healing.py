@@ -215,6 +215,8 @@ def status_names_the_end_of_a_move_that_never_began(site: Site) -> None:
 def a_copy_that_missed_a_move_rejoins_without_obelisks(site: Site) -> None:
     cluster = Cluster(site, None, 3)
     log = Log(cluster, "rides").create({})
+    spread = Log(cluster, "spread").create({}, partitions=3, replication_factor=1)
+    on_third = [one["leader"] for one in spread.partitions()].index("pyramid-3")
     record = kafka.Record("key", "value", int(time.time() * 1e3))
     kafka.produce(cluster, log.name, [record])
     [receiver] = cluster.add_pyramids(1)
@@ -238,6 +240,9 @@ def a_copy_that_missed_a_move_rejoins_without_obelisks(site: Site) -> None:
     cluster.obelisk.kill()
     cluster.start("pyramid-3")
     log.wait_in_sync()
+    # The first node knows more changes than the leader to which it passes these requests.
+    cluster.request("POST", f"{spread.path}/records", {"value": "third", "partition": on_third})
+    equal(cluster.sql("SELECT _value FROM spread"), ["third"])
     cluster.kill("pyramid-2")
     # A new idempotent producer would need an Obelisk for its id.
     cluster.request("POST", f"{log.path}/records", {"value": "last"})

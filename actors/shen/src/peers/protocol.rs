@@ -4,6 +4,7 @@
 use crate::records::PartitionView;
 use crate::view::CopyOffsets;
 use bytes::Bytes;
+use pyralog_cluster::CallServiceId;
 use pyralog_log::PartitionSizes;
 use pyralog_model::{
     ApiError, Durability, ErrorCode, LeaderEpoch, LogNumber, Offset, PartitionId, Record,
@@ -75,6 +76,39 @@ pub(super) enum PeerRequest {
         from: Offset,
         bytes_max: u32,
     },
+}
+
+const QUERY_SERVICES: [CallServiceId; 4] = [
+    CallServiceId::Pins,
+    CallServiceId::HiddenBatches,
+    CallServiceId::ListColumnFiles,
+    CallServiceId::ReadColumnFile,
+];
+
+impl PeerRequest {
+    /// The partitions of a request that only reads or appends records. The calls of a query name none here,
+    /// because they follow its `Describe`.
+    pub(super) fn partitions_of_records(&self) -> Option<Vec<PartitionId>> {
+        use PeerRequest::*;
+        match self {
+            Append(partition)
+            | AppendInternal(partition)
+            | Read { partition, .. }
+            | ReadUncommitted { partition, .. }
+            | BatchAtTime { partition, .. }
+            | NewestBatch(partition)
+            | EpochEnd(partition, _) => Some(vec![*partition]),
+            Describe(partitions) => Some(partitions.clone()),
+            WaitForRecords(positions) => Some(positions.iter().map(|(id, _)| *id).collect()),
+            FindKey { log, partitions, .. } => {
+                Some(partitions.iter().map(|number| PartitionId::new(log.0, *number)).collect())
+            }
+            Call(service) if QUERY_SERVICES.iter().any(|it| *it as u16 == *service) => {
+                Some(Vec::new())
+            }
+            DeleteRecords { .. } | Http { .. } | DescribeCopies(_) | Call(_) => None,
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

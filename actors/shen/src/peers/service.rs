@@ -13,6 +13,7 @@ use http_body_util::BodyExt;
 use hyper::body::Body;
 use hyper::{Request, Response};
 use pyralog_model::{ApiError, ErrorCode, Isolation, Offset, PartitionId};
+use pyralog_pharaoh::DirectoryCopyState;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -115,10 +116,31 @@ impl PeerService {
         let waits = matches!(request, PeerRequest::WaitForRecords(_));
         let slots = if waits { &self.waiting } else { &self.requests };
         let _slot = acquire(slots, 1).await?;
-        let hub = &self.shen.view().hub;
-        let known = hub.wait_for_index(directory_index, DIRECTORY_TIMEOUT).await;
-        known.map_err(|_| ApiError::unavailable("this node's copy of the directory"))?;
+        self.wait_for_directory(directory_index, &request).await?;
         handle(&self.shen, request, payload).await
+    }
+
+    /// Waits until this node knows the changes that the caller knows. A node that gets no changes serves the
+    /// records of the partitions that it knows, as it does for its own clients.
+    async fn wait_for_directory(&self, index: u64, request: &PeerRequest) -> Result<(), ApiError> {
+        let hub = &self.shen.view().hub;
+        let directory = hub.directory();
+        let is_known =
+            |all: Vec<PartitionId>| all.into_iter().all(|id| directory.placement(id).is_some());
+        if directory.last_index() >= index
+            || matches!(hub.state(), DirectoryCopyState::Waiting(_))
+                && request.partitions_of_records().is_some_and(is_known)
+        {
+            return Ok(());
+        }
+        match (hub.wait_for_index(index, DIRECTORY_TIMEOUT).await, hub.state()) {
+            (Ok(_), _) => Ok(()),
+            (Err(_), DirectoryCopyState::Waiting(cause)) => {
+                let message = format!("this node lacks recent changes of the cluster: {cause}");
+                Err(ApiError::new(ErrorCode::Unavailable, message))
+            }
+            (Err(_), _) => Err(ApiError::unavailable("this node's copy of the directory")),
+        }
     }
 }
 
