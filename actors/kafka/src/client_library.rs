@@ -41,17 +41,22 @@ impl KafkaRequest {
     pub(crate) fn may_be_from_kafkajs(&self) -> bool {
         let version = match self.api.key {
             ApiKey::Produce => 7,
-            ApiKey::AddOffsetsToTxn | ApiKey::TxnOffsetCommit | ApiKey::EndTxn => 1,
+            ApiKey::AddPartitionsToTxn
+            | ApiKey::AddOffsetsToTxn
+            | ApiKey::TxnOffsetCommit
+            | ApiKey::EndTxn => 1,
             _ => return false,
         };
         self.library == ClientLibrary::Unnamed && self.version == version
     }
 
-    /// True for the requests that kafkajs never repeats. They need no fence against late copies, and would
-    /// fail at it. Only the client id tells kafkajs from the clients that need the fence.
-    pub(crate) fn is_sent_once(&self) -> bool {
-        matches!(self.api.key, ApiKey::AddOffsetsToTxn | ApiKey::EndTxn)
-            && self.may_be_from_kafkajs()
-            && self.client_id().contains("kafkajs")
+    /// True if the node repeats this request when the coordinator refuses a new connection. kafkajs would give
+    /// up, or send records again with new sequence numbers.
+    ///
+    /// A late `Add` can only begin a transaction that times out. A late EndTxn of another client could end the
+    /// wrong transaction, so the client id must name kafkajs.
+    pub(crate) fn is_repeated_by_node(&self) -> bool {
+        self.may_be_from_kafkajs()
+            && (self.api.key != ApiKey::EndTxn || self.client_id().contains("kafkajs"))
     }
 }

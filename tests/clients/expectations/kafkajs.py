@@ -38,6 +38,10 @@ class Producer:
         assert select.select([self.process.stdout], [], [], TIMEOUT_S)[0], f"{step} has no result"
         return str(self.process.stdout.readline().strip())
 
+    def refusals(self) -> int:
+        """How often a coordinator has answered CONCURRENT_TRANSACTIONS."""
+        return int(self.attempt("refusals"))
+
     def run(self, *steps: str) -> None:
         for step in steps:
             equal((step, self.attempt(step)), (step, "ok"))
@@ -48,6 +52,8 @@ def transactions_end_after_a_restart(site: Site) -> None:
     Log(cluster, LOG).create({})
     names = ["kafkajs-commit", "kafkajs-abort", "kafkajs-offsets", "unnamed"]
     commits, aborts, with_offsets, unnamed = all_ = [Producer(cluster, name) for name in names]
+    idle = Producer(cluster, "idle")
+    idle.run("begin", "offsets 0", "commit")
     for name, producer in zip(names, all_):
         producer.run("begin", f"send {name}")
     cluster.restart()
@@ -58,8 +64,11 @@ def transactions_end_after_a_restart(site: Site) -> None:
     aborts.run("abort", "begin", "send next", "commit")
     with_offsets.run("offsets 1", "commit")
     equal([one["committed"] for one in cluster.get("/v1/groups/kafkajs-offsets")["offsets"]], [1])
+    idle.run("begin", "offsets 1", "commit")
+    equal([producer.refusals() for producer in (aborts, idle)], [0, 0])
     # Another client could have sent this request late.
     equal(unnamed.attempt("commit"), "CONCURRENT_TRANSACTIONS")
+    equal(unnamed.refusals(), 1)
     assert 'put "kafkajs" into its clientId' in cluster.running()[0].log.read_text()
     unnamed.process.kill()
     shutil.rmtree(cluster.folder / "unnamed")

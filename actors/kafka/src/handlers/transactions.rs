@@ -19,7 +19,8 @@ use crate::wire::{
     MalformedRequest, TopicPartitions, WireArray, WireElement, WireReader, WireWriter,
 };
 use pyralog_groups::{
-    GroupError, Participant, ProducerAction, ProducerRequest, TransactionError, check_group_name,
+    GroupError, Participant, ProducerAction, ProducerRequest, TransactionError, TransactionResult,
+    check_group_name,
 };
 use pyralog_model::{Operation, ProducerEpoch, ResourceType, TransactionOutcome};
 use std::collections::BTreeSet;
@@ -60,12 +61,20 @@ impl<'a> ProducerCall<'a> {
         self.request.authorize_transactional_id(self.name).map_err(|error| self.code(&error))
     }
 
-    fn with(&self, action: ProducerAction) -> ProducerRequest {
-        ProducerRequest {
-            name: self.name.to_owned(),
-            connection: (!self.request.is_sent_once()).then_some(self.addresses.client),
-            action,
-        }
+    /// Sends an action to the coordinator.
+    async fn send<T, F: Future<Output = TransactionResult<T>>>(
+        &self,
+        action: ProducerAction,
+        call: impl Fn(ProducerRequest) -> F,
+    ) -> Result<T, i16> {
+        let (name, connection) = (self.name.to_owned(), Some(self.addresses.client));
+        let request = ProducerRequest { name, connection, action };
+        let repeat = self.request.is_repeated_by_node().then(|| request.clone());
+        let result = match (call(request).await, repeat) {
+            (Err(TransactionError::Concurrent), Some(repeat)) => call(repeat).await,
+            (result, _) => result,
+        };
+        result.map_err(|error| self.code(&error))
     }
 
     async fn add(
@@ -73,10 +82,8 @@ impl<'a> ProducerCall<'a> {
         context: &KafkaContext,
         participants: BTreeSet<Participant>,
     ) -> Result<(), i16> {
-        let added = context
-            .transactions
-            .add_participants(self.with(ProducerAction::Add(self.producer, participants)));
-        added.await.map_err(|error| self.code(&error))
+        let add = ProducerAction::Add(self.producer, participants);
+        self.send(add, |request| context.transactions.add_participants(request)).await
     }
 
     fn code(&self, error: &TransactionError) -> i16 {
@@ -179,13 +186,13 @@ pub(crate) async fn end(
     let raises_epoch = request.version >= NEW_END_SINCE;
     let ended = async {
         call.authorize()?;
-        let end = call.with(ProducerAction::End { producer: call.producer, outcome, raises_epoch });
-        context.transactions.end(end).await.map_err(|error| call.code(&error))
+        let end = ProducerAction::End { producer: call.producer, outcome, raises_epoch };
+        call.send(end, |request| context.transactions.end(request)).await
     };
     let (ended, mut out) = (ended.await, WireWriter::new(request.is_flexible(), 24));
     if ended == Err(CONCURRENT_TRANSACTIONS)
         && request.may_be_from_kafkajs()
-        && !request.is_sent_once()
+        && !request.is_repeated_by_node()
     {
         let message = "a producer must repeat the end of its transaction after a new connection or a \
                        failover; kafkajs cannot, so put \"kafkajs\" into its clientId";

@@ -6,7 +6,10 @@ import { createInterface } from 'node:readline'
 import { Kafka, logLevel } from 'kafkajs'
 
 const [addresses, clientId, topic] = process.argv.slice(2)
-const kafka = new Kafka({ brokers: addresses.split(','), clientId, logLevel: logLevel.NOTHING })
+let refusals = 0
+const countRefusal = ({ log }) => (refusals += /concurrent operation/.test(log.error))
+const logging = { logLevel: logLevel.ERROR, logCreator: () => countRefusal }
+const kafka = new Kafka({ brokers: addresses.split(','), clientId, ...logging })
 const producer = kafka.producer({ transactionalId: clientId, maxInFlightRequests: 1 })
 await producer.connect()
 
@@ -23,6 +26,7 @@ const steps = {
 }
 for await (const line of createInterface(process.stdin)) {
   const [name, argument] = line.split(' ')
-  console.log(await steps[name](argument).then(() => 'ok', (error) => error.type ?? error.name))
+  if (name === 'refusals') console.log(refusals)
+  else console.log(await steps[name](argument).then(() => 'ok', (error) => error.type ?? error.name))
 }
 process.exit(0)
