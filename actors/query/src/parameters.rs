@@ -3,8 +3,9 @@
 //! Each placeholder becomes a literal in the syntax tree. A value is therefore never parsed as SQL,
 //! and the planner knows its type and can skip records by it.
 
-use crate::SqlScalar;
 use crate::visiting::rewrite_expressions;
+use crate::{SqlScalar, syntax};
+use datafusion::arrow::datatypes::DECIMAL128_MAX_PRECISION;
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast::{Expr, Value};
 use pyralog_model::{ApiError, ErrorCode};
@@ -38,6 +39,10 @@ pub(crate) fn bind(statement: &mut Statement, parameters: &[SqlScalar]) -> Resul
             return ControlFlow::Break("the parameters have more than 8 MiB".to_owned());
         }
         spanned.value = literal(&parameters[number - 1]);
+        if let Some(kind) = decimal_type(&parameters[number - 1]) {
+            *expression =
+                syntax::expression(&format!("CAST($1 AS {kind})"), [syntax::take(expression)]);
+        }
         ControlFlow::Continue(())
     });
     let unused = is_used.iter().position(|is_used| !is_used);
@@ -48,12 +53,21 @@ pub(crate) fn bind(statement: &mut Statement, parameters: &[SqlScalar]) -> Resul
     }
 }
 
+/// `None` for other values, and for a decimal that only a `DOUBLE` can hold.
+fn decimal_type(parameter: &SqlScalar) -> Option<String> {
+    let SqlScalar::Decimal(digits) = parameter else { return None };
+    let precision = digits.bytes().filter(u8::is_ascii_digit).count();
+    let scale = digits.split_once('.').map_or(0, |(_, fraction)| fraction.len());
+    (precision <= DECIMAL128_MAX_PRECISION.into()).then(|| format!("DECIMAL({precision}, {scale})"))
+}
+
 fn literal(parameter: &SqlScalar) -> Value {
     match parameter {
         SqlScalar::Null => Value::Null,
         SqlScalar::Boolean(value) => Value::Boolean(*value),
         SqlScalar::Integer(number) => Value::Number(number.to_string(), false),
         SqlScalar::Float(number) => Value::Number(format!("{number:?}"), false),
+        SqlScalar::Decimal(digits) => Value::Number(digits.clone(), false),
         SqlScalar::Text(text) => Value::SingleQuotedString(text.to_string()),
         SqlScalar::Json(text) => Value::SingleQuotedString(text.clone()),
         SqlScalar::Bytes(bytes) => hex_literal(bytes),

@@ -8,6 +8,8 @@ use datafusion::arrow::compute::cast;
 use datafusion::arrow::datatypes::{
     DataType, Float64Type, Int64Type, TimeUnit, TimestampMillisecondType, UInt64Type,
 };
+use datafusion::arrow::error::ArrowError;
+use datafusion::arrow::util::display::array_value_to_string;
 use futures::future::BoxFuture;
 use pyralog_model::{ApiError, ErrorCode};
 use std::borrow::Cow;
@@ -22,8 +24,10 @@ pub enum SqlScalar<'a> {
     Boolean(bool),
     /// An integer. In a result also a timestamp, in milliseconds since 1970.
     Integer(i128),
-    /// A `DOUBLE`. In a result also a decimal.
+    /// A `DOUBLE`.
     Float(f64),
+    /// The digits of a decimal.
+    Decimal(String),
     /// A `TEXT`.
     Text(Cow<'a, str>),
     /// A `BYTEA`.
@@ -142,7 +146,7 @@ impl SqlScalar<'_> {
         8 + match self {
             SqlScalar::Text(text) => text.len(),
             SqlScalar::Bytes(bytes) => bytes.len(),
-            SqlScalar::Json(text) => text.len(),
+            SqlScalar::Decimal(text) | SqlScalar::Json(text) => text.len(),
             _ => 0,
         }
     }
@@ -153,6 +157,7 @@ impl SqlScalar<'_> {
             SqlScalar::Boolean(value) => SqlScalar::Boolean(value),
             SqlScalar::Integer(value) => SqlScalar::Integer(value),
             SqlScalar::Float(value) => SqlScalar::Float(value),
+            SqlScalar::Decimal(digits) => SqlScalar::Decimal(digits),
             SqlScalar::Text(text) => SqlScalar::Text(Cow::Owned(text.into_owned())),
             SqlScalar::Bytes(bytes) => SqlScalar::Bytes(Cow::Owned(bytes.into_owned())),
             SqlScalar::Json(text) => SqlScalar::Json(text),
@@ -165,7 +170,7 @@ fn with_scalar_type(column: &ArrayRef) -> Result<ArrayRef, ApiError> {
     let target = match column.data_type() {
         DataType::UInt64 => DataType::UInt64,
         kind if kind.is_integer() => DataType::Int64,
-        kind if kind.is_numeric() => DataType::Float64,
+        kind if kind.is_floating() => DataType::Float64,
         DataType::Timestamp(_, zone) => DataType::Timestamp(TimeUnit::Millisecond, zone.clone()),
         DataType::LargeUtf8 => DataType::Utf8View,
         DataType::LargeBinary | DataType::FixedSizeBinary(_) => DataType::Binary,
@@ -192,6 +197,11 @@ pub(crate) fn scalar_at(column: &ArrayRef, row: usize) -> Result<SqlScalar<'_>, 
         DataType::Utf8View => SqlScalar::Text(column.as_string_view().value(row).into()),
         DataType::Binary => SqlScalar::Bytes(column.as_binary::<i32>().value(row).into()),
         DataType::BinaryView => SqlScalar::Bytes(column.as_binary_view().value(row).into()),
+        kind if kind.is_numeric() => {
+            let failed =
+                |error: ArrowError| ApiError::new(ErrorCode::QueryFailed, error.to_string());
+            SqlScalar::Decimal(array_value_to_string(column, row).map_err(failed)?)
+        }
         _ => {
             let mut json = Vec::new();
             Cells::of(column.as_ref())?.write_json(&mut json, row)?;

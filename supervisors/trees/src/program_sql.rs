@@ -113,19 +113,29 @@ fn to_value(scalar: &SqlScalar) -> Value {
         SqlScalar::Boolean(value) => Value::Bool(*value),
         SqlScalar::Integer(number) => Value::integer(*number),
         SqlScalar::Float(number) => Value::Float(*number),
+        SqlScalar::Decimal(digits) => {
+            Value::from_decimal(digits).unwrap_or_else(|| Value::string(digits))
+        }
         SqlScalar::Text(text) => Value::string(text),
         SqlScalar::Bytes(bytes) => Value::bytes(bytes),
         SqlScalar::Json(json) => Value::from_json(json).unwrap_or_else(|_| Value::string(json)),
     }
 }
 
-/// A keyword is its name, and a ratio is a float.
+/// The exact digits of a number, if a float would lose some of them.
+fn long_decimal(number: &Value) -> Option<String> {
+    let nearest = number.as_float()?;
+    number.to_json().ok().filter(|digits| *digits != format!("{nearest:?}"))
+}
+
+/// A keyword is its name. A ratio is a float, unless it is a long decimal.
 fn to_scalar(value: &Value) -> Result<SqlScalar<'static>, ApiError> {
     Ok(match value {
         Value::Nil => SqlScalar::Null,
         Value::Bool(value) => SqlScalar::Boolean(*value),
         Value::Int(number) => SqlScalar::Integer((*number).into()),
         Value::Float(number) => SqlScalar::Float(*number),
+        Value::Ratio(_) if let Some(digits) = long_decimal(value) => SqlScalar::Decimal(digits),
         _ => match (
             value.as_str().or_else(|| value.as_keyword()),
             value.as_bytes(),

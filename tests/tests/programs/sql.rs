@@ -14,6 +14,10 @@ const PROGRAM: &str = r#"
 (defn by-key [key] (query "SELECT _offset, text(_value) AS value FROM rides WHERE text(_key) = $1" key))
 (defn kinds [] (query "SELECT $1 AS n, $2 * 2 AS f, $3 AS b, $4 AS none, [1, 2] AS list, $5::TEXT AS id,
                               to_timestamp_millis($1 + 12) AS time" -5 1.25 true nil 18446744073709551615))
+(defn decimals []
+  (let [row (first (query "SELECT 1.50::DECIMAL(9,2) AS short, 7::DECIMAL(9,0) AS whole, '-12345678901234567890.01'::DECIMAL(30,2) AS long"))
+        back (first (query "SELECT $1::TEXT AS text" (:long row)))]
+    [(float? (:short row)) (float? (:whole row)) (json/write (:long row)) (:text back)]))
 (defn run [sql] (query sql 1))
 (defquery first-rides [n] (from :rides (where (< :_offset n)) (select :_offset) (order-by :_offset)))
 (defn write [log key value] (append log {:key key :value value :headers {:by "p"}}))
@@ -42,6 +46,8 @@ fn programs_and_sql_call_each_other() {
         kinds,
         json!([{"n": -5, "f": 2.5, "b": true, "none": null, "list": [1, 2], "time": 7, "id": "18446744073709551615"}])
     );
+    let long = "-12345678901234567890.01";
+    assert_eq!(call("decimals", json!([])), json!([true, true, long, long]));
     assert_eq!(call("first-rides", json!([2])), json!([{"_offset": 0}, {"_offset": 1}]));
     assert_eq!(
         call("records", json!(["a"])),

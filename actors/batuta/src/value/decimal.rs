@@ -65,6 +65,17 @@ pub(super) fn read(text: &str) -> Option<Value> {
     number::from_ratio(decimal.to_ratio(text.starts_with('-'))?).ok()
 }
 
+impl Value {
+    /// Reads a decimal of SQL. It is a float if that is written with the same digits, and otherwise exact.
+    pub fn from_decimal(text: &str) -> Option<Value> {
+        let (float, decimal) = (text.parse::<f64>().ok()?, Decimal::parse(text)?);
+        if float.is_finite() && decimal == Decimal::of_float(float) {
+            return Some(Value::Float(float));
+        }
+        number::from_ratio(decimal.to_ratio(text.starts_with('-'))?).ok()
+    }
+}
+
 /// The exact decimal digits of a ratio, if they terminate and a float would lose some of them.
 pub(super) fn exact_digits(ratio: &BigRational, nearest: f64) -> Option<String> {
     let twos = ratio.denom().trailing_zeros()?;

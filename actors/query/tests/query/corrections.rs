@@ -132,6 +132,8 @@ async fn a_constant_beside_a_decimal_keeps_its_digits() {
         ("p BETWEEN -1234567.89 AND 4321.07", "2"),
         ("p IN (4321.07, -1234567.89, 0.5, 7)", "2"),
         ("p = 4321.07::DECIMAL(38, 18)", "1"),
+        ("p = 1234567890124321.07::DECIMAL(30, 2) - 1234567890120000", "1"),
+        ("CAST(-(1234567890123456.015) AS NUMERIC(30, 2))::TEXT = '-1234567890123456.02'", "2"),
     ] {
         assert_eq!(
             node.rows(&format!("SELECT count(*) FROM t WHERE {condition}")).await,
