@@ -1,7 +1,7 @@
 //! Versions, stop, rollback and deletion, over HTTP and from the command line.
 
 use super::DevNode;
-use pyralog_tests::programs::{assert_refused, success};
+use pyralog_tests::programs::{assert_refused, eventually, success};
 use pyralog_tests::{binary, http};
 use serde_json::json;
 use std::fs;
@@ -112,5 +112,28 @@ fn the_command_line_deploys_calls_and_prompts() {
     assert!(said.stderr.contains("oops"), "{}", said.stderr);
     let sessions = "SELECT count(*) FROM sys.actors WHERE path LIKE '%/_repl-%'";
     node.client.wait_for_rows(sessions, &json!([[0]]));
+    node.stop();
+}
+
+#[test]
+fn an_interrupted_function_has_an_unknown_outcome() {
+    let node = DevNode::start();
+    let client = node.client;
+    client.create_log("begun", 1);
+    client.deploy(
+        "t",
+        "(defn slow [] (append-value :begun 1) (loop [] (sleep 50) (recur))) (defn ready [] true)",
+    );
+    let restart = ("/v1/restarts", json!({ "path": "pyralog/pyramid/programs/t/_main" }));
+    for (count, (path, body)) in (1..).zip([restart, ("/v1/programs/t/stop", json!({}))]) {
+        let call = std::thread::spawn(move || client.try_call("t", "slow", json!([])));
+        client.wait_for_rows("SELECT count(*) FROM begun", &json!([[count]]));
+        success(http::post(client.0, path, &body)).unwrap();
+        assert_refused(call.join().unwrap(), "timeout", "has stopped or moved");
+        if count == 1 {
+            let runs = || success(client.try_call("t", "ready", json!([]))).ok();
+            eventually(runs).expect("the program restarts");
+        }
+    }
     node.stop();
 }

@@ -117,9 +117,15 @@ async fn call_function(
     if let (true, Ok(query)) = (is_query, &result) {
         result = execution.execute(query).await;
     }
+    let reason = script.process.exit_reason().and_then(Value::as_keyword);
+    let is_interrupted = program.is_stopping() || reason == Some("shutdown");
     match result {
         Ok(value) => to_json(&value),
-        Err(Halt::Exit(_)) if program.is_stopping() => Err(ApiError::unavailable("the program")),
+        Err(Halt::Exit(_)) if is_interrupted && execution.host.has_had_effects => {
+            let message = "the function was ended, because its program has stopped or moved; its effects so far stay";
+            Err(ApiError::new(ErrorCode::Timeout, message))
+        }
+        Err(Halt::Exit(_)) if is_interrupted => Err(ApiError::unavailable("the program")),
         Err(halt) => {
             let error = halt.report(&program, &call.function);
             script.end(halt.reason());
