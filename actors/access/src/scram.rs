@@ -49,10 +49,10 @@ impl<'a> ClientFirst<'a> {
         let mut parts = message.splitn(3, ',');
         let (binding, authorization, bare) = (parts.next()?, parts.next()?, parts.next()?);
         let named = bare.strip_prefix("n=")?;
-        let unescaped =
+        let verbatim_user =
             user.filter(|user| named.strip_prefix(user).is_some_and(|it| it.starts_with(",r=")));
         let (name, rest) =
-            named.split_at(unescaped.map_or_else(|| named.find(','), |it| Some(it.len()))?);
+            named.split_at(verbatim_user.map_or_else(|| named.find(','), |it| Some(it.len()))?);
         let nonce = rest.strip_prefix(",r=")?.split(',').next()?;
         // `y` says that the client could bind the channel, and has seen that the server cannot.
         let is_valid = matches!(binding, "n" | "y")

@@ -304,7 +304,7 @@ impl<'a> Compiler<'a> {
             Some(Variable::CurrentFunction) => {
                 self.produce(to, |d| Operation::CurrentFunction { d })
             }
-            None => match self.used(self.loader.resolve(name)) {
+            None => match self.record_use(self.loader.resolve(name)) {
                 Some(Resolved::Global(g)) => self.produce(to, |d| Operation::Global { d, g }),
                 Some(Resolved::Native(native)) => self.constant(&Value::Native(native), to),
                 Some(Resolved::Macro(_) | Resolved::Special(_)) => Err(self
@@ -315,7 +315,7 @@ impl<'a> Compiler<'a> {
         }
     }
 
-    fn used(&mut self, meaning: Option<Resolved>) -> Option<Resolved> {
+    fn record_use(&mut self, meaning: Option<Resolved>) -> Option<Resolved> {
         self.loader.uses.add(meaning, self.span);
         meaning
     }
@@ -368,7 +368,7 @@ impl<'a> Compiler<'a> {
         let (head, arguments) = (&items[0], &items[1..]);
         self.loader.charge(items.len(), self.span)?;
         let operator = self.operator(head)?;
-        match self.used(operator) {
+        match self.record_use(operator) {
             Some(Resolved::Special(name)) => self.special(name, arguments, to),
             Some(Resolved::Macro(index)) => {
                 let expansion = self.loader.expand(index, form, self.span)?;
