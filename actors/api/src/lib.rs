@@ -22,6 +22,7 @@ mod record;
 mod sql;
 mod status;
 mod trigger;
+mod waiting;
 
 pub use access::{
     ChangeRulesRequest, ChangedUser, LoginDescription, PasswordRequest, QuotaList, RevocationList,
@@ -85,6 +86,7 @@ pub use record::{
 };
 pub use sql::{SqlColumn, SqlFormat, SqlLine, SqlRequest, SqlSummary};
 pub use status::{LaneLease, ObeliskEndpointStatus, StatusResponse};
+pub use waiting::{DroppedItems, WaitingItem, WaitingKind, WaitingList, WaitingOrder};
 
 use serde::{Deserialize, Serialize};
 

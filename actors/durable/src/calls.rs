@@ -118,9 +118,7 @@ impl DurableActors {
             latest: false,
             awaits_reply: true,
         };
-        reply_of(
-            self.request(actor, ShardOperation::Command(command), deadline_after(timeout)).await?,
-        )
+        reply_of(self.request(actor, ShardOperation::Command(command), timeout).await?)
     }
 
     /// Makes one attempt to store messages in a shard.
@@ -164,7 +162,7 @@ impl DurableActors {
         actor: &ActorIdentity,
         timeout: Duration,
     ) -> Result<Option<Bytes>, ApiError> {
-        match self.request(actor, ShardOperation::ReadState, deadline_after(timeout)).await? {
+        match self.request(actor, ShardOperation::ReadState, timeout).await? {
             ShardResponse::State(state) => Ok(state.map(|state| state.0)),
             _ => Err(unexpected_response()),
         }
@@ -219,21 +217,28 @@ impl DurableActors {
             latest: options.latest,
             awaits_reply: mode != CallMode::KeyedSend,
         };
-        let operation = match mode == CallMode::Durable && options.expires {
-            true => ShardOperation::ExpiringCommand(command, options.timeout),
-            false => ShardOperation::Command(command),
-        };
-        self.request(actor, operation, deadline).await
+        let expiry = (mode == CallMode::Durable && options.expires).then_some(deadline);
+        self.repeat(actor, ShardOperation::Command(command), deadline, expiry).await
     }
 
-    async fn request(
+    pub(crate) async fn request(
+        &self,
+        actor: &ActorIdentity,
+        operation: ShardOperation,
+        timeout: Duration,
+    ) -> Result<ShardResponse, ApiError> {
+        self.repeat(actor, operation, deadline_after(timeout), None).await
+    }
+
+    /// The shard drops a command that has not begun by `expiry`.
+    async fn repeat(
         &self,
         actor: &ActorIdentity,
         operation: ShardOperation,
         deadline: Instant,
+        expiry: Option<Instant>,
     ) -> Result<ShardResponse, ApiError> {
         let (kind, key) = (actor.kind().to_owned(), actor.key().to_owned());
-        let expiry = matches!(operation, ShardOperation::ExpiringCommand(..)).then_some(deadline);
         let mut request = ShardRequest { kind, key, operation };
         let started = Instant::now();
         let first_sent = self.0.clock.wall().0;
@@ -438,7 +443,7 @@ pub(crate) fn overloaded(actor: &ActorIdentity) -> ApiError {
     ApiError::new(ErrorCode::Overloaded, message)
 }
 
-fn unexpected_response() -> ApiError {
+pub(crate) fn unexpected_response() -> ApiError {
     ApiError::new(ErrorCode::Internal, "a shard gave an unexpected response; please report it")
 }
 

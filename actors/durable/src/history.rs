@@ -81,8 +81,14 @@ impl RecentRecords {
 
     /// When the first timer of the actor is due.
     pub(crate) fn next_timer_ms(&self) -> Option<i64> {
-        let (ShardRecord::FullSnapshot { extras, .. }, _) = self.0.first()? else { return None };
-        extras.timers.iter().map(|timer| timer.due_ms).min()
+        self.timers().iter().map(|timer| timer.due_ms).min()
+    }
+
+    pub(crate) fn timers(&self) -> &[ActorTimer] {
+        match self.0.first() {
+            Some((ShardRecord::FullSnapshot { extras, .. }, _)) => &extras.timers,
+            _ => &[],
+        }
     }
 
     /// True if older records are needed.

@@ -97,6 +97,13 @@ impl InboxIndex {
         self.first_waiting(queue, chunk * CHUNK_MESSAGES).is_some_and(|it| chunk_of(it) == chunk)
     }
 
+    /// The chunks in which messages wait.
+    pub(crate) fn chunks(&self, queue: &str) -> Vec<u64> {
+        let first_from =
+            |chunk: u64| self.first_waiting(queue, chunk * CHUNK_MESSAGES).map(chunk_of);
+        std::iter::successors(first_from(0), |chunk| first_from(chunk + 1)).collect()
+    }
+
     /// The queues with the number that their next message gets.
     pub(crate) fn ends(&self) -> impl Iterator<Item = (&str, u64)> {
         self.queues.iter().map(|(name, queue)| (name.as_str(), queue.next))

@@ -19,8 +19,8 @@
 //! Messages, timers and HTTP requests are outputs too. The outbox delivers them to a shard, which stores
 //! them, and marks each one as handled in the commit of its receiver (invariant MESSAGE).
 //!
-//! `history`, `reply_cache`, `record_calls`, `outbox`, `inbox`, `request_queues`, `timers` and `instances` are
-//! state machines without I/O. `shard` runs them. `record` and `message` have the formats on disk. `feed` has what
+//! `history`, `reply_cache`, `record_calls`, `outbox`, `inbox`, `parked`, `request_queues`, `timers` and `instances`
+//! are state machines without I/O. `shard` runs them. `record` and `message` have the formats on disk. `feed` has what
 //! triggers and subscriptions share.
 
 mod actors;
@@ -43,6 +43,7 @@ mod metrics;
 mod mutation;
 mod outbox;
 mod output;
+mod parked;
 mod protocol;
 mod record;
 mod record_calls;
@@ -55,6 +56,7 @@ mod subscription;
 mod tests;
 mod timers;
 mod typed;
+mod waiting;
 
 pub use actors::{ACTORS_CAPABILITY, DurableActors, DurableArguments, DurableSettings};
 pub use calls::CommandOptions;

@@ -100,6 +100,10 @@ pub(crate) enum MessageContent {
     Purge {
         revision: u64,
     },
+    /// Causes a turn for the parked messages of the range with this id.
+    Resume {
+        range: u64,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -123,6 +127,11 @@ impl StoredRequest {
 impl StoredMessage {
     pub(crate) fn encode(&self) -> Blob {
         Blob(postcard::to_stdvec(self).expect("a message can be encoded").into())
+    }
+
+    /// True if the encoded message is for this actor.
+    pub(crate) fn is_for(bytes: &[u8], actor: &ActorIdentity) -> bool {
+        postcard::from_bytes::<&str>(bytes).is_ok_and(|to| to == actor.as_str())
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<StoredMessage, ApiError> {

@@ -21,7 +21,7 @@ pub struct DurableMetrics {
     pub outputs_delivered: u64,
     /// Outputs whose log was deleted before they reached it.
     pub outputs_dropped: u64,
-    /// Messages and HTTP requests in the inboxes of this node's shards.
+    /// Messages and HTTP requests in the inboxes of this node's shards, and parked messages.
     pub messages_waiting: u64,
     /// Messages, timers and HTTP requests that were handled.
     pub messages_handled: u64,

@@ -3,9 +3,11 @@
 
 use crate::record::Blob;
 use crate::reply_cache::CommandId;
+use pyralog_api::WaitingList;
 use pyralog_messaging::Envelope;
 use pyralog_model::ApiError;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// The name under which the leader of a shard receives its messages.
@@ -28,6 +30,16 @@ pub(crate) enum ShardOperation {
     Deliver(MessageBatch),
     /// The shard drops this command unless it begins within the time, because its caller gives up then.
     ExpiringCommand(ShardCommand, Duration),
+    ListWaiting,
+    Order(OperatorOrder),
+}
+
+/// What an operator wants for the waiting messages, requests and timers of an actor.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) enum OperatorOrder {
+    Retry,
+    /// The ids of the items.
+    Drop(BTreeSet<String>),
 }
 
 /// Messages from the outbox of a shard. A repeated batch may have more or fewer of them.
@@ -72,6 +84,9 @@ pub(crate) enum ShardResponse {
     NotHosted,
     /// The Rust types of the kind differ from those of the caller. Nothing was executed.
     OtherSignature,
+    Waiting(WaitingList),
+    /// The ids of the items that an order has dropped.
+    Dropped(Vec<String>),
 }
 
 pub(crate) fn signature_hash(signature: &str) -> u64 {

@@ -20,6 +20,11 @@
 //!  at every level, because earlier releases do not read these keys:
 //!  shard/replies/<day>/<actor>/<hash>  10 Reply         the reply for an idempotency key that has left the cache
 //!  shard/replies                       11 RepliesSwept  the offset before which such records have tombstones
+//!
+//!  from feature level 7 on:
+//!  shard/parked/<actor>      12 Parked       the numbers of the parked messages of an actor
+//!  shard/parked/<actor>/<n>   8 Messages     one of them
+//!  shard/parked              13 ParkedCount  the parked messages of all actors
 //! ```
 //!
 //! A group commit is one batch, which is stored entirely or not at all. It has the snapshots and
@@ -29,12 +34,14 @@
 //! record is used again only after a `Progress` record says that its outputs are delivered. So
 //! compaction never removes an output that is not delivered.
 //!
-//! A tombstone removes a deleted actor, a chunk whose messages are handled, an empty bucket, or an old reply.
+//! A tombstone removes a deleted actor, a chunk whose messages are handled, an empty bucket, an old reply,
+//! or parked messages.
 //!
 //! Version 1 is the only one. The files `fixtures/*.records` have a record of each type.
 
 use crate::history::ActorExtras;
 use crate::inbox::InboxIndex;
+use crate::parked::ParkedRange;
 use crate::reply_cache::{CachedReply, ReplyCache};
 use crate::timers::{TimerIndex, TimerKey};
 use bytes::Bytes;
@@ -54,6 +61,7 @@ pub(crate) const PROGRESS_KEY: &str = "shard/progress";
 pub(crate) const START_KEY: &str = "shard/start";
 pub(crate) const LOSS_KEY: &str = "shard/loss";
 pub(crate) const INBOX_KEY: &str = "shard/inbox";
+pub(crate) const PARKED_KEY: &str = "shard/parked";
 pub(crate) const TIMERS_KEY: &str = "shard/timers";
 /// The header of an `Outputs` record with an optional timestamp for each output, in postcard. Earlier
 /// releases ignore it, and deliver the outputs with the time of their commit.
@@ -89,6 +97,8 @@ pub(crate) enum ShardRecord {
     TimedMessages(Vec<(TimerKey, Blob)>),
     Reply(CachedReply),
     RepliesSwept(Offset),
+    Parked(ParkedRange),
+    ParkedCount(u64),
 }
 
 /// The key of the messages of a chunk.

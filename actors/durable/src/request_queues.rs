@@ -38,6 +38,10 @@ pub(crate) fn service_queue(service: &str) -> String {
     format!("http/{service}")
 }
 
+pub(crate) fn is_request_queue(queue: &str) -> bool {
+    queue.starts_with("http/")
+}
+
 /// True if the queue has only the requests of one actor.
 pub(crate) fn is_own_queue(queue: &str) -> bool {
     queue.contains(OWN_QUEUE_MARK)

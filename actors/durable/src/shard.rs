@@ -20,9 +20,13 @@ mod log;
 mod mail;
 mod mailboxes;
 mod message_turn;
+mod orders;
+mod parking;
 mod pending_commit;
 mod requests;
+mod running_requests;
 mod stored_replies;
+mod waiting_list;
 
 use crate::actors::DurableNode;
 use crate::metrics::ShardCounters;

@@ -8,6 +8,7 @@ mod outputs;
 mod power_cuts;
 mod repeats;
 mod requests;
+mod waiting;
 
 use crate::{CommandEffects, DurableActor};
 use serde::{Deserialize, Serialize};

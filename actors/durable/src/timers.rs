@@ -76,6 +76,10 @@ impl TimerIndex {
         self.buckets.get(&slot).is_some_and(|bucket| bucket.fired < Some(key))
     }
 
+    pub(crate) fn slots(&self) -> Vec<u32> {
+        self.buckets.keys().copied().collect()
+    }
+
     pub(crate) fn len(&self) -> u64 {
         self.buckets.values().map(|bucket| bucket.waiting).sum()
     }

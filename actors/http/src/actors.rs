@@ -1,6 +1,7 @@
 //! `/v1/actors`, `/v1/restarts` and `/v1/debug/kill`: the supervision tree, and killing an actor on purpose.
 
 pub mod messages;
+pub mod waiting;
 
 use crate::context::HttpContext;
 use crate::error::HttpError;
@@ -82,10 +83,7 @@ async fn restart_here(context: &HttpContext, path: &str) -> Result<Response, Htt
         temporary: actor.restart == Restart::Temporary,
     };
     // The response may need this actor: the HTTP server, or the link of a forwarded request.
-    tokio::spawn(async move {
-        tokio::time::sleep(KILL_DELAY).await;
-        actor.restart();
-    });
+    after_response(async move { actor.restart() });
     Ok((StatusCode::ACCEPTED, Json(response)).into_response())
 }
 
@@ -125,16 +123,20 @@ pub async fn kill(
     let own_path = &*context.own_path;
     if own_path == path || own_path.starts_with(&format!("{path}/")) {
         // The response must leave before the HTTP server is killed.
-        tokio::spawn(async move {
-            tokio::time::sleep(KILL_DELAY).await;
-            let _ = tree.kill(&path).await;
-        });
+        after_response(async move { drop(tree.kill(&path).await) });
         return Ok((StatusCode::ACCEPTED, Json(json!({ "killing": own_path }))));
     }
     tree.kill(&path)
         .await
         .map_err(|error| HttpError::new(ErrorCode::ActorNotFound, error.to_string()))?;
     Ok((StatusCode::OK, Json(json!({ "killed": path }))))
+}
+
+fn after_response(kill: impl Future<Output = ()> + Send + 'static) {
+    tokio::spawn(async move {
+        tokio::time::sleep(KILL_DELAY).await;
+        kill.await;
+    });
 }
 
 fn supervision_tree(context: &HttpContext) -> Result<&SupervisionTree, HttpError> {

@@ -2,6 +2,7 @@
 
 mod named;
 mod restart;
+mod waiting;
 
 use crate::client::block_on;
 use crate::flags::ApiFlags;
@@ -32,6 +33,8 @@ pub enum ActorsCommand {
     Named(NamedActorCommand),
     /// Kill an actor of the tree, and wait until its supervisor has restarted it
     Restart(restart::RestartArguments),
+    #[command(flatten)]
+    Waiting(waiting::WaitingCommand),
 }
 
 /// An actor in the tree. Unknown fields are kept for the JSON output.
@@ -59,6 +62,7 @@ pub fn run(command: ActorsArguments) -> Result<(), Failure> {
     match command.command {
         Some(ActorsCommand::Named(command)) => return named::run(command),
         Some(ActorsCommand::Restart(arguments)) => return restart::run(arguments),
+        Some(ActorsCommand::Waiting(command)) => return waiting::run(command),
         None => {}
     }
     let root: ActorNode = block_on(command.api.client()?.get("/v1/actors"))?;

@@ -150,7 +150,7 @@ fn print_table(found: &[(ConsumedRecord, Bytes)]) -> Result<(), Failure> {
     output::print_line(output::table(&["partition", "offset", "time", "value"], &[0, 1], rows))
 }
 
-fn format_time(timestamp_ms: i64) -> String {
+pub(crate) fn format_time(timestamp_ms: i64) -> String {
     match jiff::Timestamp::from_millisecond(timestamp_ms) {
         Ok(time) if timestamp_ms >= 0 => time.to_string(),
         _ => "-".to_owned(),

@@ -65,8 +65,8 @@ impl FeatureLevel {
     pub const CERTIFICATE_SUBJECTS: FeatureLevel = FeatureLevel(7);
     /// Nodes that support this level drop a command of a durable actor whose caller has given up. The level need not be raised.
     pub const EXPIRING_COMMANDS: FeatureLevel = FeatureLevel(7);
-    /// Nodes that support this level decide for a copy that has missed moves. The level need not be raised.
-    pub const MISSED_MOVES: FeatureLevel = FeatureLevel(7);
+    /// The level that parks the messages of blocked durable actors. Nodes that support it list and drop waiting messages.
+    pub const PARKED_MESSAGES: FeatureLevel = FeatureLevel(7);
     /// Tokens have ids, and the directory lists those that are revoked.
     pub const REVOCATIONS: FeatureLevel = FeatureLevel(7);
     /// A password can have a second verifier, for its form after SASLprep.

@@ -38,6 +38,17 @@ VIEWS = [
     "coordination",
     "backups",
 ]
+DESK = """
+(defactor clerk [count] :durable true
+  (init [] 0)
+  (receive
+    :begin -> (do (start-timer :first (minutes 60) :begin)
+                  (start-timer :second (minutes 61) :begin)
+                  (start-timer :third (minutes 62) :begin)
+                  (reply count)
+                  (recur (+ count 1)))
+    :tell -> (do (send-after (minutes 63) (actor :clerk "a b") :begin) (reply count))))
+"""
 
 
 def documents(numbers: range) -> list[str]:
@@ -68,6 +79,7 @@ def each_view_does_its_job(site: Site) -> None:
         reset_group(page, cluster)
         follow_log(page, log)
         watch_coordination(page, cluster)
+        drop_what_waits(page, cluster)
         fit_a_narrow_window(page)
         delete_log(page, cluster)
 
@@ -206,6 +218,34 @@ def watch_coordination(page: Page, cluster: Cluster) -> None:
     expect(card(page, "Counters").get_by_role("cell")).to_have_text(["c20", "exact", "90"])
     cluster.run("lease", "release", "report", f"--fence={fence}")
     expect(lease).to_have_count(0)
+
+
+def drop_what_waits(page: Page, cluster: Cluster) -> None:
+    source = cluster.folder / "desk.ba"
+    source.write_text(DESK)
+    cluster.run("batuta", "deploy", str(source))
+    cluster.run("actors", "call", "desk.clerk/a b", '"begin"')
+    cluster.run("actors", "call", "desk.clerk/other", '"tell"')
+
+    def waiting() -> list[list[str]]:
+        rows = cluster.run("actors", "waiting", "desk.clerk/a b").splitlines()[1:]
+        return [row.split() for row in rows]
+
+    rows = eventually(waiting, lambda all_: len(all_) == 4, "the timers")
+    equal([row[1] for row in rows], ["timer", "timer", "timer", "delayed-message"])
+    visit(page, "actors/durable")
+    fill(page, actor="desk.clerk/a b")
+    press(page, "Show")
+    press(page, "Retry now")
+    press(page, f"Drop {rows[0][0]}")
+    press(page, "Drop it")
+    expect(page.get_by_role("button", name="Drop")).to_have_count(2)
+    cluster.run("actors", "retry", "desk.clerk/a b")
+    equal(cluster.run("actors", "drop", "desk.clerk/a b", rows[1][0]), "dropped 1 item\n")
+    refused = cluster.run_once("actors", "drop", "desk.clerk/a b", rows[3][0])
+    assert refused.returncode and "while it is delayed" in refused.stderr, refused
+    equal(cluster.run("actors", "drop", "desk.clerk/a b", "--all=timers"), "dropped 1 item\n")
+    equal(waiting(), rows[3:])
 
 
 def fit_a_narrow_window(page: Page) -> None:

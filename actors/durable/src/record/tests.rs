@@ -101,6 +101,17 @@ fn records_of_replies() -> Vec<ShardRecord> {
     ]
 }
 
+fn records_of_parked_messages() -> Vec<ShardRecord> {
+    let mut range = crate::parked::ParkedRange::default();
+    range.id = 77;
+    range.pause(5);
+    let content = MessageContent::Resume { range: range.id };
+    let resume =
+        StoredMessage { to: "account/ada".to_owned(), due_ms: Some(range.due_ms), content };
+    let message = ShardRecord::Messages(vec![(range.push(), resume.encode())]);
+    vec![ShardRecord::Parked(range), message, ShardRecord::ParkedCount(300)]
+}
+
 /// A fixture has one value in each line, in hexadecimal.
 #[test]
 fn records_of_version_1_keep_their_bytes() {
@@ -115,6 +126,7 @@ fn records_of_version_1_keep_their_bytes() {
         ("v1.records", records()),
         ("level-5.records", records_of_level_5()),
         ("replies.records", records_of_replies()),
+        ("parked.records", records_of_parked_messages()),
     ] {
         let written: String = records.iter().map(hex).collect();
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures").join(name);
@@ -129,7 +141,10 @@ fn records_of_version_1_keep_their_bytes() {
 
 #[test]
 fn cut_extended_and_newer_records_are_refused() {
-    for record in records().into_iter().chain(records_of_level_5()).chain(records_of_replies()) {
+    for record in
+        [records(), records_of_level_5(), records_of_replies(), records_of_parked_messages()]
+            .concat()
+    {
         let mut value = record.encode();
         for length in 0..value.len() {
             let error = ShardRecord::decode(&value[..length]).unwrap_err();

@@ -4,7 +4,7 @@
 use super::Shard;
 use super::delivery::{FinishedDelivery, deliver};
 use super::log::ShardLog;
-use super::mail::{MailChange, MessageId, ShardMail};
+use super::mail::{MailChange, MessageId, ParkedChange, ShardMail};
 use super::pending_commit::COMMIT_BYTES_MAX;
 use crate::ActorIdentity;
 use crate::actors::BATCH_BYTES_MAX;
@@ -25,7 +25,7 @@ use pyralog_shen::FencedAppendError;
 use std::collections::HashMap;
 use std::convert::Infallible;
 use std::time::Duration;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -61,6 +61,16 @@ pub(super) struct Commit {
     /// Messages for the inbox.
     pub(super) received: Option<MessageBatch>,
     pub(super) own_records: Vec<OwnRecord>,
+    pub(super) parked: Option<ParkedChange>,
+}
+
+impl Commit {
+    /// Adds a commit that removes messages from where they wait.
+    pub(super) fn and(mut self, removal: Commit) -> Commit {
+        self.outputs.extend(removal.outputs);
+        self.own_records.extend(removal.own_records);
+        Commit { handled: removal.handled, parked: removal.parked, ..self }
+    }
 }
 
 /// A record whose key belongs to the shard.
@@ -74,14 +84,27 @@ type CommitReply = oneshot::Sender<Result<(), ApiError>>;
 
 /// Each task has at most one commit in this channel. The mailbox and the windows of the inbox bound the tasks.
 #[derive(Clone)]
-pub(super) struct CommitSender(mpsc::UnboundedSender<(Commit, CommitReply)>);
+pub(super) struct CommitSender {
+    commits: mpsc::UnboundedSender<(Commit, CommitReply)>,
+    parked: watch::Receiver<u64>,
+}
 
 impl CommitSender {
     /// `None` if the outcome is unknown, because the run has ended. After an error nothing was stored.
     pub(super) async fn commit(&self, commit: Commit) -> Option<Result<(), ApiError>> {
         let (done, committed) = oneshot::channel();
-        self.0.send((commit, done)).ok()?;
+        self.commits.send((commit, done)).ok()?;
         committed.await.ok()
+    }
+
+    /// Like `commit`, but an unknown outcome is an error.
+    pub(super) async fn commit_or_fail(&self, commit: Commit) -> Result<(), ApiError> {
+        self.commit(commit).await.ok_or_else(|| ApiError::unavailable("the shard"))?
+    }
+
+    /// True if an actor of the shard has parked messages, after all commits that have returned.
+    pub(super) fn has_parked_messages(&self) -> bool {
+        *self.parked.borrow() > 0
     }
 }
 
@@ -167,7 +190,8 @@ impl<'a> ShardCommitter<'a> {
             bytes_since_progress: PROGRESS_BYTES,
             progress_due: Instant::now() + PROGRESS_INTERVAL,
         };
-        Ok((committer, CommitSender(sender)))
+        let parked = committer.mail.watch_parked();
+        Ok((committer, CommitSender { commits: sender, parked }))
     }
 
     /// Runs until an append has an unknown outcome.
@@ -218,7 +242,11 @@ impl<'a> ShardCommitter<'a> {
         let mut group = CommitGroup { mail: self.mail.begin_change()?, ..CommitGroup::default() };
         let (mut batch, mut all_outputs, mut output_bytes, mut next) =
             (BatchBuilder::new(), Vec::new(), 0, first);
-        while let Some((Commit { records, outputs, handled, received, own_records }, done)) = next {
+        while let Some((
+            Commit { records, outputs, handled, received, own_records, parked },
+            done,
+        )) = next
+        {
             let accepted = self.check_room(&outputs).and_then(|()| {
                 received.map_or(Ok(()), |batch| self.mail.receive(&mut group.mail, batch))
             });
@@ -241,6 +269,7 @@ impl<'a> ShardCommitter<'a> {
                     );
                 }
                 self.mail.mark_handled(&mut group.mail, handled);
+                parked.into_iter().for_each(|it| self.mail.count_parked(&mut group.mail, it));
                 output_bytes += outputs.iter().map(|(_, output)| output.bytes()).sum::<usize>();
                 all_outputs.extend(outputs);
                 group.waiting.push(done);

@@ -9,13 +9,16 @@ use super::mail::InboxMessage;
 use super::mailboxes::{Mailboxes, TurnSlots};
 use super::message_turn::{self, HandledMessages};
 use super::requests::InboxRequest;
-use super::{RunEvent, Shard, durable_turn, keyed_turn, respond, stored_replies};
+use super::running_requests::RunningRequests;
+use super::{
+    RunEvent, Shard, durable_turn, keyed_turn, orders, respond, stored_replies, waiting_list,
+};
 use crate::ActorIdentity;
 use crate::actors::KindCode;
 use crate::calls::{overloaded, unknown_outcome};
 use crate::history::ActorHistory;
 use crate::instances::{Admission, IdleLimits, InstanceTable};
-use crate::protocol::{MessageBatch, ShardOperation, ShardRequest, ShardResponse};
+use crate::protocol::{MessageBatch, OperatorOrder, ShardOperation, ShardRequest, ShardResponse};
 use futures::FutureExt;
 use pyralog_messaging::{Delivery, EncodedReply};
 use pyralog_model::{ApiError, ErrorCode, LeaderEpoch};
@@ -46,6 +49,9 @@ pub(super) enum DispatcherEvent {
     Outbound(Box<InboxRequest>),
     /// The state is `None` if the actor is not active any more.
     TurnEnded(ActorIdentity, Option<InstanceState>, Option<HandledMessages>),
+    /// The turn of an order gives the messages back that it has not dropped.
+    OrderEnded(ActorIdentity, Option<InstanceState>, Vec<InboxMessage>),
+    RequestEnded(u64),
     /// The pause of the messages of an actor is over.
     MessagesDue(ActorIdentity),
     /// The messages of an actor have a slot, and ask again for their turn.
@@ -67,6 +73,7 @@ enum TurnWork {
     Request(TurnRequest),
     /// The messages that are in the mailbox of the actor when the turn begins.
     Messages,
+    Order(OperatorOrder, EncodedReply),
 }
 
 pub(super) enum InstanceState {
@@ -81,6 +88,7 @@ pub(super) struct Dispatcher {
     mailboxes: Mailboxes,
     slots: TurnSlots,
     attempts: AttemptLimits,
+    requests: RunningRequests,
     tasks: JoinSet<()>,
     /// The timer is only set when it has expired. It may fire before an actor is due.
     is_eviction_timer_set: bool,
@@ -112,6 +120,7 @@ impl Dispatcher {
             mailboxes: Mailboxes::default(),
             slots: TurnSlots::default(),
             attempts: AttemptLimits::default(),
+            requests: RunningRequests::default(),
             tasks: JoinSet::new(),
             is_eviction_timer_set: false,
         };
@@ -130,6 +139,11 @@ impl Dispatcher {
             DispatcherEvent::TurnEnded(actor, state, handled) => {
                 self.end_turn(actor, state, handled)
             }
+            DispatcherEvent::OrderEnded(actor, state, rest) => {
+                self.mailboxes.give_back(&actor, rest);
+                self.finish(actor, state);
+            }
+            DispatcherEvent::RequestEnded(number) => self.requests.remove(number),
             DispatcherEvent::MessagesDue(actor) => self.request_turn(actor),
             DispatcherEvent::AdmissionDue(actor) => self.admit(actor, TurnWork::Messages),
             DispatcherEvent::EvictionDue => self.is_eviction_timer_set = false,
@@ -153,22 +167,33 @@ impl Dispatcher {
             Ok(ShardRequest { kind, key, operation }) => (kind, key, operation),
             Err(error) => return respond(reply, &ShardResponse::Failed(error)),
         };
+        let actor = match ActorIdentity::new(&kind, &key) {
+            Ok(actor) if actor.shard(shard.count) == shard.number => actor,
+            Ok(_) => {
+                let error = ApiError::new(ErrorCode::MessageInvalid, "another shard has the actor");
+                return respond(reply, &ShardResponse::Failed(error));
+            }
+            Err(error) => return respond(reply, &ShardResponse::Failed(error)),
+        };
         let (operation, deadline) = match operation {
+            ShardOperation::ListWaiting => return self.list_waiting(actor, reply),
+            ShardOperation::Order(order) => {
+                return self.admit(actor, TurnWork::Order(order, reply));
+            }
             ShardOperation::ExpiringCommand(command, time) => {
                 (ShardOperation::Command(command), Instant::now().checked_add(time))
             }
             other => (other, None),
         };
-        match ActorIdentity::new(&kind, &key) {
-            Ok(actor) if actor.shard(shard.count) == shard.number => {
-                self.admit(actor, TurnWork::Request(TurnRequest { operation, reply, deadline }));
-            }
-            Ok(_) => {
-                let error = ApiError::new(ErrorCode::MessageInvalid, "another shard has the actor");
-                respond(reply, &ShardResponse::Failed(error));
-            }
-            Err(error) => respond(reply, &ShardResponse::Failed(error)),
-        }
+        self.admit(actor, TurnWork::Request(TurnRequest { operation, reply, deadline }));
+    }
+
+    fn list_waiting(&mut self, actor: ActorIdentity, reply: EncodedReply) {
+        let context = Arc::clone(&self.context);
+        self.spawn(async move {
+            respond(reply, &waiting_list::list(&context, &actor).await);
+            DispatcherEvent::TaskEnded
+        });
     }
 
     /// Commits the messages of another shard.
@@ -188,16 +213,18 @@ impl Dispatcher {
         self.context.shard.vitals.handled();
         let context = Arc::clone(&self.context);
         let limit = self.attempts.of(&request.id.queue, &request.stored.service);
+        let (number, orders) = self.requests.add(&request.to, &request.stored);
         self.spawn(async move {
-            request.run(&context, &limit).await;
-            DispatcherEvent::TaskEnded
+            request.run(&context, &limit, orders).await;
+            DispatcherEvent::RequestEnded(number)
         });
     }
 
-    fn receive_message(&mut self, InboxMessage { id, message }: InboxMessage) {
+    fn receive_message(&mut self, arrived: InboxMessage) {
         self.context.shard.vitals.handled();
-        let actor = ActorIdentity::parse(&message.to).expect("the sender has checked the address");
-        if self.mailboxes.push(&actor, InboxMessage { id, message }) {
+        let actor =
+            ActorIdentity::parse(&arrived.message.to).expect("the sender has checked the address");
+        if self.mailboxes.push(&actor, arrived) {
             // The other messages of the same commit arrive before the turn begins.
             self.context.shard.notify(RunEvent::Dispatcher(DispatcherEvent::MessagesDue(actor)));
         }
@@ -213,7 +240,9 @@ impl Dispatcher {
         match self.instances.admit(&actor, work) {
             Admission::Run(work, state) => self.start_turn(actor, work, state),
             Admission::Queued => {}
-            Admission::Full(TurnWork::Request(TurnRequest { reply, .. })) => {
+            Admission::Full(
+                TurnWork::Request(TurnRequest { reply, .. }) | TurnWork::Order(_, reply),
+            ) => {
                 respond(reply, &ShardResponse::Refused(overloaded(&actor)));
             }
             Admission::Full(TurnWork::Messages) => {
@@ -229,6 +258,19 @@ impl Dispatcher {
                 let state = turn(&context, &actor, message, state).await;
                 DispatcherEvent::TurnEnded(actor, state, None)
             }),
+            TurnWork::Order(order, reply) => {
+                let (mut messages, requests) =
+                    (self.mailboxes.lend(&actor), self.requests.pass_on(&actor, &order));
+                // The order may change the record of a durable actor.
+                let keyed = state.filter(|it| matches!(it, InstanceState::Keyed(_)));
+                self.spawn(async move {
+                    respond(
+                        reply,
+                        &orders::run(&context, &actor, order, &mut messages, requests).await,
+                    );
+                    DispatcherEvent::OrderEnded(actor, keyed, messages)
+                });
+            }
             TurnWork::Messages => {
                 let messages = self.mailboxes.take(&actor);
                 self.spawn(async move {

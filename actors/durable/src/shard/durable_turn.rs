@@ -96,7 +96,10 @@ impl ActorTurn<'_> {
                     None => self.execute(command, history).await,
                 }
             }
-            ShardOperation::Deliver(_) | ShardOperation::ExpiringCommand(..) => {
+            ShardOperation::Deliver(_)
+            | ShardOperation::ExpiringCommand(..)
+            | ShardOperation::ListWaiting
+            | ShardOperation::Order(_) => {
                 unreachable!("the dispatcher handles these")
             }
         }

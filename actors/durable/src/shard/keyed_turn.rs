@@ -77,7 +77,9 @@ fn check(actor: &ActorIdentity, operation: ShardOperation) -> Result<ShardComman
     match operation {
         ShardOperation::ReadState => not_durable("stored state"),
         ShardOperation::Deliver(_) => not_durable("inbox"),
-        ShardOperation::ExpiringCommand(..) => unreachable!("the dispatcher takes the time"),
+        ShardOperation::ExpiringCommand(..)
+        | ShardOperation::ListWaiting
+        | ShardOperation::Order(_) => unreachable!("the dispatcher handles these"),
         ShardOperation::Command(ShardCommand {
             id: Some(CommandId::Key { .. } | CommandId::Record(_)),
             ..

@@ -23,9 +23,14 @@ impl ShardLog {
         Ok(found.into_iter().map(|found| found.record.value.unwrap_or_default()).collect())
     }
 
-    /// The last record with this key.
+    /// The last record with this key. `None` after a tombstone.
     pub(super) async fn last(&self, key: &str) -> Result<Option<ShardRecord>, ApiError> {
-        self.find(key, 1).await?.first().map(|value| ShardRecord::decode(value)).transpose()
+        let found = self.find(key, 1).await?;
+        found
+            .first()
+            .filter(|value| !value.is_empty())
+            .map(|value| ShardRecord::decode(value))
+            .transpose()
     }
 
     /// Some deltas of a key before an offset, back to its last tombstone. Also returns where to continue, if

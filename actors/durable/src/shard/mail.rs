@@ -11,8 +11,10 @@ use crate::inbox::{InboxIndex, InboxWindow, chunk_of};
 use crate::message::{MessageContent, StoredMessage};
 use crate::protocol::MessageBatch;
 use crate::record::{
-    Blob, INBOX_KEY, LOSS_KEY, ShardRecord, TIMERS_KEY, bucket_key, chunk_key, malformed,
+    Blob, INBOX_KEY, LOSS_KEY, PARKED_KEY, ShardRecord, TIMERS_KEY, bucket_key, chunk_key,
+    malformed,
 };
+use crate::report::ProblemGuard;
 use crate::request_queues::RequestQueues;
 use crate::timers::{TimerIndex, TimerKey, TimerWindow, WINDOW_BYTES};
 use pyralog_bugs::ClusterBug;
@@ -36,6 +38,14 @@ const TIMER_PAUSE_MAX: Duration = Duration::from_secs(5);
 pub(super) struct InboxMessage {
     pub(super) id: MessageId,
     pub(super) message: StoredMessage,
+    pub(super) is_queue_full: watch::Receiver<bool>,
+}
+
+/// What a commit does to the parked messages of an actor.
+pub(super) struct ParkedChange {
+    pub(super) added: i64,
+    /// The kind of the actor, and why its messages wait.
+    pub(super) problem: Option<(String, String)>,
 }
 
 #[derive(Debug, Clone)]
@@ -70,6 +80,10 @@ pub(super) struct ShardMail<'a> {
     lost_until_ms: Option<i64>,
     timers: TimerIndex,
     timer_window: TimerWindow,
+    /// The parked messages of all actors.
+    parked: watch::Sender<u64>,
+    /// The last cause for them.
+    parked_problem: Option<ProblemGuard>,
     pub(super) loads: JoinSet<Result<LoadedMail, ApiError>>,
 }
 
@@ -94,6 +108,8 @@ pub(super) struct MailChange {
     scheduled: BTreeMap<u32, Vec<(TimerKey, Blob)>>,
     fired: Vec<TimerKey>,
     ended_buckets: Vec<u32>,
+    parked: Option<u64>,
+    parked_problem: Option<(String, String)>,
     /// The size of the messages that it stores.
     pub(super) bytes: usize,
 }
@@ -115,6 +131,11 @@ impl<'a> ShardMail<'a> {
             Some(_) => return Err(malformed("the index of the timers has another type")),
             None => TimerIndex::default(),
         };
+        let parked = match log.last(PARKED_KEY).await? {
+            Some(ShardRecord::ParkedCount(count)) => count,
+            Some(_) => return Err(malformed("the count of parked messages has another type")),
+            None => 0,
+        };
         let open = |inherited_end| OpenQueue { inherited_end, ..OpenQueue::default() };
         let queues = inbox.ends().map(|(queue, end)| (queue.into(), open(end))).collect();
         let (request_queues, timer_window) =
@@ -133,6 +154,8 @@ impl<'a> ShardMail<'a> {
                 .map(|it| it.record.timestamp),
             timers,
             timer_window,
+            parked: watch::Sender::new(parked),
+            parked_problem: None,
             loads: JoinSet::new(),
         };
         mail.follow_indexes();
@@ -199,16 +222,40 @@ impl<'a> ShardMail<'a> {
         }
     }
 
+    pub(super) fn watch_parked(&self) -> watch::Receiver<u64> {
+        self.parked.subscribe()
+    }
+
+    pub(super) fn count_parked(&self, change: &mut MailChange, parked: ParkedChange) {
+        let count = change.parked.unwrap_or_else(|| *self.parked.borrow());
+        change.parked = Some(count.saturating_add_signed(parked.added));
+        change.parked_problem = parked.problem.or(change.parked_problem.take());
+    }
+
     /// Applies a change that is committed.
     pub(super) fn apply(&mut self, change: MailChange) -> Result<(), ApiError> {
-        let MailChange { inbox, timers, added, handled, scheduled, fired, ended_buckets, .. } =
-            change;
-        if inbox.is_none() && timers.is_none() {
+        let MailChange {
+            inbox,
+            timers,
+            added,
+            handled,
+            scheduled,
+            fired,
+            ended_buckets,
+            parked,
+            ..
+        } = change;
+        if inbox.is_none() && timers.is_none() && parked.is_none() {
             return Ok(());
+        }
+        let mut handled_count = handled.len() as u64;
+        if let Some(count) = parked {
+            handled_count = (handled_count + self.parked.send_replace(count)).saturating_sub(count);
+            self.report_parked(change.parked_problem);
         }
         inbox.into_iter().for_each(|index| self.inbox = index);
         timers.into_iter().for_each(|index| self.timers = index);
-        self.shard.counters().messages_handled.add(handled.len());
+        self.shard.counters().messages_handled.add(handled_count as usize);
         for id in handled {
             self.queues
                 .get_mut(&id.queue)
@@ -228,10 +275,21 @@ impl<'a> ShardMail<'a> {
         added.into_iter().try_for_each(|((queue, _), messages)| self.dispatch(&queue, messages))
     }
 
+    fn report_parked(&mut self, problem: Option<(String, String)>) {
+        let earlier = self.parked_problem.take();
+        self.parked_problem = match problem {
+            _ if *self.parked.borrow() == 0 => None,
+            Some((kind, cause)) => {
+                Some(self.shard.node.problems.report(&kind, cause).continuing(earlier))
+            }
+            None => earlier,
+        };
+    }
+
     /// Keeps a window for each queue, and updates the gauges.
     fn follow_indexes(&mut self) {
         self.queues.retain(|queue, _| self.inbox.first_waiting(queue, 0).is_some());
-        let mut waiting = 0;
+        let mut waiting = *self.parked.borrow();
         for (queue, length) in self.inbox.lengths() {
             waiting += length;
             if !self.queues.contains_key(queue) {
@@ -269,7 +327,11 @@ impl<'a> ShardMail<'a> {
                     });
                     self.shard.notify(RunEvent::Dispatcher(DispatcherEvent::Outbound(request)));
                 }
-                message => admitted.push(InboxMessage { id, message }),
+                message => admitted.push(InboxMessage {
+                    id,
+                    message,
+                    is_queue_full: open.is_full.subscribe(),
+                }),
             }
         }
         if !admitted.is_empty() {
@@ -345,6 +407,10 @@ impl MailChange {
         if let Some(index) = &self.timers {
             let record = ShardRecord::Timers(index.clone());
             batch.push(now, Some(TIMERS_KEY.as_bytes()), Some(&record.encode()), &[]);
+        }
+        if let Some(count) = self.parked {
+            let record = ShardRecord::ParkedCount(count);
+            batch.push(now, Some(PARKED_KEY.as_bytes()), Some(&record.encode()), &[]);
         }
         let Some(index) = &mut self.inbox else { return };
         index.drop_empty_queues();

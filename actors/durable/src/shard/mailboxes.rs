@@ -40,6 +40,15 @@ impl Mailboxes {
         messages.drain(..messages.len().min(TURN_MESSAGES_MAX)).collect()
     }
 
+    /// All messages of the actor, for the turn of an order. Its mailbox stays.
+    pub(super) fn lend(&mut self, actor: &ActorIdentity) -> Vec<InboxMessage> {
+        self.0.get_mut(actor).map(|it| it.messages.drain(..).collect()).unwrap_or_default()
+    }
+
+    pub(super) fn give_back(&mut self, actor: &ActorIdentity, rest: Vec<InboxMessage>) {
+        rest.into_iter().rev().for_each(|it| self.mailbox(actor).messages.push_front(it));
+    }
+
     /// Ends a turn. Returns after which pause the caller must request the next one, if messages are left.
     pub(super) fn put_back(
         &mut self,
@@ -47,8 +56,8 @@ impl Mailboxes {
         rest: Vec<InboxMessage>,
         problem: Option<ProblemGuard>,
     ) -> Option<Duration> {
+        self.give_back(actor, rest);
         let mailbox = self.mailbox(actor);
-        rest.into_iter().rev().for_each(|message| mailbox.messages.push_front(message));
         if mailbox.messages.is_empty() {
             self.0.remove(actor);
             return None;

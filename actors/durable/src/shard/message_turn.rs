@@ -1,14 +1,18 @@
 //! The messages of the inbox for one durable actor. Several of them share a commit, so that an actor with many
 //! messages is not limited by the syncs of the disk.
+//!
+//! An actor whose first message must wait parks its messages, if others wait behind them on the disk.
 
 use super::committer::Commit;
 use super::dispatcher::TurnContext;
 use super::durable_turn::{ActorTurn, run_after_commit};
 use super::mail::InboxMessage;
+use super::parking::Parking;
 use super::pending_commit::{PendingCommit, StoredDecision};
 use crate::history::ActorHistory;
 use crate::kind::blames_message;
 use crate::message::MessageContent;
+use crate::record::malformed;
 use crate::{ActorIdentity, ActorOutput, DurableDecision, HttpResult, StateChange};
 use pyralog_bugs::ClusterBug;
 use pyralog_messaging::{BodyFormat, Envelope};
@@ -18,6 +22,8 @@ use tokio::time::Instant;
 
 /// A commit takes no further message after this time, because commands wait for the actor meanwhile.
 const TURN_TIME: Duration = Duration::from_millis(20);
+/// Each parked message takes a lookup.
+const PARKED_PER_TURN: usize = 64;
 
 /// The result of a turn.
 pub(super) struct HandledMessages {
@@ -52,42 +58,95 @@ pub(super) async fn run(
         };
     };
     let turn = ActorTurn { context, actor, kind: &*kind };
-    let problem = turn.handle_messages(&mut messages, history).await.err();
+    let problem = turn.handle_or_park(&mut messages, history).await.err();
     HandledMessages { rest: messages, problem }
 }
 
 impl ActorTurn<'_> {
-    /// Commits the first messages, and removes them from the list.
-    async fn handle_messages(
+    /// Makes one commit, and removes the messages from the list that have left the inbox.
+    async fn handle_or_park(
         &self,
         messages: &mut Vec<InboxMessage>,
         history: &mut Option<ActorHistory>,
     ) -> Result<(), ApiError> {
+        let Some(first) = messages.first() else { return Ok(()) };
+        let is_queue_full = first.is_queue_full.clone();
+        let mut parking = Parking::read(self.context, self.actor).await?;
+        if parking.count() == 0 {
+            let Err(error) = self.handle_arrived(messages, history).await else { return Ok(()) };
+            if !*is_queue_full.borrow() || !parking.is_supported() {
+                return Err(error);
+            }
+            parking.pause(&error);
+        } else if parking.is_due() {
+            let Err(error) = self.handle_parked(parking, history).await else { return Ok(()) };
+            parking = Parking::read(self.context, self.actor).await?;
+            parking.pause(&error);
+        }
+        parking.park(messages).await
+    }
+
+    async fn handle_arrived(
+        &self,
+        messages: &mut Vec<InboxMessage>,
+        history: &mut Option<ActorHistory>,
+    ) -> Result<(), ApiError> {
+        let contents: Vec<_> = messages.iter().map(|it| &it.message.content).collect();
+        let removal = |count: usize| {
+            let handled = messages[..count].iter().map(|it| it.id.clone()).collect();
+            Commit { handled, ..Commit::default() }
+        };
+        let count = self.handle_messages(&contents, history, removal).await?;
+        messages.drain(..count);
+        Ok(())
+    }
+
+    async fn handle_parked(
+        &self,
+        mut parking: Parking<'_>,
+        history: &mut Option<ActorHistory>,
+    ) -> Result<(), ApiError> {
+        let first = parking.first(PARKED_PER_TURN).await?;
+        if first.is_empty() {
+            return Err(malformed("a parked message is missing"));
+        }
+        let contents: Vec<_> = first.iter().map(|it| &it.message.content).collect();
+        let removal = |count: usize| {
+            parking.remove(&first[..count].iter().map(|it| (it.number, true)).collect::<Vec<_>>());
+            parking.take_commit()
+        };
+        self.handle_messages(&contents, history, removal).await.map(drop)
+    }
+
+    /// Commits the first messages, and returns their count. `removal` removes that many from where they wait.
+    async fn handle_messages(
+        &self,
+        contents: &[&MessageContent],
+        history: &mut Option<ActorHistory>,
+        removal: impl FnOnce(usize) -> Commit,
+    ) -> Result<usize, ApiError> {
         let TurnContext { shard, log, commits, .. } = self.context;
         let committed = match history {
             Some(history) => history,
             None => history.insert(self.fold(self.read().await?)?),
         };
         let mut pending = PendingCommit::new(shard, log, self.actor, committed.clone());
-        let (deadline, mut handled, mut aftermath) =
-            (Instant::now() + TURN_TIME, Vec::new(), Aftermath::default());
-        for InboxMessage { id, message } in messages.iter() {
-            match self.handle_message(&message.content, &mut pending, &mut aftermath).await {
-                Ok(()) => handled.push(id.clone()),
-                Err(error) if handled.is_empty() => return Err(error),
+        let (deadline, mut count, mut aftermath) =
+            (Instant::now() + TURN_TIME, 0, Aftermath::default());
+        for content in contents {
+            match self.handle_message(content, &mut pending, &mut aftermath).await {
+                Ok(()) => count += 1,
+                Err(error) if count == 0 => return Err(error),
                 Err(_) => break,
             }
             if pending.is_full() || Instant::now() >= deadline {
                 break;
             }
         }
-        let ((commit, next), count) = (pending.finish(), handled.len());
+        let ((commit, next), removal) = (pending.finish(), removal(count));
         let result = match ClusterBug::HandledAfterCommit.is_planted() && commit.records.is_some() {
-            true => commits
-                .commit(commit)
-                .await
-                .and(commits.commit(Commit { handled, ..Commit::default() }).await),
-            false => commits.commit(Commit { handled, ..commit }).await,
+            true => commits.commit(commit).await.and(commits.commit(removal).await),
+            false => commits.commit(commit.and(removal)).await,
         };
         let Some(result) = result else {
             *history = None;
@@ -95,7 +154,6 @@ impl ActorTurn<'_> {
         };
         result?;
         *history = Some(next);
-        messages.drain(..count);
         aftermath.actions.into_iter().for_each(|action| run_after_commit(Some(action)));
         shard.counters().dead_letters.add(aftermath.dead_letters.len());
         if let Some(error) = aftermath.dead_letters.last() {
@@ -110,7 +168,7 @@ impl ActorTurn<'_> {
                 .vitals
                 .set_last_error(&format!("a message is in {}", pyralog_model::ACTORS_DEAD_LOG));
         }
-        Ok(())
+        Ok(count)
     }
 
     /// After an error, the message must wait.
@@ -133,6 +191,7 @@ impl ActorTurn<'_> {
                 pending.purge(*revision, self.context.shard.node.cluster_time_ms());
                 return Ok(());
             }
+            MessageContent::Resume { .. } => return Ok(()),
             MessageContent::Request(_) => unreachable!("the dispatcher sends requests"),
         };
         let turn = self.input(&pending.history, command.clone(), response.cloned(), true);
@@ -165,7 +224,7 @@ impl ActorTurn<'_> {
         Ok(())
     }
 
-    async fn dead_letter(
+    pub(super) async fn dead_letter(
         &self,
         command: &Envelope,
         response: Option<&HttpResult>,

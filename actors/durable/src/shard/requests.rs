@@ -8,12 +8,14 @@ use super::committer::Commit;
 use super::dispatcher::TurnContext;
 use super::mail::MessageId;
 use super::pending_commit::output_for_shard;
+use super::running_requests::RequestOrders;
 use crate::message::{MessageContent, StoredMessage, StoredRequest};
 use crate::request_queues::service_queue;
+use crate::waiting::request_id;
 use crate::{HttpFailure, HttpResult};
 use pyralog_outbound::{AfterAttempt, RETRY_PAUSE_MAX, RequestRetries};
 use std::time::Duration;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 
 /// A postponed request is still sent this long after its deadline, because its last repeat is due at the deadline.
@@ -38,9 +40,21 @@ enum RequestEnd {
 }
 
 impl InboxRequest {
-    pub(super) async fn run(mut self, context: &TurnContext, limit: &QueueLimit) {
+    pub(super) async fn run(
+        mut self,
+        context: &TurnContext,
+        limit: &QueueLimit,
+        orders: RequestOrders,
+    ) {
         // The permit lasts until the commit. That bounds the responses in memory while the disk is full.
-        let (end, _permit) = self.send(context, limit).await;
+        let ((end, _permit), receipt) = tokio::select! {
+            sent = self.send(context, limit, &orders.retry) => (sent, None),
+            Ok(receipt) = orders.drop => {
+                let cause = "an operator has dropped the request; the service may have executed it";
+                ((RequestEnd::Finished(Err(HttpFailure(cause.to_owned()))), None), Some(receipt))
+            }
+        };
+        let receipt = receipt.map(|receipt| (receipt, request_id(&self.stored)));
         let (due_ms, content) = match end {
             RequestEnd::Finished(result) => {
                 (None, MessageContent::Response { command: self.stored.command, result })
@@ -58,15 +72,19 @@ impl InboxRequest {
             let (outputs, handled) = (vec![output.clone()], vec![self.id.clone()]);
             match context.commits.commit(Commit { outputs, handled, ..Commit::default() }).await {
                 Some(Err(_)) => sleep(COMMIT_PAUSE).await,
-                Some(Ok(())) | None => return,
+                Some(Ok(())) => break,
+                None => return,
             }
         }
+        // An error means that the order has timed out.
+        receipt.into_iter().for_each(|(receipt, id)| drop(receipt.send(id)));
     }
 
     async fn send<'a>(
         &mut self,
         context: &TurnContext,
         limit: &'a QueueLimit,
+        retry: &Notify,
     ) -> (RequestEnd, Option<AttemptPermit<'a>>) {
         let (node, stored, mut problem) = (&context.shard.node, &self.stored, None);
         let (first_queue, began_ms) = (service_queue(&stored.service), node.cluster_time_ms());
@@ -108,10 +126,16 @@ impl InboxRequest {
                 false => Duration::from_millis((began_ms + age_ms / 10 - now_ms).max(0) as u64)
                     .max(pause.min(RETRY_PAUSE_MAX)),
             };
-            sleep(kept.min(pause)).await;
-            if let Some(rest) = pause.checked_sub(kept)
-                && timeout(rest, self.is_queue_full.wait_for(|is_full| *is_full)).await.is_ok()
-            {
+            let must_make_room = async {
+                sleep(kept.min(pause)).await;
+                let Some(rest) = pause.checked_sub(kept) else { return false };
+                timeout(rest, self.is_queue_full.wait_for(|is_full| *is_full)).await.is_ok()
+            };
+            let is_postponed = tokio::select! {
+                must = must_make_room => must,
+                () = retry.notified() => false,
+            };
+            if is_postponed {
                 return (
                     RequestEnd::Postponed { due_ms: now_ms + pause.as_millis() as i64 + 1 },
                     None,

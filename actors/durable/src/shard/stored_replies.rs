@@ -92,11 +92,7 @@ async fn sweep_expired(context: &TurnContext) -> Result<(), ApiError> {
             let value = Some(ShardRecord::RepliesSwept(next).encode());
             tombstones.push(OwnRecord { key: SWEPT_KEY.to_owned(), value });
             let commit = Commit { own_records: tombstones, ..Commit::default() };
-            context
-                .commits
-                .commit(commit)
-                .await
-                .ok_or_else(|| ApiError::unavailable("the shard"))??;
+            context.commits.commit_or_fail(commit).await?;
         }
         if is_last {
             return Ok(());

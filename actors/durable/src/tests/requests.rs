@@ -8,6 +8,7 @@ use crate::{
 };
 use futures::future::{BoxFuture, pending, ready};
 use futures::{FutureExt, StreamExt, stream};
+use pyralog_api::WaitingOrder;
 use pyralog_model::ApiError;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,7 +17,8 @@ use std::sync::{Arc, Mutex};
 /// More requests than the window of a queue has.
 const MANY: usize = 1_100;
 
-/// A URL lists the statuses of its attempts, and the last one stays. The status 0 never arrives.
+/// A URL lists the statuses of its attempts, and the last one stays. The status 0 never arrives, and 429 asks
+/// for a pause of an hour.
 #[derive(Debug, Default)]
 struct ScriptedService {
     attempts_by_key: Mutex<HashMap<String, usize>>,
@@ -45,7 +47,15 @@ impl OutboundClient for ScriptedService {
         let script = if self.is_repaired.load(Ordering::Relaxed) { "200" } else { &request.url };
         match script.split(' ').take(*count).last().unwrap().parse().unwrap() {
             0 => pending().boxed(),
-            status => ready(Ok(HttpResponse { status, headers: vec![], body: vec![] })).boxed(),
+            status => {
+                let pause = (status == 429).then(|| ("retry-after".to_owned(), "3600".to_owned()));
+                ready(Ok(HttpResponse {
+                    status,
+                    headers: pause.into_iter().collect(),
+                    body: vec![],
+                }))
+                .boxed()
+            }
         }
     }
 }
@@ -143,5 +153,23 @@ async fn many_actors_with_a_failing_request_delay_no_other_actor() {
     node.expect_results(&keys[0], 201, 1).await;
     service.is_repaired.store(true, Ordering::Relaxed);
     failing().for_each(|key| node.expect_results(key, 200, 1)).await;
+    node.kill().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_operator_repeats_and_drops_requests() {
+    let (node, service, keys) = start(2).await;
+    let [paused, hanging] = [0, 1].map(|at| ActorIdentity::new("fetcher", &keys[at]).unwrap());
+    node.fetch(&keys[0], "429 201", 1).await;
+    node.fetch(&keys[1], "0", 2).await;
+    service.wait_for_keys(3).await;
+    let items = node.list_of(&hanging, 2).await.items;
+    assert_eq!(items[0].text.as_deref(), Some("GET 0"));
+    assert_eq!(node.drop_items(&paused, vec![items[0].id.clone()]).await, 0);
+    assert_eq!(node.drop_items(&hanging, vec![items[0].id.clone()]).await, 1);
+    node.expect_results(&keys[1], 0, 1).await;
+    assert_eq!(node.list_of(&hanging, 1).await.items, items[1..]);
+    node.actors.order_waiting(&paused, WaitingOrder::Retry {}).await.unwrap();
+    node.expect_results(&keys[0], 201, 1).await;
     node.kill().await;
 }

@@ -1,0 +1,47 @@
+//! `/v1/waiting/{kind}/{key}`: the messages, requests and timers that wait for a durable actor.
+
+use crate::context::HttpContext;
+use crate::error::HttpError;
+use crate::request::{JsonBody, PathName};
+use axum::Json;
+use pyralog_api::{DroppedItems, WaitingList, WaitingOrder};
+use pyralog_durable::{ActorIdentity, DurableActors};
+use pyralog_model::ErrorCode;
+
+/// `GET`.
+pub async fn list(
+    context: HttpContext,
+    PathName(name): PathName,
+) -> Result<Json<WaitingList>, HttpError> {
+    let (actors, actor) = find(&context, &name)?;
+    Ok(Json(actors.waiting(&actor).await?))
+}
+
+/// `POST`.
+pub async fn order(
+    context: HttpContext,
+    PathName(name): PathName,
+    JsonBody(order): JsonBody<WaitingOrder>,
+) -> Result<Json<DroppedItems>, HttpError> {
+    let (actors, actor) = find(&context, &name)?;
+    // An order that fails may have dropped some items. The audit log has no keys.
+    if matches!(order, WaitingOrder::Drop { .. }) {
+        context.caller.record("drop-waiting", &format!("actor {}/*", actor.kind()));
+    }
+    Ok(Json(actors.order_waiting(&actor, order).await?))
+}
+
+fn find<'a>(
+    context: &'a HttpContext,
+    name: &str,
+) -> Result<(&'a DurableActors, ActorIdentity), HttpError> {
+    let message =
+        "this node is an Obelisk and has no durable actors; send the request to a Pyramid";
+    let actors =
+        context.durable.as_ref().ok_or_else(|| HttpError::new(ErrorCode::NotSupported, message))?;
+    let actor = actors.parse_address(name).ok_or_else(|| {
+        let message = format!("{name:?} is no durable actor of this cluster; its name is KIND/KEY");
+        HttpError::new(ErrorCode::ActorNotFound, message)
+    })?;
+    Ok((actors, actor?))
+}
