@@ -13,8 +13,6 @@ from tiering.log import Log
 
 from .admin_requests import connect
 
-ELECTION_S = 8
-
 
 def drop_packets(*matches: str) -> None:
     """Replaces the earlier rules."""
@@ -51,7 +49,7 @@ def controllers(node: Node) -> dict[str, bool]:
 def a_controller_that_missed_moves_does_not_admit_itself(site: Site) -> None:
     """Its copy was removed and added again. A restore would ignore it until the Obelisks know that."""
     cluster = Cluster(site, None, 3)
-    first, second, outdated = copies = cluster.running()
+    copies = cluster.running()
     for group, node in enumerate(copies, 1001):
         node.stop()
         node.command[:0] = ["setpriv", f"--regid={group}", "--clear-groups"]
@@ -62,10 +60,21 @@ def a_controller_that_missed_moves_does_not_admit_itself(site: Site) -> None:
         cluster.request("POST", f"{log.path}/records", {"value": value})
 
     append("first")
-    [circle], numbers = controllers(outdated), [node.number() for node in copies]
+    [circle] = controllers(copies[0])
+
+    def controller() -> Node:
+        def leaders() -> list[Node]:
+            return [node for node in copies if controllers(node).get(circle)]
+
+        return eventually(leaders, lambda all_: len(all_) == 1, "a controller")[0]
+
+    # The node with the greatest store id is the first candidate in each election.
+    outdated = max(copies, key=lambda node: str(node.request("/v1/status")["store"]))
+    first, second = (node for node in copies if node is not outdated)
+    numbers = [node.number() for node in (first, second, outdated)]
     asked = cluster.pyramids[cluster.add_pyramids(1)[0]]
 
-    outdated_is_cut = f"meta skgid 1003 {to_links(cluster.obelisk)}"
+    outdated_is_cut = f"meta skgid {1001 + copies.index(outdated)} {to_links(cluster.obelisk)}"
     # An open link would still bring it the next change.
     outdated.stop()
     drop_packets(outdated_is_cut)
@@ -90,17 +99,14 @@ def a_controller_that_missed_moves_does_not_admit_itself(site: Site) -> None:
     eventually(copy, lambda it: it[0] == 2, "the copied records")
 
     def wins_election() -> bool:
-        """It can if it has the whole Raft log, and the others cannot call anybody."""
         time.sleep(2)
-        drop_packets(f"meta skgid 1001-1002 {to_links(*copies)}")
-        deadline = time.monotonic() + ELECTION_S
-        while not (has_won := controllers(outdated)[circle]) and time.monotonic() < deadline:
-            time.sleep(0.1)
-        drop_packets()
-        return has_won
+        if (present := controller()) is not outdated:
+            present.kill()
+            present.start()
+        return controller() is outdated
 
     eventually(wins_election, bool, "the election")
-    eventually(lambda: controllers(outdated)[circle], False.__eq__, "its resignation")
+    eventually(lambda: controller() is not outdated or copy()[1], bool, "its resignation")
     equal(copy(), (2, False))
     cluster.obelisk.start()
     eventually(copy, lambda it: it[1], "its admission")
