@@ -64,12 +64,14 @@ def a_controller_that_missed_moves_does_not_admit_itself(site: Site) -> None:
 
     def controller() -> Node:
         def leaders() -> list[Node]:
-            return [node for node in copies if controllers(node).get(circle)]
+            return [node for node in cluster.running() if controllers(node).get(circle)]
 
         return eventually(leaders, lambda all_: len(all_) == 1, "a controller")[0]
 
     # The node with the greatest store id is the first candidate in each election.
     outdated = max(copies, key=lambda node: str(node.request("/v1/status")["store"]))
+    # Requests go to the first node, which must know where the partition is.
+    cluster.pyramids[outdated.name] = cluster.pyramids.pop(outdated.name)
     first, second = (node for node in copies if node is not outdated)
     numbers = [node.number() for node in (first, second, outdated)]
     asked = cluster.pyramids[cluster.add_pyramids(1)[0]]
@@ -101,9 +103,11 @@ def a_controller_that_missed_moves_does_not_admit_itself(site: Site) -> None:
     def wins_election() -> bool:
         time.sleep(2)
         if (present := controller()) is not outdated:
-            present.kill()
-            present.start()
-        return controller() is outdated
+            cluster.kill(present.name)
+            winner = controller()
+            cluster.start(present.name)
+            return winner is outdated
+        return True
 
     eventually(wins_election, bool, "the election")
     eventually(lambda: controller() is not outdated or copy()[1], bool, "its resignation")
