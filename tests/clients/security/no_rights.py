@@ -148,9 +148,8 @@ def body_for(method: str, route: str, name: str) -> object:
 
 def try_routes(cluster: Cluster, host: str) -> None:
     def answer(login: str, method: str, route: str, name: str) -> tuple[int, str]:
-        path = re.sub(
-            r"\{.*?\}", name, route.replace("{*name}", "*" if method == "GET" else f"{name}/till")
-        )
+        actor = "*" if method == "GET" and route in LISTS else f"{name}/till"
+        path = re.sub(r"\{.*?\}", name, route.replace("{*name}", actor))
         response = cluster.open(login, method, path, body_for(method, route, name), host)
         text = response.read().decode()
         assert "secret" not in text, (method, path, text)
