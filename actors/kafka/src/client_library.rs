@@ -41,7 +41,8 @@ impl KafkaRequest {
     pub(crate) fn may_be_from_kafkajs(&self) -> bool {
         let version = match self.api.key {
             ApiKey::Produce => 7,
-            ApiKey::AddPartitionsToTxn
+            ApiKey::InitProducerId
+            | ApiKey::AddPartitionsToTxn
             | ApiKey::AddOffsetsToTxn
             | ApiKey::TxnOffsetCommit
             | ApiKey::EndTxn => 1,
@@ -50,13 +51,20 @@ impl KafkaRequest {
         self.library == ClientLibrary::Unnamed && self.version == version
     }
 
+    /// True if the client id names kafkajs too. Only such a request is spared a check that protects records.
+    pub(crate) fn is_from_kafkajs(&self) -> bool {
+        self.may_be_from_kafkajs() && self.client_id().contains("kafkajs")
+    }
+
     /// True if the node repeats this request when the coordinator refuses a new connection. kafkajs would give
     /// up, or send records again with new sequence numbers.
     ///
     /// A late `Add` can only begin a transaction that times out. A late EndTxn of another client could end the
-    /// wrong transaction, so the client id must name kafkajs.
+    /// wrong transaction.
     pub(crate) fn is_repeated_by_node(&self) -> bool {
-        self.may_be_from_kafkajs()
-            && (self.api.key != ApiKey::EndTxn || self.client_id().contains("kafkajs"))
+        match self.api.key {
+            ApiKey::EndTxn => self.is_from_kafkajs(),
+            _ => self.may_be_from_kafkajs(),
+        }
     }
 }

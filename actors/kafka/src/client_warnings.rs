@@ -26,6 +26,8 @@ pub(crate) enum ClientLimit {
     ConnectionsPerAddress,
     /// The need to repeat the end of a transaction on a new connection.
     RepeatedEnd,
+    /// The wrong repeat of a `send` of kafkajs that needs several brokers.
+    SplitSend,
 }
 
 /// The warnings that were logged.

@@ -375,7 +375,10 @@ async fn a_batch_after_a_commit_is_refused_although_the_partition_lacks_the_mark
     let open = with_transactional_bit(&with_producer(&batch(&["b"]), producer.id.0, 0, 1), true);
     open_transaction(&harness, open, TransactionId(1 << 60)).await;
     producer.sequence = 2;
-    assert_eq!(producer.produce(9, "not added").await, 48);
+    // kafkajs uses version 7, but this client has another name.
+    for version in [9, 7] {
+        assert_eq!(producer.produce(version, "not added").await, 48);
+    }
     assert_eq!(producer.reconnected(&harness).await.produce(9, "not added").await, 48);
 }
 

@@ -2,7 +2,7 @@
 //! of a request, and further batches of the transaction need none for [`CONSENT_LIFETIME`].
 //!
 //! kafkajs stores a batch twice if it waits here while another part of its `send` fails. So its consent does
-//! not expire, and it never waits for a failover.
+//! not expire, and it never waits for a failover. It needs no later check, because it adds each partition first.
 
 use super::ProduceError;
 use crate::context::KafkaContext;
@@ -68,7 +68,7 @@ impl RequestConsent {
             return Ok(RequestConsent::Denied(denial));
         }
         let (mut first, mut partitions, now) = (None, BTreeSet::new(), Instant::now());
-        let (mut adds, may_wait) = (false, !request.may_be_from_kafkajs());
+        let (mut adds, may_wait) = (false, !request.is_from_kafkajs());
         for topic in
             WireArray::<TopicPartitions<'_, SentPartition>>::read(&mut topics, request.version)?
         {
