@@ -24,7 +24,7 @@ mod value_subqueries;
 pub(crate) use coerced::CoercedCorrections;
 pub(crate) use comparisons::fields as row_fields;
 pub(crate) use correlation::PrepareCorrelations;
-pub(crate) use decimals::{ComparedDecimals, DOUBLE_SCALE, fits_double_scale};
+pub(crate) use decimals::{CHOICES, ComparedDecimals, DOUBLE_SCALE, fits_double_scale};
 pub(crate) use division::{find_fraction_function, is_whole};
 pub(crate) use json_values::is_json;
 pub(crate) use precedence::correct_precedence;

@@ -2,6 +2,7 @@
 //! that it has.
 //!
 //! - `expressions`, `calls`, `json_builders`: replacements in the syntax tree.
+//! - `long_constants`: numbers that a `DOUBLE` would round.
 //! - `operators`: replacements that depend on the types of the operands.
 //! - `positions`: numbers of result columns.
 //! - `unions`: unions whose types the planner needs early.
@@ -10,12 +11,14 @@
 mod calls;
 mod expressions;
 mod json_builders;
+mod long_constants;
 mod operators;
 mod positions;
 mod unions;
 mod windows;
 
 pub(crate) use json_builders::json_object;
+pub(crate) use long_constants::written_digits;
 pub(crate) use operators::EverydayOperators;
 
 use crate::parsing::invalid;
@@ -96,6 +99,7 @@ impl VisitorMut for Replacements {
     }
 
     fn post_visit_expr(&mut self, place: &mut Expr) -> ControlFlow<String> {
+        long_constants::mark_operands(place);
         let replacement = match place {
             Expr::Function(call) => Ok(calls::replacement(call)),
             _ => expressions::replacement(place, &mut self.0),

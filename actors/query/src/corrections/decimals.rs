@@ -2,6 +2,7 @@
 //! Beside a `DECIMAL`, the constant keeps its digits instead.
 
 use super::comparisons::fields;
+use crate::everyday::written_digits;
 use crate::plan_inputs::{compared_operands, literal_text, type_in, wrap};
 use datafusion::arrow::datatypes::{
     DECIMAL128_MAX_PRECISION, DECIMAL256_MAX_PRECISION, DataType, i256,
@@ -15,7 +16,7 @@ use datafusion::logical_expr::{Expr, ExprSchemable, cast, lit};
 /// The scale of the decimal to which DataFusion converts a `DOUBLE`.
 pub(crate) const DOUBLE_SCALE: i8 = 15;
 /// These functions return one of their arguments.
-const CHOICES: [&str; 5] = ["coalesce", "greatest", "least", "nullif", "nvl"];
+pub(crate) const CHOICES: [&str; 5] = ["coalesce", "greatest", "least", "nullif", "nvl"];
 
 pub(super) fn correct(mut expression: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
     let result = match &expression {
@@ -115,7 +116,7 @@ impl ComparedDecimals {
         let digits = match literal_text(constant).map(str::trim) {
             Some(text) if text.contains(['e', 'E']) => digits_of(text.parse().ok()?),
             Some(text) => text.contains('.').then(|| text.trim_end_matches('0').to_owned())?,
-            None => digits_of(as_double(constant)?),
+            None => constant_digits(constant)?,
         };
         let (value, precision, scale) = parse(&digits)?;
         // The common type must hold the digits of both sides.
@@ -134,7 +135,7 @@ impl ComparedDecimals {
 
 /// True if the number stays the same when DataFusion converts it to a decimal.
 pub(crate) fn fits_double_scale(number: f64) -> bool {
-    to_decimal(number, DOUBLE_SCALE).is_some()
+    to_decimal(&digits_of(number), DOUBLE_SCALE).is_some()
 }
 
 /// The type of `round` depends on whether its second argument is a literal. DataFusion casts that argument
@@ -154,7 +155,7 @@ fn keep_type_of_round(mut call: ScalarFunction, planned: DataType) -> Expr {
 
 fn replace_constants(parent: Expr, convert: impl Fn(Expr) -> Expr) -> Result<Transformed<Expr>> {
     parent.map_children(|child| {
-        Ok(match as_double(&child).and_then(|number| to_decimal(number, i8::MAX)) {
+        Ok(match constant_digits(&child).and_then(|digits| to_decimal(&digits, i8::MAX)) {
             Some(exact) => Transformed::yes(convert(lit(exact))),
             None => Transformed::no(child),
         })
@@ -176,9 +177,13 @@ fn as_double(constant: &Expr) -> Option<f64> {
     }
 }
 
+fn constant_digits(constant: &Expr) -> Option<String> {
+    written_digits(constant).map(str::to_owned).or_else(|| as_double(constant).map(digits_of))
+}
+
 /// `None` if the digits do not fit.
-fn to_decimal(number: f64, scale_max: i8) -> Option<ScalarValue> {
-    let (value, precision, scale) = parse(&digits_of(number))?;
+fn to_decimal(digits: &str, scale_max: i8) -> Option<ScalarValue> {
+    let (value, precision, scale) = parse(digits)?;
     let fits = precision <= DECIMAL128_MAX_PRECISION && scale <= scale_max;
     fits.then_some(ScalarValue::Decimal128(value.to_i128(), precision, scale))
 }

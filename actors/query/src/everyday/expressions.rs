@@ -32,14 +32,6 @@ pub(super) fn replacement(
             items_of_text(expr).into_iter().for_each(|items| **expr = syntax::array(items));
             None
         }
-        Expr::Cast {
-            expr,
-            data_type: DataType::Decimal(_) | DataType::Numeric(_) | DataType::Dec(_),
-            ..
-        } => {
-            long_constant(expr).inspect(|digits| **expr = syntax::text(digits));
-            None
-        }
         Expr::Cast { expr, data_type, .. } => characters_max(data_type).map(|length| {
             expression(r#""left"(CAST($1 AS VARCHAR), $1)"#, [take(expr), syntax::number(length)])
         }),
@@ -236,20 +228,4 @@ fn characters_max(kind: &DataType) -> Option<u64> {
     };
     let CharacterLength::IntegerLength { length, .. } = (*limit)? else { return None };
     Some(length)
-}
-
-/// The digits of a constant with a point, if a `DOUBLE` might not keep them.
-fn long_constant(constant: &Expr) -> Option<String> {
-    match constant {
-        Expr::Nested(inner) => long_constant(inner),
-        Expr::UnaryOp { op: UnaryOperator::Minus, expr } => long_constant(expr).map(|digits| {
-            digits.strip_prefix('-').map_or_else(|| format!("-{digits}"), str::to_owned)
-        }),
-        Expr::Value(spanned) if let Value::Number(digits, _) = &spanned.value => {
-            let is_long = digits.bytes().filter(u8::is_ascii_digit).count() > f64::DIGITS as usize;
-            (is_long && digits.contains('.') && !digits.contains(['e', 'E']))
-                .then(|| digits.clone())
-        }
-        _ => None,
-    }
 }

@@ -142,3 +142,35 @@ async fn a_constant_beside_a_decimal_keeps_its_digits() {
         );
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_long_constant_is_rounded_only_beside_a_double() {
+    let node = Node::start().await;
+    let log = node.create("t", 1, "p DECIMAL(30, 2), x DOUBLE").await;
+    let rows = [
+        r#"{"p": 123456789012345678901.01, "x": 0.1}"#,
+        r#"{"p": -123456789012345678901.02, "x": 1e300}"#,
+        r#"{"p": 123456789012345678901}"#,
+    ];
+    node.append_values(log, 0, &rows).await;
+    for (condition, offsets) in [
+        ("p = #.01", "0"),
+        ("p = #", "2"),
+        ("#.005 < p", "0"),
+        ("p <= -(#.02)", "1"),
+        ("p IS DISTINCT FROM #.01", "1 2"),
+        ("p BETWEEN -#.01 AND #.009", "2"),
+        ("p IN (#.02, -#.02, 0.5)", "1"),
+        ("(p, 1) = (#.01, 1)", "0"),
+        ("CASE p WHEN #.01 THEN true END", "0"),
+        ("nullif(p, #.01) IS NULL", "0"),
+        ("greatest(p, #.01)::TEXT = '#.01'", "0 1 2"),
+        ("p = #::DECIMAL(30, 0)", "2"),
+        ("x = 0.10000000000000000555", "0"),
+        ("coalesce(x, 0.10000000000000000555) = 0.1", "0 2"),
+    ] {
+        let condition = condition.replace('#', "123456789012345678901");
+        let sql = format!("SELECT _offset FROM t WHERE {condition} ORDER BY 1");
+        assert_eq!(node.rows(&sql).await.join(" "), offsets, "{condition}");
+    }
+}
