@@ -14,17 +14,14 @@ use crate::links::LinkContext;
 use crate::monitor::LinkGuard;
 use crate::network::{NodeSocket, SimulatedNetwork, SimulatedSocket};
 use crate::preamble::LinkAnswer;
-use pyralog_behaviour::{ChildContext, ChildSpec, Restart, SupervisorMessage};
+use pyralog_behaviour::{ChildContext, ChildSpec};
 use pyralog_listener::{
     ConnectionLimits, ConnectionPermit, IncomingConnection, LimitReached, Listener,
 };
-use ractor::{ActorProcessingErr, ActorRef, call_t};
+use ractor::ActorProcessingErr;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use tokio::task::JoinSet;
-
-/// How long the child of a link may take to start, in milliseconds.
-const START_TIMEOUT_MS: u64 = 5_000;
 
 /// Connections whose handshake is not done. A connection that has proven the cookie does not count.
 const HANDSHAKES_MAX: usize = 256;
@@ -168,7 +165,7 @@ impl ConnectionHandler {
     async fn start_link(&self, guard: LinkGuard, mut stream: NodeSocket, permit: ConnectionPermit) {
         let link = guard.link.clone();
         // The child must run before the session starts: it monitors the link.
-        match self.start_link_child(guard, permit).await {
+        match self.context.start_under(PEERS, inbound_link_child(guard, permit)).await {
             Ok(()) => self.links.start_session(&link, stream),
             Err(reason) => {
                 tracing::warn!(address = %link.identity().address, reason, "a link could not be started");
@@ -176,31 +173,15 @@ impl ConnectionHandler {
             }
         }
     }
-
-    async fn start_link_child(
-        &self,
-        guard: LinkGuard,
-        permit: ConnectionPermit,
-    ) -> Result<(), String> {
-        let peers: Option<ActorRef<SupervisorMessage>> = self.context.sibling(PEERS);
-        let peers = peers.ok_or("the supervisor of the links is not running")?;
-        let spec = inbound_link_child(guard, permit);
-        let started = call_t!(peers, SupervisorMessage::StartChild, START_TIMEOUT_MS, spec);
-        let started = started.map_err(|error| error.to_string())?;
-        started.map(drop).map_err(|error| error.to_string())
-    }
 }
 
 /// A child that monitors this link. It is never restarted.
 fn inbound_link_child(guard: LinkGuard, permit: ConnectionPermit) -> ChildSpec {
     let id = format!("from-{}-{}", guard.link.identity().store, guard.link.number);
-    let once = Mutex::new(Some((guard, permit)));
-    let start = move |context: ChildContext| {
-        let taken = once.lock().unwrap_or_else(PoisonError::into_inner).take();
-        let (guard, permit) = taken.ok_or("a link is monitored only once")?;
+    ChildSpec::temporary(id, "link-guest", move |context| {
         let link = guard.link.clone();
         context.vitals().refresh_with(move |vitals| link.describe(vitals));
-        Ok(async move {
+        async move {
             if guard.wait_until_open().await {
                 drop(permit);
                 let identity = guard.link.identity();
@@ -208,8 +189,6 @@ fn inbound_link_child(guard: LinkGuard, permit: ConnectionPermit) -> ChildSpec {
                 guard.monitor().await;
                 tracing::info!(store = %identity.store, address = %identity.address, "the link ended");
             }
-            Ok(())
-        })
-    };
-    ChildSpec::task(id, "link-guest", start).restart(Restart::Temporary)
+        }
+    })
 }

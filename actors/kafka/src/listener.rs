@@ -13,26 +13,17 @@ use crate::connection::{KafkaConnection, KafkaConnectionArguments, KafkaConnecti
 use crate::connection_threads::{ConnectionThread, ConnectionThreads};
 use crate::context::KafkaContext;
 use futures::future::join_all;
-use pyralog_behaviour::{ChildContext, ChildSpec, Restart, SupervisorMessage};
+use pyralog_behaviour::{ChildContext, ChildSpec, Restart};
 use pyralog_listener::{
     ConnectionLimits, ConnectionPermit, IncomingConnection, LimitReached, Listener,
 };
-use ractor::{Actor, ActorRef, SpawnErr, call_t};
+use ractor::{Actor, SpawnErr};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
 
 /// The id of the supervisor of connections, an earlier sibling of the listener.
 pub(crate) const CONNECTIONS_SUPERVISOR: &str = "kafka-connections";
-
-/// How long the start of a connection's actor may take.
-const START_TIMEOUT_MS: u64 = 5_000;
-
-/// How often, and at which interval, to look for the supervisor of connections. It is missing
-/// while it restarts.
-const SUPERVISOR_LOOKUPS_MAX: u32 = 40;
-const SUPERVISOR_LOOKUP_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The number of the next connection. It is static so that no number is used twice in a
 /// process.
@@ -135,23 +126,7 @@ impl AcceptLoop {
     ) -> Result<(), String> {
         let thread = self.threads.assign().map_err(|error| error.to_string())?;
         let spec = connection_spec(incoming, (permit, thread), self.kafka.clone());
-        let supervisor = self
-            .find_connections_supervisor()
-            .await
-            .ok_or("the supervisor of connections is not running")?;
-        let started = call_t!(supervisor, SupervisorMessage::StartChild, START_TIMEOUT_MS, spec);
-        let started = started.map_err(|error| error.to_string())?;
-        started.map(drop).map_err(|error| error.to_string())
-    }
-
-    async fn find_connections_supervisor(&self) -> Option<ActorRef<SupervisorMessage>> {
-        for _ in 0..SUPERVISOR_LOOKUPS_MAX {
-            if let Some(supervisor) = self.context.sibling(CONNECTIONS_SUPERVISOR) {
-                return Some(supervisor);
-            }
-            tokio::time::sleep(SUPERVISOR_LOOKUP_INTERVAL).await;
-        }
-        None
+        self.context.start_under(CONNECTIONS_SUPERVISOR, spec).await
     }
 }
 

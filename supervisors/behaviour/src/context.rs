@@ -2,11 +2,18 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
-use ractor::{ActorCell, ActorRef, Message};
+use ractor::{ActorCell, ActorRef, Message, call_t};
+use tokio::time::sleep;
 
-use crate::Vitals;
 use crate::registry::ChildRegistry;
+use crate::{ChildSpec, SupervisorMessage, Vitals};
+
+const START_TIMEOUT_MS: u64 = 5_000;
+/// How often, and at which interval, a child looks for a supervisor that restarts.
+const LOOKUPS_MAX: u32 = 40;
+const LOOKUP_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The argument of a child's start function. The actor may keep it, to look up its siblings
 /// again: under `one_for_one` they restart without it.
@@ -51,6 +58,20 @@ impl ChildContext {
     pub fn sibling<M: Message>(&self, id: &str) -> Option<ActorRef<M>> {
         let cell = self.registry.find_before(self.position, id)?;
         (cell.is_message_type_of::<M>() == Some(true)).then(|| cell.into())
+    }
+
+    /// Starts a child of the dynamic supervisor `id`, which [`sibling`](ChildContext::sibling) finds.
+    pub async fn start_under(&self, id: &str, child: ChildSpec) -> Result<(), String> {
+        for _ in 0..LOOKUPS_MAX {
+            if let Some(supervisor) = self.sibling::<SupervisorMessage>(id) {
+                let started =
+                    call_t!(supervisor, SupervisorMessage::StartChild, START_TIMEOUT_MS, child);
+                let started = started.map_err(|error| error.to_string())?;
+                return started.map(drop).map_err(|error| error.to_string());
+            }
+            sleep(LOOKUP_INTERVAL).await;
+        }
+        Err(format!("the supervisor {id} is not running"))
     }
 }
 

@@ -18,6 +18,7 @@
 //! `supervisor` carries out its decisions.
 
 mod context;
+mod job;
 mod observe;
 mod registry;
 mod reports;
@@ -30,6 +31,7 @@ mod task;
 mod tree;
 
 pub use context::ChildContext;
+pub use job::{JobPause, JobResult, PeriodicJob, run_job};
 pub use observe::{ActorSnapshot, Observe, Vitals};
 pub use reports::{ReportKind, SupervisorReport, SupervisorReports};
 pub use restart::{Backoff, Restart, RestartIntensity, RestartStrategy};

@@ -82,6 +82,11 @@ impl Backoff {
         self.first.saturating_mul(1 << doublings).min(self.max)
     }
 
+    /// The delay after one more failure. `last` is the delay before it, or zero after a success.
+    pub fn after(&self, last: Duration) -> Duration {
+        last.saturating_mul(2).max(self.first).min(self.max)
+    }
+
     /// Whether a child that ran for `uptime` is healthy.
     pub(crate) fn is_healthy_after(&self, uptime: Duration) -> bool {
         uptime >= self.max

@@ -1,7 +1,7 @@
 //! Child and supervisor specifications, as in OTP.
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -124,6 +124,20 @@ impl ChildSpec {
                 spawn_task(future, &context).await
             }
         })
+    }
+
+    /// Like [`task`](ChildSpec::task), for a worker that owns something unique, such as a socket. It runs only once.
+    pub fn temporary<F, Fut>(id: impl Into<String>, kind: &'static str, task: F) -> ChildSpec
+    where
+        F: FnOnce(ChildContext) -> Fut + Send + 'static,
+        Fut: Future<Output = ()> + Send + 'static,
+    {
+        let task = Mutex::new(Some(task));
+        let start = move |context| {
+            let task = task.lock().unwrap_or_else(PoisonError::into_inner).take();
+            Ok(task.ok_or("this child runs only once")?(context).map(Ok))
+        };
+        ChildSpec::task(id, kind, start).restart(Restart::Temporary)
     }
 
     /// A child that is itself a supervisor. `spec` is called for every run.
