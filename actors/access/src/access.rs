@@ -2,10 +2,12 @@
 
 use crate::OidcProvider;
 use crate::audit::AuditQueue;
+use crate::audit_log::audit_child;
 use crate::login::PasswordCache;
 use crate::login_limit::LoginLimit;
 use crate::quota::QuotaAccounts;
-use pyralog_behaviour::{ChildSpec, Vitals};
+use crate::reload::reload_child;
+use pyralog_behaviour::ChildSpec;
 use pyralog_directory::{AccessState, FeatureLevel};
 use pyralog_env::{Clock, Entropy};
 use pyralog_model::{ApiError, ErrorCode};
@@ -19,8 +21,6 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout, timeout_at};
 
-/// How often the files with the cookie, certificates and keys are read again.
-const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
 /// How long a login waits for the users and rules of a node that starts.
 const RULES_TIMEOUT: Duration = Duration::from_secs(5);
 /// Passwords that are hashed at the same time.
@@ -149,38 +149,9 @@ impl Access {
         self.0.clock.wall().0
     }
 
-    /// The task that writes the audit log and reloads files. A node without logs audits to its own log.
-    pub fn child(&self, shen: Option<Shen>) -> ChildSpec {
-        let access = self.clone();
-        ChildSpec::task("access", "access", move |context| {
-            let (access, shen, vitals) = (access.clone(), shen.clone(), context.vitals());
-            Ok(async move {
-                tokio::join!(
-                    access.write_audit_log(shen.as_ref(), &vitals),
-                    access.reload_files(&vitals)
-                );
-                Ok(())
-            })
-        })
-    }
-
-    async fn reload_files(&self, vitals: &Vitals) {
-        let Some(trust) = self.trust() else { return };
-        let mut logged = Vec::new();
-        loop {
-            let (trust, now_ms) = (trust.clone(), self.now_ms());
-            let errors = tokio::task::spawn_blocking(move || trust.reload(now_ms)).await;
-            let mut errors: Vec<_> = errors.iter().flatten().map(ToString::to_string).collect();
-            if let Some(oidc) = &self.0.settings.oidc {
-                errors.extend(oidc.refresh().await.err());
-            }
-            for error in errors.iter().filter(|error| !logged.contains(*error)) {
-                tracing::error!("{error}; the node keeps what it has read before");
-                vitals.set_last_error(error);
-            }
-            logged = errors;
-            tokio::time::sleep(RELOAD_INTERVAL).await;
-        }
+    /// The jobs that reload files and write the audit log. A node without logs audits to its own log.
+    pub fn children(&self, shen: Option<Shen>) -> [ChildSpec; 2] {
+        [reload_child(self), audit_child(self, shen)]
     }
 }
 

@@ -2,15 +2,16 @@
 
 use crate::Access;
 use crate::audit::AuditEntry;
-use pyralog_behaviour::Vitals;
+use pyralog_behaviour::{ChildSpec, JobPause, JobResult, PeriodicJob, Vitals};
 use pyralog_model::{
     AUDIT_LOG, ApiError, BatchBuilder, ErrorCode, LogSettings, PartitionId, Schema,
     split_produced_batches,
 };
 use pyralog_shen::Shen;
 use serde::Serialize;
+use std::future::ready;
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 const SCHEMA: &str = "time TIMESTAMP, node TEXT, principal TEXT, address TEXT, protocol TEXT, operation TEXT, \
                       resource TEXT, outcome TEXT, count BIGINT";
@@ -28,31 +29,37 @@ struct AuditRecord<'a> {
     entry: &'a AuditEntry,
 }
 
-impl Access {
-    /// Never returns.
-    pub(crate) async fn write_audit_log(&self, shen: Option<&Shen>, vitals: &Vitals) {
-        let shen = shen.map(|shen| shen.for_all_nodes().for_cluster());
-        loop {
-            self.0.audit.added.notified().await;
-            // A cluster gets no log before its first user or rule, so that another one can be restored into it.
-            let mut target = shen.as_ref().filter(|_| self.state().is_used());
-            for entries in self.0.audit.take().chunks(BATCH_RECORDS) {
-                if let Some(shen) = target {
-                    let appended = timeout(APPEND_TIMEOUT, append(shen, entries)).await;
-                    let Err(error) =
-                        appended.unwrap_or_else(|_| Err(ApiError::unavailable("the audit log")))
-                    else {
-                        vitals.handled();
-                        continue;
-                    };
-                    tracing::warn!(%error, "cannot append to {AUDIT_LOG}; the events follow here");
-                    vitals.set_last_error(&error.message);
-                    target = None;
-                }
-                entries.iter().for_each(|entry| tracing::info!("audit: {}", json(entry)));
+#[derive(Clone)]
+struct AuditJob {
+    access: Access,
+    shen: Option<Shen>,
+}
+
+pub(crate) fn audit_child(access: &Access, shen: Option<Shen>) -> ChildSpec {
+    let shen = shen.map(|shen| shen.for_all_nodes().for_cluster());
+    ChildSpec::job("audit", "audit", &AuditJob { access: access.clone(), shen }, ready)
+}
+
+impl PeriodicJob for AuditJob {
+    async fn run(&mut self, _: &Vitals) -> JobResult {
+        let (queue, mut result) = (&self.access.0.audit, Ok(()));
+        queue.added.notified().await;
+        // A cluster gets no log before its first user or rule, so that another one can be restored into it.
+        let target = self.shen.as_ref().filter(|_| self.access.state().is_used());
+        for entries in queue.take().chunks(BATCH_RECORDS) {
+            if let Some(shen) = target.filter(|_| result.is_ok()) {
+                let appended = timeout(APPEND_TIMEOUT, append(shen, entries)).await;
+                result = appended.unwrap_or_else(|_| Err(ApiError::unavailable("the audit log")));
+                let Err(error) = &result else { continue };
+                tracing::warn!(%error, "cannot append to {AUDIT_LOG}; the events follow here");
             }
-            sleep(MERGE_INTERVAL).await;
+            entries.iter().for_each(|entry| tracing::info!("audit: {}", json(entry)));
         }
+        Ok(result?)
+    }
+
+    fn pause(&self) -> JobPause {
+        JobPause::Exactly(MERGE_INTERVAL)
     }
 }
 

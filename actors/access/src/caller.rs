@@ -4,7 +4,6 @@ use crate::access::lock;
 use crate::audit::{AuditEvent, AuditOutcome, MANAGEMENT};
 use crate::proof::LoginProof;
 use crate::{Access, ClientInfo};
-use pyralog_bugs::ClusterBug;
 use pyralog_directory::{AccessChange, AccessQuestion, AccessState, FeatureLevel, QuotaKind};
 use pyralog_model::{ADMIN, ANONYMOUS, ApiError, CLUSTER_NAME, ErrorCode, Operation, ResourceType};
 use pyralog_shen::Shen;
@@ -540,7 +539,6 @@ impl Principal {
         let mut grants = lock(&self.grants);
         if std::mem::replace(&mut grants.revision, state.revision()) != state.revision()
             && self.is_limited()
-            && !ClusterBug::GrantsOutliveRules.is_planted()
         {
             let Grants { by_name, revoked, .. } = &mut *grants;
             for (name, granted) in by_name {

@@ -18,6 +18,7 @@ mod login_limit;
 mod oidc;
 mod proof;
 mod quota;
+mod reload;
 mod revocation;
 mod sasl;
 mod scram;

@@ -2,7 +2,6 @@
 
 use crate::Access;
 use crate::login::unauthenticated;
-use pyralog_bugs::ClusterBug;
 use pyralog_directory::{AccessState, FeatureLevel};
 use pyralog_model::ApiError;
 use pyralog_trust::{CertificateFacts, LoginToken};
@@ -64,7 +63,6 @@ impl LoginProof {
                 user.generation != self.generation
                     && access.generation_in_tokens(user.generation) != self.generation
             })
-            && !ClusterBug::LoginOutlivesPassword.is_planted()
         {
             Some("the user was deleted, or has another password now")
         } else if self.expires_ms.is_some_and(|end| end <= access.now_ms()) {

@@ -1,10 +1,14 @@
 //! The handle of the backups of a node, and the supervisor of its tasks.
 
-use crate::known_manifests::UnknownManifests;
+use crate::catalog::CatalogJob;
+use crate::connection::ConnectionJob;
+use crate::key_renewal::KeyRenewalJob;
+use crate::known_manifests::{KnownManifestsJob, UnknownManifests};
 use crate::options::{TierOptions, UPLOAD_BUFFERS};
 use crate::points::{PointCoordinator, PointHandles, participant_child};
+use crate::restore::TakeOverJob;
 use crate::workers::BackupWorkers;
-use pyralog_behaviour::{ChildSpec, SupervisorSpec, Vitals};
+use pyralog_behaviour::{ChildSpec, PeriodicJob, SupervisorSpec};
 use pyralog_bucket::{ClusterFolder, ColdReader, PartitionFolder};
 use pyralog_directory::{Directory, DirectoryVersion, HistoryMatch};
 use pyralog_env::{Clock, Entropy};
@@ -121,40 +125,44 @@ impl Backups {
     /// The supervisor of the tasks.
     pub fn child(self: &Arc<Self>) -> ChildSpec {
         let mut children = vec![
-            self.task("connection", Backups::run_connection),
+            self.job("connection", ConnectionJob::new),
             BackupWorkers::child(self, "uploads", Backups::run_uploads),
-            self.task("known-manifests", Backups::run_known_manifests),
-            self.task("catalog", Backups::run_catalog),
-            self.task("deletion-times", |backups, _| backups.run_deletion_times()),
+            self.job("known-manifests", KnownManifestsJob),
+            self.job("catalog", CatalogJob::new),
+            self.task("deletion-times", Backups::run_deletion_times),
             participant_child(self),
-            self.task("point-coordinator", PointCoordinator::run),
-            self.task("cold-keys", |backups, _| backups.run_cold_keys()),
+            self.job("point-coordinator", PointCoordinator::new),
+            self.task("cold-keys", Backups::run_cold_keys),
             BackupWorkers::child(self, "restores", Backups::run_restores),
-            self.task("restore-take-overs", |backups, _| backups.run_take_overs()),
+            self.job("restore-take-overs", TakeOverJob::new),
         ];
-        children.extend(
-            self.options
-                .key_source
-                .iter()
-                .map(|_| self.task("key-renewal", Backups::run_key_renewal)),
-        );
+        if self.options.key_source.is_some() {
+            children.push(self.job("key-renewal", KeyRenewalJob::new));
+        }
         ChildSpec::supervisor("backup", move |_| SupervisorSpec::one_for_one(children.clone()))
     }
 
-    fn task<F>(
+    fn job<J: PeriodicJob>(
         self: &Arc<Self>,
         name: &'static str,
-        run: fn(Arc<Backups>, Vitals) -> F,
-    ) -> ChildSpec
+        create: fn(Arc<Backups>) -> J,
+    ) -> ChildSpec {
+        ChildSpec::job(name, name, &(Arc::clone(self), create), |(backups, create)| async move {
+            backups.shen.view().wait_until_joined().await;
+            create(backups)
+        })
+    }
+
+    fn task<F>(self: &Arc<Self>, name: &'static str, run: fn(Arc<Backups>) -> F) -> ChildSpec
     where
         F: Future<Output = Result<(), ActorProcessingErr>> + Send + 'static,
     {
         let backups = Arc::clone(self);
-        ChildSpec::task(name, name, move |context| {
+        ChildSpec::task(name, name, move |_| {
             let backups = Arc::clone(&backups);
             Ok(async move {
                 backups.shen.view().wait_until_joined().await;
-                run(backups, context.vitals()).await
+                run(backups).await
             })
         })
     }

@@ -3,16 +3,17 @@
 //! The Pyramid with the lowest number among those that are up does this. It needs no lease: if two nodes do
 //! it, only one of them can commit the next catalog.
 
-use crate::backoff::{AWAITED_PAUSE_MAX, Backoff};
+use crate::backoff::{AWAITED_PAUSE_MAX, next_pause};
 use crate::backups::{Backups, overtaken, with_remedy};
-use pyralog_behaviour::Vitals;
+use pyralog_behaviour::{JobPause, JobResult, PeriodicJob, Vitals};
 use pyralog_directory::{Directory, LostCommits};
 use pyralog_model::{ApiError, ClusterId, CounterNumber, ErrorCode, LogNumber, PartitionId};
 use pyralog_tier::{BackupCatalog, newest_until};
 use ractor::ActorProcessingErr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
 
 /// The shortest time between two catalogs while logs are being created.
 const SAVE_PAUSE: Duration = Duration::from_secs(1);
@@ -27,6 +28,51 @@ pub(crate) enum CatalogConflicts {
 
 /// The directory that was saved last, and when.
 type LastSave = Option<(Arc<Directory>, Instant)>;
+
+pub(crate) struct CatalogJob {
+    backups: Arc<Backups>,
+    directories: watch::Receiver<Arc<Directory>>,
+    saved: LastSave,
+    swept_at: Option<Instant>,
+}
+
+impl CatalogJob {
+    pub(crate) fn new(backups: Arc<Backups>) -> CatalogJob {
+        let directories = backups.shen.view().watch_directory();
+        CatalogJob { backups, directories, saved: None, swept_at: None }
+    }
+}
+
+impl PeriodicJob for CatalogJob {
+    async fn run(&mut self, _: &Vitals) -> JobResult {
+        let backups = &self.backups;
+        backups.tier.wait_until_connected().await;
+        let result = match backups.maintainer() == backups.shen.view().node() {
+            true => backups.maintain(&mut self.saved, &mut self.swept_at).await,
+            false => Ok(()),
+        };
+        backups.tier.set_task_result("catalog", &result);
+        Ok(result?)
+    }
+
+    fn pause(&self) -> JobPause {
+        JobPause::AtMost(self.backups.options.tick())
+    }
+
+    fn pause_after_error(&self, error: &ActorProcessingErr, last: Duration) -> JobPause {
+        if last.is_zero() {
+            tracing::warn!(%error, "the list of logs and counters is not backed up; retrying");
+        }
+        JobPause::Exactly(next_pause(last, AWAITED_PAUSE_MAX))
+    }
+
+    async fn woken(&mut self) {
+        let _ = self.directories.changed().await;
+        if let Some((_, at)) = &self.saved {
+            sleep(SAVE_PAUSE.saturating_sub(at.elapsed())).await;
+        }
+    }
+}
 
 impl Backups {
     /// Saves the logs and counters of the cluster, if they have changed.
@@ -75,35 +121,6 @@ impl Backups {
             );
             ApiError::new(ErrorCode::RequestInvalid, message)
         })
-    }
-
-    pub(crate) async fn run_catalog(
-        self: Arc<Self>,
-        vitals: Vitals,
-    ) -> Result<(), ActorProcessingErr> {
-        let (view, mut backoff) = (self.shen.view(), Backoff::default());
-        let (mut directories, mut saved, mut swept_at) = (view.watch_directory(), None, None);
-        loop {
-            self.tier.wait_until_connected().await;
-            let result = match self.maintainer() == view.node() {
-                true => self.maintain(&mut saved, &mut swept_at).await,
-                false => Ok(()),
-            };
-            self.tier.set_task_result("catalog", &result);
-            if let Err(error) = result {
-                vitals.set_last_error(&error.message);
-                if !backoff.has_failed() {
-                    tracing::warn!(%error, "the list of logs and counters is not backed up; retrying");
-                }
-                sleep(backoff.next_pause(AWAITED_PAUSE_MAX)).await;
-                continue;
-            }
-            backoff = Backoff::default();
-            let _ = timeout(self.options.tick(), directories.changed()).await;
-            if let Some((_, at)) = &saved {
-                sleep(SAVE_PAUSE.min(self.options.tick()).saturating_sub(at.elapsed())).await;
-            }
-        }
     }
 
     async fn maintain(

@@ -1,8 +1,8 @@
 //! Tells the directory which partitions have manifests, so that a bucket that lacks them is noticed.
 
-use crate::backoff::{AWAITED_PAUSE_MAX, Backoff};
+use crate::backoff::{AWAITED_PAUSE_MAX, next_pause};
 use crate::backups::Backups;
-use pyralog_behaviour::Vitals;
+use pyralog_behaviour::{JobPause, JobResult, PeriodicJob, Vitals};
 use pyralog_directory::{BackupCommand, BucketId, KnownManifest};
 use pyralog_model::{ApiError, PartitionId};
 use pyralog_tier::TierManifest;
@@ -20,9 +20,32 @@ const GATHER_TIME: Duration = Duration::from_millis(50);
 /// The manifests of this node that the directory lacks.
 pub(crate) type UnknownManifests = BTreeMap<(BucketId, PartitionId), KnownManifest>;
 
+pub(crate) struct KnownManifestsJob(pub(crate) Arc<Backups>);
+
+impl PeriodicJob for KnownManifestsJob {
+    async fn run(&mut self, _: &Vitals) -> JobResult {
+        let result = self.0.add_known_manifests().await;
+        self.0.tier.set_task_result("known manifests", &result);
+        Ok(result?)
+    }
+
+    fn pause(&self) -> JobPause {
+        JobPause::UntilWoken
+    }
+
+    fn pause_after_error(&self, _: &ActorProcessingErr, last: Duration) -> JobPause {
+        JobPause::Exactly(next_pause(last, AWAITED_PAUSE_MAX))
+    }
+
+    async fn woken(&mut self) {
+        let _ = self.0.unknown_manifests.subscribe().wait_for(|all| !all.is_empty()).await;
+        sleep(GATHER_TIME).await;
+    }
+}
+
 impl Backups {
     /// Returns true if the directory knows this manifest, or an earlier one that is tiered if this one is.
-    /// Otherwise the task of this file will tell it.
+    /// Otherwise the job of this file will tell it.
     pub(crate) fn make_known(
         &self,
         bucket: BucketId,
@@ -37,26 +60,6 @@ impl Backups {
             self.unknown_manifests.send_modify(|all| _ = all.insert((bucket, id), manifest));
         }
         is_known
-    }
-
-    pub(crate) async fn run_known_manifests(
-        self: Arc<Self>,
-        vitals: Vitals,
-    ) -> Result<(), ActorProcessingErr> {
-        let (mut unknown, mut backoff) = (self.unknown_manifests.subscribe(), Backoff::default());
-        loop {
-            drop(unknown.wait_for(|all| !all.is_empty()).await?);
-            sleep(GATHER_TIME).await;
-            let result = self.add_known_manifests().await;
-            self.tier.set_task_result("known manifests", &result);
-            match result {
-                Ok(()) => backoff = Backoff::default(),
-                Err(error) => {
-                    vitals.set_last_error(&error.message);
-                    sleep(backoff.next_pause(AWAITED_PAUSE_MAX)).await;
-                }
-            }
-        }
     }
 
     async fn add_known_manifests(&self) -> Result<(), ApiError> {

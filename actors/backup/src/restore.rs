@@ -20,8 +20,9 @@ mod take_over;
 
 pub use choice::ChosenPoint;
 pub use requests::{BegunLogRestore, RestoreLog};
+pub(crate) use take_over::TakeOverJob;
 
-use crate::backoff::{AWAITED_PAUSE_MAX, Backoff};
+use crate::backoff::{AWAITED_PAUSE_MAX, next_pause};
 use crate::backups::Backups;
 use crate::workers::BackupWorkers;
 use futures::FutureExt;
@@ -98,7 +99,7 @@ impl Backups {
         turns: Arc<Semaphore>,
         vitals: Vitals,
     ) {
-        let (here, mut backoff) = (self.shen.view().node(), Backoff::default());
+        let (here, mut backoff) = (self.shen.view().node(), Duration::ZERO);
         let mut directories = self.shen.view().watch_directory();
         loop {
             let has_work = |it: &Arc<Directory>| open_partitions(it, number, here).next().is_some();
@@ -115,7 +116,7 @@ impl Backups {
             vitals.set_state(if result.is_ok() { "running" } else { "retrying" });
             if let Err(error) = result {
                 vitals.set_last_error(&error.message);
-                if !backoff.has_failed() {
+                if backoff.is_zero() {
                     tracing::warn!(log = %log.name, %error, "a restore has failed; retrying");
                 }
                 // Each attempt continues the previous one, so a single failed request should cost little.
@@ -124,7 +125,8 @@ impl Backups {
                 } else {
                     AWAITED_PAUSE_MAX
                 };
-                sleep(backoff.next_pause(pause_max)).await;
+                backoff = next_pause(backoff, pause_max);
+                sleep(backoff).await;
             }
         }
     }

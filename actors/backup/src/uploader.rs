@@ -18,7 +18,7 @@ mod plan;
 mod round;
 mod sweep;
 
-use crate::backoff::{AWAITED_PAUSE_MAX, Backoff};
+use crate::backoff::{AWAITED_PAUSE_MAX, next_pause};
 use crate::backups::Backups;
 use arrivals::track_arrivals;
 use pyralog_behaviour::Vitals;
@@ -102,7 +102,7 @@ pub(crate) async fn run_uploader(
 impl Uploader {
     async fn run(mut self, vitals: Vitals) {
         let (backups, slot, mut backoff) =
-            (Arc::clone(&self.backups), Arc::clone(&self.slot), Backoff::default());
+            (Arc::clone(&self.backups), Arc::clone(&self.slot), Duration::ZERO);
         let mut orders = slot.orders.lock().await;
         loop {
             let (order, reply) = orders.try_recv().ok().unzip();
@@ -118,7 +118,7 @@ impl Uploader {
             slot.state.send_modify(|state| state.error = error);
             let pause = match &result {
                 Ok(()) => {
-                    backoff = Backoff::default();
+                    backoff = Duration::ZERO;
                     if self.urgent_end > self.manifest.end {
                         Duration::ZERO
                     } else {
@@ -139,25 +139,22 @@ impl Uploader {
         }
     }
 
-    fn pause_after(&self, error: &ApiError, backoff: &mut Backoff) -> Duration {
-        // The task `connection` logs an outage once for all partitions.
+    fn pause_after(&self, error: &ApiError, backoff: &mut Duration) -> Duration {
+        // The job `connection` logs an outage once for all partitions.
         let is_notable = matches!(
             error.code,
             ErrorCode::TierDiverged | ErrorCode::TierFull | ErrorCode::StorageCorrupt
         );
-        match is_notable && !backoff.has_failed() {
+        match is_notable && backoff.is_zero() {
             true => tracing::warn!(partition = self.name(), %error, "uploads have stopped"),
             false => tracing::debug!(partition = self.name(), %error, "an upload has failed"),
         }
         let pause_max = self.backups.options.backoff_max();
         let is_awaited = self.settings.is_tiered() && !self.slot.state.borrow().knows_start;
-        let pause = backoff.next_pause(if is_awaited {
-            pause_max.min(AWAITED_PAUSE_MAX)
-        } else {
-            pause_max
-        });
+        let pause_max = if is_awaited { pause_max.min(AWAITED_PAUSE_MAX) } else { pause_max };
+        *backoff = next_pause(*backoff, pause_max);
         // Uploads that have failed together must not all begin again together.
-        pause * (50 + self.backups.entropy.next_u64() % 51) as u32 / 100
+        *backoff * (50 + self.backups.entropy.next_u64() % 51) as u32 / 100
     }
 
     async fn step(

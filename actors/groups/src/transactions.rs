@@ -1,5 +1,6 @@
 //! The handle through which other crates use transactions. It outlives the coordinators.
 
+mod children;
 mod markers;
 mod orphans;
 mod recoveries;

@@ -232,7 +232,7 @@ impl Fixture {
         let groups =
             Groups::with_logs(Arc::clone(&logs) as _, Arc::clone(&clock) as _, entropy, settings);
         let spec = SupervisorSpec::one_for_one(vec![groups_child(&groups)]);
-        let (tree, _) = Supervisor::start("node", spec, clock, None).await.unwrap();
+        let (tree, _) = Supervisor::start("root", spec, clock, None).await.unwrap();
         Fixture { log, logs, groups, tree }
     }
 

@@ -18,7 +18,7 @@ async fn writes_during_an_append_share_the_next_one() {
     }
     eventually("all wait", async || {
         let node = call_t!(fixture.tree, SupervisorMessage::Tree, 5_000).unwrap();
-        let path = format!("node/groups/{}", coordinator_of("g", 16));
+        let path = format!("root/groups/{}", coordinator_of("g", 16));
         let details = &node.find(&path).expect("it is there").details;
         details.get("callers_waiting").is_some_and(|waiting| waiting == "51")
     })

@@ -95,7 +95,7 @@ pub async fn committed(groups: &Groups) -> Vec<(u32, i64)> {
 /// successor is starting, because an actor may still answer for a moment after it was killed.
 pub async fn kill_coordinator(tree: &ActorRef<SupervisorMessage>, group: &str) {
     let (tree, path) =
-        (SupervisionTree::new(tree.clone()), format!("node/groups/{}", coordinator_of(group, 16)));
+        (SupervisionTree::new(tree.clone()), format!("root/groups/{}", coordinator_of(group, 16)));
     let generation = async || {
         let snapshot = tree.snapshot(Duration::from_secs(5)).await;
         snapshot.find(&path).map(|coordinator| coordinator.generation)

@@ -1,9 +1,10 @@
 //! Coordinators with the real store.
 
 use crate::members::*;
-use crate::node::{Node, NodeStorage};
+use crate::node::Node;
 use pyralog_groups::*;
 use pyralog_model::{ErrorCode, PartitionId};
+use pyralog_shen::test_node::TestMachine;
 
 /// A stable group with two members. The first is the leader.
 async fn two_members(groups: &Groups) -> (JoinGroupResult, JoinGroupResult) {
@@ -27,13 +28,13 @@ async fn two_members(groups: &Groups) -> (JoinGroupResult, JoinGroupResult) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_group_survives_a_killed_coordinator_and_a_restart() {
-    let storage = NodeStorage::new();
+    let storage = TestMachine::new(11);
     let node = Node::start(&storage, settings()).await;
     node.create_log("log").await;
     let (one, two) = two_members(&node.groups).await;
     assert_eq!(node.groups.commit(commit(&one, 42)).await, Ok(vec![Ok(())]));
 
-    kill_coordinator(&node.tree, "g").await;
+    kill_coordinator(node.tree.root(), "g").await;
     commit_with_retries(&node.groups, commit(&two, 43)).await;
     assert_eq!(
         node.groups.heartbeat(heartbeat(&one)).await,
@@ -54,7 +55,7 @@ async fn a_group_survives_a_killed_coordinator_and_a_restart() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_first_coordinated_group_creates_the_internal_log() {
-    let node = Node::start(&NodeStorage::new(), settings()).await;
+    let node = Node::start(&TestMachine::new(11), settings()).await;
     assert_eq!(node.groups.list().await, Ok(Vec::new()));
     assert_eq!(node.groups.describe("g").await.unwrap().summary.state, GroupState::Dead);
     assert_eq!(node.groups.delete("g").await, Err(GroupError::NotFound));
@@ -75,7 +76,7 @@ async fn the_first_coordinated_group_creates_the_internal_log() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn offsets_of_a_deleted_log_are_deleted() {
-    let node = Node::start(&NodeStorage::new(), settings()).await;
+    let node = Node::start(&TestMachine::new(11), settings()).await;
     let number = node.create_log("log").await;
     let other_number = node.create_log("other").await;
     let mut both = commit_without_member(0, 7);
@@ -94,7 +95,7 @@ async fn offsets_of_a_deleted_log_are_deleted() {
 async fn a_checkpoint_truncates_the_log() {
     let mut settings = settings();
     settings.limits.checkpoint_bytes_min = 4_000;
-    let storage = NodeStorage::new();
+    let storage = TestMachine::new(11);
     let node = Node::start(&storage, settings.clone()).await;
     node.create_log("log").await;
     for offset in 0..300 {
@@ -117,7 +118,7 @@ async fn a_checkpoint_truncates_the_log() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_disk_refuses_commits_and_keeps_acknowledged_ones() {
-    let storage = NodeStorage::new();
+    let storage = TestMachine::new(11);
     let node = Node::start(&storage, settings()).await;
     node.create_log("log").await;
     node.groups.commit(commit_without_member(0, 0)).await.unwrap();
@@ -145,10 +146,10 @@ async fn a_full_disk_refuses_commits_and_keeps_acknowledged_ones() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_names_the_coordinating_node_and_lists_its_own_groups() {
-    let storage = NodeStorage::new();
+    let storage = TestMachine::new(11);
     let here = Node::start(&storage, settings()).await;
     here.groups.join(join("")).await.unwrap();
-    let other = Node::start(&storage.other_node(), settings()).await;
+    let other = Node::start(&storage.next(), settings()).await;
     let listed = here.groups.list().await.unwrap();
     assert_eq!(listed.iter().map(|group| &*group.group).collect::<Vec<_>>(), ["g"]);
 

@@ -28,4 +28,4 @@ mod rows;
 #[cfg(test)]
 mod tests;
 
-pub use server::{PostgresArguments, postgres_child};
+pub use server::{PostgresArguments, postgres_children};

@@ -1,21 +1,22 @@
-//! Accepts connections, and runs a task for each. The tasks end with the listener.
+//! Accepts connections, and starts an actor for each. The actors outlive a restart of the listener.
 
 use crate::error::{SqlError, TOO_MANY_CONNECTIONS};
 use crate::responses::Responses;
 use crate::session::Session;
 use crate::startup;
 use pyralog_access::{Access, LOGIN_TIMEOUT};
-use pyralog_behaviour::ChildSpec;
+use pyralog_behaviour::{ChildContext, ChildSpec, SupervisorSpec, Vitals};
 use pyralog_env::Entropy;
 use pyralog_listener::{ConnectionLimits, IncomingConnection, Listener, PendingLogin};
 use pyralog_query::Queries;
 use std::collections::BTreeMap;
 use std::net::TcpListener;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::{Semaphore, watch};
-use tokio::task::JoinSet;
 use tokio::time::timeout;
 
+const CONNECTIONS_SUPERVISOR: &str = "postgres-connections";
 const SESSIONS_MAX: usize = 256;
 /// The further connections let clients cancel queries, and learn why they are refused.
 const CONNECTIONS_MAX: usize = 2 * SESSIONS_MAX;
@@ -35,42 +36,29 @@ pub struct PostgresArguments {
     pub entropy: Arc<dyn Entropy>,
 }
 
-/// Describes the listener to its supervisor.
-pub fn postgres_child(arguments: PostgresArguments) -> ChildSpec {
+/// The children in start order: the supervisor of connections, and the listener.
+pub fn postgres_children(arguments: PostgresArguments) -> [ChildSpec; 2] {
     let limits = Arc::new(ConnectionLimits::new(CONNECTIONS_MAX, CONNECTIONS_PER_ADDRESS_MAX));
     let server = Arc::new(Server {
         arguments,
         sessions: Semaphore::new(SESSIONS_MAX),
         cancellations: Mutex::default(),
+        next_connection: AtomicU64::new(1),
     });
-    ChildSpec::task("postgres", "postgres-listener", move |context| {
-        let (server, vitals) = (Arc::clone(&server), context.vitals());
-        let listener = Listener::new(
-            &server.arguments.listener,
-            "PostgreSQL",
-            Arc::clone(&limits),
-            context.vitals(),
-        )?;
+    let listener = ChildSpec::task("postgres", "postgres-listener", move |context| {
+        let (socket, limits) = (&server.arguments.listener, Arc::clone(&limits));
+        let listener = Listener::new(socket, "PostgreSQL", Arc::clone(&limits), context.vitals())?;
+        context.vitals().refresh_with(move |vitals| {
+            vitals.set_detail("connections", limits.open_connections().to_string())
+        });
+        let server = Arc::clone(&server);
         Ok(async move {
-            let mut connections = JoinSet::new();
             loop {
-                vitals.set_detail("connections", connections.len().to_string());
-                tokio::select! {
-                    Some(ended) = connections.join_next() => if let Err(panic) = ended {
-                        vitals.set_last_error(&panic.to_string());
-                    },
-                    (incoming, permit) = listener.accept() => match permit {
-                        Ok(permit) => {
-                            let pending = permit.expect_login(server.arguments.access.is_secure());
-                            let serving = Arc::clone(&server).serve(incoming, pending);
-                            connections.spawn(async move { (serving.await, permit).0 });
-                        }
-                        Err(_) => incoming.refuse(&Responses::of_error(&too_many_connections())),
-                    },
-                }
+                server.accept(&listener, &context).await;
             }
         })
-    })
+    });
+    [ChildSpec::supervisor(CONNECTIONS_SUPERVISOR, |_| SupervisorSpec::dynamic()), listener]
 }
 
 struct Server {
@@ -78,10 +66,32 @@ struct Server {
     sessions: Semaphore,
     /// By the process id and the secret of each session.
     cancellations: Mutex<BTreeMap<u64, watch::Sender<()>>>,
+    next_connection: AtomicU64,
 }
 
 impl Server {
-    async fn serve(self: Arc<Self>, incoming: IncomingConnection, pending: PendingLogin) {
+    async fn accept(self: &Arc<Self>, listener: &Listener, context: &ChildContext) {
+        let (incoming, permit) = listener.accept().await;
+        context.vitals().handled();
+        let Ok(permit) = permit else {
+            return incoming.refuse(&Responses::of_error(&too_many_connections()));
+        };
+        let pending = permit.expect_login(self.arguments.access.is_secure());
+        let id = format!("connection-{}", self.next_connection.fetch_add(1, Ordering::Relaxed));
+        let server = Arc::clone(self);
+        let child = ChildSpec::temporary(id, "postgres-session", move |context| async move {
+            server.serve(incoming, pending, context.vitals()).await;
+            drop(permit);
+        });
+        if let Err(reason) = context.start_under(CONNECTIONS_SUPERVISOR, child).await {
+            tracing::warn!(reason, "a PostgreSQL connection could not be started");
+            context.vitals().set_last_error(&reason);
+        }
+    }
+
+    async fn serve(&self, incoming: IncomingConnection, pending: PendingLogin, vitals: Vitals) {
+        vitals.set_state("login");
+        vitals.set_detail("peer", incoming.peer().to_string());
         let (peer, cancellations) =
             (incoming.peer(), || self.cancellations.lock().unwrap_or_else(PoisonError::into_inner));
         let cancel = |key| _ = cancellations().get(&key).map(|session| session.send(()));
@@ -105,7 +115,7 @@ impl Server {
             (self.arguments.entropy.next_u64() >> 1, watch::channel(()));
         cancellations().retain(|_, session| !session.is_closed());
         cancellations().insert(key, sender);
-        Session::new(login, self.arguments.queries.clone(), key, cancelled).run().await;
+        Session::new(login, self.arguments.queries.clone(), key, cancelled).run(&vitals).await;
     }
 }
 

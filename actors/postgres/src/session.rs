@@ -18,6 +18,7 @@ use crate::settings::{IDLE_TIMEOUT, STATEMENT_TIMEOUT, SessionSettings};
 use crate::startup::Login;
 use crate::statements::{Command, split};
 use preparing::{Portal, PreparedStatement};
+use pyralog_behaviour::Vitals;
 use pyralog_query::{PostgresParameter, PostgresQuery, Queries, RunOptions};
 use results::Client;
 use std::collections::BTreeMap;
@@ -63,18 +64,19 @@ impl Session {
         }
     }
 
-    pub(crate) async fn run(mut self) {
-        if let Err(error) = self.serve().await {
+    pub(crate) async fn run(mut self, vitals: &Vitals) {
+        if let Err(error) = self.serve(vitals).await {
             self.portals.clear();
             self.client.wire.close_with(error).await;
         }
     }
 
-    async fn serve(&mut self) -> SqlResult<()> {
+    async fn serve(&mut self, vitals: &Vitals) -> SqlResult<()> {
         self.ready();
         // After an error, all messages up to the next Sync are skipped.
         let mut has_failed = false;
         loop {
+            vitals.set_state(if self.is_in_transaction { "in-transaction" } else { "idle" });
             let idle_max = self.settings.timeout(IDLE_TIMEOUT).filter(|_| self.is_in_transaction);
             let received = self.client.wire.receive(MESSAGE_BYTES_MAX);
             let (tag, body) = match idle_max {
@@ -86,6 +88,8 @@ impl Session {
                     )
                 })??,
             };
+            vitals.set_state("active");
+            vitals.handled();
             self.start_statement_timeout();
             self.client.cancelled.mark_unchanged();
             let body = self.client.wire.out.encoding.decode_statement(tag, &body);
@@ -98,7 +102,11 @@ impl Session {
             has_failed = handled.is_err();
             match handled {
                 Err(error) if error.is_fatal => return Err(error),
-                Err(error) => self.client.wire.out.error(&error),
+                Err(error) => {
+                    // The message can quote records, which a reader of the tree may have no right to see.
+                    vitals.set_last_error(&format!("SQLSTATE {}", error.state));
+                    self.client.wire.out.error(&error);
+                }
                 Ok(()) => {}
             }
             if matches!(tag, b'Q' | b'S') {

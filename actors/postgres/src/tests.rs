@@ -1,5 +1,7 @@
 //! Seeded tests of the decoders. `tests/clients/analytics` has real clients, and hostile ones.
 
+mod sessions;
+
 use crate::requests::{Fields, Request};
 use crate::statements::{Command, placeholder_count, split};
 use crate::{numeric, parameters};

@@ -4,11 +4,11 @@
 //! below the last stable offset of a log that is not compacted. Whatever fails, a scan reads the records.
 //!
 //! - `coverage`: which files to keep, and which range to build next.
-//! - `builder`: the task that builds, uploads and removes files. `partition` is its work for one partition.
+//! - `builder`: the job that builds, uploads and removes files. `partition` is its work for one partition.
 //! - `encoding`: turns records into a file.
 //! - `folder`: the files on the disk.
 //! - `requests`: how the scans of all nodes list and read files.
-//! - `tables`: the task that publishes Iceberg tables, and deletes unused files from the bucket.
+//! - `tables`: the job that publishes Iceberg tables, and deletes unused files from the bucket.
 //!   `publishing` writes the versions of one table, and `progress` says whether it is behind.
 //!   `cut_files` builds the further files that a table with transactions needs.
 //! - `schemas`: which files a new Avro schema has outdated.
@@ -74,7 +74,7 @@ impl Default for ColumnFileSettings {
 }
 
 impl ColumnFileSettings {
-    /// How often the tasks look for work.
+    /// How often the jobs look for work.
     fn tick(&self) -> Duration {
         (self.delay / 4).clamp(Duration::from_millis(50), Duration::from_secs(1))
     }
@@ -100,7 +100,7 @@ pub struct ColumnFileArguments {
     pub settings: ColumnFileSettings,
 }
 
-/// The column files of a node. It outlives its tasks.
+/// The column files of a node. It outlives its jobs.
 pub struct ColumnFiles {
     shen: Shen,
     transactions: Transactions,
@@ -184,17 +184,9 @@ impl ColumnFiles {
         files
     }
 
-    /// The supervisor of the tasks.
+    /// The supervisor of the jobs.
     pub fn child(self: &Arc<Self>) -> ChildSpec {
-        let (builder, tables) = (Arc::clone(self), Arc::clone(self));
-        let children = vec![
-            ChildSpec::task("files", "column-files", move |_| {
-                Ok(builder::run(Arc::clone(&builder)))
-            }),
-            ChildSpec::task("tables", "column-tables", move |_| {
-                Ok(tables::run(Arc::clone(&tables)))
-            }),
-        ];
+        let children = vec![builder::child(self), tables::child(self)];
         ChildSpec::supervisor("columns", move |_| SupervisorSpec::one_for_one(children.clone()))
     }
 

@@ -23,6 +23,8 @@ mod view;
 
 mod peers;
 
+pub mod test_node;
+
 #[cfg(test)]
 mod tests;
 

@@ -1,32 +1,27 @@
 //! Two nodes with copies of a partition. The tests decide which one serves it.
 
-use super::{Leadership, NodeIdentity, Shen, ShenSettings};
+use super::{Leadership, Shen};
 use crate::peers::{
     MessageBody, PeerResponseBody, PeerSendError, PeerService, PeerTransport, Peers,
 };
+use crate::test_node::TestMachine;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use http_body_util::BodyExt;
 use hyper::{Request, Response};
-use pyralog_behaviour::{Supervisor, SupervisorMessage, SupervisorSpec, Vitals};
+use pyralog_behaviour::{Supervisor, SupervisorMessage, SupervisorSpec};
 use pyralog_directory::{DirectoryCommand, PartitionAssignment};
-use pyralog_disk::HealthLatch;
-use pyralog_env::sim::SimDisk;
-use pyralog_env::{Clock, RealClock};
-use pyralog_log::{CommitterRequest, CommitterResponse, LogOptions};
+use pyralog_env::RealClock;
+use pyralog_log::{CommitterRequest, CommitterResponse};
 use pyralog_model::{
-    ApiError, BatchBuilder, BatchHeader, ClusterId, Durability, ErrorCode, LeaderEpoch, LogName,
-    LogSettings, NodeName, NodeNumber, Offset, PartitionId, StoreId, split_produced_batches,
+    ApiError, BatchBuilder, BatchHeader, Durability, ErrorCode, LeaderEpoch, LogName, LogSettings,
+    NodeName, NodeNumber, Offset, PartitionId, StoreId, split_produced_batches,
 };
 use pyralog_partition::{
-    CleanupOptions, HighWatermark, KeyIndexSettings, LeaderState, PartitionRegistry,
-    PartitionServices, ServedPartition, Store, StoreArguments, StoreGauges, StoreHandle,
-    StoreMessage,
+    HighWatermark, LeaderState, PartitionRegistry, PartitionServices, ServedPartition, StoreHandle,
 };
-use pyralog_pharaoh::simulated::SimObelisk;
-use ractor::{Actor, ActorRef, call_t};
+use ractor::{ActorCell, ActorRef, call_t};
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -93,7 +88,7 @@ struct Nodes {
     other_node: Arc<OtherNode>,
     /// Both nodes use the same store, so that their copies are always equal.
     store: StoreHandle,
-    store_actor: ActorRef<StoreMessage>,
+    store_actor: ActorCell,
     tree: ActorRef<SupervisorMessage>,
     /// By the directory, this node leads it.
     led_here: PartitionId,
@@ -103,30 +98,12 @@ struct Nodes {
 
 impl Nodes {
     async fn start() -> Nodes {
-        let (disk, clock) = (SimDisk::new(5), Arc::new(RealClock::default()) as Arc<dyn Clock>);
-        let arguments = StoreArguments {
-            disk: Arc::new(disk.clone()),
-            clock: Arc::clone(&clock),
-            pyramid: PathBuf::from("/data/pyramid"),
-            store: HERE,
-            cleanup: CleanupOptions::default(),
-            key_index: KeyIndexSettings::default(),
-            options: LogOptions {
-                wal_file_bytes: 256 << 10,
-                wal_files_max: 2,
-                wal_direct: false,
-                ..LogOptions::default()
-            },
-            health: HealthLatch::default(),
-            gauges: Arc::new(StoreGauges::default()),
-            vitals: Vitals::default(),
-        };
-        let (store_actor, _) = Actor::spawn(None, Store, arguments).await.unwrap();
-        let store = call_t!(store_actor, StoreMessage::GiveHandle, 5_000).unwrap();
-        let obelisk = SimObelisk::new(ClusterId(7), Arc::clone(&clock));
-        let (pharaoh, directory) = obelisk.member_client(Arc::new(disk), HERE);
-        let spec = SupervisorSpec::one_for_one(vec![directory]);
-        let (tree, _) = Supervisor::start("coordination", spec, clock, None).await.unwrap();
+        let machine = TestMachine::new(5);
+        let (((store_actor, _), store), obelisk) = (machine.start_store().await, &machine.obelisk);
+        let (pharaoh, directory) = obelisk.member_client(Arc::new(machine.disk.clone()), HERE);
+        let (spec, clock) = (SupervisorSpec::one_for_one(vec![directory]), RealClock::default());
+        let (tree, _) =
+            Supervisor::start("coordination", spec, Arc::new(clock), None).await.unwrap();
         let advertised = BTreeMap::from([("link".to_owned(), "other".to_owned())]);
         let name = NodeName("other".to_owned());
         let register = DirectoryCommand::RegisterNode { name, store: OTHER, advertised };
@@ -137,22 +114,13 @@ impl Nodes {
             health: Mutex::new(Health::Up),
             requests: watch::Sender::new(0),
         });
-        let shen = |node: StoreId| {
+        let shen = |machine: &TestMachine| {
             let registry = PartitionRegistry::default();
             registry.set_store(store.clone());
-            let identity = NodeIdentity { name: NodeName(format!("{}", node.0)), store: node };
-            let settings = ShenSettings {
-                default_partitions: 1,
-                partitions_per_log_max: 1,
-                shards: crate::SHARDS_DEFAULT,
-                partitions_max: 10,
-                replication_factor: 2,
-                log_settings: LogSettings::default(),
-            };
             let peers = Peers::new(Arc::new(TestTransport(Arc::clone(&other_node))));
-            Shen::new(identity, settings, pharaoh.clone(), registry).with_peers(peers)
+            machine.facade(pharaoh.clone(), registry).with_peers(peers)
         };
-        let (here, other) = (shen(HERE), shen(OTHER));
+        let (here, other) = (shen(&machine), shen(&machine.next()));
         *other_node.service.lock().unwrap() = Some(PeerService::new(&other));
 
         let number = |store| obelisk.directory().nodes().find(|n| n.store == store).unwrap().number;

@@ -9,144 +9,49 @@ mod changing;
 mod durability;
 
 use bytes::Bytes;
-use pyralog_behaviour::{Supervisor, SupervisorMessage, SupervisorSpec, Vitals};
+use pyralog_behaviour::SupervisorMessage;
 use pyralog_directory::DirectoryCommand;
-use pyralog_disk::HealthLatch;
+use pyralog_env::Disk;
 use pyralog_env::sim::SimDisk;
-use pyralog_env::{Clock, Disk, RealClock};
-use pyralog_log::LogOptions;
 use pyralog_model::{
-    ApiError, BatchBuilder, BatchHeader, ClusterId, ErrorCode, LogName, LogSettings, NodeName,
-    Offset, PartitionId, StoreId, split_produced_batches,
+    ApiError, BatchBuilder, BatchHeader, ErrorCode, LogName, LogSettings, Offset, PartitionId,
+    StoreId, split_produced_batches,
 };
-use pyralog_partition::{
-    CleanupOptions, KeyIndexSettings, PartitionRegistry, PartitionServices, Reconciler,
-    ReconcilerArguments, Store, StoreArguments, StoreGauges, StoreMessage,
-};
-use pyralog_pharaoh::simulated::{SimBehaviour, SimObelisk};
-use pyralog_shen::{CreateLog, NodeIdentity, Shen, ShenSettings};
-use ractor::{Actor, ActorCell, ActorRef, SpawnErr, call_t};
+use pyralog_pharaoh::simulated::SimBehaviour;
+use pyralog_shen::Shen;
+use pyralog_shen::test_node::{TestMachine, TestPyramid};
+use ractor::call_t;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::task::JoinHandle;
 
-const STORE: StoreId = StoreId(9);
-
-/// The state that survives a restart of a node.
-#[derive(Clone)]
-struct Fixture {
-    disk: SimDisk,
-    store: StoreId,
-    obelisk: SimObelisk,
-}
-
-impl Fixture {
-    fn new() -> Fixture {
-        Fixture::of(STORE, obelisk())
-    }
-
-    /// A node with an empty disk in the cluster of `obelisk`.
-    fn of(store: StoreId, obelisk: SimObelisk) -> Fixture {
-        let disk = SimDisk::new(11);
-        disk.create_dir_all(Path::new("/data")).unwrap();
-        disk.sync_dir(Path::new("/")).unwrap();
-        Fixture { disk, store, obelisk }
-    }
-}
-
-fn obelisk() -> SimObelisk {
-    SimObelisk::new(ClusterId(3), Arc::new(RealClock::default()))
+fn machine() -> TestMachine {
+    let mut machine = TestMachine::new(11);
+    machine.settings.default_partitions = 2;
+    (machine.settings.partitions_per_log_max, machine.settings.partitions_max) = (16, 20);
+    machine
 }
 
 struct TestNode {
     disk: SimDisk,
     shen: Shen,
-    root: ActorRef<SupervisorMessage>,
-    partitions: ActorRef<SupervisorMessage>,
-    actors: Vec<(ActorCell, JoinHandle<()>)>,
+    pyramid: TestPyramid,
 }
 
 impl TestNode {
-    async fn start(fixture: &Fixture) -> Result<TestNode, SpawnErr> {
-        let clock: Arc<dyn Clock> = Arc::new(RealClock::default());
-        let registry = PartitionRegistry::default();
-        let store = StoreArguments {
-            disk: Arc::new(fixture.disk.clone()),
-            clock: Arc::clone(&clock),
-            pyramid: PathBuf::from("/data/pyramid"),
-            store: fixture.store,
-            cleanup: CleanupOptions::default(),
-            key_index: KeyIndexSettings::default(),
-            options: LogOptions {
-                wal_file_bytes: 256 << 10,
-                wal_files_max: 2,
-                wal_direct: false,
-                ..LogOptions::default()
-            },
-            health: HealthLatch::default(),
-            gauges: Arc::new(StoreGauges::default()),
-            vitals: Vitals::default(),
-        };
-        let (store, store_join) = Actor::spawn(None, Store, store).await?;
-        let handle = call_t!(store, StoreMessage::GiveHandle, 5_000).unwrap();
-        let spec = SupervisorSpec::dynamic();
-        let (partitions, partitions_join) =
-            Supervisor::start("partitions", spec, Arc::clone(&clock), None).await?;
-        let (pharaoh, directory) =
-            fixture.obelisk.member_client(Arc::new(fixture.disk.clone()), fixture.store);
-        let spec = SupervisorSpec::one_for_one(vec![directory]);
-        let (root, root_join) = Supervisor::start("coordination", spec, clock, None).await?;
-        let reconciler = ReconcilerArguments {
-            replication: None,
-            hub: pharaoh.hub().clone(),
-            store_id: fixture.store,
-            partitions: partitions.clone(),
-            store: handle,
-            registry: registry.clone(),
-            services: PartitionServices::default(),
-            vitals: Vitals::default(),
-        };
-        let (reconciler, reconciler_join) = Actor::spawn(None, Reconciler, reconciler).await?;
-        let actors = vec![
-            (reconciler.get_cell(), reconciler_join),
-            (root.get_cell(), root_join),
-            (partitions.get_cell(), partitions_join),
-            (store.get_cell(), store_join),
-        ];
-        let settings = ShenSettings {
-            default_partitions: 2,
-            partitions_per_log_max: 16,
-            shards: pyralog_shen::SHARDS_DEFAULT,
-            partitions_max: 20,
-            replication_factor: 1,
-            log_settings: LogSettings::default(),
-        };
-        let identity = NodeIdentity { name: NodeName("one".into()), store: fixture.store };
-        let shen = Shen::new(identity, settings, pharaoh, registry);
-        shen.view().wait_until_joined().await;
-        Ok(TestNode { disk: fixture.disk.clone(), shen, root, partitions, actors })
+    async fn start(machine: &TestMachine) -> TestNode {
+        let pyramid = machine.start().await;
+        TestNode { disk: machine.disk.clone(), shen: pyramid.shen.clone(), pyramid }
     }
 
     async fn kill(self) {
-        for (actor, join) in self.actors {
-            actor.kill();
-            join.await.unwrap();
-        }
+        self.pyramid.kill().await;
         // The children of a killed supervisor end later, and must not write beside the next start.
         self.disk.kill_process();
     }
 
     async fn create(&self, name: &str, partitions: u32) -> Result<PartitionId, ApiError> {
-        let create = CreateLog {
-            name: LogName::for_user(name).unwrap(),
-            partitions: Some(partitions),
-            replication_factor: None,
-            settings: Vec::new(),
-            schema: None,
-            validate_only: false,
-        };
-        let log = self.shen.admin().create_log(create).await?;
+        let log = self.pyramid.create_log(name, partitions, "", &[]).await?;
         Ok(PartitionId::new(log.number.0, 0))
     }
 
@@ -185,8 +90,8 @@ async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn appended_records_are_read_back_after_a_restart() {
-    let fixture = Fixture::new();
-    let node = TestNode::start(&fixture).await.unwrap();
+    let fixture = machine();
+    let node = TestNode::start(&fixture).await;
     let id = node.create("flights", 2).await.unwrap();
     assert_eq!(node.append(id, b"a").await.unwrap(), Offset(0));
     let (b, c) = (batch(b"b"), batch(b"c"));
@@ -197,7 +102,7 @@ async fn appended_records_are_read_back_after_a_restart() {
     let epoch = node.shen.records().watermarks(id).unwrap().epoch;
     node.kill().await;
 
-    let node = TestNode::start(&fixture).await.unwrap();
+    let node = TestNode::start(&fixture).await;
     assert_eq!(node.values(id).await, [b"a", b"b", b"c"]);
     assert!(
         node.shen.records().watermarks(id).unwrap().epoch > epoch,
@@ -208,7 +113,7 @@ async fn appended_records_are_read_back_after_a_restart() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_reader_is_notified_when_the_high_watermark_moves() {
-    let node = TestNode::start(&Fixture::new()).await.unwrap();
+    let node = TestNode::start(&machine()).await;
     let id = node.create("told", 1).await.unwrap();
     let mut watch = node.shen.records().watch(id).unwrap();
     let waiting = tokio::spawn(async move { *watch.wait_for(|high| high.0 == 1).await.unwrap() });
@@ -219,7 +124,7 @@ async fn a_reader_is_notified_when_the_high_watermark_moves() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn offsets_have_no_gap_after_a_refused_append() {
-    let node = TestNode::start(&Fixture::new()).await.unwrap();
+    let node = TestNode::start(&machine()).await;
     let id = node.create("refused", 1).await.unwrap();
     node.append(id, b"kept").await.unwrap();
     node.disk.set_capacity(node.disk.used_bytes());
@@ -252,8 +157,8 @@ async fn offsets_have_no_gap_after_a_refused_append() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn deleting_a_log_removes_its_files_and_retires_its_number() {
-    let fixture = Fixture::new();
-    let node = TestNode::start(&fixture).await.unwrap();
+    let fixture = machine();
+    let node = TestNode::start(&fixture).await;
     let id = node.create("gone", 2).await.unwrap();
     node.append(id, b"x").await.unwrap();
     let files = PathBuf::from(format!("/data/pyramid/logs/{}", id.log.0));
@@ -269,7 +174,7 @@ async fn deleting_a_log_removes_its_files_and_retires_its_number() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_killed_partition_restarts_in_a_higher_epoch_with_all_records() {
-    let node = TestNode::start(&Fixture::new()).await.unwrap();
+    let node = TestNode::start(&machine()).await;
     let id = node.create("healed", 1).await.unwrap();
     node.append(id, b"before").await.unwrap();
     let epoch = node.shen.records().watermarks(id).unwrap().epoch;
@@ -277,7 +182,7 @@ async fn a_killed_partition_restarts_in_a_higher_epoch_with_all_records() {
     // The partition serves a moment before its supervisor knows it.
     loop {
         let kill = |reply| SupervisorMessage::Kill { path: path.clone(), reply };
-        if call_t!(node.partitions, kill, 5_000).unwrap().is_ok() {
+        if call_t!(node.pyramid.partitions, kill, 5_000).unwrap().is_ok() {
             break;
         }
     }
@@ -292,14 +197,14 @@ async fn a_killed_partition_restarts_in_a_higher_epoch_with_all_records() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_store_is_not_started_under_another_directory() {
-    let fixture = Fixture::new();
-    let node = TestNode::start(&fixture).await.unwrap();
+    let fixture = machine();
+    let node = TestNode::start(&fixture).await;
     let id = node.create("mine", 1).await.unwrap();
     node.append(id, b"kept").await.unwrap();
     node.kill().await;
     fixture.disk.remove_file(Path::new("/data/pyramid/directory.redb")).unwrap();
-    let other = Fixture { obelisk: obelisk(), ..fixture.clone() };
-    let node = TestNode::start(&other).await.unwrap();
+    let other = TestMachine { obelisk: machine().obelisk, ..fixture.clone() };
+    let node = TestNode::start(&other).await;
     // The new directory does not know the log.
     let refused = node.shen.records().watermarks(id).map(|_| ()).unwrap_err();
     assert_eq!(refused.code, ErrorCode::LogNotFound);
@@ -307,7 +212,7 @@ async fn a_store_is_not_started_under_another_directory() {
     assert!(fixture.disk.exists(&files).unwrap(), "nothing is removed");
     node.kill().await;
     fixture.disk.remove_file(Path::new("/data/pyramid/directory.redb")).unwrap();
-    let node = TestNode::start(&fixture).await.unwrap();
+    let node = TestNode::start(&fixture).await;
     eventually("it serves under its own", || node.shen.records().watermarks(id).is_ok()).await;
     assert_eq!(node.values(id).await, [b"kept"]);
     node.kill().await;
@@ -315,13 +220,13 @@ async fn a_store_is_not_started_under_another_directory() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn without_an_obelisk_logs_are_served_but_not_created() {
-    let fixture = Fixture::new();
-    let node = TestNode::start(&fixture).await.unwrap();
+    let fixture = machine();
+    let node = TestNode::start(&fixture).await;
     let id = node.create("served", 1).await.unwrap();
     node.append(id, b"a").await.unwrap();
     node.kill().await;
     fixture.obelisk.set_behaviour(SimBehaviour::Unavailable);
-    let node = TestNode::start(&fixture).await.unwrap();
+    let node = TestNode::start(&fixture).await;
     eventually("it serves", || node.shen.records().watermarks(id).is_ok()).await;
     assert_eq!(node.append(id, b"b").await.unwrap(), Offset(1));
     assert_eq!(node.values(id).await, [b"a", b"b"]);
@@ -336,8 +241,8 @@ async fn without_an_obelisk_logs_are_served_but_not_created() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_serves_only_the_partitions_placed_on_it() {
-    let fixture = Fixture::new();
-    let node = TestNode::start(&fixture).await.unwrap();
+    let fixture = machine();
+    let node = TestNode::start(&fixture).await;
     let (_other, _) = fixture.obelisk.member_client(Arc::new(SimDisk::new(1)), StoreId(10));
     let create = DirectoryCommand::CreateLog {
         name: LogName::for_user("spread").unwrap(),
@@ -364,13 +269,13 @@ async fn a_node_serves_only_the_partitions_placed_on_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn logs_are_created_after_the_directory_copy_was_killed() {
-    let fixture = Fixture::new();
-    let node = TestNode::start(&fixture).await.unwrap();
+    let fixture = machine();
+    let node = TestNode::start(&fixture).await;
     node.create("before", 1).await.unwrap();
     loop {
         let path = "coordination/directory".to_owned();
         let kill = |reply| SupervisorMessage::Kill { path, reply };
-        if call_t!(node.root, kill, 5_000).unwrap().is_ok() {
+        if call_t!(node.pyramid.coordination, kill, 5_000).unwrap().is_ok() {
             break;
         }
         tokio::task::yield_now().await;
@@ -382,7 +287,7 @@ async fn logs_are_created_after_the_directory_copy_was_killed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn impossible_requests_get_their_error_codes() {
-    let node = TestNode::start(&Fixture::new()).await.unwrap();
+    let node = TestNode::start(&machine()).await;
     node.create("one", 3).await.unwrap();
     let code = |error: ApiError| error.code;
     assert_eq!(node.create("one", 1).await.map_err(code), Err(ErrorCode::LogExists));
@@ -400,7 +305,7 @@ async fn impossible_requests_get_their_error_codes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn appends_recover_from_a_full_disk_under_load() {
-    let node = TestNode::start(&Fixture::new()).await.unwrap();
+    let node = TestNode::start(&machine()).await;
     let id = node.create("storm", 1).await.unwrap();
     node.disk.set_capacity(node.disk.used_bytes());
     let big = vec![0; 16 << 10];
@@ -437,7 +342,7 @@ async fn refusals(node: &TestNode, id: PartitionId) -> u32 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_log_refused_on_a_full_disk_is_created_later() {
-    let node = TestNode::start(&Fixture::new()).await.unwrap();
+    let node = TestNode::start(&machine()).await;
     let id = node.create("first", 1).await.unwrap();
     let mut changes = node.shen.records().watch(id).unwrap();
     node.disk.set_capacity(0);

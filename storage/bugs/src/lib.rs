@@ -98,10 +98,6 @@ pub enum ClusterBug {
     FiredTimersReturn,
     /// A shard that starts does not load the timers of earlier runs.
     TimersAreForgotten,
-    /// An open connection keeps a right that it has used, although the rules have changed.
-    GrantsOutliveRules,
-    /// A login stays valid after its user has got another password.
-    LoginOutlivesPassword,
     /// Reads return the records of aborted transactions from sealed segments.
     SealedAbortsAreForgotten,
     /// A query reads each partition up to its last stable offset, without asking the coordinators.

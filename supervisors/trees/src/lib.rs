@@ -23,14 +23,18 @@
 //! │  ├─ actors          one_for_one    the 16 shards of keyed and durable actors
 //! │  ├─ programs        dynamic        one supervisor for each Batuta program
 //! │  ├─ internal-logs   worker         gives internal logs their replicas when the cluster grows
+//! │  ├─ planner         worker         repairs, drains and balances the cluster
+//! │  ├─ transactions    one_for_one    ends transactions that a loss of data has left open
 //! │  ├─ doors           one_for_one
 //! │  │  ├─ kafka-connections  dynamic  one temporary child per connection
 //! │  │  ├─ kafka        worker         accepts connections
-//! │  │  └─ postgres     worker         serves PostgreSQL clients
+//! │  │  ├─ postgres-connections  dynamic  one temporary child per connection
+//! │  │  └─ postgres     worker         accepts connections
 //! │  ├─ columns         one_for_one    builds column files, and publishes Iceberg tables
 //! │  └─ backup          one_for_one    uploads and restores, if the node has a bucket
 //! ├─ users              dynamic        the actors of an embedding program         role pyramid
-//! ├─ access             worker         writes the audit log; reloads the cookie and certificates
+//! ├─ access             worker         reloads the cookie and certificates
+//! ├─ audit              worker         writes the audit log
 //! └─ console            worker         HTTP
 //! ```
 //!

@@ -204,7 +204,7 @@ pub async fn start_node_with(
         durable.clone(),
         kafka,
     );
-    children.push(access.child(shen.clone()));
+    children.extend(access.children(shen.clone()));
     children.push(http_child(HttpArguments {
         access,
         listener: arguments.http_listener,

@@ -27,7 +27,7 @@ use pyralog_partition::{
     groups_file, replication_child,
 };
 use pyralog_pharaoh::{DirectoryCopyArguments, Pharaoh, directory_child, read_directory_copy};
-use pyralog_postgres::{PostgresArguments, postgres_child};
+use pyralog_postgres::{PostgresArguments, postgres_children};
 use pyralog_programs::{Programs, ProgramsArguments, programs_child};
 use pyralog_query::{
     ColumnFileArguments, ColumnFileSettings, ColumnFiles, ConfigRow, ProgramFunctions, Queries,
@@ -189,9 +189,9 @@ pub(crate) fn pyramid_child(
         metrics: kafka.clone(),
         producer_ids: Arc::new(ObeliskIdSource(pharaoh.clone())),
     });
-    doors.extend(arguments.sql_listener.map(|listener| {
+    doors.extend(arguments.sql_listener.into_iter().flat_map(|listener| {
         let (access, entropy) = (node.access.clone(), Arc::clone(&node.entropy));
-        postgres_child(PostgresArguments { listener, access, queries: queries.clone(), entropy })
+        postgres_children(PostgresArguments { listener, access, queries: queries.clone(), entropy })
     }));
     let column_files = ColumnFiles::new(ColumnFileArguments {
         shen: shen.clone(),
@@ -253,7 +253,6 @@ pub(crate) fn pyramid_child(
         shen.admin().internal_logs_child(),
         shen.admin().planner_child(),
         transactions.child(),
-        transactions.recoveries_child(),
         ChildSpec::supervisor("doors", move |_| SupervisorSpec::one_for_one(doors.clone())),
     ];
     // They come last, so that their failures close no connection.

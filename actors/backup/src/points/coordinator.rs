@@ -8,10 +8,10 @@ use super::held_partition::DELETED_RECORDS;
 use super::participant::HOLD_MAX;
 use super::protocol::{AttemptRequest, AttemptResponse, AttemptStep, UploadedPartition};
 use super::{PointProgress, unavailable};
-use crate::backoff::{AWAITED_PAUSE_MAX, Backoff};
+use crate::backoff::{AWAITED_PAUSE_MAX, next_pause};
 use crate::backups::{Backups, overtaken};
 use futures::future::{join_all, try_join_all};
-use pyralog_behaviour::Vitals;
+use pyralog_behaviour::{JobPause, JobResult, PeriodicJob, Vitals};
 use pyralog_bucket::with_retries;
 use pyralog_bugs::ClusterBug;
 use pyralog_model::{ApiError, NodeNumber, PartitionId};
@@ -31,7 +31,8 @@ const TASK: &str = "restore points";
 
 pub(crate) struct PointCoordinator {
     backups: Arc<Backups>,
-    vitals: Vitals,
+    /// True from the request for a point until a round has succeeded.
+    is_wanted: bool,
     /// When the next point is due. `None` until this node is the maintainer and knows the last point.
     due_at: Option<Instant>,
     hold_limit: Duration,
@@ -44,39 +45,47 @@ pub(crate) struct PointCoordinator {
     participants: Vec<NodeNumber>,
 }
 
+impl PeriodicJob for PointCoordinator {
+    async fn run(&mut self, vitals: &Vitals) -> JobResult {
+        Box::pin(self.step(self.is_wanted, vitals)).await?;
+        self.is_wanted = false;
+        Ok(())
+    }
+
+    fn pause(&self) -> JobPause {
+        JobPause::AtMost(self.backups.options.tick())
+    }
+
+    fn pause_after_error(&self, _: &ActorProcessingErr, last: Duration) -> JobPause {
+        let max = match self.has_uploaded {
+            // Such an attempt has cost an upload of each busy partition.
+            true => self.backups.options.point_interval(),
+            false => AWAITED_PAUSE_MAX.min(self.backups.options.backoff_max()),
+        };
+        JobPause::AtMost(next_pause(last, max))
+    }
+
+    async fn woken(&mut self) {
+        self.backups.points.wanted.notified().await;
+        self.is_wanted = true;
+    }
+}
+
 impl PointCoordinator {
-    pub(crate) async fn run(
-        backups: Arc<Backups>,
-        vitals: Vitals,
-    ) -> Result<(), ActorProcessingErr> {
-        let mut coordinator = PointCoordinator {
-            backups: Arc::clone(&backups),
-            vitals,
+    pub(crate) fn new(backups: Arc<Backups>) -> PointCoordinator {
+        PointCoordinator {
+            backups,
+            is_wanted: false,
             due_at: None,
             hold_limit: HOLD_MIN,
             deletions: DeletionDelay::ThenDelete,
             attempt: 0,
             has_uploaded: false,
             participants: Vec::new(),
-        };
-        let (mut backoff, mut is_wanted) = (Backoff::default(), false);
-        loop {
-            let pause = match Box::pin(coordinator.step(is_wanted)).await {
-                Ok(()) => {
-                    (backoff, is_wanted) = (Backoff::default(), false);
-                    backups.options.tick()
-                }
-                // Such an attempt has cost an upload of each busy partition.
-                Err(_) if coordinator.has_uploaded => {
-                    backoff.next_pause(backups.options.point_interval())
-                }
-                Err(_) => backoff.next_pause(AWAITED_PAUSE_MAX.min(backups.options.backoff_max())),
-            };
-            is_wanted |= timeout(pause, backups.points.wanted.notified()).await.is_ok();
         }
     }
 
-    async fn step(&mut self, is_wanted: bool) -> Result<(), ApiError> {
+    async fn step(&mut self, is_wanted: bool, vitals: &Vitals) -> Result<(), ApiError> {
         let (backups, began) = (Arc::clone(&self.backups), Instant::now());
         if backups.maintainer() != backups.shen.view().node() {
             self.due_at = None;
@@ -91,8 +100,7 @@ impl PointCoordinator {
             return Ok(());
         }
         self.has_uploaded = false;
-        let result = self.take_if_due(is_wanted).await;
-        self.vitals.handled();
+        let result = self.take_if_due(is_wanted, vitals).await;
         self.report(result.clone().err());
         self.deletions = match &result {
             Ok(()) => DeletionDelay::ThenDelete,
@@ -101,7 +109,6 @@ impl PointCoordinator {
         };
         if let Err(error) = &result {
             tracing::debug!(%error, "an attempt at a restore point has failed");
-            self.vitals.set_last_error(&error.message);
             // A node that misses this ends the attempt by itself.
             let _ = self.ask_all(AttemptStep::Abandon).await;
         }
@@ -113,7 +120,7 @@ impl PointCoordinator {
         result
     }
 
-    async fn take_if_due(&mut self, is_wanted: bool) -> Result<(), ApiError> {
+    async fn take_if_due(&mut self, is_wanted: bool, vitals: &Vitals) -> Result<(), ApiError> {
         let backups = Arc::clone(&self.backups);
         backups.tier.connection().await?;
         let (points, interval) = (backups.folder().points(), backups.options.point_interval());
@@ -129,7 +136,7 @@ impl PointCoordinator {
                 return Ok(());
             }
         }
-        let mut point = self.take().await?;
+        let mut point = self.take(vitals).await?;
         if !last.is_some_and(|last| last.number == highest && last.has_state_of(&point)) {
             point.number = highest + 1;
             // The counters of the catalog must cover the values in the records.
@@ -138,7 +145,7 @@ impl PointCoordinator {
             }
             with_retries(|| backups.check_bucket()).await?;
             points.commit(&point).await?.then_some(()).ok_or_else(overtaken)?;
-            self.vitals.set_detail("point", point.number.to_string());
+            vitals.set_detail("point", point.number.to_string());
             backups.points.progress.send_modify(|it| it.time_ms = Some(point.time_ms));
         }
         backups.points.progress.send_modify(|it| it.complete_at = Some(began));
@@ -148,12 +155,12 @@ impl PointCoordinator {
     }
 
     /// Returns a point without a number, whose records are in the bucket.
-    async fn take(&mut self) -> Result<RestorePoint, ApiError> {
+    async fn take(&mut self, vitals: &Vitals) -> Result<RestorePoint, ApiError> {
         // Without an Obelisk, the hold would be in vain.
         let earlier = self.current_outline().await?;
         let led = self.prepare(&earlier).await?;
         self.check_no_missed_recovery()?;
-        let time_ms = self.hold_and_release().await?;
+        let time_ms = self.hold_and_release(vitals).await?;
         self.has_uploaded = true;
         let outline = self.current_outline().await?;
         check_leaders(&outline, &led)?;
@@ -202,7 +209,7 @@ impl PointCoordinator {
     }
 
     /// Returns the time of the instant.
-    async fn hold_and_release(&mut self) -> Result<i64, ApiError> {
+    async fn hold_and_release(&mut self, vitals: &Vitals) -> Result<i64, ApiError> {
         let began = Instant::now();
         let held = self
             .ask_all(AttemptStep::Hold { limit: self.hold_limit, deletions: self.deletions })
@@ -212,7 +219,7 @@ impl PointCoordinator {
             .iter()
             .any(|it| matches!(it, AttemptResponse::Held { has_open_transactions: true }));
         let released = self.ask_all(AttemptStep::Release { needs_decisions }).await?;
-        self.vitals.set_detail("hold_us", began.elapsed().as_micros().to_string());
+        vitals.set_detail("hold_us", began.elapsed().as_micros().to_string());
         let limit = std::mem::replace(&mut self.hold_limit, HOLD_MIN);
         if released.iter().all(|it| matches!(it, AttemptResponse::Released)) {
             return Ok(time_ms);

@@ -1,9 +1,9 @@
 //! Gives the restores of a Pyramid that stays down to the other Pyramids.
 
 use crate::backups::Backups;
+use pyralog_behaviour::{JobPause, JobResult, PeriodicJob, Vitals};
 use pyralog_directory::BackupCommand;
 use pyralog_model::NodeNumber;
-use ractor::ActorProcessingErr;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,44 +13,56 @@ use tokio::time::{Instant, sleep};
 const ABSENCE_MAX: Duration = Duration::from_secs(30);
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-impl Backups {
-    /// The maintainer of the bucket decides.
-    pub(crate) async fn run_take_overs(self: Arc<Self>) -> Result<(), ActorProcessingErr> {
-        let (view, mut down_since) = (self.shen.view(), BTreeMap::<NodeNumber, Instant>::new());
-        let mut directories = view.watch_directory();
-        loop {
-            if self.directory().log_restores().next().is_none() {
-                down_since.clear();
-                drop(directories.wait_for(|it| it.log_restores().next().is_some()).await?);
+/// The maintainer of the bucket decides.
+pub(crate) struct TakeOverJob {
+    backups: Arc<Backups>,
+    down_since: BTreeMap<NodeNumber, Instant>,
+}
+
+impl TakeOverJob {
+    pub(crate) fn new(backups: Arc<Backups>) -> TakeOverJob {
+        TakeOverJob { backups, down_since: BTreeMap::new() }
+    }
+}
+
+impl PeriodicJob for TakeOverJob {
+    async fn run(&mut self, _: &Vitals) -> JobResult {
+        let (backups, view) = (&self.backups, self.backups.shen.view());
+        let (directory, up, mut result) = (backups.directory(), view.pyramids_up(), Ok(()));
+        let restored =
+            directory.placements().filter(|(id, _)| directory.log_restore(id.log).is_some());
+        let down: BTreeSet<NodeNumber> =
+            restored.map(|(_, it)| it.replicas[0]).filter(|node| !up.contains(node)).collect();
+        self.down_since.retain(|node, _| down.contains(node));
+        for from in down {
+            let since = self.down_since.entry(from).or_insert_with(Instant::now);
+            if since.elapsed() < ABSENCE_MAX || backups.maintainer() != view.node() {
+                continue;
             }
-            let (directory, up) = (self.directory(), view.pyramids_up());
-            let restored =
-                directory.placements().filter(|(id, _)| directory.log_restore(id.log).is_some());
-            let down: BTreeSet<NodeNumber> =
-                restored.map(|(_, it)| it.replicas[0]).filter(|node| !up.contains(node)).collect();
-            down_since.retain(|node, _| down.contains(node));
-            for from in down {
-                let since = down_since.entry(from).or_insert_with(Instant::now);
-                if since.elapsed() < ABSENCE_MAX || self.maintainer() != view.node() {
-                    continue;
-                }
-                let to = up.iter().copied().filter(|node| !directory.is_drained(*node)).collect();
-                match self
-                    .shen
-                    .admin()
-                    .change_backup(BackupCommand::MoveRestores { from, to })
-                    .await
-                {
-                    Ok(()) => tracing::warn!(
-                        node = from.0,
-                        "other nodes take over the restores of a node that is down"
-                    ),
-                    Err(error) => {
-                        tracing::debug!(%error, "a restore waits for a node that is down")
-                    }
-                }
+            let to = up.iter().copied().filter(|node| !directory.is_drained(*node)).collect();
+            let command = BackupCommand::MoveRestores { from, to };
+            let moved = backups.shen.admin().change_backup(command).await;
+            if moved.is_ok() {
+                tracing::warn!(
+                    node = from.0,
+                    "other nodes take over the restores of a node that is down"
+                );
             }
-            sleep(CHECK_INTERVAL).await;
+            result = result.and(moved);
+        }
+        Ok(result?)
+    }
+
+    fn pause(&self) -> JobPause {
+        JobPause::UntilWoken
+    }
+
+    async fn woken(&mut self) {
+        sleep(CHECK_INTERVAL).await;
+        if self.backups.directory().log_restores().next().is_none() {
+            self.down_since.clear();
+            let mut directories = self.backups.shen.view().watch_directory();
+            let _ = directories.wait_for(|it| it.log_restores().next().is_some()).await;
         }
     }
 }

@@ -68,7 +68,7 @@ async fn the_log_is_not_created_while_a_pyramid_runs_an_earlier_release() {
     let machine = Machine::new(1);
     machine.start().await.kill().await;
     let (name, store, advertised) = (NodeName("old".into()), StoreId(1), BTreeMap::new());
-    machine.obelisk.apply(DirectoryCommand::RegisterNode { name, store, advertised }).unwrap();
+    machine.base.obelisk.apply(DirectoryCommand::RegisterNode { name, store, advertised }).unwrap();
     let node = machine.start().await;
     assert_error(node.actors.host::<Account>().await, ErrorCode::NotSupported, "node 'old'");
     assert!(node.shen.view().log(ACTORS_LOG).is_none());
@@ -82,7 +82,7 @@ async fn the_shards_follow_a_log_that_is_created_again() {
     let ada = node.actors.durable::<Account>("ada");
     assert_eq!(ada.call_latest(cents(0), TIMEOUT).await, Ok(0));
     let number = node.shen.view().log(ACTORS_LOG).unwrap().number;
-    machine.obelisk.apply(DirectoryCommand::DeleteLog { number }).unwrap();
+    machine.base.obelisk.apply(DirectoryCommand::DeleteLog { number }).unwrap();
     eventually("it is deleted", async || node.shen.view().log(ACTORS_LOG).is_none()).await;
     node.actors.create_log().await.unwrap();
     assert_eq!(ada.call(cents(1), TIMEOUT).await, Ok(1));
@@ -195,8 +195,8 @@ async fn a_full_disk_refuses_commands_and_changes_nothing() {
     let node = machine.start_bank().await;
     let ada = node.actors.durable::<Account>("ada");
     let mut done = ada.call(cents(1), TIMEOUT).await.unwrap();
-    machine.disk.set_copy_on_write(true);
-    machine.disk.set_capacity(machine.disk.used_bytes());
+    machine.base.disk.set_copy_on_write(true);
+    machine.base.disk.set_capacity(machine.base.disk.used_bytes());
     let refused = loop {
         match ada.call(cents(1), Duration::from_secs(1)).await {
             Ok(number) => done = number,
@@ -205,7 +205,7 @@ async fn a_full_disk_refuses_commands_and_changes_nothing() {
     };
     assert_error(refused, ErrorCode::DiskFull, "");
     assert_eq!(ada.call(cents(0), TIMEOUT).await, Ok(done));
-    machine.disk.set_capacity(u64::MAX);
+    machine.base.disk.set_capacity(u64::MAX);
     assert_eq!(ada.call(cents(1), TIMEOUT).await, Ok(done + 1));
     assert_eq!(node.delivered("ledger").await.len() as u64, done + 1);
     node.kill().await;

@@ -184,9 +184,9 @@ async fn messages_for_a_kind_that_is_not_hosted_wait_on_the_disk_and_delay_no_ot
         async || node.actors.warnings().await.concat().contains("the kind 'sequence' wait");
     eventually("the warning", is_reported).await;
     assert_eq!(node.actors.metrics().messages_waiting, 3_000);
-    node.store.run_cleanup().await.unwrap();
+    node.pyramid.store.run_cleanup().await.unwrap();
     node.kill().await;
-    machine.disk.crash(1);
+    machine.base.disk.crash(1);
 
     let node = start(&machine).await;
     node.actors.host::<Sequence>().await.unwrap();
@@ -214,7 +214,7 @@ async fn timers_survive_a_power_cut_and_fire_in_order_unless_replaced_or_cancell
     ];
     node.order("ada", Order::All(timers)).await;
     node.kill().await;
-    machine.disk.crash(1);
+    machine.base.disk.crash(1);
     let node = start(&machine).await;
     assert_eq!(node.notes("ada", 3).await, [1, 2, 3]);
     assert_eq!(node.listed().await, [("clerk/ada".to_owned(), Some("[1,2,3]".to_owned()), true)]);
@@ -266,7 +266,7 @@ async fn a_subscription_keeps_its_position_and_follows_orders() {
     node.actors.control_feed("all", None, FeedControl::Pause).await.unwrap();
     node.order("writer", Order::Write(5..6)).await;
     node.kill().await;
-    machine.disk.crash(1);
+    machine.base.disk.crash(1);
 
     let node = start(&machine).await;
     subscribe(&node, "all", StartPosition::Start).await;

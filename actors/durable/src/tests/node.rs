@@ -5,38 +5,21 @@ use crate::{
     DurableActors, DurableArguments, DurableMutation, DurableSettings, HttpClient, OutboundClient,
     durable_child,
 };
-use pyralog_behaviour::{
-    ChildSpec, SupervisionTree, Supervisor, SupervisorMessage, SupervisorSpec, Vitals,
-};
-use pyralog_disk::HealthLatch;
-use pyralog_env::sim::{SimClock, SimDisk, SimEntropy};
-use pyralog_env::{Clock, Disk, RealClock};
-use pyralog_log::LogOptions;
+use pyralog_behaviour::SupervisionTree;
+use pyralog_env::sim::{SimClock, SimEntropy};
+use pyralog_env::{Clock, RealClock};
 use pyralog_messaging::Messaging;
-use pyralog_model::{
-    BatchHeader, ClusterId, LogName, LogSettings, NodeName, Offset, PartitionId, Record, StoreId,
-    decode_records,
-};
-use pyralog_partition::{
-    CleanupOptions, KeyIndexSettings, PartitionRegistry, PartitionServices, Reconciler,
-    ReconcilerArguments, Store, StoreArguments, StoreGauges, StoreHandle, StoreMessage,
-};
-use pyralog_pharaoh::simulated::SimObelisk;
-use pyralog_shen::{CreateLog, NodeIdentity, Shen, ShenSettings};
-use ractor::{Actor, ActorCell, call_t};
-use std::path::{Path, PathBuf};
+use pyralog_model::{BatchHeader, Offset, PartitionId, Record, decode_records};
+use pyralog_shen::Shen;
+use pyralog_shen::test_node::{TestMachine, TestPyramid};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use tokio::task::JoinHandle;
-
-const STORE: StoreId = StoreId(9);
 
 /// The parts of a node that survive its restart.
 pub(super) struct Machine {
-    pub(super) disk: SimDisk,
+    pub(super) base: TestMachine,
     pub(super) settings: DurableSettings,
     pub(super) mutation: Option<DurableMutation>,
-    pub(super) obelisk: SimObelisk,
     /// Replaces the real clock for the shards and their callers.
     pub(super) actor_clock: Option<Arc<SimClock>>,
     pub(super) outbound: Arc<dyn OutboundClient>,
@@ -45,22 +28,19 @@ pub(super) struct Machine {
 
 pub(super) struct TestNode {
     pub(super) shen: Shen,
-    pub(super) store: StoreHandle,
+    pub(super) pyramid: TestPyramid,
     pub(super) actors: DurableActors,
     tree: SupervisionTree,
-    running: Vec<(ActorCell, JoinHandle<()>)>,
 }
 
 impl Machine {
     pub(super) fn new(seed: u64) -> Machine {
-        let disk = SimDisk::new(seed);
-        disk.create_dir_all(Path::new("/data")).unwrap();
-        disk.sync_dir(Path::new("/")).unwrap();
+        let mut base = TestMachine::new(seed);
+        base.log_options.wal_file_bytes = 2 << 20;
         Machine {
-            disk,
+            base,
             settings: DurableSettings { segment_bytes: 8 << 10, ..DurableSettings::default() },
             mutation: None,
-            obelisk: SimObelisk::new(ClusterId(3), Arc::new(RealClock::default())),
             actor_clock: None,
             outbound: Arc::new(HttpClient::default()),
             starts: AtomicU64::new(0),
@@ -79,32 +59,9 @@ impl Machine {
 
     pub(super) async fn start(&self) -> TestNode {
         let clock: Arc<dyn Clock> = Arc::new(RealClock::default());
-        let (store, store_join) = Actor::spawn(None, Store, self.store(&clock)).await.unwrap();
-        let handle = call_t!(store, StoreMessage::GiveHandle, 20_000).unwrap();
-        let start = |name, spec| Supervisor::start(name, spec, Arc::clone(&clock), None);
-        let with = |child: ChildSpec| SupervisorSpec::one_for_one(vec![child]);
-        let (partitions, partitions_join) =
-            start("partitions", SupervisorSpec::dynamic()).await.unwrap();
-        let (pharaoh, directory) = self.obelisk.member_client(Arc::new(self.disk.clone()), STORE);
-        let (coordination, coordination_join) =
-            start("coordination", with(directory)).await.unwrap();
-        let registry = PartitionRegistry::default();
-        let reconciler = ReconcilerArguments {
-            replication: None,
-            hub: pharaoh.hub().clone(),
-            store_id: STORE,
-            partitions: partitions.clone(),
-            store: handle.clone(),
-            registry: registry.clone(),
-            services: PartitionServices::default(),
-            vitals: Vitals::default(),
-        };
-        let (reconciler, reconciler_join) =
-            Actor::spawn(None, Reconciler, reconciler).await.unwrap();
-        let identity = NodeIdentity { name: NodeName("one".into()), store: STORE };
-        let shen = Shen::new(identity, shen_settings(), pharaoh.clone(), registry);
-        shen.view().wait_until_joined().await;
-        let version = self.obelisk.directory().last_index();
+        let mut pyramid = self.base.start().await;
+        let (shen, pharaoh) = (pyramid.shen.clone(), pyramid.shen.view().pharaoh().clone());
+        let version = self.base.obelisk.directory().last_index();
         pharaoh.hub().wait_for_index(version, super::TIMEOUT).await.unwrap();
         shen.view().wait_until_all_served().await;
         let entropy = SimEntropy::new(self.starts.fetch_add(1, Ordering::Relaxed));
@@ -120,67 +77,25 @@ impl Machine {
             settings: self.settings,
         });
         let actors = actors.with_mutation(self.mutation);
-        let (root, root_join) = start("node", with(durable_child(&actors))).await.unwrap();
-        let running = vec![
-            (root.get_cell(), root_join),
-            (reconciler.get_cell(), reconciler_join),
-            (coordination.get_cell(), coordination_join),
-            (partitions.get_cell(), partitions_join),
-            (store.get_cell(), store_join),
-        ];
-        TestNode { shen, store: handle, actors, tree: SupervisionTree::new(root), running }
-    }
-
-    fn store(&self, clock: &Arc<dyn Clock>) -> StoreArguments {
-        StoreArguments {
-            disk: Arc::new(self.disk.clone()),
-            clock: Arc::clone(clock),
-            pyramid: PathBuf::from("/data/pyramid"),
-            store: STORE,
-            cleanup: CleanupOptions::default(),
-            key_index: KeyIndexSettings::default(),
-            options: LogOptions {
-                wal_file_bytes: 2 << 20,
-                wal_files_max: 2,
-                wal_direct: false,
-                ..LogOptions::default()
-            },
-            health: HealthLatch::default(),
-            gauges: Arc::new(StoreGauges::default()),
-            vitals: Vitals::default(),
-        }
+        let tree = pyramid.supervise(vec![durable_child(&actors)]).await;
+        TestNode { shen, pyramid, actors, tree }
     }
 }
 
 impl TestNode {
     pub(super) async fn kill(self) {
-        let _ = call_t!(self.tree.root(), SupervisorMessage::Shutdown, 20_000);
-        for (actor, join) in self.running {
-            actor.kill();
-            join.await.unwrap();
-        }
+        self.pyramid.kill().await;
     }
 
     /// Kills all shards that run. Their supervisor starts them again.
     pub(super) async fn kill_shards(&self) {
         for shard in 0..pyralog_shen::SHARDS_DEFAULT {
-            let _ = self.tree.kill(&format!("node/actors/{shard}")).await;
+            let _ = self.tree.kill(&format!("root/actors/{shard}")).await;
         }
     }
 
     pub(super) async fn create_log(&self, name: &str, partitions: u32, settings: &[(&str, &str)]) {
-        let create = CreateLog {
-            name: LogName::for_user(name).unwrap(),
-            partitions: Some(partitions),
-            replication_factor: None,
-            settings: settings
-                .iter()
-                .map(|(key, value)| ((*key).into(), (*value).into()))
-                .collect(),
-            schema: None,
-            validate_only: false,
-        };
-        self.shen.admin().create_log(create).await.unwrap();
+        self.pyramid.create_log(name, partitions, "", settings).await.unwrap();
     }
 
     /// The records of a log, partition after partition.
@@ -204,16 +119,5 @@ impl TestNode {
         eventually("outputs", async || self.actors.metrics().outputs_waiting == 0).await;
         let text = |record: Record| String::from_utf8(record.value.unwrap().into()).unwrap();
         self.records(name).await.into_iter().map(text).collect()
-    }
-}
-
-fn shen_settings() -> ShenSettings {
-    ShenSettings {
-        default_partitions: 1,
-        partitions_per_log_max: 16,
-        shards: pyralog_shen::SHARDS_DEFAULT,
-        partitions_max: 40,
-        replication_factor: 1,
-        log_settings: LogSettings::default(),
     }
 }

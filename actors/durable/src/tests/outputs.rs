@@ -93,7 +93,7 @@ async fn a_blocked_log_refuses_commands_with_the_cause_until_it_is_repaired_or_d
     node.actors.host::<Writer>().await.unwrap();
     let writer = node.actors.durable::<Writer>("w");
     // Without an Obelisk the shard gets no producer session, so the outputs wait.
-    machine.obelisk.set_behaviour(SimBehaviour::Unavailable);
+    machine.base.obelisk.set_behaviour(SimBehaviour::Unavailable);
     writer.call(vec![write("deleted", None, 1)], TIMEOUT).await.unwrap();
     for _ in 0..5 {
         writer.call(vec![write("repaired", None, 900_000)], TIMEOUT).await.unwrap();
@@ -101,12 +101,12 @@ async fn a_blocked_log_refuses_commands_with_the_cause_until_it_is_repaired_or_d
     let (deleted, repaired) =
         (node.shen.view().log("deleted").unwrap(), node.shen.view().log("repaired").unwrap());
     node.kill().await;
-    machine.obelisk.set_behaviour(SimBehaviour::Healthy);
+    machine.base.obelisk.set_behaviour(SimBehaviour::Healthy);
     let mut settings = repaired.settings.clone();
     settings.cleanup.policy = CleanupPolicy::Compact;
     let alter = |settings| DirectoryCommand::AlterLog { number: repaired.number, settings };
-    machine.obelisk.apply(alter(settings)).unwrap();
-    machine.obelisk.apply(DirectoryCommand::DeleteLog { number: deleted.number }).unwrap();
+    machine.base.obelisk.apply(alter(settings)).unwrap();
+    machine.base.obelisk.apply(DirectoryCommand::DeleteLog { number: deleted.number }).unwrap();
     let node = machine.start().await;
     node.actors.host::<Writer>().await.unwrap();
     let writer = node.actors.durable::<Writer>("w");
@@ -119,7 +119,7 @@ async fn a_blocked_log_refuses_commands_with_the_cause_until_it_is_repaired_or_d
     assert_eq!(writer.call(vec![write("other", None, 1)], TIMEOUT).await, Ok(7));
     eventually("other logs go on", async || node.records("other").await.len() == 1).await;
     eventually("the drop is counted", async || node.actors.metrics().outputs_dropped == 1).await;
-    machine.obelisk.apply(alter(repaired.settings.clone())).unwrap();
+    machine.base.obelisk.apply(alter(repaired.settings.clone())).unwrap();
     assert_eq!(node.delivered("repaired").await.len(), 5);
     node.kill().await;
 }
@@ -166,7 +166,7 @@ async fn outputs_behind_an_open_transaction_are_not_appended_again() {
 
 async fn open_transaction(node: &TestNode, id: PartitionId) {
     let mut batch = BatchBuilder::new();
-    batch.push(node.store.clock().wall().0, None, Some(b"open"), &[]);
+    batch.push(node.pyramid.store.clock().wall().0, None, Some(b"open"), &[]);
     let batch = with_transactional_bit(&batch.finish_for(1 << 50, 0, 0).unwrap(), true);
     let batches =
         ProducedBatches::split(batch, &LogSettings::default()).unwrap().validate().unwrap();
@@ -219,9 +219,9 @@ async fn outputs_with_old_timestamps_keep_them_and_are_not_repeated_after_a_rest
 /// Waits until the target partition has forgotten the session of the shard, and ends the shard. The
 /// progress is saved once a second, so the next run finds the outputs undelivered.
 async fn restart_with_expired_session(node: &TestNode, id: PartitionId, expiration: Duration) {
-    let target = node.store.partition(id).unwrap();
+    let target = node.pyramid.store.partition(id).unwrap();
     eventually("the session expires", async || {
-        target.expire_idle_sessions(node.store.clock().monotonic(), expiration);
+        target.expire_idle_sessions(node.pyramid.store.clock().monotonic(), expiration);
         // The session of an open transaction never expires.
         target.session_count() == target.open_transactions().len()
     })

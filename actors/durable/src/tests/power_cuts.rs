@@ -86,7 +86,7 @@ async fn simulate(seed: u64, mutation: Option<DurableMutation>) -> Result<bool, 
         let node = machine.start_bank().await;
         let result = round(&machine, &node, &mut clients, &mut random).await;
         node.kill().await;
-        machine.disk.crash(random.next_u64());
+        machine.base.disk.crash(random.next_u64());
         result?;
     }
     let node = machine.start_bank().await;
@@ -103,22 +103,22 @@ async fn round(
 ) -> Result<(), String> {
     try_join_all(clients.iter_mut().map(|client| client.repeat(&node.actors))).await?;
     send(clients, node, 10 + random.below(30) as usize).await?;
-    node.store.run_cleanup().await.unwrap();
+    node.pyramid.store.run_cleanup().await.unwrap();
     // The shards are back long before their last appends are decided.
-    machine.disk.set_sync_time(Duration::from_millis(40));
+    machine.base.disk.set_sync_time(Duration::from_millis(40));
     let kill = async {
         sleep(Duration::from_millis(5 + random.below(20))).await;
         node.kill_shards().await;
     };
     let (sent, ()) = tokio::join!(send(clients, node, 1), kill);
-    machine.disk.set_sync_time(Duration::ZERO);
+    machine.base.disk.set_sync_time(Duration::ZERO);
     sent?;
-    machine.disk.arm_crash_at(random.below(200));
+    machine.base.disk.arm_crash_at(random.below(200));
     let sent = tokio::select! {
-        sent = async { tokio::join!(send(clients, node, usize::MAX), node.store.run_cleanup()).0 } => sent,
-        () = eventually("the power cut", async || machine.disk.is_off()) => Ok(()),
+        sent = async { tokio::join!(send(clients, node, usize::MAX), node.pyramid.store.run_cleanup()).0 } => sent,
+        () = eventually("the power cut", async || machine.base.disk.is_off()) => Ok(()),
     };
-    if machine.disk.is_off() { Ok(()) } else { sent }
+    if machine.base.disk.is_off() { Ok(()) } else { sent }
 }
 
 async fn check(node: &TestNode, clients: &mut [Client]) -> Result<bool, String> {

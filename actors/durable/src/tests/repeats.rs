@@ -213,6 +213,27 @@ async fn a_repeat_may_have_its_keys_in_another_order() {
     node.kill().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_repeat_must_have_all_digits_of_long_numbers() {
+    let node = Machine::new(1).start().await;
+    node.actors.host::<Echo<BTreeMap<String, Vec<f64>>>>().await.unwrap();
+    let actor = ActorIdentity::new("echo", "a").unwrap();
+    for (key, long) in
+        [("integer", "10000000000000000000000"), ("decimal", "-0.1000000000000000000")]
+    {
+        let call = |text: &str| {
+            let body = text.replace('#', long).into_bytes();
+            node.actors.call(&actor, pyralog_messaging::Envelope { body, ..json("") }, once(key))
+        };
+        let first = call(r#"{"a":[#1,#2],"b":[0.5]}"#).await.unwrap();
+        assert_eq!(call(r#"{"b": [5e-1], "a": [#1, #2]}"#).await, Ok(first));
+        for other in [r#"{"a":[#1,#3],"b":[0.5]}"#, r#"{"a":[#2,#1],"b":[0.5]}"#] {
+            assert_error(call(other).await, ErrorCode::RequestInvalid, "another command");
+        }
+    }
+    node.kill().await;
+}
+
 /// Sends the numbers below 150, each with its own key. That is more than the cache keeps.
 async fn send_numbers(node: &TestNode) {
     node.actors.host::<Parser>().await.unwrap();
@@ -236,9 +257,9 @@ async fn an_idempotency_key_outlasts_other_callers_a_power_cut_and_midnight() {
         let parser = node.actors.durable::<Parser>("a");
         parser.call_once(&format!("later-{number}"), String::new(), TIMEOUT).await.unwrap();
     }
-    node.store.run_cleanup().await.unwrap();
+    node.pyramid.store.run_cleanup().await.unwrap();
     node.kill().await;
-    machine.disk.crash(1);
+    machine.base.disk.crash(1);
 
     let node = machine.start().await;
     send_numbers(&node).await;

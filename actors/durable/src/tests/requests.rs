@@ -8,7 +8,7 @@ use crate::{
 };
 use futures::future::{BoxFuture, pending, ready};
 use futures::{FutureExt, StreamExt, stream};
-use pyralog_api::WaitingOrder;
+use pyralog_api::WaitingAction;
 use pyralog_model::ApiError;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -169,7 +169,7 @@ async fn an_operator_repeats_and_drops_requests() {
     assert_eq!(node.drop_items(&hanging, vec![items[0].id.clone()]).await, 1);
     node.expect_results(&keys[1], 0, 1).await;
     assert_eq!(node.list_of(&hanging, 1).await.items, items[1..]);
-    node.actors.order_waiting(&paused, WaitingOrder::Retry {}).await.unwrap();
+    node.actors.act_on_waiting(&paused, WaitingAction::Retry {}).await.unwrap();
     node.expect_results(&keys[0], 201, 1).await;
     node.kill().await;
 }

@@ -1,9 +1,9 @@
-//! Blocked actors: their parked messages, and the orders of an operator.
+//! Blocked actors: their parked messages, and the actions of an operator.
 
 use super::node::{Machine, TestNode};
 use super::{TIMEOUT, eventually};
 use crate::{ActorIdentity, CommandEffects, DurableActor};
-use pyralog_api::{WaitingKind, WaitingList, WaitingOrder};
+use pyralog_api::{WaitingAction, WaitingKind, WaitingList};
 use pyralog_env::sim::SeededRandom;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
@@ -98,7 +98,7 @@ impl TestNode {
     }
 
     pub(super) async fn drop_items(&self, actor: &ActorIdentity, ids: Vec<String>) -> usize {
-        self.actors.order_waiting(actor, WaitingOrder::Drop { ids }).await.unwrap().dropped.len()
+        self.actors.act_on_waiting(actor, WaitingAction::Drop { ids }).await.unwrap().dropped.len()
     }
 
     pub(super) async fn list_of(&self, actor: &ActorIdentity, count: usize) -> WaitingList {
@@ -116,9 +116,9 @@ async fn a_blocked_actor_with_many_messages_delays_no_other_and_keeps_its_order(
     node.tell(&blocked, 0..MANY).await;
     node.tell(&free, 0..3).await;
     node.expect_count(&free[0], 3).await;
-    node.store.run_cleanup().await.unwrap();
+    node.pyramid.store.run_cleanup().await.unwrap();
     node.kill().await;
-    machine.disk.crash(1);
+    machine.base.disk.crash(1);
 
     node = start(&machine).await;
     node.tell(&blocked, MANY..MANY + 5).await;
@@ -164,7 +164,7 @@ async fn parked_messages_are_handled_once_and_in_order_under_kills_and_power_cut
             node.kill_shards().await;
         } else {
             node.kill().await;
-            machine.disk.crash(random.below(1_000));
+            machine.base.disk.crash(random.below(1_000));
             node = start(&machine).await;
         }
     }
@@ -190,7 +190,7 @@ async fn an_operator_drops_blocking_messages_whether_they_are_parked_or_not() {
         for (index, expect) in [(2, 1), (2, 0), (0, 1)] {
             assert_eq!(node.drop_items(&worker(key), vec![items[index].id.clone()]).await, expect);
         }
-        node.actors.order_waiting(&worker(key), WaitingOrder::Retry {}).await.unwrap();
+        node.actors.act_on_waiting(&worker(key), WaitingAction::Retry {}).await.unwrap();
         node.expect_count(key, count - 2).await;
         node.list_of(&worker(key), 0).await;
     }

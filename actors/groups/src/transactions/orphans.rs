@@ -4,16 +4,13 @@
 //! A node asks all coordinators about the transactions that were open at two checks in a row. If none has
 //! the participant, the transaction is aborted, provided that the same one is still open.
 
-use super::{RETRY_BACKOFF, Transactions, unexpected};
-use crate::GROUPS_LOG;
+use super::{Transactions, unexpected};
 use crate::protocol::*;
-use pyralog_behaviour::{ChildSpec, Vitals};
-use pyralog_directory::{Directory, FeatureLevel};
+use pyralog_behaviour::{ChildSpec, JobPause, JobResult, PeriodicJob, Vitals};
 use pyralog_model::{ApiError, ProducerEpoch, TransactionMarker, TransactionOutcome};
 use pyralog_shen::PartitionTransaction;
-use ractor::ActorProcessingErr;
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use tokio::time::sleep;
 
 /// An open transaction, as a participant on this node knows it.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,42 +46,30 @@ impl LocalTransaction {
     }
 }
 
+struct OrphansJob {
+    transactions: Transactions,
+    /// What was open at the last check.
+    earlier: BTreeSet<LocalTransaction>,
+}
+
+impl PeriodicJob for OrphansJob {
+    async fn run(&mut self, _: &Vitals) -> JobResult {
+        let open = self.transactions.local_transactions().await;
+        let earlier = std::mem::replace(&mut self.earlier, open);
+        Ok(self.transactions.abort_orphans(self.earlier.intersection(&earlier).collect()).await?)
+    }
+
+    fn pause(&self) -> JobPause {
+        JobPause::Exactly(self.transactions.groups.settings().transactions.check_interval)
+    }
+}
+
 impl Transactions {
-    /// The task that looks for orphans, and for coordinators without ids.
-    pub fn child(&self) -> ChildSpec {
-        let this = self.clone();
-        ChildSpec::task("transactions", "transactions", move |context| {
-            Ok(this.clone().run_checks(context.vitals()))
+    pub(super) fn orphans_child(&self) -> ChildSpec {
+        ChildSpec::job("orphans", "orphans", self, |transactions| async move {
+            sleep(transactions.groups.settings().transactions.check_interval).await;
+            OrphansJob { transactions, earlier: BTreeSet::new() }
         })
-    }
-
-    async fn run_checks(self, vitals: Vitals) -> Result<(), ActorProcessingErr> {
-        tokio::join!(self.lease_first_ids(), self.look_for_orphans(vitals)).1
-    }
-
-    /// Once the cluster has transactions, each coordinator gets ids. So no producer needs an Obelisk later.
-    async fn lease_first_ids(&self) {
-        let has_transactions = |directory: &Arc<Directory>| {
-            directory.level() >= FeatureLevel::TRANSACTIONS
-                && directory.logs().any(|log| log.name.as_str() == GROUPS_LOG)
-        };
-        let _ = self.shen.view().watch_directory().wait_for(has_transactions).await;
-        while self.call_all(&TransactionRequest::LeaseIds).await.is_err() {
-            tokio::time::sleep(RETRY_BACKOFF.max).await;
-        }
-    }
-
-    async fn look_for_orphans(&self, vitals: Vitals) -> Result<(), ActorProcessingErr> {
-        let mut earlier = BTreeSet::new();
-        loop {
-            tokio::time::sleep(self.groups.settings().transactions.check_interval).await;
-            vitals.handled();
-            let open = self.local_transactions().await;
-            if let Err(error) = self.abort_orphans(open.intersection(&earlier).collect()).await {
-                vitals.set_last_error(&error.to_string());
-            }
-            earlier = open;
-        }
     }
 
     async fn local_transactions(&self) -> BTreeSet<LocalTransaction> {

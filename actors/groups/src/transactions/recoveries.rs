@@ -11,13 +11,14 @@ use crate::lost_offsets::report_lowered;
 use crate::protocol::*;
 use crate::record::TransactionState;
 use futures::future::{join_all, try_join_all};
-use pyralog_behaviour::{ChildSpec, Vitals};
+use pyralog_behaviour::{ChildSpec, JobPause, JobResult, PeriodicJob, Vitals};
 use pyralog_directory::{FeatureLevel, LostCommits, PartitionRecovery, RECOVERIES_PER_COMMAND};
 use pyralog_model::{ApiError, TransactionMarker, TransactionOutcome};
 use pyralog_shen::{InterruptedTransaction, RecoveredPartition};
 use ractor::ActorProcessingErr;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 /// The partitions that start within this time share their requests.
@@ -37,38 +38,63 @@ enum InterruptedEnd {
     Abort,
 }
 
-impl Transactions {
-    /// The task that takes these steps.
-    pub fn recoveries_child(&self) -> ChildSpec {
-        let this = self.clone();
-        ChildSpec::task("recoveries", "recoveries", move |context| {
-            let (this, vitals) = (this.clone(), context.vitals());
-            Ok(async move {
-                tokio::try_join!(this.follow_partitions(&vitals), this.follow_directory(&vitals))
-                    .map(drop)
-            })
-        })
+/// Takes these steps for the partitions of this node.
+struct RecoveriesJob(Transactions, watch::Receiver<u64>);
+
+impl PeriodicJob for RecoveriesJob {
+    async fn run(&mut self, _: &Vitals) -> JobResult {
+        let RecoveriesJob(this, changes) = self;
+        changes.mark_unchanged();
+        let announced = this.announce(this.shen.records().recovered_partitions()).await;
+        Ok(announced.and(this.end_interrupted().await)?)
     }
 
-    async fn follow_partitions(&self, vitals: &Vitals) -> Result<(), ActorProcessingErr> {
-        let (mut changes, mut failures) = (self.shen.records().watch_recoveries(), 0);
-        loop {
-            changes.mark_unchanged();
-            vitals.handled();
-            let announced = self.announce(self.shen.records().recovered_partitions()).await;
-            match announced.and(self.end_interrupted().await) {
-                Ok(()) => {
-                    failures = 0;
-                    changes.changed().await?;
-                    sleep(BATCHING_DELAY).await;
-                }
-                Err(error) => {
-                    vitals.set_last_error(&error.to_string());
-                    failures += 1;
-                    sleep(RETRY_BACKOFF.delay(failures)).await;
-                }
-            }
-        }
+    fn pause(&self) -> JobPause {
+        JobPause::UntilWoken
+    }
+
+    fn pause_after_error(&self, _: &ActorProcessingErr, last: Duration) -> JobPause {
+        JobPause::Exactly(RETRY_BACKOFF.after(last))
+    }
+
+    async fn woken(&mut self) {
+        let _ = self.1.changed().await;
+        sleep(BATCHING_DELAY).await;
+    }
+}
+
+/// Applies the recoveries that the coordinators of this node have missed.
+struct MissedRecoveriesJob(Transactions);
+
+impl PeriodicJob for MissedRecoveriesJob {
+    async fn run(&mut self, _: &Vitals) -> JobResult {
+        let (this, directory) = (&self.0, self.0.shen.view().directory());
+        let mut own =
+            BTreeSet::from_iter(directory.missed_recoveries().values().flatten().copied());
+        own.retain(|number| this.groups.logs().check_leader(*number).is_ok());
+        let applied = join_all(own.into_iter().map(|number| this.apply_missed(number))).await;
+        Ok(applied.into_iter().collect::<Result<(), ApiError>>()?)
+    }
+
+    fn pause(&self) -> JobPause {
+        JobPause::UntilWoken
+    }
+
+    async fn woken(&mut self) {
+        sleep(COORDINATOR_CHECK_INTERVAL).await;
+        let mut directories = self.0.shen.view().watch_directory();
+        let _ = directories.wait_for(|it| !it.missed_recoveries().is_empty()).await;
+    }
+}
+
+impl Transactions {
+    pub(super) fn recovery_children(&self) -> [ChildSpec; 2] {
+        let own = ChildSpec::job("recoveries", "recoveries", self, |this| async move {
+            let changes = this.shen.records().watch_recoveries();
+            RecoveriesJob(this, changes)
+        });
+        let create = |this| std::future::ready(MissedRecoveriesJob(this));
+        [own, ChildSpec::job("missed-recoveries", "missed-recoveries", self, create)]
     }
 
     async fn announce(&self, recovered: Vec<RecoveredPartition>) -> Result<(), ApiError> {
@@ -99,21 +125,6 @@ impl Transactions {
         self.shen.admin().add_lost_commits(commits).await?;
         recovered.iter().for_each(RecoveredPartition::allow_appends);
         Ok(())
-    }
-
-    async fn follow_directory(&self, vitals: &Vitals) -> Result<(), ActorProcessingErr> {
-        let mut directories = self.shen.view().watch_directory();
-        loop {
-            let directory =
-                directories.wait_for(|it| !it.missed_recoveries().is_empty()).await?.clone();
-            let mut own =
-                BTreeSet::from_iter(directory.missed_recoveries().values().flatten().copied());
-            own.retain(|number| self.groups.logs().check_leader(*number).is_ok());
-            for applied in join_all(own.into_iter().map(|number| self.apply_missed(number))).await {
-                applied.unwrap_or_else(|error| vitals.set_last_error(&error.to_string()));
-            }
-            sleep(COORDINATOR_CHECK_INTERVAL).await;
-        }
     }
 
     /// Applies some of the recoveries that a coordinator of this node has missed, at most one of each partition.

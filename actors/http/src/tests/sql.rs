@@ -6,33 +6,17 @@ use bytes::Bytes;
 use pyralog_api::{SqlLine, SqlSummary};
 use pyralog_behaviour::{Supervisor, SupervisorSpec};
 use pyralog_groups::{GroupSettings, Groups};
-use pyralog_model::{LogSettings, NodeName};
-use pyralog_partition::PartitionRegistry;
 use pyralog_query::{
     QueryEngineArguments, QuerySettings, SystemSchema, SystemSources, queries_child,
 };
-use pyralog_shen::{NodeIdentity, Shen, ShenSettings};
+use pyralog_shen::test_node::TestMachine;
 
 /// Starts a query engine, and an HTTP server that uses it.
 async fn server() -> TestServer {
     let clock: Arc<dyn Clock> = Arc::new(RealClock::new());
     let entropy = Arc::new(RealEntropy);
-    let pharaoh = Pharaoh::new(PharaohOptions {
-        endpoints: vec![SimObelisk::new(ClusterId(9), Arc::clone(&clock)).endpoint()],
-        hub: DirectoryHub::default(),
-        clock: Arc::clone(&clock),
-        entropy: entropy.clone(),
-    });
-    let identity = NodeIdentity { name: NodeName("n".into()), store: StoreId(1) };
-    let settings = ShenSettings {
-        default_partitions: 1,
-        partitions_per_log_max: 1,
-        shards: pyralog_shen::SHARDS_DEFAULT,
-        partitions_max: 1,
-        replication_factor: 1,
-        log_settings: LogSettings::default(),
-    };
-    let shen = Shen::new(identity, settings, pharaoh.clone(), PartitionRegistry::default());
+    let shen = TestMachine::new(1).idle_facade();
+    let pharaoh = shen.view().pharaoh().clone();
     let groups = Groups::new(shen.clone(), clock.clone(), entropy, GroupSettings::default());
     let transactions = pyralog_groups::Transactions::new(&groups, &shen);
     let tree = Arc::default();

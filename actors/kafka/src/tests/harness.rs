@@ -4,11 +4,11 @@ use super::client::Client;
 use super::node;
 use super::requests::topic;
 use crate::{KafkaArguments, KafkaSettings, ProducerIdSource, kafka_children};
-use pyralog_behaviour::{SupervisionTree, Supervisor, SupervisorSpec, TreeNode};
-use pyralog_env::RealClock;
-use pyralog_model::{ApiError, PartitionId, ProducerId, StoreId};
-use pyralog_pharaoh::simulated::SimObelisk;
+use pyralog_behaviour::{SupervisionTree, TreeNode};
+use pyralog_groups::{Transactions, groups_child};
+use pyralog_model::{ApiError, PartitionId, ProducerId};
 use pyralog_shen::Shen;
+use pyralog_shen::test_node::TestMachine;
 use std::future::ready;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -32,7 +32,7 @@ pub struct Harness {
     pub address: SocketAddr,
     pub tree: SupervisionTree,
     pub shen: Shen,
-    cluster: SimObelisk,
+    machine: TestMachine,
 }
 
 impl Harness {
@@ -49,23 +49,24 @@ impl Harness {
         settings: KafkaSettings,
         producer_ids: Arc<dyn ProducerIdSource>,
     ) -> Harness {
-        Harness::in_cluster(node::cluster(), StoreId(1), settings, producer_ids).await
+        Harness::on(node::machine(), settings, producer_ids).await
     }
 
     /// A second node in the same cluster.
     pub async fn second_node(&self) -> Harness {
         let (settings, producer_ids) =
             (KafkaSettings::default(), Arc::new(CountedProducerIds::default()));
-        Harness::in_cluster(self.cluster.clone(), StoreId(2), settings, producer_ids).await
+        Harness::on(self.machine.next(), settings, producer_ids).await
     }
 
-    async fn in_cluster(
-        cluster: SimObelisk,
-        id: StoreId,
+    async fn on(
+        machine: TestMachine,
         settings: KafkaSettings,
         producer_ids: Arc<dyn ProducerIdSource>,
     ) -> Harness {
-        let (mut children, shen, groups) = node::children(&cluster, id);
+        let mut pyramid = machine.start().await;
+        let (shen, groups) = (pyramid.shen.clone(), node::groups(&pyramid.shen));
+        let mut children = vec![groups_child(&groups), Transactions::new(&groups, &shen).child()];
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         let listeners = Arc::from([listener]);
@@ -79,10 +80,7 @@ impl Harness {
             metrics: Default::default(),
         };
         children.extend(kafka_children(arguments));
-        let spec = SupervisorSpec::rest_for_one(children);
-        let clock = Arc::new(RealClock::default());
-        let (root, _) = Supervisor::start("root", spec, clock, None).await.unwrap();
-        Harness { address, tree: SupervisionTree::new(root), shen, cluster }
+        Harness { address, tree: pyramid.supervise(children).await, shen, machine }
     }
 
     pub async fn connect(&self) -> Client {

@@ -1,14 +1,16 @@
-//! The task that visits each partition that this node leads. It has one thread of low priority.
+//! The job that visits each partition that this node leads. It has one thread of low priority.
 
 use super::ColumnFiles;
 use super::partition::{FileBasis, PartitionFiles};
+use pyralog_behaviour::{ChildSpec, JobPause, JobResult, PeriodicJob, Vitals, run_job};
+use pyralog_directory::Directory;
 use pyralog_disk::{BackgroundRuntime, BackgroundThreads};
 use pyralog_model::{LogNumber, PartitionId};
 use pyralog_shen::LogMetadata;
-use ractor::ActorProcessingErr;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 /// With less free space, all files are removed to make room for records.
@@ -17,16 +19,26 @@ const FREE_BYTES_MIN: u64 = 64 << 20;
 const FORMER_LEADER_TIME: Duration = Duration::from_secs(600);
 const CLEANUP_INTERVAL: Duration = Duration::from_secs(60);
 
-pub(super) async fn run(files: Arc<ColumnFiles>) -> Result<(), ActorProcessingErr> {
+pub(super) fn child(files: &Arc<ColumnFiles>) -> ChildSpec {
+    let files = Arc::clone(files);
+    ChildSpec::task("files", "column-files", move |context| {
+        Ok(run_on_thread(Arc::clone(&files), context.vitals()))
+    })
+}
+
+async fn run_on_thread(files: Arc<ColumnFiles>, vitals: Vitals) -> JobResult {
     files.shen.view().wait_until_joined().await;
     let runtime = start_thread()?;
     let builder = FileBuilder {
+        directories: files.shen.view().watch_directory(),
         files,
         partitions: BTreeMap::new(),
         unused_since: BTreeMap::new(),
         last_cleanup: None,
+        schemas_read_at: Instant::now(),
+        pause: JobPause::UntilWoken,
     };
-    runtime.handle().spawn(builder.run()).await?
+    runtime.handle().spawn(run_job(builder, vitals)).await?
 }
 
 pub(super) fn start_thread() -> std::io::Result<BackgroundRuntime> {
@@ -41,42 +53,54 @@ struct FileBuilder {
     unused_since: BTreeMap<PartitionId, Instant>,
     /// Its time, and the logs whose folders it has kept.
     last_cleanup: Option<(Instant, BTreeSet<LogNumber>)>,
+    directories: watch::Receiver<Arc<Directory>>,
+    schemas_read_at: Instant,
+    pause: JobPause,
+}
+
+impl PeriodicJob for FileBuilder {
+    async fn run(&mut self, vitals: &Vitals) -> JobResult {
+        let mut logs = self.files.shen.view().logs();
+        logs.retain(|log| self.files.fingerprint(log).is_some());
+        let has_room = logs.is_empty()
+            || !self.files.folder.free_bytes().is_ok_and(|free| free < FREE_BYTES_MIN);
+        self.follow_leaders(&logs, has_room);
+        self.clean_up(logs.iter().filter(|_| has_room).map(|log| log.number).collect());
+        vitals.set_detail("partitions", self.partitions.len().to_string());
+        // A build can take seconds, so the existing files of all partitions are listed first.
+        for partition in self.partitions.values_mut().filter(|partition| !partition.is_loaded()) {
+            partition.step().await;
+        }
+        if !self.partitions.is_empty()
+            && self.schemas_read_at.elapsed() >= self.files.settings.delay
+        {
+            self.files.registry.catch_up(&self.files.shen.for_all_nodes()).await;
+            self.schemas_read_at = Instant::now();
+        }
+        self.pause = match logs.is_empty() {
+            true => JobPause::UntilWoken,
+            false => JobPause::Exactly(self.files.settings.tick()),
+        };
+        for partition in self.partitions.values_mut() {
+            if partition.step().await {
+                self.pause = JobPause::Exactly(Duration::ZERO);
+            }
+        }
+        let error = self.files.shared().lists.values().find_map(|list| list.error.clone());
+        error.map_or(Ok(()), |error| Err(error.into()))
+    }
+
+    fn pause(&self) -> JobPause {
+        self.pause
+    }
+
+    async fn woken(&mut self) {
+        let _ = self.directories.changed().await;
+        sleep(self.files.settings.tick()).await;
+    }
 }
 
 impl FileBuilder {
-    async fn run(mut self) -> Result<(), ActorProcessingErr> {
-        let mut directories = self.files.shen.view().watch_directory();
-        let mut schemas_read_at = Instant::now();
-        loop {
-            let mut logs = self.files.shen.view().logs();
-            logs.retain(|log| self.files.fingerprint(log).is_some());
-            let has_room = logs.is_empty()
-                || !self.files.folder.free_bytes().is_ok_and(|free| free < FREE_BYTES_MIN);
-            self.follow_leaders(&logs, has_room);
-            self.clean_up(logs.iter().filter(|_| has_room).map(|log| log.number).collect());
-            // A build can take seconds, so the existing files of all partitions are listed first.
-            for partition in self.partitions.values_mut().filter(|partition| !partition.is_loaded())
-            {
-                partition.step().await;
-            }
-            if !self.partitions.is_empty() && schemas_read_at.elapsed() >= self.files.settings.delay
-            {
-                self.files.registry.catch_up(&self.files.shen.for_all_nodes()).await;
-                schemas_read_at = Instant::now();
-            }
-            let mut has_worked = false;
-            for partition in self.partitions.values_mut() {
-                has_worked |= partition.step().await;
-            }
-            if logs.is_empty() {
-                directories.changed().await?;
-            }
-            if !has_worked {
-                sleep(self.files.settings.tick()).await;
-            }
-        }
-    }
-
     /// Gives a new state to each partition whose basis has changed.
     fn follow_leaders(&mut self, logs: &[Arc<LogMetadata>], has_room: bool) {
         let mut earlier = std::mem::take(&mut self.partitions);

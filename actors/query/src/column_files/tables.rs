@@ -4,36 +4,51 @@
 use super::progress::{TableProgress, has_all, watermarks};
 use super::publishing::{MetricsCache, TableWriter, write_hint};
 use super::{ColumnFiles, is_uploaded};
+use pyralog_behaviour::{ChildSpec, JobPause, JobResult, PeriodicJob, Vitals};
 use pyralog_bucket::{ListedObject, TableFolder};
 use pyralog_columns::{IcebergDataFile, IcebergTable};
 use pyralog_directory::BucketId;
 use pyralog_model::{ApiError, LogNumber};
 use pyralog_shen::{LogMetadata, Watermarks};
-use ractor::ActorProcessingErr;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
-pub(super) async fn run(node: Arc<ColumnFiles>) -> Result<(), ActorProcessingErr> {
-    let view = node.shen.view();
-    if view.tier().is_err() {
-        return std::future::pending().await;
-    }
-    view.wait_until_joined().await;
-    let mut tables = BTreeMap::<LogNumber, TableState>::new();
-    loop {
-        sleep(node.settings.tick()).await;
-        let mut earlier = std::mem::take(&mut tables);
-        for log in view.logs().iter().filter(|log| log.schema.is_some() && node.publishes(log)) {
+struct TablesJob {
+    node: Arc<ColumnFiles>,
+    tables: BTreeMap<LogNumber, TableState>,
+}
+
+pub(super) fn child(node: &Arc<ColumnFiles>) -> ChildSpec {
+    ChildSpec::job("tables", "column-tables", node, |node| async move {
+        if node.shen.view().tier().is_err() {
+            std::future::pending::<()>().await;
+        }
+        node.shen.view().wait_until_joined().await;
+        TablesJob { node, tables: BTreeMap::new() }
+    })
+}
+
+impl PeriodicJob for TablesJob {
+    async fn run(&mut self, _: &Vitals) -> JobResult {
+        let TablesJob { node, tables } = self;
+        let (logs, mut earlier) = (node.shen.view().logs(), std::mem::take(tables));
+        for log in logs.iter().filter(|log| log.schema.is_some() && node.publishes(log)) {
             let state =
                 tables.entry(log.number).or_insert(earlier.remove(&log.number).unwrap_or_default());
             if state.visited_at.is_none_or(|at| at.elapsed() >= node.settings.delay) {
-                state.progress.error = state.visit(&node, log).await.err().map(|it| it.to_string());
+                state.progress.error = state.visit(node, log).await.err().map(|it| it.to_string());
                 node.shared().tables.insert(log.number, state.progress.clone());
             }
         }
         node.shared().tables.retain(|log, _| tables.contains_key(log));
         node.count_late_tables();
+        let error = tables.values().find_map(|state| state.progress.error.clone());
+        error.map_or(Ok(()), |error| Err(error.into()))
+    }
+
+    fn pause(&self) -> JobPause {
+        JobPause::Exactly(self.node.settings.tick())
     }
 }
 

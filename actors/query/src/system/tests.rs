@@ -6,13 +6,12 @@ use datafusion::catalog::MemoryCatalogProvider;
 use datafusion::error::DataFusionError;
 use datafusion::prelude::{SessionConfig, SessionContext};
 use pyralog_directory::{DirectoryCommand, Roles};
-use pyralog_env::{Clock, RealClock, RealEntropy};
+use pyralog_env::{RealClock, RealEntropy};
 use pyralog_groups::GroupSettings;
-use pyralog_model::{ClusterId, CounterMode, LogName, LogSettings, NodeName, StartToken, StoreId};
-use pyralog_partition::PartitionRegistry;
+use pyralog_model::{CounterMode, LogName, LogSettings, NodeName, StartToken, StoreId};
 use pyralog_pharaoh::simulated::{SimBehaviour, SimObelisk};
-use pyralog_pharaoh::{CALL_TIMEOUT, DirectoryHub, NodeStart, ObeliskRequest, PharaohOptions};
-use pyralog_shen::{NodeIdentity, ShenSettings};
+use pyralog_pharaoh::{CALL_TIMEOUT, NodeStart, ObeliskRequest};
+use pyralog_shen::test_node::TestMachine;
 use std::collections::{BTreeMap, BTreeSet};
 
 const STORE: StoreId = StoreId(1);
@@ -26,25 +25,9 @@ struct Fixture {
 impl Fixture {
     /// A node and a log with two partitions that are not running.
     async fn new() -> Fixture {
-        let clock: Arc<dyn Clock> = Arc::new(RealClock::new());
-        let obelisk = SimObelisk::new(ClusterId(9), Arc::clone(&clock));
-        let entropy = Arc::new(RealEntropy);
-        let pharaoh = Pharaoh::new(PharaohOptions {
-            endpoints: vec![obelisk.endpoint()],
-            hub: DirectoryHub::default(),
-            clock: Arc::clone(&clock),
-            entropy: entropy.clone(),
-        });
-        let identity = NodeIdentity { name: NodeName("n".into()), store: STORE };
-        let settings = ShenSettings {
-            default_partitions: 1,
-            partitions_per_log_max: 16,
-            shards: pyralog_shen::SHARDS_DEFAULT,
-            partitions_max: 16,
-            replication_factor: 1,
-            log_settings: LogSettings::default(),
-        };
-        let shen = Shen::new(identity, settings, pharaoh.clone(), PartitionRegistry::default());
+        let (machine, clock) = (TestMachine::new(1), Arc::new(RealClock::new()));
+        let (obelisk, shen) = (machine.obelisk.clone(), machine.idle_facade());
+        let (pharaoh, entropy) = (shen.view().pharaoh().clone(), Arc::new(RealEntropy));
         let groups = Groups::new(shen.clone(), clock, entropy, GroupSettings::default());
         let row = ConfigRow {
             key: "pyramid.listen_addr".into(),

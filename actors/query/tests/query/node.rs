@@ -1,33 +1,18 @@
-//! A node in a temporary directory, with a store, partitions and the query engine under one
-//! supervisor.
+//! A node in a temporary directory, with the query engine.
 
 use crate::faulty_tables::FaultySchema;
 use bytes::Bytes;
-use pyralog_behaviour::{
-    ChildContext, ChildSpec, SupervisionTree, Supervisor, SupervisorMessage, SupervisorSpec,
-};
-use pyralog_disk::HealthLatch;
-use pyralog_env::sim::SimDisk;
+use pyralog_behaviour::SupervisionTree;
 use pyralog_env::{RealClock, RealDisk, RealEntropy};
 use pyralog_groups::{GroupSettings, Groups, Transactions};
-use pyralog_log::LogOptions;
-use pyralog_model::{
-    BatchBuilder, ClusterId, LogName, LogSettings, NodeName, PartitionId, ScarabId, StoreId,
-    split_produced_batches,
-};
-use pyralog_partition::{
-    CleanupOptions, KeyIndexSettings, PartitionRegistry, PartitionServices, Reconciler,
-    ReconcilerArguments, ReconcilerMessage, ScarabIdSource, Store, StoreArguments, StoreGauges,
-    StoreMessage,
-};
-use pyralog_pharaoh::simulated::SimObelisk;
+use pyralog_model::{BatchBuilder, PartitionId, ScarabId, split_produced_batches};
+use pyralog_partition::ScarabIdSource;
 use pyralog_query::{
     ColumnFileArguments, ColumnFileSettings, ColumnFiles, Queries, QueryCounters,
     QueryEngineArguments, QuerySettings, ResultStream, RunOptions, queries_child,
 };
-use pyralog_shen::{CreateLog, NodeIdentity, Shen, ShenSettings};
-use ractor::concurrency::JoinHandle;
-use ractor::{Actor, ActorRef, SpawnErr, call_t};
+use pyralog_shen::Shen;
+use pyralog_shen::test_node::{TestMachine, TestPyramid};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -35,12 +20,10 @@ use std::time::Duration;
 use tempfile::TempDir;
 use tokio::time::timeout;
 
-const STORE: StoreId = StoreId(1);
 /// Appends that are in flight at the same time.
 const APPENDS_AHEAD: usize = 64;
 /// The time limit of [`until`].
 pub const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
-const STORE_MS_MAX: u64 = 10_000;
 
 /// Returns ids from a counter until a limit.
 pub struct CountedIds {
@@ -71,6 +54,7 @@ pub struct Node {
     pub queries: Queries,
     pub tree: SupervisionTree,
     pub directory: TempDir,
+    pyramid: TestPyramid,
 }
 
 impl Node {
@@ -110,19 +94,12 @@ impl Node {
         files: ColumnFileSettings,
     ) -> Node {
         let directory = tempfile::tempdir().unwrap();
-        let obelisk = SimObelisk::new(ClusterId(7), Arc::new(RealClock::default()));
-        let (pharaoh, copy) = obelisk.member_client(Arc::new(SimDisk::new(7)), STORE);
-        let (hub, registry) = (pharaoh.hub().clone(), PartitionRegistry::default());
-        let identity = NodeIdentity { name: NodeName("test".to_owned()), store: STORE };
-        let shen_settings = ShenSettings {
-            default_partitions: 1,
-            partitions_per_log_max: 64,
-            shards: pyralog_shen::SHARDS_DEFAULT,
-            partitions_max: 4096,
-            replication_factor: 1,
-            log_settings: LogSettings::default(),
-        };
-        let shen = Shen::new(identity, shen_settings, pharaoh.clone(), registry.clone());
+        let mut machine = TestMachine::new(7);
+        machine.real_folder = Some(directory.path().to_owned());
+        (machine.log_options.wal_file_bytes, machine.log_options.wal_files_max) = (4 << 20, 8);
+        machine.services.ids = Some(CountedIds::new(1 << 40, u64::from(u32::MAX)));
+        let mut pyramid = machine.start().await;
+        let shen = pyramid.shen.clone();
         let queries = Queries::default();
         let groups = Groups::new(
             shen.clone(),
@@ -145,27 +122,15 @@ impl Node {
             transactions: Transactions::new(&groups, &shen),
             queries: queries.clone(),
             shen: shen.clone(),
-            pharaoh,
+            pharaoh: shen.view().pharaoh().clone(),
             system: Arc::new(FaultySchema),
             ids: Some(ids),
             programs: None,
             links: None,
             settings,
         };
-        let reconciler = move |context| start_reconciler(context, hub.clone(), registry.clone());
-        let children = vec![
-            store(&directory),
-            ChildSpec::supervisor("partitions", |_| SupervisorSpec::dynamic()),
-            copy,
-            ChildSpec::new::<ReconcilerMessage, _, _>("reconciler", "reconciler", reconciler),
-            column_files.child(),
-            queries_child(arguments),
-        ];
-        let (clock, spec) =
-            (Arc::new(RealClock::default()), SupervisorSpec::rest_for_one(children));
-        let (root, _) = Supervisor::start("root", spec, clock, None).await.unwrap();
-        shen.view().wait_until_joined().await;
-        Node { shen, queries, tree: SupervisionTree::new(root), directory }
+        let tree = pyramid.supervise(vec![column_files.child(), queries_child(arguments)]).await;
+        Node { shen, queries, tree, directory, pyramid }
     }
 
     /// Creates a log. An empty `schema` means none.
@@ -180,18 +145,7 @@ impl Node {
         schema: &str,
         settings: &[(&str, &str)],
     ) -> u64 {
-        let create = CreateLog {
-            name: LogName::for_user(name).unwrap(),
-            partitions: Some(partitions),
-            replication_factor: None,
-            settings: settings
-                .iter()
-                .map(|&(key, value)| (key.to_owned(), value.to_owned()))
-                .collect(),
-            schema: (!schema.is_empty()).then(|| schema.parse().unwrap()),
-            validate_only: false,
-        };
-        self.shen.admin().create_log(create).await.unwrap().number.0
+        self.pyramid.create_log(name, partitions, schema, settings).await.unwrap().number.0
     }
 
     /// Appends a batch and waits until it is durable.
@@ -278,56 +232,4 @@ pub async fn until(holds: impl Fn() -> bool) {
         }
     };
     timeout(WAIT_TIMEOUT, waited).await.expect("it does not come");
-}
-
-fn store(directory: &TempDir) -> ChildSpec {
-    let pyramid = directory.path().join("pyramid");
-    let start = move |context: ChildContext| {
-        let arguments = StoreArguments {
-            disk: Arc::new(RealDisk),
-            clock: Arc::new(RealClock::default()),
-            pyramid: pyramid.clone(),
-            store: STORE,
-            cleanup: CleanupOptions::default(),
-            key_index: KeyIndexSettings::default(),
-            options: LogOptions {
-                wal_file_bytes: 4 << 20,
-                wal_direct: false,
-                ..LogOptions::default()
-            },
-            health: HealthLatch::default(),
-            gauges: Arc::new(StoreGauges::default()),
-            vitals: context.vitals(),
-        };
-        Actor::spawn_linked(None, Store, arguments, context.supervisor())
-    };
-    ChildSpec::new::<StoreMessage, _, _>("store", "store", start)
-}
-
-async fn start_reconciler(
-    context: ChildContext,
-    hub: pyralog_pharaoh::DirectoryHub,
-    registry: PartitionRegistry,
-) -> Result<(ActorRef<ReconcilerMessage>, JoinHandle<()>), SpawnErr> {
-    let missing = || SpawnErr::StartupFailed("an earlier sibling is not up".into());
-    let store: ActorRef<StoreMessage> = context.sibling("store").ok_or_else(missing)?;
-    let partitions: ActorRef<SupervisorMessage> =
-        context.sibling("partitions").ok_or_else(missing)?;
-    let store = call_t!(store, StoreMessage::GiveHandle, STORE_MS_MAX)
-        .map_err(|error| SpawnErr::StartupFailed(error.into()))?;
-    let ids: Arc<dyn ScarabIdSource> = CountedIds::new(1 << 40, u64::from(u32::MAX));
-    let services = PartitionServices { ids: Some(ids), ..PartitionServices::default() };
-    let vitals = context.vitals();
-    let store_id = STORE;
-    let arguments = ReconcilerArguments {
-        hub,
-        store_id,
-        partitions,
-        store,
-        registry,
-        services,
-        replication: None,
-        vitals,
-    };
-    Actor::spawn_linked(None, Reconciler, arguments, context.supervisor()).await
 }

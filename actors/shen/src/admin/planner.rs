@@ -16,15 +16,16 @@ pub use status::PlannerStatus;
 pub(crate) use status::SharedPlannerState;
 
 use super::Administration;
-use pyralog_behaviour::{ChildSpec, Vitals};
+use pyralog_behaviour::{ChildSpec, JobPause, JobResult, PeriodicJob, Vitals};
 use pyralog_directory::{Directory, FeatureLevel};
 use pyralog_model::{
     ApiError, ErrorCode, FencingToken, LeaseHolderId, LeaseName, MAINTENANCE_LEASE,
 };
-use ractor::ActorProcessingErr;
 use reports::Observer;
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
+use tokio::sync::watch;
+use tokio::time::sleep;
 
 /// The bounds of the time between two rounds while the directory does not change.
 const INTERVAL_MIN: Duration = Duration::from_millis(250);
@@ -49,46 +50,59 @@ fn needs_planner(directory: &Directory) -> bool {
     directory.level() >= FeatureLevel::PROPERTIES && directory.pyramids().nth(1).is_some()
 }
 
-impl Administration {
-    /// The task that plans whenever this node has the maintenance lease.
-    pub fn planner_child(&self) -> ChildSpec {
-        let admin = self.clone();
-        ChildSpec::task("planner", "planner", move |context| {
-            Ok(admin.clone().run_planner(context.vitals()))
-        })
-    }
+struct PlannerJob {
+    admin: Administration,
+    directories: watch::Receiver<Arc<Directory>>,
+    /// The token of the lease, and what this node has seen under it.
+    held: Option<(FencingToken, Observer)>,
+}
 
-    /// Returns only errors.
-    async fn run_planner(self, vitals: Vitals) -> Result<(), ActorProcessingErr> {
-        vitals.set_state("idle");
-        self.view.wait_until_joined().await;
-        let mut directories = self.view.hub.watch();
-        let mut held: Option<(FencingToken, Observer)> = None;
-        loop {
-            let directory = directories.wait_for(|it| needs_planner(it)).await?.clone();
-            vitals.handled();
-            match self.hold_lease(&directory, held.is_some()).await {
-                Ok(Some(fence)) => {
-                    vitals.set_state("planning");
-                    // Under another token this node has not watched the others all the time.
-                    held.take_if(|(known, _)| *known != fence);
-                    self.plan_once(&mut held.get_or_insert((fence, Observer::default())).1).await;
-                }
-                Ok(None) => {
-                    vitals.set_state("standby");
-                    held = None;
-                    self.view.planner.stand_by(None);
-                }
-                // The lease may still be this node's, so the observer stays.
-                Err(error) => {
-                    vitals.set_state("standby");
-                    self.view.planner.stand_by(Some(error));
-                }
+impl PeriodicJob for PlannerJob {
+    async fn run(&mut self, vitals: &Vitals) -> JobResult {
+        let PlannerJob { admin, directories, held } = self;
+        let directory = directories.borrow_and_update().clone();
+        if !needs_planner(&directory) {
+            vitals.set_state("idle");
+            return Ok(());
+        }
+        let lease = admin.hold_lease(&directory, held.is_some()).await;
+        vitals.set_state(if matches!(lease, Ok(Some(_))) { "planning" } else { "standby" });
+        match lease {
+            Ok(Some(fence)) => {
+                // Under another token this node has not watched the others all the time.
+                held.take_if(|(known, _)| *known != fence);
+                admin.plan_once(&mut held.get_or_insert((fence, Observer::default())).1).await;
             }
-            if timeout(interval(&directory), directories.changed()).await.is_ok() {
-                sleep(CHANGE_DELAY.min(interval(&directory))).await;
+            Ok(None) => {
+                *held = None;
+                admin.view.planner.stand_by(None);
+            }
+            // The lease may still be this node's, so the observer stays.
+            Err(error) => {
+                vitals.set_last_error(&error.message);
+                admin.view.planner.stand_by(Some(error));
             }
         }
+        Ok(())
+    }
+
+    fn pause(&self) -> JobPause {
+        JobPause::AtMost(interval(&self.directories.borrow()))
+    }
+
+    async fn woken(&mut self) {
+        let _ = self.directories.changed().await;
+        sleep(CHANGE_DELAY).await;
+    }
+}
+
+impl Administration {
+    /// The job that plans whenever this node has the maintenance lease.
+    pub fn planner_child(&self) -> ChildSpec {
+        ChildSpec::job("planner", "planner", self, |admin| async move {
+            admin.view.wait_until_joined().await;
+            PlannerJob { directories: admin.view.hub.watch(), held: None, admin }
+        })
     }
 
     /// Acquires or extends the lease. `None` if another node has it.

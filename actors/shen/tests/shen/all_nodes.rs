@@ -1,6 +1,6 @@
 //! Two nodes in one process. Each sends requests for partitions of the other one there.
 
-use super::{Fixture, TestNode, batch, eventually, obelisk};
+use super::{TestNode, batch, eventually, machine};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use http_body_util::BodyExt;
@@ -9,7 +9,7 @@ use pyralog_cluster::{CallServiceId, NodeRequest};
 use pyralog_directory::DirectoryCommand;
 use pyralog_model::{
     ApiError, BatchBuilder, BatchHeader, ErrorCode, LeaderEpoch, LogName, LogSettings, NodeName,
-    Offset, PartitionId, StoreId, split_produced_batches,
+    Offset, PartitionId, split_produced_batches,
 };
 use pyralog_shen::{
     FindKey, ForwardedRequest, ForwardedResponse, MessageBody, PeerResponseBody, PeerSendError,
@@ -78,11 +78,12 @@ struct Cluster {
 
 impl Cluster {
     async fn start() -> Cluster {
-        let obelisk = obelisk();
+        let first = machine();
+        let obelisk = &first.obelisk;
         let network = Arc::new(TestNetwork::default());
         let mut nodes = Vec::new();
-        for store in [StoreId(9), StoreId(10)] {
-            let mut node = TestNode::start(&Fixture::of(store, obelisk.clone())).await.unwrap();
+        for machine in [&first, &first.next()] {
+            let (mut node, store) = (TestNode::start(machine).await, machine.store);
             node.shen = node.shen.with_peers(Peers::new(Arc::new(TestTransport(network.clone()))));
             let name = format!("node-{:x}", store.0);
             let service = (PeerService::new(&node.shen), Health::Up);
@@ -229,7 +230,7 @@ async fn a_reader_is_notified_of_records_on_another_node() {
         }
     }
     // The last request ends with an error, and no other one follows.
-    cluster.network.set("node-a", Health::Down);
+    cluster.network.set("node-2", Health::Down);
     append(&cluster.nodes[1].shen, ids[1], b"x").await.unwrap();
     let ended = async { while watched[1].changed().await.is_ok() {} };
     tokio::time::timeout(Duration::from_secs(10), ended).await.unwrap();
@@ -239,12 +240,12 @@ async fn a_reader_is_notified_of_records_on_another_node() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dead_node_is_named_and_the_others_answer() {
     let cluster = Cluster::start().await;
-    cluster.network.set("node-a", Health::Down);
+    cluster.network.set("node-2", Health::Down);
     let (here, there) = (cluster.partition_of(0), cluster.partition_of(1));
     let shen = &cluster.shens[0];
     let failed = append(shen, there, b"x").await.unwrap_err();
     assert_eq!(failed.code, ErrorCode::Unavailable);
-    assert!(failed.message.contains("node 'node-a'"), "{failed}");
+    assert!(failed.message.contains("node 'node-2'"), "{failed}");
     let offsets = shen.records().offsets(&[there, here]).await;
     assert_eq!(offsets[0].as_ref().unwrap_err().code, ErrorCode::Unavailable);
     assert_eq!(offsets[1].as_ref().unwrap().high, Offset(0));
@@ -263,7 +264,7 @@ async fn a_dead_node_is_named_and_the_others_answer() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_append_with_unknown_outcome_is_not_repeated() {
     let cluster = Cluster::start().await;
-    cluster.network.set("node-a", Health::Breaks);
+    cluster.network.set("node-2", Health::Breaks);
     let id = cluster.partition_of(1);
     let unknown = append(&cluster.shens[0], id, b"once").await.unwrap_err();
     assert_eq!(unknown.code, ErrorCode::Timeout);

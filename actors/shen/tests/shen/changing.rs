@@ -1,6 +1,6 @@
 //! Changes of logs that are being served, and the protection of internal logs.
 
-use super::{Fixture, TestNode, batch, eventually};
+use super::{TestNode, batch, eventually, machine};
 use pyralog_model::{ApiError, ErrorCode, LogName, LogSettings, Offset, PartitionId, Schema};
 use pyralog_shen::CreateLog;
 
@@ -24,8 +24,8 @@ async fn append_all(node: &TestNode, id: PartitionId, bytes: usize, count: usize
 
 #[tokio::test(flavor = "multi_thread")]
 async fn concurrent_creations_of_an_internal_log_get_the_same_log() {
-    let fixture = Fixture::new();
-    let node = TestNode::start(&fixture).await.unwrap();
+    let fixture = machine();
+    let node = TestNode::start(&fixture).await;
     let name: LogName = "__groups".parse().unwrap();
     let make = || node.shen.admin().create_internal_log(name.clone(), 3, LogSettings::default());
     let (one, other) = tokio::join!(make(), make());
@@ -40,7 +40,7 @@ async fn concurrent_creations_of_an_internal_log_get_the_same_log() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_the_cluster_changes_internal_logs() {
-    let node = TestNode::start(&Fixture::new()).await.unwrap();
+    let node = TestNode::start(&machine()).await;
     let name: LogName = "__groups".parse().unwrap();
     let settings = LogSettings::default();
     let log = node.shen.admin().create_internal_log(name.clone(), 1, settings).await.unwrap();
@@ -81,8 +81,8 @@ fn creation(name: &str, schema: Option<Schema>) -> CreateLog {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn changed_settings_apply_at_once_and_after_a_restart() {
-    let fixture = Fixture::new();
-    let node = TestNode::start(&fixture).await.unwrap();
+    let fixture = machine();
+    let node = TestNode::start(&fixture).await;
     let id = node.create("grown", 1).await.unwrap();
     let segments = |node: &TestNode| node.shen.records().partition(id).unwrap().sizes.segments;
     append_all(&node, id, 16 << 10, 24).await;
@@ -99,7 +99,7 @@ async fn changed_settings_apply_at_once_and_after_a_restart() {
     append_all(&node, id, 16 << 10, 60).await;
     eventually("segments of 64 KiB", || segments(&node) > 3).await;
     node.kill().await;
-    let node = TestNode::start(&fixture).await.unwrap();
+    let node = TestNode::start(&fixture).await;
     let before = segments(&node);
     append_all(&node, id, 16 << 10, 60).await;
     eventually("and after a start", || segments(&node) > before + 3).await;
@@ -118,7 +118,7 @@ async fn changed_settings_apply_at_once_and_after_a_restart() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn concurrent_changes_of_settings_are_all_kept() {
-    let node = TestNode::start(&Fixture::new()).await.unwrap();
+    let node = TestNode::start(&machine()).await;
     let id = node.create("shared", 1).await.unwrap();
     let alter = |key, value| node.shen.admin().alter_settings(id.log, set(key, Some(value)), false);
     for (bytes, ids) in [("70000", "false"), ("80000", "true"), ("90000", "false")] {
@@ -136,8 +136,8 @@ async fn concurrent_changes_of_settings_are_all_kept() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn added_partitions_are_served() {
-    let fixture = Fixture::new();
-    let node = TestNode::start(&fixture).await.unwrap();
+    let fixture = machine();
+    let node = TestNode::start(&fixture).await;
     let id = node.create("wide", 2).await.unwrap();
     node.append(id, b"kept").await.unwrap();
     let add = |total, only| node.shen.admin().add_partitions(id.log, total, only);
@@ -153,7 +153,7 @@ async fn added_partitions_are_served() {
     node.create("rest", 15).await.unwrap();
     assert_eq!(add(6, false).await.map_err(code), Err(ErrorCode::PartitionsInvalid), "no room");
     node.kill().await;
-    let node = TestNode::start(&fixture).await.unwrap();
+    let node = TestNode::start(&fixture).await;
     eventually("it serves", || node.shen.records().watermarks(last).is_ok()).await;
     assert_eq!(node.values(last).await, [b"new"]);
     node.kill().await;
@@ -161,8 +161,8 @@ async fn added_partitions_are_served() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_extended_schema_survives_a_restart() {
-    let fixture = Fixture::new();
-    let node = TestNode::start(&fixture).await.unwrap();
+    let fixture = machine();
+    let node = TestNode::start(&fixture).await;
     let made =
         node.shen.admin().create_log(creation("typed", Some(schema("a TEXT")))).await.unwrap();
     assert_eq!(made.schema, Some(schema("a TEXT")));
@@ -177,7 +177,7 @@ async fn an_extended_schema_survives_a_restart() {
     let plain = node.create("plain", 1).await.unwrap();
     node.shen.admin().alter_schema(plain.log, schema("c BIGINT")).await.unwrap();
     node.kill().await;
-    let node = TestNode::start(&fixture).await.unwrap();
+    let node = TestNode::start(&fixture).await;
     assert_eq!(node.shen.view().log("typed").unwrap().schema, Some(grown));
     assert_eq!(node.shen.view().log("plain").unwrap().schema, Some(schema("c BIGINT")));
     node.kill().await;
@@ -185,8 +185,8 @@ async fn an_extended_schema_survives_a_restart() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_moved_log_start_survives_a_power_cut() {
-    let fixture = Fixture::new();
-    let node = TestNode::start(&fixture).await.unwrap();
+    let fixture = machine();
+    let node = TestNode::start(&fixture).await;
     let id = node.create("short", 1).await.unwrap();
     let small = set("segment.bytes", Some("65536"));
     node.shen.admin().alter_settings(id.log, small, false).await.unwrap();
@@ -209,7 +209,7 @@ async fn a_moved_log_start_survives_a_power_cut() {
     assert_eq!(below.map_err(code), Err(ErrorCode::OffsetOutOfRange));
     node.kill().await;
     fixture.disk.crash(1);
-    let node = TestNode::start(&fixture).await.unwrap();
+    let node = TestNode::start(&fixture).await;
     eventually("it serves", || node.shen.records().watermarks(id).is_ok()).await;
     assert_eq!(node.shen.records().watermarks(id).unwrap().log_start, Offset(20));
     let slice = node.shen.records().read(id, Offset(20), 1).await.unwrap();
@@ -219,10 +219,10 @@ async fn a_moved_log_start_survives_a_power_cut() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_end_offset_of_each_leader_epoch_is_known() {
-    let fixture = Fixture::new();
+    let fixture = machine();
     let mut begins = Vec::new();
     for start in 0..4 {
-        let node = TestNode::start(&fixture).await.unwrap();
+        let node = TestNode::start(&fixture).await;
         let id = match start {
             0 => node.create("led", 1).await.unwrap(),
             _ => PartitionId::new(1, 0),

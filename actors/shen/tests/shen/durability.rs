@@ -1,6 +1,6 @@
 //! The three durabilities of logs, behind the façade.
 
-use super::{Fixture, TestNode, batch};
+use super::{TestNode, batch, machine};
 use pyralog_model::{Durability, ErrorCode, LeaderEpoch, LogName, Offset, PartitionId};
 use pyralog_shen::{CreateLog, Shen};
 
@@ -30,8 +30,8 @@ fn change(key: &str, value: Option<&str>) -> Vec<(String, Option<String>)> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_durability_keeps_its_promise_after_a_restart() {
-    let fixture = Fixture::new();
-    let node = TestNode::start(&fixture).await.unwrap();
+    let fixture = machine();
+    let node = TestNode::start(&fixture).await;
     let all = [Durability::Fsync, Durability::PageCache, Durability::Memory];
     let mut ids = Vec::new();
     for durability in all {
@@ -51,7 +51,7 @@ async fn each_durability_keeps_its_promise_after_a_restart() {
     let led: Vec<LeaderEpoch> =
         ids.iter().map(|id| node.shen.records().watermarks(*id).unwrap().epoch).collect();
     node.kill().await;
-    let node = TestNode::start(&fixture).await.unwrap();
+    let node = TestNode::start(&fixture).await;
     for ((id, durability), led) in ids.iter().zip(all).zip(led) {
         node.shen.view().wait_until_served(*id).await;
         let marks = node.shen.records().watermarks(*id).unwrap();
@@ -73,7 +73,7 @@ async fn each_durability_keeps_its_promise_after_a_restart() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_durability_of_a_log_cannot_change() {
-    let node = TestNode::start(&Fixture::new()).await.unwrap();
+    let node = TestNode::start(&machine()).await;
     let id = made(&node.shen, "fast", Durability::PageCache).await;
     for value in [Some("fsync"), Some("memory"), None] {
         for validate_only in [true, false] {
@@ -99,7 +99,7 @@ async fn the_durability_of_a_log_cannot_change() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_log_in_memory_is_not_compacted() {
-    let node = TestNode::start(&Fixture::new()).await.unwrap();
+    let node = TestNode::start(&machine()).await;
     let settings = [("cleanup.policy", "compact"), ("pyralog.durability", "memory")];
     for validate_only in [true, false] {
         let create = CreateLog { validate_only, ..creation("never", &settings) };

@@ -56,8 +56,8 @@ pub static SERIES: [Series; 5] = [
         runs: 4,
         runs_full: 200,
         counts: &[&ACTOR_AND_LOGIN_COUNTS],
-        bugs: &ACTOR_AND_LOGIN_BUGS,
-        bugs_found_min: 6,
+        bugs: &ACTOR_BUGS,
+        bugs_found_min: 4,
     },
     Series {
         first_seed: 3_000_001,
@@ -176,13 +176,11 @@ const ACTOR_AND_LOGIN_COUNTS: [&str; 5] = [
     "compactions",
 ];
 
-const ACTOR_AND_LOGIN_BUGS: [ClusterBug; 6] = [
+const ACTOR_BUGS: [ClusterBug; 4] = [
     ClusterBug::RepeatedDeliveryIsStored,
     ClusterBug::HandledAfterCommit,
     ClusterBug::FiredTimersReturn,
     ClusterBug::TimersAreForgotten,
-    ClusterBug::GrantsOutliveRules,
-    ClusterBug::LoginOutlivesPassword,
 ];
 
 const TRANSACTION_COUNTS: [&str; 11] = [

@@ -6,12 +6,13 @@
 
 use super::{Administration, NewReplicas, with_copies};
 use crate::admin::placement::{Copies, undrained_pyramids};
-use pyralog_behaviour::{ChildSpec, Vitals};
+use pyralog_behaviour::{ChildSpec, JobPause, JobResult, PeriodicJob, Vitals};
 use pyralog_directory::Directory;
 use pyralog_model::{ApiError, Durability, LogNumber, NodeNumber, PartitionId};
-use ractor::ActorProcessingErr;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
 
 /// The pause before the next attempt, for example while a new Pyramid is not connected yet.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
@@ -19,40 +20,46 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// Partitions with their current nodes, by log.
 type ShortPartitions = BTreeMap<LogNumber, Vec<NewReplicas>>;
 
-impl Administration {
-    /// The task that gives the internal logs their replicas.
-    pub fn internal_logs_child(&self) -> ChildSpec {
-        let admin = self.clone();
-        ChildSpec::task("internal-logs", "internal-logs", move |context| {
-            Ok(admin.clone().replicate_internal_logs(context.vitals()))
-        })
+struct InternalLogsJob {
+    admin: Administration,
+    directories: watch::Receiver<Arc<Directory>>,
+    was_small: bool,
+    is_done: bool,
+}
+
+impl PeriodicJob for InternalLogsJob {
+    async fn run(&mut self, _: &Vitals) -> JobResult {
+        let (view, directory) = (&self.admin.view, self.directories.borrow_and_update().clone());
+        let wanted =
+            usize::from(Copies::INTERNAL_LOG.in_cluster_of(undrained_pyramids(&directory).len()));
+        let short = short_partitions(&directory, view.node(), wanted, self.was_small);
+        self.is_done = short.is_empty();
+        if self.is_done {
+            self.was_small = wanted == 1;
+        } else if !view.may_lack_logs() {
+            // An old copy of the directory could lack the change of an operator.
+            self.admin.add_replicas(short, wanted).await?;
+        }
+        Ok(())
     }
 
-    /// Returns only errors.
-    async fn replicate_internal_logs(self, vitals: Vitals) -> Result<(), ActorProcessingErr> {
-        self.view.wait_until_joined().await;
-        let mut directories = self.view.hub.watch();
-        let mut was_small = false;
-        loop {
-            let directory = directories.borrow_and_update().clone();
-            vitals.handled();
-            let wanted = usize::from(
-                Copies::INTERNAL_LOG.in_cluster_of(undrained_pyramids(&directory).len()),
-            );
-            let short = short_partitions(&directory, self.view.node(), wanted, was_small);
-            if short.is_empty() {
-                was_small = wanted == 1;
-                directories.changed().await?;
-                continue;
-            }
-            // An old copy of the directory may lack the change of an operator.
-            if !self.view.may_lack_logs()
-                && let Err(error) = self.add_replicas(short, wanted).await
-            {
-                vitals.set_last_error(&error.to_string());
-            }
-            tokio::time::sleep(RETRY_INTERVAL).await;
-        }
+    fn pause(&self) -> JobPause {
+        if self.is_done { JobPause::UntilWoken } else { JobPause::Exactly(RETRY_INTERVAL) }
+    }
+
+    async fn woken(&mut self) {
+        let _ = self.directories.changed().await;
+    }
+}
+
+impl Administration {
+    /// The job that gives the internal logs their replicas.
+    pub fn internal_logs_child(&self) -> ChildSpec {
+        ChildSpec::job("internal-logs", "internal-logs", self, |admin| async move {
+            admin.view.wait_until_joined().await;
+            let directories = admin.view.hub.watch();
+            InternalLogsJob { admin, directories, was_small: false, is_done: false }
+        })
     }
 
     async fn add_replicas(&self, short: ShortPartitions, wanted: usize) -> Result<(), ApiError> {
