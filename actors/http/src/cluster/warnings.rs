@@ -3,7 +3,8 @@
 
 use pyralog_access::is_misspelled_subject;
 use pyralog_directory::{Directory, LogEntry, NodeEntry};
-use pyralog_model::{Durability, NodeNumber, PartitionId};
+use pyralog_groups::GROUPS_LOG;
+use pyralog_model::{ACTORS_LOG, Durability, NodeNumber, PartitionId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Logs or nodes that a warning lists by name.
@@ -36,6 +37,7 @@ pub fn of(directory: &Directory, down: &BTreeSet<NodeNumber>) -> Vec<String> {
     for node in down.iter().filter_map(|node| directory.node(*node)) {
         warnings.extend(waiting_moves(directory, node));
     }
+    warnings.extend(few_shards(directory));
     warnings.extend(ignored_settings(directory));
     warnings.extend(misspelled_subjects(directory));
     warnings.extend(missing_listeners(directory));
@@ -59,6 +61,23 @@ fn waiting_moves(directory: &Directory, down: &NodeEntry) -> impl Iterator<Item 
         Some(format!(
             "logs whose moves wait for node {}, which is down: {names}; start it, {remedy}",
             down.name
+        ))
+    })
+}
+
+/// A shard runs on one node, so further Pyramids take none of its work.
+fn few_shards(directory: &Directory) -> impl Iterator<Item = String> {
+    let pyramids = directory.pyramids().count();
+    directory.logs().filter(move |log| pyramids > log.partitions as usize).filter_map(move |log| {
+        let work = match log.name.as_str() {
+            GROUPS_LOG => "consumer groups and transactions",
+            ACTORS_LOG => "durable actors and triggers",
+            _ => return None,
+        };
+        Some(format!(
+            "{work} run on at most {} of the {pyramids} Pyramids, because {} was created with that \
+             number of `shards`",
+            log.partitions, log.name
         ))
     })
 }
@@ -163,5 +182,30 @@ fn list(all: Vec<&str>) -> Option<String> {
         0 => None,
         1..=NAMES_MAX => Some(all.join(", ")),
         count => Some(format!("{}, and {} more", all[..NAMES_MAX].join(", "), count - NAMES_MAX)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pyralog_shen::test_node::TestMachine;
+    use pyralog_shen::{InternalLog, SHARDS_DEFAULT};
+    use std::sync::Arc;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn the_number_of_shards_is_named_when_there_are_more_pyramids() {
+        let mut machine = TestMachine::new(1);
+        let node = machine.start().await;
+        node.create_log("small", 1, "", &[]).await.unwrap();
+        let log = InternalLog::new(&node.shen, GROUPS_LOG, |_| Ok(()));
+        log.create_with_shards(Default::default()).await.unwrap();
+        for _ in 0..SHARDS_DEFAULT {
+            assert_eq!(few_shards(&machine.obelisk.directory()).next(), None);
+            machine = machine.next();
+            machine.obelisk.member_client(Arc::new(machine.disk.clone()), machine.store);
+        }
+        let expected = "consumer groups and transactions run on at most 16 of the 17 Pyramids, because \
+                        __groups was created with that number of `shards`";
+        assert_eq!(Vec::from_iter(few_shards(&machine.obelisk.directory())), [expected]);
     }
 }
