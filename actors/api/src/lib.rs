@@ -86,7 +86,7 @@ pub use record::{
 };
 pub use sql::{SqlColumn, SqlFormat, SqlLine, SqlRequest, SqlSummary};
 pub use status::{LaneLease, ObeliskEndpointStatus, StatusResponse};
-pub use waiting::{DroppedItems, WaitingItem, WaitingKind, WaitingList, WaitingOrder};
+pub use waiting::{DroppedItems, WaitingAction, WaitingItem, WaitingKind, WaitingList};
 
 use serde::{Deserialize, Serialize};
 

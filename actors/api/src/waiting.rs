@@ -14,7 +14,7 @@ pub struct WaitingList {
 /// A message, an HTTP request or a timer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WaitingItem {
-    /// Names it in an order. The id of a message changes when it is parked.
+    /// Names it in an action. The id of a message changes when it is parked.
     pub id: String,
     /// What it is.
     pub kind: WaitingKind,
@@ -41,7 +41,7 @@ pub enum WaitingKind {
 /// The body of `POST`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "action", rename_all = "kebab-case", deny_unknown_fields)]
-pub enum WaitingOrder {
+pub enum WaitingAction {
     /// Tries the messages and requests again now.
     Retry {},
     /// Drops items.

@@ -218,7 +218,7 @@ impl DurableActors {
             awaits_reply: mode != CallMode::KeyedSend,
         };
         let expiry = (mode == CallMode::Durable && options.expires).then_some(deadline);
-        self.repeat(actor, ShardOperation::Command(command), deadline, expiry).await
+        self.request_until(actor, ShardOperation::Command(command), deadline, expiry).await
     }
 
     pub(crate) async fn request(
@@ -227,11 +227,11 @@ impl DurableActors {
         operation: ShardOperation,
         timeout: Duration,
     ) -> Result<ShardResponse, ApiError> {
-        self.repeat(actor, operation, deadline_after(timeout), None).await
+        self.request_until(actor, operation, deadline_after(timeout), None).await
     }
 
     /// The shard drops a command that has not begun by `expiry`.
-    async fn repeat(
+    async fn request_until(
         &self,
         actor: &ActorIdentity,
         operation: ShardOperation,

@@ -31,12 +31,12 @@ pub(crate) enum ShardOperation {
     /// The shard drops this command unless it begins within the time, because its caller gives up then.
     ExpiringCommand(ShardCommand, Duration),
     ListWaiting,
-    Order(OperatorOrder),
+    Action(OperatorAction),
 }
 
 /// What an operator wants for the waiting messages, requests and timers of an actor.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) enum OperatorOrder {
+pub(crate) enum OperatorAction {
     Retry,
     /// The ids of the items.
     Drop(BTreeSet<String>),
@@ -85,7 +85,7 @@ pub(crate) enum ShardResponse {
     /// The Rust types of the kind differ from those of the caller. Nothing was executed.
     OtherSignature,
     Waiting(WaitingList),
-    /// The ids of the items that an order has dropped.
+    /// The ids of the items that an action has dropped.
     Dropped(Vec<String>),
 }
 

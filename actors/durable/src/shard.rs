@@ -10,6 +10,7 @@
 //! All appends of earlier runs are decided by then, so the run reads everything that they stored. After an
 //! append with an unknown outcome the run ends, and its callers repeat their commands.
 
+mod actions;
 mod attempt_limits;
 mod committer;
 mod delivery;
@@ -20,7 +21,6 @@ mod log;
 mod mail;
 mod mailboxes;
 mod message_turn;
-mod orders;
 mod parking;
 mod pending_commit;
 mod requests;

@@ -2,9 +2,9 @@
 
 use crate::calls::unexpected_response;
 use crate::message::{StoredMessage, StoredRequest};
-use crate::protocol::{OperatorOrder, ShardOperation, ShardResponse};
+use crate::protocol::{OperatorAction, ShardOperation, ShardResponse};
 use crate::{ActorIdentity, DurableActors};
-use pyralog_api::{DroppedItems, WaitingList, WaitingOrder};
+use pyralog_api::{DroppedItems, WaitingAction, WaitingList};
 use pyralog_directory::FeatureLevel;
 use pyralog_model::{ApiError, ErrorCode};
 use serde::Serialize;
@@ -34,22 +34,22 @@ impl DurableActors {
     ///
     /// # Errors
     /// As [`waiting`](DurableActors::waiting). Some items may be dropped nevertheless.
-    pub async fn order_waiting(
+    pub async fn act_on_waiting(
         &self,
         actor: &ActorIdentity,
-        order: WaitingOrder,
+        action: WaitingAction,
     ) -> Result<DroppedItems, ApiError> {
-        let order = match order {
-            WaitingOrder::Retry {} => OperatorOrder::Retry,
-            WaitingOrder::Drop { ids } if ids.len() <= IDS_MAX => {
-                OperatorOrder::Drop(ids.into_iter().collect())
+        let action = match action {
+            WaitingAction::Retry {} => OperatorAction::Retry,
+            WaitingAction::Drop { ids } if ids.len() <= IDS_MAX => {
+                OperatorAction::Drop(ids.into_iter().collect())
             }
-            WaitingOrder::Drop { .. } => {
+            WaitingAction::Drop { .. } => {
                 let message = format!("one request drops at most {IDS_MAX} items");
                 return Err(ApiError::new(ErrorCode::RequestInvalid, message));
             }
         };
-        match self.ask_about_waiting(actor, ShardOperation::Order(order)).await? {
+        match self.ask_about_waiting(actor, ShardOperation::Action(action)).await? {
             ShardResponse::Dropped(dropped) => Ok(DroppedItems { dropped }),
             _ => Err(unexpected_response()),
         }

@@ -72,9 +72,15 @@ async fn restart_here(context: &HttpContext, path: &str) -> Result<Response, Htt
         )));
     }
     let actor = supervision_tree(context)?.find_running(path).await.map_err(|error| {
-        let is_missing = matches!(error, KillError::NoSuchActor(_));
-        let code = if is_missing { ErrorCode::ActorNotFound } else { ErrorCode::Unavailable };
-        HttpError::new(code, error.to_string())
+        match &error {
+            KillError::NoSuchActor(_) => HttpError::new(ErrorCode::ActorNotFound, error.to_string()),
+            KillError::NotRunning { state, .. } if state == "quarantined" || state == "finished" => {
+                HttpError::invalid(format!(
+                    "{path} is {state}, so its supervisor does not start it again; restart that supervisor"
+                ))
+            }
+            _ => HttpError::new(ErrorCode::Unavailable, error.to_string()),
+        }
     })?;
     tracing::warn!(path, "restarting an actor on request");
     let response = RestartActorResponse {

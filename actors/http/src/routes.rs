@@ -110,7 +110,7 @@ fn routes(context: &HttpContext) -> Vec<Route> {
         ("/v1/actors/{*name}", post(actors::messages::send), OnName(Write, Actor)),
         ("/v1/restarts", post(actors::restart), OnCluster(Alter)),
         ("/v1/waiting/{*name}", get(actors::waiting::list), OnName(Read, Actor)),
-        ("/v1/waiting/{*name}", post(actors::waiting::order), OnCluster(Alter)),
+        ("/v1/waiting/{*name}", post(actors::waiting::act), OnCluster(Alter)),
         ("/v1/programs", get(programs::list), InHandler),
         ("/v1/programs/{name}", get(programs::describe), OnName(Describe, Program)),
         ("/v1/programs/{name}", put(programs::deploy), OnName(Alter, Program)),

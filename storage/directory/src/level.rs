@@ -67,6 +67,8 @@ impl FeatureLevel {
     pub const EXPIRING_COMMANDS: FeatureLevel = FeatureLevel(7);
     /// The level that parks the messages of blocked durable actors. Nodes that support it list and drop waiting messages.
     pub const PARKED_MESSAGES: FeatureLevel = FeatureLevel(7);
+    /// The digest of a command has all digits of its long numbers.
+    pub const EXACT_DIGESTS: FeatureLevel = FeatureLevel(7);
     /// Tokens have ids, and the directory lists those that are revoked.
     pub const REVOCATIONS: FeatureLevel = FeatureLevel(7);
     /// A password can have a second verifier, for its form after SASLprep.

@@ -11,14 +11,14 @@ use super::message_turn::{self, HandledMessages};
 use super::requests::InboxRequest;
 use super::running_requests::RunningRequests;
 use super::{
-    RunEvent, Shard, durable_turn, keyed_turn, orders, respond, stored_replies, waiting_list,
+    RunEvent, Shard, actions, durable_turn, keyed_turn, respond, stored_replies, waiting_list,
 };
 use crate::ActorIdentity;
 use crate::actors::KindCode;
 use crate::calls::{overloaded, unknown_outcome};
 use crate::history::ActorHistory;
 use crate::instances::{Admission, IdleLimits, InstanceTable};
-use crate::protocol::{MessageBatch, OperatorOrder, ShardOperation, ShardRequest, ShardResponse};
+use crate::protocol::{MessageBatch, OperatorAction, ShardOperation, ShardRequest, ShardResponse};
 use futures::FutureExt;
 use pyralog_messaging::{Delivery, EncodedReply};
 use pyralog_model::{ApiError, ErrorCode, LeaderEpoch};
@@ -49,7 +49,7 @@ pub(super) enum DispatcherEvent {
     Outbound(Box<InboxRequest>),
     /// The state is `None` if the actor is not active any more.
     TurnEnded(ActorIdentity, Option<InstanceState>, Option<HandledMessages>),
-    /// The turn of an order gives the messages back that it has not dropped.
+    /// The turn of an action gives the messages back that it has not dropped.
     OrderEnded(ActorIdentity, Option<InstanceState>, Vec<InboxMessage>),
     RequestEnded(u64),
     /// The pause of the messages of an actor is over.
@@ -73,7 +73,7 @@ enum TurnWork {
     Request(TurnRequest),
     /// The messages that are in the mailbox of the actor when the turn begins.
     Messages,
-    Order(OperatorOrder, EncodedReply),
+    Action(OperatorAction, EncodedReply),
 }
 
 pub(super) enum InstanceState {
@@ -177,8 +177,8 @@ impl Dispatcher {
         };
         let (operation, deadline) = match operation {
             ShardOperation::ListWaiting => return self.list_waiting(actor, reply),
-            ShardOperation::Order(order) => {
-                return self.admit(actor, TurnWork::Order(order, reply));
+            ShardOperation::Action(action) => {
+                return self.admit(actor, TurnWork::Action(action, reply));
             }
             ShardOperation::ExpiringCommand(command, time) => {
                 (ShardOperation::Command(command), Instant::now().checked_add(time))
@@ -213,9 +213,9 @@ impl Dispatcher {
         self.context.shard.vitals.handled();
         let context = Arc::clone(&self.context);
         let limit = self.attempts.of(&request.id.queue, &request.stored.service);
-        let (number, orders) = self.requests.add(&request.to, &request.stored);
+        let (number, actions) = self.requests.add(&request.to, &request.stored);
         self.spawn(async move {
-            request.run(&context, &limit, orders).await;
+            request.run(&context, &limit, actions).await;
             DispatcherEvent::RequestEnded(number)
         });
     }
@@ -241,7 +241,7 @@ impl Dispatcher {
             Admission::Run(work, state) => self.start_turn(actor, work, state),
             Admission::Queued => {}
             Admission::Full(
-                TurnWork::Request(TurnRequest { reply, .. }) | TurnWork::Order(_, reply),
+                TurnWork::Request(TurnRequest { reply, .. }) | TurnWork::Action(_, reply),
             ) => {
                 respond(reply, &ShardResponse::Refused(overloaded(&actor)));
             }
@@ -258,15 +258,15 @@ impl Dispatcher {
                 let state = turn(&context, &actor, message, state).await;
                 DispatcherEvent::TurnEnded(actor, state, None)
             }),
-            TurnWork::Order(order, reply) => {
+            TurnWork::Action(action, reply) => {
                 let (mut messages, requests) =
-                    (self.mailboxes.lend(&actor), self.requests.pass_on(&actor, &order));
-                // The order may change the record of a durable actor.
+                    (self.mailboxes.lend(&actor), self.requests.pass_on(&actor, &action));
+                // The action may change the record of a durable actor.
                 let keyed = state.filter(|it| matches!(it, InstanceState::Keyed(_)));
                 self.spawn(async move {
                     respond(
                         reply,
-                        &orders::run(&context, &actor, order, &mut messages, requests).await,
+                        &actions::run(&context, &actor, action, &mut messages, requests).await,
                     );
                     DispatcherEvent::OrderEnded(actor, keyed, messages)
                 });

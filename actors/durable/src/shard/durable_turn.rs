@@ -4,6 +4,7 @@ use super::dispatcher::TurnContext;
 use super::pending_commit::{PendingCommit, StoredDecision};
 use super::stored_replies;
 use crate::calls::unknown_outcome;
+use crate::digest::exact_digest;
 use crate::history::{ActorHistory, DELTAS_MAX, RecentRecords};
 use crate::kind::{NotHosted, check_size, guarded, panic_error};
 use crate::protocol::{ShardCommand, ShardOperation, ShardResponse};
@@ -14,6 +15,7 @@ use crate::{
     StateChange,
 };
 use futures::FutureExt;
+use pyralog_directory::FeatureLevel;
 use pyralog_messaging::Envelope;
 use pyralog_model::{ApiError, ErrorCode, Remedy};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -90,8 +92,15 @@ impl ActorTurn<'_> {
         };
         match operation {
             ShardOperation::ReadState => Ok(ShardResponse::State(history.state.clone().map(Blob))),
-            ShardOperation::Command(command) => {
-                match self.earlier_response(&command, history).await? {
+            ShardOperation::Command(mut command) => {
+                let mut lookup = self.look_up(&command, history).await?;
+                // Earlier releases have stored only the digest that the caller sends.
+                if !matches!(lookup, CacheLookup::Replied(_))
+                    && self.make_digest_exact(&mut command)
+                {
+                    lookup = self.look_up(&command, history).await?;
+                }
+                match self.earlier_response(lookup)? {
                     Some(response) => Ok(response),
                     None => self.execute(command, history).await,
                 }
@@ -99,7 +108,7 @@ impl ActorTurn<'_> {
             ShardOperation::Deliver(_)
             | ShardOperation::ExpiringCommand(..)
             | ShardOperation::ListWaiting
-            | ShardOperation::Order(_) => {
+            | ShardOperation::Action(_) => {
                 unreachable!("the dispatcher handles these")
             }
         }
@@ -127,11 +136,21 @@ impl ActorTurn<'_> {
     }
 
     /// The response to a command that was executed before. `None` if it is new.
-    async fn earlier_response(
+    /// Returns false if the digest stays.
+    fn make_digest_exact(&self, command: &mut ShardCommand) -> bool {
+        let Some(CommandId::Key { digest, .. }) = &mut command.id else { return false };
+        let supported = || self.context.shard.node.shen.view().directory().supported_level();
+        let exact = exact_digest(&command.body, *digest);
+        let exact = exact.filter(|_| supported() >= FeatureLevel::EXACT_DIGESTS);
+        *digest = exact.unwrap_or(*digest);
+        exact.is_some()
+    }
+
+    async fn look_up(
         &self,
         command: &ShardCommand,
         history: &ActorHistory,
-    ) -> Result<Option<ShardResponse>, TurnError> {
+    ) -> Result<CacheLookup, TurnError> {
         let (shard, actor) = (&self.context.shard, self.actor);
         let purged_before =
             shard.now().saturating_sub(shard.node.settings.reply_retention.as_millis() as i64);
@@ -148,6 +167,11 @@ impl ActorTurn<'_> {
             let stored = stored_replies::lookup(self.context, actor, &history.replies, id).await;
             lookup = stored.map_err(TurnError::of_log)?.unwrap_or(lookup);
         }
+        Ok(lookup)
+    }
+
+    fn earlier_response(&self, lookup: CacheLookup) -> Result<Option<ShardResponse>, TurnError> {
+        let (shard, actor) = (&self.context.shard, self.actor);
         match lookup {
             CacheLookup::New => Ok(None),
             CacheLookup::Replied(reply) => {

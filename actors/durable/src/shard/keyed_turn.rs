@@ -79,7 +79,7 @@ fn check(actor: &ActorIdentity, operation: ShardOperation) -> Result<ShardComman
         ShardOperation::Deliver(_) => not_durable("inbox"),
         ShardOperation::ExpiringCommand(..)
         | ShardOperation::ListWaiting
-        | ShardOperation::Order(_) => unreachable!("the dispatcher handles these"),
+        | ShardOperation::Action(_) => unreachable!("the dispatcher handles these"),
         ShardOperation::Command(ShardCommand {
             id: Some(CommandId::Key { .. } | CommandId::Record(_)),
             ..

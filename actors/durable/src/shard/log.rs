@@ -2,6 +2,7 @@
 
 use crate::record::{OUTBOX_KEY_PREFIX, OutputsRecord, ShardRecord, TIMESTAMPS_HEADER, malformed};
 use bytes::Bytes;
+use futures::stream::{BoxStream, StreamExt, TryStreamExt, iter, try_unfold};
 use pyralog_model::{ApiError, ErrorCode, LeaderEpoch, Offset, Remedy};
 use pyralog_shen::{LedPartition, VisibleRecord};
 use std::time::Duration;
@@ -54,6 +55,18 @@ impl ShardLog {
         let deltas = values.map(ShardRecord::decode).collect::<Result<Vec<_>, _>>()?;
         let next = found.last().filter(|_| deltas.len() == found.len()).map(|last| last.offset);
         Ok((deltas, next))
+    }
+
+    /// All deltas of a key, back to its last tombstone. The newest comes first.
+    pub(super) fn all_deltas(&self, key: String) -> BoxStream<'_, Result<ShardRecord, ApiError>> {
+        let pages = try_unfold((key, None, false), move |(key, before, is_done)| async move {
+            if is_done {
+                return Ok::<_, ApiError>(None);
+            }
+            let (page, next) = self.deltas(&key, before).await?;
+            Ok(Some((iter(page).map(Ok), (key, next, next.is_none()))))
+        });
+        pages.try_flatten().boxed()
     }
 
     pub(super) fn epoch(&self) -> Result<LeaderEpoch, ApiError> {

@@ -8,7 +8,7 @@ use super::committer::Commit;
 use super::dispatcher::TurnContext;
 use super::mail::MessageId;
 use super::pending_commit::output_for_shard;
-use super::running_requests::RequestOrders;
+use super::running_requests::RequestActions;
 use crate::message::{MessageContent, StoredMessage, StoredRequest};
 use crate::request_queues::service_queue;
 use crate::waiting::request_id;
@@ -44,12 +44,12 @@ impl InboxRequest {
         mut self,
         context: &TurnContext,
         limit: &QueueLimit,
-        orders: RequestOrders,
+        actions: RequestActions,
     ) {
         // The permit lasts until the commit. That bounds the responses in memory while the disk is full.
         let ((end, _permit), receipt) = tokio::select! {
-            sent = self.send(context, limit, &orders.retry) => (sent, None),
-            Ok(receipt) = orders.drop => {
+            sent = self.send(context, limit, &actions.retry) => (sent, None),
+            Ok(receipt) = actions.drop => {
                 let cause = "an operator has dropped the request; the service may have executed it";
                 ((RequestEnd::Finished(Err(HttpFailure(cause.to_owned()))), None), Some(receipt))
             }
@@ -76,7 +76,7 @@ impl InboxRequest {
                 None => return,
             }
         }
-        // An error means that the order has timed out.
+        // An error means that the action has timed out.
         receipt.into_iter().for_each(|(receipt, id)| drop(receipt.send(id)));
     }
 

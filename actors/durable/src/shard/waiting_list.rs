@@ -10,13 +10,14 @@ use crate::inbox::InboxIndex;
 use crate::kind::NotHosted;
 use crate::message::{MessageContent, StoredMessage};
 use crate::protocol::ShardResponse;
-use crate::record::{INBOX_KEY, ShardRecord, TIMERS_KEY, bucket_key, chunk_key};
+use crate::record::{INBOX_KEY, ShardRecord, TIMERS_KEY, bucket_key, chunk_key, malformed};
 use crate::request_queues::is_request_queue;
 use crate::timers::TimerIndex;
 use crate::waiting::{
     LIST_TIMEOUT, LISTED_MAX, delayed_id, message_id, parked_id, request_id, timer_id,
 };
 use crate::{ActorIdentity, shortened};
+use futures::TryStreamExt;
 use pyralog_api::{WaitingItem, WaitingKind, WaitingList};
 use pyralog_messaging::BodyFormat;
 use pyralog_model::{ApiError, ErrorCode};
@@ -89,33 +90,28 @@ impl ActorTurn<'_> {
     ) -> Result<(Vec<WaitingItem>, Vec<WaitingItem>), ApiError> {
         let (mut delayed, mut postponed) = (Vec::new(), Vec::new());
         for slot in index.slots() {
-            let mut before = None;
-            loop {
-                let (records, next) = self.context.log.deltas(&bucket_key(slot), before).await?;
-                for record in records {
-                    let ShardRecord::TimedMessages(mut found) = record else { continue };
-                    found.retain(|(key, it)| {
-                        index.is_waiting(*key, slot) && StoredMessage::is_for(it, self.actor)
-                    });
-                    for (key, encoded) in found {
-                        let message = StoredMessage::decode(&encoded)?;
-                        let (list, kind) = match message.content {
-                            MessageContent::Request(_) => (&mut postponed, WaitingKind::Request),
-                            _ => (&mut delayed, WaitingKind::DelayedMessage),
-                        };
-                        if list.len() <= LISTED_MAX {
-                            let item = self.item(delayed_id(key.number), &message).await;
-                            list.extend(item.map(|it| WaitingItem {
-                                kind,
-                                due_ms: message.due_ms,
-                                ..it
-                            }));
-                        }
+            let mut records = self.context.log.all_deltas(bucket_key(slot));
+            while let Some(record) = records.try_next().await? {
+                let ShardRecord::TimedMessages(mut found) = record else {
+                    return Err(malformed("a record of the timers has another type"));
+                };
+                found.retain(|(key, it)| {
+                    index.is_waiting(*key, slot) && StoredMessage::is_for(it, self.actor)
+                });
+                for (key, encoded) in found {
+                    let message = StoredMessage::decode(&encoded)?;
+                    let (list, kind) = match message.content {
+                        MessageContent::Request(_) => (&mut postponed, WaitingKind::Request),
+                        _ => (&mut delayed, WaitingKind::DelayedMessage),
+                    };
+                    if list.len() <= LISTED_MAX {
+                        let item = self.item(delayed_id(key.number), &message).await;
+                        list.extend(item.map(|it| WaitingItem {
+                            kind,
+                            due_ms: message.due_ms,
+                            ..it
+                        }));
                     }
-                }
-                before = next;
-                if before.is_none() {
-                    break;
                 }
             }
         }
@@ -129,27 +125,22 @@ impl ActorTurn<'_> {
         list: &mut Vec<WaitingItem>,
     ) -> Result<(), ApiError> {
         for chunk in index.chunks(queue) {
-            let (mut items, mut before) = (BTreeMap::new(), None);
-            while list.len() <= LISTED_MAX {
-                let (records, next) =
-                    self.context.log.deltas(&chunk_key(queue, chunk), before).await?;
-                for record in records {
-                    let ShardRecord::Messages(mut found) = record else { continue };
-                    found.retain(|(number, it)| {
-                        index.first_waiting(queue, *number) == Some(*number)
-                            && StoredMessage::is_for(it, self.actor)
-                    });
-                    for (number, encoded) in found {
-                        let message = StoredMessage::decode(&encoded)?;
-                        items.insert(
-                            number,
-                            self.item(message_id(number, &message), &message).await,
-                        );
-                    }
-                }
-                before = next;
-                if before.is_none() {
-                    break;
+            if list.len() > LISTED_MAX {
+                break;
+            }
+            let (mut items, mut records) =
+                (BTreeMap::new(), self.context.log.all_deltas(chunk_key(queue, chunk)));
+            while let Some(record) = records.try_next().await? {
+                let ShardRecord::Messages(mut found) = record else {
+                    return Err(malformed("a record of the inbox has another type"));
+                };
+                found.retain(|(number, it)| {
+                    index.first_waiting(queue, *number) == Some(*number)
+                        && StoredMessage::is_for(it, self.actor)
+                });
+                for (number, encoded) in found {
+                    let message = StoredMessage::decode(&encoded)?;
+                    items.insert(number, self.item(message_id(number, &message), &message).await);
                 }
             }
             list.extend(items.into_values().flatten());

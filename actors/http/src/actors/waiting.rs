@@ -4,7 +4,7 @@ use crate::context::HttpContext;
 use crate::error::HttpError;
 use crate::request::{JsonBody, PathName};
 use axum::Json;
-use pyralog_api::{DroppedItems, WaitingList, WaitingOrder};
+use pyralog_api::{DroppedItems, WaitingAction, WaitingList};
 use pyralog_durable::{ActorIdentity, DurableActors};
 use pyralog_model::ErrorCode;
 
@@ -18,17 +18,17 @@ pub async fn list(
 }
 
 /// `POST`.
-pub async fn order(
+pub async fn act(
     context: HttpContext,
     PathName(name): PathName,
-    JsonBody(order): JsonBody<WaitingOrder>,
+    JsonBody(action): JsonBody<WaitingAction>,
 ) -> Result<Json<DroppedItems>, HttpError> {
     let (actors, actor) = find(&context, &name)?;
-    // An order that fails may have dropped some items. The audit log has no keys.
-    if matches!(order, WaitingOrder::Drop { .. }) {
+    // An action that fails may have dropped some items. The audit log has no keys.
+    if matches!(action, WaitingAction::Drop { .. }) {
         context.caller.record("drop-waiting", &format!("actor {}/*", actor.kind()));
     }
-    Ok(Json(actors.order_waiting(&actor, order).await?))
+    Ok(Json(actors.act_on_waiting(&actor, action).await?))
 }
 
 fn find<'a>(

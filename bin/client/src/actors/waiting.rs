@@ -4,7 +4,7 @@ use crate::client::{ApiClient, block_on, encode_path_segment};
 use crate::flags::ApiFlags;
 use crate::get::format_time;
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
-use pyralog_api::{DroppedItems, WaitingItem, WaitingKind, WaitingList, WaitingOrder};
+use pyralog_api::{DroppedItems, WaitingAction, WaitingItem, WaitingKind, WaitingList};
 use pyralog_text::failure::{Failure, FailureStatus};
 use pyralog_text::output::{self, format_count, or_dash};
 use std::time::Duration;
@@ -58,7 +58,7 @@ pub fn run(command: WaitingCommand) -> Result<(), Failure> {
         }
         WaitingCommand::Retry(actor) => {
             let done: DroppedItems =
-                block_on(actor.api.client()?.post(&actor.path(), &WaitingOrder::Retry {}))?;
+                block_on(actor.api.client()?.post(&actor.path(), &WaitingAction::Retry {}))?;
             actor.api.print(&done, || {
                 "trying again; `pyralog actors waiting` shows what is left".to_owned()
             })
@@ -83,7 +83,7 @@ impl DurableActor {
 
 async fn drop_each(client: &ApiClient, path: &str, mut ids: Vec<String>) -> Result<u64, Failure> {
     let DroppedItems { dropped } =
-        client.post(path, &WaitingOrder::Drop { ids: ids.clone() }).await?;
+        client.post(path, &WaitingAction::Drop { ids: ids.clone() }).await?;
     ids.retain(|id| !dropped.contains(id));
     match ids.is_empty() {
         true => Ok(dropped.len() as u64),
@@ -104,7 +104,7 @@ async fn drop_all(client: &ApiClient, path: &str, kind: DroppedKind) -> Result<u
         if ids.is_empty() {
             return Ok(count);
         }
-        let DroppedItems { dropped } = client.post(path, &WaitingOrder::Drop { ids }).await?;
+        let DroppedItems { dropped } = client.post(path, &WaitingAction::Drop { ids }).await?;
         count += dropped.len() as u64;
         if !dropped.is_empty() {
             progressed = Instant::now();

@@ -9,7 +9,7 @@ use super::pending_commit::{PendingCommit, StoredDecision};
 use crate::kind::NotHosted;
 use crate::message::MessageContent;
 use crate::output::{RoutedOutput, route};
-use crate::protocol::{OperatorOrder, ShardResponse};
+use crate::protocol::{OperatorAction, ShardResponse};
 use crate::waiting::{LISTED_MAX, message_id, parked_id, timer_id};
 use crate::{ActorIdentity, StateChange};
 use pyralog_model::{ApiError, ErrorCode};
@@ -27,7 +27,7 @@ const LETTERS_BYTES: usize = 1 << 20;
 pub(super) async fn run(
     context: &TurnContext,
     actor: &ActorIdentity,
-    order: OperatorOrder,
+    action: OperatorAction,
     messages: &mut Vec<InboxMessage>,
     requests: mpsc::UnboundedReceiver<String>,
 ) -> ShardResponse {
@@ -35,7 +35,7 @@ pub(super) async fn run(
     let turn = ActorTurn { context, actor, kind: hosted.as_deref().unwrap_or(&NotHosted) };
     let dropped = async {
         context.log.partition.confirm().await?;
-        let OperatorOrder::Drop(ids) = order else {
+        let OperatorAction::Drop(ids) = action else {
             return turn.retry_parked().await.map(|()| Vec::new());
         };
         let timers = turn.drop_timers(&ids).await?;
@@ -56,7 +56,7 @@ async fn wait_for_requests(
 }
 
 impl ActorTurn<'_> {
-    /// Messages in memory need no order, because their pauses are short.
+    /// Messages in memory need no action, because their pauses are short.
     async fn retry_parked(&self) -> Result<(), ApiError> {
         let mut parking = Parking::read(self.context, self.actor).await?;
         if parking.count() == 0 {
