@@ -161,7 +161,7 @@ async fn a_node_names_the_coordinating_node_and_lists_its_own_groups() {
     {
         let Err(GroupError::Unavailable(error)) = refused else { panic!("{refused:?}") };
         assert_eq!(error.code, ErrorCode::Elsewhere);
-        assert!(error.message.contains("is on node 'node-9'"), "{}", error.message);
+        assert!(error.message.contains("is on node 'node-1'"), "{}", error.message);
     }
     here.kill().await;
     other.kill().await;

@@ -5,7 +5,6 @@ use super::node;
 use super::requests::topic;
 use crate::{KafkaArguments, KafkaSettings, ProducerIdSource, kafka_children};
 use pyralog_behaviour::{SupervisionTree, TreeNode};
-use pyralog_groups::{Transactions, groups_child};
 use pyralog_model::{ApiError, PartitionId, ProducerId};
 use pyralog_shen::Shen;
 use pyralog_shen::test_node::TestMachine;
@@ -65,8 +64,8 @@ impl Harness {
         producer_ids: Arc<dyn ProducerIdSource>,
     ) -> Harness {
         let mut pyramid = machine.start().await;
-        let (shen, groups) = (pyramid.shen.clone(), node::groups(&pyramid.shen));
-        let mut children = vec![groups_child(&groups), Transactions::new(&groups, &shen).child()];
+        let shen = pyramid.shen.clone();
+        let (mut children, groups) = node::children(&shen);
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         let listeners = Arc::from([listener]);

@@ -1,8 +1,9 @@
 //! The parts of a node that the listener uses.
 
 use pyralog_access::Access;
+use pyralog_behaviour::ChildSpec;
 use pyralog_env::{RealClock, RealEntropy};
-use pyralog_groups::{GroupSettings, Groups, TransactionSettings};
+use pyralog_groups::{GroupSettings, Groups, TransactionSettings, Transactions, groups_child};
 use pyralog_shen::Shen;
 use pyralog_shen::test_node::TestMachine;
 use std::sync::Arc;
@@ -17,7 +18,8 @@ pub fn machine() -> TestMachine {
     machine
 }
 
-pub fn groups(shen: &Shen) -> Groups {
+/// The children that must start before the listener.
+pub fn children(shen: &Shen) -> (Vec<ChildSpec>, Groups) {
     // Without the delay for further members the tests are faster.
     let settings = GroupSettings {
         initial_rebalance_delay: Duration::ZERO,
@@ -27,7 +29,9 @@ pub fn groups(shen: &Shen) -> Groups {
         },
         ..GroupSettings::default()
     };
-    Groups::new(shen.clone(), Arc::new(RealClock::default()), Arc::new(RealEntropy), settings)
+    let (clock, entropy) = (Arc::new(RealClock::default()), Arc::new(RealEntropy));
+    let groups = Groups::new(shen.clone(), clock, entropy, settings);
+    (vec![groups_child(&groups), Transactions::new(&groups, shen).child()], groups)
 }
 
 /// Accepts every client.

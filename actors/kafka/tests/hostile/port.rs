@@ -3,10 +3,8 @@
 use crate::mutation::Mutator;
 use crate::recordings::Recording;
 use crate::{ALLOCATOR, node};
-use pyralog_behaviour::{Supervisor, SupervisorSpec};
-use pyralog_env::RealClock;
 use pyralog_kafka::{KafkaArguments, KafkaSettings, ProducerIdSource, kafka_children};
-use pyralog_model::{ApiError, ProducerId, StoreId};
+use pyralog_model::{ApiError, ProducerId};
 use std::future::ready;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -44,7 +42,8 @@ impl ProducerIdSource for CountedProducerIds {
 
 /// Starts a node whose listener does not create logs automatically.
 pub async fn start() -> SocketAddr {
-    let (mut children, shen, groups) = node::children(&node::cluster(), StoreId(1));
+    let mut pyramid = node::machine().start().await;
+    let (mut children, groups) = node::children(&pyramid.shen);
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("it is bound");
     let settings = KafkaSettings { auto_create_logs: false, ..KafkaSettings::default() };
@@ -52,16 +51,14 @@ pub async fn start() -> SocketAddr {
     let arguments = KafkaArguments {
         listeners: Arc::from([listener]),
         access: node::open_access(),
-        shen,
+        shen: pyramid.shen.clone(),
         groups,
         producer_ids,
         settings,
         metrics: Default::default(),
     };
     children.extend(kafka_children(arguments));
-    let spec = SupervisorSpec::rest_for_one(children);
-    let clock = Arc::new(RealClock::default());
-    Supervisor::start("root", spec, clock, None).await.expect("the tree starts");
+    pyramid.supervise(children).await;
     address
 }
 
