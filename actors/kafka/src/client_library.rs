@@ -41,8 +41,7 @@ impl KafkaRequest {
     pub(crate) fn may_be_from_kafkajs(&self) -> bool {
         let version = match self.api.key {
             ApiKey::Produce => 7,
-            ApiKey::InitProducerId
-            | ApiKey::AddPartitionsToTxn
+            ApiKey::AddPartitionsToTxn
             | ApiKey::AddOffsetsToTxn
             | ApiKey::TxnOffsetCommit
             | ApiKey::EndTxn => 1,

@@ -26,8 +26,10 @@ pub(crate) enum ClientLimit {
     ConnectionsPerAddress,
     /// The need to repeat the end of a transaction on a new connection.
     RepeatedEnd,
-    /// The wrong repeat of a `send` of kafkajs that needs several brokers.
-    SplitSend,
+    /// The wrong repeats of kafkajs.
+    UnsafeRepeats,
+    /// The sequence numbers of a stored batch, for other records.
+    ReusedSequence,
 }
 
 /// The warnings that were logged.

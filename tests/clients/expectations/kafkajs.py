@@ -70,7 +70,7 @@ def transactions_end_after_a_restart(site: Site) -> None:
     equal(unnamed.attempt("commit"), "CONCURRENT_TRANSACTIONS")
     equal(unnamed.refusals(), 1)
     assert 'put "kafkajs" into its clientId' in cluster.running()[0].log.read_text()
-    assert "one partition" not in cluster.running()[0].log.read_text()
+    assert "give each `send` one fixed partition" in cluster.running()[0].log.read_text()
     unnamed.process.kill()
     shutil.rmtree(cluster.folder / "unnamed")
     Producer(cluster, "unnamed").run("begin")
@@ -84,8 +84,6 @@ def later_batches_need_no_coordinator(site: Site) -> None:
     leader = Log(cluster, LOG).create({}, replication_factor=1).leader()
     producer = Producer(cluster, "kafkajs")
     producer.run("begin", "send first")
-    logs = "".join(node.log.read_text() for node in cluster.running())
-    assert "give each `send` one partition" in logs
     for name in cluster.pyramids.keys() - {leader}:
         cluster.pause(name)
     time.sleep(CONSENT_LIFETIME_S)

@@ -12,7 +12,6 @@
 
 use crate::authorization::cluster_error;
 use crate::client_library::ClientLibrary;
-use crate::client_warnings::ClientLimit;
 use crate::context::{ConnectionAddresses, KafkaContext};
 use crate::handlers::transactions::{NO_PRODUCER, write_producer};
 use crate::kafka_errors::{COORDINATOR_LOAD_IN_PROGRESS, NONE, kafka_error, transaction_error};
@@ -78,12 +77,6 @@ pub(crate) async fn handle(
             Err(error) => Err(cluster_error(error).0),
         },
     };
-    if producer.is_ok() && request.may_be_from_kafkajs() && context.brokers(addresses).len() > 1 {
-        let message = "a producer seems to use kafkajs, which can repeat or omit records of a `send` to \
-                       several brokers when one of them fails; give each `send` one partition, or use \
-                       @confluentinc/kafka-javascript";
-        context.warnings.warn(addresses.client.ip(), ClientLimit::SplitSend, message);
-    }
     let mut out = WireWriter::new(request.is_flexible(), 24);
     out.i32(0); // throttle time
     out.error_code(producer.err().unwrap_or(NONE));

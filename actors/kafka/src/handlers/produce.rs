@@ -10,6 +10,7 @@
 
 mod consent;
 mod refused_batches;
+mod repeats;
 mod response;
 
 pub(crate) use consent::LastConsent;
@@ -34,6 +35,7 @@ use pyralog_shen::{
     AppendResponse, BatchRefusal, PendingAppend, ProducedBatches, ValidatedAppend, ValidatedBatches,
 };
 use refused_batches::SentBatch;
+use repeats::check_repeat;
 use response::ProduceResponse;
 use std::time::Duration;
 use thiserror::Error;
@@ -277,23 +279,38 @@ impl PendingProduce {
                            records unless it is idempotent; use smaller requests, or raise the quota";
             context.warnings.warn(addresses.client.ip(), ClientLimit::QuotaPause, message);
         }
+        if self.request.may_be_from_kafkajs() {
+            let message = "if this client is kafkajs, it can repeat or omit records after a failure or a change \
+                           of leaders; give each `send` one fixed partition, or use another client";
+            context.warnings.warn(addresses.client.ip(), ClientLimit::UnsafeRepeats, message);
+        }
         let mut response = ProduceResponse::start(context, addresses, &self.request, &self.topics);
         let mut first_error = None;
         for topic in self.topics {
             response.start_topic(&topic);
             for ProducePartition { index, records_at, append } in topic.partitions {
+                let find_id = || {
+                    let log = self.request.find_log(context, str::from_utf8(&topic.name).ok()?);
+                    partition_id(log.get(), index)
+                };
+                let is_repeat = append.as_ref().is_ok_and(PendingAppend::is_repeat);
                 let appended = wait_for_append(append, self.deadline, timer).await;
-                let appended = follow_refusal(appended, answered, || {
+                let mut appended = follow_refusal(appended, answered, || {
                     let records = self.request.body.get(records_at as usize..)?;
                     SentBatch::parse(str::from_utf8(&topic.name).ok()?, index, records)
                 });
+                if is_repeat
+                    && self.request.may_be_from_kafkajs()
+                    && let (Ok(stored), Some(id)) = (&appended, find_id())
+                {
+                    let sent = self.request.body.slice(records_at as usize..);
+                    let check = check_repeat(context, addresses, id, stored.base_offset, sent);
+                    appended = Box::pin(check).await.and(appended);
+                }
                 if let (0, Err(error)) = (self.acks, &appended) {
                     first_error.get_or_insert_with(|| error.cause.to_string());
                 }
-                response.write_partition(index, appended, || {
-                    let log = self.request.find_log(context, str::from_utf8(&topic.name).ok()?);
-                    partition_id(log.get(), index)
-                });
+                response.write_partition(index, appended, find_id);
             }
             response.end_topic();
         }

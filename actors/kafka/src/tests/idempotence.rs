@@ -94,6 +94,24 @@ async fn a_retry_gets_the_same_offset_and_a_gap_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn other_records_with_known_sequence_numbers_are_not_acknowledged() {
+    let harness = Harness::start().await;
+    let mut client = harness.with_log("flights", 1).await;
+    let mut send = async |time, value: &str| {
+        let mut batch = pyralog_model::BatchBuilder::new();
+        batch.push(time, None, Some(value.as_bytes()), &[]);
+        let sent = with_producer(&batch.finish().unwrap(), 5, 0, 0);
+        // This is the version of kafkajs.
+        let response = client.call(7, &produce("flights", 0, -1, Some(sent))).await;
+        let appended = &response.responses[0].partition_responses[0];
+        (appended.error_code, appended.base_offset)
+    };
+    assert_eq!(send(1, "a").await, (0, 0));
+    assert_eq!(send(2, "b").await, (45, -1));
+    assert_eq!(send(3, "a").await, (0, 0));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_batch_does_not_overtake_one_that_came_before_its_partition_served() {
     let harness = Harness::start().await;
     let mut client = harness.connect().await;

@@ -351,6 +351,20 @@ async fn a_batch_after_an_expired_consent_waits_for_a_restarting_coordinator() {
     wait_for_values(&harness, "first later later").await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_batch_of_kafkajs_is_no_repeat_of_an_aborted_one() {
+    let (_harness, _, mut producer) = start().await;
+    assert_eq!(producer.add(1, "flights", &[0]).await, [0]);
+    for _ in 0..2 {
+        producer.sequence = 0;
+        assert_eq!(producer.produce(7, "a").await, 0);
+    }
+    assert_eq!(producer.abort(3).await, 0);
+    assert_eq!(producer.add(1, "flights", &[0]).await, [0]);
+    producer.sequence = 0;
+    assert_eq!(producer.produce(7, "a").await, 45);
+}
+
 /// Stores a batch in `flights` without the coordinator.
 async fn open_transaction(harness: &Harness, batch: bytes::Bytes, id: TransactionId) {
     let batches =

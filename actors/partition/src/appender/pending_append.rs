@@ -142,6 +142,11 @@ impl PendingAppend {
         matches!(self.state, PendingState::Remote(_))
     }
 
+    /// Before the first poll, true if the partition has a batch with these sequence numbers already.
+    pub fn is_repeat(&self) -> bool {
+        matches!(self.state, PendingState::Stored(_))
+    }
+
     fn new(
         state: PendingState,
         (log_start, durability): (Offset, Durability),
