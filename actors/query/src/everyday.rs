@@ -18,7 +18,7 @@ mod unions;
 mod windows;
 
 pub(crate) use json_builders::json_object;
-pub(crate) use long_constants::written_digits;
+pub(crate) use long_constants::{without_exponent, written_digits};
 pub(crate) use operators::EverydayOperators;
 
 use crate::parsing::invalid;

@@ -2,7 +2,7 @@
 //! Beside a `DECIMAL`, the constant keeps its digits instead.
 
 use super::comparisons::fields;
-use crate::everyday::written_digits;
+use crate::everyday::{without_exponent, written_digits};
 use crate::plan_inputs::{compared_operands, literal_text, type_in, wrap};
 use datafusion::arrow::datatypes::{
     DECIMAL128_MAX_PRECISION, DECIMAL256_MAX_PRECISION, DataType, i256,
@@ -85,7 +85,15 @@ impl ComparedDecimals {
         operands: impl Iterator<Item = &'a Expr>,
         schema: &DFSchema,
     ) -> Option<ComparedDecimals> {
-        let decimals = operands.filter_map(|it| match type_in(it, schema) {
+        let operands: Vec<&Expr> = operands.collect();
+        let is_double = |it: &&Expr| as_double(it).is_none() && type_in(it, schema).is_floating();
+        // An integer counts only beside a constant that a double would round.
+        let takes_integers = operands.iter().any(|it| written_digits(it).is_some())
+            && !operands.iter().any(is_double);
+        let decimals = operands.iter().filter_map(|it| match type_in(it, schema) {
+            kind if takes_integers && kind.is_integer() => {
+                Some(ComparedDecimals { whole_digits: 20, scale: 0 })
+            }
             DataType::Decimal128(precision, scale) | DataType::Decimal256(precision, scale) => {
                 Some(ComparedDecimals {
                     whole_digits: i16::from(precision) - i16::from(scale),
@@ -108,13 +116,15 @@ impl ComparedDecimals {
         }
         // There, a constant with the type of a double equals all decimals that round to it.
         let is_typed = constant.exists(|part| Ok(matches!(part, Expr::Cast(_)))).unwrap_or(true);
-        !is_typed || number.abs().log10() + f64::from(self.scale) < f64::from(f64::DIGITS)
+        !is_typed
+            || written_digits(constant).is_some()
+            || number.abs().log10() + f64::from(self.scale) < f64::from(f64::DIGITS)
     }
 
     /// DataFusion would round a quoted number to the scale of the decimal.
     fn convert(self, constant: &Expr) -> Option<ScalarValue> {
         let digits = match literal_text(constant).map(str::trim) {
-            Some(text) if text.contains(['e', 'E']) => digits_of(text.parse().ok()?),
+            Some(text) if text.contains(['e', 'E']) => without_exponent(text)?,
             Some(text) => text.contains('.').then(|| text.trim_end_matches('0').to_owned())?,
             None => constant_digits(constant)?,
         };

@@ -1,17 +1,20 @@
-//! A constant with more digits than a `DOUBLE` keeps. Where it may meet a `DECIMAL`, its literal carries the
-//! written digits, which `corrections::decimals` then uses.
+//! A constant with more digits than a `DOUBLE` keeps. Where it may meet an exact number, it becomes a cast of its
+//! digits to `DOUBLE`, from which `corrections::decimals` takes them.
 
 use crate::corrections::CHOICES;
+use crate::plan_inputs::literal_text;
 use crate::syntax::{self, plain_arguments, short_name};
-use datafusion::common::metadata::FieldMetadata;
-use datafusion::logical_expr::Expr as PlannedExpr;
+use datafusion::arrow::datatypes::{DataType as ArrowType, Field};
+use datafusion::logical_expr::{Cast, Expr as PlannedExpr};
 use datafusion::sql::sqlparser::ast::{
     BinaryOperator, DataType, Expr, FunctionArguments, UnaryOperator, Value,
 };
-use std::collections::BTreeMap;
+use std::sync::Arc;
 
-/// The operator between a constant and its digits, and their key in the metadata of the literal.
+/// The operator after the digits of a constant, and the name of their cast.
 pub(super) const DIGITS: &str = "digits";
+/// No decimal has more digits.
+const EXPONENT_MAX: isize = 76;
 
 /// Changes the long constants among the operands.
 pub(super) fn mark_operands(parent: &mut Expr) {
@@ -40,41 +43,65 @@ pub(super) fn mark_operands(parent: &mut Expr) {
     for operand in operands {
         if let Some(digits) = long_digits(operand) {
             let operator = BinaryOperator::Custom(DIGITS.to_owned());
-            *operand = syntax::binary(syntax::number(&digits), operator, syntax::text(&digits));
+            *operand = syntax::binary(syntax::text(&digits), operator, syntax::null());
         }
     }
 }
 
 /// Plans the operator [`DIGITS`].
-pub(super) fn with_digits(constant: PlannedExpr, digits: &str) -> PlannedExpr {
-    let PlannedExpr::Literal(number, _) = constant else { return constant };
-    let metadata = BTreeMap::from([(DIGITS.to_owned(), digits.to_owned())]);
-    PlannedExpr::Literal(number, Some(FieldMetadata::new(metadata)))
+pub(super) fn cast_digits(digits: PlannedExpr) -> PlannedExpr {
+    let field = Arc::new(Field::new(DIGITS, ArrowType::Float64, false));
+    PlannedExpr::Cast(Cast::new_from_field(Box::new(digits), field))
 }
 
 pub(crate) fn written_digits(constant: &PlannedExpr) -> Option<&str> {
-    let PlannedExpr::Literal(_, Some(metadata)) = constant else { return None };
-    metadata.inner().get(DIGITS).map(String::as_str)
+    match constant {
+        PlannedExpr::Cast(cast) if cast.field.name() == DIGITS => literal_text(&cast.expr),
+        _ => None,
+    }
 }
 
-/// `None` for an integer of 64 bits, and for a number whose `DOUBLE` is written with the same digits.
+/// Writes 1.5e3 as 1500. `None` if the exponent is invalid or too large.
+pub(crate) fn without_exponent(number: &str) -> Option<String> {
+    let Some((mantissa, exponent)) = number.split_once(['e', 'E']) else {
+        return Some(number.to_owned());
+    };
+    let exponent: isize =
+        exponent.parse().ok().filter(|it| (-EXPONENT_MAX..=EXPONENT_MAX).contains(it))?;
+    let (sign, unsigned) = mantissa.split_at(usize::from(mantissa.starts_with(['+', '-'])));
+    let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
+    let zeros = "0".repeat(exponent.unsigned_abs());
+    let digits = format!("{zeros}{whole}{fraction}{zeros}");
+    let point = (zeros.len() + whole.len()).checked_add_signed(exponent)?;
+    let (whole, fraction) = digits.split_at_checked(point)?;
+    let (whole, fraction) = (whole.trim_start_matches('0'), fraction.trim_end_matches('0'));
+    let point = if fraction.is_empty() { "" } else { "." };
+    mantissa.parse::<f64>().ok().map(|_| format!("{sign}{whole:0>1}{point}{fraction}"))
+}
+
+/// `None` for an integer of 64 bits, and for a number whose digits its `DOUBLE` keeps.
 fn long_digits(constant: &Expr) -> Option<String> {
+    let written = signed_number(constant)?;
+    if written.parse::<i64>().is_ok() || written.parse::<u64>().is_ok() {
+        return None;
+    }
+    let (digits, double) = (without_exponent(&written)?, written.parse::<f64>().ok()?);
+    let significant = |digits: &str| digits.trim_matches(['-', '0', '.']).to_owned();
+    // Beyond 2⁵³, the shortest digits of a `DOUBLE` are not its value.
+    let is_kept = double.abs() < 9e15 && significant(&double.to_string()) == significant(&digits);
+    (!is_kept && significant(&digits).len() > f64::DIGITS as usize).then_some(digits)
+}
+
+fn signed_number(constant: &Expr) -> Option<String> {
     match constant {
         Expr::Nested(inner) | Expr::UnaryOp { op: UnaryOperator::Plus, expr: inner } => {
-            long_digits(inner)
+            signed_number(inner)
         }
-        Expr::UnaryOp { op: UnaryOperator::Minus, expr } => long_digits(expr).map(|digits| {
+        Expr::UnaryOp { op: UnaryOperator::Minus, expr } => signed_number(expr).map(|digits| {
             digits.strip_prefix('-').map_or_else(|| format!("-{digits}"), str::to_owned)
         }),
         Expr::Value(spanned) if let Value::Number(digits, _) = &spanned.value => {
-            let is_short = digits.len() <= f64::DIGITS as usize;
-            let is_integer = || digits.parse::<i64>().is_ok() || digits.parse::<u64>().is_ok();
-            if is_short || is_integer() || digits.contains(['e', 'E']) {
-                return None;
-            }
-            let kept = digits.parse::<f64>().ok()?.to_string();
-            let padding = ['-', '0', '.'];
-            (kept.trim_matches(padding) != digits.trim_matches(padding)).then(|| digits.clone())
+            Some(digits.clone())
         }
         _ => None,
     }

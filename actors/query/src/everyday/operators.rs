@@ -1,6 +1,6 @@
 //! Operators for types that DataFusion does not combine.
 
-use super::long_constants::{DIGITS, with_digits};
+use super::long_constants::{DIGITS, cast_digits};
 use crate::functions::builtin::documents::JSON_CONTAINS;
 use crate::functions::builtin::intervals::{DIVIDE_INTERVAL, INTERVAL, MULTIPLY_INTERVAL, is_span};
 use crate::plan_inputs::literal_text;
@@ -81,9 +81,7 @@ impl ExprPlanner for EverydayOperators {
                 other if is_span(&other) => right = cast(right, INTERVAL),
                 _ => {}
             },
-            Custom(name) if name == DIGITS => {
-                return planned(with_digits(left, literal_text(&right).unwrap_or_default()));
-            }
+            Custom(name) if name == DIGITS => return planned(cast_digits(left)),
             Custom(name) if name == DEFAULT_VALUE => {
                 let wanted = Some(kind(&left)).filter(|it| {
                     it.is_temporal() || it.is_list() && literal_text(&right) == Some("{}")
