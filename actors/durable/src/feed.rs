@@ -16,6 +16,7 @@ mod resume;
 mod starter;
 mod stored;
 mod turn;
+mod upgrades;
 
 pub use control::FeedControl;
 pub use reader::{FeedReader, FeedRecord};

@@ -2,8 +2,10 @@
 //! `trigger/PROGRAM/TRIGGER/LOG/PARTITION`, and a driver below `_triggers` tells that actor to advance.
 
 mod advance;
+mod upgrades;
 
 pub use advance::TriggerKind;
+pub use upgrades::check_upgrades;
 
 use crate::running::{ProgramPhase, RunState, RunningProgram};
 use futures::{StreamExt, stream};

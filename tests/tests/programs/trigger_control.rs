@@ -159,6 +159,36 @@ fn an_upgrade_runs_during_a_pause_and_not_again_after_a_rollback() {
 }
 
 #[test]
+fn no_partition_skips_an_upgrade() {
+    let node = start();
+    let client = node.client;
+    let program = |upgrade: &str| {
+        let body = r#"(append-record :out {:key "s" :value state}) state"#;
+        format!("(deftrigger tally :on :in :state 1 {upgrade} [state r] {body})")
+    };
+    let times = |factor: &str| program(&format!(":upgrade (fn [n] (* n {factor}))"));
+    client.deploy("t", &program(""));
+    produce(client, &["a"]);
+    expect(client, "s", &["1"]);
+    // An upgrade with a fault can be replaced.
+    for factor in ["n nil", "2", "3"] {
+        client.deploy("t", &times(factor));
+    }
+    produce(client, &["b"]);
+    expect(client, "s", &["1", "6"]);
+    // The triggers of a version do not run if its top level fails.
+    client.change("t", "stop");
+    let failing = format!(r#"{} (! (parse-int "x"))"#, times("5"));
+    assert_refused(client.try_deploy("t", &failing), "program-fault", "");
+    assert_refused(client.try_deploy("t", &times("7")), "program-invalid", "partition 0 has not");
+    client.deploy("t", &times("5"));
+    client.deploy("t", &times("7"));
+    produce(client, &["c"]);
+    expect(client, "s", &["1", "6", "210"]);
+    node.stop();
+}
+
+#[test]
 fn a_pause_and_past_replays_hold_for_a_log_that_is_created_again_with_more_partitions() {
     let node = start();
     let client = node.client;

@@ -9,6 +9,7 @@ use crate::catalog::{
 use crate::limits::{PROGRAMS_MAX, SOURCES_BYTES_MAX};
 use crate::services::NodeServices;
 use crate::sql::sql_name;
+use crate::triggers::check_upgrades;
 use crate::{DeployOutcome, ProgramSources, ProgramStatus, durable, lock};
 use futures::future::join_all;
 use pyralog_batuta::{Declarations, ProgramSource, SourceDiagnostic, TriggerDeclaration};
@@ -197,6 +198,7 @@ impl SharedPrograms {
         self.wait_for_position(end, CHANGE_TIMEOUT).await?;
         if let Some(program) = compiled {
             self.check_deployment(name, program.declarations())?;
+            self.check_trigger_upgrades(&log, name, program.declarations()).await?;
         }
         let (known, mut records) = (self.known(name), Vec::new());
         let entry = match change {
@@ -245,6 +247,25 @@ impl SharedPrograms {
         match self.running(name).await {
             Ok(running) => running.wait_until_settled(revision, CHANGE_TIMEOUT).await,
             Err(error) => Ok((error.code == ErrorCode::ProgramFault).then_some(error.message)),
+        }
+    }
+
+    /// The program may be stopped, so this compiles its stored version.
+    async fn check_trigger_upgrades(
+        &self,
+        log: &CatalogLog,
+        name: &str,
+        new: &Declarations,
+    ) -> Result<(), ApiError> {
+        let version = self.known(name).ok().map(|known| known.entry.version);
+        let has_state = new.triggers.iter().any(|trigger| trigger.state.is_some());
+        let Some(version) = version.filter(|_| has_state) else { return Ok(()) };
+        match self.compile(None, log.sources(name, version).await?).await? {
+            Ok(current) => {
+                check_upgrades(&self.services.durable, name, current.declarations(), new).await
+            }
+            // Such a version cannot run its upgrades.
+            Err(_) => Ok(()),
         }
     }
 

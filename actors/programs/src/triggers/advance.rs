@@ -47,10 +47,7 @@ fn settings_of(trigger: &TriggerDeclaration) -> FeedSettings {
             TriggerStart::Time(time_ms) => StartPosition::Time(time_ms),
         },
         every: trigger.tick.as_ref().map(|(interval_ms, _)| Duration::from_millis(*interval_ms)),
-        upgrade: trigger
-            .upgrade
-            .as_ref()
-            .map(|(text, _)| twox_hash::XxHash3_64::oneshot(text.as_bytes())),
+        upgrade: super::upgrades::upgrade_hash(trigger),
     }
 }
 
