@@ -56,6 +56,8 @@ pub(crate) struct AuditEntry {
 pub(crate) struct AuditQueue {
     state: Mutex<QueueState>,
     pub(crate) added: Notify,
+    /// It is locked while events are taken and not yet written.
+    pub(crate) writing: tokio::sync::Mutex<()>,
 }
 
 #[derive(Default)]

@@ -19,6 +19,7 @@ const RETENTION_MS: u64 = 90 * 24 * 60 * 60 * 1_000;
 /// Repeats within this time become one record.
 const MERGE_INTERVAL: Duration = Duration::from_secs(1);
 const APPEND_TIMEOUT: Duration = Duration::from_secs(10);
+const STOP_TIMEOUT: Duration = Duration::from_secs(1);
 /// The records of one batch. They fit `max.message.bytes` also if JSON escapes all their text.
 const BATCH_RECORDS: usize = 100;
 
@@ -36,30 +37,43 @@ struct AuditJob {
 }
 
 pub(crate) fn audit_child(access: &Access, shen: Option<Shen>) -> ChildSpec {
-    let shen = shen.map(|shen| shen.for_all_nodes().for_cluster());
     ChildSpec::job("audit", "audit", &AuditJob { access: access.clone(), shen }, ready)
 }
 
 impl PeriodicJob for AuditJob {
     async fn run(&mut self, _: &Vitals) -> JobResult {
-        let (queue, mut result) = (&self.access.0.audit, Ok(()));
-        queue.added.notified().await;
+        self.access.0.audit.added.notified().await;
+        let _writing = self.access.0.audit.writing.lock().await;
+        Ok(self.access.write_events(self.shen.as_ref(), APPEND_TIMEOUT).await?)
+    }
+
+    fn pause(&self) -> JobPause {
+        JobPause::Exactly(MERGE_INTERVAL)
+    }
+}
+
+impl Access {
+    /// Writes the waiting events before the node stops. Without `shen`, they go to the log of the process.
+    pub async fn flush_audit_log(&self, shen: Option<&Shen>) {
+        let _writing = timeout(STOP_TIMEOUT, self.0.audit.writing.lock()).await;
+        // After an error, the log of the process has the events.
+        let _ = self.write_events(shen, STOP_TIMEOUT).await;
+    }
+
+    async fn write_events(&self, shen: Option<&Shen>, limit: Duration) -> Result<(), ApiError> {
         // A cluster gets no log before its first user or rule, so that another one can be restored into it.
-        let target = self.shen.as_ref().filter(|_| self.access.state().is_used());
-        for entries in queue.take().chunks(BATCH_RECORDS) {
-            if let Some(shen) = target.filter(|_| result.is_ok()) {
-                let appended = timeout(APPEND_TIMEOUT, append(shen, entries)).await;
+        let shen = shen.filter(|_| self.state().is_used());
+        let (shen, mut result) = (shen.map(|it| it.for_all_nodes().for_cluster()), Ok(()));
+        for entries in self.0.audit.take().chunks(BATCH_RECORDS) {
+            if let Some(shen) = shen.as_ref().filter(|_| result.is_ok()) {
+                let appended = timeout(limit, append(shen, entries)).await;
                 result = appended.unwrap_or_else(|_| Err(ApiError::unavailable("the audit log")));
                 let Err(error) = &result else { continue };
                 tracing::warn!(%error, "cannot append to {AUDIT_LOG}; the events follow here");
             }
             entries.iter().for_each(|entry| tracing::info!("audit: {}", json(entry)));
         }
-        Ok(result?)
-    }
-
-    fn pause(&self) -> JobPause {
-        JobPause::Exactly(MERGE_INTERVAL)
+        result
     }
 }
 

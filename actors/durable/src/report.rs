@@ -133,11 +133,17 @@ impl DurableActors {
 
     /// A sentence for each queue whose messages wait, and for each trigger or subscription that has stopped.
     pub async fn warnings(&self) -> Vec<String> {
+        self.warnings_with(|cause| cause).await
+    }
+
+    /// Like `warnings`. `show` can replace each cause, which may quote the key and the message of an actor.
+    pub async fn warnings_with(&self, show: fn(&str) -> &str) -> Vec<String> {
         let reports = self.reports().await;
         let problems: BTreeMap<_, _> =
             reports.values().flat_map(|report| &report.problems).collect();
         let mut warnings: Vec<String> = problems
             .into_iter()
+            .map(|(queue, cause)| (queue, show(cause)))
             .map(|(queue, cause)| match queue.strip_prefix("http/") {
                 Some(service) => format!("requests to {service} are being repeated: {cause}"),
                 None => format!("messages for the kind '{queue}' wait; {cause}"),

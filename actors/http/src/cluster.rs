@@ -16,7 +16,7 @@ use pyralog_api::{
     NodeDescription, PlannerDescription,
 };
 use pyralog_directory::{NodeEntry, PropertyChange, Roles};
-use pyralog_durable::DurableActors;
+use pyralog_model::{CLUSTER_NAME, Operation, ResourceType};
 use pyralog_query::Queries;
 use pyralog_shen::Shen;
 use std::time::Duration;
@@ -25,7 +25,13 @@ const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
 
 /// `GET /v1/cluster`.
 pub async fn describe(context: HttpContext) -> Json<ClusterResponse> {
-    let actor_warnings = OptionFuture::from(context.durable.as_ref().map(DurableActors::warnings));
+    let show: fn(&str) -> &str =
+        match context.caller.may(Operation::Alter, ResourceType::Cluster, CLUSTER_NAME) {
+            true => |cause| cause,
+            false => |_| "the cause needs the right to alter the cluster",
+        };
+    let actor_warnings = context.durable.as_ref().map(|actors| actors.warnings_with(show));
+    let actor_warnings = OptionFuture::from(actor_warnings);
     let late_tables = OptionFuture::from(context.queries.as_ref().map(Queries::late_tables));
     let (partitions, planner, backup, actor_warnings, late_tables, cut_off) = match &context.shen {
         // The replicas are missing only while the node stops.

@@ -299,7 +299,10 @@ impl RunningNode {
         if let Some(shen) = &self.tree.shen {
             shen.hand_over(HAND_OVER_TIMEOUT).await;
         }
-        self.tree.tree.shutdown(timeout).await.map_err(Failure::failed)?;
+        self.tree.access.flush_audit_log(self.tree.shen.as_ref()).await;
+        let stopped = self.tree.tree.shutdown(timeout).await;
+        self.tree.access.flush_audit_log(None).await;
+        stopped.map_err(Failure::failed)?;
         match self.tree.health.get() {
             DiskHealth::Good if self.ended_clean() => Ok(()),
             DiskHealth::Good => Err(Failure::failed(

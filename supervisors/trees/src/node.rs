@@ -92,6 +92,8 @@ pub struct NodeTree {
     pub tree: SupervisionTree,
     /// The starts and failures of its actors.
     pub reports: SupervisorReports,
+    /// Logins, rights and the audit log.
+    pub access: Access,
     /// The client of the Obelisks.
     pub pharaoh: Pharaoh,
     /// The interface to logs and partitions, on a Pyramid.
@@ -206,7 +208,7 @@ pub async fn start_node_with(
     );
     children.extend(access.children(shen.clone()));
     children.push(http_child(HttpArguments {
-        access,
+        access: access.clone(),
         listener: arguments.http_listener,
         shen: shen.as_ref().map(Shen::for_all_nodes),
         groups,
@@ -231,6 +233,7 @@ pub async fn start_node_with(
     let _ = tree_cell.set(tree.clone());
     Ok(NodeTree {
         tree,
+        access,
         backups,
         reports,
         pharaoh,

@@ -21,6 +21,10 @@ FAILING = """
 (defactor till [] (receive amount -> (reply (+ 1 amount))))
 (defsupervisor store :children [{:id :till :start (spawn till)}])
 (deftrigger sum :on :salaries [record] (+ 1 (:value record)))
+(defactor box [] :durable true
+  (receive
+    :put -> (append-value :missing 1)
+    key -> (do (send (actor :box key) :put) (reply :ok))))
 """
 SECRET = "top-secret"
 
@@ -71,6 +75,9 @@ def a_monitor_sees_names_but_no_records(site: Site) -> None:
     cluster.try_run("actors", "call", "payroll/till", json.dumps(SECRET))
     restarts = lambda: cluster.sql("SELECT restarts FROM sys.actors WHERE id = 'till'")
     eventually(restarts, ["1"].__eq__, "the restart of the actor")
+    cluster.run("actors", "call", "payroll.box/first", json.dumps(SECRET))
+    warnings = lambda: str(cluster.get("/v1/cluster")["warnings"])
+    eventually(warnings, lambda text: SECRET in text, "the blocked message")
 
     def shows_record(place: str) -> bool:
         if place.startswith("sys."):
@@ -88,9 +95,16 @@ def a_monitor_sees_names_but_no_records(site: Site) -> None:
         "sys.programs",
         "sys.triggers",
     ]
-    equal(list(filter(shows_record, [*places, "sys.actors", "/v1/actors", "/v1/status"])), [])
+    others = ["sys.actors", "/v1/actors", "/v1/status", "/v1/cluster"]
+    equal(list(filter(shows_record, places + others)), [])
     cluster.run("grant", "monitor", "--operation=read", "--program=payroll")
     equal(list(filter(shows_record, places)), places)
+
+    note("a clean stop loses no event of the audit log")
+    for number in range(4):
+        cluster.run("log", "create", f"last-{number}")
+    cluster.pyramids[0].restart()
+    equal(cluster.sql("SELECT count(*) FROM __audit WHERE resource LIKE '%last-%'"), ["4"])
 
     note("the right to describe the cluster lists all groups")
     cluster.run("group", "reset", "audit", "--log=salaries", "--to-earliest")
