@@ -6,8 +6,6 @@ use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 use twox_hash::XxHash3_64;
 
-const FLOAT_DIGITS: usize = f64::DIGITS as usize;
-
 /// The digest of JSON does not depend on white space or on the order of keys: a `HashMap` has
 /// another order in each process. The reply cache stores digests, so they must stay the same.
 pub(crate) fn command_digest(command: &Envelope) -> u64 {
@@ -33,38 +31,45 @@ fn sort_keys(value: &mut Value) {
     }
 }
 
-/// `command_digest` rounds long numbers. For a command with such a number, this adds all its digits to `digest`.
+/// `command_digest` has only the float of a number. This adds the text of each number that its float rounds. Other
+/// commands keep the digest of earlier releases.
 pub(crate) fn exact_digest(command: &Envelope, digest: u64) -> Option<u64> {
     let mut runs = command.body.split(|it| !it.is_ascii_digit() && *it != b'.');
-    if command.format != BodyFormat::Json || runs.all(|run| run.len() <= FLOAT_DIGITS) {
+    let may_be_rounded = runs.any(|run| run.len() > f64::DIGITS as usize)
+        || command.body.windows(2).any(|pair| matches!(pair, [b'e' | b'E', b'-']));
+    if command.format != BodyFormat::Json || !may_be_rounded {
         return None;
     }
     // Only this parser limits the depth.
     command.decode::<Value>().ok()?;
-    let mut digits = String::new();
-    add_long_digits(serde_json::from_slice(&command.body).ok()?, &mut digits).ok()?;
-    let has_long_number = digits.contains(|it: char| it.is_ascii_digit());
-    has_long_number.then(|| XxHash3_64::oneshot_with_seed(digest, digits.as_bytes()))
+    let mut numbers = String::new();
+    add_rounded(serde_json::from_slice(&command.body).ok()?, &mut numbers).ok()?;
+    let has_rounded = numbers.contains(|it| it != ',');
+    has_rounded.then(|| XxHash3_64::oneshot_with_seed(digest, numbers.as_bytes()))
 }
 
-/// Adds a comma for each number, and before it the significant digits of a long one.
-fn add_long_digits(json: &RawValue, digits: &mut String) -> serde_json::Result<()> {
+/// Adds a comma for each number, and before it the text of a rounded one.
+fn add_rounded(json: &RawValue, numbers: &mut String) -> serde_json::Result<()> {
     let text = json.get();
     let parts: Vec<&RawValue> = match text.as_bytes()[0] {
         b'[' => serde_json::from_str(text)?,
         b'{' => serde_json::from_str::<BTreeMap<String, _>>(text)?.into_values().collect(),
         b'-' | b'0'..=b'9' => {
-            let mantissa =
-                text.split(['e', 'E']).next().unwrap_or_default().replace(['-', '.'], "");
-            let significant = mantissa.trim_matches('0');
-            let is_integer = text.parse::<i64>().is_ok() || text.parse::<u64>().is_ok();
-            if significant.len() > FLOAT_DIGITS && !is_integer {
-                digits.push_str(significant);
-            }
-            digits.push(',');
+            numbers.extend([if is_rounded(text) { text } else { "" }, ","]);
             return Ok(());
         }
         _ => return Ok(()),
     };
-    parts.into_iter().try_for_each(|part| add_long_digits(part, digits))
+    parts.into_iter().try_for_each(|part| add_rounded(part, numbers))
+}
+
+fn is_rounded(number: &str) -> bool {
+    let significant = |text: &str| {
+        let mantissa = text.split(['e', 'E']).next().unwrap_or_default();
+        mantissa.replace(['-', '.'], "").trim_matches('0').to_owned()
+    };
+    let is_kept = |float: f64| significant(&format!("{float:e}")) == significant(number);
+    !(number.parse::<i64>().is_ok()
+        || number.parse::<u64>().is_ok()
+        || number.parse().is_ok_and(is_kept))
 }

@@ -83,7 +83,7 @@ pub(crate) fn delayed_id(number: u64) -> String {
 
 /// The headers have the `Idempotency-Key`.
 pub(crate) fn request_id(stored: &StoredRequest) -> String {
-    id_of('r', &(&stored.request.url, &stored.request.headers, stored.deadline_ms))
+    id_of('r', &(&stored.request, stored.deadline_ms))
 }
 
 pub(crate) fn timer_id(id: u64) -> String {

@@ -4,6 +4,7 @@ use crate::backups::Backups;
 use pyralog_behaviour::{JobPause, JobResult, PeriodicJob, Vitals};
 use pyralog_directory::BackupCommand;
 use pyralog_model::NodeNumber;
+use ractor::ActorProcessingErr;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,6 +56,10 @@ impl PeriodicJob for TakeOverJob {
 
     fn pause(&self) -> JobPause {
         JobPause::UntilWoken
+    }
+
+    fn pause_after_error(&self, _: &ActorProcessingErr, _: Duration) -> JobPause {
+        JobPause::Exactly(CHECK_INTERVAL)
     }
 
     async fn woken(&mut self) {

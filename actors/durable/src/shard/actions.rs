@@ -93,7 +93,7 @@ impl ActorTurn<'_> {
         let mut parking = Parking::read(self.context, self.actor).await?;
         let (mut letters, mut first, mut commit) =
             (DeadLetters::default(), Vec::new(), Commit::default());
-        for parked in parking.first(LISTED_MAX).await? {
+        for parked in parking.first_listed().await? {
             let id = parked_id(parked.number, &parked.message);
             let is_dropped =
                 ids.contains(&id) && letters.add(self, id, &parked.message.content).await?;

@@ -93,14 +93,8 @@ impl ActorTurn<'_> {
         match operation {
             ShardOperation::ReadState => Ok(ShardResponse::State(history.state.clone().map(Blob))),
             ShardOperation::Command(mut command) => {
-                let mut lookup = self.look_up(&command, history).await?;
-                // Earlier releases have stored only the digest that the caller sends.
-                if !matches!(lookup, CacheLookup::Replied(_))
-                    && self.make_digest_exact(&mut command)
-                {
-                    lookup = self.look_up(&command, history).await?;
-                }
-                match self.earlier_response(lookup)? {
+                self.make_digest_exact(&mut command);
+                match self.earlier_response(&command, history).await? {
                     Some(response) => Ok(response),
                     None => self.execute(command, history).await,
                 }
@@ -136,21 +130,11 @@ impl ActorTurn<'_> {
     }
 
     /// The response to a command that was executed before. `None` if it is new.
-    /// Returns false if the digest stays.
-    fn make_digest_exact(&self, command: &mut ShardCommand) -> bool {
-        let Some(CommandId::Key { digest, .. }) = &mut command.id else { return false };
-        let supported = || self.context.shard.node.shen.view().directory().supported_level();
-        let exact = exact_digest(&command.body, *digest);
-        let exact = exact.filter(|_| supported() >= FeatureLevel::EXACT_DIGESTS);
-        *digest = exact.unwrap_or(*digest);
-        exact.is_some()
-    }
-
-    async fn look_up(
+    async fn earlier_response(
         &self,
         command: &ShardCommand,
         history: &ActorHistory,
-    ) -> Result<CacheLookup, TurnError> {
+    ) -> Result<Option<ShardResponse>, TurnError> {
         let (shard, actor) = (&self.context.shard, self.actor);
         let purged_before =
             shard.now().saturating_sub(shard.node.settings.reply_retention.as_millis() as i64);
@@ -167,11 +151,6 @@ impl ActorTurn<'_> {
             let stored = stored_replies::lookup(self.context, actor, &history.replies, id).await;
             lookup = stored.map_err(TurnError::of_log)?.unwrap_or(lookup);
         }
-        Ok(lookup)
-    }
-
-    fn earlier_response(&self, lookup: CacheLookup) -> Result<Option<ShardResponse>, TurnError> {
-        let (shard, actor) = (&self.context.shard, self.actor);
         match lookup {
             CacheLookup::New => Ok(None),
             CacheLookup::Replied(reply) => {
@@ -189,6 +168,17 @@ impl ActorTurn<'_> {
                 ),
             )
             .into()),
+        }
+    }
+
+    /// The shard does this, because the caller may run an earlier release.
+    fn make_digest_exact(&self, command: &mut ShardCommand) {
+        let view = self.context.shard.node.shen.view();
+        if let Some(CommandId::Key { digest, .. }) = &mut command.id
+            && let Some(exact) = exact_digest(&command.body, *digest)
+            && view.directory().supported_level() >= FeatureLevel::EXACT_DIGESTS
+        {
+            *digest = exact;
         }
     }
 

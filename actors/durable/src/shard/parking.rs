@@ -8,8 +8,9 @@ use crate::ActorIdentity;
 use crate::message::{MessageContent, StoredMessage};
 use crate::parked::ParkedRange;
 use crate::record::{PARKED_KEY, ShardRecord, malformed};
+use crate::waiting::LISTED_MAX;
 use pyralog_directory::FeatureLevel;
-use pyralog_model::ApiError;
+use pyralog_model::{ApiError, ErrorCode};
 use twox_hash::XxHash3_128;
 
 /// A read or a commit takes no further message once it has this size.
@@ -71,16 +72,43 @@ impl<'a> Parking<'a> {
 
     /// The first messages.
     pub(super) async fn first(&self, count_max: usize) -> Result<Vec<ParkedMessage>, ApiError> {
-        let (mut found, mut bytes) = (Vec::new(), 0);
+        self.first_counting(count_max, |_| true).await
+    }
+
+    /// The first messages that an operator can list, with the fired timers among them.
+    pub(super) async fn first_listed(&self) -> Result<Vec<ParkedMessage>, ApiError> {
+        let is_listed = |it: &MessageContent| {
+            matches!(it, MessageContent::Command(_) | MessageContent::Response { .. })
+        };
+        let first = self.first_counting(LISTED_MAX, is_listed).await?;
+        if (first.len() as u64) < self.count()
+            && !first.iter().any(|it| is_listed(&it.message.content))
+        {
+            let message = format!(
+                "{} fired timers precede the messages of this actor; use `pyralog actors retry` first",
+                first.len()
+            );
+            return Err(ApiError::new(ErrorCode::RequestInvalid, message));
+        }
+        Ok(first)
+    }
+
+    async fn first_counting(
+        &self,
+        count_max: usize,
+        counts: fn(&MessageContent) -> bool,
+    ) -> Result<Vec<ParkedMessage>, ApiError> {
+        let (mut found, mut count, mut bytes) = (Vec::new(), 0, 0);
         for number in self.range.numbers() {
-            if found.len() == count_max || bytes >= STEP_BYTES {
+            if count == count_max || bytes >= STEP_BYTES {
                 break;
             }
             match self.context.log.last(&self.message_key(number)).await? {
                 Some(ShardRecord::Messages(one)) if one.len() == 1 => {
                     bytes += one[0].1.len();
-                    found
-                        .push(ParkedMessage { number, message: StoredMessage::decode(&one[0].1)? });
+                    let message = StoredMessage::decode(&one[0].1)?;
+                    count += usize::from(counts(&message.content));
+                    found.push(ParkedMessage { number, message });
                 }
                 Some(_) => return Err(malformed("a parked message has another type")),
                 None => {}

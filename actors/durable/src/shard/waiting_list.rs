@@ -68,7 +68,7 @@ impl ActorTurn<'_> {
         requests.extend(postponed);
 
         let (parking, mut messages) = (Parking::read(self.context, self.actor).await?, Vec::new());
-        let first = parking.first(LISTED_MAX).await?;
+        let first = parking.first_listed().await?;
         for parked in &first {
             messages.extend(
                 self.item(parked_id(parked.number, &parked.message), &parked.message).await,

@@ -221,15 +221,18 @@ async fn a_repeat_must_have_all_digits_of_long_numbers() {
     for (key, long) in
         [("integer", "10000000000000000000000"), ("decimal", "-0.1000000000000000000")]
     {
-        let call = |text: &str| {
-            let body = text.replace('#', long).into_bytes();
-            node.actors.call(&actor, pyralog_messaging::Envelope { body, ..json("") }, once(key))
-        };
+        let call = |text: &str| node.actors.call(&actor, json(&text.replace('#', long)), once(key));
         let first = call(r#"{"a":[#1,#2],"b":[0.5]}"#).await.unwrap();
         assert_eq!(call(r#"{"b": [5e-1], "a": [#1, #2]}"#).await, Ok(first));
         for other in [r#"{"a":[#1,#3],"b":[0.5]}"#, r#"{"a":[#2,#1],"b":[0.5]}"#] {
             assert_error(call(other).await, ErrorCode::RequestInvalid, "another command");
         }
+    }
+    for (short, long) in [("1e20", "100000000000000000001"), ("0.0", "1e-400")] {
+        let call =
+            |number| node.actors.call(&actor, json(&format!(r#"{{"a":[{number}]}}"#)), once(short));
+        call(short).await.unwrap();
+        assert_error(call(long).await, ErrorCode::RequestInvalid, "another command");
     }
     node.kill().await;
 }

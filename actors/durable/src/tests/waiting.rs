@@ -22,6 +22,8 @@ enum Job {
     /// The number 0 needs the log `gate`, unless the key begins with `free`.
     Count(u32),
     Remind(String),
+    /// Blocks itself, and starts this many timers that are due at once.
+    Jam(u32),
 }
 
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -50,6 +52,13 @@ impl DurableActor for Worker {
                     effects.append("gate", None, "passed");
                 }
                 effects.event(number);
+            }
+            Job::Jam(timers) => {
+                let key = effects.key().to_owned();
+                effects.send::<Worker>(&key, Job::Count(0));
+                for number in 0..timers {
+                    effects.send_after(&number.to_string(), Duration::ZERO, Job::Count(1));
+                }
             }
             Job::Remind(name) => effects.send_after(&name, Duration::from_hours(1), Job::Count(1)),
         }
@@ -131,6 +140,22 @@ async fn a_blocked_actor_with_many_messages_delays_no_other_and_keeps_its_order(
     assert_eq!(node.delivered("gate").await, ["passed"]);
     eventually("the gauge", async || node.actors.metrics().messages_waiting == 0).await;
     assert_eq!(node.actors.warnings().await, Vec::<String>::new());
+    node.kill().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn fired_timers_hide_no_parked_message() {
+    let node = start(&machine(3)).await;
+    let (keys, free) = (node.workers("blocked", 1), node.workers("free", 1));
+    for _ in 0..10 {
+        node.actors.durable::<Worker>(&keys[0]).call(Job::Jam(60), TIMEOUT).await.unwrap();
+    }
+    node.tell(&keys, 1..MANY).await;
+    // This message arrives only after the others were parked.
+    node.tell(&free, 0..1).await;
+    node.expect_count(&free[0], 1).await;
+    let list = node.actors.waiting(&worker(&keys[0])).await.unwrap();
+    assert_eq!(list.items.iter().filter(|it| it.kind == WaitingKind::Message).count(), 256);
     node.kill().await;
 }
 

@@ -80,6 +80,10 @@ impl PeriodicJob for MissedRecoveriesJob {
         JobPause::UntilWoken
     }
 
+    fn pause_after_error(&self, _: &ActorProcessingErr, _: Duration) -> JobPause {
+        JobPause::Exactly(COORDINATOR_CHECK_INTERVAL)
+    }
+
     async fn woken(&mut self) {
         sleep(COORDINATOR_CHECK_INTERVAL).await;
         let mut directories = self.0.shen.view().watch_directory();
