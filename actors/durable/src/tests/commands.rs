@@ -67,7 +67,7 @@ async fn an_actor_is_not_reported_missing_while_its_node_loads_its_kinds() {
 async fn the_log_is_not_created_while_a_pyramid_runs_an_earlier_release() {
     let machine = Machine::new(1);
     machine.start().await.kill().await;
-    let (name, store, advertised) = (NodeName("old".into()), StoreId(1), BTreeMap::new());
+    let (name, store, advertised) = (NodeName("old".into()), StoreId(2), BTreeMap::new());
     machine.base.obelisk.apply(DirectoryCommand::RegisterNode { name, store, advertised }).unwrap();
     let node = machine.start().await;
     assert_error(node.actors.host::<Account>().await, ErrorCode::NotSupported, "node 'old'");
