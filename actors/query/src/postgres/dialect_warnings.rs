@@ -66,6 +66,14 @@ pub(crate) fn warn_of_syntax(statement: &Statement, warnings: &QueryWarnings) {
             {
                 warnings.add(FRACTION)
             }
+            // Without its sign, such a constant still fits an unsigned integer.
+            ast::Expr::UnaryOp { op: ast::UnaryOperator::Minus, expr }
+                if let ast::Expr::Value(constant) = &**expr
+                    && let ast::Value::Number(digits, _) = &constant.value
+                    && digits.parse::<u64>().is_ok_and(|it| it > i64::MIN.unsigned_abs()) =>
+            {
+                warnings.add(FRACTION)
+            }
             ast::Expr::Interval(it)
                 if constant_text(&it.value).is_some_and(|it| {
                     it.split_once("year").is_some_and(|(years, _)| years.contains('.'))

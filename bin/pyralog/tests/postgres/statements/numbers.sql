@@ -66,6 +66,7 @@ SELECT id FROM sales WHERE id = 1 OR (units <> 0 AND 100 / units > 20);
 SELECT 100 / units FROM sales;
 SELECT avg(100.0 / units) FROM sales; -- warns
 SELECT 0.1 + 0.2 = 0.3; -- warns
+SELECT least(-9223372036854775809, 1::bigint) = -9223372036854775808; -- warns
 SELECT (19.99 * 100)::bigint; -- warns
 SELECT round(2.5), round(-2.5), round(1.25, 1);
 SELECT 7 / 2, 7 / 2.0, 7.0 / 2, 2 + 3 * 4, (2 + 3) * 4;
