@@ -17,6 +17,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
+/// Two actors with full mailboxes that send to each other would wait for ever.
+const SEND_TIMEOUT: Duration = Duration::from_mins(5);
+
 /// A handle on the actor with a name, wherever it runs. `Q` is the type of its requests, and `A`
 /// that of its replies.
 ///
@@ -68,17 +71,31 @@ where
     Q: Serialize + Send + 'static,
     A: DeserializeOwned + Send + 'static,
 {
-    /// Sends a message that takes no reply. Returns when it is queued. Waits while the actor
-    /// restarts or its mailbox is full.
+    /// Like [`send_within`](NamedActor::send_within), with five minutes.
     ///
     /// # Errors
-    /// `actor-not-found`; `message-invalid` if the message is too large.
+    /// As `send_within`.
     pub async fn send(&self, body: Q) -> Result<(), ApiError> {
-        match self.try_send_local((body, None)) {
-            Ok(()) => Ok(()),
-            // Boxed, so that the future of the common case is small.
-            Err((body, _)) => Box::pin(self.resolve_and_send(body)).await,
-        }
+        self.send_within(body, SEND_TIMEOUT).await
+    }
+
+    /// Sends a message that takes no reply. Returns when it is queued. Waits at most `time_max` while
+    /// the actor restarts or its mailbox is full.
+    ///
+    /// # Errors
+    /// The actor did not get the message after `actor-not-found`, `unavailable` and `overloaded`, or
+    /// after `message-invalid` if it is too large.
+    pub async fn send_within(&self, body: Q, time_max: Duration) -> Result<(), ApiError> {
+        let Err((body, _)) = self.try_send_local((body, None)) else { return Ok(()) };
+        let progress = CallProgress::default();
+        // Boxed, so that the future of the common case is small.
+        Box::pin(self.messaging.within(
+            time_max,
+            &self.address,
+            &progress,
+            self.resolve_and_send(body, &progress),
+        ))
+        .await
     }
 
     /// Sends a message and waits at most `time_max` for the reply.
@@ -93,9 +110,10 @@ where
         self.messaging.within(time_max, &self.address, &progress, call).await
     }
 
-    async fn resolve_and_send(&self, mut body: Q) -> Result<(), ApiError> {
+    async fn resolve_and_send(&self, mut body: Q, progress: &CallProgress) -> Result<(), ApiError> {
         loop {
             let route = self.messaging.resolve(&self.address).await?;
+            progress.set(CallStage::Queueing);
             if self.remember_local(&route).await.is_some() {
                 match self.try_send_local((body, None)) {
                     Ok(()) => return Ok(()),

@@ -24,6 +24,8 @@ async fn a_slow_actor_makes_its_sender_wait_and_gets_everything_in_order() {
             assert!(sent <= 2_000);
         }
         assert!(sent >= 1_000);
+        let unsent = actor.send_within(-2, SHORT_TIMEOUT).await.unwrap_err();
+        assert_eq!(unsent.code, ErrorCode::Overloaded, "{unsent}");
         let _other = serve_echo(&server, "other", "").await;
         let full = actor.call(-1, SHORT_TIMEOUT).await.unwrap_err();
         assert_eq!(full.code, ErrorCode::Overloaded, "{full}");
