@@ -2,6 +2,7 @@
 //! the node as the host of its effects.
 
 use crate::durable::PendingCommit;
+use crate::effect_journal::{EffectJournal, JournalStep};
 use crate::effects::EffectFailure;
 use crate::limits::{MemoryCharge, MemoryExceeded};
 use crate::process::{ActorProcess, Caller, ProcessGuard, ProcessHandle, is_normal};
@@ -34,6 +35,8 @@ pub struct Execution {
     steps_since_yield: u64,
     /// True in `terminate`, which runs although the process was told to end.
     pub is_terminating: bool,
+    /// Exists while an earlier version may have to handle the same message.
+    pub journal: Option<Box<EffectJournal>>,
 }
 
 /// Performs effects. Its methods are in the modules of `effects`.
@@ -242,6 +245,7 @@ impl Execution {
             charge: program.memory.empty_charge(),
             steps_since_yield: 0,
             is_terminating: false,
+            journal: None,
         }
     }
 
@@ -300,6 +304,11 @@ impl Execution {
             self.machine.refuel();
             self.host.renew_budget();
         }
+        let key = match self.journal.as_mut().map(|journal| journal.step(&effect)) {
+            Some(JournalStep::Return(result)) => return Ok(result),
+            Some(JournalStep::Record(key)) => Some(key),
+            Some(JournalStep::Perform) | None => None,
+        };
         let process = self.host.process().filter(|_| !self.is_terminating).cloned();
         // This is polled only if the effect has to wait.
         let interrupted = async {
@@ -311,11 +320,15 @@ impl Execution {
                 None => std::future::pending().await,
             }
         };
-        tokio::select! {
+        let result = tokio::select! {
             biased;
-            result = self.host.perform(effect) => result,
-            failure = interrupted => Err(failure),
+            result = self.host.perform(effect) => result?,
+            failure = interrupted => return Err(failure),
+        };
+        if let Some((journal, key)) = self.journal.as_mut().zip(key) {
+            journal.record(key, &result);
         }
+        Ok(result)
     }
 
     /// Runs the query that the function of a `defquery` has returned.

@@ -36,6 +36,7 @@ mod address;
 mod process;
 mod supervisors;
 
+mod effect_journal;
 mod effects;
 mod execution;
 

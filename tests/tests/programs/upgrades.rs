@@ -1,7 +1,7 @@
 //! Upgrades of running actors, and automatic rollbacks.
 
 use super::DevNode;
-use pyralog_tests::programs::{assert_refused, eventually};
+use pyralog_tests::programs::{assert_refused, eventually, success};
 use serde_json::json;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
@@ -106,6 +106,60 @@ fn only_a_faulty_version_is_rolled_back() {
     assert_eq!(client.ask("s/a", json!("next")), 11);
     client.deploy("s", &supervised(10, "{:id :b :start (spawn w 5)}"));
     assert_eq!([client.ask("s/a", json!("next")), client.ask("s/b", json!("next"))], [10, 15]);
+    node.stop();
+}
+
+#[test]
+fn a_rollback_repeats_no_effect_of_the_faulty_version() {
+    let node = DevNode::start();
+    let client = node.client;
+    let version = |middle: &str| {
+        format!(
+            "(defactor till [n] (receive :sell -> (do (append :sales {{:value (str (scarab-id))}}) \
+             (append :sales {{:value \"tax\"}}) {middle} (append :sales {{:value \"tax\"}}) (reply n) (recur (+ n 1)))))\n\
+             (register :till (spawn till 0))"
+        )
+    };
+    client.create_log("sales", 1);
+    client.deploy("shop", &version(""));
+    assert_eq!(client.ask("shop/till", json!("sell")), 0);
+    client.deploy("shop", &version("(when (> n 0) (panic \"broken\"))"));
+    assert_eq!(client.ask("shop/till", json!("sell")), 1);
+    client.wait_for("shop", |status| status["version"] == 1);
+    client.wait_for_rows("SELECT count(*), count(DISTINCT _value) FROM sales", &json!([[6, 3]]));
+    node.stop();
+}
+
+#[test]
+fn a_rollback_neither_waits_for_a_taken_message_nor_keeps_a_faulty_worker() {
+    let node = DevNode::start();
+    let client = node.client;
+    let version = |clause: &str| {
+        format!(
+            "(defactor sink [n] (receive [:ping who] -> (do (send who :pong) (recur (+ n 1)))\n\
+               :get -> (reply n) [:item _] -> (recur (+ n 1))))\n\
+             (defn job [] 1) (defactor worker [] (receive :x -> (reply 1)))\n\
+             (defactor main [n] (receive :go -> (do {clause} (reply n) (recur (+ n 1)))))\n\
+             (register :sink (spawn sink 0)) (register :main (spawn main 0))"
+        )
+    };
+    for (name, clause, is_handled_again) in [
+        ("taken", "(send :sink [:ping (self)]) (receive :pong -> 1)", false),
+        ("spawned", "(call (spawn worker) :x) (send :sink [:item 1])", false),
+        ("functions", "(send :sink [:item [job (fn [] n)]]) (repeatedly 20000 rand)", true),
+    ] {
+        let ask = || client.try_ask(&format!("{name}/main"), json!("go"));
+        client.deploy(name, &version(clause));
+        assert_eq!(success(ask()).unwrap(), 0);
+        client.deploy(name, &version(&format!("{clause} (when (> n 0) (panic \"broken\"))")));
+        match is_handled_again {
+            true => assert_eq!(success(ask()).unwrap(), 1),
+            false => assert_refused(ask(), "program-fault", "broken"),
+        }
+        client.wait_for(name, |status| status["version"] == 1);
+        assert_eq!(success(ask()).unwrap(), 1 + u32::from(is_handled_again), "{name}");
+        assert_eq!(client.ask(&format!("{name}/sink"), json!("get")), 3, "{name}");
+    }
     node.stop();
 }
 

@@ -6,6 +6,7 @@
 //! the program is rolled back.
 
 use super::{Mail, ProcessGuard, ProcessHandle};
+use crate::effect_journal::EffectJournal;
 use crate::execution::{Execution, Halt, UNMATCHED_PREFIX};
 use crate::limits::MemoryCharge;
 use crate::running::ProgramCode;
@@ -222,18 +223,30 @@ impl ActorProcess {
         let (message, caller) = mail.map_or((None, None), |mail| (Some(mail.message), mail.caller));
         execution.host.caller = caller;
         execution.host.trace(message.as_ref());
+        if self.fallback.is_some() {
+            execution.journal =
+                Some(Box::new(EffectJournal::new(self.guard.program.memory.empty_charge())));
+        }
         let mut outcome = self.receive(execution, message.as_ref(), is_json).await;
         if let Err(halt @ Halt::Fault { .. }) = &outcome
             && let Some(fallback) = self.fallback.take().filter(|_| !halt.is_transient())
         {
             let (program, faulty) = (Arc::clone(&self.guard.program), Arc::clone(&self.code));
-            let fault = halt.report(&program, &self.process().label()).message;
+            let fault = halt.report(&program, &self.process().label());
             self.restore(fallback, execution)?;
-            outcome = Box::pin(self.receive(execution, message.as_ref(), is_json)).await;
+            outcome = if execution.journal.as_mut().is_some_and(|journal| journal.begin_replay()) {
+                Box::pin(self.receive(execution, message.as_ref(), is_json)).await
+            } else {
+                let text = "the earlier version does not handle this message again, because it would repeat effects";
+                program.output.event(&self.process().label(), text);
+                execution.host.release_callers(Some(fault.clone()));
+                Ok(ActorOutcome::Unchanged)
+            };
             if outcome.is_ok() {
-                program.reject(&faulty, &fault);
+                program.reject(&faulty, &fault.message);
             }
         }
+        execution.journal = None;
         self.process().handled.fetch_add(1, Ordering::Relaxed);
         self.vitals.iter().for_each(Vitals::handled);
         match outcome? {
