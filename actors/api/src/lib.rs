@@ -19,6 +19,7 @@ mod program;
 mod program_status;
 mod readiness;
 mod record;
+mod shards;
 mod sql;
 mod status;
 mod trigger;
@@ -84,6 +85,7 @@ pub use record::{
     AppendedPartition, ConsumedRecord, JsonHeader, ProduceProgress, ProduceRecord, ProduceSummary,
     RecordPage,
 };
+pub use shards::{ActorShards, SplitShardsRequest};
 pub use sql::{SqlColumn, SqlFormat, SqlLine, SqlRequest, SqlSummary};
 pub use status::{LaneLease, ObeliskEndpointStatus, StatusResponse};
 pub use waiting::{DroppedItems, WaitingAction, WaitingItem, WaitingKind, WaitingList};

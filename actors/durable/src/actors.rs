@@ -1,5 +1,6 @@
 //! The handle of a node's keyed and durable actors: the kinds that it hosts, and the log `__actors`.
 
+use crate::call_cycles::OpenCalls;
 use crate::feed::FeedRegistry;
 use crate::identity::check_kind;
 use crate::keyed::KeyedKind;
@@ -100,6 +101,7 @@ pub(crate) struct DurableNode {
     pub(crate) entropy: Arc<dyn Entropy>,
     pub(crate) settings: DurableSettings,
     pub(crate) lanes: CommandLanes,
+    pub(crate) open_calls: OpenCalls,
     pub(crate) counters: Vec<ShardCounters>,
     pub(crate) mutation: ActiveMutation,
     pub(crate) problems: ShardProblems,
@@ -139,6 +141,7 @@ impl DurableActors {
             settings,
             lanes: CommandLanes::new(entropy.next_u64()),
             entropy,
+            open_calls: OpenCalls::default(),
             problems: ShardProblems::default(),
             feeds: FeedRegistry::default(),
             subscriptions: Subscriptions::default(),
@@ -268,9 +271,20 @@ impl DurableActors {
         self.0.log.shards().map(|shards| actor.shard(shards))
     }
 
+    /// The shard that an actor had before the first split. It never changes. `None` while `__actors` does not exist.
+    pub fn first_shard_of(&self, actor: &ActorIdentity) -> Option<u32> {
+        self.0.log.first_shards().map(|shards| actor.shard(shards))
+    }
+
     /// Waits until `__actors` exists. Returns the shard of the actor.
     pub async fn wait_for_shard_of(&self, actor: &ActorIdentity) -> u32 {
         actor.shard(self.0.log.wait_for_shards().await)
+    }
+
+    /// Like `wait_for_shard_of`, for the [first shard](DurableActors::first_shard_of).
+    pub async fn wait_for_first_shard_of(&self, actor: &ActorIdentity) -> u32 {
+        let current = self.wait_for_shard_of(actor).await;
+        self.first_shard_of(actor).unwrap_or(current)
     }
 
     /// The node that leads a shard, as this node knows it. `None` during a failover, and while

@@ -123,7 +123,16 @@ impl DurableActors {
 
     /// Makes one attempt to store messages in a shard.
     pub(crate) async fn deliver(&self, shard: u32, batch: MessageBatch) -> Result<(), ApiError> {
-        let (kind, key, operation) = (String::new(), String::new(), ShardOperation::Deliver(batch));
+        self.ask_shard(shard, ShardOperation::Deliver(batch)).await
+    }
+
+    /// Makes one attempt of an operation for the shard itself.
+    pub(crate) async fn ask_shard(
+        &self,
+        shard: u32,
+        operation: ShardOperation,
+    ) -> Result<(), ApiError> {
+        let (kind, key) = (String::new(), String::new());
         let message =
             Envelope::encode(BodyFormat::Postcard, &ShardRequest { kind, key, operation })?;
         match self
@@ -302,7 +311,7 @@ impl DurableActors {
         }
     }
 
-    async fn attempt(
+    pub(crate) async fn attempt(
         &self,
         actor: &ActorIdentity,
         message: Envelope,

@@ -18,6 +18,9 @@ const WINDOW_BYTES: usize = 1 << 20;
 /// A shard has up to 32 queues of single actors. Together they get about twice the memory of one other queue.
 const OWN_QUEUE_DIVISOR: usize = 16;
 
+/// The bits of a source above the number of the sending shard name the shard that has forwarded its messages.
+const FORWARDER_SHIFT: u32 = 16;
+
 /// The state of an inbox. It is stored in postcard.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct InboxIndex {
@@ -38,7 +41,19 @@ pub(crate) fn chunk_of(number: u64) -> u64 {
     number / CHUNK_MESSAGES
 }
 
+/// The source of messages that `shard` forwards. They keep the numbers of the shard that they were sent to.
+pub(crate) fn forwarded_source(source: u32, shard: u32) -> u32 {
+    if source >> FORWARDER_SHIFT == 0 { source | ((shard + 1) << FORWARDER_SHIFT) } else { source }
+}
+
 impl InboxIndex {
+    /// The empty inbox of a child. It recognises the messages that its parent has received before the split.
+    pub(crate) fn of_child(&self, parent: u32) -> InboxIndex {
+        let sources =
+            self.sources.iter().map(|(source, next)| (forwarded_source(*source, parent), *next));
+        InboxIndex { sources: sources.collect(), queues: BTreeMap::new() }
+    }
+
     /// Accepts the messages with these numbers from a shard. Returns how many of the first ones are repeats.
     pub(crate) fn accept(&mut self, source: u32, session: u64, numbers: Range<u64>) -> usize {
         let known = self.sources.entry(source).or_insert((session, numbers.start));

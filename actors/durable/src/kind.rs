@@ -71,7 +71,7 @@ pub struct DurableTurn {
     pub is_message: bool,
     /// The cluster's time, in milliseconds since 1970. Delays count from it.
     pub now_ms: i64,
-    /// The leader epoch of the shard.
+    /// The epoch of the actor's shard. It grows with each new leader, and when a split moves the actor.
     pub epoch: LeaderEpoch,
 }
 

@@ -1,5 +1,5 @@
 //! Keyed and durable actors. An actor has a kind and a key, starts with its first message, and runs
-//! on the node that leads its *shard*: one of the 16 partitions of the internal log `__actors`.
+//! on the node that leads its *shard*: one of the partitions of the internal log `__actors`.
 //!
 //! ```text
 //!  DurableHandle ─▶ DurableActors::call ─▶ messaging ─▶ shard ─▶ turn: decide
@@ -19,11 +19,12 @@
 //! Messages, timers and HTTP requests are outputs too. The outbox delivers them to a shard, which stores
 //! them, and marks each one as handled in the commit of its receiver (invariant MESSAGE).
 //!
-//! `history`, `reply_cache`, `record_calls`, `outbox`, `inbox`, `parked`, `request_queues`, `timers` and `instances`
+//! `history`, `reply_cache`, `record_calls`, `outbox`, `inbox`, `parked`, `request_queues`, `timers`, `layout` and `instances`
 //! are state machines without I/O. `shard` runs them. `record` and `message` have the formats on disk. `feed` has what
 //! triggers and subscriptions share.
 
 mod actors;
+mod call_cycles;
 mod calls;
 mod dead_letters;
 mod digest;
@@ -36,6 +37,7 @@ mod instances;
 mod keyed;
 mod kind;
 mod lanes;
+mod layout;
 mod listing;
 mod loss;
 mod message;
@@ -51,6 +53,7 @@ mod reply_cache;
 mod report;
 mod request_queues;
 mod shard;
+mod splits;
 mod subscription;
 #[cfg(test)]
 mod tests;
@@ -59,6 +62,7 @@ mod typed;
 mod waiting;
 
 pub use actors::{ACTORS_CAPABILITY, DurableActors, DurableArguments, DurableSettings};
+pub use call_cycles::CallGuard;
 pub use calls::CommandOptions;
 pub use dead_letters::shortened;
 pub use effects::CommandEffects;

@@ -5,6 +5,7 @@
 //! shard. Compaction can remove a record between the passes. The second pass then meets the record that has
 //! replaced it.
 
+use crate::actors::DurableNode;
 use crate::history::{ActorHistory, DELTAS_MAX, RecentRecords};
 use crate::identity::is_kind_of_application;
 use crate::kind::{NotHosted, guarded};
@@ -12,9 +13,10 @@ use crate::record::ShardRecord;
 use crate::{ActorIdentity, DurableActors, ShardLoss};
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
-use pyralog_model::{ApiError, Offset, Record};
+use pyralog_model::{ApiError, ErrorCode, Offset, Record};
 use pyralog_shen::{InternalPartition, VisibleRecord};
 use std::collections::HashMap;
+use std::sync::Arc;
 
 const CONCURRENT_LOOKUPS: usize = 32;
 
@@ -35,6 +37,9 @@ pub struct ListedActor {
 
 /// The second pass over a shard.
 struct ShardScan {
+    node: Arc<DurableNode>,
+    /// The number of shards when the list began.
+    shards: u32,
     partition: InternalPartition,
     /// The offset of the last record of each actor that is not described yet, by the hash of its name.
     last: HashMap<u128, Offset>,
@@ -49,8 +54,9 @@ impl DurableActors {
         let shards = 0..self.0.log.shards().unwrap_or(0);
         let partitions: Vec<_> = shards.filter_map(|shard| self.0.log.partition(shard)).collect();
         let actors = self.clone();
+        let (node, count) = (Arc::clone(&self.0), partitions.len() as u32);
         stream::iter(partitions)
-            .then(ShardScan::begin)
+            .then(move |partition| ShardScan::begin(Arc::clone(&node), count, partition))
             .map_ok(|scan| stream::try_unfold(scan, ShardScan::next_page).try_flatten())
             .try_flatten()
             .map_ok(move |(partition, loss, actor, record)| {
@@ -101,11 +107,21 @@ impl DurableActors {
 type LastRecord = Result<(InternalPartition, Option<ShardLoss>, ActorIdentity, Record), ApiError>;
 
 impl ShardScan {
-    async fn begin(partition: InternalPartition) -> Result<ShardScan, ApiError> {
+    async fn begin(
+        node: Arc<DurableNode>,
+        shards: u32,
+        partition: InternalPartition,
+    ) -> Result<ShardScan, ApiError> {
         let (mut last, mut loss) = (HashMap::new(), None);
+        let (is_split, number) = (node.first_shards()? < shards, partition.id().partition.0);
+        let has_moved = |name: &str| {
+            is_split && ActorIdentity::parse(name).is_ok_and(|it| it.shard(shards) != number)
+        };
         let note = |VisibleRecord { offset, record, .. }| {
             loss = ShardLoss::of(&record).or(loss);
-            let Some(hash) = name_of(&record).map(hash) else { return Ok(()) };
+            let Some(hash) = name_of(&record).filter(|name| !has_moved(name)).map(hash) else {
+                return Ok(());
+            };
             let exists = match record.value.as_deref().map(ShardRecord::decode).transpose()? {
                 Some(ShardRecord::Snapshot { state, .. }) => state.is_some(),
                 Some(ShardRecord::FullSnapshot { state, extras, .. }) => {
@@ -123,14 +139,22 @@ impl ShardScan {
             Ok(())
         };
         let position = partition.replay(Offset::ZERO, note).await?.start;
-        Ok(ShardScan { partition, last, position, loss })
+        Ok(ShardScan { node, shards, partition, last, position, loss })
     }
 
     async fn next_page(
         mut self,
     ) -> Result<Option<(BoxStream<'static, LastRecord>, ShardScan)>, ApiError> {
         if self.last.is_empty() {
-            return Ok(None);
+            // A split moves actors only after the seal, so a check at the end suffices.
+            let is_ready = self.node.is_ready(self.partition.id().partition.0, self.shards).await?;
+            let message =
+                "durable actors cannot be listed while their shards are being split; try again";
+            return if is_ready {
+                Ok(None)
+            } else {
+                Err(ApiError::new(ErrorCode::Unavailable, message))
+            };
         }
         let (mut reader, mut page) = (self.partition.reader(self.position).await?, Vec::new());
         while let Some(VisibleRecord { offset, record, .. }) = reader.next_record()? {

@@ -134,6 +134,12 @@ impl StoredMessage {
         postcard::from_bytes::<&str>(bytes).is_ok_and(|to| to == actor.as_str())
     }
 
+    /// The shard of the receiver of an encoded message.
+    pub(crate) fn shard(bytes: &[u8], shards: u32) -> Result<u32, ApiError> {
+        let to = postcard::from_bytes::<&str>(bytes).map_err(malformed)?;
+        Ok(ActorIdentity::parse(to)?.shard(shards))
+    }
+
     pub(crate) fn decode(bytes: &[u8]) -> Result<StoredMessage, ApiError> {
         postcard::from_bytes(bytes).map_err(malformed)
     }

@@ -14,6 +14,14 @@ pub enum DurableMutation {
     SnapshotLosesReplies,
     /// A start of a shard delivers the remaining outputs under a new producer session.
     SessionForgotten,
+    /// A parent is sealed although its outbox has outputs.
+    SealedBeforeDelivery,
+    /// A child does not know which messages its parent has received.
+    SourcesAreNotInherited,
+    /// The epochs of a child begin again.
+    EpochIsNotInherited,
+    /// A child copies from a parent that still runs.
+    CopiedBeforeSeal,
 }
 
 pyralog_model::active_mutation!(DurableMutation);

@@ -1,6 +1,7 @@
 //! The messages between a caller and a shard. New variants are appended, so that nodes of two
 //! versions understand each other.
 
+use crate::call_cycles::OpenCall;
 use crate::record::Blob;
 use crate::reply_cache::CommandId;
 use pyralog_api::WaitingList;
@@ -22,6 +23,12 @@ pub(crate) struct ShardRequest {
     pub(crate) operation: ShardOperation,
 }
 
+/// The operations that need a turn of their actor.
+pub(crate) enum TurnOperation {
+    Command(ShardCommand),
+    ReadState,
+}
+
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum ShardOperation {
     Command(ShardCommand),
@@ -32,6 +39,10 @@ pub(crate) enum ShardOperation {
     ExpiringCommand(ShardCommand, Duration),
     ListWaiting,
     Action(OperatorAction),
+    /// Asks for the call that the running decision of the actor waits for.
+    ReadOpenCall,
+    /// Asks the shard itself whether the disk of its node has room for a split into this many shards.
+    CheckRoom(u32),
 }
 
 /// What an operator wants for the waiting messages, requests and timers of an actor.
@@ -45,12 +56,13 @@ pub(crate) enum OperatorAction {
 /// Messages from the outbox of a shard. A repeated batch may have more or fewer of them.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct MessageBatch {
-    /// The shard that sends them.
+    /// The shard that sends them, or a [`forwarded_source`](crate::inbox::forwarded_source).
     pub(crate) source: u32,
     /// A later session of the source has a higher number.
     pub(crate) session: u64,
     /// The number of the first message among all from the source to this shard.
     pub(crate) first: u64,
+    /// An empty message stands for one that another shard stores.
     pub(crate) messages: Vec<Blob>,
 }
 
@@ -87,6 +99,7 @@ pub(crate) enum ShardResponse {
     Waiting(WaitingList),
     /// The ids of the items that an action has dropped.
     Dropped(Vec<String>),
+    OpenCall(Option<OpenCall>),
 }
 
 pub(crate) fn signature_hash(signature: &str) -> u64 {

@@ -25,6 +25,7 @@
 //!  shard/parked/<actor>      12 Parked       the numbers of the parked messages of an actor
 //!  shard/parked/<actor>/<n>   8 Messages     one of them
 //!  shard/parked              13 ParkedCount  the parked messages of all actors
+//!  shard/layout              14 Layout       how far the shard is split
 //! ```
 //!
 //! A group commit is one batch, which is stored entirely or not at all. It has the snapshots and
@@ -35,17 +36,18 @@
 //! compaction never removes an output that is not delivered.
 //!
 //! A tombstone removes a deleted actor, a chunk whose messages are handled, an empty bucket, an old reply,
-//! or parked messages.
+//! parked messages, or what has moved to another shard.
 //!
 //! Version 1 is the only one. The files `fixtures/*.records` have a record of each type.
 
 use crate::history::ActorExtras;
 use crate::inbox::InboxIndex;
+use crate::layout::ShardLayout;
 use crate::parked::ParkedRange;
 use crate::reply_cache::{CachedReply, ReplyCache};
 use crate::timers::{TimerIndex, TimerKey};
 use bytes::Bytes;
-use pyralog_model::{ApiError, ErrorCode, Offset, PartitionId};
+use pyralog_model::{ApiError, BatchBuilder, ErrorCode, Offset, PartitionId};
 use serde::de::Visitor;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::fmt;
@@ -60,6 +62,7 @@ pub(crate) const OUTBOX_KEY_PREFIX: &str = "outbox/";
 pub(crate) const PROGRESS_KEY: &str = "shard/progress";
 pub(crate) const START_KEY: &str = "shard/start";
 pub(crate) const LOSS_KEY: &str = "shard/loss";
+pub(crate) const LAYOUT_KEY: &str = "shard/layout";
 pub(crate) const INBOX_KEY: &str = "shard/inbox";
 pub(crate) const PARKED_KEY: &str = "shard/parked";
 pub(crate) const TIMERS_KEY: &str = "shard/timers";
@@ -99,6 +102,7 @@ pub(crate) enum ShardRecord {
     RepliesSwept(Offset),
     Parked(ParkedRange),
     ParkedCount(u64),
+    Layout(ShardLayout),
 }
 
 /// The key of the messages of a chunk.
@@ -177,6 +181,11 @@ pub(crate) struct TargetProgress {
 impl ShardRecord {
     pub(crate) fn encode(&self) -> Vec<u8> {
         postcard::to_extend(self, vec![VERSION]).expect("a record can be encoded")
+    }
+
+    /// Adds it to a batch, as a record that supersedes the earlier ones of its key.
+    pub(crate) fn push(&self, batch: &mut BatchBuilder, now: i64, key: &str) {
+        batch.push(now, Some(key.as_bytes()), Some(&self.encode()), &[]);
     }
 
     pub(crate) fn decode(value: &[u8]) -> Result<ShardRecord, ApiError> {

@@ -13,7 +13,7 @@ const BYTES_MAX: usize = 256 << 10;
 pub struct RecordCall {
     /// A hash of the trigger and of the partition that it reads.
     pub(crate) source: u64,
-    /// The leader epoch of the trigger's shard.
+    /// The epoch of the trigger's shard.
     pub(crate) epoch: u32,
     /// The trigger has committed all records before this position.
     pub(crate) committed: u64,

@@ -2,6 +2,7 @@
 //! messages that cannot be handled.
 
 use crate::feed::FeedListing;
+use crate::request_queues::service_of_queue;
 use crate::{DurableActors, lock};
 use futures::future::join_all;
 use pyralog_api::TriggerStatus;
@@ -20,6 +21,11 @@ const PROBLEM_TIME_MIN: Duration = Duration::from_secs(3);
 /// How long other nodes may take to host a kind, if they start together with this one.
 const HOSTING_TIMEOUT: Duration = Duration::from_secs(10);
 const HOSTING_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The name under which outputs that cannot be delivered are reported. No kind has a `/`.
+pub(crate) const OUTPUTS_QUEUE: &str = "outputs/";
+/// Precedes the name of a step of a split.
+pub(crate) const SPLIT_PREFIX: &str = "split/";
 
 #[derive(Debug, Serialize, Deserialize)]
 struct ReportRequest;
@@ -143,10 +149,15 @@ impl DurableActors {
             reports.values().flat_map(|report| &report.problems).collect();
         let mut warnings: Vec<String> = problems
             .into_iter()
-            .map(|(queue, cause)| (queue, show(cause)))
-            .map(|(queue, cause)| match queue.strip_prefix("http/") {
-                Some(service) => format!("requests to {service} are being repeated: {cause}"),
-                None => format!("messages for the kind '{queue}' wait; {cause}"),
+            .map(|(queue, cause)| match queue.as_str() {
+                OUTPUTS_QUEUE => format!("durable actors: {}", show(cause)),
+                _ if queue.starts_with(SPLIT_PREFIX) => {
+                    format!("calls of durable actors wait for a split: {cause}")
+                }
+                _ if let Some(service) = service_of_queue(queue) => {
+                    format!("requests to {service} are being repeated: {}", show(cause))
+                }
+                _ => format!("messages for the kind '{queue}' wait; {}", show(cause)),
             })
             .collect();
         let stopped = reports
@@ -163,6 +174,11 @@ impl DurableActors {
             .iter_mut()
             .for_each(|text| *text = text.lines().next().unwrap_or_default().to_owned());
         warnings
+    }
+
+    /// Why outputs of a shard wait, if they have done so for some seconds.
+    pub(crate) async fn blocked_outputs(&self) -> Option<String> {
+        self.reports().await.into_values().find_map(|mut it| it.problems.remove(OUTPUTS_QUEUE))
     }
 
     /// Fails if the actors of a kind that this node hosts can run nowhere.

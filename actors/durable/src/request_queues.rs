@@ -38,8 +38,13 @@ pub(crate) fn service_queue(service: &str) -> String {
     format!("http/{service}")
 }
 
+/// The reverse of [`service_queue`].
+pub(crate) fn service_of_queue(queue: &str) -> Option<&str> {
+    queue.strip_prefix("http/")
+}
+
 pub(crate) fn is_request_queue(queue: &str) -> bool {
-    queue.starts_with("http/")
+    service_of_queue(queue).is_some()
 }
 
 /// True if the queue has only the requests of one actor.

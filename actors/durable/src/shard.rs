@@ -8,7 +8,8 @@
 //!
 //! A *run* lasts for one leadership. It begins with a *barrier*: it appends a record and waits for its commit.
 //! All appends of earlier runs are decided by then, so the run reads everything that they stored. After an
-//! append with an unknown outcome the run ends, and its callers repeat their commands.
+//! append with an unknown outcome the run ends, and its callers repeat their commands. A run also ends when the
+//! shard must split, and when it is sealed.
 
 mod actions;
 mod attempt_limits;
@@ -23,24 +24,31 @@ mod mailboxes;
 mod message_turn;
 mod parking;
 mod pending_commit;
+mod receiving;
 mod requests;
 mod running_requests;
+mod split;
 mod stored_replies;
 mod waiting_list;
 
 use crate::actors::DurableNode;
+use crate::layout::ShardLayout;
+use crate::loss::ShardLoss;
 use crate::metrics::ShardCounters;
-use crate::protocol::{ShardResponse, shard_name};
+use crate::mutation::DurableMutation;
+use crate::protocol::{ShardOperation, ShardRequest, ShardResponse, shard_name};
+use crate::record::{START_KEY, ShardRecord};
 use crate::{DurableActors, subscription};
 use committer::{CommitSender, ShardCommitter};
 use dispatcher::{Dispatcher, DispatcherEvent};
 use futures::FutureExt;
-use log::ShardLog;
+pub(crate) use log::ShardLog;
 use pyralog_behaviour::{ActorSnapshot, Backoff, ChildSpec, Observe, RestartIntensity, Vitals};
 use pyralog_messaging::{
     ActorListing, ActorSlot, BodyFormat, Delivery, EncodedReply, Envelope, Inbox, MailboxLimits,
 };
-use pyralog_model::{ApiError, ErrorCode};
+use pyralog_model::{ApiError, BatchBuilder, ErrorCode};
+use pyralog_shen::SHARDS_DEFAULT;
 use ractor::{Actor, ActorProcessingErr, ActorRef, ActorStatus, RpcReplyPort, SupervisionEvent};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -83,20 +91,24 @@ fn shard_child(actors: DurableActors, number: u32) -> ChildSpec {
 
 enum ShardMessage {
     Observe(RpcReplyPort<ActorSnapshot>),
-    /// This node leads the partition, of which there are this many.
-    Led(ShardLog, u32),
+    /// This node leads the partition.
+    Led(ShardLog),
     /// An event of the run with this number. It is dropped if that run has ended.
     Run(u64, RunEvent),
 }
 
 enum RunEvent {
     Request(Delivery),
-    Started(CommitSender),
-    StartFailed(ApiError),
+    Started(ShardLayout, CommitSender),
+    /// The shard delivers its last outputs before a split.
+    Sealing(ShardLayout, CommitSender),
+    /// The shard cannot serve now.
+    Refuses(ApiError),
     Dispatcher(DispatcherEvent),
     /// The committer has failed, so the states in memory may be outdated.
     Stopped,
-    Deposed,
+    /// The leadership is over, or the shard goes on with a step of a split.
+    Ended,
     Failed(ApiError),
 }
 
@@ -136,6 +148,8 @@ enum RunPhase {
     Loading(Vec<Delivery>),
     Refusing(ApiError),
     Running(Box<Dispatcher>),
+    /// No turn runs. The tasks store messages, because their senders may be sealing too.
+    Sealing(CommitSender, JoinSet<()>),
     Stopped,
 }
 
@@ -144,8 +158,8 @@ enum RunPhase {
 struct Shard {
     node: Arc<DurableNode>,
     number: u32,
-    /// The number of all shards.
-    count: u32,
+    /// It is known once the committer runs.
+    layout: ShardLayout,
     vitals: Vitals,
     actor: ActorRef<ShardMessage>,
     run: u64,
@@ -175,7 +189,7 @@ impl Actor for ShardActor {
         match message {
             // The caller may have stopped waiting.
             ShardMessage::Observe(reply) => drop(reply.send(state.arguments.vitals.snapshot())),
-            ShardMessage::Led(log, count) => state.begin_run(myself, log, count)?,
+            ShardMessage::Led(log) => state.begin_run(myself, log)?,
             ShardMessage::Run(run, event) => state.continue_run(myself, run, event).await?,
         }
         Ok(())
@@ -198,23 +212,18 @@ impl ShardState {
         self.arguments.vitals.set_state("idle");
         (self.run, self.task) = (None, JoinSet::new());
         self.task.spawn(async move {
-            let count = node.log.wait_for_shards().await;
             let log = ShardLog { partition: node.log.wait_until_led(number).await };
             // An error means that the actor has ended.
-            let _ = myself.cast(ShardMessage::Led(log, count));
+            let _ = myself.cast(ShardMessage::Led(log));
         });
     }
 
-    fn begin_run(
-        &mut self,
-        actor: ActorRef<ShardMessage>,
-        log: ShardLog,
-        count: u32,
-    ) -> Result<(), ApiError> {
+    fn begin_run(&mut self, actor: ActorRef<ShardMessage>, log: ShardLog) -> Result<(), ApiError> {
         let ShardArguments { node, number, vitals } = &self.arguments;
         self.runs += 1;
         let (node, vitals) = (Arc::clone(node), vitals.clone());
-        let shard = Shard { node, number: *number, count, vitals, actor, run: self.runs };
+        let layout = ShardLayout::first(SHARDS_DEFAULT);
+        let shard = Shard { node, number: *number, layout, vitals, actor, run: self.runs };
         shard.vitals.set_state("loading");
         let listing =
             ActorListing { name: shard_name(*number), kind: "shard".to_owned(), signature: None };
@@ -237,19 +246,24 @@ impl ShardState {
         };
         match event {
             RunEvent::Request(delivery) => run.receive(delivery),
-            RunEvent::Started(commits) => {
+            RunEvent::Started(layout, commits) => {
+                run.shard.layout = layout;
                 let dispatcher = Dispatcher::start(&run.shard, &run.log, commits).await?;
                 run.shard.vitals.set_state("running");
                 run.enter(RunPhase::Running(Box::new(dispatcher)));
             }
-            RunEvent::StartFailed(error) => run.enter(RunPhase::Refusing(error)),
+            RunEvent::Sealing(layout, commits) => {
+                run.shard.layout = layout;
+                run.enter(RunPhase::Sealing(commits, JoinSet::new()));
+            }
+            RunEvent::Refuses(error) => run.enter(RunPhase::Refusing(error)),
             RunEvent::Dispatcher(event) => {
                 if let RunPhase::Running(dispatcher) = &mut run.phase {
                     dispatcher.handle(event);
                 }
             }
             RunEvent::Stopped => run.enter(RunPhase::Stopped),
-            RunEvent::Deposed => self.wait_until_led(myself),
+            RunEvent::Ended => self.wait_until_led(myself),
             RunEvent::Failed(error) => return Err(error),
         }
         Ok(())
@@ -270,6 +284,18 @@ impl ShardRun {
                 respond(delivery.reply, &ShardResponse::Refused(error.clone()))
             }
             RunPhase::Running(dispatcher) => dispatcher.handle(DispatcherEvent::Request(delivery)),
+            RunPhase::Sealing(commits, tasks) => match delivery.envelope.decode() {
+                Ok(ShardRequest { operation: ShardOperation::Deliver(batch), .. }) => {
+                    while tasks.try_join_next().is_some() {}
+                    tasks.spawn(receiving::store(
+                        self.shard.clone(),
+                        commits.clone(),
+                        batch,
+                        delivery.reply,
+                    ));
+                }
+                _ => respond(delivery.reply, &ShardResponse::Refused(split::refusal(&self.shard))),
+            },
             RunPhase::Stopped => {
                 respond(
                     delivery.reply,
@@ -295,29 +321,61 @@ impl Shard {
     async fn commit_while_led(self, log: ShardLog) -> RunEvent {
         let leadership = log.partition.leadership();
         let error = tokio::select! {
-            () = leadership.ended() => return RunEvent::Deposed,
-            error = self.commit(&log) => error,
+            () = leadership.ended() => return RunEvent::Ended,
+            result = self.clone().commit(&log) => match result {
+                Ok(()) => return RunEvent::Ended,
+                Err(error) => error,
+            },
         };
         self.notify(RunEvent::Stopped);
         match timeout(DEPOSITION_TIMEOUT, leadership.ended()).await {
-            Ok(()) => RunEvent::Deposed,
+            Ok(()) => RunEvent::Ended,
             Err(_) => RunEvent::Failed(error),
         }
     }
 
-    async fn commit(&self, log: &ShardLog) -> ApiError {
-        match ShardCommitter::start(self, log).await {
-            Ok((committer, commits)) => {
-                self.notify(RunEvent::Started(commits));
-                let Err(error) = committer.run().await;
-                error
-            }
-            Err(error) => {
-                self.notify(RunEvent::StartFailed(error.clone()));
-                sleep(START_FAILURE_TIME).await;
-                error
-            }
+    /// Returns when the shard must split, or is sealed.
+    async fn commit(mut self, log: &ShardLog) -> Result<(), ApiError> {
+        self.layout = self.or_refuse(Box::pin(self.settle(log))).await?;
+        let (committer, commits) = self.or_refuse(ShardCommitter::start(&self, log)).await?;
+        if self.node.log.shards() > Some(self.layout.shards) {
+            let _step = split::report_step(&self, "outputs", "delivers its last outputs");
+            self.notify(RunEvent::Sealing(self.layout, commits));
+            return committer.seal().await;
         }
+        self.notify(RunEvent::Started(self.layout, commits));
+        let must_split = self.node.log.wait_for_shards_above(self.layout.shards);
+        tokio::select! {
+            result = committer.run() => result,
+            _ = must_split => Ok(()),
+        }
+    }
+
+    /// Commits the barrier, and returns the layout.
+    async fn settle(&self, log: &ShardLog) -> Result<ShardLayout, ApiError> {
+        if !self.node.mutation.is(DurableMutation::ReadBeforeBarrier) {
+            let mut batch = BatchBuilder::new();
+            if let Some(loss) = ShardLoss::report(&log.partition, self.now()).await? {
+                loss.push(&mut batch);
+            }
+            ShardRecord::Start.push(&mut batch, self.now(), START_KEY);
+            log.append(&mut batch).await?;
+        }
+        split::settle(self, log).await
+    }
+
+    /// If a step of the start fails, callers get its error for some time.
+    async fn or_refuse<T>(
+        &self,
+        step: impl Future<Output = Result<T, ApiError>>,
+    ) -> Result<T, ApiError> {
+        let error = match step.await {
+            Ok(value) => return Ok(value),
+            Err(error) => error,
+        };
+        self.notify(RunEvent::Refuses(error.clone()));
+        sleep(START_FAILURE_TIME).await;
+        Err(error)
     }
 
     /// Sends the result of a task to the actor. A panic of the task fails the actor.

@@ -8,6 +8,8 @@ mod outputs;
 mod power_cuts;
 mod repeats;
 mod requests;
+mod split_faults;
+mod splits;
 mod waiting;
 
 use crate::{CommandEffects, DurableActor};

@@ -57,8 +57,7 @@ impl TimerIndex {
             (it.start_ms, it.span_bits) == (start_ms, span_bits) && it.fired < Some(key)
         };
         let slot = self.buckets.iter().find(|(_, bucket)| fits(bucket)).map(|(slot, _)| *slot);
-        let free = || (0..).find(|slot| !self.buckets.contains_key(slot));
-        let slot = slot.or_else(free).expect("a slot is free");
+        let slot = slot.or_else(|| self.free_slots().next()).expect("a slot is free");
         let new = TimerBucket { start_ms, span_bits, waiting: 0, fired: None };
         self.buckets.entry(slot).or_insert(new).waiting += 1;
         (key, slot)
@@ -78,6 +77,18 @@ impl TimerIndex {
 
     pub(crate) fn slots(&self) -> Vec<u32> {
         self.buckets.keys().copied().collect()
+    }
+
+    pub(crate) fn free_slots(&self) -> impl Iterator<Item = u32> {
+        (0..).filter(|slot| !self.buckets.contains_key(slot))
+    }
+
+    /// Replaces a bucket by a copy in a free slot, which has `waiting` of its timers.
+    pub(crate) fn move_bucket(&mut self, slot: u32, free_slot: u32, waiting: u64) {
+        let bucket = self.buckets.remove(&slot).expect("the bucket exists");
+        assert!(waiting <= bucket.waiting && !self.buckets.contains_key(&free_slot));
+        self.buckets
+            .extend((waiting > 0).then_some((free_slot, TimerBucket { waiting, ..bucket })));
     }
 
     pub(crate) fn len(&self) -> u64 {

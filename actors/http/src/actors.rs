@@ -1,6 +1,7 @@
 //! `/v1/actors`, `/v1/restarts` and `/v1/debug/kill`: the supervision tree, and killing an actor on purpose.
 
 pub mod messages;
+pub mod shards;
 pub mod waiting;
 
 use crate::context::HttpContext;
@@ -13,6 +14,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use pyralog_api::{KillRequest, RestartActorRequest, RestartActorResponse};
 use pyralog_behaviour::{KillError, Restart, SupervisionTree};
+use pyralog_durable::DurableActors;
 use pyralog_model::ErrorCode;
 use pyralog_shen::ForwardedRequest;
 use serde::Deserialize;
@@ -44,6 +46,12 @@ pub async fn tree(
     let request =
         ForwardedRequest { method: "GET".into(), path: "/v1/actors".into(), body: Bytes::new() };
     forward_to(&context, &name, request).await
+}
+
+fn durable_actors(context: &HttpContext) -> Result<&DurableActors, HttpError> {
+    let message =
+        "this node is an Obelisk and has no durable actors; send the request to a Pyramid";
+    context.durable.as_ref().ok_or_else(|| HttpError::new(ErrorCode::NotSupported, message))
 }
 
 /// `POST /v1/restarts`.

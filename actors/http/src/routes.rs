@@ -109,6 +109,8 @@ fn routes(context: &HttpContext) -> Vec<Route> {
         ("/v1/actors/{*name}", get(actors::messages::list), InHandler),
         ("/v1/actors/{*name}", post(actors::messages::send), OnName(Write, Actor)),
         ("/v1/restarts", post(actors::restart), OnCluster(Alter)),
+        ("/v1/shards", get(actors::shards::describe), OnCluster(Describe)),
+        ("/v1/shards", post(actors::shards::split), OnCluster(Alter)),
         ("/v1/waiting/{*name}", get(actors::waiting::list), OnName(Read, Actor)),
         ("/v1/waiting/{*name}", post(actors::waiting::act), OnCluster(Alter)),
         ("/v1/programs", get(programs::list), InHandler),
@@ -172,7 +174,7 @@ async fn not_found(uri: Uri) -> HttpError {
          /v1/counters/{{name}}, /v1/groups, /v1/groups/{{name}}, /v1/groups/{{name}}/offsets, \
          /v1/sql, /v1/actors, /v1/actors/{{name}}, /v1/programs, /v1/programs/{{name}}, \
          /v1/triggers, /v1/backup, /v1/users, /v1/rules, /v1/quotas, /v1/tokens, /v1/revocations, \
-         /v1/leases, /v1/lanes, /v1/restarts, /v1/waiting/{{name}}, /v1/debug/kill, \
+         /v1/leases, /v1/lanes, /v1/restarts, /v1/shards, /v1/waiting/{{name}}, /v1/debug/kill, \
          /livez, /readyz, /startupz and /metrics",
         uri.path()
     );

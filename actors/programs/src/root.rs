@@ -72,7 +72,8 @@ enum RootFailure {
 pub async fn run(program: Arc<RunningProgram>) -> Result<(), ActorProcessingErr> {
     let _slot = address::serve(&program)?;
     let _clear = ClearOnDrop(&program);
-    let shard = program.services.durable.wait_for_shard_of(&program.identity()).await;
+    // A split does not move the program. A node that has not heard of the split would go on running it.
+    let shard = program.services.durable.wait_for_first_shard_of(&program.identity()).await;
     loop {
         reset(&program).await;
         let leadership = tokio::select! {

@@ -2,6 +2,7 @@
 
 mod named;
 mod restart;
+mod split;
 mod waiting;
 
 use crate::client::block_on;
@@ -33,6 +34,8 @@ pub enum ActorsCommand {
     Named(NamedActorCommand),
     /// Kill an actor of the tree, and wait until its supervisor has restarted it
     Restart(restart::RestartArguments),
+    /// Multiply the shards of durable actors, so that more Pyramids can run them
+    Split(split::SplitArguments),
     #[command(flatten)]
     Waiting(waiting::WaitingCommand),
 }
@@ -62,6 +65,7 @@ pub fn run(command: ActorsArguments) -> Result<(), Failure> {
     match command.command {
         Some(ActorsCommand::Named(command)) => return named::run(command),
         Some(ActorsCommand::Restart(arguments)) => return restart::run(arguments),
+        Some(ActorsCommand::Split(arguments)) => return split::run(arguments),
         Some(ActorsCommand::Waiting(command)) => return waiting::run(command),
         None => {}
     }

@@ -164,6 +164,46 @@ fn actors_move_when_a_node_is_killed_or_paused() {
 }
 
 #[test]
+fn the_bank_stays_exact_while_a_node_is_killed_in_a_split() {
+    let folder = tempfile::tempdir().unwrap();
+    let obelisk = NodePlan::obelisk(folder.path()).start().unwrap();
+    let plans = ["a", "b", "c"]
+        .map(|name| bank(folder.path(), name, &[obelisk.plan.link_port]).argument("--pyramids=3"));
+    let mut nodes: Vec<ServerProcess> = plans.iter().map(|plan| plan.spawn().unwrap()).collect();
+    nodes.iter_mut().for_each(|node| node.wait_ready(READY_TIMEOUT).unwrap());
+    let transfers = Customers::during(&plans.each_ref().map(NodePlan::http), |customers| {
+        for (victim, shards) in [(1, 32), (2, 64)] {
+            customers.wait_for_answers(50);
+            let asked = plans[0].http();
+            let count = || http::get(asked, "/v1/shards").ok()?.json().ok();
+            let is_whole = || {
+                plans
+                    .iter()
+                    .all(|it| http::get(it.http(), "/readyz").is_ok_and(|it| it.status == 200))
+            };
+            assert!(wait::holds(READY_TIMEOUT, is_whole));
+            thread::scope(|scope| {
+                // The kill may fail this request, but not the split.
+                scope.spawn(|| http::post(asked, "/v1/shards", &json!({ "shards": shards })));
+                let has_begun = || {
+                    let partitions = KafkaClient::connect(plans[0].kafka())
+                        .and_then(|mut it| it.partitions("__actors"));
+                    partitions.is_ok_and(|all| all.len() == shards)
+                };
+                assert!(wait::holds(READY_TIMEOUT, has_begun));
+                nodes[victim].signal(Signal::KILL).unwrap();
+            });
+            let is_done = || count() == Some(json!({ "shards": shards, "ready": shards }));
+            assert!(wait::holds(READY_TIMEOUT, is_done), "{:?}", count());
+            nodes[victim].wait_end(READY_TIMEOUT).unwrap();
+            nodes[victim] = plans[victim].start().unwrap();
+        }
+        customers.wait_for_answers(50);
+    });
+    audit(plans[0].kafka(), &transfers);
+}
+
+#[test]
 fn http_explains_mistakes_and_knows_idempotency_keys() {
     let folder = tempfile::tempdir().unwrap();
     let plan = bank(folder.path(), "bank", &[]);

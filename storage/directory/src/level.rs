@@ -12,7 +12,7 @@
 //! | 4 | the bucket, tiered logs and restores |
 //! | 5 | known manifests; restores that change their node; messages, timers and requests of durable actors; users, rules and quotas |
 //! | 6 | transactions; groups of the consumer protocol; `pyralog.iceberg` |
-//! | 7 | the origins of restored logs; floors of counters after a restore from archives; pages of manifests; missed recoveries; lost commits; revocations; reassigned partitions |
+//! | 7 | the origins of restored logs; floors of counters after a restore from archives; pages of manifests; missed recoveries; lost commits; revocations; reassigned partitions; split shards |
 
 use crate::command::DirectoryCommand;
 use crate::directory::Directory;
@@ -75,6 +75,10 @@ impl FeatureLevel {
     pub const NORMALISED_PASSWORDS: FeatureLevel = FeatureLevel(7);
     /// The directory lists the partitions that an operator has reassigned.
     pub const REASSIGNMENTS: FeatureLevel = FeatureLevel(7);
+    /// Nodes that support this level tell which call a durable actor waits for. The level need not be raised.
+    pub const CALL_CYCLES: FeatureLevel = FeatureLevel(7);
+    /// The level from which the shards of durable actors can be split.
+    pub const SPLIT_SHARDS: FeatureLevel = FeatureLevel(7);
     /// The key under which a node advertises its level, beside its addresses.
     pub const KEY: &str = "level";
 
@@ -85,7 +89,9 @@ impl FeatureLevel {
 
     /// The level that a log with these settings needs.
     pub fn of_settings(settings: &LogSettings) -> FeatureLevel {
-        if settings.has_iceberg_setting() {
+        if settings.first_shards().is_some() {
+            FeatureLevel::SPLIT_SHARDS
+        } else if settings.has_iceberg_setting() {
             FeatureLevel::ICEBERG
         } else if settings.is_tiered() {
             FeatureLevel::BUCKET
@@ -122,6 +128,7 @@ impl DirectoryCommand {
         match self {
             _ if self.settings().is_some_and(LogSettings::has_iceberg_setting) => FeatureLevel::ICEBERG,
             DirectoryCommand::Backup(BackupCommand::RestoreLog { entry, .. }) if entry.settings.has_iceberg_setting() => FeatureLevel::ICEBERG,
+            DirectoryCommand::Backup(BackupCommand::RestoreLog { entry, .. }) if entry.settings.first_shards().is_some() => FeatureLevel::SPLIT_SHARDS,
             DirectoryCommand::Backup(command) => command.required_level(),
             DirectoryCommand::Access(changes) => changes.iter().map(|it| it.required_level()).fold(FeatureLevel::ACCESS, Ord::max),
             _ if self.settings().is_some_and(LogSettings::is_tiered) => FeatureLevel::BUCKET,

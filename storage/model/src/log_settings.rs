@@ -104,6 +104,9 @@ pub enum SettingError {
     /// The other settings do not allow `pyralog.iceberg`.
     #[error("'pyralog.iceberg' needs a log with pyralog.durability=fsync that is not compacted")]
     Iceberg,
+    /// The change was made without knowledge of a split.
+    #[error("the shards of the log were split meanwhile; repeat the change")]
+    SplitMeanwhile,
     /// The durability of a log cannot be changed.
     #[error(
         "'pyralog.durability' is '{from}' and cannot be changed to '{to}': \
@@ -133,6 +136,8 @@ pub struct SettingRow {
 /// Kafka's name for [`LogSettings::min_in_sync_replicas`].
 pub const MIN_IN_SYNC_REPLICAS: &str = "min.insync.replicas";
 const ICEBERG: &str = "pyralog.iceberg";
+/// The partitions of `__actors` before its first split. Users cannot set it.
+const FIRST_SHARDS: &str = "pyralog.first.shards";
 /// The greatest value of `min.insync.replicas`.
 const MIN_IN_SYNC_REPLICAS_MAX: u8 = 32;
 
@@ -143,6 +148,9 @@ const APPEND_TIME: &str = "LogAppendTime";
 impl LogSettings {
     /// Parses and sets one setting, and remembers that it was given.
     pub fn set(&mut self, key: &str, value: &str) -> Result<(), SettingError> {
+        if key == FIRST_SHARDS {
+            return Err(SettingError::UnknownKey { key: key.to_owned(), known: known_keys() });
+        }
         let value = ignored::shorten(key, value.trim());
         self.set_field(key, value)?;
         self.given.insert(key.to_owned(), value.to_owned());
@@ -184,7 +192,10 @@ impl LogSettings {
                 _ => return invalid("a number from 1 to the number of copies, at most 32"),
             },
             ICEBERG if parse_boolean(value).is_none() => return invalid("'true' or 'false'"),
-            ICEBERG => {}
+            FIRST_SHARDS if !matches!(value.parse(), Ok(1..=u32::MAX)) => {
+                return invalid("a positive number");
+            }
+            ICEBERG | FIRST_SHARDS => {}
             "pyralog.keys" => match parse_boolean(value) {
                 Some(keys) => self.key_index = keys,
                 None => return invalid("'true' or 'false'"),
@@ -244,11 +255,14 @@ impl LogSettings {
     /// Checks that a log with the settings `present` can change to these settings.
     ///
     /// # Errors
-    /// `DurabilityFixed`, and the errors of `validate`.
+    /// `DurabilityFixed`, `SplitMeanwhile`, and the errors of `validate`.
     pub fn validate_change(&self, present: &LogSettings) -> Result<(), SettingError> {
         let (from, to) = (present.durability, self.durability);
         if from != to {
             return Err(SettingError::DurabilityFixed { from, to });
+        }
+        if present.first_shards().is_some_and(|first| self.first_shards() != Some(first)) {
+            return Err(SettingError::SplitMeanwhile);
         }
         if present.is_tiered() && !self.is_tiered() {
             return Err(SettingError::Tiering(
@@ -272,6 +286,16 @@ impl LogSettings {
     /// True if `pyralog.iceberg` has any value. Releases before feature level 6 do not know the key.
     pub fn has_iceberg_setting(&self) -> bool {
         self.given.contains_key(ICEBERG)
+    }
+
+    /// The number of partitions before the first split, if the log has shards that were split.
+    pub fn first_shards(&self) -> Option<u32> {
+        self.given.get(FIRST_SHARDS)?.parse().ok()
+    }
+
+    /// Stores the number of partitions before the first split.
+    pub fn set_first_shards(&mut self, shards: u32) {
+        self.given.insert(FIRST_SHARDS.to_owned(), shards.to_string());
     }
 
     /// True if the log has a key index. Logs in memory have none.
@@ -336,7 +360,7 @@ impl LogSettings {
         let is_listed = |rows: &[SettingRow], key: &str| rows.iter().any(|row| row.key == key);
         for (key, value) in &self.given {
             if !is_listed(&rows, key) {
-                rows.push(row(key, value.clone()));
+                rows.push(SettingRow { settable: key != FIRST_SHARDS, ..row(key, value.clone()) });
             }
         }
         if !is_listed(&rows, "compression.type") {

@@ -105,6 +105,32 @@ const ACCOUNTS: &str = "
 ";
 
 #[test]
+fn shards_with_one_copy_split_on_their_nodes_and_triggers_go_on() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = PyramidProcesses::start_with(folder.path(), 1, |_, plan| plan).unwrap();
+    let client = ProgramClient(cluster.http(0));
+    client.create_log("deposits", 4);
+    let trigger = "(deftrigger pay :on :deposits [r] (call (actor :account \"all\") 1))";
+    client.deploy("bank", &format!("{ACCOUNTS}{trigger}"));
+    let deposit = |balance: u64| {
+        client
+            .produce(
+                "deposits",
+                (0..4).map(|partition| json!({ "value": "x", "partition": partition })),
+            )
+            .unwrap();
+        assert!(wait::holds(EVENTUALLY, || client.ask("bank.account/all", json!(0)) == balance));
+    };
+    deposit(4);
+    let second = cluster.add().unwrap();
+    assert!(run(client.0, &["actors", "split", "--shards=64"]).contains("have 64 shards"));
+    let shards = partitions(client.0, "__actors");
+    assert_eq!((shards.len(), leads(&shards, second)), (64, 0));
+    cluster.kill(second).unwrap();
+    deposit(8);
+}
+
+#[test]
 fn the_number_of_shards_is_chosen_at_first_and_stays() {
     let folder = tempfile::tempdir().unwrap();
     let only_first = |at, plan: pyralog_tests::node::NodePlan| match at {

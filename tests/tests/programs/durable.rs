@@ -196,3 +196,24 @@ fn after_a_rollback_an_upgraded_actor_keeps_its_version_until_it_is_converted() 
     assert_eq!([next("a"), next("b")], [5, 3]);
     node.stop();
 }
+
+#[test]
+fn a_cycle_of_calls_is_refused_before_its_last_call_is_made() {
+    let node = DevNode::start();
+    let source = r#"
+(defactor link [visits] :durable true
+  (init [] 0)
+  (receive
+    [:visit []] -> (do (reply :end) (recur (+ visits 1)))
+    [:visit path] -> (do (reply (try-call (actor :link (first path)) [:visit (rest path)] :within 25000))
+                         (recur (+ visits 1)))
+    :visits -> (reply visits)))
+"#;
+    node.client.deploy("ring", source);
+    let visit = |path: Value| node.client.ask("ring.link/a", json!(["visit", path]));
+    assert_eq!(visit(json!(["b", "c"])), json!({"ok": {"ok": "end"}}));
+    assert_eq!(visit(json!(["b", "c", "a"])), json!({"ok": {"ok": {"error": "timeout"}}}));
+    assert_eq!(node.client.ask("ring.link/a", json!("visits")), 2);
+    let logs = node.client.logs("ring");
+    assert!(logs.contains("ring.link/c → ring.link/a → ring.link/b → ring.link/c"), "{logs}");
+}

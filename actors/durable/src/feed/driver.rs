@@ -92,11 +92,17 @@ impl Actor for FeedDriver {
         vitals.set_state("idle");
         let (mut watcher, driver) = (JoinSet::new(), myself.clone());
         watcher.spawn(async move {
-            let shard = actors.wait_for_shard_of(&actor).await;
             loop {
-                let leadership = actors.wait_until_led(shard).await;
-                notify(&driver, DriverMessage::Leads(true));
-                leadership.ended().await;
+                let shards = actors.0.log.wait_for_shards().await;
+                let one_leadership = async {
+                    let leadership = actors.wait_until_led(actor.shard(shards)).await;
+                    notify(&driver, DriverMessage::Leads(true));
+                    leadership.ended().await;
+                };
+                tokio::select! {
+                    () = one_leadership => {}
+                    _ = actors.0.log.wait_for_shards_above(shards) => {}
+                }
                 notify(&driver, DriverMessage::Leads(false));
             }
         });

@@ -112,6 +112,19 @@ fn records_of_parked_messages() -> Vec<ShardRecord> {
     vec![ShardRecord::Parked(range), message, ShardRecord::ParkedCount(300)]
 }
 
+fn records_of_splits() -> Vec<ShardRecord> {
+    let sealed = ShardLayout::first(16).sealed(pyralog_model::LeaderEpoch(300));
+    let child = sealed.of_child(crate::layout::ShardOrigin::of(19, 16).unwrap());
+    let mut inbox = InboxIndex::default();
+    inbox.accept(5, 8, 0..2);
+    vec![
+        ShardRecord::Layout(sealed),
+        ShardRecord::Layout(sealed.doubled(5)),
+        ShardRecord::Layout(child),
+        ShardRecord::Inbox(inbox.of_child(3)),
+    ]
+}
+
 /// A fixture has one value in each line, in hexadecimal.
 #[test]
 fn records_of_version_1_keep_their_bytes() {
@@ -127,6 +140,7 @@ fn records_of_version_1_keep_their_bytes() {
         ("level-5.records", records_of_level_5()),
         ("replies.records", records_of_replies()),
         ("parked.records", records_of_parked_messages()),
+        ("split.records", records_of_splits()),
     ] {
         let written: String = records.iter().map(hex).collect();
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures").join(name);
@@ -141,9 +155,14 @@ fn records_of_version_1_keep_their_bytes() {
 
 #[test]
 fn cut_extended_and_newer_records_are_refused() {
-    for record in
-        [records(), records_of_level_5(), records_of_replies(), records_of_parked_messages()]
-            .concat()
+    for record in [
+        records(),
+        records_of_level_5(),
+        records_of_replies(),
+        records_of_parked_messages(),
+        records_of_splits(),
+    ]
+    .concat()
     {
         let mut value = record.encode();
         for length in 0..value.len() {

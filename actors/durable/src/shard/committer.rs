@@ -9,21 +9,19 @@ use super::pending_commit::COMMIT_BYTES_MAX;
 use crate::ActorIdentity;
 use crate::actors::BATCH_BYTES_MAX;
 use crate::history::ActorRecord;
-use crate::loss::ShardLoss;
 use crate::mutation::DurableMutation;
 use crate::outbox::{DeliveryResult, Outbox, PendingProgress};
 use crate::output::{RoutedOutput, batch_bytes_max};
 use crate::protocol::MessageBatch;
 use crate::record::{
-    OUTBOX_KEY_PREFIX, OutboxProgress, OutputsRecord, PROGRESS_KEY, START_KEY, ShardRecord,
-    TIMESTAMPS_HEADER, malformed,
+    LAYOUT_KEY, OUTBOX_KEY_PREFIX, OutputsRecord, PROGRESS_KEY, ShardRecord, TIMESTAMPS_HEADER,
 };
+use crate::report::{OUTPUTS_QUEUE, ProblemGuard};
 use futures::FutureExt;
 use futures::future::{BoxFuture, OptionFuture};
 use pyralog_model::{ApiError, BatchBuilder, ErrorCode, Offset, PartitionId};
 use pyralog_shen::FencedAppendError;
 use std::collections::HashMap;
-use std::convert::Infallible;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
@@ -117,12 +115,18 @@ pub(super) struct ShardCommitter<'a> {
     timers_paused_until: Instant,
     outbox: Outbox,
     deliveries: JoinSet<FinishedDelivery>,
-    /// The targets whose last deliveries failed: how many, and the last error.
-    failures: HashMap<PartitionId, (u32, ApiError)>,
+    /// The targets whose last deliveries failed.
+    failures: HashMap<PartitionId, DeliveryFailures>,
     /// The end of the committed records.
     end: Offset,
     bytes_since_progress: usize,
     progress_due: Instant,
+}
+
+struct DeliveryFailures {
+    count: u32,
+    last: ApiError,
+    problem: ProblemGuard,
 }
 
 /// The contents of the append in flight.
@@ -139,28 +143,13 @@ struct CommitGroup {
 type GroupResult = (CommitGroup, Result<(Offset, Offset), FencedAppendError>);
 
 impl<'a> ShardCommitter<'a> {
-    /// Commits the barrier, and reads the outputs that are not delivered.
+    /// Reads the outputs that are not delivered.
     pub(super) async fn start(
         shard: &'a Shard,
         log: &'a ShardLog,
     ) -> Result<(ShardCommitter<'a>, CommitSender), ApiError> {
         let mutation = shard.node.mutation;
-        if !mutation.is(DurableMutation::ReadBeforeBarrier) {
-            let mut batch = BatchBuilder::new();
-            if let Some(loss) = ShardLoss::report(&log.partition, shard.now()).await? {
-                loss.push(&mut batch);
-            }
-            push(&mut batch, shard.now(), START_KEY, &ShardRecord::Start);
-            let appended =
-                log.partition.append(vec![batch.finish().expect("it has a record")]).await;
-            appended
-                .map_err(|(FencedAppendError::Refused(it) | FencedAppendError::Unknown(it))| it)?;
-        }
-        let mut progress = match log.last(PROGRESS_KEY).await? {
-            Some(ShardRecord::Progress(progress)) => progress,
-            Some(_) => return Err(malformed("the progress of the outbox has another type")),
-            None => OutboxProgress::default(),
-        };
+        let mut progress = log.progress().await?;
         if mutation.is(DurableMutation::SessionForgotten) {
             progress.targets.iter_mut().for_each(|target| target.session = None);
         }
@@ -195,13 +184,32 @@ impl<'a> ShardCommitter<'a> {
     }
 
     /// Runs until an append has an unknown outcome.
-    pub(super) async fn run(mut self) -> Result<Infallible, ApiError> {
+    pub(super) async fn run(mut self) -> Result<(), ApiError> {
+        self.run_until(|_| false).await
+    }
+
+    /// Delivers all outputs, so that those of the child cannot pass them. Then commits the seal.
+    pub(super) async fn seal(mut self) -> Result<(), ApiError> {
+        let is_early = self.shard.node.mutation.is(DurableMutation::SealedBeforeDelivery);
+        self.run_until(|outbox| outbox.len() == 0 || is_early).await?;
+        let (mut batch, now) = (BatchBuilder::new(), self.shard.now());
+        ShardRecord::Progress(self.outbox.progress(self.end).progress).push(
+            &mut batch,
+            now,
+            PROGRESS_KEY,
+        );
+        ShardRecord::Layout(self.shard.layout.sealed(self.log.epoch()?))
+            .push(&mut batch, now, LAYOUT_KEY);
+        self.log.append(&mut batch).await
+    }
+
+    async fn run_until(&mut self, is_done: impl Fn(&Outbox) -> bool) -> Result<(), ApiError> {
         let mut appending: Option<BoxFuture<'a, GroupResult>> = None;
-        loop {
+        while appending.is_some() || !is_done(&self.outbox) {
             self.start_deliveries();
             self.mail.start_loads();
             let is_free = appending.is_none();
-            let timer_pause = is_free.then(|| self.mail.timer_pause()).flatten();
+            let timer_pause = is_free.then(|| self.mail.pause()).flatten();
             let timers_due =
                 timer_pause.map(|pause| self.timers_paused_until.max(Instant::now() + pause));
             let progress_due = match self.outbox.has_new_session() {
@@ -231,6 +239,7 @@ impl<'a> ShardCommitter<'a> {
                 else => return Err(ApiError::unavailable("the shard")),
             }
         }
+        Ok(())
     }
 
     /// Appends the timers that are due, `first` and the commits behind it, and the progress if that is due.
@@ -281,7 +290,7 @@ impl<'a> ShardCommitter<'a> {
         if self.is_progress_due() {
             self.outbox.forget_targets(|target| self.shard.node.is_deleted(target));
             let pending = self.outbox.progress(self.end);
-            push(&mut batch, now, PROGRESS_KEY, &ShardRecord::Progress(pending.progress.clone()));
+            ShardRecord::Progress(pending.progress.clone()).push(&mut batch, now, PROGRESS_KEY);
             group.progress = Some(pending);
             (self.bytes_since_progress, self.progress_due) =
                 (0, Instant::now() + PROGRESS_INTERVAL);
@@ -325,7 +334,7 @@ impl<'a> ShardCommitter<'a> {
             return Err(ApiError::new(ErrorCode::PartitionsInvalid, message));
         }
         let Some(target) = self.outbox.full_target(outputs) else { return Ok(()) };
-        let cause = self.failures.get(&target).map_or("it is slow", |(_, error)| &error.message);
+        let cause = self.failures.get(&target).map_or("it is slow", |it| &it.last.message);
         let target = self.describe(target);
         let message =
             format!("too many outputs wait for {target} ({cause}); nothing was committed");
@@ -378,7 +387,7 @@ impl<'a> ShardCommitter<'a> {
         while self.deliveries.len() < DELIVERIES_MAX
             && let Some((target, job)) = self.outbox.next_job(expired_before, bytes_max)
         {
-            let failures = self.failures.get(&target).map_or(0, |(count, _)| *count);
+            let failures = self.failures.get(&target).map_or(0, |it| it.count);
             self.deliveries.spawn(deliver(
                 self.shard.actors(),
                 self.log.clone(),
@@ -391,12 +400,16 @@ impl<'a> ShardCommitter<'a> {
     }
 
     fn finish_delivery(&mut self, (target, result): FinishedDelivery) {
-        let failures = self.failures.remove(&target).map_or(0, |(count, _)| count) + 1;
-        let result = result.unwrap_or_else(|error| {
-            if failures % FAILURES_BETWEEN_REPORTS == FAILURES_BEFORE_REPORT {
-                self.report(format!("outputs wait for {}: {error}", self.describe(target)));
+        let earlier = self.failures.remove(&target);
+        let result = result.unwrap_or_else(|last| {
+            let count = earlier.as_ref().map_or(0, |it| it.count) + 1;
+            let cause = format!("outputs wait for {}: {last}", self.describe(target));
+            if count % FAILURES_BETWEEN_REPORTS == FAILURES_BEFORE_REPORT {
+                self.report(cause.clone());
             }
-            self.failures.insert(target, (failures, error));
+            let problem = self.shard.node.problems.report(OUTPUTS_QUEUE, cause);
+            let problem = problem.continuing(earlier.map(|it| it.problem));
+            self.failures.insert(target, DeliveryFailures { count, last, problem });
             DeliveryResult::Failed
         });
         let count = self.outbox.finish(target, result, self.shard.now());
@@ -433,8 +446,4 @@ fn push_actor_record(
         Some(value) if record.is_delta && keeps_deltas => batch.push_delta(now, key, value),
         value => batch.push(now, Some(key), value, &[]),
     }
-}
-
-fn push(batch: &mut BatchBuilder, now: i64, key: &str, record: &ShardRecord) {
-    batch.push(now, Some(key.as_bytes()), Some(&record.encode()), &[]);
 }

@@ -2,7 +2,7 @@
 //! durable actor is an entry in a table, without a task.
 
 use super::attempt_limits::AttemptLimits;
-use super::committer::{Commit, CommitSender};
+use super::committer::CommitSender;
 use super::keyed_turn::{KeyedInstance, KeyedSupervision};
 use super::log::ShardLog;
 use super::mail::InboxMessage;
@@ -11,14 +11,17 @@ use super::message_turn::{self, HandledMessages};
 use super::requests::InboxRequest;
 use super::running_requests::RunningRequests;
 use super::{
-    RunEvent, Shard, actions, durable_turn, keyed_turn, respond, stored_replies, waiting_list,
+    RunEvent, Shard, actions, durable_turn, keyed_turn, receiving, respond, split, stored_replies,
+    waiting_list,
 };
 use crate::ActorIdentity;
 use crate::actors::KindCode;
 use crate::calls::{overloaded, unknown_outcome};
 use crate::history::ActorHistory;
 use crate::instances::{Admission, IdleLimits, InstanceTable};
-use crate::protocol::{MessageBatch, OperatorAction, ShardOperation, ShardRequest, ShardResponse};
+use crate::protocol::{
+    MessageBatch, OperatorAction, ShardOperation, ShardRequest, ShardResponse, TurnOperation,
+};
 use futures::FutureExt;
 use pyralog_messaging::{Delivery, EncodedReply};
 use pyralog_model::{ApiError, ErrorCode, LeaderEpoch};
@@ -50,7 +53,7 @@ pub(super) enum DispatcherEvent {
     /// The state is `None` if the actor is not active any more.
     TurnEnded(ActorIdentity, Option<InstanceState>, Option<HandledMessages>),
     /// The turn of an action gives the messages back that it has not dropped.
-    OrderEnded(ActorIdentity, Option<InstanceState>, Vec<InboxMessage>),
+    ActionEnded(ActorIdentity, Option<InstanceState>, Vec<InboxMessage>),
     RequestEnded(u64),
     /// The pause of the messages of an actor is over.
     MessagesDue(ActorIdentity),
@@ -62,7 +65,7 @@ pub(super) enum DispatcherEvent {
 }
 
 struct TurnRequest {
-    operation: ShardOperation,
+    operation: TurnOperation,
     reply: EncodedReply,
     /// The request is dropped if its turn begins later.
     deadline: Option<Instant>,
@@ -103,7 +106,7 @@ impl Dispatcher {
         let (keyed, settings) =
             (KeyedSupervision::start(shard.actor.get_cell()).await?, shard.node.settings);
         // Without the leadership, the run is about to end.
-        let epoch = log.epoch().unwrap_or_default();
+        let epoch = shard.layout.epoch(log.epoch().unwrap_or_default());
         let mut dispatcher = Dispatcher {
             context: Arc::new(TurnContext {
                 shard: shard.clone(),
@@ -126,6 +129,11 @@ impl Dispatcher {
         };
         let context = Arc::clone(&dispatcher.context);
         dispatcher.spawn(async move { stored_replies::sweep(&context).await });
+        let context = Arc::clone(&dispatcher.context);
+        dispatcher.spawn(async move {
+            split::remove_moved_actors(&context).await;
+            DispatcherEvent::TaskEnded
+        });
         Ok(dispatcher)
     }
 
@@ -139,7 +147,7 @@ impl Dispatcher {
             DispatcherEvent::TurnEnded(actor, state, handled) => {
                 self.end_turn(actor, state, handled)
             }
-            DispatcherEvent::OrderEnded(actor, state, rest) => {
+            DispatcherEvent::ActionEnded(actor, state, rest) => {
                 self.mailboxes.give_back(&actor, rest);
                 self.finish(actor, state);
             }
@@ -160,32 +168,46 @@ impl Dispatcher {
     fn receive(&mut self, Delivery { envelope, reply }: Delivery) {
         let shard = &self.context.shard;
         shard.vitals.handled();
-        let (kind, key, operation) = match envelope.decode() {
-            Ok(ShardRequest { operation: ShardOperation::Deliver(batch), .. }) => {
-                return self.store(batch, reply);
-            }
-            Ok(ShardRequest { kind, key, operation }) => (kind, key, operation),
+        let ShardRequest { kind, key, operation } = match envelope.decode() {
+            Ok(request) => request,
             Err(error) => return respond(reply, &ShardResponse::Failed(error)),
         };
-        let actor = match ActorIdentity::new(&kind, &key) {
-            Ok(actor) if actor.shard(shard.count) == shard.number => actor,
-            Ok(_) => {
-                let error = ApiError::new(ErrorCode::MessageInvalid, "another shard has the actor");
-                return respond(reply, &ShardResponse::Failed(error));
+        let (actor, operation, time) = match (operation, self.own_actor(&kind, &key)) {
+            (ShardOperation::Deliver(batch), _) => return self.store(batch, reply),
+            (ShardOperation::CheckRoom(total), _) => return self.check_room(total, reply),
+            (_, Err(response)) => return respond(reply, &response),
+            (ShardOperation::ListWaiting, Ok(actor)) => return self.list_waiting(actor, reply),
+            (ShardOperation::ReadOpenCall, Ok(actor)) => {
+                return respond(reply, &ShardResponse::OpenCall(shard.node.open_calls.of(&actor)));
             }
-            Err(error) => return respond(reply, &ShardResponse::Failed(error)),
-        };
-        let (operation, deadline) = match operation {
-            ShardOperation::ListWaiting => return self.list_waiting(actor, reply),
-            ShardOperation::Action(action) => {
+            (ShardOperation::Action(action), Ok(actor)) => {
                 return self.admit(actor, TurnWork::Action(action, reply));
             }
-            ShardOperation::ExpiringCommand(command, time) => {
-                (ShardOperation::Command(command), Instant::now().checked_add(time))
+            (ShardOperation::ReadState, Ok(actor)) => (actor, TurnOperation::ReadState, None),
+            (ShardOperation::Command(command), Ok(actor)) => {
+                (actor, TurnOperation::Command(command), None)
             }
-            other => (other, None),
+            (ShardOperation::ExpiringCommand(command, time), Ok(actor)) => {
+                (actor, TurnOperation::Command(command), Some(time))
+            }
         };
+        let deadline = time.and_then(|time| Instant::now().checked_add(time));
         self.admit(actor, TurnWork::Request(TurnRequest { operation, reply, deadline }));
+    }
+
+    /// The error is the response if the shard has no such actor.
+    fn own_actor(&self, kind: &str, key: &str) -> Result<ActorIdentity, ShardResponse> {
+        let (shard, actor) =
+            (&self.context.shard, ActorIdentity::new(kind, key).map_err(ShardResponse::Failed)?);
+        if actor.shard(shard.layout.shards) == shard.number {
+            return Ok(actor);
+        }
+        let message = format!(
+            "the actors have {} shards, and the calling node knows fewer; if that lasts, run \
+             `pyralog actors split --shards {0}`",
+            shard.layout.shards
+        );
+        Err(ShardResponse::Refused(ApiError::new(ErrorCode::Unavailable, message)))
     }
 
     fn list_waiting(&mut self, actor: ActorIdentity, reply: EncodedReply) {
@@ -196,17 +218,24 @@ impl Dispatcher {
         });
     }
 
-    /// Commits the messages of another shard.
-    fn store(&mut self, batch: MessageBatch, reply: EncodedReply) {
-        let commits = self.context.commits.clone();
+    fn check_room(&mut self, total: u32, reply: EncodedReply) {
+        let node = Arc::clone(&self.context.shard.node);
         self.spawn(async move {
-            match commits.commit(Commit { received: Some(batch), ..Commit::default() }).await {
-                Some(Ok(())) => respond(reply, &ShardResponse::Accepted),
-                Some(Err(error)) => respond(reply, &ShardResponse::Refused(error)),
-                None => {}
-            }
+            let checked = node.check_room(total).await;
+            respond(
+                reply,
+                &checked.map_or_else(ShardResponse::Failed, |()| ShardResponse::Accepted),
+            );
             DispatcherEvent::TaskEnded
         });
+    }
+
+    /// Commits the messages of another shard.
+    fn store(&mut self, batch: MessageBatch, reply: EncodedReply) {
+        let (shard, commits) = (self.context.shard.clone(), self.context.commits.clone());
+        self.spawn(
+            receiving::store(shard, commits, batch, reply).map(|()| DispatcherEvent::TaskEnded),
+        );
     }
 
     fn send_request(&mut self, request: InboxRequest) {
@@ -268,7 +297,7 @@ impl Dispatcher {
                         reply,
                         &actions::run(&context, &actor, action, &mut messages, requests).await,
                     );
-                    DispatcherEvent::OrderEnded(actor, keyed, messages)
+                    DispatcherEvent::ActionEnded(actor, keyed, messages)
                 });
             }
             TurnWork::Messages => {
@@ -376,7 +405,7 @@ async fn turn(
     // The flag is read first, because it is cleared after the last kind is hosted.
     let is_loading = context.shard.node.is_loading_kinds.load(Ordering::Acquire);
     let hosted = context.shard.node.kind(actor.kind());
-    if let ShardOperation::Command(command) = &operation {
+    if let TurnOperation::Command(command) = &operation {
         let refusal = match &hosted {
             None if is_loading => {
                 let message =

@@ -7,7 +7,7 @@ use crate::calls::unknown_outcome;
 use crate::digest::exact_digest;
 use crate::history::{ActorHistory, DELTAS_MAX, RecentRecords};
 use crate::kind::{NotHosted, check_size, guarded, panic_error};
-use crate::protocol::{ShardCommand, ShardOperation, ShardResponse};
+use crate::protocol::{ShardCommand, ShardResponse, TurnOperation};
 use crate::record::Blob;
 use crate::reply_cache::{CacheLookup, CachedReply, CommandId};
 use crate::{
@@ -21,7 +21,7 @@ use pyralog_model::{ApiError, ErrorCode, Remedy};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
-/// How long a decision may wait. Two actors that call each other would wait for ever.
+/// How long a decision may wait. A kind may wait for something that never comes.
 const DECISION_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Why a turn has no reply.
@@ -57,7 +57,7 @@ pub(super) async fn run(
     context: &TurnContext,
     actor: &ActorIdentity,
     kind: Option<&dyn DurableKind>,
-    operation: ShardOperation,
+    operation: TurnOperation,
     history: &mut Option<ActorHistory>,
 ) -> Option<ShardResponse> {
     let turn = ActorTurn { context, actor, kind: kind.unwrap_or(&NotHosted) };
@@ -81,7 +81,7 @@ pub(super) struct ActorTurn<'a> {
 impl ActorTurn<'_> {
     async fn run(
         &self,
-        operation: ShardOperation,
+        operation: TurnOperation,
         history: &mut Option<ActorHistory>,
     ) -> Result<ShardResponse, TurnError> {
         // A turn without a commit could otherwise answer from the state of a deposed leader.
@@ -91,19 +91,13 @@ impl ActorTurn<'_> {
             None => history.insert(self.fold(self.read().await.map_err(TurnError::of_log)?)?),
         };
         match operation {
-            ShardOperation::ReadState => Ok(ShardResponse::State(history.state.clone().map(Blob))),
-            ShardOperation::Command(mut command) => {
+            TurnOperation::ReadState => Ok(ShardResponse::State(history.state.clone().map(Blob))),
+            TurnOperation::Command(mut command) => {
                 self.make_digest_exact(&mut command);
                 match self.earlier_response(&command, history).await? {
                     Some(response) => Ok(response),
                     None => self.execute(command, history).await,
                 }
-            }
-            ShardOperation::Deliver(_)
-            | ShardOperation::ExpiringCommand(..)
-            | ShardOperation::ListWaiting
-            | ShardOperation::Action(_) => {
-                unreachable!("the dispatcher handles these")
             }
         }
     }

@@ -8,7 +8,7 @@ use crate::calls::{overloaded, unknown_outcome};
 use crate::instances::WAITING_MAX;
 use crate::keyed::{KeyedContext, KeyedKind, StartedKeyedActor};
 use crate::kind::panic_error;
-use crate::protocol::{ShardCommand, ShardOperation, ShardResponse};
+use crate::protocol::{ShardCommand, ShardResponse, TurnOperation};
 use crate::reply_cache::CommandId;
 use futures::FutureExt;
 use pyralog_messaging::{Delivery, EncodedReply};
@@ -49,7 +49,7 @@ pub(super) async fn run(
     context: &TurnContext,
     actor: &ActorIdentity,
     kind: &KeyedKind,
-    (operation, reply): (ShardOperation, EncodedReply),
+    (operation, reply): (TurnOperation, EncodedReply),
     instance: Option<KeyedInstance>,
 ) -> Option<KeyedInstance> {
     let mut instance = instance.filter(KeyedInstance::is_running);
@@ -69,25 +69,21 @@ pub(super) async fn run(
 }
 
 /// Refuses what only a durable actor can do.
-fn check(actor: &ActorIdentity, operation: ShardOperation) -> Result<ShardCommand, ApiError> {
+fn check(actor: &ActorIdentity, operation: TurnOperation) -> Result<ShardCommand, ApiError> {
     let not_durable = |what| {
         let message = format!("actor '{actor}' is not durable, so it has no {what}");
         Err(ApiError::new(ErrorCode::RequestInvalid, message))
     };
     match operation {
-        ShardOperation::ReadState => not_durable("stored state"),
-        ShardOperation::Deliver(_) => not_durable("inbox"),
-        ShardOperation::ExpiringCommand(..)
-        | ShardOperation::ListWaiting
-        | ShardOperation::Action(_) => unreachable!("the dispatcher handles these"),
-        ShardOperation::Command(ShardCommand {
+        TurnOperation::ReadState => not_durable("stored state"),
+        TurnOperation::Command(ShardCommand {
             id: Some(CommandId::Key { .. } | CommandId::Record(_)),
             ..
         }) => not_durable("idempotency keys"),
-        ShardOperation::Command(ShardCommand { first_sent: Some(_), .. }) => {
+        TurnOperation::Command(ShardCommand { first_sent: Some(_), .. }) => {
             Err(unknown_outcome(actor, "its shard ended before it answered"))
         }
-        ShardOperation::Command(command) => Ok(command),
+        TurnOperation::Command(command) => Ok(command),
     }
 }
 

@@ -1,23 +1,35 @@
-//! The partition of a shard, under one leadership of this node.
+//! Reads and appends the records of a shard.
 
-use crate::record::{OUTBOX_KEY_PREFIX, OutputsRecord, ShardRecord, TIMESTAMPS_HEADER, malformed};
+use crate::inbox::{InboxIndex, chunk_of};
+use crate::layout::ShardLayout;
+use crate::outbox::Outbox;
+use crate::record::{
+    Blob, INBOX_KEY, LAYOUT_KEY, OUTBOX_KEY_PREFIX, OutboxProgress, OutputsRecord, PROGRESS_KEY,
+    ShardRecord, TIMERS_KEY, TIMESTAMPS_HEADER, chunk_key, malformed,
+};
+use crate::timers::TimerIndex;
 use bytes::Bytes;
 use futures::stream::{BoxStream, StreamExt, TryStreamExt, iter, try_unfold};
-use pyralog_model::{ApiError, ErrorCode, LeaderEpoch, Offset, Remedy};
-use pyralog_shen::{LedPartition, VisibleRecord};
+use pyralog_model::{ApiError, BatchBuilder, ErrorCode, LeaderEpoch, Offset, Record, Remedy};
+use pyralog_shen::{FencedAppendError, InternalPartition, LedPartition, VisibleRecord};
+use std::collections::BTreeMap;
+use std::ops::{Deref, Range};
 use std::time::Duration;
 
 /// The records of one lookup of deltas.
 const DELTAS_PER_LOOKUP: usize = 256;
 /// The pause after a lookup has failed, for example while the key index is being built.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// A load keeps this many bytes of the first messages of a chunk.
+const LOAD_BYTES_MAX: usize = 1 << 20;
 
+/// The partition of a shard. By default it is under one leadership of this node.
 #[derive(Clone)]
-pub(super) struct ShardLog {
-    pub(super) partition: LedPartition,
+pub(crate) struct ShardLog<P = LedPartition> {
+    pub(crate) partition: P,
 }
 
-impl ShardLog {
+impl<P: Deref<Target = InternalPartition> + Sync> ShardLog<P> {
     /// The values of the last records with this key, newest first.
     pub(super) async fn find(&self, key: &str, records_max: usize) -> Result<Vec<Bytes>, ApiError> {
         let found = self.partition.find(key, records_max).await?;
@@ -69,16 +81,78 @@ impl ShardLog {
         pages.try_flatten().boxed()
     }
 
-    pub(super) fn epoch(&self) -> Result<LeaderEpoch, ApiError> {
-        Ok(self.partition.watermarks()?.epoch)
+    /// `None` before the first split.
+    pub(crate) async fn layout(&self) -> Result<Option<ShardLayout>, ApiError> {
+        match self.last(LAYOUT_KEY).await? {
+            Some(ShardRecord::Layout(layout)) => Ok(Some(layout)),
+            Some(_) => Err(malformed("the layout of the shard has another type")),
+            None => Ok(None),
+        }
     }
 
-    /// True if the log may have lost committed records after the last record with this key.
-    pub(super) async fn may_have_lost_records_after(&self, key: &str) -> Result<bool, ApiError> {
-        match self.partition.find(key, 1).await?.first() {
-            Some(last) => self.partition.may_have_lost_records_after(last.offset).await,
-            None => Ok(false),
+    pub(super) async fn inbox(&self) -> Result<InboxIndex, ApiError> {
+        match self.last(INBOX_KEY).await? {
+            Some(ShardRecord::Inbox(index)) => Ok(index),
+            Some(_) => Err(malformed("the index of the inbox has another type")),
+            None => Ok(InboxIndex::default()),
         }
+    }
+
+    pub(super) async fn timers(&self) -> Result<TimerIndex, ApiError> {
+        match self.last(TIMERS_KEY).await? {
+            Some(ShardRecord::Timers(index)) => Ok(index),
+            Some(_) => Err(malformed("the index of the timers has another type")),
+            None => Ok(TimerIndex::default()),
+        }
+    }
+
+    /// Reads some messages of a chunk, from the number `first` on.
+    pub(super) async fn chunk_from(
+        &self,
+        queue: &str,
+        first: u64,
+    ) -> Result<BTreeMap<u64, Blob>, ApiError> {
+        let key = chunk_key(queue, chunk_of(first));
+        let (mut messages, mut bytes, mut before) = (BTreeMap::new(), 0, None);
+        while !messages.contains_key(&first) {
+            let (records, next) = self.deltas(&key, before).await?;
+            for record in records {
+                let ShardRecord::Messages(found) = record else {
+                    return Err(malformed("a record of the inbox has another type"));
+                };
+                for (number, message) in found.into_iter().filter(|(number, _)| *number >= first) {
+                    bytes += message.len();
+                    messages.insert(number, message);
+                }
+            }
+            while bytes > LOAD_BYTES_MAX && messages.len() > 1 {
+                bytes -= messages.pop_last().map_or(0, |(_, last): (_, Blob)| last.len());
+            }
+            before = next;
+            if next.is_none() && !messages.contains_key(&first) {
+                return Err(malformed(format!(
+                    "message {first} of the queue '{queue}' is missing"
+                )));
+            }
+        }
+        Ok(messages)
+    }
+
+    pub(super) async fn progress(&self) -> Result<OutboxProgress, ApiError> {
+        match self.last(PROGRESS_KEY).await? {
+            Some(ShardRecord::Progress(progress)) => Ok(progress),
+            Some(_) => Err(malformed("the progress of the outbox has another type")),
+            None => Ok(OutboxProgress::default()),
+        }
+    }
+
+    /// The offsets from the first output that is not saved as delivered to the end of the log.
+    pub(crate) async fn undelivered(&self) -> Result<Range<Offset>, ApiError> {
+        let progress = self.progress().await?;
+        let mut outbox = Outbox::new(&progress);
+        let end =
+            self.read_outputs(progress.from, |offset, record| outbox.add(offset, record)).await?;
+        Ok(outbox.oldest_record().unwrap_or(end)..end)
     }
 
     /// Calls `each` for the `Outputs` records from `from` to the high watermark, and returns that.
@@ -111,5 +185,44 @@ impl ShardLog {
             return Err(ApiError::new(ErrorCode::OffsetOutOfRange, message));
         }
         Ok(offsets.end)
+    }
+
+    /// All records in their order, each with its key.
+    pub(super) fn pages(&self) -> BoxStream<'_, Result<Vec<(String, Record)>, ApiError>> {
+        let pages = try_unfold(Some(Offset::ZERO), move |from| async move {
+            let Some(from) = from else { return Ok::<_, ApiError>(None) };
+            let (mut reader, mut page) = (self.partition.reader(from).await?, Vec::new());
+            while let Some(VisibleRecord { record, .. }) = reader.next_record()? {
+                let key =
+                    String::from_utf8_lossy(record.key.as_deref().unwrap_or_default()).into_owned();
+                page.push((key, record));
+            }
+            let next = Some(reader.position()).filter(|next| *next < reader.watermarks().high);
+            Ok(Some((page, next)))
+        });
+        pages.boxed()
+    }
+}
+
+impl ShardLog {
+    /// Commits the records of the builder, and empties it. After an error the outcome is unknown.
+    pub(super) async fn append(&self, batch: &mut BatchBuilder) -> Result<(), ApiError> {
+        let Some(batch) = batch.finish() else { return Ok(()) };
+        let appended = self.partition.append(vec![batch]).await;
+        appended
+            .map(drop)
+            .map_err(|(FencedAppendError::Refused(it) | FencedAppendError::Unknown(it))| it)
+    }
+
+    pub(super) fn epoch(&self) -> Result<LeaderEpoch, ApiError> {
+        Ok(self.partition.watermarks()?.epoch)
+    }
+
+    /// True if the log may have lost committed records after the last record with this key.
+    pub(super) async fn may_have_lost_records_after(&self, key: &str) -> Result<bool, ApiError> {
+        match self.partition.find(key, 1).await?.first() {
+            Some(last) => self.partition.may_have_lost_records_after(last.offset).await,
+            None => Ok(false),
+        }
     }
 }

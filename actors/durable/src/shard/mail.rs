@@ -28,8 +28,6 @@ use tokio::task::JoinSet;
 /// The timers that fire in one commit, and their size.
 const FIRED_MAX: usize = 1_024;
 const FIRED_BYTES_MAX: usize = 256 << 10;
-/// A load keeps this many bytes of the first messages of a chunk.
-const LOAD_BYTES_MAX: usize = 1 << 20;
 /// The committer looks at the cluster's time at least this often while timers wait, because it can jump.
 const TIMER_PAUSE_MAX: Duration = Duration::from_secs(5);
 
@@ -84,6 +82,8 @@ pub(super) struct ShardMail<'a> {
     parked: watch::Sender<u64>,
     /// The last cause for them.
     parked_problem: Option<ProblemGuard>,
+    /// Messages in the windows that a child has copied. The next commit removes them.
+    moved: Vec<MessageId>,
     pub(super) loads: JoinSet<Result<LoadedMail, ApiError>>,
 }
 
@@ -104,6 +104,8 @@ pub(super) struct MailChange {
     /// By queue and chunk.
     added: BTreeMap<(String, u64), Vec<(u64, Blob)>>,
     handled: Vec<MessageId>,
+    /// How many of the first of them have only moved.
+    moved: usize,
     /// By slot.
     scheduled: BTreeMap<u32, Vec<(TimerKey, Blob)>>,
     fired: Vec<TimerKey>,
@@ -120,17 +122,10 @@ impl<'a> ShardMail<'a> {
         shard: &'a Shard,
         log: &'a ShardLog,
     ) -> Result<ShardMail<'a>, ApiError> {
-        let inbox = match log.last(INBOX_KEY).await? {
-            Some(ShardRecord::Inbox(index)) => index,
-            Some(_) => return Err(malformed("the index of the inbox has another type")),
-            None => InboxIndex::default(),
-        };
-        let timers = match log.last(TIMERS_KEY).await? {
-            Some(_) if ClusterBug::TimersAreForgotten.is_planted() => TimerIndex::default(),
-            Some(ShardRecord::Timers(index)) => index,
-            Some(_) => return Err(malformed("the index of the timers has another type")),
-            None => TimerIndex::default(),
-        };
+        let (inbox, mut timers) = (log.inbox().await?, log.timers().await?);
+        if ClusterBug::TimersAreForgotten.is_planted() {
+            timers = TimerIndex::default();
+        }
         let parked = match log.last(PARKED_KEY).await? {
             Some(ShardRecord::ParkedCount(count)) => count,
             Some(_) => return Err(malformed("the count of parked messages has another type")),
@@ -156,15 +151,17 @@ impl<'a> ShardMail<'a> {
             timer_window,
             parked: watch::Sender::new(parked),
             parked_problem: None,
+            moved: Vec::new(),
             loads: JoinSet::new(),
         };
         mail.follow_indexes();
         Ok(mail)
     }
 
-    /// Begins a group commit with the timers that are due.
+    /// Begins a group commit with the messages that have moved, and the timers that are due.
     pub(super) fn begin_change(&mut self) -> Result<MailChange, ApiError> {
-        let mut change = MailChange::default();
+        let mut change = MailChange { moved: self.moved.len(), ..MailChange::default() };
+        self.mark_handled(&mut change, self.moved.clone());
         if self.timers.len() == 0 {
             return Ok(change);
         }
@@ -191,7 +188,9 @@ impl<'a> ShardMail<'a> {
         batch: MessageBatch,
     ) -> Result<(), ApiError> {
         let MessageBatch { source, session, first, messages } = batch;
-        let decoded = messages.iter().map(|message| StoredMessage::decode(message));
+        let decoded = messages
+            .iter()
+            .map(|it| (!it.is_empty()).then(|| StoredMessage::decode(it)).transpose());
         let decoded = decoded.collect::<Result<Vec<_>, _>>()?;
         let numbers = first..first.saturating_add(messages.len() as u64);
         let mut repeats =
@@ -201,6 +200,7 @@ impl<'a> ShardMail<'a> {
         }
         let now_ms = self.shard.node.cluster_time_ms();
         for (encoded, message) in messages.into_iter().zip(decoded).skip(repeats) {
+            let Some(message) = message else { continue };
             let Some(due_ms) = message.due_ms else {
                 let index = change.inbox.get_or_insert_with(|| self.inbox.clone());
                 let (queue, number) = self.request_queues.push(index, &message);
@@ -248,7 +248,8 @@ impl<'a> ShardMail<'a> {
         if inbox.is_none() && timers.is_none() && parked.is_none() {
             return Ok(());
         }
-        let mut handled_count = handled.len() as u64;
+        self.moved.drain(..change.moved);
+        let mut handled_count = (handled.len() - change.moved) as u64;
         if let Some(count) = parked {
             handled_count = (handled_count + self.parked.send_replace(count)).saturating_sub(count);
             self.report_parked(change.parked_problem);
@@ -313,6 +314,10 @@ impl<'a> ShardMail<'a> {
                 continue;
             }
             let id = MessageId { queue: Arc::clone(&queue), number, bytes: message.len() };
+            if StoredMessage::shard(&message, self.shard.layout.shards)? != self.shard.number {
+                self.moved.push(id);
+                continue;
+            }
             match StoredMessage::decode(&message)? {
                 StoredMessage { to, due_ms, content: MessageContent::Request(stored) } => {
                     let is_inherited = number < open.inherited_end
@@ -380,8 +385,11 @@ impl<'a> ShardMail<'a> {
         Ok(())
     }
 
-    /// The time until the committer must look at the timers again.
-    pub(super) fn timer_pause(&self) -> Option<Duration> {
+    /// The time until the committer must begin a change without a commit that asks for one.
+    pub(super) fn pause(&self) -> Option<Duration> {
+        if !self.moved.is_empty() {
+            return Some(Duration::ZERO);
+        }
         let time_ms = self.timer_window.next_time_ms(&self.timers)?;
         let pause_ms = time_ms.saturating_sub(self.shard.node.cluster_time_ms()).max(0);
         Some(Duration::from_millis(pause_ms as u64).min(TIMER_PAUSE_MAX))
@@ -405,12 +413,10 @@ impl MailChange {
             batch.push_delta(now, bucket_key(*slot).as_bytes(), &record.encode());
         }
         if let Some(index) = &self.timers {
-            let record = ShardRecord::Timers(index.clone());
-            batch.push(now, Some(TIMERS_KEY.as_bytes()), Some(&record.encode()), &[]);
+            ShardRecord::Timers(index.clone()).push(batch, now, TIMERS_KEY);
         }
         if let Some(count) = self.parked {
-            let record = ShardRecord::ParkedCount(count);
-            batch.push(now, Some(PARKED_KEY.as_bytes()), Some(&record.encode()), &[]);
+            ShardRecord::ParkedCount(count).push(batch, now, PARKED_KEY);
         }
         let Some(index) = &mut self.inbox else { return };
         index.drop_empty_queues();
@@ -425,34 +431,13 @@ impl MailChange {
             let record = ShardRecord::Messages(messages.clone());
             batch.push_delta(now, chunk_key(queue, *chunk).as_bytes(), &record.encode());
         }
-        let record = ShardRecord::Inbox(index.clone());
-        batch.push(now, Some(INBOX_KEY.as_bytes()), Some(&record.encode()), &[]);
+        ShardRecord::Inbox(index.clone()).push(batch, now, INBOX_KEY);
     }
 }
 
 /// Reads the messages of a chunk from the number `first` on.
 async fn load_chunk(log: ShardLog, queue: Arc<str>, first: u64) -> Result<LoadedMail, ApiError> {
-    let key = chunk_key(&queue, chunk_of(first));
-    let (mut messages, mut bytes, mut before) = (BTreeMap::new(), 0, None);
-    while !messages.contains_key(&first) {
-        let (records, next) = log.deltas(&key, before).await?;
-        for record in records {
-            let ShardRecord::Messages(found) = record else {
-                return Err(malformed("a record of the inbox has another type"));
-            };
-            for (number, message) in found.into_iter().filter(|(number, _)| *number >= first) {
-                bytes += message.len();
-                messages.insert(number, message);
-            }
-        }
-        while bytes > LOAD_BYTES_MAX && messages.len() > 1 {
-            bytes -= messages.pop_last().map_or(0, |(_, last): (_, Blob)| last.len());
-        }
-        before = next;
-        if next.is_none() && !messages.contains_key(&first) {
-            return Err(malformed(format!("message {first} of the queue '{queue}' is missing")));
-        }
-    }
+    let messages = log.chunk_from(&queue, first).await?;
     Ok(LoadedMail::Chunk { queue, messages })
 }
 

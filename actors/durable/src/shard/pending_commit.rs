@@ -213,7 +213,7 @@ impl<'a> PendingCommit<'a> {
         content: MessageContent,
     ) -> RoutedOutput {
         let message = StoredMessage { to: to.to_string(), due_ms, content };
-        output_for_shard(self.log, to.shard(self.shard.count), &message)
+        output_for_shard(self.log, to.shard(self.shard.layout.shards), &message)
     }
 }
 

@@ -147,3 +147,8 @@ fn record_key(day: i64, actor: &ActorIdentity, key: &str) -> String {
     let hash = XxHash3_128::oneshot(format!("{actor}\0{key}").as_bytes());
     format!("{REPLY_KEY_PREFIX}{day}/{:x}/{hash:x}", actor.stable_hash())
 }
+
+/// The hash of the actor, if the key is that of a stored reply.
+pub(super) fn actor_hash(key: &str) -> Option<u64> {
+    u64::from_str_radix(key.strip_prefix(REPLY_KEY_PREFIX)?.split('/').nth(1)?, 16).ok()
+}

@@ -10,7 +10,7 @@ use crate::inbox::InboxIndex;
 use crate::kind::NotHosted;
 use crate::message::{MessageContent, StoredMessage};
 use crate::protocol::ShardResponse;
-use crate::record::{INBOX_KEY, ShardRecord, TIMERS_KEY, bucket_key, chunk_key, malformed};
+use crate::record::{ShardRecord, bucket_key, chunk_key, malformed};
 use crate::request_queues::is_request_queue;
 use crate::timers::TimerIndex;
 use crate::waiting::{
@@ -44,10 +44,7 @@ impl ActorTurn<'_> {
     async fn list_waiting(&self) -> Result<WaitingList, ApiError> {
         let log = &self.context.log;
         log.partition.confirm().await?;
-        let (mut timers, postponed) = match log.last(TIMERS_KEY).await? {
-            Some(ShardRecord::Timers(index)) => self.search_buckets(&index).await?,
-            _ => Default::default(),
-        };
+        let (mut timers, postponed) = self.search_buckets(&log.timers().await?).await?;
         timers.extend(self.read().await?.timers().iter().map(|timer| WaitingItem {
             id: timer_id(timer.id),
             kind: WaitingKind::Timer,
@@ -57,13 +54,12 @@ impl ActorTurn<'_> {
         timers.sort_by_key(|it| (it.kind == WaitingKind::DelayedMessage, it.due_ms));
 
         let (mut arrived, mut requests) = (Vec::new(), Vec::new());
-        if let Some(ShardRecord::Inbox(index)) = log.last(INBOX_KEY).await? {
-            self.search_queue(&index, self.actor.kind(), &mut arrived).await?;
-            let queues: Vec<&str> =
-                index.ends().map(|it| it.0).filter(|it| is_request_queue(it)).collect();
-            for queue in queues {
-                self.search_queue(&index, queue, &mut requests).await?;
-            }
+        let index = log.inbox().await?;
+        self.search_queue(&index, self.actor.kind(), &mut arrived).await?;
+        let queues: Vec<&str> =
+            index.ends().map(|it| it.0).filter(|it| is_request_queue(it)).collect();
+        for queue in queues {
+            self.search_queue(&index, queue, &mut requests).await?;
         }
         requests.extend(postponed);
 

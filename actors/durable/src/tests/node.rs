@@ -89,9 +89,16 @@ impl TestNode {
 
     /// Kills all shards that run. Their supervisor starts them again.
     pub(super) async fn kill_shards(&self) {
-        for shard in 0..pyralog_shen::SHARDS_DEFAULT {
+        for shard in 0..self.actors.0.log.shards().unwrap() {
             let _ = self.tree.kill(&format!("root/actors/{shard}")).await;
         }
+    }
+
+    pub(super) async fn wait_for_split(&self, total: u32) {
+        let is_done = async || {
+            self.actors.shards().await.is_ok_and(|it| (it.shards, it.ready) == (total, total))
+        };
+        eventually("the split", is_done).await;
     }
 
     pub(super) async fn create_log(&self, name: &str, partitions: u32, settings: &[(&str, &str)]) {

@@ -1,5 +1,6 @@
 //! `/v1/waiting/{kind}/{key}`: the messages, requests and timers that wait for a durable actor.
 
+use super::durable_actors;
 use crate::context::HttpContext;
 use crate::error::HttpError;
 use crate::request::{JsonBody, PathName};
@@ -35,10 +36,7 @@ fn find<'a>(
     context: &'a HttpContext,
     name: &str,
 ) -> Result<(&'a DurableActors, ActorIdentity), HttpError> {
-    let message =
-        "this node is an Obelisk and has no durable actors; send the request to a Pyramid";
-    let actors =
-        context.durable.as_ref().ok_or_else(|| HttpError::new(ErrorCode::NotSupported, message))?;
+    let actors = durable_actors(context)?;
     let actor = actors.parse_address(name).ok_or_else(|| {
         let message = format!("{name:?} is no durable actor of this cluster; its name is KIND/KEY");
         HttpError::new(ErrorCode::ActorNotFound, message)

@@ -5,6 +5,7 @@ use pyralog_access::is_misspelled_subject;
 use pyralog_directory::{Directory, LogEntry, NodeEntry};
 use pyralog_groups::GROUPS_LOG;
 use pyralog_model::{ACTORS_LOG, Durability, NodeNumber, PartitionId};
+use pyralog_shen::SHARDS_MAX;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Logs or nodes that a warning lists by name.
@@ -69,14 +70,14 @@ fn waiting_moves(directory: &Directory, down: &NodeEntry) -> impl Iterator<Item 
 fn few_shards(directory: &Directory) -> impl Iterator<Item = String> {
     let pyramids = directory.pyramids().count();
     directory.logs().filter(move |log| pyramids > log.partitions as usize).filter_map(move |log| {
-        let work = match log.name.as_str() {
-            GROUPS_LOG => "consumer groups and transactions",
-            ACTORS_LOG => "durable actors and triggers",
+        let (work, remedy) = match log.name.as_str() {
+            GROUPS_LOG => ("consumer groups and transactions", ""),
+            ACTORS_LOG if log.partitions * 2 > SHARDS_MAX => ("durable actors and triggers", ""),
+            ACTORS_LOG => ("durable actors and triggers", "; see `pyralog actors split`"),
             _ => return None,
         };
         Some(format!(
-            "{work} run on at most {} of the {pyramids} Pyramids, because {} was created with that \
-             number of `shards`",
+            "{work} run on at most {} of the {pyramids} Pyramids, because {} has that number of `shards`{remedy}",
             log.partitions, log.name
         ))
     })
@@ -205,7 +206,7 @@ mod tests {
             machine.obelisk.member_client(Arc::new(machine.disk.clone()), machine.store);
         }
         let expected = "consumer groups and transactions run on at most 16 of the 17 Pyramids, because \
-                        __groups was created with that number of `shards`";
+                        __groups has that number of `shards`";
         assert_eq!(Vec::from_iter(few_shards(&machine.obelisk.directory())), [expected]);
     }
 }

@@ -258,6 +258,9 @@ impl EffectHost {
             Receiver::Durable(actor) if let Some(call) = Box::pin(self.next_call()).await? => {
                 Box::pin(self.call_for_record(actor, &message, call, time_max)).await
             }
+            Receiver::Durable(actor) if let Some(own) = self.own_actor().cloned() => {
+                Box::pin(self.call_between_durable(own, actor, message, time_max)).await
+            }
             other => {
                 Box::pin(self.program.exchange(other, message, &self.code, Some(time_max))).await
             }
@@ -268,6 +271,31 @@ impl EffectHost {
             _ => FaultCause::Actor,
         });
         Ok(reply.map_or_else(|error| Value::error(reason_of(&error)), Value::ok))
+    }
+
+    async fn call_between_durable(
+        &self,
+        own: ActorIdentity,
+        actor: ActorIdentity,
+        message: Value,
+        time_max: Duration,
+    ) -> Result<Value, ApiError> {
+        let (program, deadline) = (&self.program, Instant::now() + time_max);
+        let (actors, callee) = (program.services.durable.clone(), actor.clone());
+        let announced = run_on(&program.services.main, async move {
+            actors.announce_call(own, callee, time_max).await
+        });
+        // The program gets only the reason `:timeout`.
+        let _call =
+            announced.await.inspect_err(|error| program.output.event("node", &error.message))?;
+        program
+            .exchange(
+                Receiver::Durable(actor),
+                message,
+                &self.code,
+                Some(deadline - Instant::now()),
+            )
+            .await
     }
 
     /// Identifies the next call of a trigger. `None` in other code.

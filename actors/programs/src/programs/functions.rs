@@ -57,7 +57,7 @@ impl Programs {
         let (services, deadline) = (&program.services, Instant::now() + call.timeout);
         loop {
             let call = FunctionCall { timeout: deadline - Instant::now(), ..call.clone() };
-            let shard = services.durable.shard_of(&program.identity());
+            let shard = services.durable.first_shard_of(&program.identity());
             let result = match shard.and_then(|shard| services.durable.leader(shard)) {
                 Some(node) if node != services.shen.view().node() => {
                     let time_max = call.timeout + FORWARDING_TIME;

@@ -47,6 +47,15 @@ impl Administration {
         })
     }
 
+    /// Stores the current number of partitions as that before the first split, unless one is stored.
+    pub(crate) async fn keep_first_shards(&self, number: LogNumber) -> Result<(), ApiError> {
+        let _one_at_a_time = self.altering.lock().await;
+        let log = self.view.log_by_number(number)?;
+        let mut settings = log.settings.clone();
+        settings.set_first_shards(settings.first_shards().unwrap_or(log.partitions));
+        self.propose(DirectoryCommand::AlterLog { number, settings }).await.map(drop)
+    }
+
     async fn change_settings(
         &self,
         number: LogNumber,

@@ -161,7 +161,7 @@ pub static KEYS: &[ConfigKey] = &[
     pyramid("advertised_addr", ValueKind::Address, "", "Address that Kafka clients are told to connect to. Not set: the address they used for their first connection."),
     pyramid("kafka_listeners", ValueKind::Listeners, "", "Up to 8 further listeners for Kafka clients, each as `NAME=LISTEN/ADVERTISED`. A client is told the addresses that the nodes advertise under the name of its listener."),
     pyramid("rack", ValueKind::Text, "", "Rack or zone of the node. If all Pyramids have one, the copies of a partition are in different racks, and consumers with `client.rack` read from their own."),
-    pyramid("shards", ValueKind::Count(SHARDS_DEFAULT as u64, SHARDS_MAX as u64), "16", "Number of shards for consumer groups, and for durable actors and triggers. Give all Pyramids the same value before their first use; it cannot change afterwards."),
+    pyramid("shards", ValueKind::Count(SHARDS_DEFAULT as u64, SHARDS_MAX as u64), "16", "Number of shards for consumer groups, and for durable actors and triggers. Give all Pyramids the same value before their first use. Afterwards only those of actors can grow, by `pyralog actors split`."),
     pyramid("cookie_file", ValueKind::Path, "", "File with the shared secret of the cluster. Not set: a file in the user's state directory, which is only suitable for nodes on one machine."),
     pyramid("insecure", ValueKind::Switch, "false", "Accepts clients without TLS and without a login, although other machines can reach the node."),
     pyramid("secure", ValueKind::Switch, "false", "Demands logins although the node listens only on loopback. With other listen addresses, this is the default."),

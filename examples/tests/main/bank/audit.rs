@@ -43,7 +43,7 @@ pub fn audit(broker: SocketAddr, transfers: &[AnsweredTransfer]) {
 
 fn check(broker: SocketAddr, transfers: &[AnsweredTransfer]) -> Result<()> {
     let mut ledger = BTreeMap::<String, Vec<LedgerEntry>>::new();
-    for (account, value) in records(broker, "ledger")? {
+    for (_, account, value) in records(broker, "ledger")? {
         ledger.entry(account).or_default().push(serde_json::from_slice(&value)?);
     }
     let mut expected = BTreeMap::<String, Vec<LedgerEntry>>::new();
@@ -75,8 +75,16 @@ fn check(broker: SocketAddr, transfers: &[AnsweredTransfer]) -> Result<()> {
 fn balances(broker: SocketAddr) -> Result<HashMap<String, (u64, i64)>> {
     let mut accounts = HashMap::<String, (u64, i64)>::new();
     let cents = |bytes: &[u8]| ciborium::from_reader::<i64, _>(bytes);
-    for (key, value) in records(broker, "__actors")? {
+    let mut shards = HashMap::new();
+    for (partition, key, value) in records(broker, "__actors")? {
         let Some(account) = key.strip_prefix("account/") else { continue };
+        // A split copies an account to a later partition, and removes an interrupted copy.
+        if shards.insert(account.to_owned(), partition) != Some(partition) || value.is_empty() {
+            accounts.remove(account);
+        }
+        if value.is_empty() {
+            continue;
+        }
         let (last, balance) = accounts.entry(account.to_owned()).or_default();
         ensure!(value[0] == 1, "version {}", value[0]);
         match postcard::from_bytes(&value[1..])? {
@@ -95,15 +103,15 @@ fn balances(broker: SocketAddr) -> Result<HashMap<String, (u64, i64)>> {
     Ok(accounts)
 }
 
-/// The keys and values of a log, partition after partition.
-fn records(broker: SocketAddr, log: &str) -> Result<Vec<(String, Vec<u8>)>> {
+/// The partitions, keys and values of a log, in its order. A tombstone has an empty value.
+fn records(broker: SocketAddr, log: &str) -> Result<Vec<(i32, String, Vec<u8>)>> {
     let mut records = Vec::new();
     for (partition, leader) in (0..).zip(KafkaClient::connect(broker)?.leaders(log)?) {
         let mut leader = KafkaClient::connect(leader.context("a partition has no leader")?)?;
         for batch in leader.read_all(log, partition)? {
             for (_, record) in batch.records()? {
                 let key = String::from_utf8(record.key.context("no key")?)?;
-                records.push((key, record.value.context("no value")?));
+                records.push((partition, key, record.value.unwrap_or_default()));
             }
         }
     }

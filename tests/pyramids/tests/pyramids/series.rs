@@ -168,12 +168,13 @@ const BUCKET_BUGS: [ClusterBug; 8] = [
     ClusterBug::SweepIgnoresPoints,
 ];
 
-const ACTOR_AND_LOGIN_COUNTS: [&str; 5] = [
+const ACTOR_AND_LOGIN_COUNTS: [&str; 6] = [
     "checked auditors",
     "checked denials",
     "checked ends of logins",
     "checked grants",
     "compactions",
+    "operations: splits of shards",
 ];
 
 const ACTOR_BUGS: [ClusterBug; 4] = [

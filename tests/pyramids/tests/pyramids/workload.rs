@@ -46,6 +46,7 @@ pub fn start(cluster: &Rc<Cluster>) {
     }
     if cluster.shape.has_actors {
         spawn_local(actors::deposit(cluster.clone()));
+        spawn_local(actors::split_shards(cluster.clone()));
     }
 }
 

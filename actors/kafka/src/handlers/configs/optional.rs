@@ -30,7 +30,7 @@ const DEFAULTS: &[(&str, i8, &str)] = &[
 
 /// A setting that was given.
 pub(super) fn given(row: SettingRow) -> ConfigEntry {
-    entry(row.key, row.value, TOPIC_CONFIG)
+    ConfigEntry { read_only: !row.settable, ..entry(row.key, row.value, TOPIC_CONFIG) }
 }
 
 /// The settings that were not given.

@@ -4,7 +4,7 @@
 use super::messages::{Arrival, Audit, Auditor, SUBSCRIBED_LOG};
 use super::reads::answered;
 use crate::cluster::Cluster;
-use crate::report::{add, count, require};
+use crate::report::{add, count, note, require};
 use crate::world::NodeProcess;
 use pyralog_durable::{CommandEffects, DurableActor, DurableHandle};
 use pyralog_trees::NodeTree;
@@ -98,6 +98,27 @@ impl ActorModel {
             Some(model) => Audit::read(process, SUBSCRIBED_LOG).await?.has_records(model.sent()),
             None => Ok(()),
         }
+    }
+}
+
+/// Doubles the shards in half of the runs, at any time.
+pub async fn split_shards(cluster: Rc<Cluster>) {
+    if cluster.random.chance(50) {
+        return;
+    }
+    cluster.random.sleep(500..10_000).await;
+    while !cluster.is_ending.get() {
+        if let Some(process) = cluster.any_process() {
+            let total = 2 * pyralog_shen::SHARDS_DEFAULT;
+            let split = process.call(|tree| async move {
+                tree.durable.expect("a Pyramid").split_shards(total).await
+            });
+            if let Some(Ok(())) = split.await {
+                note(format_args!("the shards of actors are being split"));
+                return count("operations: splits of shards");
+            }
+        }
+        cluster.pause_client(200..1_000).await;
     }
 }
 

@@ -1,0 +1,136 @@
+//! Copies the actors, messages and timers of one shard out of a sealed log.
+//!
+//! The functions leave the indexes in the last batch of the writer, so that these are stored with the layout.
+
+use super::SourceLog;
+use super::owners::RecordOwners;
+use super::writer::SplitWriter;
+use crate::inbox::{InboxIndex, chunk_of};
+use crate::layout::ShardOrigin;
+use crate::message::StoredMessage;
+use crate::mutation::DurableMutation;
+use crate::record::{
+    Blob, INBOX_KEY, PARKED_KEY, ShardRecord, TIMERS_KEY, bucket_key, chunk_key, malformed,
+};
+use crate::shard::Shard;
+use futures::TryStreamExt;
+use pyralog_model::ApiError;
+
+pub(super) async fn copy_to_child(
+    child: &Shard,
+    source: &SourceLog,
+    origin: ShardOrigin,
+    writer: &mut SplitWriter<'_>,
+) -> Result<(), ApiError> {
+    let shards = origin.shards * 2;
+    let parked = copy_actors(child, source, shards, writer, |_| true).await?;
+    let inbox = copy_inbox(child, source, origin, writer).await?;
+    replace_timers(child, source, shards, writer).await?;
+    writer.put(INBOX_KEY, &ShardRecord::Inbox(inbox));
+    writer.put(PARKED_KEY, &ShardRecord::ParkedCount(parked));
+    Ok(())
+}
+
+/// Returns the number of parked messages. Records keep their timestamps, which say when they expire.
+pub(super) async fn copy_actors(
+    child: &Shard,
+    source: &SourceLog,
+    shards: u32,
+    writer: &mut SplitWriter<'_>,
+    is_wanted: fn(&str) -> bool,
+) -> Result<u64, ApiError> {
+    let (mut owners, mut pages) = (RecordOwners::new(shards), source.pages());
+    while let Some(page) = pages.try_next().await? {
+        for (key, record) in page {
+            let value = record.value.as_deref();
+            if owners.shard_of(&key, value)? != Some(child.number) || !is_wanted(&key) {
+                continue;
+            }
+            match value {
+                Some(value) if matches!(ShardRecord::decode(value)?, ShardRecord::Delta { .. }) => {
+                    writer.batch().push_delta(record.timestamp, key.as_bytes(), value);
+                }
+                _ => writer.batch().push(record.timestamp, Some(key.as_bytes()), value, &[]),
+            }
+            writer.flush_if_full().await?;
+        }
+    }
+    Ok(owners.parked_in(child.number))
+}
+
+/// The messages keep their queues and their order, and get new numbers.
+async fn copy_inbox(
+    child: &Shard,
+    source: &SourceLog,
+    origin: ShardOrigin,
+    writer: &mut SplitWriter<'_>,
+) -> Result<InboxIndex, ApiError> {
+    let old = source.inbox().await?;
+    let mut new = match child.node.mutation.is(DurableMutation::SourcesAreNotInherited) {
+        true => InboxIndex::default(),
+        false => old.of_child(origin.parent),
+    };
+    let queues: Vec<&str> = old.ends().map(|(queue, _)| queue).collect();
+    for queue in queues {
+        let mut from = 0;
+        while let Some(first) = old.first_waiting(queue, from) {
+            let mut copied: Vec<(u64, Blob)> = Vec::new();
+            for (number, message) in source.chunk_from(queue, first).await? {
+                from = number + 1;
+                if old.first_waiting(queue, number) == Some(number)
+                    && StoredMessage::shard(&message, origin.shards * 2)? == child.number
+                {
+                    copied.push((new.push(queue), message));
+                }
+            }
+            for part in copied.chunk_by(|one, next| chunk_of(one.0) == chunk_of(next.0)) {
+                writer.put_delta(
+                    &chunk_key(queue, chunk_of(part[0].0)),
+                    &ShardRecord::Messages(part.to_vec()),
+                );
+            }
+            writer.flush_if_full().await?;
+        }
+    }
+    Ok(new)
+}
+
+/// Writes the timers of `shard` into free slots. So a parent, which is its own source, can begin again until
+/// the new index is stored.
+pub(super) async fn replace_timers(
+    shard: &Shard,
+    source: &SourceLog,
+    shards: u32,
+    writer: &mut SplitWriter<'_>,
+) -> Result<(), ApiError> {
+    let old = source.timers().await?;
+    let (mut new, moves) =
+        (old.clone(), Vec::from_iter(old.slots().into_iter().zip(old.free_slots())));
+    for &(slot, free_slot) in &moves {
+        let (key, mut count, mut records) =
+            (bucket_key(free_slot), 0, source.all_deltas(bucket_key(slot)));
+        writer.remove(&key);
+        while let Some(record) = records.try_next().await? {
+            let ShardRecord::TimedMessages(found) = record else {
+                return Err(malformed("a record of the timers has another type"));
+            };
+            let mut kept = Vec::new();
+            for (timer, message) in found {
+                if old.is_waiting(timer, slot)
+                    && StoredMessage::shard(&message, shards)? == shard.number
+                {
+                    kept.push((timer, message));
+                }
+            }
+            if !kept.is_empty() {
+                count += kept.len() as u64;
+                writer.put_delta(&key, &ShardRecord::TimedMessages(kept));
+                writer.flush_if_full().await?;
+            }
+        }
+        new.move_bucket(slot, free_slot, count);
+    }
+    moves.iter().for_each(|(slot, _)| writer.remove(&bucket_key(*slot)));
+    writer.put(TIMERS_KEY, &ShardRecord::Timers(new));
+    Ok(())
+}
