@@ -7,6 +7,7 @@ use super::dispatcher::DispatcherEvent;
 use super::log::ShardLog;
 use super::requests::InboxRequest;
 use super::{RunEvent, Shard};
+use crate::ActorIdentity;
 use crate::inbox::{InboxIndex, InboxWindow, chunk_of};
 use crate::message::{MessageContent, StoredMessage};
 use crate::protocol::MessageBatch;
@@ -42,8 +43,9 @@ pub(super) struct InboxMessage {
 /// What a commit does to the parked messages of an actor.
 pub(super) struct ParkedChange {
     pub(super) added: i64,
-    /// The kind of the actor, and why its messages wait.
-    pub(super) problem: Option<(String, String)>,
+    pub(super) actor: ActorIdentity,
+    /// Why its first message has just failed.
+    pub(super) cause: Option<String>,
 }
 
 #[derive(Debug, Clone)]
@@ -80,8 +82,8 @@ pub(super) struct ShardMail<'a> {
     timer_window: TimerWindow,
     /// The parked messages of all actors.
     parked: watch::Sender<u64>,
-    /// The last cause for them.
-    parked_problem: Option<ProblemGuard>,
+    /// The last cause for them, with its actor.
+    parked_problem: Option<(ActorIdentity, ProblemGuard)>,
     /// Messages in the windows that a child has copied. The next commit removes them.
     moved: Vec<MessageId>,
     pub(super) loads: JoinSet<Result<LoadedMail, ApiError>>,
@@ -111,7 +113,7 @@ pub(super) struct MailChange {
     fired: Vec<TimerKey>,
     ended_buckets: Vec<u32>,
     parked: Option<u64>,
-    parked_problem: Option<(String, String)>,
+    parked_changes: Vec<ParkedChange>,
     /// The size of the messages that it stores.
     pub(super) bytes: usize,
 }
@@ -229,7 +231,7 @@ impl<'a> ShardMail<'a> {
     pub(super) fn count_parked(&self, change: &mut MailChange, parked: ParkedChange) {
         let count = change.parked.unwrap_or_else(|| *self.parked.borrow());
         change.parked = Some(count.saturating_add_signed(parked.added));
-        change.parked_problem = parked.problem.or(change.parked_problem.take());
+        change.parked_changes.push(parked);
     }
 
     /// Applies a change that is committed.
@@ -252,7 +254,7 @@ impl<'a> ShardMail<'a> {
         let mut handled_count = (handled.len() - change.moved) as u64;
         if let Some(count) = parked {
             handled_count = (handled_count + self.parked.send_replace(count)).saturating_sub(count);
-            self.report_parked(change.parked_problem);
+            change.parked_changes.into_iter().for_each(|it| self.report_parked(it));
         }
         inbox.into_iter().for_each(|index| self.inbox = index);
         timers.into_iter().for_each(|index| self.timers = index);
@@ -276,14 +278,16 @@ impl<'a> ShardMail<'a> {
         added.into_iter().try_for_each(|((queue, _), messages)| self.dispatch(&queue, messages))
     }
 
-    fn report_parked(&mut self, problem: Option<(String, String)>) {
+    fn report_parked(&mut self, ParkedChange { added, actor, cause }: ParkedChange) {
         let earlier = self.parked_problem.take();
-        self.parked_problem = match problem {
+        self.parked_problem = match cause {
             _ if *self.parked.borrow() == 0 => None,
-            Some((kind, cause)) => {
-                Some(self.shard.node.problems.report(&kind, cause).continuing(earlier))
+            Some(cause) => {
+                let problem = self.shard.node.problems.report(actor.kind(), cause);
+                Some((actor, problem.continuing(earlier.map(|(_, it)| it))))
             }
-            None => earlier,
+            // A cause ends when messages of its actor leave.
+            None => earlier.filter(|(blocked, _)| added >= 0 || *blocked != actor),
         };
     }
 

@@ -180,7 +180,8 @@ impl<'a> Parking<'a> {
         }
         commit.parked = Some(ParkedChange {
             added: self.count() as i64 - self.committed_count as i64,
-            problem: self.cause.take().map(|cause| (self.actor.kind().to_owned(), cause)),
+            actor: self.actor.clone(),
+            cause: self.cause.take(),
         });
         commit
     }

@@ -136,6 +136,9 @@ async fn a_blocked_actor_with_many_messages_delays_no_other_and_keeps_its_order(
     let is_counted = async || node.actors.metrics().messages_waiting == u64::from(MANY) + 5;
     eventually("the gauge", is_counted).await;
     node.create_log("gate", 1, &[]).await;
+    let counts = async || node.actors.durable::<Worker>(&blocked[0]).state(TIMEOUT).await.unwrap();
+    eventually("the first messages", async || counts().await.all > 0).await;
+    assert!(!is_reported().await, "the cause has ended");
     node.expect_count(&blocked[0], MANY + 5).await;
     assert_eq!(node.delivered("gate").await, ["passed"]);
     eventually("the gauge", async || node.actors.metrics().messages_waiting == 0).await;
