@@ -182,7 +182,7 @@ fn pyramid_arguments(
         producer_id_expiration: Duration::from_secs(24 * 3_600),
         // An idle actor is loaded from its log again.
         actor_idle_timeout: Duration::from_millis(700),
-        outbound: Arc::new(EchoService(SimEntropy::new(entropy.next_u64()))),
+        outbound: Arc::new(EchoService::new(SimEntropy::new(entropy.next_u64()))),
         group_settings: GroupSettings {
             consumer_session_timeout: Duration::from_secs(1_800),
             ..GroupSettings::default()
