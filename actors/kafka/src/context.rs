@@ -1,6 +1,7 @@
 //! The context of all connections: the handles of logs and groups, the settings, and the memory
 //! for requests and responses.
 
+use crate::authorization::GuardedParts;
 use crate::children::ProducerIdSource;
 use crate::client_warnings::ClientWarnings;
 use crate::connection::OldestOffsets;
@@ -8,7 +9,7 @@ use crate::kafka_errors::UNKNOWN_TOPIC_OR_PARTITION;
 use crate::metrics::KafkaMetrics;
 use crate::settings::{KafkaSettings, NamedListener};
 use pyralog_access::Access;
-use pyralog_groups::{Groups, Transactions};
+use pyralog_groups::Groups;
 use pyralog_shen::{BrokerAddress, Shen};
 use std::net::SocketAddr;
 use std::num::NonZero;
@@ -29,10 +30,8 @@ const GROUP_RESPONSE_BYTES: usize = 16 << 20;
 const SESSION_MEMORY_DIVISOR: usize = 4;
 
 pub(crate) struct KafkaContext {
-    pub shen: Shen,
+    pub guarded: GuardedParts,
     pub access: Access,
-    pub groups: Groups,
-    pub transactions: Transactions,
     pub producer_ids: Arc<dyn ProducerIdSource>,
     pub settings: KafkaSettings,
     pub metrics: KafkaMetrics,
@@ -70,10 +69,8 @@ impl KafkaContext {
     ) -> KafkaContext {
         let bytes = settings.global_bytes_max;
         KafkaContext {
-            transactions: Transactions::new(&groups, &shen),
-            shen,
+            guarded: GuardedParts::new(shen, groups),
             access,
-            groups,
             producer_ids,
             settings,
             metrics,
@@ -162,7 +159,7 @@ impl KafkaContext {
     /// The error for a log or partition that is not in this node's copy of the directory. While the
     /// copy may lack some, the client gets `retriable` and asks again.
     pub(crate) fn unknown_log(&self, retriable: i16) -> i16 {
-        match self.shen.view().may_lack_logs() {
+        match self.view().may_lack_logs() {
             true => retriable,
             false => UNKNOWN_TOPIC_OR_PARTITION,
         }
@@ -171,7 +168,7 @@ impl KafkaContext {
     /// This node and the other brokers, without those that have been down for a while or lack the client's listener.
     pub(crate) fn brokers(&self, addresses: ConnectionAddresses) -> Vec<BrokerAddress> {
         let (host, port) = self.advertised_address(addresses);
-        let view = self.shen.view();
+        let view = self.view();
         let mut brokers = vec![BrokerAddress { node: view.node(), host, port, rack: view.rack() }];
         brokers.extend(view.recent_brokers(self.listener_name(addresses)));
         brokers

@@ -49,7 +49,7 @@ use pyralog_model::PartitionId;
 use pyralog_shen::LogMetadata;
 
 /// The partition `index` of `log`, if it exists.
-fn partition_id(log: Option<&LogMetadata>, index: i32) -> Option<PartitionId> {
+pub(crate) fn partition_id(log: Option<&LogMetadata>, index: i32) -> Option<PartitionId> {
     let log = log?;
     let index = u32::try_from(index).ok()?;
     (index < log.partitions).then(|| PartitionId::new(log.number.0, index))

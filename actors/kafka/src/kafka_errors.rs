@@ -5,10 +5,14 @@
 //! retries for ever.
 
 use pyralog_groups::{GroupError, TransactionError};
-use pyralog_model::{BatchError, CompressionError, ErrorCode, RecordsError};
+use pyralog_model::{ApiError, BatchError, CompressionError, ErrorCode, RecordsError};
 
 /// Kafka's error code and a message.
 pub(crate) type KafkaError = (i16, String);
+
+pub(crate) fn error_with_message(error: ApiError) -> KafkaError {
+    (kafka_error(error.code), error.message)
+}
 
 pub(crate) const UNKNOWN_SERVER_ERROR: i16 = -1;
 pub(crate) const NONE: i16 = 0;

@@ -75,7 +75,7 @@ impl AcceptLoop {
     /// Accepts connections for ever. It starts when this node has joined its cluster, because
     /// responses contain the node's number. Until then the kernel queues connections.
     async fn run(self) {
-        self.kafka.shen.view().wait_until_joined().await;
+        self.kafka.view().wait_until_joined().await;
         loop {
             let (incoming, permit) = self.listener.accept().await;
             let client = incoming.peer();

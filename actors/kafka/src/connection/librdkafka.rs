@@ -12,7 +12,6 @@ use crate::client_library::ClientLibrary;
 use crate::context::KafkaContext;
 use crate::request::KafkaRequest;
 use kafka_protocol::messages::ApiKey;
-use pyralog_groups::Transactions;
 use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
@@ -64,7 +63,7 @@ impl Librdkafka {
     /// True if the client of a silent connection may hang.
     pub(super) async fn may_hang(&mut self, context: &KafkaContext) -> bool {
         let Self::Reconnected(opened) = *self else { return *self == Self::InOffsets };
-        let (at, age) = context.oldest_offsets.look_up(&context.transactions).await;
+        let (at, age) = context.oldest_offsets.look_up(context).await;
         let is_older = age.map(|age| age > at.saturating_duration_since(opened));
         if is_older == Some(false) {
             *self = Self::Ordinary;
@@ -79,15 +78,12 @@ pub(crate) struct OldestOffsets(Mutex<Option<(Instant, Option<Duration>)>>);
 
 impl OldestOffsets {
     /// A recent time, and the age of that transaction then. The age is unknown while a coordinator is missing.
-    async fn look_up(&self, transactions: &Transactions) -> (Instant, Option<Duration>) {
+    async fn look_up(&self, context: &KafkaContext) -> (Instant, Option<Duration>) {
         let mut last = self.0.lock().await;
         if let Some(recent) = last.filter(|(at, _)| at.elapsed() < LOOKUP_INTERVAL) {
             return recent;
         }
-        let age = transactions.list_unfinished().await.ok().map(|all| {
-            let with_offsets = all.iter().filter(|it| it.groups > 0);
-            with_offsets.filter_map(|it| transactions.age_of(it)).max().unwrap_or_default()
-        });
+        let age = context.age_of_oldest_offsets().await;
         *last.insert((Instant::now(), age))
     }
 }

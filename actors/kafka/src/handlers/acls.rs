@@ -134,7 +134,7 @@ pub(crate) fn describe(
     let (filter, allowed) =
         (Acl::read(&mut request.reader(), request.version)?, authorize(request));
     let (directory, mut resources) =
-        (context.shen.view().directory(), BTreeMap::<_, Vec<Acl<'_>>>::new());
+        (context.view().directory(), BTreeMap::<_, Vec<Acl<'_>>>::new());
     for acl in directory
         .access()
         .rules()
@@ -169,7 +169,7 @@ pub(crate) async fn create(
     if allowed.is_ok() {
         let changes: Vec<_> =
             acls.clone().filter_map(|acl| acl.to_rule().ok()).map(AccessChange::AddRule).collect();
-        result = request.caller.change_access(&context.shen, &changes).await.map_err(cluster_error);
+        result = request.change_access(context, &changes).await;
     }
     let (mut out, mut messages) =
         (WireWriter::new(request.is_flexible(), 64 + request.body.len()), ErrorMessages::default());
@@ -218,14 +218,9 @@ async fn delete_selected(
     request: &KafkaRequest,
     filter: Acl<'_>,
 ) -> Result<Vec<AccessRule>, KafkaError> {
-    let directory = context.shen.view().directory();
+    let directory = context.view().directory();
     let rules: Vec<_> =
         directory.access().rules().filter(|rule| filter.selects(rule)).cloned().collect();
     let changes: Vec<_> = rules.iter().cloned().map(AccessChange::DeleteRule).collect();
-    request
-        .caller
-        .change_access(&context.shen, &changes)
-        .await
-        .map_err(cluster_error)
-        .map(|()| rules)
+    request.change_access(context, &changes).await.map(|()| rules)
 }

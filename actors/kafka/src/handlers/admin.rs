@@ -1,10 +1,8 @@
 //! Shared by the handlers of admin requests: timeouts, error messages, and checks.
 
 use crate::context::KafkaContext;
-pub(super) use crate::kafka_errors::KafkaError;
-use crate::kafka_errors::{
-    INVALID_REPLICA_ASSIGNMENT, INVALID_REQUEST, REQUEST_TIMED_OUT, kafka_error,
-};
+use crate::kafka_errors::{INVALID_REPLICA_ASSIGNMENT, INVALID_REQUEST, REQUEST_TIMED_OUT};
+pub(super) use crate::kafka_errors::{KafkaError, error_with_message};
 use crate::request::KafkaRequest;
 use crate::response::KafkaResponse;
 use crate::wire::WireWriter;
@@ -63,14 +61,13 @@ impl ErrorMessages {
 }
 
 /// The response about reassignments for a client that lacks the right on the cluster.
-pub(super) fn denied_reassignments(request: &KafkaRequest) -> Option<KafkaResponse> {
-    let (error, mut out) =
-        (request.authorize_cluster().err()?, WireWriter::new(request.is_flexible(), 256));
+pub(super) fn denied_reassignments(request: &KafkaRequest, error: KafkaError) -> KafkaResponse {
+    let mut out = WireWriter::new(request.is_flexible(), 256);
     out.i32(0); // throttle time
     ErrorMessages::default().write(Err(error), &mut out);
     out.count(0);
     out.end_struct();
-    Some(KafkaResponse::written(request, &mut out))
+    KafkaResponse::written(request, &mut out)
 }
 
 /// Refuses a request with so many changes of users, rules or quotas that they would take much memory.
@@ -98,10 +95,6 @@ pub(super) async fn wait_until<T>(
     }
 }
 
-pub(super) fn error_with_message(error: ApiError) -> KafkaError {
-    (kafka_error(error.code), error.message)
-}
-
 /// The keys that occur more than once.
 pub(super) fn duplicates<K: Ord + Clone>(keys: impl Iterator<Item = K>) -> BTreeSet<K> {
     let mut keys: Vec<K> = keys.collect();
@@ -114,7 +107,7 @@ pub(super) struct AssignableNodes(BTreeSet<NodeNumber>);
 
 impl AssignableNodes {
     pub(super) fn new(context: &KafkaContext) -> AssignableNodes {
-        AssignableNodes(context.shen.view().pyramids_up())
+        AssignableNodes(context.view().pyramids_up())
     }
 
     /// Like `check`, for a partition that exists. Its `present` nodes can stay also if they are down.

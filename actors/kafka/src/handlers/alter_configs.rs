@@ -4,8 +4,7 @@
 use crate::context::KafkaContext;
 use crate::handlers::admin::{ErrorMessages, KafkaError, duplicates, error_with_message};
 use crate::handlers::configs::{
-    AlterableConfig, BROKER, ConfigResource, alter_broker, alterable_log, authorize,
-    write_alter_result,
+    AlterableConfig, BROKER, ConfigResource, alter_broker, alterable_log, write_alter_result,
 };
 use crate::kafka_errors::INVALID_REQUEST;
 use crate::request::{CloseReason, KafkaRequest};
@@ -55,8 +54,7 @@ pub(crate) async fn handle(
     for ResourceSettings { resource, settings } in body.resources {
         let altered = match duplicates.contains(&resource) {
             true => Err((INVALID_REQUEST, "the request names this more than once".into())),
-            false if let Err(error) = authorize(request, resource) => Err(error),
-            false => alter(context, resource, settings, body.validate_only).await,
+            false => alter(context, request, resource, settings, body.validate_only).await,
         };
         write_alter_result(resource, messages.code_and_message(altered), &mut out);
     }
@@ -66,20 +64,22 @@ pub(crate) async fn handle(
 
 async fn alter(
     context: &KafkaContext,
+    request: &KafkaRequest,
     resource: ConfigResource<'_>,
     settings: WireArray<'_, AlterableConfig<'_>>,
     validate_only: bool,
 ) -> Result<(), KafkaError> {
     if resource.0 == BROKER {
+        request.authorize_cluster()?;
         return alter_broker(settings);
     }
-    let log = alterable_log(context, resource)?;
+    let (admin, log) = alterable_log(context, request, resource)?;
     if let Some(key) = duplicates(settings.clone().map(|setting| setting.key)).first() {
         return Err((INVALID_REQUEST, format!("'{key}' is set more than once")));
     }
     let settings =
         settings.map(|setting| (setting.key.to_owned(), setting.value.map(str::to_owned)));
     let settings = settings.collect();
-    let altered = context.shen.admin().replace_settings(log.number, settings, validate_only).await;
+    let altered = admin.replace_settings(log.number, settings, validate_only).await;
     altered.map(|_| ()).map_err(error_with_message)
 }

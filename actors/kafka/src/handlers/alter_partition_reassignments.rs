@@ -14,7 +14,7 @@ use crate::wire::{
     MalformedRequest, TopicPartitions, WireArray, WireElement, WireReader, WireWriter,
 };
 use pyralog_model::{LogNumber, NodeNumber, PartitionId, PartitionNumber};
-use pyralog_shen::LogMetadata;
+use pyralog_shen::{Administration, LogMetadata};
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::Instant;
 
@@ -54,9 +54,10 @@ pub(crate) async fn handle(
     context: &KafkaContext,
     request: &KafkaRequest,
 ) -> Result<KafkaResponse, CloseReason> {
-    if let Some(response) = denied_reassignments(request) {
-        return Ok(response);
-    }
+    let admin = match request.admin_of_cluster(context) {
+        Ok(admin) => admin,
+        Err(denial) => return Ok(denied_reassignments(request, denial)),
+    };
     let body = AlterReassignmentsRequest::read(request)?;
     let deadline = deadline(body.timeout_ms);
     let repeated_topics = duplicates(body.topics.clone().map(|topic| topic.name));
@@ -67,11 +68,11 @@ pub(crate) async fn handle(
     out.nullable_string(None);
     out.count(body.topics.len());
     for TopicPartitions { name, partitions } in body.topics {
-        let log = context.shen.view().log(name);
+        let log = context.view().log(name);
         let indexes = partitions.clone().map(|partition| partition.index);
         let is_repeated = repeated_topics.contains(name) || !duplicates(indexes.clone()).is_empty();
         let mut results = match &log {
-            Some(log) if !is_repeated => reassign(context, log, partitions, deadline).await,
+            Some(log) if !is_repeated => reassign(context, admin, log, partitions, deadline).await,
             _ => BTreeMap::new(),
         };
         out.string(name);
@@ -102,6 +103,7 @@ type Results = BTreeMap<i32, Result<(), KafkaError>>;
 /// Changes the valid partitions together, or one by one if that is refused.
 async fn reassign(
     context: &KafkaContext,
+    admin: &Administration,
     log: &LogMetadata,
     partitions: WireArray<'_, Reassignment<'_>>,
     deadline: Instant,
@@ -119,14 +121,14 @@ async fn reassign(
     }
     let index = |partition: PartitionNumber| partition.0 as i32;
     let indexes: Vec<i32> = changes.iter().map(|(partition, _)| index(*partition)).collect();
-    if context.shen.admin().change_replicas(log.number, changes.clone(), true).await.is_ok() {
-        let result = change(context, log.number, changes, &cancelled, deadline).await;
+    if admin.change_replicas(log.number, changes.clone(), true).await.is_ok() {
+        let result = change(admin, log.number, changes, &cancelled, deadline).await;
         results.extend(indexes.into_iter().map(|index| (index, result.clone())));
         return results;
     }
     for (partition, nodes) in changes {
         let result =
-            change(context, log.number, vec![(partition, nodes)], &cancelled, deadline).await;
+            change(admin, log.number, vec![(partition, nodes)], &cancelled, deadline).await;
         results.insert(index(partition), result);
     }
     results
@@ -139,7 +141,7 @@ fn new_nodes(
     replicas: Option<WireArray<'_, i32>>,
     assignable: &AssignableNodes,
 ) -> Result<Vec<NodeNumber>, KafkaError> {
-    let directory = context.shen.view().directory();
+    let directory = context.view().directory();
     let Some(replicas) = replicas else {
         let change = directory.partition_move(id).filter(|change| !change.from.is_empty());
         let message = "the nodes of this partition are not changing";
@@ -152,13 +154,12 @@ fn new_nodes(
 }
 
 async fn change(
-    context: &KafkaContext,
+    admin: &Administration,
     log: LogNumber,
     partitions: Vec<(PartitionNumber, Vec<NodeNumber>)>,
     cancelled: &BTreeSet<PartitionNumber>,
     deadline: Instant,
 ) -> Result<(), KafkaError> {
-    let admin = context.shen.admin();
     let changed = async {
         admin.change_replicas(log, partitions.clone(), true).await?;
         // The mark comes first, so that the planner never sees the new nodes without it.

@@ -24,7 +24,7 @@ pub(crate) fn handle(
     request.decode::<ApiVersionsRequest>()?;
     let apis = SUPPORTED_APIS.iter().map(api_version).collect();
     let mut response = ApiVersionsResponse::default().with_api_keys(apis);
-    if request.version >= FEATURES_SINCE && context.transactions.are_supported() {
+    if request.version >= FEATURES_SINCE && context.supports_transactions() {
         add_transaction_version(&mut response);
     }
     KafkaResponse::encode(request, &response)

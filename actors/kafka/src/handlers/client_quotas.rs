@@ -57,7 +57,7 @@ pub(crate) fn describe(
     request: &KafkaRequest,
 ) -> Result<KafkaResponse, CloseReason> {
     let (directory, allowed, mut reader) =
-        (context.shen.view().directory(), request.authorize_cluster(), request.reader());
+        (context.view().directory(), request.authorize_cluster(), request.reader());
     let is_shown = allowed.is_ok() && !request.caller.is_anonymous();
     let mut quotas = if is_shown { directory.access().quotas() } else { Default::default() };
     let components = reader.count()?;
@@ -109,9 +109,7 @@ pub(crate) async fn alter(
     out.count(entries.len());
     for entry in entries {
         let result = match allowed.clone().and_then(|()| changes_of(&entry)) {
-            Ok(changes) if !validate_only => {
-                request.caller.change_access(&context.shen, &changes).await.map_err(cluster_error)
-            }
+            Ok(changes) if !validate_only => request.change_access(context, &changes).await,
             other => other.map(drop),
         };
         messages.write(result, &mut out);

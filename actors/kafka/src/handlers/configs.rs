@@ -12,7 +12,7 @@ use crate::request::KafkaRequest;
 use crate::wire::{MalformedRequest, WireElement, WireReader, WireWriter};
 use descriptions::{config_type, describe_setting};
 use pyralog_model::SettingRow;
-use pyralog_shen::LogMetadata;
+use pyralog_shen::{Administration, LogMetadata};
 use std::sync::Arc;
 
 /// Kafka's codes of resource types.
@@ -60,22 +60,15 @@ const THROTTLE_RATES: [&str; 3] = [
     "replica.alter.log.dirs.io.max.bytes.per.second",
 ];
 
-/// The settings of a node need the right on the cluster.
-pub(super) fn authorize(
+/// The log whose settings a request alters.
+pub(super) fn alterable_log<'a>(
+    context: &'a KafkaContext,
     request: &KafkaRequest,
     (resource_type, name): ConfigResource<'_>,
-) -> Result<(), KafkaError> {
-    if resource_type == TOPIC { request.authorize_log(name) } else { request.authorize_cluster() }
-}
-
-/// The log whose settings a request alters.
-pub(super) fn alterable_log(
-    context: &KafkaContext,
-    (resource_type, name): ConfigResource<'_>,
-) -> Result<Arc<LogMetadata>, KafkaError> {
+) -> Result<(&'a Administration, Arc<LogMetadata>), KafkaError> {
     match resource_type {
-        TOPIC => find_log(context, name),
-        _ => Err(unknown_resource_type(resource_type)),
+        TOPIC => Ok((request.admin_of(context, name)?, find_log(context, name)?)),
+        _ => request.authorize_cluster().and(Err(unknown_resource_type(resource_type))),
     }
 }
 
@@ -103,7 +96,7 @@ pub(super) fn alter_broker<'a>(
 }
 
 pub(super) fn find_log(context: &KafkaContext, name: &str) -> Result<Arc<LogMetadata>, KafkaError> {
-    let log = context.shen.view().log(name);
+    let log = context.view().log(name);
     log.ok_or_else(|| (context.unknown_log(REQUEST_TIMED_OUT), format!("there is no log '{name}'")))
 }
 
@@ -128,7 +121,7 @@ pub(super) fn write_alter_result(
 /// node's default.
 pub(super) fn topic_configs(context: &KafkaContext, log: &LogMetadata) -> Vec<ConfigEntry> {
     let replicas = usize::from(log.replication_factor);
-    let defaults = context.shen.view().settings().log_settings.rows_for_replicas(replicas);
+    let defaults = context.view().settings().log_settings.rows_for_replicas(replicas);
     let entry = |mut row: SettingRow| {
         let given = log.settings.given.get(&row.key);
         row.value = given.cloned().unwrap_or(row.value);
@@ -160,8 +153,8 @@ pub(super) fn topic_configs(context: &KafkaContext, log: &LogMetadata) -> Vec<Co
 
 /// The settings of this node that have a name in Kafka, sorted by key.
 pub(super) fn broker_configs(context: &KafkaContext) -> Vec<ConfigEntry> {
-    let replicas = usize::from(context.shen.admin().default_replication_factor());
-    let log_defaults = context.shen.view().settings().log_settings.rows_for_replicas(replicas);
+    let replicas = usize::from(context.default_replication_factor());
+    let log_defaults = context.view().settings().log_settings.rows_for_replicas(replicas);
     let log_defaults = log_defaults.into_iter().map(|row| {
         let description = describe_setting(&row.key).expect("every setting has a description");
         broker_config(
@@ -178,7 +171,7 @@ pub(super) fn broker_configs(context: &KafkaContext) -> Vec<ConfigEntry> {
     let flag = |key, value: bool, documentation| {
         broker_config(key, value.to_string(), config_type::BOOLEAN, documentation)
     };
-    let node = context.shen.view().node().0.to_string();
+    let node = context.view().node().0.to_string();
     let mut entries = vec![
         flag(
             "auto.create.topics.enable",
@@ -205,7 +198,7 @@ pub(super) fn broker_configs(context: &KafkaContext) -> Vec<ConfigEntry> {
         ),
         number(
             "num.partitions",
-            context.shen.view().settings().default_partitions as usize,
+            context.view().settings().default_partitions as usize,
             "Partitions of a log whose creator does not give a number.",
         ),
         number(

@@ -50,8 +50,8 @@ async fn describe(
     request: &KafkaRequest,
     name: &str,
 ) -> Result<ConsumerGroupDescription, i16> {
-    request.authorize_group(name).map_err(|error| group_error(&error))?;
-    let group = context.groups.describe_consumers(name).await.map_err(|it| group_error(&it))?;
+    let groups = request.groups(context, name).map_err(|error| group_error(&error))?;
+    let group = groups.describe_consumers(name).await.map_err(|it| group_error(&it))?;
     let sees_logs = |member: &DescribedConsumer| {
         let assigned = member.assignment.iter().chain(&member.target).map(|topic| &topic.name);
         let mut logs = assigned.chain(&member.profile.topics);

@@ -94,7 +94,7 @@ async fn send(
     mut heartbeat: ConsumerHeartbeat,
     assignor: Option<&str>,
 ) -> Result<ConsumerHeartbeatResult, KafkaError> {
-    request.authorize_group(&heartbeat.group).map_err(heartbeat_error)?;
+    let groups = request.groups(context, &heartbeat.group).map_err(heartbeat_error)?;
     for topic in heartbeat.topics.iter().flatten() {
         let allowed = request.caller.check(Operation::Describe, ResourceType::Log, topic);
         allowed.map_err(|error| match error.code {
@@ -104,7 +104,7 @@ async fn send(
     }
     heartbeat.assignor =
         assignor.map(ServerAssignor::named).transpose().map_err(heartbeat_error)?;
-    context.groups.consumer_heartbeat(heartbeat).await.map_err(heartbeat_error)
+    groups.consumer_heartbeat(heartbeat).await.map_err(heartbeat_error)
 }
 
 fn heartbeat_error(error: GroupError) -> KafkaError {

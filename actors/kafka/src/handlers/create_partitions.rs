@@ -75,8 +75,7 @@ pub(crate) async fn handle(
     for topic in body.topics {
         let name = topic.name;
         let result = match duplicates.contains(name) {
-            false if let Err(error) = request.authorize_log(name) => Err(error),
-            false => add_partitions(context, topic, body.validate_only, deadline).await,
+            false => add_partitions(context, request, topic, body.validate_only, deadline).await,
             true if !answered_duplicates.insert(name) => continue,
             true => Err((INVALID_REQUEST, "the request names this topic more than once".into())),
         };
@@ -92,11 +91,13 @@ pub(crate) async fn handle(
 
 async fn add_partitions(
     context: &KafkaContext,
+    request: &KafkaRequest,
     topic: TopicToGrow<'_>,
     validate_only: bool,
     deadline: Instant,
 ) -> Result<(), KafkaError> {
-    let log = context.shen.view().log(topic.name);
+    let admin = request.admin_of(context, topic.name)?;
+    let log = context.view().log(topic.name);
     let log = log.ok_or_else(|| {
         (context.unknown_log(REQUEST_TIMED_OUT), "no log has this name".to_owned())
     })?;
@@ -115,6 +116,5 @@ async fn add_partitions(
         let assigned = assignments.map(|Assignment(nodes)| assignable.check(nodes));
         nodes = Some(assigned.collect::<Result<_, _>>()?);
     }
-    let add = context.shen.admin().add_partitions_on(log.number, total, nodes, validate_only);
-    wait_until(deadline, add).await
+    wait_until(deadline, admin.add_partitions_on(log.number, total, nodes, validate_only)).await
 }

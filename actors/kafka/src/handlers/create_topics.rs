@@ -154,11 +154,11 @@ async fn create_topic(
     validate_only: bool,
     deadline: Instant,
 ) -> Result<Arc<LogMetadata>, KafkaError> {
-    request.caller.check_log_creation(topic.name).map_err(error_with_message)?;
-    context.shen.admin().check_name_is_free(topic.name).map_err(error_with_message)?;
+    let admin = request.admin_to_create(context, topic.name)?;
+    admin.check_name_is_free(topic.name).map_err(error_with_message)?;
     let nodes = assigned_nodes(context, &topic)?;
     let create = create_log(topic, nodes.as_deref(), validate_only)?;
-    wait_until(deadline, context.shen.admin().create_log_on(create, nodes)).await
+    wait_until(deadline, admin.create_log_on(create, nodes)).await
 }
 
 fn create_log(

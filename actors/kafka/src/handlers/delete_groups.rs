@@ -24,11 +24,7 @@ pub(crate) async fn handle(
     out.i32(0); // throttle time
     out.count(names.len());
     for name in names {
-        let deleted = async {
-            request.authorize_group(name)?;
-            context.groups.delete(name).await
-        }
-        .await;
+        let deleted = async { request.groups(context, name)?.delete(name).await }.await;
         out.string(name);
         out.error_code(deleted.as_ref().map_or_else(group_error, |()| NONE));
         out.end_struct();

@@ -3,7 +3,6 @@
 
 use crate::context::KafkaContext;
 use crate::handlers::admin::{deadline, wait_until};
-use crate::handlers::partition_id;
 use crate::kafka_errors::{
     INVALID_REQUEST, NONE, NOT_LEADER_OR_FOLLOWER, OFFSET_OUT_OF_RANGE, kafka_error,
 };
@@ -13,6 +12,7 @@ use crate::wire::{
     MalformedRequest, TopicPartitions, WireArray, WireElement, WireReader, WireWriter,
 };
 use pyralog_model::{Offset, PartitionId};
+use pyralog_shen::Records;
 use std::collections::BTreeSet;
 use tokio::time::Instant;
 
@@ -64,10 +64,10 @@ pub(crate) async fn handle(
         out.string(topic.name);
         out.count(topic.partitions.len());
         for PartitionToTrim { index, before } in topic.partitions {
-            let log_start = match partition_id(log.get(), index) {
-                None => Err(log.error(context, NOT_LEADER_OR_FOLLOWER)),
-                Some(id) if !handled.insert(id) => Err(INVALID_REQUEST),
-                Some(id) => delete_before(context, id, before, deadline).await,
+            let log_start = match log.partition(index, NOT_LEADER_OR_FOLLOWER) {
+                Err(code) => Err(code),
+                Ok((id, _)) if !handled.insert(id) => Err(INVALID_REQUEST),
+                Ok((id, records)) => delete_before(records, id, before, deadline).await,
             };
             out.i32(index);
             out.i64(log_start.map_or(-1, |offset| offset.0 as i64));
@@ -81,19 +81,17 @@ pub(crate) async fn handle(
 }
 
 async fn delete_before(
-    context: &KafkaContext,
+    records: &Records,
     id: PartitionId,
     before: i64,
     deadline: Instant,
 ) -> Result<Offset, i16> {
     let before = match before {
         HIGH_WATERMARK => {
-            let watermarks = context.shen.records().watermarks(id);
+            let watermarks = records.watermarks(id);
             watermarks.map_err(|error| kafka_error(error.code))?.stable
         }
         _ => Offset(u64::try_from(before).map_err(|_| OFFSET_OUT_OF_RANGE)?),
     };
-    wait_until(deadline, context.shen.records().delete_records(id, before))
-        .await
-        .map_err(|(code, _)| code)
+    wait_until(deadline, records.delete_records(id, before)).await.map_err(|(code, _)| code)
 }

@@ -6,7 +6,7 @@ use crate::kafka_errors::{INVALID_REQUEST, REQUEST_TIMED_OUT, UNKNOWN_TOPIC_ID};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::{MalformedRequest, WireArray, WireElement, WireReader, WireWriter};
-use pyralog_shen::LogMetadata;
+use pyralog_shen::{Administration, LogMetadata};
 use std::sync::Arc;
 
 /// The first version with topic ids.
@@ -63,12 +63,10 @@ pub(crate) async fn handle(
     for topic in body.topics {
         let log = find_deletable_log(context, request, &topic);
         let result = match &log {
-            Ok(log) => {
-                wait_until(deadline, context.shen.admin().delete_log(log.number)).await.map(drop)
-            }
+            Ok((admin, log)) => wait_until(deadline, admin.delete_log(log.number)).await.map(drop),
             Err(error) => Err(error.clone()),
         };
-        let log = log.as_deref().ok();
+        let log = log.as_ref().ok().map(|(_, log)| log);
         out.nullable_string(topic.name.or(log.map(|log| log.name.as_str())));
         if version >= TOPIC_IDS_SINCE {
             out.uuid(log.map_or(topic.topic_id, |log| log.topic_id));
@@ -84,35 +82,30 @@ pub(crate) async fn handle(
     Ok(KafkaResponse::written(request, &mut out))
 }
 
-fn find_deletable_log(
-    context: &KafkaContext,
+fn find_deletable_log<'a>(
+    context: &'a KafkaContext,
     request: &KafkaRequest,
     topic: &TopicToDelete<'_>,
-) -> Result<Arc<LogMetadata>, KafkaError> {
-    topic.name.map_or(Ok(()), |name| request.authorize_log(name))?;
+) -> Result<(&'a Administration, Arc<LogMetadata>), KafkaError> {
+    let admin = topic.name.map(|name| request.admin_of(context, name)).transpose()?;
     let log = match topic.name {
         Some(_) if topic.topic_id != NO_TOPIC_ID => {
             return Err((INVALID_REQUEST, "give a name or an id, not both".into()));
         }
         Some(name) => context
-            .shen
             .view()
             .log(name)
             .ok_or((context.unknown_log(REQUEST_TIMED_OUT), "no log has this name".into()))?,
         None => context
-            .shen
             .view()
             .log_by_topic_id(topic.topic_id)
             .ok_or((UNKNOWN_TOPIC_ID, "no log has this id".into()))?,
     };
-    if topic.name.is_none() {
-        // The usual message would show the name.
-        let denied =
-            |(code, _)| (code, "no rule allows the deletion of the log with this id".into());
-        request.authorize_log(log.name.as_str()).map_err(denied)?;
-    }
+    let denied = |(code, _)| (code, "no rule allows the deletion of the log with this id".into());
+    let admin =
+        admin.map_or_else(|| request.admin_of(context, log.name.as_str()).map_err(denied), Ok)?;
     match log.internal {
         true => Err((INVALID_REQUEST, "an internal log cannot be deleted".into())),
-        false => Ok(log),
+        false => Ok((admin, log)),
     }
 }

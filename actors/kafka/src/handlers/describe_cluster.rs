@@ -53,8 +53,8 @@ fn cluster_response(
     DescribeClusterResponse::default()
         .with_error_code(NONE)
         .with_error_message(None)
-        .with_cluster_id(StrBytes::from_string(context.shen.view().cluster_id().to_string()))
-        .with_controller_id(BrokerId(context.shen.view().node().0 as i32))
+        .with_cluster_id(StrBytes::from_string(context.view().cluster_id().to_string()))
+        .with_controller_id(BrokerId(context.view().node().0 as i32))
         .with_brokers(context.brokers(addresses).into_iter().map(broker).collect())
 }
 

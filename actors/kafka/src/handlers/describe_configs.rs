@@ -4,7 +4,7 @@
 use crate::context::KafkaContext;
 use crate::handlers::admin::{ErrorMessages, KafkaError};
 use crate::handlers::configs::{
-    BROKER, ConfigEntry, ConfigResource, TOPIC, authorize, broker_configs, find_log, topic_configs,
+    BROKER, ConfigEntry, ConfigResource, TOPIC, broker_configs, find_log, topic_configs,
     unknown_resource_type,
 };
 use crate::kafka_errors::{INVALID_REQUEST, NONE};
@@ -73,7 +73,7 @@ pub(crate) async fn handle(
     let mut undescribed: BTreeSet<ConfigResource<'_>> =
         resources.clone().map(|described| described.resource).collect();
     let has_configs = |(resource_type, name): &ConfigResource<'_>| {
-        *resource_type == BROKER || context.shen.view().log(name).is_some()
+        *resource_type == BROKER || context.view().log(name).is_some()
     };
     let found = undescribed.iter().filter(|resource| has_configs(resource)).count();
     let is_documented = options.include_synonyms || options.include_documentation;
@@ -87,8 +87,7 @@ pub(crate) async fn handle(
         if !undescribed.remove(&described.resource) {
             continue;
         }
-        let configs = authorize(request, described.resource)
-            .and_then(|()| resource_configs(context, described.resource));
+        let configs = resource_configs(context, request, described.resource);
         let result = resource_result(described, configs, options, &mut messages);
         out.note_error(result.error_code);
         out.encode(request.version, &result)?;
@@ -102,13 +101,15 @@ pub(crate) async fn handle(
 
 fn resource_configs(
     context: &KafkaContext,
+    request: &KafkaRequest,
     (resource_type, name): ConfigResource<'_>,
 ) -> Result<Vec<ConfigEntry>, KafkaError> {
+    if resource_type == TOPIC { request.authorize_log(name) } else { request.authorize_cluster() }?;
     match resource_type {
         TOPIC => Ok(topic_configs(context, &*find_log(context, name)?)),
         // An empty name stands for cluster-wide defaults. There are none.
         BROKER if name.is_empty() => Ok(Vec::new()),
-        BROKER if name == context.shen.view().node().0.to_string() => Ok(broker_configs(context)),
+        BROKER if name == context.view().node().0.to_string() => Ok(broker_configs(context)),
         BROKER => Err((INVALID_REQUEST, format!("this is not node '{name}'; ask that node"))),
         _ => Err(unknown_resource_type(resource_type)),
     }

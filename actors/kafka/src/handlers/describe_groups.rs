@@ -37,12 +37,7 @@ pub(crate) async fn handle(
     }
     out.count(names.len());
     for name in names {
-        match async {
-            request.authorize_group(name)?;
-            context.groups.describe(name).await
-        }
-        .await
-        {
+        match async { request.groups(context, name)?.describe(name).await }.await {
             Ok(group) => write_group(version, name, &group, &mut out),
             Err(error) => write_group_error(name, group_error(&error), &mut out),
         }

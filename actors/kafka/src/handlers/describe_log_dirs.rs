@@ -31,7 +31,7 @@ pub(crate) async fn handle(
     out.i32(0); // throttle time
     let space = async {
         request.authorize_cluster().map_err(|(code, _)| code)?;
-        context.shen.view().storage_space().await.map_err(|error| kafka_error(error.code))
+        context.view().storage_space().await.map_err(|error| kafka_error(error.code))
     };
     match space.await {
         Ok(directory) => {
@@ -65,7 +65,7 @@ fn write_directory(
     out.string(&directory.path.display().to_string());
     match requested {
         None => {
-            let logs = context.shen.view().logs();
+            let logs = context.view().logs();
             let sizes = |log| partition_sizes(context, log, 0..log.partitions as i32);
             let mut found: Vec<_> = logs.iter().map(|log| (log, sizes(log))).collect();
             // Clients merge the answers of all nodes.
@@ -77,7 +77,7 @@ fn write_directory(
             let mut seen = BTreeSet::new();
             let mut found = Vec::new();
             for topic in topics.filter(|topic| seen.insert(topic.name)) {
-                let Some(log) = context.shen.view().log(topic.name) else { continue };
+                let Some(log) = context.view().log(topic.name) else { continue };
                 let mut partitions: Vec<i32> = topic.partitions.collect();
                 partitions.sort_unstable();
                 partitions.dedup();
@@ -104,7 +104,7 @@ fn partition_sizes(
     partitions: impl Iterator<Item = i32>,
 ) -> PartitionBytes {
     let size = |index: i32| {
-        let sizes = context.shen.view().stored_sizes(partition_id(Some(log), index)?)?;
+        let sizes = context.view().stored_sizes(partition_id(Some(log), index)?)?;
         Some((index, sizes.total_bytes() as i64))
     };
     partitions.filter_map(size).collect()

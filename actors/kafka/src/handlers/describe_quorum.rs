@@ -44,7 +44,7 @@ async fn describe(
     context: &KafkaContext,
     version: i16,
 ) -> Result<DescribeQuorumResponse, KafkaError> {
-    let pharaoh = context.shen.view().pharaoh();
+    let pharaoh = context.view().pharaoh();
     let obelisks = pharaoh.list_obelisks().await.map_err(cluster_error)?;
     let status = pharaoh.obelisk_status().await.map_err(cluster_error)?;
     let with_role =

@@ -57,8 +57,7 @@ pub(crate) fn handle(
 ) -> Result<KafkaResponse, CloseReason> {
     let mut page = PageRequest::read(request)?;
     let is_valid = page.has_valid_cursor();
-    let all =
-        if page.names.is_empty() && is_valid { context.shen.view().logs() } else { Vec::new() };
+    let all = if page.names.is_empty() && is_valid { context.view().logs() } else { Vec::new() };
     let visible = all
         .iter()
         .map(|log| log.name.as_str())
@@ -81,7 +80,7 @@ pub(crate) fn handle(
         });
         topics.push((name, topic));
     }
-    let down = context.shen.view().offline_brokers(context.listener_name(addresses));
+    let down = context.view().offline_brokers(context.listener_name(addresses));
     let mut out = WireWriter::new(true, 64 + 2 * request.body.len());
     out.i32(0); // throttle time
     out.count(topics.len());
@@ -111,7 +110,7 @@ fn find_log(
     name: &str,
 ) -> Result<Arc<LogMetadata>, i16> {
     request.authorize_log(name).map_err(|(code, _)| code)?;
-    context.shen.view().log(name).ok_or_else(|| match name.parse::<LogName>() {
+    context.view().log(name).ok_or_else(|| match name.parse::<LogName>() {
         Ok(_) => context.unknown_log(LEADER_NOT_AVAILABLE),
         Err(_) => INVALID_TOPIC,
     })
@@ -123,7 +122,7 @@ fn write_partition(
     id: PartitionId,
     out: &mut WireWriter,
 ) {
-    let copies = context.shen.view().partition_copies(id).unwrap_or_default();
+    let copies = context.view().partition_copies(id).unwrap_or_default();
     let nodes = PartitionNodes::of(context, down, id, &copies);
     out.error_code(NONE);
     out.i32(id.partition.0 as i32);

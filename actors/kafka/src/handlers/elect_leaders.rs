@@ -63,7 +63,7 @@ pub(crate) async fn handle(
             }
         }
         None => {
-            let logs = context.shen.view().logs();
+            let logs = context.view().logs();
             elections.out.count(logs.len());
             for log in logs {
                 elections.hold(log.name.as_str(), 0..log.partitions as i32).await;
@@ -86,7 +86,7 @@ struct Elections<'a> {
 impl Elections<'_> {
     /// Writes the results of one topic.
     async fn hold(&mut self, topic: &str, partitions: impl ExactSizeIterator<Item = i32>) {
-        let log = self.context.shen.view().log(topic);
+        let log = self.context.view().log(topic);
         self.out.string(topic);
         self.out.count(partitions.len());
         for index in partitions {
@@ -112,10 +112,9 @@ async fn elect(
     deadline: Instant,
 ) -> Result<(), KafkaError> {
     let copies = || {
-        let copies = context.shen.view().partition_copies(id?)?;
+        let copies = context.view().partition_copies(id?)?;
         // A partition without a majority keeps the name of its last leader.
-        let leader =
-            copies.leader.filter(|node| !context.shen.view().pyramids_down().contains(node));
+        let leader = copies.leader.filter(|node| !context.view().pyramids_down().contains(node));
         Some(PartitionCopies { leader, ..copies })
     };
     let mut present = copies().ok_or_else(|| {
@@ -131,7 +130,7 @@ async fn elect(
     }
     while !is_preferred(&present) {
         let preferred = present.nodes.first();
-        if !preferred.is_some_and(|node| context.shen.view().pyramids_up().contains(node)) {
+        if !preferred.is_some_and(|node| context.view().pyramids_up().contains(node)) {
             let message = "the first node of the partition is down".to_owned();
             return Err((PREFERRED_LEADER_NOT_AVAILABLE, message));
         }

@@ -33,10 +33,11 @@ use cold_reads::ColdReads;
 use futures::future::{FutureExt, select_all};
 use pass::FetchPass;
 use pyralog_model::{Offset, PartitionId};
-use pyralog_shen::Leadership;
+use pyralog_shen::{Leadership, Records};
 use quota_turn::QuotaTurn;
 use racks::RackRouting;
 use read_ahead::ReadAhead;
+use request::ReadableLog;
 use response::FetchResponse;
 use session::FetchSession;
 use std::collections::BTreeMap;
@@ -106,14 +107,17 @@ pub(crate) async fn handle(
     let (mut watch, mut cold) = (AppendWatch::default(), ColdReads::default());
     let bytes_min = fetch.bytes_min.min(fetch.bytes_max);
     loop {
+        let logs: Vec<_> =
+            fetch.topics.iter().map(|topic| topic.key.readable_log(context, request)).collect();
         if fetch.max_wait_ms > 0 {
             // Before the pass, so that a record that is appended during the pass ends the wait.
-            watch.mark_seen(context, &fetch, &routing);
+            watch.mark_seen(&fetch, &logs, &routing);
         }
         let response =
             FetchResponse::start(context, addresses, request, &fetch, session.as_deref_mut());
         let pass =
-            FetchPass::run(context, request, &fetch, &routing, &mut cold, ahead, response).await;
+            FetchPass::run(context, request, (&fetch, logs), &routing, &mut cold, ahead, response)
+                .await;
         if pass.must_respond || pass.bytes >= bytes_min || Instant::now() >= deadline {
             turn.end(&request.caller, pass.bytes);
             if pass.bytes >= read_ahead::BYTES_MIN {
@@ -150,23 +154,18 @@ struct WatchedPartition {
 
 impl AppendWatch {
     /// Marks the present high watermarks as seen. Only later ones end a wait.
-    fn mark_seen(&mut self, context: &KafkaContext, fetch: &FetchRequest, routing: &RackRouting) {
-        for topic in &fetch.topics {
-            let log = topic.key.log(context);
+    fn mark_seen(&mut self, fetch: &FetchRequest, logs: &[ReadableLog<'_>], routing: &RackRouting) {
+        for (topic, log) in fetch.topics.iter().zip(logs) {
+            let Ok((log, records)) = log else { continue };
             for partition in &topic.partitions {
-                if let Some(id) = partition_id(log.as_deref(), partition.index) {
-                    self.mark_partition_seen(context, routing, id);
+                if let Some(id) = partition_id(Some(log), partition.index) {
+                    self.mark_partition_seen(records, routing, id);
                 }
             }
         }
     }
 
-    fn mark_partition_seen(
-        &mut self,
-        context: &KafkaContext,
-        routing: &RackRouting,
-        id: PartitionId,
-    ) {
+    fn mark_partition_seen(&mut self, records: &Records, routing: &RackRouting, id: PartitionId) {
         if let Some(watched) = self.0.get_mut(&id)
             && watched.leadership.as_ref().is_some_and(Leadership::is_current)
         {
@@ -174,10 +173,9 @@ impl AppendWatch {
             return;
         }
         self.0.remove(&id);
-        let records = context.shen.records();
         let (leadership, mut high_watermark) = match (records.leadership(id), records.watch(id)) {
             (Ok(leadership), Ok(high_watermark)) => (Some(leadership), high_watermark),
-            _ => match routing.follower(context, id) {
+            _ => match routing.follower(records, id) {
                 Some(follower) => (None, follower.watch()),
                 None => return,
             },

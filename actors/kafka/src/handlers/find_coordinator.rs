@@ -69,7 +69,7 @@ pub(crate) async fn handle(
     if version >= MANY_KEYS_SINCE {
         out.count(keys.len());
     }
-    let others = context.shen.view().other_brokers(context.listener_name(addresses));
+    let others = context.view().other_brokers(context.listener_name(addresses));
     for key in keys {
         let coordinator = find_coordinator(context, request, &others, key_type, key).await;
         if version < MANY_KEYS_SINCE {
@@ -95,30 +95,25 @@ async fn find_coordinator(
 ) -> CoordinatorResult {
     let remote = || remote_coordinator(context, others, key).map(Some);
     let (code, message) = match key_type {
-        GROUP => match async {
-            request.authorize_group(key)?;
-            context.groups.ensure_coordinator(key).await
-        }
-        .await
-        {
-            Ok(()) => return Ok(None),
-            Err(GroupError::Unavailable(error)) if error.code == ErrorCode::Elsewhere => {
-                return remote();
+        GROUP => {
+            match async { request.groups(context, key)?.ensure_coordinator(key).await }.await {
+                Ok(()) => return Ok(None),
+                Err(GroupError::Unavailable(error)) if error.code == ErrorCode::Elsewhere => {
+                    return remote();
+                }
+                Err(error) => (group_error(&error), error.to_string()),
             }
-            Err(error) => (group_error(&error), error.to_string()),
-        },
-        TRANSACTION => match async {
-            request.authorize_transactional_id(key)?;
-            context.transactions.ensure_coordinator(key).await
         }
-        .await
-        {
-            Ok(()) => return Ok(None),
-            Err(TransactionError::Unavailable(error)) if error.code == ErrorCode::Elsewhere => {
-                return remote();
+        TRANSACTION => {
+            match async { request.transactions(context, key)?.ensure_coordinator(key).await }.await
+            {
+                Ok(()) => return Ok(None),
+                Err(TransactionError::Unavailable(error)) if error.code == ErrorCode::Elsewhere => {
+                    return remote();
+                }
+                Err(error) => (transaction_error(&error, true), error.to_string()),
             }
-            Err(error) => (transaction_error(&error, true), error.to_string()),
-        },
+        }
         other => (INVALID_REQUEST, format!("there is no coordinator type {other}")),
     };
     // No node is the coordinator at the moment.
@@ -131,10 +126,9 @@ fn remote_coordinator(
     others: &[BrokerAddress],
     name: &str,
 ) -> Result<BrokerAddress, KafkaError> {
-    let log = context.shen.view().log(GROUPS_LOG);
-    let partition =
-        log.map(|log| PartitionId::new(log.number.0, context.groups.coordinator_of(name)));
-    let node = partition.and_then(|partition| context.shen.view().served_elsewhere(partition));
+    let log = context.view().log(GROUPS_LOG);
+    let partition = log.map(|log| PartitionId::new(log.number.0, context.coordinator_of(name)));
+    let node = partition.and_then(|partition| context.view().served_elsewhere(partition));
     let broker = others.iter().find(|broker| Some(broker.node) == node);
     broker.cloned().ok_or_else(|| {
         let message = match node {
@@ -169,7 +163,7 @@ fn write_node(
         Ok(Some(broker)) => (broker.node.0 as i32, broker.host.clone(), i32::from(broker.port)),
         Ok(None) => {
             let (host, port) = context.advertised_address(addresses);
-            (context.shen.view().node().0 as i32, host, i32::from(port))
+            (context.view().node().0 as i32, host, i32::from(port))
         }
     };
     out.i32(node);

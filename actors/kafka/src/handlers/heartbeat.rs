@@ -12,10 +12,7 @@ pub(crate) async fn handle(
     request: &KafkaRequest,
 ) -> Result<KafkaResponse, CloseReason> {
     let heartbeat = read(request)?;
-    let result = async {
-        request.authorize_group(&heartbeat.group)?;
-        context.groups.heartbeat(heartbeat).await
-    };
+    let result = async { request.groups(context, &heartbeat.group)?.heartbeat(heartbeat).await };
     let error = match result.await {
         // While the coordinator loads, the answer is "no error", as at Kafka. Some clients leave
         // the group after any error here.

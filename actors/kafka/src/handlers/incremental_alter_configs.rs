@@ -3,7 +3,7 @@
 use crate::context::KafkaContext;
 use crate::handlers::admin::{ErrorMessages, KafkaError, duplicates, error_with_message};
 use crate::handlers::configs::{
-    AlterableConfig, BROKER, ConfigResource, alter_broker, alterable_log, authorize, is_list,
+    AlterableConfig, BROKER, ConfigResource, alter_broker, alterable_log, is_list,
     write_alter_result,
 };
 use crate::kafka_errors::{INVALID_CONFIG, INVALID_REQUEST};
@@ -77,8 +77,7 @@ pub(crate) async fn handle(
     for ResourceChanges { resource, changes } in body.resources {
         let altered = match duplicates.contains(&resource) {
             true => Err((INVALID_REQUEST, "the request names this more than once".into())),
-            false if let Err(error) = authorize(request, resource) => Err(error),
-            false => alter(context, resource, changes, body.validate_only).await,
+            false => alter(context, request, resource, changes, body.validate_only).await,
         };
         write_alter_result(resource, messages.code_and_message(altered), &mut out);
     }
@@ -88,18 +87,20 @@ pub(crate) async fn handle(
 
 async fn alter(
     context: &KafkaContext,
+    request: &KafkaRequest,
     resource: ConfigResource<'_>,
     changes: WireArray<'_, SettingChange<'_>>,
     validate_only: bool,
 ) -> Result<(), KafkaError> {
     if resource.0 == BROKER {
+        request.authorize_cluster()?;
         let setting = |SettingChange { key, operation, value }| AlterableConfig {
             key,
             value: (operation != DELETE).then(|| value.unwrap_or_default()),
         };
         return alter_broker(changes.map(setting));
     }
-    let log = alterable_log(context, resource)?;
+    let (admin, log) = alterable_log(context, request, resource)?;
     if let Some(key) = duplicates(changes.clone().map(|change| change.key)).first() {
         return Err((INVALID_REQUEST, format!("'{key}' is changed more than once")));
     }
@@ -108,7 +109,7 @@ async fn alter(
         changes.filter(|change| change.operation != DELETE || LogSettings::is_key(change.key));
     let values = changes.map(|change| new_value(&log.settings, change));
     let values = values.collect::<Result<_, _>>()?;
-    let altered = context.shen.admin().alter_settings(log.number, values, validate_only).await;
+    let altered = admin.alter_settings(log.number, values, validate_only).await;
     altered.map(|_| ()).map_err(error_with_message)
 }
 

@@ -55,7 +55,7 @@ pub(crate) async fn handle(
     let producer = match read(request)? {
         Some((name, action)) => {
             let init = async {
-                request.authorize_transactional_id(name)?;
+                let transactions = request.transactions(context, name)?;
                 // After a failed batch, kafka-python takes a new epoch in the middle of its transaction. That
                 // aborts the earlier records, but the client would report a commit.
                 if request.library == ClientLibrary::KafkaPython
@@ -64,7 +64,7 @@ pub(crate) async fn handle(
                     return Err(TransactionError::Fenced);
                 }
                 let (name, connection) = (name.to_owned(), Some(addresses.client));
-                context.transactions.init(ProducerRequest { name, connection, action }).await
+                transactions.init(ProducerRequest { name, connection, action }).await
             };
             Box::pin(init)
                 .await

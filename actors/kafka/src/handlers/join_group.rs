@@ -24,12 +24,7 @@ pub(crate) async fn handle(
     let join = read(request, &addresses.client.ip().to_canonical().to_string())?;
     let member = join.member.clone();
     let mut out = WireWriter::new(request.is_flexible(), 128);
-    match async {
-        request.authorize_group(&join.group)?;
-        context.groups.join(join).await
-    }
-    .await
-    {
+    match async { request.groups(context, &join.group)?.join(join).await }.await {
         Ok(joined) => write_result(request.version, NONE, &joined, &mut out),
         Err(error) => write_error(request.version, member, &error, &mut out),
     }

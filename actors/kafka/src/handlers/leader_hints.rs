@@ -71,7 +71,7 @@ impl<'a> LeaderHints<'a> {
 
     /// `None` unless the client can expect an answer from the leader.
     fn leader(&mut self, id: PartitionId) -> Option<(NodeNumber, LeaderEpoch)> {
-        let view = self.context.shen.view();
+        let view = self.context.view();
         let copies = view.partition_copies(id)?;
         let leader = copies.leader.filter(|leader| *leader != view.node() || view.leads(id))?;
         if self.brokers.is_empty() {

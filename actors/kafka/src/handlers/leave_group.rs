@@ -16,10 +16,7 @@ pub(crate) async fn handle(
 ) -> Result<KafkaResponse, CloseReason> {
     let leave = read(request)?;
     let members = leave.members.clone();
-    let left = async {
-        request.authorize_group(&leave.group)?;
-        context.groups.leave(leave).await
-    };
+    let left = async { request.groups(context, &leave.group)?.leave(leave).await };
     let (error, results) = match left.await {
         Ok(results) => (NONE, results),
         Err(error) => (group_error(&error), Vec::new()),

@@ -22,7 +22,7 @@ pub(crate) fn handle(
         Ok(()) if types.into_iter().flatten().all(|it| KNOWN_TYPES.contains(&(*it as i8))) => NONE,
         Ok(()) => UNSUPPORTED_VERSION,
     };
-    let directory = context.shen.view().directory();
+    let directory = context.view().directory();
     let logs =
         directory.logs().filter(|log| request.caller.may_see(ResourceType::Log, log.name.as_str()));
     let logs = logs.map(|log| (TOPIC, log.name.to_string()));

@@ -6,7 +6,6 @@ use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::{MalformedRequest, WireWriter};
 use pyralog_groups::{GroupState, GroupType};
-use pyralog_model::{CLUSTER_NAME, ResourceType};
 
 /// The most bytes of a group in the response, without its name and protocol type.
 const GROUP_BYTES_MAX: usize = 48;
@@ -51,16 +50,11 @@ pub(crate) async fn handle(
     let mut types = vec![GroupType::Classic, GroupType::Consumer];
     types.retain(|it| accepts(&filters.types, it.as_str()));
     let memory = context.acquire_group_response_memory(0).await;
-    let (error, mut groups) = match context.groups.list_local(&states).await {
+    let (error, mut groups) = match request.list_groups(context, &states).await {
         Ok(groups) => (NONE, groups),
         Err(error) => (group_error(&error), Vec::new()),
     };
-    let sees_all = request.caller.may_see(ResourceType::Cluster, CLUSTER_NAME);
-    groups.retain(|group| {
-        types.contains(&group.group_type)
-            && (sees_all
-                || request.caller.may(request.operation(), ResourceType::Group, &group.group))
-    });
+    groups.retain(|group| types.contains(&group.group_type));
     // Reserve everything at once: a growing buffer would take up to three times the bytes.
     let bytes =
         groups.iter().map(|group| group.group.len() + group.protocol_type.len() + GROUP_BYTES_MAX);

@@ -5,7 +5,6 @@
 
 use crate::context::KafkaContext;
 use crate::handlers::fetch::{check_leader_epoch, read_isolation};
-use crate::handlers::partition_id;
 use crate::kafka_errors::{
     INVALID_REQUEST, NONE, NOT_LEADER_OR_FOLLOWER, UNKNOWN_SERVER_ERROR, UNSUPPORTED_VERSION,
     kafka_error,
@@ -18,6 +17,7 @@ use pyralog_model::{
     BATCH_RECORDS_BYTES_MAX, BatchHeader, Compression, Isolation, Offset, PartitionId,
     decode_records,
 };
+use pyralog_shen::Records;
 use std::collections::BTreeSet;
 
 /// Kafka's special timestamps.
@@ -70,11 +70,13 @@ pub(crate) async fn handle(
         out.count(partitions);
         for _ in 0..partitions {
             let partition = read_partition(version, &mut reader)?;
-            let found = match partition_id(log.get(), partition.index) {
-                None => Err(log.error(context, NOT_LEADER_OR_FOLLOWER)),
+            let found = match log.partition(partition.index, NOT_LEADER_OR_FOLLOWER) {
+                Err(code) => Err(code),
                 // A search by time reads a batch, so it is done once for each partition.
-                Some(id) if !handled.insert(id) => Err(INVALID_REQUEST),
-                Some(id) => find_offset(context, version, isolation, id, &partition).await,
+                Ok((id, _)) if !handled.insert(id) => Err(INVALID_REQUEST),
+                Ok((id, records)) => {
+                    find_offset(context, version, isolation, records, id, &partition).await
+                }
             };
             write_partition(version, partition.index, found, &mut out);
         }
@@ -100,20 +102,15 @@ async fn find_offset(
     context: &KafkaContext,
     version: i16,
     isolation: Isolation,
+    records: &Records,
     id: PartitionId,
     partition: &ListOffsetsPartition,
 ) -> Result<FoundOffset, i16> {
-    context.shen.records().confirm_leadership(id).await.map_err(|error| kafka_error(error.code))?;
+    records.confirm_leadership(id).await.map_err(|error| kafka_error(error.code))?;
     if ![LATEST, EARLIEST_LOCAL].contains(&partition.timestamp) {
-        context
-            .shen
-            .records()
-            .confirm_log_start(id)
-            .await
-            .map_err(|error| kafka_error(error.code))?;
+        records.confirm_log_start(id).await.map_err(|error| kafka_error(error.code))?;
     }
-    let watermarks =
-        context.shen.records().watermarks(id).map_err(|error| kafka_error(error.code))?;
+    let watermarks = records.watermarks(id).map_err(|error| kafka_error(error.code))?;
     check_leader_epoch(partition.leader_epoch, &watermarks)?;
     let leader_epoch = watermarks.epoch.0 as i32;
     let found =
@@ -126,28 +123,26 @@ async fn find_offset(
         EARLIEST if watermarks.log_start == watermarks.high => found(watermarks.log_start),
         EARLIEST => {
             // A consumer needs the offset also if the first batch is damaged. -1 is an unknown epoch.
-            let first = context.shen.records().first_epoch(id).await.ok().flatten();
+            let first = records.first_epoch(id).await.ok().flatten();
             let leader_epoch = first.map_or(-1, |epoch| epoch.0 as i32);
             Ok(FoundOffset { offset: watermarks.log_start.0 as i64, timestamp: -1, leader_epoch })
         }
         MAX_TIMESTAMP if version >= MAX_TIMESTAMP_SINCE => {
-            let found = find_max_timestamp(context, id, watermarks.log_start).await?;
+            let found = find_max_timestamp(context, records, id, watermarks.log_start).await?;
             Ok(found.filter(is_readable).unwrap_or(NOT_FOUND))
         }
         EARLIEST_LOCAL if version >= EARLIEST_LOCAL_SINCE => {
-            let start =
-                context.shen.records().local_start(id).map_err(|it| kafka_error(it.code))?;
+            let start = records.local_start(id).map_err(|it| kafka_error(it.code))?;
             Ok(FoundOffset { offset: start.0 as i64, ..NOT_FOUND })
         }
         LATEST_TIERED if version >= LATEST_TIERED_SINCE => {
-            let end =
-                context.shen.records().tiered_end(id).await.map_err(|it| kafka_error(it.code))?;
+            let end = records.tiered_end(id).await.map_err(|it| kafka_error(it.code))?;
             Ok(FoundOffset { offset: end.map_or(-1, |end| end.0 as i64 - 1), ..NOT_FOUND })
         }
         // Kafka defines other negative timestamps in later versions.
         ..0 => Err(UNSUPPORTED_VERSION),
         timestamp => {
-            let found = find_by_time(context, id, timestamp, watermarks.log_start).await?;
+            let found = find_by_time(context, records, id, timestamp, watermarks.log_start).await?;
             Ok(found.filter(is_readable).unwrap_or(NOT_FOUND))
         }
     }
@@ -156,11 +151,11 @@ async fn find_offset(
 /// The first record with the latest time, from `log_start` on.
 async fn find_max_timestamp(
     context: &KafkaContext,
+    records: &Records,
     id: PartitionId,
     log_start: Offset,
 ) -> Result<Option<FoundOffset>, i16> {
-    let batch =
-        context.shen.records().newest_batch(id).await.map_err(|error| kafka_error(error.code))?;
+    let batch = records.newest_batch(id).await.map_err(|error| kafka_error(error.code))?;
     let Some(batch) = batch else { return Ok(None) };
     let header = BatchHeader::parse(&batch).map_err(|_| UNKNOWN_SERVER_ERROR)?;
     let (timestamp, delta_min) = (header.max_timestamp, log_start.0 as i64 - header.base_offset);
@@ -173,13 +168,14 @@ async fn find_max_timestamp(
 /// The first record at or after `timestamp`, from `log_start` on.
 async fn find_by_time(
     context: &KafkaContext,
+    records: &Records,
     id: PartitionId,
     timestamp: i64,
     log_start: Offset,
 ) -> Result<Option<FoundOffset>, i16> {
     let mut from = log_start;
     loop {
-        let batch = context.shen.records().batch_at_time_from(id, timestamp, from).await;
+        let batch = records.batch_at_time_from(id, timestamp, from).await;
         let Some(batch) = batch.map_err(|error| kafka_error(error.code))? else {
             return Ok(None);
         };

@@ -30,13 +30,13 @@ pub(crate) fn handle(
     context: &KafkaContext,
     request: &KafkaRequest,
 ) -> Result<KafkaResponse, CloseReason> {
-    if let Some(response) = denied_reassignments(request) {
-        return Ok(response);
+    if let Err(denial) = request.authorize_cluster() {
+        return Ok(denied_reassignments(request, denial));
     }
     let wanted = read(request)?;
     let mut topics: BTreeMap<String, Vec<ReplicaChange>> = BTreeMap::new();
-    let directory = context.shen.view().directory();
-    for change in context.shen.view().replica_changes() {
+    let directory = context.view().directory();
+    for change in context.view().replica_changes() {
         let Some(log) = directory.log_by_number(change.partition.log) else { continue };
         let index = change.partition.partition.0 as i32;
         let is_wanted = wanted.as_ref().is_none_or(|wanted| {

@@ -62,7 +62,7 @@ struct Topic {
 impl Topic {
     /// `None` if the log was deleted a moment ago.
     fn of(context: &KafkaContext, log: Arc<LogMetadata>) -> Option<Topic> {
-        let copies = |at| context.shen.view().partition_copies(PartitionId::new(log.number.0, at));
+        let copies = |at| context.view().partition_copies(PartitionId::new(log.number.0, at));
         let partitions = (0..log.partitions).map(copies).collect::<Option<_>>()?;
         Some(Topic { log, partitions })
     }
@@ -84,7 +84,7 @@ impl PartitionNodes {
         id: PartitionId,
         copies: &PartitionCopies,
     ) -> PartitionNodes {
-        let (view, here) = (context.shen.view(), context.shen.view().node());
+        let (view, here) = (context.view(), context.view().node());
         let is_damaged = || !view.leads(id) && view.is_damaged(id);
         PartitionNodes::new(copies, |node| down.contains(&node) || (node == here && is_damaged()))
     }
@@ -170,12 +170,12 @@ pub(crate) async fn handle(
 ) -> Result<KafkaResponse, CloseReason> {
     let body = MetadataRequest::read(request)?;
     let format = body.format;
-    let down = context.shen.view().offline_brokers(context.listener_name(addresses));
+    let down = context.view().offline_brokers(context.listener_name(addresses));
     let mut out = WireWriter::new(request.is_flexible(), 256 + 2 * request.body.len());
     write_brokers(context, addresses, request.version, &mut out);
     match body.topics {
         RequestedTopics::All => {
-            let mut logs = context.shen.view().logs();
+            let mut logs = context.view().logs();
             logs.retain(|log| may_describe(request, log));
             let topics = Vec::from_iter(logs.into_iter().filter_map(|log| Topic::of(context, log)));
             out.count(topics.len());
@@ -218,7 +218,7 @@ async fn find_or_create_log(
     creations_left: &mut usize,
 ) -> Result<Arc<LogMetadata>, i16> {
     request.authorize_log(name).map_err(|(code, _)| code)?;
-    if let Some(log) = context.shen.view().log(name) {
+    if let Some(log) = context.view().log(name) {
         return Ok(log);
     }
     let name = match LogName::for_user(name) {
@@ -229,7 +229,7 @@ async fn find_or_create_log(
     if !context.settings.auto_create_logs || *creations_left == 0 {
         return Err(context.unknown_log(LEADER_NOT_AVAILABLE));
     }
-    request.caller.check_log_creation(name.as_str()).map_err(|error| kafka_error(error.code))?;
+    let admin = request.admin_to_create(context, name.as_str()).map_err(|(code, _)| code)?;
     *creations_left -= 1;
     let create = CreateLog {
         name: name.clone(),
@@ -239,11 +239,11 @@ async fn find_or_create_log(
         schema: None,
         validate_only: false,
     };
-    match tokio::time::timeout(CREATION_TIMEOUT, context.shen.admin().create_log(create)).await {
+    match tokio::time::timeout(CREATION_TIMEOUT, admin.create_log(create)).await {
         Ok(Ok(log)) => Ok(log),
         // Another client has created it at the same time.
         Ok(Err(error)) if error.code == ErrorCode::LogExists => {
-            context.shen.view().log(name.as_str()).ok_or(LEADER_NOT_AVAILABLE)
+            context.view().log(name.as_str()).ok_or(LEADER_NOT_AVAILABLE)
         }
         Ok(Err(error)) => match kafka_error(error.code) {
             REQUEST_TIMED_OUT => Err(LEADER_NOT_AVAILABLE),
@@ -274,10 +274,10 @@ fn write_brokers(
         out.end_struct();
     }
     if version >= 2 {
-        out.string(&context.shen.view().cluster_id().to_string());
+        out.string(&context.view().cluster_id().to_string());
     }
     if version >= 1 {
-        out.i32(context.shen.view().node().0 as i32); // controller
+        out.i32(context.view().node().0 as i32); // controller
     }
 }
 
@@ -290,8 +290,7 @@ fn write_topics_by_id(
     out: &mut WireWriter,
 ) {
     for &topic_id in topic_ids {
-        match context.shen.view().log_by_topic_id(topic_id).and_then(|log| Topic::of(context, log))
-        {
+        match context.view().log_by_topic_id(topic_id).and_then(|log| Topic::of(context, log)) {
             Some(topic) if let Err((code, _)) = request.authorize_log(topic.log.name.as_str()) => {
                 write_topic_error(format, code, None, topic_id, out);
             }

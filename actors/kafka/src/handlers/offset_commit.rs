@@ -8,14 +8,13 @@
 pub(crate) mod transactional;
 
 use crate::context::KafkaContext;
-use crate::handlers::partition_id;
 use crate::kafka_errors::{COORDINATOR_LOAD_IN_PROGRESS, NONE, UNKNOWN_SERVER_ERROR, group_error};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::{
     MalformedRequest, TopicPartitions, WireArray, WireElement, WireReader, WireWriter,
 };
-use pyralog_groups::{CommitOffsets, CommittedOffset, OffsetToCommit, TopicPartition};
+use pyralog_groups::{CommitOffsets, CommittedOffset, Groups, OffsetToCommit, TopicPartition};
 use pyralog_model::{LogNumber, Operation, TransactionId};
 
 /// The partitions of a chunk.
@@ -80,8 +79,8 @@ pub(crate) async fn handle(
     request: &KafkaRequest,
 ) -> Result<KafkaResponse, CloseReason> {
     let body = OffsetCommitRequest::read(request)?;
-    let errors = match request.authorize_group(body.group) {
-        Ok(()) => commit_offsets(context, request, &body).await,
+    let errors = match request.groups(context, body.group) {
+        Ok(groups) => commit_offsets(context, request, groups, &body).await,
         Err(error) => for_all_partitions(&body, group_error(&error)),
     };
     Ok(respond(request, body, errors, request.version >= 3))
@@ -121,26 +120,30 @@ fn respond(
 async fn commit_offsets(
     context: &KafkaContext,
     request: &KafkaRequest,
+    groups: &Groups,
     body: &OffsetCommitRequest<'_>,
 ) -> Vec<i16> {
     let (mut errors, mut chunk) = (Vec::new(), CommitChunk::default());
     for topic in body.topics.clone() {
         let log = request.find_log_for(Operation::Read, context, topic.name);
         for partition in topic.partitions {
-            let Some(id) = partition_id(log.get(), partition.index) else {
-                errors.push(log.error(context, COORDINATOR_LOAD_IN_PROGRESS));
-                continue;
+            let id = match log.partition(partition.index, COORDINATOR_LOAD_IN_PROGRESS) {
+                Ok((id, _)) => id,
+                Err(code) => {
+                    errors.push(code);
+                    continue;
+                }
             };
             chunk.positions.push(errors.len());
             chunk.offsets.push(offset_to_commit(topic.name, id.log, &partition));
             errors.push(UNKNOWN_SERVER_ERROR); // replaced by `commit_chunk`
             if chunk.positions.len() == CHUNK_PARTITIONS {
-                commit_chunk(context, body, std::mem::take(&mut chunk), &mut errors).await;
+                commit_chunk(groups, body, std::mem::take(&mut chunk), &mut errors).await;
             }
         }
     }
     if !chunk.positions.is_empty() {
-        commit_chunk(context, body, chunk, &mut errors).await;
+        commit_chunk(groups, body, chunk, &mut errors).await;
     }
     errors
 }
@@ -162,7 +165,7 @@ fn offset_to_commit(
 }
 
 async fn commit_chunk(
-    context: &KafkaContext,
+    groups: &Groups,
     body: &OffsetCommitRequest<'_>,
     chunk: CommitChunk,
     errors: &mut [i16],
@@ -175,8 +178,8 @@ async fn commit_chunk(
         offsets: chunk.offsets,
     };
     let committed = match body.transaction {
-        None => context.groups.commit(commit).await,
-        Some((producer, id)) => context.groups.commit_in_transaction(commit, producer, id).await,
+        None => groups.commit(commit).await,
+        Some((producer, id)) => groups.commit_in_transaction(commit, producer, id).await,
     };
     match committed {
         Ok(results) => {

@@ -1,12 +1,11 @@
 //! OffsetDelete: deletes the committed offsets of partitions that no member of the group reads.
 
 use crate::context::KafkaContext;
-use crate::handlers::partition_id;
 use crate::kafka_errors::{COORDINATOR_LOAD_IN_PROGRESS, NONE, UNKNOWN_SERVER_ERROR, group_error};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::{MalformedRequest, TopicPartitions, WireArray, WireElement, WireWriter};
-use pyralog_groups::{GroupError, TopicPartition};
+use pyralog_groups::{GroupError, Groups, TopicPartition};
 use pyralog_model::Operation;
 
 /// The partitions of a chunk. The limit keeps the memory for a request close to its own bytes.
@@ -63,13 +62,13 @@ async fn delete_offsets(
     request: &KafkaRequest,
     body: &OffsetDeleteRequest<'_>,
 ) -> Result<Vec<i16>, GroupError> {
-    request.authorize_group(body.group)?;
+    let groups = request.groups(context, body.group)?;
     let (mut errors, mut chunk) = (Vec::new(), DeletionChunk::default());
     for topic in body.topics.clone() {
         let log = request.find_log_for(Operation::Read, context, topic.name);
         for index in topic.partitions {
-            if partition_id(log.get(), index).is_none() {
-                errors.push(log.error(context, COORDINATOR_LOAD_IN_PROGRESS));
+            if let Err(code) = log.partition(index, COORDINATOR_LOAD_IN_PROGRESS) {
+                errors.push(code);
                 continue;
             }
             let topic = topic.name.to_owned();
@@ -77,22 +76,22 @@ async fn delete_offsets(
             chunk.partitions.push(TopicPartition { topic, partition: index as u32 });
             errors.push(UNKNOWN_SERVER_ERROR); // replaced by `delete_chunk`
             if chunk.positions.len() == CHUNK_PARTITIONS {
-                delete_chunk(context, body.group, std::mem::take(&mut chunk), &mut errors).await?;
+                delete_chunk(groups, body.group, std::mem::take(&mut chunk), &mut errors).await?;
             }
         }
     }
     // This call is made also without partitions, to report a missing group.
-    delete_chunk(context, body.group, chunk, &mut errors).await?;
+    delete_chunk(groups, body.group, chunk, &mut errors).await?;
     Ok(errors)
 }
 
 async fn delete_chunk(
-    context: &KafkaContext,
+    groups: &Groups,
     group: &str,
     chunk: DeletionChunk,
     errors: &mut [i16],
 ) -> Result<(), GroupError> {
-    let results = context.groups.delete_offsets(group, chunk.partitions).await?;
+    let results = groups.delete_offsets(group, chunk.partitions).await?;
     for (position, result) in chunk.positions.into_iter().zip(results) {
         errors[position] = result.as_ref().map_or_else(group_error, |()| NONE);
     }

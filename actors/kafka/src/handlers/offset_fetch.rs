@@ -20,7 +20,7 @@ use crate::wire::{
     MalformedRequest, TopicPartitions, WireArray, WireElement, WireReader, WireWriter,
 };
 use pyralog_groups::{
-    CommittedOffset, FetchOffsets, FetchingMember, GROUPS_LOG, GroupError, PartitionOffset,
+    CommittedOffset, FetchOffsets, FetchingMember, GROUPS_LOG, Groups, PartitionOffset,
     TopicPartition,
 };
 use pyralog_model::{Operation, ResourceType};
@@ -119,11 +119,13 @@ pub(crate) async fn handle(
         let is_duplicate = !seen.insert(group.group);
         let written = match is_duplicate || has_duplicates(&group) {
             true => Err(INVALID_REQUEST),
-            false if let Err(error) = request.authorize_group(group.group) => {
-                Err(group_error(&error))
-            }
-            false if !knows_logs => Err(COORDINATOR_LOAD_IN_PROGRESS),
-            false => write_offsets(context, request, &group, requires_stable, &mut out).await,
+            false => match request.groups(context, group.group) {
+                Err(denial) => Err(group_error(&denial)),
+                Ok(_) if !knows_logs => Err(COORDINATOR_LOAD_IN_PROGRESS),
+                Ok(groups) => {
+                    write_offsets(context, request, groups, &group, requires_stable, &mut out).await
+                }
+            },
         };
         let error = match written {
             Ok(()) => NONE,
@@ -147,19 +149,18 @@ pub(crate) async fn handle(
 /// True if this node knows `__groups` and all logs that the request names.
 fn has_logs<'a>(context: &KafkaContext, groups: &WireArray<'a, OffsetFetchGroup<'a>>) -> bool {
     let mut topics = groups.clone().filter_map(|group| group.topics).flatten();
-    let has_log = |name: &str| context.shen.view().log(name).is_some();
+    let has_log = |name: &str| context.view().log(name).is_some();
     has_log(GROUPS_LOG) && topics.all(|topic| has_log(topic.name))
 }
 
 /// False if a log may be missing only in this node's copy of the directory. The answer "no offset"
 /// would then make a consumer start again.
 async fn is_directory_current(context: &KafkaContext) -> bool {
-    let shen = &context.shen;
-    if shen.view().directory().pyramids().nth(1).is_none() {
+    let view = context.view();
+    if view.directory().pyramids().nth(1).is_none() {
         return true;
     }
-    !shen.view().may_lack_logs()
-        && shen.view().wait_for_current_directory(DIRECTORY_TIMEOUT).await.is_ok()
+    !view.may_lack_logs() && view.wait_for_current_directory(DIRECTORY_TIMEOUT).await.is_ok()
 }
 
 /// True if a topic, or a partition of a topic, occurs more than once.
@@ -177,6 +178,7 @@ fn has_duplicates(group: &OffsetFetchGroup<'_>) -> bool {
 async fn write_offsets(
     context: &KafkaContext,
     request: &KafkaRequest,
+    groups: &Groups,
     group: &OffsetFetchGroup<'_>,
     requires_stable: bool,
     out: &mut WireWriter,
@@ -184,16 +186,16 @@ async fn write_offsets(
     if let Some(member) = group.member.filter(|_| group.member_epoch >= 0) {
         let (group, epoch) = (group.group.to_owned(), group.member_epoch);
         let member = FetchingMember { group, member: member.to_owned(), epoch };
-        context.groups.check_fetching_member(member).await.map_err(|error| group_error(&error))?;
+        groups.check_fetching_member(member).await.map_err(|error| group_error(&error))?;
     }
     // In the other order, a transaction could commit between both calls, and its offset be missed.
     let unstable = match requires_stable {
-        true => context.transactions.unstable_offsets(group.group).await,
+        true => request.unstable_offsets(context, group.group).await,
         false => Ok(BTreeSet::new()),
     };
-    let unstable = unstable.map_err(|error| group_error(&GroupError::Unavailable(error.into())))?;
+    let unstable = unstable.map_err(|error| group_error(&error))?;
     let Some(topics) = group.topics.clone() else {
-        let mut offsets = fetch_offsets(context, group.group, None).await?;
+        let mut offsets = fetch_offsets(groups, group.group, None).await?;
         offsets.retain(|it| it.committed.is_some() && !unstable.contains(&it.partition));
         offsets.extend(
             unstable.into_iter().map(|partition| PartitionOffset { partition, committed: None }),
@@ -206,7 +208,7 @@ async fn write_offsets(
     };
     out.count(topics.len());
     for topic in topics {
-        write_topic(context, request, group.group, topic, &unstable, out).await?;
+        write_topic(context, request, groups, group.group, topic, &unstable, out).await?;
     }
     Ok(())
 }
@@ -214,6 +216,7 @@ async fn write_offsets(
 async fn write_topic(
     context: &KafkaContext,
     request: &KafkaRequest,
+    groups: &Groups,
     group: &str,
     topic: TopicPartitions<'_, i32>,
     unstable: &BTreeSet<TopicPartition>,
@@ -228,7 +231,7 @@ async fn write_topic(
         let chunk: Vec<i32> = partitions.by_ref().take(CHUNK_PARTITIONS).collect();
         let existing = chunk.iter().filter(|index| partition_id(log.get(), **index).is_some());
         let named = |index: &i32| TopicPartition { topic: name.into(), partition: *index as u32 };
-        let offsets = fetch_offsets(context, group, Some(existing.map(named).collect())).await?;
+        let offsets = fetch_offsets(groups, group, Some(existing.map(named).collect())).await?;
         // The coordinator keeps the order of the partitions.
         let mut offsets = offsets.into_iter().peekable();
         for index in chunk {
@@ -248,12 +251,12 @@ async fn write_topic(
 }
 
 async fn fetch_offsets(
-    context: &KafkaContext,
+    groups: &Groups,
     group: &str,
     partitions: Option<Vec<TopicPartition>>,
 ) -> Result<Vec<PartitionOffset>, i16> {
     let fetch = FetchOffsets { group: group.to_owned(), partitions };
-    context.groups.fetch(fetch).await.map_err(|error| group_error(&error))
+    groups.fetch(fetch).await.map_err(|error| group_error(&error))
 }
 
 /// Writes all offsets of a group. A partition without one is unstable.

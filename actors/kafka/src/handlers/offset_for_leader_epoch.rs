@@ -3,7 +3,6 @@
 
 use crate::context::KafkaContext;
 use crate::handlers::fetch::check_leader_epoch;
-use crate::handlers::partition_id;
 use crate::kafka_errors::{
     INVALID_REQUEST, NONE, NOT_LEADER_OR_FOLLOWER, UNKNOWN_LEADER_EPOCH, kafka_error,
 };
@@ -13,6 +12,7 @@ use crate::wire::{
     MalformedRequest, TopicPartitions, WireArray, WireElement, WireReader, WireWriter,
 };
 use pyralog_model::{LeaderEpoch, Offset, PartitionId};
+use pyralog_shen::Records;
 use std::collections::BTreeSet;
 
 pub(crate) struct EpochEndPartition {
@@ -59,11 +59,11 @@ pub(crate) async fn handle(
         out.string(topic.name);
         out.count(topic.partitions.len());
         for partition in topic.partitions {
-            let found = match partition_id(log.get(), partition.index) {
-                None => Err(log.error(context, NOT_LEADER_OR_FOLLOWER)),
+            let found = match log.partition(partition.index, NOT_LEADER_OR_FOLLOWER) {
+                Err(code) => Err(code),
                 // Old epochs are read from disk, so it is done once for each partition.
-                Some(id) if !handled.insert(id) => Err(INVALID_REQUEST),
-                Some(id) => find_epoch_end(context, id, &partition).await,
+                Ok((id, _)) if !handled.insert(id) => Err(INVALID_REQUEST),
+                Ok((id, records)) => find_epoch_end(context, records, id, &partition).await,
             };
             write_partition(partition.index, found, &mut out);
         }
@@ -75,22 +75,22 @@ pub(crate) async fn handle(
 
 async fn find_epoch_end(
     context: &KafkaContext,
+    records: &Records,
     id: PartitionId,
     partition: &EpochEndPartition,
 ) -> Result<Option<(LeaderEpoch, Offset)>, i16> {
-    let watermarks =
-        context.shen.records().watermarks(id).map_err(|error| kafka_error(error.code))?;
+    let watermarks = records.watermarks(id).map_err(|error| kafka_error(error.code))?;
     check_leader_epoch(partition.current_leader_epoch, &watermarks)?;
     let Ok(epoch) = u32::try_from(partition.leader_epoch) else { return Ok(None) };
-    let found = context.shen.records().epoch_end(id, LeaderEpoch(epoch)).await;
+    let found = records.epoch_end(id, LeaderEpoch(epoch)).await;
     let found = found.map_err(|error| kafka_error(error.code))?;
-    if found.is_some() || context.shen.view().directory().pyramids().nth(1).is_none() {
+    if found.is_some() || context.view().directory().pyramids().nth(1).is_none() {
         return Ok(found);
     }
     // The client knows a higher epoch. Either another node has taken over the partition, and this one
     // does not know it yet. Or the log was deleted and created again, and counts its epochs anew: then
     // the client has read the old log, and must begin with the first record of the new one.
-    match context.shen.records().is_leader_confirmed(id).await {
+    match records.is_leader_confirmed(id).await {
         true => Ok(Some((LeaderEpoch(epoch), watermarks.log_start))),
         false => Err(UNKNOWN_LEADER_EPOCH),
     }

@@ -19,7 +19,6 @@ pub(crate) use refused_batches::RefusedBatches;
 use crate::authorization::NamedLog;
 use crate::client_warnings::ClientLimit;
 use crate::context::{ConnectionAddresses, KafkaContext};
-use crate::handlers::partition_id;
 use crate::kafka_errors::{
     INVALID_RECORD, INVALID_REQUIRED_ACKS, INVALID_TIMESTAMP, MESSAGE_TOO_LARGE,
     NOT_LEADER_OR_FOLLOWER, OUT_OF_ORDER_SEQUENCE_NUMBER, REQUEST_TIMED_OUT, UNKNOWN_PRODUCER_ID,
@@ -198,7 +197,7 @@ fn request_error(is_transactional: bool, acks: i16) -> Option<(i16, &'static str
 /// `refused` is an earlier batch of the same producer that has not reached the partition.
 async fn append(
     context: &KafkaContext,
-    log: &NamedLog,
+    named: &NamedLog<'_>,
     index: i32,
     records: Bytes,
     acks: i16,
@@ -208,12 +207,13 @@ async fn append(
     consent.map_or(Ok(()), RequestConsent::check_allowed)?;
     let unknown =
         |message| ProduceError::with_message(context.unknown_log(NOT_LEADER_OR_FOLLOWER), message);
-    if let Some(error) = log.denial() {
+    if let Some(error) = named.denial() {
         return Err(error.clone().into());
     }
-    let log = log.get().ok_or_else(|| unknown("no log has this name"))?;
-    let id = partition_id(Some(log), index);
-    let id = id.ok_or_else(|| unknown("the log has no partition with this number"))?;
+    let log = named.get().ok_or_else(|| unknown("no log has this name"))?;
+    let partition = named.partition(index, NOT_LEADER_OR_FOLLOWER);
+    let (id, stored) =
+        partition.map_err(|_| unknown("the log has no partition with this number"))?;
     // A message of the old formats can be shorter than the header of a batch, and would count as corrupt.
     if let Some(&magic @ (0 | 1)) = records.get(MAGIC_POSITION) {
         return Err(BatchRefusal::Batch(BatchError::Magic(magic as i8)).into());
@@ -228,11 +228,11 @@ async fn append(
     let (first_without_key, timestamps) = (batches.first_without_key, batches.timestamps);
     let limits = log.settings.timestamp_limits();
     if let Some((min, max)) = timestamps.filter(|_| limits.is_set()) {
-        let now = context.shen.records().wall_time(id)?.0;
+        let now = stored.wall_time(id)?.0;
         limits.check(min, now).and(limits.check(max, now))?;
     }
     let append = ValidatedAppend { batches, waits_for_copies: acks == ALL, refused, consent };
-    let append = context.shen.records().append_validated(id, append).await;
+    let append = stored.append_validated(id, append).await;
     append.map_err(|error| {
         let is_key_missing = error.code == ErrorCode::KeyMissing;
         let mut error = ProduceError::from(error);
@@ -289,9 +289,9 @@ impl PendingProduce {
         for topic in self.topics {
             response.start_topic(&topic);
             for ProducePartition { index, records_at, append } in topic.partitions {
-                let find_id = || {
+                let find = || {
                     let log = self.request.find_log(context, str::from_utf8(&topic.name).ok()?);
-                    partition_id(log.get(), index)
+                    log.partition(index, NOT_LEADER_OR_FOLLOWER).ok()
                 };
                 let is_repeat = append.as_ref().is_ok_and(PendingAppend::is_repeat);
                 let appended = wait_for_append(append, self.deadline, timer).await;
@@ -301,16 +301,17 @@ impl PendingProduce {
                 });
                 if is_repeat
                     && self.request.may_be_from_kafkajs()
-                    && let (Ok(stored), Some(id)) = (&appended, find_id())
+                    && let (Ok(stored), Some((id, records))) = (&appended, find())
                 {
                     let sent = self.request.body.slice(records_at as usize..);
-                    let check = check_repeat(context, addresses, id, stored.base_offset, sent);
+                    let check =
+                        check_repeat(context, addresses, records, id, stored.base_offset, sent);
                     appended = Box::pin(check).await.and(appended);
                 }
                 if let (0, Err(error)) = (self.acks, &appended) {
                     first_error.get_or_insert_with(|| error.cause.to_string());
                 }
-                response.write_partition(index, appended, find_id);
+                response.write_partition(index, appended, || find().map(|(id, _)| id));
             }
             response.end_topic();
         }

@@ -65,7 +65,7 @@ pub(crate) fn describe(
 ) -> Result<KafkaResponse, CloseReason> {
     let named: Option<WireArray<'_, UserName<'_>>> =
         WireArray::read_nullable(&mut request.reader(), request.version)?;
-    let (directory, allowed) = (context.shen.view().directory(), request.authorize_management());
+    let (directory, allowed) = (context.view().directory(), request.authorize_management());
     let users = directory.access().users();
     let names: BTreeSet<&str> = match named.filter(|named| named.len() > 0) {
         _ if allowed.is_err() => BTreeSet::new(),
@@ -146,7 +146,6 @@ async fn alter_user(
     let are_stored = || changes.iter().all(|change| is_stored(context, change));
     if are_stored() {
         context
-            .shen
             .view()
             .wait_for_current_directory(DIRECTORY_TIMEOUT)
             .await
@@ -155,7 +154,7 @@ async fn alter_user(
             return Ok(());
         }
     }
-    request.caller.change_access(&context.shen, &changes).await.map_err(cluster_error)
+    request.change_access(context, &changes).await
 }
 
 fn is_stored(context: &KafkaContext, change: &AccessChange) -> bool {
@@ -171,7 +170,7 @@ fn access_change(
     let mechanism = ScramMechanism::ALL.into_iter().find(|it| *it as i8 + 1 == change.mechanism);
     let mechanism = mechanism
         .ok_or_else(|| (UNSUPPORTED_SASL_MECHANISM, "the mechanism is unknown".to_owned()))?;
-    let directory = context.shen.view().directory();
+    let directory = context.view().directory();
     let verifier = match change.password {
         Some((iterations, salt, salted)) if salted.len() == mechanism.key_bytes() => {
             Some(verifier_of_salted(mechanism, salted, salt, iterations.max(0) as u32))

@@ -14,10 +14,7 @@ pub(crate) async fn handle(
 ) -> Result<KafkaResponse, CloseReason> {
     let version = request.version;
     let sync = read(request)?;
-    let synced = async {
-        request.authorize_group(&sync.group)?;
-        context.groups.sync(sync).await
-    };
+    let synced = async { request.groups(context, &sync.group)?.sync(sync).await };
     let (error, synced) = match synced.await {
         Ok(synced) => (NONE, Some(synced)),
         // The coordinator may have lost the generation. The member joins again, as at Kafka.

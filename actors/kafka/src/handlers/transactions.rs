@@ -8,7 +8,6 @@ pub(crate) mod admin;
 use crate::authorization::NamedLog;
 use crate::client_warnings::ClientLimit;
 use crate::context::{ConnectionAddresses, KafkaContext};
-use crate::handlers::partition_id;
 use crate::kafka_errors::{
     CONCURRENT_TRANSACTIONS, COORDINATOR_LOAD_IN_PROGRESS, INVALID_TOPIC, NONE,
     OPERATION_NOT_ATTEMPTED, group_error, transaction_error,
@@ -19,10 +18,11 @@ use crate::wire::{
     MalformedRequest, TopicPartitions, WireArray, WireElement, WireReader, WireWriter,
 };
 use pyralog_groups::{
-    GroupError, Participant, ProducerAction, ProducerRequest, TransactionError, TransactionResult,
-    check_group_name,
+    Groups, Participant, ProducerAction, ProducerRequest, TransactionError, TransactionResult,
+    Transactions, check_group_name,
 };
-use pyralog_model::{Operation, ProducerEpoch, ResourceType, TransactionOutcome};
+use pyralog_model::{Operation, PartitionId, ProducerEpoch, TransactionOutcome};
+use pyralog_shen::Records;
 use std::collections::BTreeSet;
 
 /// The first version of all three requests with the error PRODUCER_FENCED.
@@ -57,8 +57,8 @@ impl<'a> ProducerCall<'a> {
         Ok((ProducerCall { request, addresses, name, producer }, reader))
     }
 
-    fn authorize(&self) -> Result<(), i16> {
-        self.request.authorize_transactional_id(self.name).map_err(|error| self.code(&error))
+    fn authorize<'c>(&self, context: &'c KafkaContext) -> Result<&'c Transactions, i16> {
+        self.request.transactions(context, self.name).map_err(|error| self.code(&error))
     }
 
     /// Sends an action to the coordinator.
@@ -79,11 +79,11 @@ impl<'a> ProducerCall<'a> {
 
     async fn add(
         &self,
-        context: &KafkaContext,
+        transactions: &Transactions,
         participants: BTreeSet<Participant>,
     ) -> Result<(), i16> {
         let add = ProducerAction::Add(self.producer, participants);
-        self.send(add, |request| context.transactions.add_participants(request)).await
+        self.send(add, |request| transactions.add_participants(request)).await
     }
 
     fn code(&self, error: &TransactionError) -> i16 {
@@ -99,18 +99,19 @@ pub(crate) async fn add_partitions(
 ) -> Result<KafkaResponse, CloseReason> {
     let (call, mut reader) = ProducerCall::read(request, addresses)?;
     let topics = WireArray::<TopicPartitions<'_, i32>>::read(&mut reader, request.version)?;
-    let (allowed, mut participants, mut errors) = (call.authorize(), BTreeSet::new(), Vec::new());
+    let (allowed, mut participants, mut errors) =
+        (call.authorize(context), BTreeSet::new(), Vec::new());
     for topic in topics.clone().take_while(|_| allowed.is_ok()) {
         let log = request.find_log(context, topic.name);
-        let checked = topic
-            .partitions
-            .map(|index| participant(context, &log, index).map(|it| participants.insert(it)));
+        let checked = topic.partitions.map(|index| {
+            participant(&log, index).map(|(id, _)| participants.insert(Participant::Partition(id)))
+        });
         errors.extend(checked.map(|checked| checked.err().unwrap_or(NONE)));
     }
     let added = match allowed {
-        Ok(()) if errors.iter().any(|error| *error != NONE) => Err(OPERATION_NOT_ATTEMPTED),
-        Ok(()) if !participants.is_empty() => call.add(context, participants).await,
-        other => other,
+        Ok(_) if errors.iter().any(|error| *error != NONE) => Err(OPERATION_NOT_ATTEMPTED),
+        Ok(transactions) if !participants.is_empty() => call.add(transactions, participants).await,
+        other => other.map(drop),
     };
     let (mut out, mut errors) = (
         WireWriter::new(request.is_flexible(), 64 + request.body.len() * 7 / 4),
@@ -135,15 +136,14 @@ pub(crate) async fn add_partitions(
 }
 
 /// A partition that may get a marker.
-pub(super) fn participant(
-    context: &KafkaContext,
-    log: &NamedLog,
+pub(super) fn participant<'a>(
+    log: &NamedLog<'a>,
     index: i32,
-) -> Result<Participant, i16> {
-    match partition_id(log.get(), index) {
-        None => Err(log.error(context, COORDINATOR_LOAD_IN_PROGRESS)),
-        Some(_) if log.get().is_some_and(|log| log.name.is_internal()) => Err(INVALID_TOPIC),
-        Some(id) => Ok(Participant::Partition(id)),
+) -> Result<(PartitionId, &'a Records), i16> {
+    let partition = log.partition(index, COORDINATOR_LOAD_IN_PROGRESS)?;
+    match log.get().is_some_and(|log| log.name.is_internal()) {
+        true => Err(INVALID_TOPIC),
+        false => Ok(partition),
     }
 }
 
@@ -155,8 +155,8 @@ pub(crate) async fn add_offsets(
     let (call, mut reader) = ProducerCall::read(request, addresses)?;
     let group = reader.string()?;
     let added = async {
-        call.authorize()?;
-        call.add(context, [group_participant(request, group)?].into()).await
+        let transactions = call.authorize(context)?;
+        call.add(transactions, [group_participant(context, request, group)?.0].into()).await
     };
     let mut out = WireWriter::new(request.is_flexible(), 8);
     out.i32(0); // throttle time
@@ -166,13 +166,15 @@ pub(crate) async fn add_offsets(
 }
 
 /// A group that may get offsets from the caller.
-pub(super) fn group_participant(request: &KafkaRequest, group: &str) -> Result<Participant, i16> {
-    let allowed = request
-        .caller
-        .check(Operation::Read, ResourceType::Group, group)
-        .map_err(GroupError::Unavailable);
-    allowed.and(check_group_name(group)).map_err(|error| group_error(&error))?;
-    Ok(Participant::Group(group.to_owned()))
+pub(super) fn group_participant<'a>(
+    context: &'a KafkaContext,
+    request: &KafkaRequest,
+    group: &str,
+) -> Result<(Participant, &'a Groups), i16> {
+    let code = |error| group_error(&error);
+    let groups = request.groups_for(Operation::Read, context, group).map_err(code)?;
+    check_group_name(group).map_err(code)?;
+    Ok((Participant::Group(group.to_owned()), groups))
 }
 
 pub(crate) async fn end(
@@ -185,9 +187,9 @@ pub(crate) async fn end(
         if reader.bool()? { TransactionOutcome::Commit } else { TransactionOutcome::Abort };
     let raises_epoch = request.version >= NEW_END_SINCE;
     let ended = async {
-        call.authorize()?;
+        let transactions = call.authorize(context)?;
         let end = ProducerAction::End { producer: call.producer, outcome, raises_epoch };
-        call.send(end, |request| context.transactions.end(request)).await
+        call.send(end, |request| transactions.end(request)).await
     };
     let (ended, mut out) = (ended.await, WireWriter::new(request.is_flexible(), 24));
     if ended == Err(CONCURRENT_TRANSACTIONS)

@@ -4,7 +4,7 @@ use super::cold_reads::ColdReads;
 use super::racks::RackRouting;
 use super::read_ahead::ReadAhead;
 use super::read_records::{ReadMode, ends_in_skipped_records, read_records};
-use super::request::{FetchPartition, FetchRequest};
+use super::request::{FetchPartition, FetchRequest, ReadableLog};
 use super::response::FetchResponse;
 use crate::context::KafkaContext;
 use crate::handlers::partition_id;
@@ -16,7 +16,7 @@ use crate::request::KafkaRequest;
 use crate::response::KafkaResponse;
 use bytes::Bytes;
 use pyralog_model::{Isolation, NodeNumber, Offset, PartitionId};
-use pyralog_shen::{Follower, Watermarks};
+use pyralog_shen::{Follower, Records, Watermarks};
 use tokio::sync::OwnedSemaphorePermit;
 
 /// The most bytes of records in a response, whatever the client requests.
@@ -56,7 +56,7 @@ impl<'a> FetchPass<'a> {
     pub(super) async fn run(
         context: &KafkaContext,
         request: &KafkaRequest,
-        fetch: &'a FetchRequest,
+        (fetch, logs): (&'a FetchRequest, Vec<ReadableLog<'_>>),
         routing: &RackRouting,
         cold: &mut ColdReads,
         ahead: &'a mut ReadAhead,
@@ -72,18 +72,17 @@ impl<'a> FetchPass<'a> {
             requested_bytes: fetch.partitions_bytes_max(),
             permit: None,
         };
-        for topic in &fetch.topics {
-            let log = topic.key.readable_log(context, request);
+        for (topic, log) in fetch.topics.iter().zip(logs) {
             pass.response.start_topic(topic);
             for partition in &topic.partitions {
-                let id = log.as_deref().map_err(|code| *code).and_then(|log| {
-                    partition_id(Some(log), partition.index)
-                        .ok_or_else(|| context.unknown_log(NOT_LEADER_OR_FOLLOWER))
+                let found = log.as_ref().map_err(|code| *code).and_then(|(log, records)| {
+                    let id = partition_id(Some(log), partition.index);
+                    Ok((id.ok_or_else(|| context.unknown_log(NOT_LEADER_OR_FOLLOWER))?, *records))
                 });
-                let fetched = pass.fetch_partition(context, routing, cold, partition, id).await;
+                let fetched = pass.fetch_partition(context, routing, cold, partition, found).await;
                 pass.bytes += fetched.bytes;
                 pass.must_respond |= fetched.is_urgent();
-                let fetched = FetchedPartition { id: id.ok(), ..fetched };
+                let fetched = FetchedPartition { id: found.ok().map(|(id, _)| id), ..fetched };
                 pass.response.add_partition(&topic.key, partition.index, fetched);
             }
             pass.response.end_topic();
@@ -102,18 +101,18 @@ impl<'a> FetchPass<'a> {
         routing: &RackRouting,
         cold: &mut ColdReads,
         partition: &FetchPartition,
-        id: Result<PartitionId, i16>,
+        found: Result<(PartitionId, &Records), i16>,
     ) -> FetchedPartition {
-        let id = match id {
-            Ok(id) => id,
+        let (id, records) = match found {
+            Ok(found) => found,
             Err(error) => return FetchedPartition::failed(error),
         };
-        let follower = routing.follower(context, id);
+        let follower = routing.follower(records, id);
         let without_records = match &follower {
             Some(follower) => FetchedPartition::check_follower(follower, partition),
-            None => FetchedPartition::check(context, partition, id).await,
+            None => FetchedPartition::check(records, partition, id).await,
         };
-        let (records, offset) = (context.shen.records(), Offset(partition.offset as u64));
+        let offset = Offset(partition.offset as u64);
         // Only the leader reads from the bucket.
         let is_cold = records.is_cold(id, offset);
         if follower.is_none()
@@ -138,13 +137,14 @@ impl<'a> FetchPass<'a> {
             self.bytes_left = self.bytes_left.min(permit.num_permits());
             self.permit = Some(permit);
         }
-        self.read(context, partition, (id, follower.as_ref()), without_records).await
+        self.read(context, records, partition, (id, follower.as_ref()), without_records).await
     }
 
     /// Reads the batches that fit. The first batches of a pass are returned whatever their size.
     async fn read(
         &mut self,
         context: &KafkaContext,
+        records: &Records,
         partition: &FetchPartition,
         (id, follower): (PartitionId, Option<&Follower>),
         without_records: FetchedPartition,
@@ -155,10 +155,12 @@ impl<'a> FetchPass<'a> {
             Some(current) => self.ahead.take(id, offset, bytes_max, current).await,
             None => None,
         };
-        match read_records(context, id, follower, offset, bytes_max, self.mode, ahead).await {
+        match read_records(context, (id, records), follower, offset, bytes_max, self.mode, ahead)
+            .await
+        {
             Ok(read) if self.bytes == 0 || read.bytes <= bytes_max => {
                 if follower.is_none() && read.bytes <= bytes_max {
-                    self.ahead.start(context, id, &read, bytes_max);
+                    self.ahead.start(context, records, id, &read, bytes_max);
                 }
                 self.bytes_left = self.bytes_left.saturating_sub(read.bytes);
                 self.must_respond |= ends_in_skipped_records(&read, self.mode.isolation);
@@ -204,11 +206,11 @@ impl FetchedPartition {
     /// An offset above the high watermark may belong to a record that this node does not know to be
     /// committed. Then the client waits. After OFFSET_OUT_OF_RANGE it would give up its position.
     async fn check(
-        context: &KafkaContext,
+        records: &Records,
         partition: &FetchPartition,
         id: PartitionId,
     ) -> FetchedPartition {
-        let watermarks = match context.shen.records().watermarks(id) {
+        let watermarks = match records.watermarks(id) {
             Ok(watermarks) => watermarks,
             Err(error) => return FetchedPartition::failed(kafka_error(error.code)),
         };
@@ -217,7 +219,7 @@ impl FetchedPartition {
         }
         let offset = partition.offset;
         let is_valid = match offset > watermarks.high.0 as i64 {
-            true => context.shen.records().may_have_offset(id, Offset(offset as u64)).await,
+            true => records.may_have_offset(id, Offset(offset as u64)).await,
             false => offset >= watermarks.log_start.0 as i64,
         };
         let error = if is_valid { NONE } else { OFFSET_OUT_OF_RANGE };

@@ -7,7 +7,7 @@
 use super::request::FetchRequest;
 use crate::context::{ConnectionAddresses, KafkaContext};
 use pyralog_model::{NodeNumber, PartitionId};
-use pyralog_shen::Follower;
+use pyralog_shen::{Follower, Records};
 
 /// The replicas that one fetch may use besides the leader.
 pub(super) struct RackRouting {
@@ -22,7 +22,7 @@ impl RackRouting {
         addresses: ConnectionAddresses,
         fetch: &FetchRequest,
     ) -> RackRouting {
-        let view = context.shen.view();
+        let view = context.view();
         let mut in_client_rack = Vec::new();
         if fetch.rack.is_some() && view.rack().is_some_and(|own| Some(own) != fetch.rack) {
             let others = view.other_brokers(context.listener_name(addresses)).into_iter();
@@ -35,8 +35,8 @@ impl RackRouting {
 
     /// This node's replica, if it does not lead. A client without a rack has come here by mistake, and
     /// must look for the leader.
-    pub(super) fn follower(&self, context: &KafkaContext, id: PartitionId) -> Option<Follower> {
-        self.has_rack.then(|| context.shen.records().follower(id))?
+    pub(super) fn follower(&self, records: &Records, id: PartitionId) -> Option<Follower> {
+        self.has_rack.then(|| records.follower(id))?
     }
 
     /// The replica to which the leader sends the client.
@@ -46,9 +46,9 @@ impl RackRouting {
         id: PartitionId,
     ) -> Option<NodeNumber> {
         self.in_client_rack.first()?;
-        let copies = context.shen.view().partition_copies(id)?;
+        let copies = context.view().partition_copies(id)?;
         // A replica that is leaving would send the client back.
-        let directory = context.shen.view().directory();
+        let directory = context.view().directory();
         let stays =
             |node: &NodeNumber| directory.final_replicas(id).is_some_and(|all| all.contains(node));
         copies.in_sync.into_iter().find(|node| self.in_client_rack.contains(node) && stays(node))

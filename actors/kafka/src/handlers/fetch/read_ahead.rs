@@ -5,7 +5,7 @@
 
 use crate::context::KafkaContext;
 use pyralog_model::{BatchHeader, LeaderEpoch, Offset, PartitionId};
-use pyralog_shen::{ReadResponse, Watermarks};
+use pyralog_shen::{ReadResponse, Records, Watermarks};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -32,11 +32,11 @@ impl ReadAhead {
     pub(super) fn start(
         &mut self,
         context: &KafkaContext,
+        records: &Records,
         id: PartitionId,
         last: &ReadResponse,
         bytes_max: usize,
     ) {
-        let records = context.shen.records();
         let Some(from) = next_offset(last).filter(|from| !records.is_cold(id, *from)) else {
             return;
         };

@@ -18,7 +18,7 @@ use pyralog_model::{
     ApiError, BATCH_HEADER_BYTES, BATCH_RECORDS_BYTES_MAX, BatchHeader, Isolation, Offset,
     PartitionId, batch_crc, decode_raw_records,
 };
-use pyralog_shen::{Follower, ReadResponse};
+use pyralog_shen::{Follower, ReadResponse, Records};
 
 /// After this many reads without a record, the client gets the control batch and fetches again. An aborted
 /// transaction can have gigabytes.
@@ -48,15 +48,14 @@ pub(super) struct ReadMode {
 /// `offset`, or is a control batch before the high watermark. `ahead` stands for the first read.
 pub(super) async fn read_records(
     context: &KafkaContext,
-    id: PartitionId,
+    (id, records): (PartitionId, &Records),
     follower: Option<&Follower>,
     offset: Offset,
     bytes_max: usize,
     ReadMode { isolation, version }: ReadMode,
     mut ahead: Option<ReadResponse>,
 ) -> Result<ReadResponse, ApiError> {
-    let (records, mut from, mut reads) =
-        (context.shen.records().with_isolation(isolation), offset, 0);
+    let (records, mut from, mut reads) = (records.with_isolation(isolation), offset, 0);
     let is_older = version < CONTROL_RECORDS_SKIPPED_SINCE;
     let reads_max = if is_older { OLDER_EMPTY_READS_MAX } else { EMPTY_READS_MAX };
     loop {

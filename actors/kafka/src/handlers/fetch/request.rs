@@ -6,7 +6,7 @@ use crate::request::KafkaRequest;
 use crate::wire::{MalformedRequest, WireReader, WireWriter};
 use bytes::Bytes;
 use pyralog_model::Isolation;
-use pyralog_shen::LogMetadata;
+use pyralog_shen::{LogMetadata, Records};
 use std::sync::Arc;
 
 pub(crate) struct FetchRequest {
@@ -51,6 +51,9 @@ pub(crate) struct FetchPartition {
     pub bytes_max: i32,
 }
 
+/// A log and its records, or the error code of its partitions.
+pub(super) type ReadableLog<'a> = Result<(Arc<LogMetadata>, &'a Records), i16>;
+
 impl TopicKey {
     fn read(
         request: &KafkaRequest,
@@ -85,26 +88,26 @@ impl TopicKey {
     }
 
     /// The log, whether or not the caller may read it.
-    pub(super) fn log(&self, context: &KafkaContext) -> Option<Arc<LogMetadata>> {
+    fn log(&self, context: &KafkaContext) -> Option<Arc<LogMetadata>> {
         match self {
-            TopicKey::Name(name) => context.shen.view().log(text(name)),
-            TopicKey::Id(id) => context.shen.view().log_by_topic_id(*id),
+            TopicKey::Name(name) => context.view().log(text(name)),
+            TopicKey::Id(id) => context.view().log_by_topic_id(*id),
         }
     }
 
     /// The log, or the error code for its partitions.
-    pub(super) fn readable_log(
+    pub(super) fn readable_log<'a>(
         &self,
-        context: &KafkaContext,
+        context: &'a KafkaContext,
         request: &KafkaRequest,
-    ) -> Result<Arc<LogMetadata>, i16> {
+    ) -> ReadableLog<'a> {
         let log = self.log(context);
         let name = match self {
             TopicKey::Name(name) => text(name),
             TopicKey::Id(_) => log.as_ref().ok_or(UNKNOWN_TOPIC_ID)?.name.as_str(),
         };
-        request.authorize_log(name).map_err(|(code, _)| code)?;
-        log.ok_or_else(|| context.unknown_log(NOT_LEADER_OR_FOLLOWER))
+        let records = request.records_of(context, name).map_err(|(code, _)| code)?;
+        Ok((log.ok_or_else(|| context.unknown_log(NOT_LEADER_OR_FOLLOWER))?, records))
     }
 }
 

@@ -49,20 +49,21 @@ pub(crate) async fn handle(
     };
     let code = |error| participant_error(&error, retriable);
     let consent = async {
-        request.authorize_transactional_id(name).map_err(code)?;
-        let group = [group_participant(request, body.group)?].into();
-        context.groups.ensure_coordinator(body.group).await.map_err(|it| group_error(&it))?;
+        let transactions = request.transactions(context, name).map_err(code)?;
+        let (group, groups) = group_participant(context, request, body.group)?;
+        groups.ensure_coordinator(body.group).await.map_err(|it| group_error(&it))?;
+        let group = [group].into();
         let (action, connection) = match request.version {
             ..ADDS_GROUP_SINCE => (ProducerAction::Verify(producer, group), Some(addresses.client)),
             _ => (ProducerAction::Add(producer, group), None),
         };
         let request = ProducerRequest { name: name.to_owned(), connection, action };
-        context.transactions.consent(request).await.map_err(code)
+        Ok((groups, transactions.consent(request).await.map_err(code)?))
     };
     let errors = match consent.await {
-        Ok(transaction) => {
+        Ok((groups, transaction)) => {
             body.transaction = Some((producer.id, transaction));
-            commit_offsets(context, request, &body).await
+            commit_offsets(context, request, groups, &body).await
         }
         Err(error) => for_all_partitions(&body, error),
     };

@@ -64,9 +64,10 @@ impl RequestConsent {
         mut topics: WireReader<'_>,
         last: &mut LastConsent,
     ) -> Result<RequestConsent, MalformedRequest> {
-        if let Err(denial) = request.authorize_transactional_id(name) {
-            return Ok(RequestConsent::Denied(denial));
-        }
+        let transactions = match request.transactions(context, name) {
+            Ok(transactions) => transactions,
+            Err(denial) => return Ok(RequestConsent::Denied(denial)),
+        };
         let (mut first, mut partitions, now) = (None, BTreeSet::new(), Instant::now());
         let (mut adds, may_wait) = (false, !request.is_from_kafkajs());
         for topic in
@@ -74,10 +75,8 @@ impl RequestConsent {
         {
             let log = request.find_log(context, topic.name);
             for SentPartition(index, producer) in topic.partitions {
-                if let (Some(producer), Ok(Participant::Partition(id))) =
-                    (producer, participant(context, &log, index))
-                {
-                    let opens = context.shen.records().needs_consent(id, producer);
+                if let (Some(producer), Ok((id, records))) = (producer, participant(&log, index)) {
+                    let opens = records.needs_consent(id, producer);
                     if (opens || may_wait && !last.is_valid_for(producer, now))
                         && *first.get_or_insert(producer) == producer
                     {
@@ -94,8 +93,8 @@ impl RequestConsent {
         };
         let asked = ProducerRequest { name: name.to_owned(), connection: None, action };
         let answer = match may_wait && !adds {
-            true => context.transactions.consent_through_failover(asked).await,
-            false => context.transactions.consent(asked).await,
+            true => transactions.consent_through_failover(asked).await,
+            false => transactions.consent(asked).await,
         };
         last.0 = answer.is_ok().then_some((producer, now));
         Ok(RequestConsent::Asked { producer, partitions, answer })

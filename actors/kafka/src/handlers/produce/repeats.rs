@@ -11,18 +11,20 @@ use bytes::Bytes;
 use pyralog_model::{
     BATCH_RECORDS_BYTES_MAX, BatchHeader, Isolation, Offset, PartitionId, Record, decode_records,
 };
+use pyralog_shen::Records;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 /// `sent` begins with the batch, and `offset` is that of the stored one.
 pub(super) async fn check_repeat(
     context: &KafkaContext,
     addresses: ConnectionAddresses,
+    records: &Records,
     id: PartitionId,
     offset: Offset,
     sent: Bytes,
 ) -> Result<(), ProduceError> {
     // A batch of an aborted transaction is read as an empty one.
-    let records = context.shen.records().with_isolation(Isolation::ReadUncommitted);
+    let records = records.with_isolation(Isolation::ReadUncommitted);
     let stored = records.read(id, offset, 1).await?.batches.into_iter().next().unwrap_or_default();
     let _permit = context.acquire_decompression().await;
     let compare = move || contents(&stored).is_some_and(|stored| Some(stored) == contents(&sent));

@@ -2,7 +2,6 @@
 
 use super::{NO_PRODUCER, write_producer};
 use crate::context::KafkaContext;
-use crate::handlers::partition_id;
 use crate::kafka_errors::{
     COORDINATOR_LOAD_IN_PROGRESS, INVALID_REQUEST, NONE, NOT_LEADER_OR_FOLLOWER,
     TRANSACTIONAL_ID_NOT_FOUND, kafka_error, transaction_error,
@@ -49,13 +48,11 @@ pub(crate) async fn list(
     let is_selected = |it: &TransactionSummary| {
         wanted.contains(&it.state.as_str())
             && (producers.is_empty() || producers.binary_search(&it.producer.id).is_ok())
-            && age_ms_min.is_none_or(|min| {
-                context.transactions.age_of(it).is_some_and(|age| age.as_millis() > min)
-            })
-            && request.caller.may(request.operation(), ResourceType::TransactionalId, &it.name)
+            && age_ms_min
+                .is_none_or(|min| context.age_of(it).is_some_and(|age| age.as_millis() > min))
     };
     let permit = context.acquire_group_response_memory(request.body.len()).await;
-    let listed = context.transactions.list_local().await;
+    let listed = request.list_transactions(context).await;
     let mut out = WireWriter::new(request.is_flexible(), 64 + request.body.len());
     out.i32(0); // throttle time
     out.error_code(if listed.is_ok() { NONE } else { COORDINATOR_LOAD_IN_PROGRESS });
@@ -86,10 +83,7 @@ pub(crate) async fn describe(
     out.i32(0); // throttle time
     out.count(names.len());
     for name in names {
-        let described = async {
-            request.authorize_transactional_id(name)?;
-            context.transactions.describe(name).await
-        };
+        let described = async { request.transactions(context, name)?.describe(name).await };
         let described = match described.await {
             Ok(Some(_)) if !handled.insert(name) => Err(INVALID_REQUEST),
             Ok(found) => found.ok_or(TRANSACTIONAL_ID_NOT_FOUND),
@@ -114,8 +108,7 @@ fn write_transaction(
     out.i32(stored.map_or(0, |it| it.timeout_ms as i32));
     out.i64(unfinished.map_or(-1, |it| it.started_ms));
     write_producer(stored.map_or(NO_PRODUCER, |it| it.producer), out);
-    let (directory, mut topics) =
-        (context.shen.view().directory(), BTreeMap::<&str, Vec<i32>>::new());
+    let (directory, mut topics) = (context.view().directory(), BTreeMap::<&str, Vec<i32>>::new());
     for participant in unfinished.iter().flat_map(|it| &it.participants) {
         if let Participant::Partition(id) = participant
             && let Some(log) = directory.log_by_number(id.log)
@@ -150,14 +143,12 @@ pub(crate) async fn describe_producers(
         out.string(topic.name);
         out.count(topic.partitions.len());
         for index in topic.partitions {
-            let producers = match partition_id(log.get(), index) {
-                None => Err(log.error(context, NOT_LEADER_OR_FOLLOWER)),
-                Some(id) if !handled.insert(id) || count > PRODUCERS_MAX => Err(INVALID_REQUEST),
-                Some(id) => context
-                    .shen
-                    .records()
-                    .active_producers(id)
-                    .map_err(|error| kafka_error(error.code)),
+            let producers = match log.partition(index, NOT_LEADER_OR_FOLLOWER) {
+                Err(code) => Err(code),
+                Ok((id, _)) if !handled.insert(id) || count > PRODUCERS_MAX => Err(INVALID_REQUEST),
+                Ok((id, records)) => {
+                    records.active_producers(id).map_err(|error| kafka_error(error.code))
+                }
             };
             out.i32(index);
             out.error_code(producers.as_ref().err().copied().unwrap_or(NONE));
