@@ -1,4 +1,4 @@
-//! What a request must pass before its handler: the origin, the login, a free slot, and the permission of its route.
+//! What a request must pass before its handler: the origin, the login and a free slot.
 
 use crate::connections::HttpClient;
 use crate::context::HttpContext;
@@ -13,29 +13,9 @@ use axum::middleware::Next;
 use axum::response::Response;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use percent_encoding::percent_decode_str;
 use pyralog_access::{Access, Caller, ClientInfo, LoginToken};
-use pyralog_model::{ApiError, ErrorCode, Operation, ResourceType};
+use pyralog_model::{ApiError, ErrorCode};
 use std::sync::atomic::Ordering;
-
-/// What the caller of a route must be allowed.
-#[derive(Debug, Clone, Copy)]
-pub enum Permission {
-    /// Nothing, not even a login.
-    Public,
-    /// Any login.
-    Login,
-    /// The handler checks the names in the request, or lists only what the caller may see.
-    InHandler,
-    /// An operation on the cluster.
-    OnCluster(Operation),
-    /// The same, and the caller must not be anonymous.
-    Management(Operation),
-    /// An operation on the resource in the path: `/v1/COLLECTION/NAME`.
-    OnName(Operation, ResourceType),
-    /// An operation on some resource of a type.
-    OnAny(Operation, ResourceType),
-}
 
 /// The middleware of all requests. It counts them, and adds their callers.
 pub async fn admit(
@@ -105,34 +85,4 @@ async fn login(
     } else {
         access.login_without_credentials(client).await
     }
-}
-
-/// The middleware of each route.
-pub async fn check_permission(
-    State(permission): State<Permission>,
-    Extension(caller): Extension<Caller>,
-    request: Request,
-    next: Next,
-) -> Result<Response, HttpError> {
-    match permission {
-        Permission::Public => {}
-        Permission::Login | Permission::InHandler => caller.check_login()?,
-        Permission::OnCluster(operation) => caller.check_cluster(operation)?,
-        Permission::Management(operation) => caller.check_management(operation)?,
-        Permission::OnAny(operation, resource) => caller.check_any(operation, resource)?,
-        Permission::OnName(operation, resource) => {
-            let rest = request.uri().path().splitn(4, '/').nth(3).unwrap_or_default();
-            let decode = |name| percent_decode_str(name).decode_utf8_lossy();
-            match resource {
-                // Only the name of an actor has slashes.
-                ResourceType::Actor => caller.check_actor(operation, &decode(rest))?,
-                _ => caller.check(
-                    operation,
-                    resource,
-                    &decode(rest.split('/').next().unwrap_or_default()),
-                )?,
-            }
-        }
-    }
-    Ok(next.run(request).await)
 }

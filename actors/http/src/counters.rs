@@ -2,17 +2,19 @@
 
 use crate::context::HttpContext;
 use crate::error::HttpError;
+use crate::permission::{CheckedBody, Listing, NeedsRights, VisibleList};
 use crate::request::{JsonBody, OptionalJsonBody, PathName, QueryParameters};
 use axum::Json;
 use axum::http::StatusCode;
+use pyralog_access::Caller;
 use pyralog_api::{
     COUNTERS_LISTED_MAX, CounterDescription, CounterList, CounterSummary, CreateCounterRequest,
     Decimal, NextValuesRequest, NextValuesResponse, RaiseCounterRequest, RaiseCounterResponse,
 };
 use pyralog_directory::{CounterEntry, Directory};
 use pyralog_model::{
-    CounterMode, CounterName, CounterNameError, CounterNumber, ErrorCode, NodeNumber, Operation,
-    ResourceType,
+    ApiError, CounterMode, CounterName, CounterNameError, CounterNumber, ErrorCode, NodeNumber,
+    Operation, ResourceType,
 };
 use serde::Deserialize;
 use std::collections::BTreeSet;
@@ -29,11 +31,17 @@ pub struct ListQuery {
     after: Option<u64>,
 }
 
+impl Listing for CounterList {
+    fn keep_visible(&mut self, caller: &Caller) {
+        self.counters.retain(|it| caller.may_see(ResourceType::Counter, &it.name));
+    }
+}
+
 /// `GET /v1/counters`: a page of the list, in the order of creation.
 pub async fn list(
     context: HttpContext,
     QueryParameters(ListQuery { after }): QueryParameters<ListQuery>,
-) -> Json<CounterList> {
+) -> VisibleList<CounterList> {
     let directory = context.pharaoh.hub().directory();
     let first = after.unwrap_or(0).saturating_add(1).max(CounterNumber::FIRST_USER_COUNTER.0);
     // The numbers of counters have no gaps.
@@ -45,15 +53,21 @@ pub async fn list(
     let counters: Vec<_> =
         found.by_ref().take(COUNTERS_LISTED_MAX as usize).map(|entry| summary(&entry)).collect();
     let last = counters.last().map(|counter| counter.number);
-    Json(CounterList { next: last.filter(|_| found.peek().is_some()), counters })
+    let next = last.filter(|_| found.peek().is_some());
+    VisibleList::new(&context.caller, CounterList { next, counters })
+}
+
+impl NeedsRights for CreateCounterRequest {
+    fn check(&self, caller: &Caller, _: &str) -> Result<(), ApiError> {
+        caller.check(Operation::Create, ResourceType::Counter, &self.name)
+    }
 }
 
 /// `POST /v1/counters`: 201, or 200 if the counter existed.
 pub async fn create(
     context: HttpContext,
-    JsonBody(CreateCounterRequest { name, mode }): JsonBody<CreateCounterRequest>,
+    CheckedBody(CreateCounterRequest { name, mode }): CheckedBody<CreateCounterRequest>,
 ) -> Result<(StatusCode, Json<CounterSummary>), HttpError> {
-    context.caller.check(Operation::Create, ResourceType::Counter, &name)?;
     let name = Directory::user_counter_name(&name)?;
     let existed = context.pharaoh.hub().directory().counter(&name).is_some();
     let number = context.pharaoh.create_counter(name.clone(), mode).await?;

@@ -11,6 +11,7 @@ pub use reset::reset_offsets;
 
 use crate::context::HttpContext;
 use crate::error::HttpError;
+use crate::permission::{Listing, VisibleList};
 use crate::request::PathName;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
@@ -56,18 +57,23 @@ impl FromRequestParts<HttpContext> for WithGroups {
     }
 }
 
+impl Listing for GroupList {
+    fn keep_visible(&mut self, caller: &Caller) {
+        self.groups.retain(|group| caller.may_see(ResourceType::Group, &group.name));
+    }
+}
+
 /// `GET /v1/groups`.
 pub async fn list(
     WithGroups(context): WithGroups,
     Extension(caller): Extension<Caller>,
-) -> Result<Json<GroupList>, HttpError> {
+) -> Result<VisibleList<GroupList>, HttpError> {
     let groups = match context.is_for_peer {
         true => context.groups.list_local(&GroupState::ALIVE).await,
         false => ClusterGroups::new(&context.groups, &context.shen).list().await,
     };
-    let mut groups = groups.map_err(|error| http_error("", error))?;
-    groups.retain(|group| caller.may_see(ResourceType::Group, &group.group));
-    Ok(Json(GroupList { groups: groups.into_iter().map(list_entry).collect() }))
+    let groups = groups.map_err(|error| http_error("", error))?.into_iter().map(list_entry);
+    Ok(VisibleList::new(&caller, GroupList { groups: groups.collect() }))
 }
 
 /// `GET /v1/groups/{name}`.

@@ -3,8 +3,10 @@
 
 use crate::context::HttpContext;
 use crate::error::HttpError;
+use crate::permission::{Listing, VisibleList};
 use crate::request::{JsonBody, OptionalJsonBody, PathName, QueryParameters};
 use axum::Json;
+use pyralog_access::Caller;
 use pyralog_api::{
     AcquireLeaseRequest, Decimal, LeaseList, LeaseResponse, ReleaseLeaseRequest, RenewLeaseRequest,
 };
@@ -21,11 +23,17 @@ pub struct ListQuery {
     after: Option<String>,
 }
 
+impl Listing for LeaseList {
+    fn keep_visible(&mut self, caller: &Caller) {
+        self.leases.retain(|it| caller.may_see(ResourceType::Lease, &it.name));
+    }
+}
+
 /// `GET /v1/leases`: a page of the leases that are held, by name.
 pub async fn list(
     context: HttpContext,
     QueryParameters(ListQuery { after }): QueryParameters<ListQuery>,
-) -> Result<Json<LeaseList>, HttpError> {
+) -> Result<VisibleList<LeaseList>, HttpError> {
     let mut after = after.as_deref().map(parse_name).transpose()?;
     let mut leases = Vec::new();
     // `next` must not name a lease that the caller may not see, so this reads on until the page is full.
@@ -41,7 +49,7 @@ pub async fn list(
     }
     leases.truncate(LEASES_LISTED_MAX);
     let next = leases.get(LEASES_LISTED_MAX - 1).map(|last| last.name.clone());
-    Ok(Json(LeaseList { leases, next }))
+    Ok(VisibleList::new(&context.caller, LeaseList { leases, next }))
 }
 
 /// `POST /v1/leases/{name}/acquire`.

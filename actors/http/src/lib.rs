@@ -14,6 +14,7 @@ mod connections;
 mod context;
 mod error;
 mod limits;
+mod permission;
 mod request;
 mod routes;
 mod server;

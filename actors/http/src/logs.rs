@@ -2,8 +2,9 @@
 
 use crate::context::{LogContext, WithLogs};
 use crate::error::HttpError;
+use crate::permission::{CheckedBody, Listing, NeedsRights, VisibleList};
 use crate::replicas::{describe_replicas, leader_name};
-use crate::request::{JsonBody, PathName};
+use crate::request::PathName;
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
@@ -20,19 +21,33 @@ use pyralog_query::SchemaRegistry;
 use pyralog_shen::{CreateLog, LogChanges, LogMetadata, PartitionReplicas, PartitionView, Shen};
 use std::sync::Arc;
 
+impl Listing for LogList {
+    fn keep_visible(&mut self, caller: &Caller) {
+        self.logs.retain(|log| caller.may_see(ResourceType::Log, &log.name));
+    }
+}
+
 /// `GET /v1/logs`.
-pub async fn list(WithLogs(context): WithLogs) -> Json<LogList> {
-    let mut logs = context.shen.view().logs();
-    logs.retain(|log| context.caller.may_see(ResourceType::Log, log.name.as_str()));
-    Json(LogList { logs: logs.iter().map(|log| summary(log)).collect() })
+pub async fn list(WithLogs(context): WithLogs) -> VisibleList<LogList> {
+    let logs = context.shen.view().logs().iter().map(|log| summary(log)).collect();
+    VisibleList::new(&context.caller, LogList { logs })
+}
+
+impl NeedsRights for CreateLogRequest {
+    fn check(&self, caller: &Caller, _: &str) -> Result<(), ApiError> {
+        caller.check_log_creation(&self.name)?;
+        match self.schema_from {
+            Some(_) => caller.check(Operation::Read, ResourceType::Log, SchemaRegistry::LOG),
+            None => Ok(()),
+        }
+    }
 }
 
 /// `POST /v1/logs`.
 pub async fn create(
     WithLogs(context): WithLogs,
-    JsonBody(request): JsonBody<CreateLogRequest>,
+    CheckedBody(request): CheckedBody<CreateLogRequest>,
 ) -> Result<Response, HttpError> {
-    context.caller.check_log_creation(&request.name)?;
     let name = LogName::for_user(&request.name)
         .map_err(|error| HttpError::new(ErrorCode::LogNameInvalid, error.to_string()))?;
     let validate_only = request.validate_only;
@@ -66,9 +81,8 @@ pub async fn describe(
 pub async fn alter(
     WithLogs(context): WithLogs,
     PathName(name): PathName,
-    JsonBody(request): JsonBody<AlterLogRequest>,
+    CheckedBody(request): CheckedBody<AlterLogRequest>,
 ) -> Result<Response, HttpError> {
-    check_alteration(&context.caller, &name, &request)?;
     let log = find_log(&context.shen, &name)?;
     let validate_only = request.validate_only;
     let altered =
@@ -118,31 +132,29 @@ pub fn or_deleted(context: &LogContext, log: &LogMetadata, error: HttpError) -> 
 }
 
 /// Each part of a request needs the right that its Kafka request needs.
-fn check_alteration(
-    caller: &Caller,
-    name: &str,
-    request: &AlterLogRequest,
-) -> Result<(), ApiError> {
-    let AlterLogRequest {
-        settings,
-        unset,
-        schema,
-        partitions,
-        replication_factor,
-        cancel_moves,
-        validate_only: _,
-    } = request;
-    if !settings.is_empty() || !unset.is_empty() {
-        caller.check(Operation::AlterConfigs, ResourceType::Log, name)?;
+impl NeedsRights for AlterLogRequest {
+    fn check(&self, caller: &Caller, name: &str) -> Result<(), ApiError> {
+        let AlterLogRequest {
+            settings,
+            unset,
+            schema,
+            partitions,
+            replication_factor,
+            cancel_moves,
+            validate_only: _,
+        } = self;
+        if !settings.is_empty() || !unset.is_empty() {
+            caller.check(Operation::AlterConfigs, ResourceType::Log, name)?;
+        }
+        if schema.is_some() || partitions.is_some() {
+            caller.check(Operation::Alter, ResourceType::Log, name)?;
+        }
+        if replication_factor.is_some() || *cancel_moves {
+            caller.check_cluster(Operation::Alter)?;
+        }
+        // The response describes the log.
+        caller.check(Operation::Describe, ResourceType::Log, name)
     }
-    if schema.is_some() || partitions.is_some() {
-        caller.check(Operation::Alter, ResourceType::Log, name)?;
-    }
-    if replication_factor.is_some() || *cancel_moves {
-        caller.check_cluster(Operation::Alter)?;
-    }
-    // The response describes the log.
-    caller.check(Operation::Describe, ResourceType::Log, name)
 }
 
 fn may_see_settings(caller: &Caller, log: &LogName) -> bool {
@@ -179,7 +191,6 @@ async fn schema_of_new_log(
     if request.schema.is_some() {
         return Err(HttpError::invalid("give either schema or schema_from"));
     }
-    context.caller.check(Operation::Read, ResourceType::Log, SchemaRegistry::LOG)?;
     let queries =
         context.queries.as_ref().ok_or_else(|| ApiError::unavailable("the query engine"))?;
     let (schema, omitted) = queries.schema_of_subject(&context.shen, subject).await?;

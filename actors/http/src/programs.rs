@@ -3,6 +3,7 @@
 use crate::actors::messages::{idempotency_key, time_max};
 use crate::context::HttpContext;
 use crate::error::HttpError;
+use crate::permission::{Listing, VisibleList};
 use crate::request::{OptionalJsonBody, PathName, QueryParameters, parse_json, read_body};
 use axum::Json;
 use axum::body::Body;
@@ -12,6 +13,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use futures::{StreamExt, stream};
+use pyralog_access::Caller;
 use pyralog_api::{
     CallFunctionRequest, DeletedProgram, DeployProgramRequest, DeployProgramResponse,
     InvalidProgramResponse, OpenedPrompt, ProgramList, RollbackProgramRequest,
@@ -53,19 +55,28 @@ fn programs(context: &HttpContext) -> Result<&Programs, HttpError> {
     context.programs.as_ref().ok_or_else(|| HttpError::new(ErrorCode::NotSupported, message))
 }
 
-pub async fn list(context: HttpContext) -> Result<Json<ProgramList>, HttpError> {
-    let mut programs = programs(&context)?.list().await?;
-    programs.retain(|program| context.caller.may_see(ResourceType::Program, &program.name));
-    let programs = programs.into_iter().map(|it| visible_part(&context, it)).collect();
-    Ok(Json(ProgramList { programs }))
+impl Listing for ProgramList {
+    fn keep_visible(&mut self, caller: &Caller) {
+        self.programs.retain(|program| caller.may_see(ResourceType::Program, &program.name));
+        self.programs.iter_mut().for_each(|program| keep_visible_part(caller, program));
+    }
+}
+
+pub async fn list(context: HttpContext) -> Result<VisibleList<ProgramList>, HttpError> {
+    let programs = programs(&context)?.list().await?;
+    Ok(VisibleList::new(&context.caller, ProgramList { programs }))
 }
 
 fn visible_part(context: &HttpContext, mut status: ProgramStatus) -> ProgramStatus {
-    for fault in [&mut status.last_error, &mut status.rolled_back] {
-        context.caller.hide_fault(&status.name, "", fault);
-    }
-    crate::triggers::keep_visible(&context.caller, &mut status.triggers);
+    keep_visible_part(&context.caller, &mut status);
     status
+}
+
+fn keep_visible_part(caller: &Caller, status: &mut ProgramStatus) {
+    for fault in [&mut status.last_error, &mut status.rolled_back] {
+        caller.hide_fault(&status.name, "", fault);
+    }
+    crate::triggers::keep_visible(caller, &mut status.triggers);
 }
 
 pub async fn describe(

@@ -3,6 +3,7 @@
 
 use crate::context::HttpContext;
 use crate::error::HttpError;
+use crate::permission::{BodyCheck, missing_check};
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
 use axum::http::StatusCode;
@@ -48,6 +49,9 @@ impl<T: DeserializeOwned + Default> FromRequest<HttpContext> for OptionalJsonBod
 
 /// Reads a whole body, within the limits of size and time.
 pub async fn read_body(request: Request, context: &HttpContext) -> Result<Bytes, HttpError> {
+    if request.extensions().get::<BodyCheck>().is_some() {
+        return Err(missing_check());
+    }
     let document_timeout = context.limits.document_timeout;
     let read = timeout(document_timeout, Bytes::from_request(request, context));
     let Ok(body) = read.await else {

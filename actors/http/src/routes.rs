@@ -1,8 +1,9 @@
 //! The paths of the server, each with the permission that it needs.
 
-use crate::admission::{Permission, admit, check_permission};
+use crate::admission::admit;
 use crate::context::HttpContext;
 use crate::error::HttpError;
+use crate::permission::{Permission, check_permission};
 use crate::{
     actors, backups, cluster, console, counters, groups, health, ids, leases, logs, metrics, nodes,
     obelisks, programs, records, revocations, rules, sql, status, triggers, users,
@@ -20,7 +21,7 @@ type Route = (&'static str, MethodRouter<HttpContext>, Permission);
 #[rustfmt::skip]
 fn routes(context: &HttpContext) -> Vec<Route> {
     use Operation::{Alter, AlterConfigs, Delete, Describe, DescribeConfigs, Read, Write};
-    use Permission::{InHandler, Login, Management, OnAny, OnCluster, OnName, Public};
+    use Permission::{List, Login, Management, OnAny, OnBody, OnCluster, OnName, Public};
     use ResourceType::{Actor, Counter, Group, Lease, Log, Program};
 
     // The coordinator of a group trusts this node, so all checks come before the forwarding.
@@ -57,10 +58,10 @@ fn routes(context: &HttpContext) -> Vec<Route> {
         ("/v1/revocations", post(revocations::add), Management(Alter)),
         ("/v1/quotas", get(rules::quotas), Management(DescribeConfigs)),
         ("/v1/quotas", post(rules::set_quota), Management(AlterConfigs)),
-        ("/v1/logs", get(logs::list), InHandler),
-        ("/v1/logs", post(logs::create), InHandler),
+        ("/v1/logs", get(logs::list), List),
+        ("/v1/logs", post(logs::create), OnBody),
         ("/v1/logs/{name}", get(logs::describe), OnName(Describe, Log)),
-        ("/v1/logs/{name}", patch(logs::alter), InHandler),
+        ("/v1/logs/{name}", patch(logs::alter), OnBody),
         ("/v1/logs/{name}", delete(logs::delete), OnName(Delete, Log)),
         ("/v1/logs/{name}/records", get(records::consume), OnName(Read, Log)),
         ("/v1/logs/{name}/records", post(records::produce), OnName(Write, Log)),
@@ -81,7 +82,7 @@ fn routes(context: &HttpContext) -> Vec<Route> {
         ("/v1/timestamps/causal", post(ids::causal_timestamp), Login),
         ("/v1/timestamps/strict", post(ids::strict_timestamps), Login),
         ("/v1/transactions", post(ids::transaction_id), Login),
-        ("/v1/leases", get(leases::list), InHandler),
+        ("/v1/leases", get(leases::list), List),
         ("/v1/leases/{name}", get(leases::describe), OnName(Describe, Lease)),
         ("/v1/leases/{name}/acquire", post(leases::acquire), OnName(Write, Lease)),
         ("/v1/leases/{name}/renew", post(leases::renew), OnName(Write, Lease)),
@@ -95,25 +96,25 @@ fn routes(context: &HttpContext) -> Vec<Route> {
         ("/v1/obelisks", get(obelisks::list), OnCluster(Describe)),
         ("/v1/obelisks/{name}", post(obelisks::add), OnCluster(Alter)),
         ("/v1/obelisks/{name}", delete(obelisks::remove), OnCluster(Alter)),
-        ("/v1/counters", get(counters::list), InHandler),
-        ("/v1/counters", post(counters::create), InHandler),
+        ("/v1/counters", get(counters::list), List),
+        ("/v1/counters", post(counters::create), OnBody),
         ("/v1/counters/{name}", get(counters::describe), OnName(Describe, Counter)),
         ("/v1/counters/{name}", post(counters::next_values), OnName(Write, Counter)),
         ("/v1/counters/{name}/raise", post(counters::raise), OnName(Alter, Counter)),
-        ("/v1/sql", post(sql::run), InHandler),
-        ("/v1/groups", get(groups::list), InHandler),
+        ("/v1/sql", post(sql::run), Login),
+        ("/v1/groups", get(groups::list), List),
         ("/v1/groups/{name}", describe_group, OnName(Describe, Group)),
         ("/v1/groups/{name}", forwarded(delete(groups::delete)), OnName(Delete, Group)),
         ("/v1/groups/{name}/offsets", reset_offsets, OnName(Read, Group)),
         ("/v1/actors", get(actors::tree), OnCluster(Describe)),
-        ("/v1/actors/{*name}", get(actors::messages::list), InHandler),
+        ("/v1/actors/{*name}", get(actors::messages::list), List),
         ("/v1/actors/{*name}", post(actors::messages::send), OnName(Write, Actor)),
         ("/v1/restarts", post(actors::restart), OnCluster(Alter)),
         ("/v1/shards", get(actors::shards::describe), OnCluster(Describe)),
         ("/v1/shards", post(actors::shards::split), OnCluster(Alter)),
         ("/v1/waiting/{*name}", get(actors::waiting::list), OnName(Read, Actor)),
         ("/v1/waiting/{*name}", post(actors::waiting::act), OnCluster(Alter)),
-        ("/v1/programs", get(programs::list), InHandler),
+        ("/v1/programs", get(programs::list), List),
         ("/v1/programs/{name}", get(programs::describe), OnName(Describe, Program)),
         ("/v1/programs/{name}", put(programs::deploy), OnName(Alter, Program)),
         ("/v1/programs/{name}", delete(programs::delete), OnName(Delete, Program)),
@@ -124,11 +125,11 @@ fn routes(context: &HttpContext) -> Vec<Route> {
         ("/v1/programs/{name}/call/{*function}", post(programs::call), OnName(Write, Program)),
         ("/v1/prompts", post(programs::open_prompt), OnAny(Alter, Program)),
         ("/v1/prompts/{name}", post(programs::evaluate), OnAny(Alter, Program)),
-        ("/v1/triggers", get(triggers::list), InHandler),
-        ("/v1/triggers/pause", post(triggers::pause), InHandler),
-        ("/v1/triggers/resume", post(triggers::resume), InHandler),
-        ("/v1/triggers/replay", post(triggers::replay), InHandler),
-        ("/v1/triggers/reset", post(triggers::reset), InHandler),
+        ("/v1/triggers", get(triggers::list), List),
+        ("/v1/triggers/pause", post(triggers::pause), OnBody),
+        ("/v1/triggers/resume", post(triggers::resume), OnBody),
+        ("/v1/triggers/replay", post(triggers::replay), OnBody),
+        ("/v1/triggers/reset", post(triggers::reset), OnBody),
         ("/v1/debug/kill", post(actors::kill), OnCluster(Alter)),
     ]
 }

@@ -27,6 +27,7 @@ use tokio::sync::watch;
 
 struct TestServer {
     obelisk: SimObelisk,
+    context: HttpContext,
     router: Router,
     readiness: watch::Sender<Readiness>,
     stop: watch::Sender<bool>,
@@ -78,7 +79,8 @@ impl TestServer {
             debug_faults: false,
             limits,
         };
-        let router = router(HttpContext::new(arguments, "pyralog/console", stopping));
+        let context = HttpContext::new(arguments, "pyralog/console", stopping);
+        let router = router(context.clone());
         let info = ClientInfo {
             address: [127, 0, 0, 1].into(),
             protocol: "http",
@@ -87,7 +89,7 @@ impl TestServer {
         };
         let router = router
             .layer(axum::Extension(HttpClient { info: Arc::new(info), login: Arc::default() }));
-        TestServer { obelisk, router, readiness, stop }
+        TestServer { obelisk, context, router, readiness, stop }
     }
 
     /// Returns the status and the body of the response.

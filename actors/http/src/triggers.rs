@@ -2,7 +2,7 @@
 
 use crate::context::{LogContext, WithLogs};
 use crate::error::HttpError;
-use crate::request::JsonBody;
+use crate::permission::{CheckedBody, Listing, NeedsRights, VisibleList};
 use axum::Json;
 use pyralog_access::Caller;
 use pyralog_api::{TriggerList, TriggerPosition, TriggerRequest, TriggerStatus};
@@ -11,10 +11,25 @@ use pyralog_model::{ApiError, ErrorCode, Operation, ResourceType};
 
 type ListResult = Result<Json<TriggerList>, HttpError>;
 
-pub async fn list(WithLogs(context): WithLogs) -> ListResult {
-    let mut triggers = actors(&context)?.feed_statuses().await;
-    keep_visible(&context.caller, &mut triggers);
-    Ok(Json(TriggerList { triggers }))
+impl Listing for TriggerList {
+    fn keep_visible(&mut self, caller: &Caller) {
+        keep_visible(caller, &mut self.triggers);
+    }
+}
+
+pub async fn list(WithLogs(context): WithLogs) -> Result<VisibleList<TriggerList>, HttpError> {
+    let triggers = actors(&context)?.feed_statuses().await;
+    Ok(VisibleList::new(&context.caller, TriggerList { triggers }))
+}
+
+impl NeedsRights for TriggerRequest {
+    fn check(&self, caller: &Caller, _: &str) -> Result<(), ApiError> {
+        match self.name.split_once('/') {
+            Some((program, _)) => caller.check(Operation::Alter, ResourceType::Program, program),
+            // A subscription belongs to the Rust code that embeds the nodes.
+            None => caller.check_cluster(Operation::Alter),
+        }
+    }
 }
 
 /// Removes the triggers and the texts of faults that the caller may not see.
@@ -29,21 +44,21 @@ fn hide_faults(caller: &Caller, triggers: &mut [TriggerStatus]) {
     }
 }
 
-pub async fn pause(context: WithLogs, request: JsonBody<TriggerRequest>) -> ListResult {
+pub async fn pause(context: WithLogs, request: CheckedBody<TriggerRequest>) -> ListResult {
     order(context, request, FeedControl::Pause).await
 }
 
-pub async fn resume(context: WithLogs, request: JsonBody<TriggerRequest>) -> ListResult {
+pub async fn resume(context: WithLogs, request: CheckedBody<TriggerRequest>) -> ListResult {
     order(context, request, FeedControl::Resume).await
 }
 
-pub async fn replay(context: WithLogs, request: JsonBody<TriggerRequest>) -> ListResult {
+pub async fn replay(context: WithLogs, request: CheckedBody<TriggerRequest>) -> ListResult {
     order(context, request, FeedControl::Replay).await
 }
 
 async fn order(
     WithLogs(context): WithLogs,
-    JsonBody(request): JsonBody<TriggerRequest>,
+    CheckedBody(request): CheckedBody<TriggerRequest>,
     order: FeedControl,
 ) -> ListResult {
     if request.to.is_some() || request.clear_state {
@@ -54,7 +69,7 @@ async fn order(
 
 pub async fn reset(
     WithLogs(context): WithLogs,
-    JsonBody(request): JsonBody<TriggerRequest>,
+    CheckedBody(request): CheckedBody<TriggerRequest>,
 ) -> ListResult {
     let to = match request.to {
         None if !request.clear_state => {
@@ -73,13 +88,8 @@ pub async fn reset(
 }
 
 async fn control(context: &LogContext, request: &TriggerRequest, order: FeedControl) -> ListResult {
-    match request.name.split_once('/') {
-        Some((program, name)) => {
-            context.caller.check(Operation::Alter, ResourceType::Program, program)?;
-            check_is_visible(context, program, name).await?;
-        }
-        // A subscription belongs to the Rust code that embeds the nodes.
-        None => context.caller.check_cluster(Operation::Alter)?,
+    if let Some((program, name)) = request.name.split_once('/') {
+        check_is_visible(context, program, name).await?;
     }
     let mut triggers =
         actors(context)?.control_feed(&request.name, request.partition, order).await?;

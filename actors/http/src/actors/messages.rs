@@ -2,12 +2,14 @@
 
 use crate::context::HttpContext;
 use crate::error::HttpError;
+use crate::permission::{Listing, VisibleList};
 use crate::request::{PathName, QueryParameters, read_body};
 use axum::Json;
 use axum::extract::Request;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
+use pyralog_access::Caller;
 use pyralog_api::{NamedActorList, NamedActorSummary};
 use pyralog_durable::CommandOptions;
 use pyralog_messaging::{
@@ -34,19 +36,24 @@ pub struct MessageQuery {
     node: Option<String>,
 }
 
+impl Listing for NamedActorList {
+    fn keep_visible(&mut self, caller: &Caller) {
+        self.actors.retain(|actor| caller.may_see_actor(&actor.name));
+    }
+}
+
 /// `GET /v1/actors/{pattern}`.
 pub async fn list(
     context: HttpContext,
     PathName(pattern): PathName,
-) -> Result<Json<NamedActorList>, HttpError> {
+) -> Result<VisibleList<NamedActorList>, HttpError> {
     let directory = context.pharaoh.hub().directory();
     let summary = |FlockMember { name, node, kind, signature, .. }| {
         let node = directory.node(node).map(|node| node.name.0.clone()).unwrap_or_default();
         NamedActorSummary { name, node, kind, signature }
     };
     let members = messaging(&context)?.flock(pattern).members().into_iter();
-    let members = members.filter(|member| context.caller.may_see_actor(&member.name));
-    Ok(Json(NamedActorList { actors: members.map(summary).collect() }))
+    Ok(VisibleList::new(&context.caller, NamedActorList { actors: members.map(summary).collect() }))
 }
 
 /// `POST /v1/actors/{name}` and `POST /v1/actors/{kind}/{key}`. The body is the message, and the

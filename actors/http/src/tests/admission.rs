@@ -2,12 +2,19 @@
 
 use super::TestServer;
 use crate::HttpLimits;
+use crate::context::HttpContext;
+use crate::permission::{Permission, check_permission};
+use crate::request::JsonBody;
 use axum::body::{Body, Bytes};
 use axum::http::Request;
+use axum::middleware::from_fn_with_state;
 use axum::response::Response;
+use axum::routing::{MethodRouter, post};
+use axum::{Extension, Json, Router};
 use futures::stream;
 use hyper::service::Service;
 use hyper_util::service::TowerToHyperService;
+use pyralog_access::Caller;
 use std::convert::Infallible;
 use std::time::Duration;
 
@@ -87,4 +94,23 @@ async fn stalled_requests_time_out_and_do_not_block_probes() {
         assert_eq!(request.await.unwrap(), 408);
     }
     assert_eq!(server.text("POST", "/v1/ids", "").await.0, 200);
+}
+
+#[tokio::test]
+async fn a_handler_cannot_forget_the_check_of_its_route() {
+    let with = |handler: MethodRouter<HttpContext>, permission: Permission| {
+        handler.route_layer(from_fn_with_state(permission, check_permission))
+    };
+    let echo = async |JsonBody(value): JsonBody<u8>| Json(value);
+    let mut server = TestServer::new();
+    server.router = Router::new()
+        .route("/login", with(post(echo), Permission::Login))
+        .route("/list", with(post(echo), Permission::List))
+        .route("/body", with(post(echo), Permission::OnBody))
+        .route("/unread", with(post(async || ()), Permission::OnBody))
+        .layer(Extension(Caller::node()))
+        .with_state(server.context.clone());
+    for (path, status) in [("/login", 200), ("/list", 500), ("/body", 500), ("/unread", 500)] {
+        assert_eq!(server.text("POST", path, "7").await.0, status, "{path}");
+    }
 }
