@@ -2,11 +2,9 @@
 
 use super::PartitionLog;
 use crate::frame::stored_max_timestamp;
-use crate::segment::Segment;
 use crate::{Frame, LogError};
 use bytes::Bytes;
 use pyralog_model::{BatchHeader, Offset};
-use std::sync::Arc;
 
 impl PartitionLog {
     /// The first batch that ends after `from` and has a timestamp of at least `time` (in
@@ -37,13 +35,11 @@ impl PartitionLog {
             let found_in_tail = view.tail.iter().find(found).filter(is_committed);
             (view.segments.clone(), offsets, found_in_tail.map(Frame::stored_batch))
         });
-        for (index, segment) in segments.iter().enumerate() {
+        for segment in &segments {
             if segment.extent(|extent| extent.end) <= offsets.start {
                 continue;
             }
-            if may_contain_time(&segments[index..], time) {
-                segment.load_record_times()?;
-            }
+            segment.load_record_times()?;
             if let Some(batch) = segment.batch_at_time(time, &offsets)? {
                 return Ok(Some(batch));
             }
@@ -53,7 +49,8 @@ impl PartitionLog {
 
     /// The first batch with the newest timestamp of the log. `None` if no batch has a timestamp.
     pub fn newest_batch(&self) -> Result<Option<Bytes>, LogError> {
-        self.read_newest_times()?;
+        let segments = self.view(|view| view.segments.clone());
+        segments.iter().try_for_each(|segment| segment.load_record_times())?;
         let start = self.bounds().0;
         let facts = self.segment_facts();
         let times = facts.iter().filter(|segment| segment.end > start);
@@ -81,30 +78,4 @@ impl PartitionLog {
         }
         Ok(newest)
     }
-
-    /// Loads the timestamps of the newest segments from their records, unless they are known
-    /// already.
-    fn read_newest_times(&self) -> Result<(), LogError> {
-        let segments = self.view(|view| view.segments.clone());
-        let known = |segment: &Arc<Segment>| segment.extent(|extent| extent.index.max_timestamp);
-        let mut greatest = segments.iter().map(known).max().unwrap_or(i64::MIN);
-        for (index, segment) in segments.iter().enumerate().rev() {
-            if may_contain_time(&segments[index..], greatest.saturating_add(1)) {
-                segment.load_record_times()?;
-                greatest = greatest.max(known(segment));
-            }
-        }
-        Ok(())
-    }
-}
-
-/// True if the first of these segments may have a record with a timestamp of at least `time`
-/// although its index does not say so. Finding out means reading the whole segment if its index has
-/// no record timestamps. So this function looks at the next segment with a known timestamp, and
-/// assumes that records are roughly in the order of their timestamps.
-fn may_contain_time(segments: &[Arc<Segment>], time: i64) -> bool {
-    let known = segments.iter().map(|segment| segment.extent(|extent| extent.index.max_timestamp));
-    let (first, mut later) = (known.clone().next(), known.skip(1));
-    first.is_some_and(|first| first >= time)
-        || later.find(|known| *known >= 0).is_none_or(|known| known >= time)
 }

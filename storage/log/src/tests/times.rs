@@ -22,10 +22,15 @@ fn without_header_timestamp(time: i64) -> Bytes {
 /// one has 100 n + 50 and 100 n + 51, but not in its header. The indexes are from an older version,
 /// with the timestamps from the headers.
 fn store() -> TestStore {
+    store_with(|group| group * 100 + 50)
+}
+
+/// With another time for the second batch of each segment.
+fn store_with(time_of: fn(i64) -> i64) -> TestStore {
     let mut store = TestStore::new(small());
     for group in 0..GROUPS {
         store.append(P, &batch(2, 50, group * 100)).unwrap();
-        store.append(P, &without_header_timestamp(group * 100 + 50)).unwrap();
+        store.append(P, &without_header_timestamp(time_of(group))).unwrap();
         store.finish();
         let log = store.logs[&P].clone();
         store.writer.seal(&log).unwrap();
@@ -65,6 +70,14 @@ fn records_are_found_by_their_own_timestamps() {
         };
         assert_eq!(offset_at(&store, time), expect, "time {time}");
     }
+}
+
+#[test]
+fn a_record_that_is_newer_than_later_segments_is_found() {
+    let early_peak = |group| if group == 0 { 1_000_000 } else { 0 };
+    assert_eq!(offset_at(&store_with(early_peak), 999_999), Some(2));
+    let newest = store_with(early_peak).logs[&P].newest_batch().unwrap().unwrap();
+    assert_eq!(BatchHeader::parse(&newest).unwrap().base_offset, 2);
 }
 
 #[test]
