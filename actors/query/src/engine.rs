@@ -5,6 +5,7 @@ mod bounded_rules;
 mod derived_properties;
 mod idle_queries;
 mod join_order;
+mod latest_time;
 mod memory;
 mod optimizer;
 mod planned_tables;

@@ -59,6 +59,14 @@ impl PartitionScanExec {
         PartitionScanExec::ordered(Arc::new(work), Arc::new(groups), false, None)
     }
 
+    /// Returns the last row of these ranges.
+    pub(crate) fn of_last_row(
+        work: Arc<ScanContext>,
+        ranges: Vec<OffsetRange>,
+    ) -> PartitionScanExec {
+        PartitionScanExec::ordered(work, Arc::new(vec![ranges]), true, Some(1))
+    }
+
     pub(crate) fn context(&self) -> &ScanContext {
         &self.work
     }

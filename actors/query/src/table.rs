@@ -10,7 +10,8 @@ use crate::ranges::{self, OffsetRange};
 use crate::scan::{FileSource, GroupFilter, PartitionScanExec, ScanContext};
 use async_trait::async_trait;
 use bytes::Bytes;
-use datafusion::arrow::datatypes::{Schema, SchemaRef};
+use datafusion::arrow::array::AsArray;
+use datafusion::arrow::datatypes::{Schema, SchemaRef, TimestampMillisecondType};
 use datafusion::catalog::{Session, TableProvider};
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::datasource::source_as_provider;
@@ -42,6 +43,8 @@ pub(crate) struct LogTable {
     schema: SchemaRef,
     snapshot: Arc<QuerySnapshot>,
     counters: Arc<AtomicQueryCounters>,
+    /// A scan may leave out rows that are older than another row of their partition.
+    wants_latest: bool,
 }
 
 /// What a scan reads.
@@ -87,7 +90,12 @@ impl LogTable {
         counters: Arc<AtomicQueryCounters>,
     ) -> LogTable {
         let schema = table_schema(log.schema.as_ref());
-        LogTable { log, schema, snapshot, counters }
+        LogTable { log, schema, snapshot, counters, wants_latest: false }
+    }
+
+    /// The table for a scan that only `max(_timestamp)` reads.
+    pub(crate) fn of_latest(&self) -> LogTable {
+        LogTable { wants_latest: true, ..self.clone() }
     }
 
     /// `None` if a scan of these columns cannot use column files.
@@ -221,6 +229,36 @@ impl LogTable {
         set
     }
 
+    /// Cuts the ranges of one partition before the first batch that is as new as their last row.
+    async fn latest_ranges(
+        &self,
+        session: &dyn Session,
+        work: &Arc<ScanContext>,
+        mut ranges: Vec<OffsetRange>,
+    ) -> Result<Vec<OffsetRange>> {
+        let scan = PartitionScanExec::of_last_row(Arc::clone(work), ranges.clone());
+        let row = scan.execute(0, session.task_ctx())?.try_next().await?;
+        let time = row.as_ref().and_then(|row| row.column_by_name(SystemColumn::Timestamp.name()));
+        let time = time.and_then(|it| it.as_primitive_opt::<TimestampMillisecondType>());
+        // The index of times has no records without one.
+        let Some(time_ms @ 0..) = time.and_then(|it| it.iter().next()?) else { return Ok(ranges) };
+        let (id, start) =
+            (PartitionId::new(self.log.number.0, ranges[0].partition), ranges[0].from);
+        let first = async {
+            let records = self.snapshot.shen().records();
+            let batch = records.batch_at_time_from(id, time_ms, Offset(start)).await.ok()??;
+            // The index cannot tell whether a lost record was newer.
+            let watermarks = self.snapshot.partitions(&[id]).ok()?.0.first()?.watermarks;
+            let is_whole = !self.has_lost_records(id, watermarks).await.ok()?;
+            BatchHeader::parse(&batch).ok().filter(|_| is_whole)
+        };
+        // After a failure the scan reads all ranges, and reports its own errors.
+        let from = first.await.map_or(start, |header| header.base_offset as u64);
+        ranges.retain(|range| range.to > from);
+        ranges.iter_mut().for_each(|range| range.from = range.from.max(from));
+        Ok(ranges)
+    }
+
     /// All offsets from the first batch that has a record at or after `time_ms`.
     async fn offsets_since(&self, id: PartitionId, time_ms: i64) -> Result<OffsetSet, ApiError> {
         if time_ms == i64::MIN {
@@ -285,7 +323,6 @@ impl TableProvider for LogTable {
         {
             ranges = ranges::first_records(ranges, limit as u64);
         }
-        let (nodes, groups) = self.divide(session, &ranges);
         let has_value = projection.contains(&(SystemColumn::Value as usize));
         if has_value || projection.iter().any(|column| *column >= SystemColumn::ALL.len()) {
             self.snapshot.note_read_of_values();
@@ -301,7 +338,7 @@ impl TableProvider for LogTable {
             files: self.file_source().filter(|_| !has_value).map(with_filter),
             registry: self.snapshot.registry.clone(),
             shen: self.snapshot.shen().with_isolation(isolation),
-            nodes,
+            nodes: Vec::new(),
             join_keys: session.config().get_extension().unwrap_or_default(),
             hidden,
             published: None,
@@ -312,7 +349,16 @@ impl TableProvider for LogTable {
             has_gaps,
             counters: Arc::clone(&self.counters),
         };
-        Ok(Arc::new(PartitionScanExec::new(work, groups)))
+        if self.wants_latest {
+            let work = Arc::new(work.clone());
+            let partitions = ranges.chunk_by(|one, next| one.partition == next.partition);
+            let latest: Vec<_> = partitions
+                .map(|it| self.latest_ranges(session, &work, it.to_vec()).boxed())
+                .collect();
+            ranges = stream::iter(latest).buffered(PARTITIONS_AT_ONCE).try_concat().await?;
+        }
+        let (nodes, groups) = self.divide(session, &ranges);
+        Ok(Arc::new(PartitionScanExec::new(ScanContext { nodes, ..work }, groups)))
     }
 }
 

@@ -2,6 +2,7 @@
 
 import json
 import shutil
+import time
 
 from scenario.checks import equal, eventually
 from scenario.site import Site
@@ -86,6 +87,15 @@ def lookups_notice_deleted_records(site: Site) -> None:
         fails(
             "40001", "deleted", lambda: rows(connection, f"SELECT n FROM stock WHERE {condition}")
         )
+    times, latest = Log(log.cluster, "times").create({}), "SELECT max(_timestamp) FROM times"
+    for age_s in [1, 30, 20]:
+        record = kafka.Record("k", "v", int(time.time() - age_s) * 1000)
+        kafka.produce(log.cluster, times.name, [record])
+    connection = connect(log.cluster.running()[0])
+    connection.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+    assert rows(connection, latest)
+    kafka.delete_records(log.cluster, times.name, 1)
+    fails("40001", "deleted", lambda: rows(connection, latest))
 
 
 def reused_offsets_are_not_read(site: Site) -> None:

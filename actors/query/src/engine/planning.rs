@@ -3,8 +3,8 @@
 use super::bounded_rules::QueryClient;
 use super::session::QuerySession;
 use super::{
-    EngineContext, QueryRequest, QueryText, join_order, table_arguments, text_views, windows,
-    with_time_slices,
+    EngineContext, QueryRequest, QueryText, join_order, latest_time, table_arguments, text_views,
+    windows, with_time_slices,
 };
 use crate::catalog::QuerySnapshot;
 use crate::corrections::common_types::{self, TypePurpose};
@@ -144,7 +144,7 @@ async fn physical_plan(
     mut optimized: LogicalPlan,
 ) -> Result<Arc<dyn ExecutionPlan>> {
     let planner = Arc::clone(state.query_planner());
-    optimized = join_order::improve(optimized)?;
+    optimized = latest_time::apply(join_order::improve(optimized)?)?;
     state.config_mut().set_extension(Arc::new(JoinKeys::of(&optimized)?));
     // A plan that spills has no memory to spare.
     if !state.runtime_env().disk_manager.tmp_files_enabled() {

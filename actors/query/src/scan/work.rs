@@ -21,6 +21,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The state that all groups of a scan share.
+#[derive(Clone)]
 pub(crate) struct ScanContext {
     /// Access to the logs.
     pub(crate) shen: Shen,

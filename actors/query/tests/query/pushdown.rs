@@ -2,6 +2,8 @@
 
 use crate::node::{Node, until};
 use crate::text::lines;
+use pyralog_env::sim::SeededRandom;
+use pyralog_model::BatchBuilder;
 
 /// The records of one partition: 10 MiB in batches of 100.
 const RECORDS: u64 = 200_000;
@@ -21,6 +23,7 @@ async fn queries_read_only_what_they_need() {
     a_limit_stops_reading(&node).await;
     descending_order_reads_from_the_end(&node).await;
     time_bounds_skip_old_records(&node).await;
+    the_latest_time_reads_the_end(&node).await;
     only_projected_columns_are_decoded(&node).await;
     explain_analyze_shows_scan_metrics(&node).await;
     keys_are_looked_up_in_the_index(&node).await;
@@ -106,11 +109,41 @@ async fn time_bounds_skip_old_records(node: &Node) {
     assert_eq!(node.rows("SELECT n FROM numbers WHERE _timestamp > now()").await, [""; 0]);
 }
 
+async fn the_latest_time_reads_the_end(node: &Node) {
+    let (rows, cost) = node.measured("SELECT max(n._timestamp) AS latest FROM numbers n").await;
+    assert_eq!(rows, ["1970-01-01T00:03:19.999"]);
+    assert!(cost.records_read <= 300, "{cost:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_latest_time_is_right_for_times_in_any_order() {
+    let (node, mut random) = (Node::start().await, SeededRandom::new(1));
+    let log = node.create("times", 8, "n BIGINT").await;
+    for _ in 0..150 {
+        let (partition, mut batch) = (random.below(7) as u32, BatchBuilder::new());
+        for _ in 0..=random.below(4) {
+            let time = if partition == 0 { -1 } else { random.below(100) as i64 - 1 };
+            batch.push(time, None, Some(format!("{{\"n\": {time}}}").as_bytes()), &[]);
+        }
+        node.append(log, partition, batch.finish().unwrap()).await;
+    }
+    for filter in ["true", "_offset < 9", "_offset > 20", "_offset IN (3, 11, 30)", "n < 50"] {
+        for groups in ["", "GROUP BY _partition ORDER BY _partition"] {
+            // The second aggregate makes the query read all rows.
+            let query =
+                |more| format!("SELECT max(_timestamp){more} FROM times WHERE {filter} {groups}");
+            let all = node.rows(&query(", count(*)")).await;
+            let expected: Vec<_> = all.iter().map(|row| row.rsplit_once(' ').unwrap().0).collect();
+            assert_eq!(node.rows(&query("")).await, expected, "{filter} {groups}");
+        }
+    }
+}
+
 async fn only_projected_columns_are_decoded(node: &Node) {
     let (rows, cost) =
         node.measured("SELECT _offset, _scarab_id FROM numbers WHERE _offset < 100").await;
     assert_eq!((rows.len(), cost.records_read, cost.records_decoded), (100, 100, 0));
-    let (_, cost) = node.measured("SELECT max(_timestamp) FROM numbers").await;
+    let (_, cost) = node.measured("SELECT min(_timestamp) FROM numbers").await;
     assert_eq!((cost.records_read, cost.records_decoded), (RECORDS, 0));
 }
 
