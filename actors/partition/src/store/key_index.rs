@@ -81,6 +81,8 @@ pub(crate) struct KeyIndexes {
     store: StoreId,
     settings: KeyIndexSettings,
     cache: Arc<BlockCache>,
+    /// The shards keep the actors that are in use. This small cache keeps the others from taking memory.
+    cache_of_actors: Arc<BlockCache>,
     gauges: Arc<StoreGauges>,
     findings: DamageFindings,
     slots: RwLock<BTreeMap<PartitionId, Arc<PartitionIndexSlot>>>,
@@ -105,7 +107,8 @@ impl KeyIndexes {
             clock,
             store,
             settings,
-            cache: Arc::new(BlockCache::new(settings.cache_bytes())),
+            cache: Arc::new(BlockCache::new(settings.cache_bytes() / 8 * 7)),
+            cache_of_actors: Arc::new(BlockCache::new(settings.cache_bytes() / 8)),
             gauges,
             findings,
             slots: RwLock::default(),

@@ -204,7 +204,7 @@ pub static KEYS: &[ConfigKey] = &[
     pyramid("scrub_interval", ValueKind::Duration, "168h", "Interval between checksum scans of all sealed segments, which find damage while a backup still exists. `0s` disables them."),
     pyramid("scrub_rate", ValueKind::Bytes, "10MB", "Maximum read rate of checksum scans, per second."),
     pyramid("compaction_rate", ValueKind::Bytes, "64MiB", "Maximum read and write rate of compaction, per second."),
-    pyramid("key_index_memory", ValueKind::Bytes, "256MiB", "Memory for the key index: three quarters cache index files, one quarter holds the newest keys."),
+    pyramid("key_index_memory", ValueKind::Bytes, "256MiB", "Memory for the key index: three quarters cache index files, one quarter holds the newest keys. Durable actors get an eighth of the cache."),
     pyramid("compaction_memory", ValueKind::Bytes, "64MiB", "Memory for the keys of a partition during compaction. With more keys, compaction needs several passes."),
     pyramid("open_files", ValueKind::Count(64, 1_000_000), "4096", "Maximum number of open segment files. It is also limited to half of the process's open file limit."),
     pyramid("tier_url", ValueKind::Text, "", "Bucket for backups and tiered logs: `s3://BUCKET/PREFIX`, `gs://…`, `az://…` or a folder. Give all Pyramids the same one."),

@@ -68,7 +68,8 @@ impl PartitionLog {
         self.cleanup().has_deltas = has_deltas;
     }
 
-    pub(crate) fn has_deltas(&self) -> bool {
+    /// The value of `set_has_deltas`.
+    pub fn has_deltas(&self) -> bool {
         self.cleanup().has_deltas
     }
 

@@ -46,7 +46,8 @@ impl PartitionKeyIndex {
             false => log.unchanged_end().min(stable),
         };
         let sealed = log.visible_start().min(start)..end.max(start);
-        let opened = KeyIndex::open(&indexes.disk, &dir, options, sealed, &indexes.cache)?;
+        let cache = if log.has_deltas() { &indexes.cache_of_actors } else { &indexes.cache };
+        let opened = KeyIndex::open(&indexes.disk, &dir, options, sealed, cache)?;
         for damage in &opened.damages {
             tracing::warn!(partition = %log.id(), %damage, "a part of the key index is rebuilt");
         }

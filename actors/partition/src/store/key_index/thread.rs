@@ -205,7 +205,8 @@ impl KeyIndexThread {
     fn limit_memory(&self, mut maps: Vec<(u64, &Arc<PartitionIndexSlot>)>) {
         let bytes_max = self.indexes.settings.map_bytes() as u64;
         let mut bytes: u64 = maps.iter().map(|(bytes, _)| bytes).sum();
-        self.indexes.gauges.key_index.set_memory(self.indexes.cache.used_bytes(), bytes);
+        let cached = self.indexes.cache.used_bytes() + self.indexes.cache_of_actors.used_bytes();
+        self.indexes.gauges.key_index.set_memory(cached, bytes);
         self.limit_cache(&maps);
         if bytes <= bytes_max {
             return;
