@@ -52,6 +52,8 @@ pub struct DurableSettings {
     pub segment_bytes: u64,
     /// How long idempotency keys and the replies of a deleted actor are kept. It must be equal on all nodes.
     pub reply_retention: Duration,
+    /// How often a shard looks for cancelled timers.
+    pub timer_sweep_interval: Duration,
 }
 
 /// The parts of a node that its actors use.
@@ -77,6 +79,7 @@ impl Default for DurableSettings {
         DurableSettings {
             idle_timeout: Duration::from_secs(60),
             idle_actors_max: 10_000,
+            timer_sweep_interval: Duration::from_secs(10),
             idle_bytes_max: 16 << 20,
             producer_id_expiration: Duration::from_secs(24 * 60 * 60),
             segment_bytes: 16 << 20,

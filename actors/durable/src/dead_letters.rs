@@ -1,11 +1,15 @@
 //! The logs that get what has caused a fault: `actors.dead` for messages, and `LOG.dead` for the records that
 //! a trigger or a subscription skips.
 
-use crate::{ActorIdentity, ActorOutput, DurableActors, HttpResult, TimedOutput};
+use crate::{ActorIdentity, ActorOutput, DurableActors, HttpResult, RecordCall, TimedOutput};
 use bytes::Bytes;
 use pyralog_directory::FeatureLevel;
-use pyralog_model::{ACTORS_DEAD_LOG, ApiError, ErrorCode, LOG_BATCH_BYTES_MAX, LogName, Record};
+use pyralog_model::{
+    ACTORS_DEAD_LOG, ApiError, BatchBuilder, ErrorCode, HASHED_PRODUCER_ID_MIN,
+    LOG_BATCH_BYTES_MAX, LogName, PartitionId, Record, partition_of, split_produced_batches,
+};
 use pyralog_shen::{CreateLog, Shen};
+use twox_hash::XxHash3_64;
 
 /// The header with the place of a skipped record: `TRIGGER:PARTITION:OFFSET`.
 pub(crate) const SOURCE_HEADER: &str = "pyralog.source";
@@ -60,7 +64,49 @@ impl DurableActors {
         Ok(TimedOutput { output, timestamp: Some(record.timestamp) })
     }
 
-    /// The same for a message. Its key is its actor.
+    /// Appends a result of `dead_record` that is too large for a commit, and returns when it is durable. `call`
+    /// identifies the skipped record, so a repeat after a crash appends nothing.
+    ///
+    /// # Errors
+    /// The log refuses the record, or is unavailable.
+    pub async fn append_dead_record(
+        &self,
+        TimedOutput { output, timestamp }: TimedOutput,
+        call: RecordCall,
+    ) -> Result<(), ApiError> {
+        let (log, records) = (output.check(&self.0.shen)?, self.0.shen.records());
+        // After a loss of records, another record can have the same position.
+        let value = XxHash3_64::oneshot(output.value.as_deref().unwrap_or_default());
+        let parts = [call.source, call.position, value].map(u64::to_le_bytes);
+        let session =
+            HASHED_PRODUCER_ID_MIN | (XxHash3_64::oneshot(parts.as_flattened()) >> 2) as i64;
+        // A replay finds the letters of one record only within a partition.
+        let source = output.headers.iter().rfind(|(name, _)| name == SOURCE_HEADER);
+        let key = output.key.as_deref().or_else(|| source?.1.as_deref());
+        let partition = partition_of(key.unwrap_or_default(), log.partitions);
+        let id = PartitionId::new(log.number.0, partition);
+        let headers: Vec<_> =
+            output.headers.iter().map(|(name, value)| (name.as_str(), value.as_deref())).collect();
+        let timestamp = timestamp.unwrap_or_else(|| self.0.clock.wall().0);
+        let append = async |session: Option<i64>| {
+            let mut batch = BatchBuilder::new();
+            batch.push(timestamp, output.key.as_deref(), output.value.as_deref(), &headers);
+            let batch = match session {
+                Some(session) => batch.finish_for(session, 0, 0),
+                None => batch.finish(),
+            };
+            let batches = split_produced_batches(batch.expect("it has a record"));
+            records.append(id, batches.expect("the builder makes valid batches")).await?.await
+        };
+        let stored = append(Some(session)).await?.base_offset;
+        // A trigger that was deleted and deployed again can repeat a letter that the log has deleted.
+        match stored < records.offsets(&[id]).await.remove(0)?.log_start {
+            true => append(None).await.map(drop),
+            false => Ok(()),
+        }
+    }
+
+    /// As `dead_record`, for a message. Its key is its actor.
     pub(crate) async fn dead_message(
         &self,
         actor: &ActorIdentity,

@@ -22,6 +22,8 @@ pub enum DurableMutation {
     EpochIsNotInherited,
     /// A child copies from a parent that still runs.
     CopiedBeforeSeal,
+    /// A swept bucket lacks the timers that were added during its sweep.
+    SweepMissesNewTimers,
 }
 
 pyralog_model::active_mutation!(DurableMutation);

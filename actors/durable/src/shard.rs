@@ -29,6 +29,7 @@ mod requests;
 mod running_requests;
 mod split;
 mod stored_replies;
+mod timer_sweep;
 mod waiting_list;
 
 use crate::actors::DurableNode;
@@ -361,7 +362,7 @@ impl Shard {
             ShardRecord::Start.push(&mut batch, self.now(), START_KEY);
             log.append(&mut batch).await?;
         }
-        split::settle(self, log).await
+        split::resolve_layout(self, log).await
     }
 
     /// If a step of the start fails, callers get its error for some time.

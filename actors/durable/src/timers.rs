@@ -91,6 +91,25 @@ impl TimerIndex {
             .extend((waiting > 0).then_some((free_slot, TimerBucket { waiting, ..bucket })));
     }
 
+    /// The first bucket after a slot that has at least this many timers, of which none is due before `time_ms`.
+    pub(crate) fn large_bucket(
+        &self,
+        after: Option<u32>,
+        timers_min: u64,
+        time_ms: i64,
+    ) -> Option<u32> {
+        let mut later = self.buckets.iter().filter(|(slot, _)| Some(**slot) > after);
+        let found = later.find(|(_, it)| it.waiting >= timers_min && it.start_ms > time_ms);
+        found.map(|(slot, _)| *slot)
+    }
+
+    /// Keeps only `waiting` timers of a bucket.
+    pub(crate) fn shrink_bucket(&mut self, slot: u32, waiting: u64) {
+        let bucket = self.buckets.remove(&slot).expect("the bucket exists");
+        assert!(waiting <= bucket.waiting);
+        self.buckets.extend((waiting > 0).then_some((slot, TimerBucket { waiting, ..bucket })));
+    }
+
     pub(crate) fn len(&self) -> u64 {
         self.buckets.values().map(|bucket| bucket.waiting).sum()
     }
@@ -114,10 +133,16 @@ impl TimerWindow {
         TimerWindow { timers, bytes: 0, bytes_max, loaded, loading: None, horizon: None }
     }
 
+    /// True if the bucket is loaded or is being loaded.
+    pub(crate) fn has_bucket(&self, slot: u32) -> bool {
+        self.loaded.contains(&slot) || self.loading == Some(slot)
+    }
+
     /// Keeps a committed timer in memory, if its bucket is loaded or is being loaded.
     pub(crate) fn insert(&mut self, key: TimerKey, slot: u32, message: Blob) {
-        let is_wanted = self.loaded.contains(&slot) || self.loading == Some(slot);
-        if !is_wanted || self.horizon.is_some_and(|it| key >= it) || self.timers.contains_key(&key)
+        if !self.has_bucket(slot)
+            || self.horizon.is_some_and(|it| key >= it)
+            || self.timers.contains_key(&key)
         {
             return;
         }

@@ -44,7 +44,7 @@ enum EffectClass {
     /// Its result is outdated after a further write.
     Read,
     /// A time, an id or a random number.
-    Fresh,
+    Nondeterministic,
 }
 
 /// What to do with an effect.
@@ -81,7 +81,7 @@ impl EffectJournal {
             | Effect::DeployMap { .. }
             | Effect::DeployReduce { .. } => return self.give_up(),
             Effect::Now | Effect::Random | Effect::ScarabId | Effect::Timestamp => {
-                EffectClass::Fresh
+                EffectClass::Nondeterministic
             }
             Effect::GetRecord { .. }
             | Effect::Read { .. }

@@ -4,6 +4,7 @@ use super::DevNode;
 use crate::replica_changes::run;
 use pyralog_tests::http;
 use pyralog_tests::programs::{ProgramClient, assert_refused};
+use pyralog_tests::pyramids::PyramidProcesses;
 use serde_json::{Value, json};
 
 fn produce(client: ProgramClient, values: &[&str]) {
@@ -181,6 +182,13 @@ fn no_partition_skips_an_upgrade() {
     let failing = format!(r#"{} (! (parse-int "x"))"#, times("5"));
     assert_refused(client.try_deploy("t", &failing), "program-fault", "");
     assert_refused(client.try_deploy("t", &times("7")), "program-invalid", "partition 0 has not");
+    assert_refused(
+        client.try_deploy("t", "(def other 1)"),
+        "program-invalid",
+        "partition 0 has not",
+    );
+    let deleted = http::request(client.0, "DELETE", "/v1/programs/t", None::<String>);
+    assert_refused(deleted, "program-invalid", "partition 0 has not");
     client.deploy("t", &times("5"));
     client.deploy("t", &times("7"));
     produce(client, &["c"]);
@@ -242,4 +250,23 @@ fn a_record_that_was_skipped_twice_is_replayed_once() {
     run(client.0, &["trigger", "replay", "t/copy"]);
     expect(client, "k", &["1", "1", "x", "x", "y"]);
     node.stop();
+}
+
+#[test]
+fn no_partition_follows_an_order_while_one_cannot_be_reached() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = PyramidProcesses::start_with(folder.path(), 2, |_, plan| {
+        plan.variable("PYRALOG_PYRAMID_REPLICATION_FACTOR", "1")
+    })
+    .unwrap();
+    let client = ProgramClient(cluster.http(0));
+    client.create_log("in", 16);
+    client.deploy("t", "(deftrigger t :on :in [r] r)");
+    let states = "SELECT state, count(DISTINCT node) FROM sys.triggers GROUP BY state";
+    client.wait_for_rows(states, &json!([["running", 2]]));
+    cluster.kill(1).unwrap();
+    let paused = http::post(client.0, "/v1/triggers/pause", &json!({ "name": "t/t" })).unwrap();
+    assert!(paused.body.contains("no partition has got the order"), "{}", paused.body);
+    cluster.restart(1).unwrap();
+    client.wait_for_rows(states, &json!([["running", 2]]));
 }

@@ -9,11 +9,15 @@ use pyralog_api::TriggerStatus;
 use pyralog_messaging::{BodyFormat, Envelope};
 use pyralog_model::{ApiError, ErrorCode, LogNumber, PartitionId};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use tokio::time::{Instant, sleep};
 
 /// A command waits for the running decision of its partition.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(25);
+/// The time in which a partition must answer before an order is given to several.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 const CONCURRENT_COMMANDS: usize = 16;
 
 /// An order for a trigger or a subscription. Each partition commits it between two records.
@@ -96,7 +100,8 @@ impl DurableActors {
     /// of these partitions right after the order.
     ///
     /// # Errors
-    /// `actor-not-found` if no node runs it. After any error, some partitions may have followed the order.
+    /// `actor-not-found` if no node runs it. No partition gets the order unless all answer. If one fails
+    /// after that, the others still follow the order, and the error names it.
     pub async fn control_feed(
         &self,
         name: &str,
@@ -121,7 +126,39 @@ impl DurableActors {
             return Err(ApiError::new(ErrorCode::PartitionNotFound, message));
         }
         let partitions = partition.map_or(0..count, |partition| partition..partition + 1);
-        self.command_partitions(&feed, partitions, FeedCommand::Control(control)).await
+        if partitions.len() > 1 {
+            self.wait_until_running(&feed).await?;
+        }
+        let deadline = Instant::now() + COMMAND_TIMEOUT;
+        let send = async |partition| {
+            let time = deadline.saturating_duration_since(Instant::now());
+            let command = FeedCommand::Control(control);
+            self.command_partition(&feed, partition, command, time)
+                .await
+                .map_err(|it| (partition, it))
+        };
+        let results = stream::iter(partitions).map(send).buffer_unordered(CONCURRENT_COMMANDS);
+        all_statuses(results.boxed().collect().await)
+    }
+
+    /// Waits until the nodes report all partitions. Unlike a command, that does not wait for their decisions.
+    async fn wait_until_running(&self, feed: &FeedListing) -> Result<(), ApiError> {
+        let (deadline, name) = (Instant::now() + CHECK_TIMEOUT, feed.full_name());
+        loop {
+            let reported = self.reports().await.into_values().flat_map(|report| report.partitions);
+            let running: BTreeSet<u32> =
+                reported.filter(|it| it.full_name() == name).map(|it| it.partition).collect();
+            let mut all = 0..self.partition_count(feed).unwrap_or(0);
+            let Some(missing) = all.find(|it| !running.contains(it)) else { return Ok(()) };
+            if Instant::now() >= deadline {
+                let message = format!(
+                    "no partition has got the order, because partition {missing} does not answer; see \
+                     `pyralog trigger list`, or name a partition with --partition"
+                );
+                return Err(ApiError::new(ErrorCode::Unavailable, message));
+            }
+            sleep(CHECK_INTERVAL).await;
+        }
     }
 
     /// Stores the first position of a feed, so that it gets all records that are appended from now on.
@@ -129,14 +166,10 @@ impl DurableActors {
     /// # Errors
     /// A partition cannot be reached.
     pub async fn begin_feed(&self, spec: &FeedSpec) -> Result<(), ApiError> {
-        let feed = FeedListing::of(spec);
-        self.command_partitions(
-            &feed,
-            0..self.partition_count(&feed).unwrap_or(0),
-            FeedCommand::Begin,
-        )
-        .await
-        .map(drop)
+        let feed = &FeedListing::of(spec);
+        let begin = |at| self.command_partition(feed, at, FeedCommand::Begin, COMMAND_TIMEOUT);
+        let partitions = stream::iter(0..self.partition_count(feed).unwrap_or(0));
+        partitions.map(begin).buffered(CONCURRENT_COMMANDS).map_ok(drop).boxed().try_collect().await
     }
 
     /// The partitions of all triggers and subscriptions, by name and number.
@@ -178,25 +211,18 @@ impl DurableActors {
         self.0.shen.view().log(&feed.log).map(|log| log.partitions)
     }
 
-    async fn command_partitions(
+    async fn command_partition(
         &self,
         feed: &FeedListing,
-        partitions: std::ops::Range<u32>,
+        partition: u32,
         command: FeedCommand,
-    ) -> Result<Vec<TriggerStatus>, ApiError> {
-        let send = |partition| async move {
-            let reply =
-                self.command_feed(&feed.actor(partition)?, command, COMMAND_TIMEOUT).await?;
-            let FeedProgress { next, end, is_paused, .. } = reply.decode()?;
-            let node = self.leader_name(feed, partition).unwrap_or_default();
-            let status = feed.status(partition, node, if is_paused { "paused" } else { "running" });
-            Ok(TriggerStatus {
-                next_offset: Some(next),
-                lag: Some(end.saturating_sub(next)),
-                ..status
-            })
-        };
-        stream::iter(partitions).map(send).buffered(CONCURRENT_COMMANDS).boxed().try_collect().await
+        time: Duration,
+    ) -> Result<TriggerStatus, ApiError> {
+        let reply = self.command_feed(&feed.actor(partition)?, command, time).await?;
+        let FeedProgress { next, end, is_paused, .. } = reply.decode()?;
+        let node = self.leader_name(feed, partition).unwrap_or_default();
+        let status = feed.status(partition, node, if is_paused { "paused" } else { "running" });
+        Ok(TriggerStatus { next_offset: Some(next), lag: Some(end.saturating_sub(next)), ..status })
     }
 
     pub(super) async fn command_feed(
@@ -212,4 +238,25 @@ impl DurableActors {
         )
         .await
     }
+}
+
+/// The error names the partitions that have failed, unless all have.
+fn all_statuses(
+    mut results: Vec<Result<TriggerStatus, (u32, ApiError)>>,
+) -> Result<Vec<TriggerStatus>, ApiError> {
+    results
+        .sort_by_key(|it| it.as_ref().map_or_else(|(partition, _)| *partition, |it| it.partition));
+    let failed: Vec<_> = results.iter().filter_map(|it| Some(it.as_ref().err()?.0)).collect();
+    let has_success = failed.len() < results.len();
+    results.into_iter().collect::<Result<_, _>>().map_err(|(_, error)| match has_success {
+        true => {
+            let message = format!(
+                "partitions {failed:?} have not confirmed the order, and all others have followed it; \
+                 repeat it for each with --partition: {}",
+                error.message
+            );
+            ApiError::new(error.code, message)
+        }
+        false => error,
+    })
 }

@@ -224,7 +224,7 @@ impl<'a> ShardCommitter<'a> {
                 Some(finished) = self.deliveries.join_next() => {
                     self.finish_delivery(finished.map_err(|_| ApiError::unavailable("the outbox"))?);
                 }
-                Some(commit) = self.commits.recv(), if is_free => {
+                Some(commit) = self.commits.recv(), if is_free && !self.mail.has_swept_bucket() => {
                     appending = self.start_group(Some(commit))?;
                 }
                 Some(loaded) = self.mail.loads.join_next() => {

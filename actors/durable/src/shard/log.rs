@@ -5,9 +5,9 @@ use crate::layout::ShardLayout;
 use crate::outbox::Outbox;
 use crate::record::{
     Blob, INBOX_KEY, LAYOUT_KEY, OUTBOX_KEY_PREFIX, OutboxProgress, OutputsRecord, PROGRESS_KEY,
-    ShardRecord, TIMERS_KEY, TIMESTAMPS_HEADER, chunk_key, malformed,
+    ShardRecord, TIMERS_KEY, TIMESTAMPS_HEADER, bucket_key, chunk_key, malformed,
 };
-use crate::timers::TimerIndex;
+use crate::timers::{TimerIndex, TimerKey};
 use bytes::Bytes;
 use futures::stream::{BoxStream, StreamExt, TryStreamExt, iter, try_unfold};
 use pyralog_model::{ApiError, BatchBuilder, ErrorCode, LeaderEpoch, Offset, Record, Remedy};
@@ -79,6 +79,34 @@ impl<P: Deref<Target = InternalPartition> + Sync> ShardLog<P> {
             Ok(Some((iter(page).map(Ok), (key, next, next.is_none()))))
         });
         pages.try_flatten().boxed()
+    }
+
+    /// Some timers of a bucket, as `deltas` finds them. They may have fired.
+    pub(super) async fn bucket_page(
+        &self,
+        slot: u32,
+        before: Option<Offset>,
+    ) -> Result<(Vec<(TimerKey, Blob)>, Option<Offset>), ApiError> {
+        let ((records, next), mut timers) =
+            (self.deltas(&bucket_key(slot), before).await?, Vec::new());
+        for record in records {
+            timers.extend(timers_of(record)?);
+        }
+        Ok((timers, next))
+    }
+
+    /// The timers of a bucket that wait, in parts.
+    pub(super) fn waiting_timers<'a>(
+        &'a self,
+        index: &'a TimerIndex,
+        slot: u32,
+    ) -> BoxStream<'a, Result<Vec<(TimerKey, Blob)>, ApiError>> {
+        let waiting = move |record: Result<ShardRecord, ApiError>| {
+            let mut timers = timers_of(record?)?;
+            timers.retain(|(key, _)| index.is_waiting(*key, slot));
+            Ok(timers)
+        };
+        self.all_deltas(bucket_key(slot)).map(waiting).boxed()
     }
 
     /// `None` before the first split.
@@ -224,5 +252,12 @@ impl ShardLog {
             Some(last) => self.partition.may_have_lost_records_after(last.offset).await,
             None => Ok(false),
         }
+    }
+}
+
+fn timers_of(record: ShardRecord) -> Result<Vec<(TimerKey, Blob)>, ApiError> {
+    match record {
+        ShardRecord::TimedMessages(timers) => Ok(timers),
+        _ => Err(malformed("a record of the timers has another type")),
     }
 }

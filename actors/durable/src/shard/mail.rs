@@ -6,10 +6,12 @@
 use super::dispatcher::DispatcherEvent;
 use super::log::ShardLog;
 use super::requests::InboxRequest;
+use super::timer_sweep::{KeptTimers, SweepStep, TimerSweep, read_bucket};
 use super::{RunEvent, Shard};
 use crate::ActorIdentity;
 use crate::inbox::{InboxIndex, InboxWindow, chunk_of};
 use crate::message::{MessageContent, StoredMessage};
+use crate::mutation::DurableMutation;
 use crate::protocol::MessageBatch;
 use crate::record::{
     Blob, INBOX_KEY, LOSS_KEY, PARKED_KEY, ShardRecord, TIMERS_KEY, bucket_key, chunk_key,
@@ -18,6 +20,7 @@ use crate::record::{
 use crate::report::ProblemGuard;
 use crate::request_queues::RequestQueues;
 use crate::timers::{TimerIndex, TimerKey, TimerWindow, WINDOW_BYTES};
+use futures::FutureExt;
 use pyralog_bugs::ClusterBug;
 use pyralog_model::{ApiError, BatchBuilder, Offset};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -25,6 +28,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+use tokio::time::sleep;
 
 /// The timers that fire in one commit, and their size.
 const FIRED_MAX: usize = 1_024;
@@ -68,6 +72,9 @@ pub(super) enum LoadedMail {
         timers: Vec<(TimerKey, Blob)>,
         next: Option<Offset>,
     },
+    /// `None` if the bucket stays as it is.
+    Swept(Option<KeptTimers>),
+    SweepDue,
 }
 
 pub(super) struct ShardMail<'a> {
@@ -80,6 +87,9 @@ pub(super) struct ShardMail<'a> {
     lost_until_ms: Option<i64>,
     timers: TimerIndex,
     timer_window: TimerWindow,
+    sweep: Option<TimerSweep>,
+    /// The slot of the last sweep.
+    swept: Option<u32>,
     /// The parked messages of all actors.
     parked: watch::Sender<u64>,
     /// The last cause for them, with its actor.
@@ -151,17 +161,27 @@ impl<'a> ShardMail<'a> {
                 .map(|it| it.record.timestamp),
             timers,
             timer_window,
+            sweep: None,
+            swept: None,
             parked: watch::Sender::new(parked),
             parked_problem: None,
             moved: Vec::new(),
             loads: JoinSet::new(),
         };
         mail.follow_indexes();
+        mail.pause_sweeps();
         Ok(mail)
     }
 
-    /// Begins a group commit with the messages that have moved, and the timers that are due.
+    /// Begins a group commit with the messages that have moved, and the timers that are due. A swept
+    /// bucket gets a commit of its own.
     pub(super) fn begin_change(&mut self) -> Result<MailChange, ApiError> {
+        // Its commit was refused.
+        self.sweep.take_if(|sweep| sweep.step == SweepStep::Committing);
+        if let Some(sweep) = self.sweep.as_mut().filter(|sweep| sweep.step == SweepStep::Read) {
+            sweep.step = SweepStep::Committing;
+            return Ok(MailChange::of_sweep(sweep, self.timers.clone()));
+        }
         let mut change = MailChange { moved: self.moved.len(), ..MailChange::default() };
         self.mark_handled(&mut change, self.moved.clone());
         if self.timers.len() == 0 {
@@ -267,6 +287,12 @@ impl<'a> ShardMail<'a> {
                 .release(id.bytes);
             self.request_queues.remove(&id.queue, id.number);
         }
+        self.sweep =
+            self.sweep.take().filter(|it| it.step != SweepStep::Committing).and_then(|sweep| {
+                let misses = self.shard.node.mutation.is(DurableMutation::SweepMissesNewTimers);
+                let added = scheduled.get(&sweep.slot).filter(|_| !misses);
+                sweep.with_added(added)
+            });
         fired.into_iter().for_each(|key| self.timer_window.remove(key));
         ended_buckets.into_iter().for_each(|slot| self.timer_window.end_bucket(slot));
         for (slot, timers) in scheduled {
@@ -359,10 +385,13 @@ impl<'a> ShardMail<'a> {
                 self.loads.spawn(load_chunk(self.log.clone(), Arc::clone(queue), first));
             }
         }
+        // A load must not read a bucket while a commit replaces it.
         if self.timers.len() > 0
+            && !self.has_swept_bucket()
             && let Some(slot) =
                 self.timer_window.begin_load(&self.timers, self.shard.node.cluster_time_ms())
         {
+            self.sweep.take_if(|sweep| sweep.slot == slot);
             self.loads.spawn(load_bucket(self.log.clone(), slot, None));
         }
     }
@@ -385,13 +414,40 @@ impl<'a> ShardMail<'a> {
                     None => self.timer_window.end_load(),
                 }
             }
+            LoadedMail::Swept(kept) => {
+                self.sweep = self.sweep.take().zip(kept).and_then(|(it, kept)| it.with_read(kept));
+                self.pause_sweeps();
+            }
+            LoadedMail::SweepDue => self.begin_sweep(),
         }
         Ok(())
     }
 
+    fn pause_sweeps(&mut self) {
+        let pause = self.shard.node.settings.timer_sweep_interval;
+        self.loads.spawn(sleep(pause).map(|()| Ok(LoadedMail::SweepDue)));
+    }
+
+    fn begin_sweep(&mut self) {
+        let next = TimerSweep::begin(&self.timers, self.swept, self.shard.node.cluster_time_ms());
+        self.swept = next.as_ref().map(|it| it.slot);
+        match next.filter(|it| self.sweep.is_none() && !self.timer_window.has_bucket(it.slot)) {
+            Some(sweep) => {
+                self.loads.spawn(read_bucket(self.log.clone(), self.timers.clone(), sweep.slot));
+                self.sweep = Some(sweep);
+            }
+            None => self.pause_sweeps(),
+        }
+    }
+
+    /// True until the commit that replaces a bucket has ended.
+    pub(super) fn has_swept_bucket(&self) -> bool {
+        self.sweep.as_ref().is_some_and(|sweep| sweep.step != SweepStep::Reading)
+    }
+
     /// The time until the committer must begin a change without a commit that asks for one.
     pub(super) fn pause(&self) -> Option<Duration> {
-        if !self.moved.is_empty() {
+        if !self.moved.is_empty() || self.has_swept_bucket() {
             return Some(Duration::ZERO);
         }
         let time_ms = self.timer_window.next_time_ms(&self.timers)?;
@@ -401,6 +457,17 @@ impl<'a> ShardMail<'a> {
 }
 
 impl MailChange {
+    fn of_sweep(sweep: &TimerSweep, mut timers: TimerIndex) -> MailChange {
+        let kept = sweep.kept();
+        timers.shrink_bucket(sweep.slot, kept.len() as u64);
+        MailChange {
+            timers: Some(timers),
+            ended_buckets: vec![sweep.slot],
+            scheduled: (!kept.is_empty()).then_some((sweep.slot, kept)).into_iter().collect(),
+            ..MailChange::default()
+        }
+    }
+
     fn add(&mut self, queue: String, number: u64, message: Blob) {
         self.bytes += message.len();
         self.added.entry((queue, chunk_of(number))).or_default().push((number, message));
@@ -450,12 +517,6 @@ async fn load_bucket(
     slot: u32,
     before: Option<Offset>,
 ) -> Result<LoadedMail, ApiError> {
-    let ((records, next), mut timers) = (log.deltas(&bucket_key(slot), before).await?, Vec::new());
-    for record in records {
-        let ShardRecord::TimedMessages(found) = record else {
-            return Err(malformed("a record of the timers has another type"));
-        };
-        timers.extend(found);
-    }
+    let (timers, next) = log.bucket_page(slot, before).await?;
     Ok(LoadedMail::Bucket { slot, timers, next })
 }

@@ -14,7 +14,7 @@ use crate::loss::ShardLoss;
 use crate::mutation::DurableMutation;
 use crate::record::{LAYOUT_KEY, LOSS_KEY, OutboxProgress, PARKED_KEY, PROGRESS_KEY, ShardRecord};
 use crate::report::{ProblemGuard, SPLIT_PREFIX};
-use owners::{RecordOwners, is_self_contained};
+use owners::{RecordOwners, is_actor_record};
 use pyralog_model::{ApiError, ErrorCode};
 use pyralog_shen::InternalPartition;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 type SourceLog = ShardLog<Arc<InternalPartition>>;
 
 /// The layout under which the shard can run. Completes the split that prevents that.
-pub(super) async fn settle(shard: &Shard, log: &ShardLog) -> Result<ShardLayout, ApiError> {
+pub(super) async fn resolve_layout(shard: &Shard, log: &ShardLog) -> Result<ShardLayout, ApiError> {
     let (split, first) = (ShardSplit { shard, log }, shard.node.first_shards()?);
     match (log.layout().await?, ShardOrigin::of(shard.number, first)) {
         (Some(layout), _) if layout.is_sealed => split.finish_as_parent(layout).await,
@@ -87,7 +87,7 @@ impl ShardSplit<'_> {
             self.copy_loss(&source, &mut writer).await?;
             copies::copy_to_child(shard, &source, origin, &mut writer).await?;
         } else {
-            copies::copy_actors(shard, &source, layout.shards, &mut writer, is_self_contained)
+            copies::copy_actors(shard, &source, layout.shards, &mut writer, is_actor_record)
                 .await?;
             tracing::warn!(
                 shard = shard.number,

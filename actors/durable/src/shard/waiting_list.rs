@@ -10,7 +10,7 @@ use crate::inbox::InboxIndex;
 use crate::kind::NotHosted;
 use crate::message::{MessageContent, StoredMessage};
 use crate::protocol::ShardResponse;
-use crate::record::{ShardRecord, bucket_key, chunk_key, malformed};
+use crate::record::{ShardRecord, chunk_key, malformed};
 use crate::request_queues::is_request_queue;
 use crate::timers::TimerIndex;
 use crate::waiting::{
@@ -86,14 +86,9 @@ impl ActorTurn<'_> {
     ) -> Result<(Vec<WaitingItem>, Vec<WaitingItem>), ApiError> {
         let (mut delayed, mut postponed) = (Vec::new(), Vec::new());
         for slot in index.slots() {
-            let mut records = self.context.log.all_deltas(bucket_key(slot));
-            while let Some(record) = records.try_next().await? {
-                let ShardRecord::TimedMessages(mut found) = record else {
-                    return Err(malformed("a record of the timers has another type"));
-                };
-                found.retain(|(key, it)| {
-                    index.is_waiting(*key, slot) && StoredMessage::is_for(it, self.actor)
-                });
+            let mut parts = self.context.log.waiting_timers(index, slot);
+            while let Some(mut found) = parts.try_next().await? {
+                found.retain(|(_, it)| StoredMessage::is_for(it, self.actor));
                 for (key, encoded) in found {
                     let message = StoredMessage::decode(&encoded)?;
                     let (list, kind) = match message.content {

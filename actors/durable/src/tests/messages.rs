@@ -4,12 +4,18 @@
 use super::commands::assert_error;
 use super::node::{Machine, TestNode};
 use super::{TIMEOUT, eventually};
-use crate::{ACTORS_LOG, CommandEffects, DurableActor, FeedControl, HttpRequest, StartPosition};
+use crate::{
+    ACTORS_LOG, ActorOutput, CommandEffects, DurableActor, DurableMutation, FeedControl,
+    HttpRequest, RecordCall, StartPosition,
+};
 use futures::TryStreamExt;
+use pyralog_env::sim::SimClock;
+use pyralog_env::{Clock, RealClock, WallMillis};
 use pyralog_messaging::ActorRequest;
-use pyralog_model::ErrorCode;
+use pyralog_model::{ErrorCode, Offset, PartitionId, partition_of};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Does what it is told, and remembers its notes.
@@ -291,5 +297,119 @@ async fn an_actor_ref_reaches_a_durable_actor() {
     let reply = clerk.call(|port| ActorRequest::call(Order::Note(2), port), Some(TIMEOUT)).await;
     assert_eq!(reply.unwrap().unwrap(), 1);
     assert_eq!(node.notes("ada", 2).await, [1, 2]);
+    node.kill().await;
+}
+
+const KEPT_NOTES: Range<u32> = 100..140;
+
+/// Sets timers while sweeps run, and returns the notes of those that fire.
+async fn notes_after_sweeps(mutation: Option<DurableMutation>) -> Vec<u32> {
+    const DAY_MS: u64 = 86_400_000;
+    let (mut machine, clock) =
+        (Machine::new(7), Arc::new(SimClock::new(RealClock::default().wall())));
+    machine.settings.timer_sweep_interval = Duration::from_millis(1);
+    (machine.actor_clock, machine.mutation) = (Some(Arc::clone(&clock)), mutation);
+    let node = start(&machine).await;
+    for note in KEPT_NOTES {
+        let replaced = (0..300).map(|_| remind("replaced", DAY_MS, 1));
+        let kept = remind(&note.to_string(), DAY_MS + u64::from(note), note);
+        node.order("ada", Order::All(replaced.chain([kept]).collect())).await;
+    }
+    node.order("ada", Order::Cancel("replaced".into())).await;
+    node.delivered("ledger").await;
+    eventually("the sweep", async || node.actors.metrics().timers_waiting < 2 * 256).await;
+    node.kill().await;
+    machine.base.disk.crash(1);
+    clock.advance(Duration::from_millis(2 * DAY_MS));
+    let node = start(&machine).await;
+    node.order("ada", remind("last", 0, 0)).await;
+    clock.advance(Duration::from_secs(1));
+    eventually("the last timer", async || node.notes("ada", 0).await.last() == Some(&0)).await;
+    let mut notes = node.notes("ada", 0).await;
+    notes.pop();
+    node.kill().await;
+    notes
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn cancelled_timers_are_removed_before_they_are_due() {
+    assert_eq!(notes_after_sweeps(None).await, Vec::from_iter(KEPT_NOTES));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_sweeps_find_their_planted_bug() {
+    // A timer must arrive between the read of a bucket and its commit.
+    for _ in 0..10 {
+        let notes = notes_after_sweeps(Some(DurableMutation::SweepMissesNewTimers)).await;
+        if notes.len() < KEPT_NOTES.len() {
+            return;
+        }
+    }
+    panic!("no timer was lost");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restart_fires_only_the_rest_of_a_bucket() {
+    let mut machine = Machine::new(8);
+    // A bucket begins at each multiple of 1,024 ms.
+    let clock =
+        Arc::new(SimClock::new(WallMillis((RealClock::default().wall().0 / 1_024 + 60) * 1_024)));
+    machine.actor_clock = Some(Arc::clone(&clock));
+    let node = start(&machine).await;
+    node.order("ada", Order::All(vec![remind("a", 10, 1), remind("b", 900, 2)])).await;
+    eventually("the timers", async || node.actors.metrics().timers_waiting == 2).await;
+    clock.advance(Duration::from_millis(100));
+    assert_eq!(node.notes("ada", 1).await, [1]);
+    node.kill().await;
+    let node = start(&machine).await;
+    assert_eq!(node.notes("ada", 1).await, [1]);
+    clock.advance(Duration::from_millis(900));
+    assert_eq!(node.notes("ada", 2).await, [1, 2]);
+    node.kill().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_message_is_handled_once_wherever_the_power_is_cut() {
+    let machine = Machine::new(9);
+    let mut node = start(&machine).await;
+    for note in 100..120 {
+        machine.base.disk.arm_crash_at(u64::from(note - 100));
+        let sender = node.actors.durable::<Clerk>("sender");
+        let is_off = async || machine.base.disk.is_off();
+        let send = async {
+            let _ = sender.call(Order::Tell("ada".into(), note..note + 1), TIMEOUT).await;
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        };
+        tokio::select! { () = send => {}, () = eventually("the power cut", is_off) => {} }
+        node.kill().await;
+        machine.base.disk.crash(note.into());
+        node = start(&machine).await;
+    }
+    node.order("sender", Order::Tell("ada".into(), 120..121)).await;
+    eventually("the last note", async || node.notes("ada", 0).await.contains(&120)).await;
+    let notes = node.notes("ada", 0).await;
+    assert!(notes.len() > 5 && notes.is_sorted_by(|one, next| one < next), "{notes:?}");
+    node.kill().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_large_dead_letter_is_stored_once_for_each_skip() {
+    let node = start(&Machine::new(10)).await;
+    node.create_log("in.dead", 8, &[]).await;
+    let append = async |source, epoch, position| {
+        let letter = ActorOutput::new("in.dead", None, format!("{position}"));
+        let call = RecordCall { source, epoch, committed: position, position, number: 0 };
+        node.actors.append_dead_record(letter.into(), call).await.unwrap();
+    };
+    // A reset changes the source. Its letters stay in the same partition.
+    for (source, epoch, position) in [(1, 1, 7), (1, 2, 7), (1, 2, 8), (2, 2, 7), (3, 2, 7)] {
+        append(source, epoch, position).await;
+    }
+    let log = node.shen.view().log("in.dead").unwrap().number.0;
+    let id = PartitionId::new(log, partition_of(&[], 8));
+    assert_eq!(node.delivered("in.dead").await, ["7", "8", "7", "7"]);
+    node.shen.records().delete_records(id, Offset(4)).await.unwrap();
+    append(1, 3, 7).await;
+    assert_eq!(node.shen.records().watermarks(id).unwrap().high, Offset(5));
     node.kill().await;
 }

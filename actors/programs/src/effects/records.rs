@@ -45,7 +45,7 @@ pub fn check_output(services: &NodeServices, timed: &TimedOutput) -> Result<(), 
 
 /// Appends a checked record, and returns when it is durable. Without a key, `sender` decides the
 /// partition.
-pub async fn append_now(
+async fn append_now(
     services: Arc<NodeServices>,
     TimedOutput { output, timestamp }: TimedOutput,
     sender: String,

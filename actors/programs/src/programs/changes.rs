@@ -198,7 +198,10 @@ impl SharedPrograms {
         self.wait_for_position(end, CHANGE_TIMEOUT).await?;
         if let Some(program) = compiled {
             self.check_deployment(name, program.declarations())?;
-            self.check_trigger_upgrades(&log, name, program.declarations()).await?;
+            self.check_trigger_upgrades(&log, name, &program.declarations().triggers).await?;
+        } else if matches!(change, ProgramChange::Delete) {
+            // The states of triggers outlast their program.
+            self.check_trigger_upgrades(&log, name, &[]).await?;
         }
         let (known, mut records) = (self.known(name), Vec::new());
         let entry = match change {
@@ -255,11 +258,9 @@ impl SharedPrograms {
         &self,
         log: &CatalogLog,
         name: &str,
-        new: &Declarations,
+        new: &[TriggerDeclaration],
     ) -> Result<(), ApiError> {
-        let version = self.known(name).ok().map(|known| known.entry.version);
-        let has_state = new.triggers.iter().any(|trigger| trigger.state.is_some());
-        let Some(version) = version.filter(|_| has_state) else { return Ok(()) };
+        let Ok(version) = self.known(name).map(|known| known.entry.version) else { return Ok(()) };
         match self.compile(None, log.sources(name, version).await?).await? {
             Ok(current) => {
                 check_upgrades(&self.services.durable, name, current.declarations(), new).await

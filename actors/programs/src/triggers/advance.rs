@@ -1,7 +1,7 @@
 //! One decision of a trigger: it reads up to 1 MiB, and processes record after record.
 
 use crate::durable::{decide_in, unreadable, unstorable};
-use crate::effects::records::{append_now, check_output, record_map};
+use crate::effects::records::{check_output, record_map};
 use crate::execution::{Execution, Halt};
 use crate::lock;
 use crate::programs::SharedPrograms;
@@ -243,7 +243,7 @@ impl<'a> TriggerRun<'a> {
                 }
                 match self.skip(offset, record, &halt, is_first).await {
                     Ok(DeadLetter::InCommit) => {}
-                    // Commit at once, so that a crash rarely duplicates the dead letter.
+                    // Commit at once, because the dead-letter log forgets the session of the letter.
                     Ok(DeadLetter::Appended) => {
                         self.next = position + 1;
                         return None;
@@ -274,11 +274,10 @@ impl<'a> TriggerRun<'a> {
             ResourceType::Log,
             &dead_letter_log(&trigger.log),
         )?;
-        let source = self.turn.source_of(offset);
         let (actors, log, place, fault) = (
             program.services.durable.clone(),
             trigger.log.clone(),
-            source.clone(),
+            self.turn.source_of(offset),
             halt.to_string(),
         );
         let letter = async move { actors.dead_record(&log, record, &place, &fault).await };
@@ -289,7 +288,8 @@ impl<'a> TriggerRun<'a> {
             if !is_first {
                 return Err(ApiError::new(ErrorCode::Overloaded, "the commit is full"));
             }
-            let append = append_now(Arc::clone(&program.services), letter, source);
+            let (actors, call) = (program.services.durable.clone(), self.turn.call_for(self.next));
+            let append = async move { actors.append_dead_record(letter, call).await };
             run_on(&program.services.main, append).await?;
         }
         self.skipped += 1;

@@ -11,18 +11,19 @@ pub(super) fn upgrade_hash(trigger: &TriggerDeclaration) -> Option<u64> {
     trigger.upgrade.as_ref().map(|(text, _)| twox_hash::XxHash3_64::oneshot(text.as_bytes()))
 }
 
-/// Refuses a version that would replace an `:upgrade` before all partitions have run it.
+/// Refuses a change that would replace or remove an `:upgrade` before all partitions have run it. `new` are the
+/// triggers after the change.
 pub async fn check_upgrades(
     actors: &DurableActors,
     program: &str,
     current: &Declarations,
-    new: &Declarations,
+    new: &[TriggerDeclaration],
 ) -> Result<(), ApiError> {
     for trigger in &current.triggers {
         let TriggerDeclaration { name, log, .. } = trigger;
         let Some(upgrade) = upgrade_hash(trigger) else { continue };
-        let next = new.triggers.iter().find(|it| it.name == *name && it.log == *log);
-        if next.is_none_or(|next| upgrade_hash(next) == Some(upgrade)) {
+        let next = new.iter().find(|it| it.name == *name && it.log == *log);
+        if next.and_then(upgrade_hash) == Some(upgrade) {
             continue;
         }
         let spec = FeedSpec {
@@ -37,7 +38,7 @@ pub async fn check_upgrades(
         if let Some(partition) = actors.wait_for_feed_upgrade(&spec, upgrade).await.first() {
             let message = format!(
                 "partition {partition} has not yet run the current :upgrade of the trigger `{name}`, and this \
-                 version replaces it; let the current version run and deploy again, or use `pyralog batuta \
+                 change ends it; let the current version run and try again, or use `pyralog batuta \
                  rollback {program}` if that :upgrade must not run"
             );
             return Err(ApiError::new(ErrorCode::ProgramInvalid, message));

@@ -9,9 +9,7 @@ use crate::inbox::{InboxIndex, chunk_of};
 use crate::layout::ShardOrigin;
 use crate::message::StoredMessage;
 use crate::mutation::DurableMutation;
-use crate::record::{
-    Blob, INBOX_KEY, PARKED_KEY, ShardRecord, TIMERS_KEY, bucket_key, chunk_key, malformed,
-};
+use crate::record::{Blob, INBOX_KEY, PARKED_KEY, ShardRecord, TIMERS_KEY, bucket_key, chunk_key};
 use crate::shard::Shard;
 use futures::TryStreamExt;
 use pyralog_model::ApiError;
@@ -107,18 +105,13 @@ pub(super) async fn replace_timers(
     let (mut new, moves) =
         (old.clone(), Vec::from_iter(old.slots().into_iter().zip(old.free_slots())));
     for &(slot, free_slot) in &moves {
-        let (key, mut count, mut records) =
-            (bucket_key(free_slot), 0, source.all_deltas(bucket_key(slot)));
+        let (key, mut count, mut parts) =
+            (bucket_key(free_slot), 0, source.waiting_timers(&old, slot));
         writer.remove(&key);
-        while let Some(record) = records.try_next().await? {
-            let ShardRecord::TimedMessages(found) = record else {
-                return Err(malformed("a record of the timers has another type"));
-            };
+        while let Some(found) = parts.try_next().await? {
             let mut kept = Vec::new();
             for (timer, message) in found {
-                if old.is_waiting(timer, slot)
-                    && StoredMessage::shard(&message, shards)? == shard.number
-                {
+                if StoredMessage::shard(&message, shards)? == shard.number {
                     kept.push((timer, message));
                 }
             }

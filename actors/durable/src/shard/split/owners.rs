@@ -20,7 +20,7 @@ struct ParkedOwner {
 }
 
 /// True for the records of actors and of their replies, which no index of the shard lists.
-pub(super) fn is_self_contained(key: &str) -> bool {
+pub(super) fn is_actor_record(key: &str) -> bool {
     owner_hash(key).is_some()
 }
 
