@@ -72,9 +72,11 @@ class Node:
         return self.process.pid
 
     def spawn(self) -> None:
+        bug = {"PYRALOG_BUG": os.environ.get("PYRALOG_BUG", "")}
+        environment = None if self.environment is None else self.environment | bug
         with self.output.open("w") as output, self.log.open("a") as log:
             self.process = subprocess.Popen(
-                self.command, stdout=output, stderr=log, env=self.environment
+                self.command, stdout=output, stderr=log, env=environment
             )
 
     def start(self):

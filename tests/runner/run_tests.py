@@ -4,6 +4,7 @@
 .ci/test sql                   an area
 .ci/test storage/log           a crate; storage/log/src builds only its unit tests
 .ci/test [AREA | PATH] NAME…   the tests with one of these texts in their names
+.ci/test --bugs [BUG…]         the test of each planted bug of whole nodes, with that bug
 """
 
 import argparse
@@ -12,7 +13,7 @@ import subprocess
 import sys
 import time
 
-from . import machine, nextest, tools
+from . import machine, nextest, planted_bugs, tools
 from .nextest import Outcome, Test
 from .results import Results
 from .selection import AREAS, select
@@ -54,6 +55,7 @@ def main() -> int:
     parser.add_argument("--full", action="store_true", help="the longest runs; some hours in all")
     parser.add_argument("--install", action="store_true", help="only install what the tests need")
     parser.add_argument("--check", action="store_true", help="only check that CI can run here")
+    parser.add_argument("--bugs", action="store_true", help="require that planted bugs fail tests")
     given = parser.parse_intermixed_args()
     if given.full:
         os.environ["PYRALOG_FULL"] = "1"
@@ -65,12 +67,17 @@ def main() -> int:
     if given.install:
         tools.install_clients()
         return 0
-    selection = select(given.words)
+    selection = select([] if given.bugs else given.words)
     tests = nextest.list_tests(selection)
     if not tests:
         raise SystemExit(f"no test has such a name; the areas are {', '.join(AREAS)}")
     profile = "full" if is_full() else "soak" if "PYRALOG_SOAK" in os.environ else "default"
     results = Results(selection.targets, profile)
+    # Each run of all tests checks that each bug names one.
+    bugs = planted_bugs.tests_of_bugs(tests) if given.bugs or not given.words else {}
+    if given.bugs:
+        planted_bugs.run({bug: bugs[bug] for bug in given.words or bugs}, results)
+        return results.finish()
     chosen: list[Test] = []
     for test in tests:
         (results.skipped[why] if (why := why_skipped(test, given.words)) else chosen).append(test)

@@ -49,11 +49,11 @@ impl From<Output> for FinishedCommand {
     }
 }
 
-/// A command of the binary, without `PYRALOG_…` variables of this environment.
+/// A command of the binary, without `PYRALOG_…` variables of this environment. A planted bug stays.
 pub fn command<S: AsRef<OsStr>>(arguments: impl IntoIterator<Item = S>) -> Command {
     let mut command = Command::new(path());
     for (name, _) in std::env::vars_os() {
-        if name.to_string_lossy().starts_with("PYRALOG_") {
+        if name.to_string_lossy().starts_with("PYRALOG_") && name != "PYRALOG_BUG" {
             command.env_remove(name);
         }
     }

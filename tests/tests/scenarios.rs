@@ -30,7 +30,8 @@ macro_rules! scenarios {
 }
 
 scenarios! { analytics
-    "needs namespaces": agreement, faults, stages, failed_tasks, shuffles, skew, pins, iceberg,
+    "needs namespaces": agreement, faults, stages, failed_tasks, open_in_tasks,
+        shuffles, skew, pins, iceberg,
         snapshot_follower, snapshot_policy, snapshot_lookups, snapshot_recovery,
         snapshot_without_begin, cursor_warnings, iceberg_reset, iceberg_cut,
         iceberg_history, iceberg_transactions, iceberg_removal, iceberg_open,
@@ -85,7 +86,9 @@ scenarios! { tiering
     "release check: needs namespaces and the program of an earlier release": upgrade;
     "needs namespaces": flights_january, restore_without_node, kill_before_steps, kill_after_steps,
         paused_leader, deleted_key, restore_cluster, bucket_hanging, bucket_down, bucket_throttled,
-        store_s3, store_gcs, store_folder, memory, restore_until, lost_answers, wrong_key_gcs,
+        store_s3, store_gcs, store_folder, memory, restore_until, lost_answers,
+        refused_manifests, refused_catalogs, point_without_manifest,
+        wrong_key_gcs,
         missing_bucket, no_create_if_absent, damaged_object, damaged_copy, damaged_backup,
         diverged, reset,
         missing_folder, older_bucket, lost_manifests, missing_object, newest_manifests, local_copy,

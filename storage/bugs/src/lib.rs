@@ -1,118 +1,153 @@
-//! Planted bugs of whole nodes. The soak requires that the seeded runs of whole Pyramids find most
-//! of them; `series.rs` in `tests/pyramids` has the numbers.
+//! Planted bugs of whole nodes. Each names a directed test that must fail with it. `.ci/test --bugs` checks that.
 //!
-//! These bugs lie in many crates and between them, so the planted one belongs to the process. Only
-//! builds with debug assertions can plant one. In all other builds
+//! These bugs lie in many crates and between them, so the planted one belongs to the process: the variable
+//! `PYRALOG_BUG` names it. Only builds with debug assertions read it. In all other builds
 //! [`is_planted`](ClusterBug::is_planted) is always false, and the compiler removes the code.
 
-#[cfg(debug_assertions)]
-use std::sync::OnceLock;
+use std::sync::LazyLock;
 
-#[cfg(debug_assertions)]
-static PLANTED: OnceLock<ClusterBug> = OnceLock::new();
+static PLANTED: LazyLock<Option<String>> = LazyLock::new(|| std::env::var("PYRALOG_BUG").ok());
 
 /// A planted bug in the code around the replication protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClusterBug {
     /// A chain of one replica acknowledges `acks=all` although the log has three replicas.
+    /// Test: `min_in_sync::tests::a_move_never_requires_replicas_that_it_is_still_creating`
     OneDiskAcknowledges,
-    /// A node is ready although its replicas are not in sync.
-    ReadyBeforeInSync,
     /// A store that was restored from a backup keeps its vote and can lead.
+    /// Test: `copy_faults::restores::a_backup_and_a_copy_that_is_behind_wait_for_the_complete_one`
     RestoredStoreIsTrusted,
     /// A store that was restored from before its last start never rejoins its circles.
+    /// Test: `copy_faults::restores::a_backup_and_a_copy_that_is_behind_wait_for_the_complete_one`
     RestoredStoreNeverRejoins,
     /// A store whose disk hangs stays in its chains.
+    /// Test: `copy_faults::storage::the_other_copies_take_over_from_a_leader_whose_disk_hangs`
     HungDiskStays,
     /// A replica keeps a key whose tombstone the other replicas have removed.
+    /// Test: `copy_faults::storage::a_key_stays_deleted_on_a_copy_that_has_missed_its_tombstone`
     DeletedKeyReturns,
     /// A leader refuses writes while its partition is between two circles.
+    /// Test: `copy_faults::a_node_that_has_missed_a_move_does_not_wait_for_a_dead_one`
     MoveRefusesWrites,
     /// A store that has never seen a circle waits for all of its other stores.
+    /// Test: `copy_faults::a_node_that_has_missed_a_move_does_not_wait_for_a_dead_one`
     NewCircleWaitsForAll,
     /// A move cannot be cancelled.
+    /// Test: `administration::stuck_moves::a_move_to_a_lost_node_is_ended_by_each_command`
     MoveCannotBeCancelled,
     /// The number of replicas of a new log depends on the nodes that are up.
+    /// Test: `admin::placement::tests::copies_are_on_different_nodes`
     ReplicasFollowLiveNodes,
     /// An offset is out of range only if all nodes with a replica answer.
+    /// Test: `copy_faults::reads::an_offset_is_out_of_range_while_a_node_is_down`
     OutOfRangeNeedsAllNodes,
     /// A restarted leader serves no reads while too few replicas are in sync.
+    /// Test: `tests::short_chain::a_restarted_head_serves_all_records_that_may_be_acknowledged`
     UnreadableBelowMinimum,
     /// A replica with a damaged batch is not rebuilt.
+    /// Test: `copy_faults::storage::a_damaged_copy_stays_until_two_others_are_in_sync`
     DamagedReplicaStays,
     /// A new replica of a compacted log does not know that offsets are missing.
+    /// Test: `replicas::a_replica_of_a_compacted_log_knows_that_it_has_gaps`
     GapsAreForgotten,
     /// A replica is deleted before the remaining ones are complete.
+    /// Test: `circles::moves::tests::a_complete_replica_leaves_only_when_the_remaining_ones_are_complete`
     ShrinksEarly,
     /// Any batch of a new idempotent producer can begin its session.
+    /// Test: `served_partition::tests::a_new_leader_stores_the_first_batches_of_a_producer_in_order`
     AnyBatchBeginsSession,
     /// A leader serves reads without a lease.
+    /// Test: `copy_faults::reads::a_paused_leader_does_not_answer_from_its_old_state`
     ReadsWithoutLease,
     /// A leader that stops cleanly does not pass its last records on.
+    /// Test: `tests::controller::last_head::the_next_head_copies_the_last_records_of_a_head_that_leaves`
     CleanStopDropsRecords,
     /// The key index claims offsets above the commit offset.
+    /// Test: `replicas::an_index_finds_records_that_are_committed_after_a_restart`
     IndexSkipsUncommitted,
     /// The circle of two replicas never adds its witness.
+    /// Test: `elastic::placement::two_copies_survive_the_loss_of_either_node`
     WitnessNeverVotes,
-    /// A follower takes the records that it is still syncing for durable.
-    StagedCountsAsDurable,
     /// Local retention may remove records whose object is uploaded, before a manifest names it.
+    /// Test: `scenarios::tiering::refused_manifests`
     RemovalBeforeCommit,
     /// Local retention does not wait for uploads.
+    /// Test: `scenarios::tiering::bucket_down`
     RemovalBeforeUpload,
     /// A commit of a manifest counts although its request has failed.
+    /// Test: `scenarios::tiering::refused_manifests`
     FailedCommitCounts,
     /// The sweep also deletes the objects of manifests that are younger than the delay.
+    /// Test: `tests::garbage_is_what_no_later_manifest_can_name`
     SweepTakesNewObjects,
     /// A new replica of a tiered log does not index the keys in the bucket.
+    /// Test: `scenarios::tiering::move_without_local_records`
     ColdKeysAreSkipped,
     /// The backup of a compacted log continues although a tombstone was removed before its upload.
+    /// Test: `uploader::plan::tests::a_backup_that_cannot_be_continued_begins_again_unless_it_is_tiered`
     BackupMissesTombstone,
     /// A coordinator that has missed a recovery gives consumers its stored offsets.
+    /// Test: `scenarios::transactions::missed_recoveries`
     MissedRecoveryIsIgnored,
     /// A restore point keeps the records of transactions that commit after it.
+    /// Test: `points::assembly::tests::an_open_transaction_counts_only_with_a_decision_to_commit`
     PointHasOpenTransactions,
     /// The point of a single log keeps the records of transactions that are open.
+    /// Test: `scenarios::transactions::restored_within`
     LogPointHasOpenTransactions,
-    /// The leaders take appends while a restore point reads their ends.
-    PointHoldsNothing,
     /// The restore of a cluster drops the sessions of producers, so an outbox repeats its last outputs.
+    /// Test: `scenarios::tiering::refused_catalogs`
     RestoreDropsSessions,
     /// The restore of a cluster takes the last uploads instead of the ends of its point.
+    /// Test: `scenarios::tiering::damaged_point`
     RestoreIgnoresPoint,
     /// A restore point is stored without a new catalog, so the saved counters are older than its records.
+    /// Test: `scenarios::tiering::refused_catalogs`
     PointSavesNoCatalog,
     /// A restore takes the newest manifest if the bucket lacks the one that its point names.
+    /// Test: `scenarios::tiering::point_without_manifest`
     RestoreIgnoresMissingUpload,
     /// Only restore points start the upload of a few records, so a delayed point stops the backup.
+    /// Test: `scenarios::transactions::second_loss_of_all`
     UploadsWaitForPoint,
-    /// Compaction goes on while the records of a restore point are uploaded.
-    PointTakesNoPins,
     /// A sweep deletes manifests that a restore point names.
+    /// Test: `scenarios::tiering::refused_catalogs`
     SweepIgnoresPoints,
     /// A shard stores a repeated delivery of messages again.
+    /// Test: `tests::splits::messages_of_a_sender_that_is_not_split_arrive_once`
     RepeatedDeliveryIsStored,
     /// A message is marked as handled in a commit after that of its receiver.
+    /// Test: `tests::messages::a_message_is_handled_once_wherever_the_power_is_cut`
     HandledAfterCommit,
     /// A timer that has fired is not remembered when its bucket is loaded again.
+    /// Test: `tests::messages::a_restart_fires_only_the_rest_of_a_bucket`
     FiredTimersReturn,
     /// A shard that starts does not load the timers of earlier runs.
+    /// Test: `tests::messages::timers_survive_a_power_cut_and_fire_in_order_unless_replaced_or_cancelled`
     TimersAreForgotten,
     /// Reads return the records of aborted transactions from sealed segments.
+    /// Test: `tests::transactions::a_missing_list_of_aborts_is_rebuilt_from_the_segments`
     SealedAbortsAreForgotten,
     /// A query reads each partition up to its last stable offset, without asking the coordinators.
+    /// Test: `scenarios::transactions::readers`
     QueryStopsAtStableOffset,
     /// A coordinator does not send a marker again after a failure.
+    /// Test: `scenarios::transactions::recovered_commit`
     FailedMarkerCounts,
     /// A column file gets the records of transactions that are still open.
+    /// Test: `scenarios::analytics::iceberg_open`
     ColumnFileHasOpenTransactions,
     /// A query goes on without the rows of a task that failed on another node.
+    /// Test: `scenarios::analytics::failed_tasks`
     FailedTaskHasNoRows,
     /// The task of a query on another node also reads transactions that the query must not see.
+    /// Test: `scenarios::analytics::open_in_tasks`
     TaskIgnoresSnapshot,
     /// A task of a shuffle takes the failure of an input for the end of its rows.
+    /// Test: `scenarios::analytics::shuffles`
     FailedShuffleHasNoRows,
     /// A query does not pin the compacted partitions that it reads.
+    /// Test: `pins::a_snapshot_keeps_its_keys_until_it_is_dropped`
     QueryTakesNoPins,
 }
 
@@ -120,18 +155,6 @@ impl ClusterBug {
     /// True if this process runs with this bug.
     #[inline]
     pub fn is_planted(self) -> bool {
-        #[cfg(debug_assertions)]
-        return PLANTED.get() == Some(&self);
-        #[cfg(not(debug_assertions))]
-        false
-    }
-
-    /// Plants this bug for the rest of the process.
-    ///
-    /// # Panics
-    /// Another bug is planted already.
-    #[cfg(debug_assertions)]
-    pub fn plant(self) {
-        assert_eq!(*PLANTED.get_or_init(|| self), self, "a process has at most one planted bug");
+        cfg!(debug_assertions) && PLANTED.as_ref().is_some_and(|name| *name == format!("{self:?}"))
     }
 }

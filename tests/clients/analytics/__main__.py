@@ -22,6 +22,7 @@ SCENARIOS: Scenarios = {
     "faults": lambda site: agreement.faults_change_no_result(site.seed, site),
     "stages": distribution.stages_change_no_result,
     "failed-tasks": distribution.failed_tasks_are_repeated_or_reported,
+    "open-in-tasks": distribution.tasks_hide_open_transactions,
     "shuffles": shuffles.shuffles_change_no_result,
     "skew": shuffles.a_skewed_shuffle_spills,
     "pins": pins.a_snapshot_lasts_as_long_as_its_leader,

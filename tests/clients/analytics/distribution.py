@@ -7,7 +7,7 @@ from scenario.checks import equal, eventually
 from scenario.site import Site
 from tiering.cluster import Cluster
 from tiering.log import Log
-from transactions.clients import idempotent_producer
+from transactions.clients import idempotent_producer, repeat, transactional_producer
 
 from .agreement import compare
 from .cluster import (
@@ -174,3 +174,18 @@ def failed_tasks_are_repeated_or_reported(site: Site) -> None:
     assert asked.metric(REPEATED_TASKS) > refused
     cluster.resume(second.name)
     wait_until_idle(cluster)
+
+
+def tasks_hide_open_transactions(site: Site) -> None:
+    cluster = start(site, 3, query_distribution_records="100")
+    log = Log(cluster, "numbers").create({}, partitions=3, schema="n BIGINT")
+    producers = [transactional_producer(cluster.bootstrap(), name) for name in ["open", "ended"]]
+    for value, producer in zip([b'{"n": 1000}', b'{"n": 1}'], producers):
+        producer.begin_transaction()
+        for at in range(900):
+            producer.produce(log.name, value, partition=at % 3)
+        equal(producer.flush(TIMEOUT_S), 0)
+    repeat(producers[1].commit_transaction)
+    asked = cluster.running()[0]
+    equal(rows(connect(asked), "SELECT sum(n) FROM numbers"), [(900,)])
+    assert sum(node.metric(REMOTE_TASKS) for node in cluster.running()), "no other node has read"

@@ -63,6 +63,12 @@ def shuffles_change_no_result(site: Site) -> None:
     equal(rows(connection, f"SELECT count(a.n), count(b.n) {unfit}"), [(300, 0)])
     assert "300 values of unfit.n did not fit" in str(warnings), warnings
     fails("22000", "out of the range", lambda: rows(connection, f"SELECT a.n + a.n {unfit}"))
+    # Only the last record of a partition overflows. So one input of the shuffle fails, on each node in turn.
+    for partition in range(3):
+        last = f"a._partition = {partition} AND a.n >= {NUMBERS - 3}"
+        key = f"a.n * CASE WHEN {last} THEN {2**62} ELSE 1 END"
+        query = f"SELECT count(*) FROM numbers a JOIN numbers b ON {key} = b.n"
+        fails("22000", "out of the range", lambda: rows(connection, query))
     wait_until_idle(cluster)
 
     connection.execute(f"DECLARE wide CURSOR WITH HOLD FOR {WIDE_ROWS}")

@@ -20,6 +20,7 @@ def command(module: str, *arguments: str) -> list[str]:
         *([] if os.geteuid() == 0 else ["--map-root-user"]),
         *["env", "-i", f"PATH={os.environ['PATH']}:/sbin:/usr/sbin", f"CARGO_TARGET_DIR={target}"],
         f"PYTHONPATH={Path(__file__).resolve().parents[1]}",
+        f"PYRALOG_BUG={os.environ.get('PYRALOG_BUG', '')}",
         *[sys.executable, "-u", "-m", module, *arguments, INSIDE],
     ]
 

@@ -4,7 +4,6 @@ use super::protocol::UploadedPartition;
 use super::unavailable;
 use crate::backups::Backups;
 use crate::group_state::committing_producers;
-use pyralog_bugs::ClusterBug;
 use pyralog_groups::GROUPS_LOG;
 use pyralog_log::PartitionPin;
 use pyralog_model::{ApiError, ErrorCode, Offset};
@@ -45,9 +44,6 @@ impl HeldPartition {
         let held = served.appender.hold(hold).map_err(|error| named(served, error))?;
         let pin = served.log.pin(served.store.clock().monotonic() + PIN_LIFETIME);
         let pin = pin.ok_or_else(|| named(served, unavailable("it has too many pins")))?;
-        if ClusterBug::PointTakesNoPins.is_planted() {
-            served.log.unpin(pin);
-        }
         Ok(HeldPartition {
             served: Arc::clone(served),
             pin,
@@ -159,7 +155,7 @@ impl HeldPartition {
         {
             return Err(unavailable("its leader has changed"));
         }
-        match self.served.log.has_pin(self.pin) || ClusterBug::PointTakesNoPins.is_planted() {
+        match self.served.log.has_pin(self.pin) {
             true => Ok(()),
             false => Err(unavailable("its upload has taken more than an hour")),
         }

@@ -9,7 +9,6 @@ use crate::backups::Backups;
 use futures::TryStreamExt;
 use futures::stream::FuturesUnordered;
 use pyralog_behaviour::{ChildSpec, Vitals};
-use pyralog_bugs::ClusterBug;
 use pyralog_model::ApiError;
 use pyralog_partition::{AppendHold, ServedPartition};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
@@ -150,8 +149,6 @@ impl PointParticipant {
                 let held = led.iter().map(|served| HeldPartition::new(served, &hold, deletions));
                 let held = held.collect::<Result<Vec<_>, _>>()?;
                 let has_open_transactions = held.iter().any(HeldPartition::has_open_transactions);
-                let is_holding = !ClusterBug::PointHoldsNothing.is_planted();
-                let hold = if is_holding { hold } else { AppendHold::default() };
                 (Holding(hold, held), AttemptResponse::Held { has_open_transactions })
             }
             (Holding(hold, held), AttemptStep::Release { needs_decisions }) => {

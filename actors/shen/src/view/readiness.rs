@@ -2,7 +2,6 @@
 
 use super::ClusterView;
 use crate::view::LEADER_CHECK_INTERVAL;
-use pyralog_bugs::ClusterBug;
 use pyralog_directory::Directory;
 use pyralog_model::{NodeNumber, PartitionId};
 use pyralog_partition::is_replicated;
@@ -72,11 +71,10 @@ impl ClusterView {
         let leader = self.partition_copies(id).and_then(|copies| copies.leader);
         let is_moving_here =
             directory.partition_move(id).is_some_and(|to| !to.from.contains(&here));
-        let is_in_sync = circles.is_in_sync(id) || ClusterBug::ReadyBeforeInSync.is_planted();
         if self.leads(id)
             || is_moving_here
             || circles.lacks_space(id)
-            || is_in_sync && leader.is_some_and(|node| node != here)
+            || circles.is_in_sync(id) && leader.is_some_and(|node| node != here)
         {
             StartProgress::Done
         } else if leader.is_some_and(|node| node != here) || circles.is_receiving_table(id) {

@@ -2,7 +2,6 @@
 
 use crate::report::{COUNT_PREFIX, FAILURE_PREFIX};
 use crate::series::{SERIES, Series};
-use pyralog_bugs::ClusterBug;
 use pyralog_effort::{choose, number, seed_offset};
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -34,14 +33,8 @@ fn seeds(series: &Series, offset: u64, runs: u64) -> Range<u64> {
     first..first + number("PYRALOG_RUNS").unwrap_or(runs)
 }
 
-/// The bugs that `PYRALOG_BUG` names, separated by commas.
-fn chosen_bugs() -> Option<Vec<ClusterBug>> {
-    let all: Vec<_> = SERIES.iter().flat_map(|series| series.bugs).copied().collect();
-    let named = |name: &str| {
-        let bug = all.iter().copied().find(|bug| format!("{bug:?}") == name);
-        bug.unwrap_or_else(|| panic!("PYRALOG_BUG names '{name}', which is none of {all:?}"))
-    };
-    Some(std::env::var("PYRALOG_BUG").ok()?.split(',').map(named).collect())
+fn chosen_bug() -> Option<String> {
+    std::env::var("PYRALOG_BUG").ok()
 }
 
 struct RunOutcome {
@@ -51,7 +44,7 @@ struct RunOutcome {
     failure: Option<String>,
 }
 
-fn run_child(seed: u64, bug: Option<ClusterBug>, processor: usize) -> RunOutcome {
+fn run_child(seed: u64, bug: Option<&str>, processor: usize) -> RunOutcome {
     let mut command = Command::new("sh");
     // `parking_lot` hashes addresses, so a seed repeats only without address randomisation. A container may forbid that.
     let launcher = "$(setarch -R echo setarch -R)";
@@ -64,7 +57,7 @@ fn run_child(seed: u64, bug: Option<ClusterBug>, processor: usize) -> RunOutcome
     command.args([MAIN_TEST, "--exact", "--nocapture", "--quiet", "--test-threads=1"]);
     command.env_remove("PYRALOG_BUG");
     command.env(CHILD_VARIABLE, processor.to_string()).env("PYRALOG_SEED", seed.to_string());
-    command.envs(bug.map(|bug| ("PYRALOG_BUG", format!("{bug:?}"))));
+    command.envs(bug.map(|bug| ("PYRALOG_BUG", bug)));
     let ended = command.output().expect("a child process starts");
     let output = String::from_utf8_lossy(&ended.stdout).into_owned();
     let cause = output.lines().find_map(|line| line.strip_prefix(FAILURE_PREFIX));
@@ -76,7 +69,7 @@ fn run_child(seed: u64, bug: Option<ClusterBug>, processor: usize) -> RunOutcome
 /// Runs the seeds on all processors, in their order, until `handle` breaks.
 fn run_seeds(
     seeds: Range<u64>,
-    bug: Option<ClusterBug>,
+    bug: Option<&str>,
     handle: impl FnMut(RunOutcome) -> ControlFlow<()> + Send,
 ) {
     // Tests that run at the same time begin with different processors.
@@ -101,13 +94,11 @@ fn run_seeds(
 
 #[test]
 fn whole_pyramids_keep_their_promises() {
-    let bug = chosen_bugs().map(|bugs| bugs[0]);
     if let Some(processor) = number(CHILD_VARIABLE) {
         wait_for_idle_harness();
-        bug.into_iter().for_each(ClusterBug::plant);
         crate::run::run(number("PYRALOG_SEED").expect("a child has a seed"), processor as usize);
     }
-    chosen_series().into_iter().for_each(|series| run_series(series, bug));
+    chosen_series().into_iter().for_each(|series| run_series(series, chosen_bug().as_deref()));
 }
 
 /// The main thread allocates memory after it has started this one, and the scheduler does not control it. So the
@@ -122,7 +113,7 @@ fn wait_for_idle_harness() {
     assert!(is_asleep, "the main thread has not begun to wait for the test");
 }
 
-fn run_series(series: &Series, bug: Option<ClusterBug>) {
+fn run_series(series: &Series, bug: Option<&str>) {
     let runs = choose(series.runs.div_ceil(8), series.runs, series.runs_full);
     let seeds = seeds(series, seed_offset() % SEED_OFFSET_MAX, runs);
     let runs = seeds.end - seeds.start;
@@ -197,10 +188,10 @@ fn the_runs_find_the_planted_bugs() {
 
 fn find_planted_bugs(series: &Series) {
     let (seeds, mut missed) = (seeds(series, 0, RUNS_PER_BUG_MAX), Vec::new());
-    let is_chosen = |bug: &ClusterBug| chosen_bugs().is_none_or(|chosen| chosen.contains(bug));
-    for bug in series.bugs.iter().copied().filter(is_chosen) {
+    let names = series.bugs.iter().map(|bug| format!("{bug:?}"));
+    for bug in names.filter(|name| chosen_bug().is_none_or(|chosen| chosen == *name)) {
         let mut found = BTreeMap::new();
-        run_seeds(seeds.clone(), Some(bug), |RunOutcome { seed, failure, .. }| {
+        run_seeds(seeds.clone(), Some(&bug), |RunOutcome { seed, failure, .. }| {
             let failure =
                 failure.filter(|_| run_child(seed, None, seed as usize % 1_024).failure.is_none());
             found.extend(failure.map(|cause| (seed, cause)));
@@ -208,16 +199,13 @@ fn find_planted_bugs(series: &Series) {
         });
         match found.first_key_value() {
             Some((seed, cause)) => {
-                println!("{bug:?}: found by run {}, {cause}", seed - seeds.start + 1)
+                println!("{bug}: found by run {}, {cause}", seed - seeds.start + 1)
             }
             None => {
-                println!("{bug:?}: not found");
+                println!("{bug}: not found");
                 missed.push(bug);
             }
         }
     }
-    assert!(
-        missed.len() + series.bugs_found_min <= series.bugs.len(),
-        "the seeds {seeds:?} do not find {missed:?}"
-    );
+    assert!(missed.is_empty(), "the seeds {seeds:?} do not find {missed:?}");
 }

@@ -7,6 +7,7 @@ mod groups;
 pub mod kafka;
 mod members;
 pub mod messages;
+mod parking;
 mod producer;
 pub mod reads;
 pub mod sequence;
@@ -45,6 +46,8 @@ pub fn start(cluster: &Rc<Cluster>) {
         spawn_local(members::join_and_leave(cluster.clone()));
     }
     if cluster.shape.has_actors {
+        parking::use_in_some_runs(cluster);
+        spawn_local(parking::release(cluster.clone()));
         spawn_local(actors::deposit(cluster.clone()));
         spawn_local(actors::split_shards(cluster.clone()));
     }

@@ -3,7 +3,6 @@
 use super::{Replica, ReplicaArguments, ReplicaEvent};
 use crate::replication::outbox::Urgency;
 use crate::replication::{ReplicaMessage, ReplicaRecords};
-use pyralog_bugs::ClusterBug;
 use pyralog_log::AppendRequest;
 use pyralog_ouroboros::{Chunk, MemberEffect, MemberEvent, MemberMessage};
 use ractor::ActorProcessingErr;
@@ -56,12 +55,7 @@ impl Replica {
             self.events.push_back(MemberEvent::Withdrawn);
         }
         self.events.push_back(MemberEvent::Durable(self.durable.get()));
-        self.events.extend(log.staged_end().map(
-            match ClusterBug::StagedCountsAsDurable.is_planted() {
-                true => MemberEvent::Durable,
-                false => MemberEvent::Staged,
-            },
-        ));
+        self.events.extend(log.staged_end().map(MemberEvent::Staged));
         self.look_for_room();
     }
 

@@ -2,6 +2,7 @@
 //! count once.
 
 use super::messages::{Arrival, Audit, Auditor, SUBSCRIBED_LOG};
+use super::parking;
 use super::reads::answered;
 use crate::cluster::Cluster;
 use crate::report::{add, count, note, require};
@@ -28,6 +29,9 @@ impl DurableActor for Account {
         let key = effects.key().to_owned();
         effects.event(amount);
         effects.send::<Auditor>(&key, Arrival::Deposit(balance + amount));
+        if key == "a0" {
+            parking::send_with_deposit(balance + amount, effects);
+        }
         balance + amount
     }
 
@@ -90,6 +94,7 @@ impl ActorModel {
                 .await?
                 .has_deposits(acknowledged..=acknowledged + 1)?;
         }
+        parking::check_arrivals(process, self.0[0].get()).await?;
         let subscribed = cluster
             .partitions()
             .into_iter()

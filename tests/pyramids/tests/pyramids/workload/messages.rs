@@ -1,6 +1,7 @@
 //! The invariant MESSAGE. Each deposit sends its number to an auditor, which then starts a timer and sends a
 //! request. A subscription sends the offsets of the log `events` to a further auditor.
 
+use super::parking::Blocked;
 use super::reads::answered;
 use crate::report::{count, require};
 use crate::world::NodeProcess;
@@ -82,9 +83,10 @@ impl DurableActor for Auditor {
     }
 }
 
-/// Hosts the auditors, and starts the subscription.
+/// Hosts the auditors and the blocked actor, and starts the subscription.
 pub async fn host_auditors(actors: &DurableActors) -> Result<(), ApiError> {
     actors.host::<Auditor>().await?;
+    actors.host::<Blocked>().await?;
     let route = |partition, offset, _| {
         (partition == 0).then(|| (SUBSCRIBED_LOG.to_owned(), Arrival::Record(offset + 1)))
     };
