@@ -12,6 +12,10 @@
 
 use pyralog::{CommandEffects, DurableActor, Pyralog};
 
+/// The allocator of `pyralog`. With that of the system, a node needs more memory and processor time.
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
 struct Count;
 
 impl DurableActor for Count {

@@ -6,6 +6,7 @@
 //! messages flock          prints each change of the flock counter/*, and the list of its members
 //! messages bench          measures messages to counter/main
 //! messages durable …      measures the `messages` or `timers` of durable actors
+//! messages requests ADDR  measures durable actors beside failing requests to a service that it runs at ADDR
 //! ```
 //!
 //! With `PYRALOG_PYRAMID_PHARAOH_ENDPOINTS` the node joins a cluster, and another node serves
@@ -15,11 +16,16 @@
 mod bench;
 mod counter;
 mod durable;
+mod requests;
 
 use anyhow::{Context, bail};
 use counter::{CounterActor, Message, serve_counter};
 use pyralog::{FlockActor, FlockEvent, Pyralog};
 use std::time::Duration;
+
+/// The allocator of `pyralog`. With that of the system, a node needs more memory and processor time.
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 const TIMEOUT: Duration = Duration::from_secs(600);
 
@@ -34,7 +40,10 @@ async fn main() -> anyhow::Result<()> {
         ["flock"] => watch_flock(&node).await,
         ["bench"] => bench::run(&main_counter(&node).await?, is_alone()).await?,
         ["durable", ..] => durable::run(&node, &arguments).await?,
-        _ => bail!("usage: messages serve [NAME] | order COUNT | flock | bench | durable …"),
+        ["requests", address] => requests::run(&node, address).await?,
+        _ => bail!(
+            "usage: messages serve [NAME] | order COUNT | flock | bench | durable … | requests ADDR"
+        ),
     }
     Ok(node.stop().await?)
 }
