@@ -1,19 +1,19 @@
 //! `bench compare`: the same loads against two clusters, in alternating rounds.
 
+mod application;
 mod cluster;
 mod report;
 
-use super::ThroughputReport;
 use super::produce::{self, ProduceBench};
+use super::{LatencyHistogram, ThroughputReport};
 use crate::signals::ShutdownSignals;
 use clap::Args;
 use cluster::ComparedCluster;
 use pyralog_client::client::Credentials;
 use pyralog_client::flags::OutputFlag;
-use pyralog_env::{Entropy, RealEntropy};
 use pyralog_text::failure::Failure;
 use pyralog_text::output::print_note;
-use report::{ComparedLoad, ComparisonReport};
+use report::{ComparedApplication, ComparedLoad, ComparisonReport};
 
 #[derive(Debug, Args)]
 pub struct CompareBench {
@@ -32,9 +32,12 @@ pub struct CompareBench {
     /// Duration of a round in seconds
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..=3_600))]
     pub seconds: u64,
-    /// Seconds of each load before its rounds; a JVM needs them to compile its code
+    /// Seconds of a step of the warm-up; each load takes steps until the other cluster stops getting faster
     #[arg(long, default_value_t = 10, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(..=3_600))]
     pub warm_up: u64,
+    /// Most seconds of the warm-up of the other cluster, for each load
+    #[arg(long, default_value_t = 600, value_name = "SECONDS")]
+    pub warm_up_max: u64,
     #[command(flatten)]
     pub output: OutputFlag,
 }
@@ -47,6 +50,9 @@ struct CompareLoad {
 }
 
 const RECORD_BYTES: u32 = 1_000;
+/// A rate is steady when this many steps in a row exceed the best earlier one by no more than [`STEADY_RATIO`].
+const STEADY_STEPS: usize = 3;
+const STEADY_RATIO: f64 = 1.02;
 
 const LOADS: [CompareLoad; 4] = [
     CompareLoad { name: "1 producer", connections: 1, batch_bytes: RECORD_BYTES, in_flight: 1 },
@@ -60,34 +66,34 @@ pub async fn run(arguments: &CompareBench) -> Result<ComparisonReport, Failure> 
         .and_then(ShutdownSignals::with_hangup)
         .map_err(Failure::failed)?;
     let interrupted = || Failure::failed("the comparison was interrupted");
+    let credentials = crate::kafka_client::credentials_for(&arguments.bootstrap).await?;
+    // The token of this cluster must not reach the other one.
+    let mut clusters = [
+        ComparedCluster::new(arguments.bootstrap.clone(), credentials),
+        ComparedCluster::new(arguments.other.clone(), Credentials::default()),
+    ];
+    let compared = tokio::select! {
+        compared = compare_all(arguments, &mut clusters) => compared,
+        _ = signals.next() => Err(interrupted()),
+    };
+    let [this, other] = &mut clusters;
+    let deleted = tokio::select! {
+        _ = async { tokio::join!(this.delete_log(), other.delete_log()) } => Ok(()),
+        _ = signals.next() => Err(interrupted()),
+    };
+    clusters.iter().for_each(ComparedCluster::warn_of_remaining_log);
+    deleted.and(compared)
+}
+
+async fn compare_all(
+    arguments: &CompareBench,
+    clusters: &mut [ComparedCluster; 2],
+) -> Result<ComparisonReport, Failure> {
     let mut loads = Vec::new();
     for load in &LOADS {
-        let cluster = |bootstrap: &String, credentials| {
-            let log = format!("bench-compare-{:016x}", RealEntropy.next_u64());
-            ComparedCluster::new(bootstrap.clone(), credentials, log)
-        };
-        // The token of this cluster must not reach the other one.
-        let mut clusters = [
-            cluster(
-                &arguments.bootstrap,
-                crate::kafka_client::credentials_for(&arguments.bootstrap).await?,
-            ),
-            cluster(&arguments.other, Credentials::default()),
-        ];
-        let compared = tokio::select! {
-            compared = compare(arguments, load, &mut clusters) => compared,
-            _ = signals.next() => Err(interrupted()),
-        };
-        let [this, other] = &mut clusters;
-        let deleted = tokio::select! {
-            _ = async { tokio::join!(this.delete_log(), other.delete_log()) } => Ok(()),
-            _ = signals.next() => Err(interrupted()),
-        };
-        clusters.iter().for_each(ComparedCluster::warn_of_remaining_log);
-        deleted?;
-        loads.push(compared?);
+        loads.push(compare(arguments, load, clusters).await?);
     }
-    Ok(ComparisonReport::new(arguments, loads))
+    Ok(ComparisonReport::new(arguments, loads, compare_application(arguments, clusters).await?))
 }
 
 async fn compare(
@@ -96,32 +102,91 @@ async fn compare(
     clusters: &mut [ComparedCluster; 2],
 ) -> Result<ComparedLoad, Failure> {
     for cluster in &mut *clusters {
-        cluster.create_log(arguments.replicas).await?;
+        cluster.replace_log(1, arguments.replicas).await?;
     }
-    for cluster in clusters.iter().filter(|_| arguments.warm_up > 0) {
-        print_note(&format!("{}: warming up {}", load.name, cluster.bootstrap));
-        measure(arguments, load, cluster, arguments.warm_up).await?;
+    if arguments.warm_up > 0 {
+        let [this, other] = clusters;
+        warm_up(arguments, load, other).await?;
+        print_note(&format!("{}: warming up {}", load.name, this.bootstrap));
+        measure(arguments, load, this, arguments.warm_up).await?;
     }
     let mut rounds = [Vec::new(), Vec::new()];
     for round in 1..=arguments.rounds {
         print_note(&format!("{}: round {round} of {}", load.name, arguments.rounds));
-        for (cluster, rounds) in clusters.iter().zip(&mut rounds) {
+        for (cluster, rounds) in clusters.iter_mut().zip(&mut rounds) {
             rounds.push(measure(arguments, load, cluster, arguments.seconds).await?);
         }
     }
     Ok(ComparedLoad::new(load, &rounds))
 }
 
+/// A JVM takes minutes to compile its code.
+async fn warm_up(
+    arguments: &CompareBench,
+    load: &CompareLoad,
+    cluster: &mut ComparedCluster,
+) -> Result<(), Failure> {
+    let mut rates = Vec::new();
+    for _ in 0..arguments.warm_up_max.div_ceil(arguments.warm_up) {
+        let report = measure(arguments, load, cluster, arguments.warm_up).await?;
+        let rate = report.records_per_second.unwrap_or(0.0);
+        print_note(&format!(
+            "{}: warming up {}, {rate:.0} records/s",
+            load.name, cluster.bootstrap
+        ));
+        rates.push(rate);
+        if is_steady(&rates) {
+            return Ok(());
+        }
+    }
+    print_note(&format!(
+        "warning: {} may still get faster; raise --warm-up-max",
+        cluster.bootstrap
+    ));
+    Ok(())
+}
+
+fn is_steady(rates: &[f64]) -> bool {
+    let (earlier, last) = rates.split_at(rates.len().saturating_sub(STEADY_STEPS));
+    let best = earlier.iter().copied().reduce(f64::max);
+    best.is_some_and(|best| last.iter().all(|rate| *rate <= best * STEADY_RATIO))
+}
+
+async fn compare_application(
+    arguments: &CompareBench,
+    clusters: &mut [ComparedCluster; 2],
+) -> Result<ComparedApplication, Failure> {
+    for cluster in &mut *clusters {
+        cluster.replace_log(application::PARTITIONS, arguments.replicas).await?;
+    }
+    for cluster in clusters.iter().filter(|_| arguments.warm_up > 0) {
+        print_note(&format!("application: warming up {}", cluster.bootstrap));
+        application::measure(cluster, arguments.warm_up * STEADY_STEPS as u64).await?;
+    }
+    let mut delays = [LatencyHistogram::default(), LatencyHistogram::default()];
+    for round in 1..=arguments.rounds {
+        print_note(&format!("application: round {round} of {}", arguments.rounds));
+        for (cluster, delays) in clusters.iter().zip(&mut delays) {
+            rustix::fs::sync();
+            delays.add(&application::measure(cluster, arguments.seconds).await?);
+        }
+    }
+    Ok(ComparedApplication::new(&delays))
+}
+
 async fn measure(
     arguments: &CompareBench,
     load: &CompareLoad,
-    cluster: &ComparedCluster,
+    cluster: &mut ComparedCluster,
     seconds: u64,
 ) -> Result<ThroughputReport, Failure> {
+    if cluster.is_log_full() {
+        cluster.replace_log(1, arguments.replicas).await?;
+    }
     // If both clusters use this machine's disk, the unsynced records of one would slow the other down.
     rustix::fs::sync();
     let bench = ProduceBench {
-        bootstrap: cluster.wait_for_leader().await?,
+        bootstrap: cluster.wait_for_leaders().await?.remove(0),
         log: cluster.log.clone(),
         partitions: 1,
         record_bytes: RECORD_BYTES,
@@ -135,5 +200,20 @@ async fn measure(
         data_dir: None,
         output: arguments.output,
     };
-    cluster.within_limit(seconds, produce::measure(&bench, &cluster.credentials)).await
+    let report =
+        cluster.within_limit(seconds, produce::measure(&bench, &cluster.credentials)).await?;
+    cluster.log_bytes += report.bytes;
+    Ok(report)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rate_is_steady_after_three_steps_without_a_gain() {
+        assert!(!is_steady(&[100.0, 100.0, 100.0]));
+        assert!(!is_steady(&[100.0, 200.0, 190.0, 150.0, 210.0]));
+        assert!(is_steady(&[100.0, 200.0, 190.0, 150.0, 203.0]));
+    }
 }

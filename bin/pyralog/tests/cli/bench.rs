@@ -81,6 +81,10 @@ fn a_comparison_measures_both_nodes_and_deletes_its_logs() {
             "{load}"
         );
     }
+    for side in ["this", "other"] {
+        // Each request waits 5 ms for its records.
+        assert!(report["application"][side]["max"].as_f64().unwrap() >= 5.0, "{report}");
+    }
     for node in [this, other] {
         assert!(!node.run_ok(&["log", "list"]).contains("bench-compare"));
         node.stop();

@@ -5,10 +5,12 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{
-    BrokerId, CreateTopicsRequest, DeleteTopicsRequest, MetadataRequest, MetadataResponse,
+    BrokerId, CreateTopicsRequest, DeleteTopicsRequest, InitProducerIdRequest, MetadataRequest,
+    MetadataResponse,
 };
 use kafka_protocol::protocol::{Request, StrBytes};
 use pyralog_client::client::Credentials;
+use pyralog_env::{Entropy, RealEntropy};
 use pyralog_text::failure::{Failure, FailureStatus};
 use pyralog_text::output::print_note;
 use std::time::Duration;
@@ -16,24 +18,50 @@ use tokio::time::{Instant, sleep, timeout};
 
 const CREATE_TOPICS_VERSION: i16 = 4;
 const DELETE_TOPICS_VERSION: i16 = 3;
+const INIT_PRODUCER_ID_VERSION: i16 = 2;
+
+/// A log with this many bytes is replaced. Retention is no bound, because Kafka applies it every five minutes.
+const LOG_BYTES_MAX: u64 = 1 << 30;
 
 /// The longest wait for a response, and for a leader with all copies.
 const TIMEOUT: Duration = Duration::from_secs(30);
-const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(super) struct ComparedCluster {
     pub(super) bootstrap: String,
     pub(super) credentials: Credentials,
     pub(super) log: String,
     may_have_log: bool,
+    /// The bytes that were written to the log.
+    pub(super) log_bytes: u64,
 }
 
 impl ComparedCluster {
-    pub(super) fn new(bootstrap: String, credentials: Credentials, log: String) -> ComparedCluster {
-        ComparedCluster { bootstrap, credentials, log, may_have_log: false }
+    pub(super) fn new(bootstrap: String, credentials: Credentials) -> ComparedCluster {
+        ComparedCluster {
+            bootstrap,
+            credentials,
+            log: String::new(),
+            may_have_log: false,
+            log_bytes: 0,
+        }
     }
 
-    pub(super) async fn create_log(&mut self, replicas: i16) -> Result<(), Failure> {
+    pub(super) fn is_log_full(&self) -> bool {
+        self.log_bytes >= LOG_BYTES_MAX
+    }
+
+    /// Deletes the log, if there is one, and creates an empty one with another name.
+    pub(super) async fn replace_log(
+        &mut self,
+        partitions: i32,
+        replicas: i16,
+    ) -> Result<(), Failure> {
+        self.delete_log().await;
+        if self.may_have_log {
+            return Err(Failure::failed(format!("{} cannot delete a log", self.bootstrap)));
+        }
+        (self.log, self.log_bytes) = (format!("bench-compare-{:016x}", RealEntropy.next_u64()), 0);
         let controller = self.controller().await.map_err(|failure| {
             failure.help("both addresses must be Kafka ports. PYRALOG_CA_FILE and PYRALOG_TOKEN log in at --bootstrap only")
         })?;
@@ -42,7 +70,7 @@ impl ComparedCluster {
             .with_value(Some(replicas.min(2).to_string().into()));
         let topic = CreatableTopic::default()
             .with_name(topic_name(&self.log))
-            .with_num_partitions(1)
+            .with_num_partitions(partitions)
             .with_replication_factor(replicas)
             .with_configs(vec![minimum]);
         let request = CreateTopicsRequest::default().with_topics(vec![topic]);
@@ -87,15 +115,25 @@ impl ComparedCluster {
         }
     }
 
-    /// The address of the leader, once it serves the log and all copies are in sync.
-    pub(super) async fn wait_for_leader(&self) -> Result<String, Failure> {
-        let deadline = Instant::now() + TIMEOUT;
-        loop {
-            match self.leader().await {
-                Err(_) if Instant::now() < deadline => sleep(LEADER_CHECK_INTERVAL).await,
-                leader => return leader,
+    /// The address of each partition's leader, once it serves the partition and all copies are in sync.
+    pub(super) async fn wait_for_leaders(&self) -> Result<Vec<String>, Failure> {
+        retry(async || self.leaders().await).await
+    }
+
+    /// The id and the epoch of a new idempotent producer.
+    pub(super) async fn new_producer(&self) -> Result<(i64, i16), Failure> {
+        let request = InitProducerIdRequest::default().with_transactional_id(None);
+        retry(async || {
+            let response = self.call(&self.bootstrap, &request, INIT_PRODUCER_ID_VERSION).await?;
+            match ResponseError::try_from_code(response.error_code) {
+                None => Ok((response.producer_id.0, response.producer_epoch)),
+                Some(error) => Err(Failure::failed(format!(
+                    "{} gives no producer id: {error:?}",
+                    self.bootstrap
+                ))),
             }
-        }
+        })
+        .await
     }
 
     /// Limits the time of work that takes `seconds`, and names this cluster in its failure.
@@ -114,17 +152,22 @@ impl ComparedCluster {
         })
     }
 
-    async fn leader(&self) -> Result<String, Failure> {
+    async fn leaders(&self) -> Result<Vec<String>, Failure> {
         let metadata = self.metadata().await?;
-        let partition = metadata.topics.first().and_then(|topic| topic.partitions.first());
-        let complete = partition.filter(|it| it.isr_nodes.len() == it.replica_nodes.len());
-        let address = complete.and_then(|it| address_of(&metadata, it.leader_id));
+        let mut partitions = Vec::from_iter(metadata.topics.iter().flat_map(|it| &it.partitions));
+        partitions.sort_by_key(|it| it.partition_index);
+        let no_leader = || Failure::failed("the log has no leader with all copies in sync");
         let serving = async {
-            let address = address
-                .ok_or_else(|| Failure::failed("the log has no leader with all copies in sync"))?;
-            offset_range(&mut connect_with(&address, &self.credentials).await?, &self.log, 0)
-                .await?;
-            Ok(address)
+            let mut leaders = Vec::new();
+            for partition in partitions {
+                let is_complete = partition.isr_nodes.len() == partition.replica_nodes.len();
+                let address = address_of(&metadata, partition.leader_id).filter(|_| is_complete);
+                let address = address.ok_or_else(no_leader)?;
+                let mut stream = connect_with(&address, &self.credentials).await?;
+                offset_range(&mut stream, &self.log, partition.partition_index).await?;
+                leaders.push(address);
+            }
+            if leaders.is_empty() { Err(no_leader()) } else { Ok(leaders) }
         };
         self.within_limit(0, serving).await
     }
@@ -152,6 +195,17 @@ impl ComparedCluster {
             call(&mut connect_with(address, &self.credentials).await?, request, version).await
         };
         self.within_limit(0, response).await
+    }
+}
+
+/// Repeats an attempt until it succeeds, for at most [`TIMEOUT`].
+async fn retry<T>(attempt: impl AsyncFn() -> Result<T, Failure>) -> Result<T, Failure> {
+    let deadline = Instant::now() + TIMEOUT;
+    loop {
+        match attempt().await {
+            Err(_) if Instant::now() < deadline => sleep(RETRY_INTERVAL).await,
+            result => return result,
+        }
     }
 }
 

@@ -1,6 +1,7 @@
 //! The report of a comparison: the medians of each load on both clusters.
 
-use super::{CompareBench, CompareLoad, RECORD_BYTES};
+use super::{CompareBench, CompareLoad, RECORD_BYTES, application};
+use crate::bench::latency::{LatencyHistogram, LatencyPercentiles};
 use crate::bench::machine::MachineInfo;
 use crate::bench::report::{ThroughputReport, object, print};
 use pyralog_client::flags::OutputFormat;
@@ -15,6 +16,16 @@ pub struct ComparisonReport {
     settings: Map<String, Value>,
     machine: MachineInfo,
     loads: Vec<ComparedLoad>,
+    application: ComparedApplication,
+}
+
+/// The delays from a producer to a consumer in milliseconds, over all rounds.
+#[derive(Debug, Serialize)]
+pub(super) struct ComparedApplication {
+    partitions: i32,
+    records_per_second: u64,
+    this: LatencyPercentiles,
+    other: LatencyPercentiles,
 }
 
 #[derive(Debug, Serialize)]
@@ -74,6 +85,27 @@ impl ComparedLoad {
     }
 }
 
+impl ComparedApplication {
+    pub(super) fn new(delays: &[LatencyHistogram; 2]) -> ComparedApplication {
+        let [this, other] = delays.each_ref().map(LatencyHistogram::percentiles);
+        let (partitions, records_per_second) =
+            (application::PARTITIONS, application::RECORDS_PER_SECOND);
+        ComparedApplication { partitions, records_per_second, this, other }
+    }
+
+    fn row(&self) -> Vec<String> {
+        let cells = |it: &LatencyPercentiles| {
+            [
+                self.records_per_second.to_string(),
+                format!("{:.2}", it.p50),
+                format!("{:.2}", it.p99),
+            ]
+        };
+        let name = "application, to a consumer".to_owned();
+        [&[name][..], &cells(&self.this), &cells(&self.other), &["-".to_owned()]].concat()
+    }
+}
+
 impl RoundMedians {
     fn of(reports: &[ThroughputReport]) -> RoundMedians {
         let rounds: Vec<f64> =
@@ -88,7 +120,11 @@ impl RoundMedians {
 }
 
 impl ComparisonReport {
-    pub(super) fn new(arguments: &CompareBench, loads: Vec<ComparedLoad>) -> ComparisonReport {
+    pub(super) fn new(
+        arguments: &CompareBench,
+        loads: Vec<ComparedLoad>,
+        application: ComparedApplication,
+    ) -> ComparisonReport {
         let settings = object(json!({
             "this": arguments.bootstrap,
             "other": arguments.other,
@@ -96,12 +132,19 @@ impl ComparisonReport {
             "rounds": arguments.rounds,
             "seconds": arguments.seconds,
         }));
-        ComparisonReport { bench: "compare", settings, machine: MachineInfo::detect(None), loads }
+        ComparisonReport {
+            bench: "compare",
+            settings,
+            machine: MachineInfo::detect(None),
+            loads,
+            application,
+        }
     }
 
     pub fn print(&self, format: OutputFormat) -> Result<(), Failure> {
         let header = ["LOAD", "THIS/S", "P50 MS", "P99 MS", "OTHER/S", "P50 MS", "P99 MS", "RATIO"];
-        let rows = table(&header, &[1, 2, 3, 4, 5, 6, 7], self.loads.iter().map(ComparedLoad::row));
+        let rows = self.loads.iter().map(ComparedLoad::row).chain([self.application.row()]);
+        let rows = table(&header, &[1, 2, 3, 4, 5, 6, 7], rows);
         print(self, (self.bench, &self.settings, &self.machine), vec![String::new(), rows], format)
     }
 }
