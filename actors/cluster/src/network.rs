@@ -47,6 +47,15 @@ pub(crate) enum NodeSocket {
 }
 
 impl NodeSocket {
+    pub(crate) fn move_to_current_runtime(self) -> io::Result<NodeSocket> {
+        match self {
+            NodeSocket::Tcp(connection) => {
+                connection.move_to_current_runtime().map(NodeSocket::Tcp)
+            }
+            NodeSocket::Simulated(_) => Ok(self),
+        }
+    }
+
     pub(crate) fn poll_receive(
         &self,
         context: &mut Context<'_>,

@@ -27,6 +27,8 @@ use crate::router::ServiceFuture;
 use crate::{LinkRefusal, PeerIdentity};
 use pyralog_behaviour::ChildSpec;
 use std::sync::Arc;
+use tokio::runtime::Handle;
+use tokio::task::{JoinError, JoinSet};
 
 /// A service that accepts streams from other nodes.
 pub trait StreamService: Send + Sync + 'static {
@@ -35,6 +37,11 @@ pub trait StreamService: Send + Sync + 'static {
     /// The future runs in a task of its own and owns the stream. It is dropped when the links
     /// of this node stop.
     fn serve(&self, stream: PeerStream) -> ServiceFuture<()>;
+
+    /// The runtime that serves the next stream, if it is not that of the links. It is kept until the stream ends.
+    fn runtime(&self) -> Option<Arc<dyn AsRef<Handle> + Send + Sync>> {
+        None
+    }
 }
 
 /// Why there is no stream. Nothing was sent to a service.
@@ -88,10 +95,25 @@ pub(crate) struct AcceptedStream {
 impl AcceptedStream {
     /// Ends when the service has ended.
     pub(crate) async fn serve(self, links: &LinkContext, stream: NodeSocket) {
-        let stream = PeerStream::new(stream, self.peer, self.slot);
-        match self.service {
-            Some(service) => service.serve(stream).await,
-            None => watch_dialler(&links.streams, stream).await,
+        let AcceptedStream { service, peer, slot } = self;
+        let Some(service) = service else {
+            return watch_dialler(&links.streams, PeerStream::new(stream, peer, slot)).await;
+        };
+        let Some(runtime) = service.runtime() else {
+            return service.serve(PeerStream::new(stream, peer, slot)).await;
+        };
+        let serve = async move {
+            match stream.move_to_current_runtime() {
+                Ok(stream) => service.serve(PeerStream::new(stream, peer, slot)).await,
+                Err(error) => tracing::warn!(%error, "cannot serve a stream; its node dials again"),
+            }
+        };
+        // The set ends the task when this future is dropped.
+        let mut task = JoinSet::new();
+        task.spawn_on(serve, (*runtime).as_ref());
+        let ended = task.join_next().await.and_then(Result::err);
+        if let Some(Ok(panic)) = ended.map(JoinError::try_into_panic) {
+            std::panic::resume_unwind(panic);
         }
     }
 }

@@ -77,6 +77,11 @@ impl OwnedThread {
         OwnedThread::start_with_nice(name, IDLE_NICE, body)
     }
 
+    /// Lets the thread end by itself. A drop no longer waits for it.
+    pub fn detach(&mut self) {
+        self.handle = None;
+    }
+
     /// Waits until the thread has ended.
     pub fn join(&mut self) {
         if let Some(handle) = self.handle.take()

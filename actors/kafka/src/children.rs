@@ -49,7 +49,7 @@ pub fn kafka_children(arguments: KafkaArguments) -> Vec<ChildSpec> {
         settings.connections_max,
         settings.connections_per_address_max,
     ));
-    let threads = Arc::new(ConnectionThreads::default());
+    let threads = Arc::new(ConnectionThreads::new(settings.threads_max));
     // Restarts of the listener share the context, because connections outlive them.
     let context =
         Arc::new(KafkaContext::new(shen, access, groups, producer_ids, settings, metrics));

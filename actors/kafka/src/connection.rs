@@ -13,11 +13,11 @@ mod response_writer;
 
 pub(crate) use librdkafka::OldestOffsets;
 
-use crate::connection_threads::ConnectionThread;
 use crate::context::{ConnectionAddresses, KafkaContext};
 use futures::FutureExt;
 use pyralog_behaviour::{ActorSnapshot, Observe, Vitals};
 use pyralog_listener::{ConnectionPermit, IncomingConnection};
+use pyralog_partition::TurnThread;
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
 use ractor_cluster_derive::RactorMessage;
 use std::panic::AssertUnwindSafe;
@@ -47,7 +47,7 @@ pub(crate) struct KafkaConnectionArguments {
     pub context: Arc<KafkaContext>,
     pub vitals: Vitals,
     pub permit: ConnectionPermit,
-    pub thread: Arc<ConnectionThread>,
+    pub thread: Arc<TurnThread>,
 }
 
 pub(crate) struct KafkaConnection;
@@ -61,7 +61,7 @@ pub(crate) struct KafkaConnectionState {
     addresses: ConnectionAddresses,
     _permit: ConnectionPermit,
     /// The thread that runs the task.
-    _thread: Arc<ConnectionThread>,
+    _thread: Arc<TurnThread>,
 }
 
 impl Actor for KafkaConnection {

@@ -12,10 +12,8 @@ use pyralog_access::Access;
 use pyralog_groups::Groups;
 use pyralog_shen::{BrokerAddress, Shen};
 use std::net::SocketAddr;
-use std::num::NonZero;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::thread::available_parallelism;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
 /// A fetch response may take this part of the free response memory, or [`FETCH_BYTES_MIN`] if
@@ -46,7 +44,7 @@ pub(crate) struct KafkaContext {
     session_memory: Arc<Semaphore>,
     /// The number of fetch sessions so far.
     sessions: AtomicU32,
-    /// Batches that may be decompressed at the same time for validation: one for each core.
+    /// Batches that may be decompressed at the same time for validation.
     decompressions: Semaphore,
 }
 
@@ -67,7 +65,7 @@ impl KafkaContext {
         settings: KafkaSettings,
         metrics: KafkaMetrics,
     ) -> KafkaContext {
-        let bytes = settings.global_bytes_max;
+        let (bytes, decompressions) = (settings.global_bytes_max, settings.decompressions_max);
         KafkaContext {
             guarded: GuardedParts::new(shen, groups),
             access,
@@ -80,7 +78,7 @@ impl KafkaContext {
             response_memory: Arc::new(Semaphore::new(bytes)),
             session_memory: Arc::new(Semaphore::new(bytes / SESSION_MEMORY_DIVISOR)),
             sessions: AtomicU32::new(0),
-            decompressions: Semaphore::new(available_parallelism().map_or(1, NonZero::get)),
+            decompressions: Semaphore::new(decompressions),
         }
     }
 

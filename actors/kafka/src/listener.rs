@@ -10,13 +10,14 @@
 
 use crate::client_warnings::ClientLimit;
 use crate::connection::{KafkaConnection, KafkaConnectionArguments, KafkaConnectionMessage};
-use crate::connection_threads::{ConnectionThread, ConnectionThreads};
+use crate::connection_threads::ConnectionThreads;
 use crate::context::KafkaContext;
 use futures::future::join_all;
 use pyralog_behaviour::{ChildContext, ChildSpec, Restart};
 use pyralog_listener::{
     ConnectionLimits, ConnectionPermit, IncomingConnection, LimitReached, Listener,
 };
+use pyralog_partition::TurnThread;
 use ractor::{Actor, SpawnErr};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -134,7 +135,7 @@ impl AcceptLoop {
 /// into it.
 fn connection_spec(
     incoming: IncomingConnection,
-    resources: (ConnectionPermit, Arc<ConnectionThread>),
+    resources: (ConnectionPermit, Arc<TurnThread>),
     kafka: Arc<KafkaContext>,
 ) -> ChildSpec {
     let socket = Arc::new(Mutex::new(Some((incoming, resources))));

@@ -20,6 +20,10 @@ pub struct KafkaSettings {
     /// The most bytes of requests in flight over all connections, and separately of large
     /// responses. Beyond it connections wait.
     pub global_bytes_max: usize,
+    /// The most threads that serve connections.
+    pub threads_max: usize,
+    /// The most batches that are decompressed at the same time for validation.
+    pub decompressions_max: usize,
     /// A connection is closed after this long without a request.
     pub idle_timeout: Duration,
     /// The time for each 16 MiB of a request to arrive, and for a client to receive any part of
@@ -63,6 +67,8 @@ impl Default for KafkaSettings {
             connections_per_address_max: 5_000,
             connection_bytes_max: 32 << 20,
             global_bytes_max: 256 << 20,
+            threads_max: 1,
+            decompressions_max: 2,
             idle_timeout: Duration::from_secs(600),
             transfer_timeout: Duration::from_secs(30),
             advertised: None,

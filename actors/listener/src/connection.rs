@@ -131,6 +131,17 @@ impl Connection {
         }
     }
 
+    /// Makes the current runtime watch the socket, so that its events wake no other thread.
+    ///
+    /// # Errors
+    /// The system refuses. The connection is closed then.
+    pub fn move_to_current_runtime(self) -> io::Result<Connection> {
+        Ok(Connection(match self.0 {
+            Transport::Plain(socket) => Transport::Plain(TcpStream::from_std(socket.into_std()?)?),
+            Transport::Tls(session) => Transport::Tls(session.move_to_current_runtime()?),
+        }))
+    }
+
     /// True after a TLS handshake.
     pub fn has_tls(&self) -> bool {
         matches!(self.0, Transport::Tls(_))

@@ -65,6 +65,17 @@ impl TlsSession {
         Ok(Arc::new(TlsSession { socket, runtime: Handle::current(), state: Mutex::new(state) }))
     }
 
+    /// A session that is still sending in the background stays with its runtime.
+    pub(crate) fn move_to_current_runtime(self: Arc<Self>) -> io::Result<Arc<TlsSession>> {
+        match Arc::try_unwrap(self) {
+            Ok(TlsSession { socket, state, .. }) => {
+                let socket = TcpStream::from_std(socket.into_std()?)?;
+                Ok(Arc::new(TlsSession { socket, runtime: Handle::current(), state }))
+            }
+            Err(shared) => Ok(shared),
+        }
+    }
+
     /// The certificate that the peer has proven, if it has sent one.
     pub(crate) fn peer_certificate(&self) -> Option<CertificateDer<'static>> {
         self.state().tls.peer_certificates()?.first().cloned()

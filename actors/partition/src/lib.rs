@@ -51,6 +51,6 @@ pub use services::{EpochLabelSource, PartitionServices, ScarabIdSource};
 pub use store::{
     CleanupMetrics, CleanupOptions, ClusterTime, ColdKeyRequest, ColdKeySource, CommitSlot,
     FoundRecord, HighWatermark, KeyIndexMetrics, KeyIndexSettings, KeyLookup, KeyLookupError,
-    LatencyBucket, Store, StoreArguments, StoreGauges, StoreHandle, StoreMessage, StoreMetrics,
-    take_commit_turns,
+    LatencyBucket, ReaderPool, Store, StoreArguments, StoreGauges, StoreHandle, StoreMessage,
+    StoreMetrics, TurnThread, take_commit_turns,
 };

@@ -34,6 +34,7 @@ mod shared_committer;
 mod start_requests;
 mod stop_signal;
 mod synced_committer;
+mod turn_thread;
 mod unsynced_committer;
 mod write_watch;
 
@@ -46,9 +47,11 @@ pub use key_index::{
 };
 pub use metrics::{CleanupMetrics, KeyIndexMetrics, LatencyBucket, StoreGauges, StoreMetrics};
 use pyralog_checkpoints::MetaCheckpointStore;
+pub use reader_threads::ReaderPool;
 pub use retention_time::ClusterTime;
 pub use shared_committer::take_commit_turns;
 pub use start_requests::StartRequest;
+pub use turn_thread::TurnThread;
 
 use crate::circles::groups_file;
 use cleanup_thread::{CleanupJob, CleanupThread, RetryDelays};
@@ -83,7 +86,6 @@ const WRITER_QUEUE_MAX: usize = 1_024;
 const SCRUB_QUEUE_MAX: usize = 8;
 /// Requests for cleanup or for an update of the key indexes. One pass serves all of them.
 const CLEANUP_QUEUE_MAX: usize = 4;
-const READER_THREADS: usize = 2;
 
 /// Every append waits for the committer, which itself mostly waits for the disk.
 const COMMITTER_NICE: i32 = -15;
@@ -240,7 +242,7 @@ impl StoreState {
         let _ = self.handle.writer_jobs.send(SegmentWriterJob::Stop);
         self.segment_writer.join();
         self.handle.key_indexes.stop();
-        for queue in [&self.handle.reads, &self.handle.key_lookups] {
+        for queue in [&self.handle.reads, &self.handle.background_reads, &self.handle.key_lookups] {
             while let Err(mpsc::error::TrySendError::Full(_)) = queue.try_send(None) {
                 std::thread::yield_now();
             }
@@ -311,7 +313,7 @@ fn open(arguments: StoreArguments) -> Result<StoreState, Box<dyn std::error::Err
         Arc::clone(&gauges),
         findings.clone(),
     ));
-    let scrubber = Scrubber::new(Arc::clone(&disk), &options);
+    let scrubber = Scrubber::new(Arc::clone(&disk), &options).with_saved_position(&pyramid, store);
     let partitions = Arc::new(RwLock::new(recovered.partitions));
     let stop = Arc::new(StopSignal::default());
     let start_handlers = StartHandlers::default();
@@ -321,9 +323,14 @@ fn open(arguments: StoreArguments) -> Result<StoreState, Box<dyn std::error::Err
     let (scrubs, scrub_queue) = sync_channel(SCRUB_QUEUE_MAX);
     let (cleanup_jobs, cleanup_queue) = sync_channel(CLEANUP_QUEUE_MAX);
     let (key_index_jobs, key_index_queue) = sync_channel(CLEANUP_QUEUE_MAX);
-    let (reads, mut readers) = reader_threads::start(READER_THREADS)?;
-    let (key_lookups, key_lookup_threads) = reader_threads::start(READER_THREADS)?;
-    readers.extend(key_lookup_threads);
+    let mut readers = Vec::new();
+    let mut start_readers = || {
+        let (jobs, threads) = reader_threads::start(options.reader_threads)?;
+        readers.extend(threads);
+        std::io::Result::Ok(jobs)
+    };
+    let (reads, background_reads, key_lookups) =
+        (start_readers()?, start_readers()?, start_readers()?);
 
     let committer = SyncedGroupCommitter {
         committer: recovered.committer,
@@ -433,6 +440,7 @@ fn open(arguments: StoreArguments) -> Result<StoreState, Box<dyn std::error::Err
             unsynced_committer,
             writer_jobs,
             reads,
+            background_reads,
             key_lookups,
             scrubs,
             cleanup_jobs,

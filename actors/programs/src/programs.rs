@@ -58,6 +58,8 @@ pub struct ProgramsArguments {
     pub durable: DurableActors,
     /// Runs the queries of programs.
     pub queries: Arc<dyn ProgramQueries>,
+    /// The number of threads that run programs.
+    pub threads: usize,
     /// The clock.
     pub clock: Arc<dyn Clock>,
     /// The source of randomness.
@@ -83,6 +85,7 @@ pub(crate) struct SharedPrograms {
     compiling: Arc<Semaphore>,
     /// Started with the first program.
     runtime: Mutex<Option<BackgroundRuntime>>,
+    threads: usize,
 }
 
 #[derive(Clone)]
@@ -117,6 +120,7 @@ impl Programs {
             messaging,
             durable,
             queries,
+            threads,
             clock,
             entropy,
         } = arguments;
@@ -142,6 +146,7 @@ impl Programs {
             changing: tokio::sync::Mutex::default(),
             compiling: Arc::new(Semaphore::new(1)),
             runtime: Mutex::default(),
+            threads,
         }))
     }
 
@@ -251,11 +256,10 @@ impl SharedPrograms {
         if let Some(runtime) = &*runtime {
             return Ok(runtime.handle().clone());
         }
-        let count = std::thread::available_parallelism().map_or(1, |cores| cores.get());
         let (name, alive) = ("pyralog-program", Arc::default());
         let started = BackgroundRuntime::start(BackgroundThreads {
             name,
-            count,
+            count: self.threads,
             stack_bytes: STACK_BYTES,
             alive,
         });

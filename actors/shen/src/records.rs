@@ -52,7 +52,7 @@ use pyralog_model::{
     ApiError, BatchHeader, ErrorCode, Isolation, LeaderEpoch, Offset, PartitionId,
 };
 use pyralog_ouroboros::is_epoch_gap;
-use pyralog_partition::{ServedPartition, Watermarks};
+use pyralog_partition::{ReaderPool, ServedPartition, Watermarks};
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -65,6 +65,7 @@ pub struct Records {
     /// True if requests for partitions of other nodes are sent there.
     pub(crate) is_for_all_nodes: bool,
     pub(crate) isolation: Isolation,
+    pub(crate) reader_pool: ReaderPool,
 }
 
 /// The state of a partition, for operators.

@@ -8,7 +8,7 @@ use crate::tier::Tier;
 use crate::view::ClusterView;
 use pyralog_cluster::Links;
 use pyralog_model::{ApiError, ErrorCode, Isolation, LogName, LogSettings, NodeName, StoreId};
-use pyralog_partition::{Circles, PartitionRegistry};
+use pyralog_partition::{Circles, PartitionRegistry, ReaderPool};
 use pyralog_pharaoh::Pharaoh;
 use std::sync::Arc;
 use std::time::Duration;
@@ -74,6 +74,13 @@ impl Shen {
     /// The same façade, whose reads of batches end where `isolation` says.
     pub fn with_isolation(&self, isolation: Isolation) -> Shen {
         Shen { records: self.records.with_isolation(isolation), admin: self.admin.clone() }
+    }
+
+    /// The same façade for long scans. Its reads take no thread from consumers.
+    pub fn for_scans(&self) -> Shen {
+        let mut shen = self.clone();
+        shen.records.reader_pool = ReaderPool::Background;
+        shen
     }
 
     /// The same façade, allowed to change internal logs. Not for requests of users.
@@ -150,6 +157,7 @@ impl Shen {
                 for_cluster: false,
                 is_for_all_nodes: false,
                 isolation: Isolation::ReadCommitted,
+                reader_pool: ReaderPool::Foreground,
             },
             admin,
         }

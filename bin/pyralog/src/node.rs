@@ -404,11 +404,6 @@ fn http_hosts(settings: &NodeSettings) -> Vec<String> {
     settings.http_hosts.iter().cloned().chain(own.filter(is_public)).collect()
 }
 
-/// The threads for one kind of work on many partitions. The other cores have the rest of the node.
-fn half_of_the_cores() -> usize {
-    std::thread::available_parallelism().map_or(1, usize::from).div_ceil(2)
-}
-
 /// The boot number that other nodes see. A copy of the data directory has the same boot numbers.
 /// Random bits distinguish the two, so that both can connect, and the Obelisk can reject the copy.
 fn boot_on_links(options: &NodeStartOptions<'_>) -> BootNumber {
@@ -433,11 +428,16 @@ fn pyramid_arguments(
     PyramidArguments {
         log_options: LogOptions {
             segment_bytes: pyramid.segment_bytes,
-            segment_cache: Arc::new(SegmentCache::new(pyramid.segment_cache_bytes)),
+            segment_cache: Arc::new(
+                SegmentCache::new(pyramid.segment_cache_bytes).with_index_bytes_max(
+                    usize::try_from(pyramid.segment_index_memory_bytes).unwrap_or(usize::MAX),
+                ),
+            ),
+            reader_threads: pyramid.shares.reader_threads,
             open_files_max: open_files_max(pyramid.open_files_max),
             scrub_interval: pyramid.scrub_interval,
             scrub_bytes_per_second: pyramid.scrub_bytes_per_second,
-            write_threads: half_of_the_cores(),
+            write_threads: pyramid.shares.write_threads,
             ..LogOptions::default()
         },
         cleanup_options: CleanupOptions {
@@ -449,7 +449,7 @@ fn pyramid_arguments(
         key_index_settings: KeyIndexSettings {
             hash_seed: options.entropy.next_u64(),
             memory_bytes: pyramid.key_index_memory_bytes,
-            threads: half_of_the_cores(),
+            threads: pyramid.shares.write_threads,
         },
         shen_settings: ShenSettings {
             default_partitions: pyramid.partitions_default,
@@ -460,6 +460,7 @@ fn pyramid_arguments(
             log_settings,
         },
         producer_id_expiration: pyramid.producer_id_expiration,
+        program_threads: pyramid.shares.runtime_threads,
         actor_idle_timeout: pyramid.actor_idle_timeout,
         outbound: Arc::new(pyralog_durable::HttpClient::new(
             pyramid.outbound_hosts.clone(),
@@ -497,6 +498,9 @@ fn pyramid_arguments(
                 .unwrap_or(usize::MAX),
             connections_max: open_files_max(pyramid.kafka_connections_max),
             connections_per_address_max: open_files_max(pyramid.kafka_connections_per_address_max),
+            global_bytes_max: usize::try_from(pyramid.kafka_memory_bytes).unwrap_or(usize::MAX),
+            threads_max: pyramid.shares.connection_threads,
+            decompressions_max: pyramid.shares.runtime_threads,
             ..KafkaSettings::default()
         },
     }
@@ -531,12 +535,12 @@ fn query_settings(pyramid: &PyramidSettings, data_dir: &Path) -> QuerySettings {
         memory_bytes_per_query_max: memory_bytes_max / 2,
         time_max: pyramid.query_time_max,
         running_max,
+        threads: Some(pyramid.shares.runtime_threads),
         waiting_max: 8 * running_max,
         distribution_records_min: Some(pyramid.query_distribution_records)
             .filter(|records| *records > 0),
         spill_folder: Some(data_dir.join("pyramid").join("spill")),
         spill_bytes_max: pyramid.query_spill_bytes,
-        ..QuerySettings::default()
     }
 }
 

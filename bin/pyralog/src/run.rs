@@ -70,7 +70,11 @@ pub fn dev(flags: NodeFlags, random_ports: bool, demo: bool) -> Result<(), Failu
 }
 
 fn in_runtime(parameters: RunParameters) -> Result<(), Failure> {
-    let runtime = tokio::runtime::Builder::new_multi_thread()
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    if let Some(pyramid) = &parameters.settings.pyramid {
+        builder.worker_threads(pyramid.shares.runtime_threads);
+    }
+    let runtime = builder
         .enable_all()
         .thread_name("pyralog")
         // Idle blocking threads take turns. With tokio's 10 s, a light load keeps all threads of a burst.

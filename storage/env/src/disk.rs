@@ -122,6 +122,9 @@ pub trait DiskFile: Debug + Send + Sync + 'static {
     /// Errors are reported by the next sync.
     fn start_writing(&self, _position: u64, _bytes: u64) {}
 
+    /// Says that these bytes will not be read soon, so that the kernel can use their memory.
+    fn release_pages(&self, _position: u64, _bytes: u64) {}
+
     /// When the content was last changed. `None` if this is not known.
     fn modified(&self) -> Option<WallMillis> {
         None

@@ -241,6 +241,10 @@ impl DiskFile for ReserveFile {
         self.file.sync_all()
     }
 
+    fn release_pages(&self, position: u64, bytes: u64) {
+        self.file.release_pages(position, bytes);
+    }
+
     fn start_writing(&self, position: u64, bytes: u64) {
         self.file.start_writing(position, bytes);
     }

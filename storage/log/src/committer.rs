@@ -22,6 +22,7 @@ pub(crate) use open_partitions::OpenPartitions;
 use crate::durable::Durable;
 use crate::failure_latch::FailureLatch;
 use crate::frame::frames_bytes;
+use crate::helper_threads::HelperThreads;
 use crate::mutation::{ActiveMutation, LogMutation};
 use crate::partition_log::PartitionLog;
 use crate::segment_writer::{WriterReport, WriterTask};
@@ -140,6 +141,9 @@ pub struct CommitterCounts {
     pub batch_bytes: u64,
 }
 
+/// A commit group of 4 MiB has at most this many direct writes of 512 KiB.
+const DIRECT_WRITE_THREADS_MAX: usize = 8;
+
 /// Is called when frames are staged, before they are written.
 pub(crate) type OnStaged<'a> = Option<&'a dyn Fn()>;
 
@@ -163,6 +167,9 @@ pub struct Committer {
     counts: CommitterCounts,
     options: LogOptions,
     mutation: ActiveMutation,
+    helpers: HelperThreads,
+    /// The most segments that are synced at the same time.
+    syncs_max: usize,
 }
 
 /// Frames that will be written together, and the responses that wait for them.
@@ -193,8 +200,11 @@ impl CommitGroup {
 }
 
 impl Committer {
-    pub(crate) fn new(wal: Wal, next_lsn: Lsn, options: LogOptions) -> Committer {
+    pub(crate) fn new(wal: Wal, next_lsn: Lsn, options: LogOptions, syncs_max: usize) -> Committer {
+        let threads_max = syncs_max.max(options.write_threads).min(DIRECT_WRITE_THREADS_MAX);
         Committer {
+            helpers: HelperThreads::new("pyralog-commit", threads_max),
+            syncs_max,
             wal,
             partitions: OpenPartitions::default(),
             logs_by_wal_file: BTreeMap::new(),

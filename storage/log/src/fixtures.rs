@@ -7,9 +7,9 @@
 //! `PYRALOG_WRITE_FIXTURES=1` writes missing fixtures.
 
 use crate::tests::sessions::in_session;
-use crate::tests::test_store::{MemoryCheckpoints, P, TestStore, batch, pyramid, small};
+use crate::tests::test_store::{MemoryCheckpoints, P, STORE, TestStore, batch, pyramid, small};
 use crate::tests::transactions::store_with_transactions;
-use crate::{LogOptions, SessionState, paths};
+use crate::{LogOptions, Scrubber, SessionState, paths};
 use pyralog_env::sim::SimDisk;
 use pyralog_env::{Disk, MonotonicTime};
 use pyralog_model::{
@@ -97,6 +97,17 @@ fn the_format_of_resume_snapshots_is_unchanged() {
         let log = store.logs[&P].clone();
         assert!(log.lock_file_writer().resume_position > 1_800 && log.session_count() == 1);
     }
+}
+
+#[test]
+fn the_formats_of_the_summary_and_of_the_scrub_position_are_unchanged() {
+    let mut store = written();
+    assert_matches_fixture("v1.sealed", &store.disk.read_file(&store.file("sealed", 0)).unwrap());
+    let scrubber = Scrubber::new(std::sync::Arc::new(store.disk.clone()), &store.options);
+    store.append(P, &batch(4, 100, 6_000)).unwrap();
+    store.finish();
+    scrubber.with_saved_position(&pyramid(), STORE).step(&store.logs, 600);
+    assert_matches_fixture("v1.scrub", &store.disk.read_file(&pyramid().join("scrub")).unwrap());
 }
 
 /// A partition whose first batch was removed, the second one reduced, and the third one kept.

@@ -33,7 +33,7 @@ use crate::transactions::ProducerFrame;
 use bytes::Bytes;
 use pyralog_model::{
     BATCH_HEADER_BYTES, BatchHeader, BatchPrefix, LeaderEpoch, Lsn, Offset, PartitionId, StoreId,
-    batch_crc, batch_max_timestamp, prefix_with_offset,
+    batch_crc, batch_max_timestamp, may_have_keys, prefix_with_offset,
 };
 
 /// Length of the frame header.
@@ -199,6 +199,8 @@ pub(crate) struct Frame {
     pub(crate) header: FrameHeader,
     /// The newest timestamp of the batch in milliseconds.
     pub(crate) max_timestamp: i64,
+    /// See [`may_have_keys`].
+    pub(crate) may_have_keys: bool,
     prefix: BatchPrefix,
     batch: Bytes,
     /// The batch has memory of its own.
@@ -233,7 +235,8 @@ impl Frame {
         };
         let prefix = prefix_with_offset(&batch, base, epoch);
         let max_timestamp = batch_header.max_timestamp;
-        Frame { header, max_timestamp, prefix, batch, is_detached: false }
+        let may_have_keys = may_have_keys(batch_header, &batch);
+        Frame { header, max_timestamp, may_have_keys, prefix, batch, is_detached: false }
     }
 
     /// A frame that truncates the partition to `end`. `epoch` is that of the record before `end`.
@@ -259,6 +262,7 @@ impl Frame {
         Frame {
             header,
             max_timestamp: i64::MIN,
+            may_have_keys: false,
             prefix: [0; PREFIX_BYTES],
             batch: Bytes::new(),
             is_detached: false,
@@ -273,7 +277,7 @@ impl Frame {
             prefix.copy_from_slice(&batch[..PREFIX_BYTES]);
             max_timestamp = stored_max_timestamp(&batch);
         }
-        Frame { header, max_timestamp, prefix, batch, is_detached: false }
+        Frame { header, max_timestamp, may_have_keys: true, prefix, batch, is_detached: false }
     }
 
     /// What the frame means for its producer. `None` without a producer id.

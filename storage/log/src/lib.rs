@@ -27,8 +27,8 @@
 //! Old records are removed by whole files. `retention` moves the start of a partition. `compaction`
 //! replaces several segments by one.
 //!
-//! This crate has no threads, clocks or mailboxes. Its callers own the threads. The file formats
-//! are described in the modules `frame`, `wal` and `segment`, and in `docs/formats.md`.
+//! This crate has no clocks or mailboxes. Its callers own the threads, and [`HelperThreads`] work only
+//! during a call. The file formats are described in the modules `frame`, `wal` and `segment`, and in `docs/formats.md`.
 
 pub mod inspection;
 
@@ -46,6 +46,7 @@ mod failure_latch;
 mod fixtures;
 mod follower;
 mod frame;
+mod helper_threads;
 mod keyed_crc;
 mod little_endian;
 mod mutation;
@@ -59,6 +60,7 @@ mod resume_snapshot;
 mod retention;
 mod retention_clock;
 mod scrub;
+mod sealed_summary;
 mod segment;
 mod segment_cache;
 mod segment_file_writer;
@@ -86,6 +88,7 @@ pub use durable::Durable;
 pub use error::LogError;
 pub use follower::FollowerPosition;
 pub use frame::{FrameHeader, FrameKind};
+pub use helper_threads::HelperThreads;
 pub use mutation::LogMutation;
 pub use options::LogOptions;
 pub use partition_log::{
@@ -99,7 +102,7 @@ pub use retention::{RetentionAction, retention_action, should_seal};
 pub use retention_clock::{RetentionClock, RetentionTime};
 pub use scrub::{ScrubReport, Scrubber};
 pub use segment_cache::SegmentCache;
-pub use segment_writer::{SegmentWriter, WriterReport, WriterTask, for_each_in_parallel};
+pub use segment_writer::{SegmentWriter, WriterReport, WriterTask};
 pub use sessions::{ProducerSession, SequenceCheck, SessionBatch, SessionState, SessionTable};
 pub use transactions::{
     BatchAdmission, OpenTransaction, ProducerTransactions, StoredMarker, TransactionRules,

@@ -60,6 +60,8 @@ pub enum LogMutation {
     UnsyncedRoundsSkipped,
     /// Trust a resume snapshot from before a truncation.
     OutdatedSnapshotTrusted,
+    /// Trust a summary of sealed segments from before a truncation.
+    OutdatedSummaryTrusted,
     /// Switch to the next WAL file and leave a part of a refused round in this one.
     RefusedRoundKept,
     /// Reuse the WAL without saving its frames of a damaged partition.

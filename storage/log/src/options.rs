@@ -45,12 +45,14 @@ pub struct LogOptions {
     pub segment_bytes_by_log: BTreeMap<LogNumber, u64>,
     /// Maximum number of open segment files. Pass it to the disk when you open it.
     pub open_files_max: usize,
-    /// Limits the memory mappings of segments.
+    /// The threads that read segments for consumers. As many read for repair, SQL and uploads, and as many look up keys.
+    pub reader_threads: usize,
+    /// Limits the memory mappings of segments, and their loaded indexes.
     pub segment_cache: Arc<SegmentCache>,
     /// Time between the starts of two scrubs of all sealed segments. Zero disables them.
     pub scrub_interval: Duration,
-    /// The speed of a scrub.
-    pub scrub_bytes_per_second: u64,
+    /// The speed of a scrub. `None` lets it follow from the stored bytes and the interval.
+    pub scrub_bytes_per_second: Option<u64>,
     /// Limit of unsynced bytes over all `page-cache` logs. When it is reached, they are synced.
     /// Also limits what recovery scans after a killed process.
     pub unsynced_bytes_max: usize,
@@ -82,9 +84,10 @@ impl Default for LogOptions {
             segment_bytes: 1_000_000_000,
             segment_bytes_by_log: BTreeMap::new(),
             open_files_max: 4_096,
+            reader_threads: 2,
             segment_cache: Arc::default(),
             scrub_interval: Duration::from_secs(7 * 24 * 3_600),
-            scrub_bytes_per_second: 10_000_000,
+            scrub_bytes_per_second: None,
             unsynced_bytes_max: 64 << 20,
             memory_log_bytes: 64 << 20,
             memory_bytes_max: 512 << 20,

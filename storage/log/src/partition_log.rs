@@ -15,6 +15,7 @@ mod durability;
 mod epochs;
 mod marks;
 mod memory;
+mod page_cache;
 mod pins;
 mod read_filter;
 mod replication;
@@ -43,6 +44,7 @@ use bytes::Bytes;
 use cleanup::CleanupState;
 use durability::DurabilityState;
 use marks::MarkState;
+use page_cache::PageCacheUse;
 use pyralog_env::{Disk, MonotonicTime};
 use pyralog_model::{BatchHeader, Isolation, LeaderEpoch, Lsn, Offset, PartitionId, StoreId};
 use read_filter::LogRevision;
@@ -77,7 +79,8 @@ pub struct PartitionLog {
     /// removed.
     retired: Mutex<Vec<Arc<Segment>>>,
     durability_state: DurabilityState,
-    cache: Arc<SegmentCache>,
+    page_cache_use: PageCacheUse,
+    pub(crate) cache: Arc<SegmentCache>,
 }
 
 /// The state that readers see.
@@ -97,6 +100,8 @@ pub(crate) struct LogView {
     pub(crate) epoch_floor: LeaderEpoch,
     /// The node's floor when it created the partition. It applies unless the records are in another range.
     pub(crate) node_floor: LeaderEpoch,
+    /// No record from this offset on has a key.
+    pub(crate) keyless_from: Offset,
     /// The sessions as of `end`.
     pub(crate) sessions: SessionTable,
     /// The last markers that this process has appended, the oldest first.
@@ -191,6 +196,7 @@ impl PartitionLog {
             cleanup: Mutex::default(),
             retired: Mutex::default(),
             durability_state: DurabilityState::default(),
+            page_cache_use: PageCacheUse::default(),
             cache: Arc::default(),
         }
     }
@@ -291,6 +297,11 @@ impl PartitionLog {
 
     pub(crate) fn segment_bytes(&self) -> u64 {
         self.segment_bytes.load(Ordering::Relaxed)
+    }
+
+    /// The last stable offset, if it is known without a read that no record from `from` on has a key.
+    pub fn keyless_end(&self, from: Offset) -> Option<Offset> {
+        self.view(|view| (from >= view.keyless_from.max(view.log_start)).then(|| view.stable_end()))
     }
 
     /// True if a read from `from` needs no I/O.
@@ -482,6 +493,9 @@ impl LogView {
         assert!(header.epoch >= self.last_epoch, "epochs never go back");
         self.end = header.next_offset();
         self.last_epoch = header.epoch;
+        if frame.may_have_keys {
+            self.keyless_from = self.end;
+        }
         self.marks.add_frame(frame);
         let Some(frame) = frame.producer_frame() else { return };
         if let ProducerFrame::Transactional(batch) = frame {

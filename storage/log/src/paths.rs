@@ -11,6 +11,9 @@ pub(crate) const DELETED_SUFFIX: &str = ".deleted";
 /// Directory of a partition's key index. `storage/index` manages it.
 pub(crate) const KEYS_DIR: &str = "keys";
 
+/// The summary of a partition's sealed segments.
+pub(crate) const SUMMARY_FILE: &str = "sealed";
+
 pub(crate) fn wal_dir(pyramid: &Path) -> PathBuf {
     pyramid.join("wal")
 }

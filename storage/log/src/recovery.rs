@@ -2,7 +2,7 @@
 //!
 //! 1. Find the rounds of the WAL and check that none is missing.
 //! 2. Open the segments of every partition that the manifest names. Sealed segments are opened by
-//!    their index, the last segment by a scan that ends at the first damaged frame. Remove
+//!    their summary, the last segment by a scan that ends at the first damaged frame. Remove
 //!    leftovers of compaction. Leave damaged partitions as they are, and save their frames from the
 //!    WAL.
 //! 3. Replay the frames of the WAL, in order, into the segments. Skip frames that the segments
@@ -31,7 +31,7 @@ use crate::segment_writer::{
     SegmentWriter, finish_log_deletion, ignore_disk_full, resume_partition_deletions,
 };
 use crate::wal::{FilledFile, Wal, prepare_file};
-use crate::{CompactionManifest, LogError, LogOptions, UnsyncedCommitter, paths};
+use crate::{CompactionManifest, HelperThreads, LogError, LogOptions, UnsyncedCommitter, paths};
 use deferred_frames::DeferredFrames;
 use partition_opener::{KnownState, PartitionOpener};
 use pyralog_env::{Disk, DiskEntry};
@@ -94,17 +94,24 @@ pub fn recover(
     let opener = PartitionOpener { disk: &disk, pyramid, store, options: &options };
     let (mut partitions, mut damaged) = (BTreeMap::new(), BTreeMap::new());
     let (no_manifest, no_frames) = (CompactionManifest::default(), PendingFrames::default());
-    for id in existing {
+    let open = |&id: &PartitionId| {
         let state = KnownState {
             checkpoint: loaded.partitions.get(&id).copied().unwrap_or_default(),
             manifest: loaded.manifests.get(&id).unwrap_or(&no_manifest),
             pending: pending.get(&id).unwrap_or(&no_frames),
         };
-        let opened = deferred.check_readable(id).and_then(|()| opener.open(id, state, &mut report));
+        let mut found = RecoveryReport::default();
+        match deferred.check_readable(id).and_then(|()| opener.open(id, state, &mut found)) {
+            Err(error) if !error.is_damage() => Err(error),
+            opened => Ok(vec![(id, opened, found.torn_tails)]),
+        }
+    };
+    let helpers = HelperThreads::new("pyralog-recover", disk.parallelism());
+    for (id, opened, torn_tails) in helpers.try_collect(disk.parallelism(), &existing, open)? {
+        report.torn_tails += torn_tails;
         match opened {
             Ok(log) => _ = partitions.insert(id, Arc::new(log)),
-            Err(error) if error.is_damage() => _ = damaged.insert(id, error),
-            Err(error) => return Err(error),
+            Err(error) => _ = damaged.insert(id, error),
         }
     }
     for id in missing_partitions(&loaded, &deferred, &partitions, &damaged) {
@@ -153,6 +160,7 @@ pub fn recover(
         open_wal(&disk, pyramid, store, &options, next_round, (&kept, position))?,
         wal.next_lsn,
         options.clone(),
+        disk.parallelism(),
     );
     committer.add_kept_wal_files(kept, &partitions);
     for log in partitions.values().filter(|log| log.durability() != Durability::Memory) {
@@ -160,6 +168,7 @@ pub fn recover(
         if let Some(snapshot) = file_writer.resume_snapshot(options.resume_bytes_min) {
             ignore_disk_full(file_writer.write_resume_snapshot(log, snapshot))?;
         }
+        file_writer.update_summary(log)?;
     }
     for (id, log) in &partitions {
         log.record_end_at_open();
@@ -358,7 +367,7 @@ fn open_wal(
             continue;
         }
         let sync_directory = !mutation.is(LogMutation::NoDirectorySync);
-        match prepare_file(&**disk, pyramid, store, number, bytes, sync_directory) {
+        match prepare_file(&**disk, pyramid, store, number, bytes, sync_directory, usize::MAX) {
             // Two files are enough. A full disk must not prevent reads.
             Err(LogError::DiskFull { .. })
                 if number >= 2 && kept.iter().all(|file| file.number < number) =>

@@ -127,7 +127,7 @@ impl SegmentFileWriter {
     /// by much more than the snapshot takes.
     pub(crate) fn resume_snapshot(&self, bytes_min: u64) -> Option<PendingResumeSnapshot> {
         let segment = self.active.clone().filter(|_| !self.is_empty())?;
-        let entries = segment.extent(|extent| extent.index.len() as u64);
+        let entries = segment.extent(|extent| extent.index.growing().len() as u64);
         let sessions = self.sessions.len() + self.sessions.transactions.entries();
         let written = entries * ENTRY_BYTES + sessions as u64 * SESSION_BYTES;
         let grown = self.position.saturating_sub(self.resume_position);

@@ -6,10 +6,11 @@
 //! ```
 //!
 //! Each step reads a limited number of bytes and remembers its position. The caller decides how
-//! often it runs, and so how fast. Scrubbing writes nothing and holds no locks. It skips segments
+//! often it runs, and so how fast. Scrubbing writes only that position, and holds no locks. It skips segments
 //! that are truncated, removed or compacted meanwhile. A damaged segment stays as it is: reads
 //! verify each batch and refuse the damaged ones.
 
+mod position;
 mod uncached_file;
 
 use crate::inspection::{SegmentHeader, SegmentItem, SegmentWalk, SegmentWalkState};
@@ -19,13 +20,18 @@ use crate::segment::Segment;
 use crate::sessions::SNAPSHOT_EXTENSION;
 use crate::sparse_index::{SealedFacts, SparseIndex};
 use crate::{CompactedSegment, LogError, LogOptions};
+use position::{PositionFile, ScrubPosition, SegmentKey};
 use pyralog_env::{Disk, DiskFile};
-use pyralog_model::{Corruption, Finding, Offset, PartitionId, Severity, batch_max_timestamp};
+use pyralog_model::{Corruption, Finding, PartitionId, Severity, StoreId, batch_max_timestamp};
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 
 /// Bytes of one read. A step can exceed its limit by less than this.
 const WINDOW_BYTES: usize = 256 << 10;
+
+/// The most damaged segments that are read again after a restart. The next pass finds the others.
+const DAMAGED_SEGMENTS_MAX: usize = 100;
 
 /// The result of a step.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -45,8 +51,10 @@ pub struct ScrubReport {
 pub struct Scrubber {
     disk: Arc<dyn Disk>,
     mutation: ActiveMutation,
-    /// The last segment that was started.
-    last: Option<(PartitionId, Offset)>,
+    position: ScrubPosition,
+    position_file: Option<PositionFile>,
+    /// The segments of `position.damaged` that this process has not read yet.
+    rechecks: Vec<SegmentKey>,
     scrub: Option<SegmentScrub>,
 }
 
@@ -58,13 +66,34 @@ struct SegmentScrub {
     file: Arc<dyn DiskFile>,
     state: SegmentWalkState,
     index: SparseIndex,
+    has_damaged_header: bool,
+    /// A frame is damaged, so `index` is incomplete.
     is_damaged: bool,
 }
 
 impl Scrubber {
     /// A scrubber that begins with the first segment.
     pub fn new(disk: Arc<dyn Disk>, options: &LogOptions) -> Scrubber {
-        Scrubber { disk, mutation: options.active_mutation(), last: None, scrub: None }
+        Scrubber {
+            disk,
+            mutation: options.active_mutation(),
+            position: ScrubPosition::default(),
+            position_file: None,
+            rechecks: Vec::new(),
+            scrub: None,
+        }
+    }
+
+    /// Continues the pass of an earlier process, and saves the position in `pyramid` from now on.
+    pub fn with_saved_position(self, pyramid: &Path, store: StoreId) -> Scrubber {
+        let file = PositionFile { path: pyramid.join("scrub"), store };
+        let position = file.load(&*self.disk);
+        Scrubber { rechecks: position.damaged.clone(), position, position_file: Some(file), ..self }
+    }
+
+    /// Makes the next step begin a new pass.
+    pub fn rewind(&mut self) {
+        (self.position, self.rechecks, self.scrub) = Default::default();
     }
 
     /// Reads about `bytes_max` bytes of the sealed segments of `partitions`, but at least one
@@ -74,29 +103,44 @@ impl Scrubber {
         partitions: &BTreeMap<PartitionId, Arc<PartitionLog>>,
         bytes_max: u64,
     ) -> ScrubReport {
-        let mut report = ScrubReport::default();
+        let (mut report, earlier) = (ScrubReport::default(), self.position.clone());
         while report.bytes < bytes_max {
             // Do not keep a replaced segment in use, so that its files can be deleted.
             let scrub = self.scrub.take().filter(|scrub| is_sealed(&scrub.log, &scrub.segment));
             let Some(mut scrub) = scrub.or_else(|| self.open_next(partitions, &mut report)) else {
-                self.last = None;
+                self.rewind();
                 report.is_pass_complete = true;
-                return report;
+                break;
             };
             match self.continue_segment(&mut scrub, bytes_max, &mut report) {
-                Ok(true) => self.scrub = Some(scrub),
-                Ok(false) => report.segments += 1,
+                Ok(true) => {
+                    self.scrub = Some(scrub);
+                    continue;
+                }
+                Ok(false) => {}
                 Err(error) => {
-                    let what = format!("cannot be read: {error}");
-                    report.add_finding(
-                        &scrub,
-                        Finding::new(Severity::Damage, &scrub.segment.path, what),
-                    );
-                    report.segments += 1;
+                    let (path, what) = (&scrub.segment.path, format!("cannot be read: {error}"));
+                    report.add_finding(&scrub, Finding::new(Severity::Damage, path, what));
+                    scrub.is_damaged = true;
                 }
             }
+            report.segments += 1;
+            let is_damaged = scrub.is_damaged || scrub.has_damaged_header;
+            self.complete((scrub.log.id(), scrub.segment.base()), is_damaged);
+        }
+        if let Some(file) = self.position_file.as_ref().filter(|_| self.position != earlier) {
+            file.save(&*self.disk, &self.position);
         }
         report
+    }
+
+    fn complete(&mut self, segment: SegmentKey, is_damaged: bool) {
+        let ScrubPosition { completed, damaged } = &mut self.position;
+        *completed = (*completed).max(Some(segment));
+        damaged.retain(|other| *other != segment);
+        if is_damaged && damaged.len() < DAMAGED_SEGMENTS_MAX {
+            damaged.push(segment);
+        }
     }
 
     /// Opens the next sealed segment. `None` after the last one.
@@ -106,8 +150,10 @@ impl Scrubber {
         report: &mut ScrubReport,
     ) -> Option<SegmentScrub> {
         loop {
-            let (log, segment) = next_sealed_segment(partitions, self.last)?;
-            self.last = Some((log.id(), segment.base()));
+            let mut rechecks = std::iter::from_fn(|| self.rechecks.pop());
+            let recheck = rechecks.find_map(|segment| sealed_segment(partitions, segment));
+            let (log, segment) =
+                recheck.or_else(|| next_sealed_segment(partitions, self.position.completed))?;
             match uncached_file::open(&*self.disk, &segment) {
                 Ok(file) => {
                     let state = SegmentWalkState::begin(segment.base());
@@ -118,6 +164,7 @@ impl Scrubber {
                         file,
                         state,
                         index,
+                        has_damaged_header: false,
                         is_damaged: false,
                     });
                 }
@@ -125,9 +172,9 @@ impl Scrubber {
                     let path = &segment.path;
                     let finding =
                         Finding::new(Severity::Damage, path, format!("cannot be opened: {error}"));
-                    if is_sealed(&log, &segment) {
-                        report.findings.push(finding);
-                    }
+                    let is_damaged = is_sealed(&log, &segment);
+                    report.findings.extend(is_damaged.then_some(finding));
+                    self.complete((log.id(), segment.base()), is_damaged);
                 }
             }
         }
@@ -143,6 +190,7 @@ impl Scrubber {
         let segment = Arc::clone(&scrub.segment);
         if scrub.state == SegmentWalkState::begin(segment.base()) {
             let (_, damage) = SegmentHeader::read(&*scrub.file, &segment.path)?;
+            scrub.has_damaged_header = damage.iter().next().is_some();
             damage.into_iter().for_each(|damage| report.add_damage(scrub, &damage));
         }
         let header = expected_header(scrub);
@@ -211,10 +259,22 @@ impl ScrubReport {
     }
 }
 
+/// The segment, if it still exists and is sealed.
+fn sealed_segment(
+    partitions: &BTreeMap<PartitionId, Arc<PartitionLog>>,
+    (id, base): SegmentKey,
+) -> Option<(Arc<PartitionLog>, Arc<Segment>)> {
+    let log = partitions.get(&id)?;
+    let segment = log.view(|view| {
+        sealed_segments(&view.segments).iter().find(|segment| segment.base() == base).cloned()
+    });
+    Some((Arc::clone(log), segment?))
+}
+
 /// The first sealed segment after `last`.
 fn next_sealed_segment(
     partitions: &BTreeMap<PartitionId, Arc<PartitionLog>>,
-    last: Option<(PartitionId, Offset)>,
+    last: Option<SegmentKey>,
 ) -> Option<(Arc<PartitionLog>, Arc<Segment>)> {
     let from = last.map_or(PartitionId::default(), |(id, _)| id);
     partitions.range(from..).find_map(|(id, log)| {
@@ -254,18 +314,15 @@ fn expected_header(SegmentScrub { log, segment, .. }: &SegmentScrub) -> SegmentH
     )
 }
 
-/// The position of the next frame after damage, from the index in memory.
+/// The position of the next frame after damage, from the index. The end of the segment if there is none.
 fn next_frame_position(segment: &Segment, damage: u64) -> u64 {
-    segment.extent(|extent| {
-        let positions = extent.index.positions();
-        let next = positions.partition_point(|position| *position <= damage);
-        positions.get(next).copied().unwrap_or(extent.bytes)
-    })
+    let next = segment.with_index(|index, _| index.positions().into_iter().find(|at| *at > damage));
+    next.ok().flatten().unwrap_or_else(|| segment.extent(|extent| extent.bytes))
 }
 
 const INDEX_ADVICE: &str = "no data is lost; remove the .offsets and .times files of this \
-                            segment while the node is stopped, and each start reads the whole \
-                            segment instead";
+                            segment while the node is stopped, and the node reads the whole \
+                            segment once after each start instead";
 
 /// Findings about the derived files of an intact segment.
 fn derived_file_findings(disk: &dyn Disk, scrub: &SegmentScrub) -> Vec<Finding> {

@@ -16,10 +16,12 @@
 
 mod cursor;
 mod frame_search;
+mod index;
 mod mapped_read;
 mod scan;
 
 pub(crate) use cursor::FrameCursor;
+pub(crate) use index::{SealedIndex, SegmentIndex};
 pub(crate) use scan::{SegmentScan, SegmentScanRequest, continue_scan, scan};
 
 use crate::error::io_error;
@@ -72,13 +74,13 @@ pub(crate) struct SegmentExtent {
     pub(crate) last_epoch: LeaderEpoch,
     /// The newest timestamp of the first frame, if known.
     pub(crate) first_timestamp: Option<i64>,
-    pub(crate) index: SparseIndex,
+    pub(crate) index: SegmentIndex,
 }
 
 impl SegmentExtent {
     /// Adds the next frame. `max_timestamp` is its newest timestamp.
     pub(crate) fn extend(&mut self, header: &FrameHeader, max_timestamp: i64) {
-        self.index.add_frame(header.base_offset, self.bytes, max_timestamp);
+        self.index.growing_mut().add_frame(header.base_offset, self.bytes, max_timestamp);
         self.first_timestamp.get_or_insert(max_timestamp);
         self.bytes += header.frame_bytes() as u64;
         self.end = header.next_offset();
@@ -123,7 +125,7 @@ impl Segment {
             end: base,
             last_epoch: LeaderEpoch::default(),
             first_timestamp: None,
-            index: SparseIndex::new(),
+            index: SegmentIndex::Resident(SparseIndex::new()),
         }
     }
 
@@ -157,7 +159,7 @@ impl Segment {
         bytes_max: usize,
         result: &mut LogReadResult,
     ) -> Result<(), LogError> {
-        let (end, start) = self.extent(|extent| (extent.bytes, extent.index.position_of(from)));
+        let (end, start) = self.with_index(|index, end| (end, index.position_of(from)))?;
         let mut cursor = FrameCursor::for_read(self, end, bytes_max);
         // The first records of a compacted segment may be missing.
         let mut position = start.unwrap_or(SEGMENT_HEADER_BYTES as u64);
@@ -185,14 +187,12 @@ impl Segment {
         time: i64,
         offsets: &Range<Offset>,
     ) -> Result<Option<Bytes>, LogError> {
-        let (end, max, start) = self.extent(|extent| {
-            let index = &extent.index;
-            let start = index.position_of_time(time).max(index.position_of(offsets.start));
-            (extent.bytes, index.max_timestamp, start)
-        });
-        if max < time {
+        if self.extent(|extent| extent.index.max_timestamp()) < time {
             return Ok(None);
         }
+        let (end, start) = self.with_index(|index, end| {
+            (end, index.position_of_time(time).max(index.position_of(offsets.start)))
+        })?;
         // The distance from the index entry is short, and a small request must not allocate a large
         // buffer.
         let mut cursor = FrameCursor::for_read(self, end, 0);
@@ -213,7 +213,7 @@ impl Segment {
 
     /// The epoch of the batch that contains `from`, or of the next batch.
     pub(crate) fn epoch_from(&self, from: Offset) -> Result<Option<LeaderEpoch>, LogError> {
-        let (end, start) = self.extent(|extent| (extent.bytes, extent.index.position_of(from)));
+        let (end, start) = self.with_index(|index, end| (end, index.position_of(from)))?;
         let mut cursor = FrameCursor::for_read(self, end, 0);
         let mut position = start.unwrap_or(SEGMENT_HEADER_BYTES as u64);
         while position < end {
@@ -246,7 +246,7 @@ impl Segment {
     /// Includes frames that are appended meanwhile.
     pub(crate) fn load_record_times(&self) -> Result<(), LogError> {
         let mut rebuilt = Segment::empty_extent(self.base());
-        while !self.extent(|extent| extent.index.has_record_times) {
+        while !self.extent(|extent| extent.index.has_record_times()) {
             self.extend_to(&mut rebuilt, Offset(u64::MAX), &mut |_| {})?;
             let was_truncated = self.update_extent(|extent| {
                 if extent.bytes == rebuilt.bytes {

@@ -1,15 +1,18 @@
-//! Limits the memory mappings of segments.
+//! Limits the memory mappings of segments. The modules below limit their indexes and outcomes.
 //!
 //! Lookups of single records read them through a mapping of their segment. The mapped pages belong
 //! to the kernel's page cache. But mappings take address space and page tables, their number is
 //! limited for each process, and they count as memory of this process. So their total size is
 //! limited. Above the limit, mappings that were not used recently are released.
 
+mod indexes;
 mod outcomes;
 
+pub(crate) use indexes::CachedIndex;
 pub(crate) use outcomes::CachedOutcomes;
 
 use crate::segment::Segment;
+use indexes::IndexCache;
 use outcomes::OutcomeCache;
 use pyralog_env::{FileMapping, SecondChanceQueue};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -17,6 +20,9 @@ use std::sync::{Arc, Mutex};
 
 /// A quarter of the mappings that Linux allows a process by default.
 const MAPPINGS_MAX: usize = 16_384;
+
+/// Holds the indexes of about 360 GB of segments.
+const INDEX_BYTES_DEFAULT: usize = 256 << 20;
 
 /// The mapped segments of a store.
 #[derive(Debug)]
@@ -26,6 +32,7 @@ pub struct SegmentCache {
     mappings: AtomicUsize,
     /// A segment that was mapped again may be in the queue more than once.
     segments: Mutex<SecondChanceQueue<Segment>>,
+    pub(crate) indexes: IndexCache,
     pub(crate) outcomes: OutcomeCache,
 }
 
@@ -45,8 +52,19 @@ impl SegmentCache {
             bytes: AtomicU64::new(0),
             mappings: AtomicUsize::new(0),
             segments: Mutex::default(),
+            indexes: IndexCache::new(INDEX_BYTES_DEFAULT),
             outcomes: OutcomeCache::default(),
         }
+    }
+
+    /// Limits the loaded indexes of sealed segments to `bytes_max` bytes.
+    pub fn with_index_bytes_max(self, bytes_max: usize) -> SegmentCache {
+        SegmentCache { indexes: IndexCache::new(bytes_max), ..self }
+    }
+
+    /// Bytes of the indexes of sealed segments that are loaded now.
+    pub fn index_bytes(&self) -> usize {
+        self.indexes.bytes()
     }
 
     /// Bytes that are mapped now.

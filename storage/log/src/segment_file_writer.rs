@@ -52,6 +52,8 @@ pub(crate) struct SegmentFileWriter {
     /// Recovery can skip the active segment up to this position, because a resume snapshot covers
     /// it.
     pub(crate) resume_position: u64,
+    /// Sealed segments that the summary file lacks.
+    pub(crate) segments_without_row: usize,
     /// True if this process has written nothing since its last sync.
     is_synced: bool,
     /// LSN of the last frame that was written or truncated.

@@ -10,28 +10,29 @@
 mod log_deletion;
 mod log_start;
 mod marks;
-mod parallel;
 mod partition_deletion;
 
 pub(crate) use log_deletion::finish_log_deletion;
-pub use parallel::for_each_in_parallel;
 pub(crate) use partition_deletion::resume_partition_deletions;
 
 use crate::checkpoint::{CheckpointStore, PartitionCheckpoint, WalCheckpoint};
 use crate::epoch_floors::{EpochFloors, range_of};
 use crate::error::sync_error;
 use crate::failure_latch::FailureLatch;
+use crate::helper_threads::{HelperThreads, PARTS_PER_THREAD};
 use crate::mutation::{ActiveMutation, LogMutation};
 use crate::partition_log::PartitionLog;
 use crate::recovery::{create_partition_dir, open_new_partition};
 use crate::wal::prepare_file;
 use crate::{LogError, LogOptions, paths};
-use parallel::{PARTS_PER_THREAD, run_in_parallel};
 use pyralog_env::Disk;
 use pyralog_model::{Durability, LeaderEpoch, Lsn, PartitionId, StoreId};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
+
+/// A new WAL file is synced in steps of this size. Commits would wait 30 ms or more for one sync of all of it.
+const PREPARE_STEP_BYTES: usize = 1 << 20;
 
 /// A task of the segment writer.
 #[derive(Debug, Clone)]
@@ -90,6 +91,7 @@ pub struct SegmentWriter {
     pub(crate) failure: FailureLatch,
     options: LogOptions,
     mutation: ActiveMutation,
+    helpers: HelperThreads,
 }
 
 impl SegmentWriter {
@@ -101,7 +103,9 @@ impl SegmentWriter {
         (wal, epoch_floors): (WalCheckpoint, EpochFloors),
         options: LogOptions,
     ) -> SegmentWriter {
+        let threads_max = disk.parallelism().max(options.write_threads);
         SegmentWriter {
+            helpers: HelperThreads::new("pyralog-segment", threads_max),
             disk,
             pyramid,
             store,
@@ -304,7 +308,7 @@ impl SegmentWriter {
         };
         let parts: Vec<_> =
             partitions.chunks(part_len.clamp(1, self.options.partitions_per_sync)).collect();
-        let saved = run_in_parallel(self.disk.parallelism(), &parts, |partitions| {
+        let saved = self.helpers.try_collect(self.disk.parallelism(), &parts, |partitions| {
             flush_tails(partitions, next_lsn)?;
             sync_partitions(partitions, self.options.resume_bytes_min)
         })?;
@@ -320,7 +324,7 @@ impl SegmentWriter {
 
     fn write_behind(&self, logs: &[Arc<PartitionLog>]) -> Result<(), LogError> {
         let kept_bytes = self.options.write_behind_bytes;
-        let written = run_in_parallel(self.options.write_threads, logs, |log| {
+        let written = self.helpers.try_collect(self.options.write_threads, logs, |log| {
             if !log.is_deleted() {
                 log.lock_file_writer().write_behind(log, kept_bytes)?;
             }
@@ -338,7 +342,7 @@ impl SegmentWriter {
     ) -> Result<(), LogError> {
         let is_new = |log: &&Arc<PartitionLog>| log.view(|view| view.segments.is_empty());
         let new: Vec<_> = partitions.iter().filter(is_new).collect();
-        run_in_parallel(self.disk.parallelism(), &new, |log| {
+        self.helpers.try_collect(self.disk.parallelism(), &new, |log| {
             flush_tails(std::slice::from_ref(log), needed).map(|()| Vec::<()>::new())
         })?;
         Ok(())
@@ -358,8 +362,9 @@ impl SegmentWriter {
     fn prepare(&mut self, number: u32) -> Result<WriterReport, LogError> {
         let sync_directory = !self.mutation.is(LogMutation::NoDirectorySync);
         let bytes = self.options.wal_file_bytes;
+        let (disk, step) = (&*self.disk, PREPARE_STEP_BYTES);
         let created =
-            prepare_file(&*self.disk, &self.pyramid, self.store, number, bytes, sync_directory);
+            prepare_file(disk, &self.pyramid, self.store, number, bytes, sync_directory, step);
         match created {
             Ok(()) => Ok(WriterReport::Prepared(number)),
             Err(LogError::DiskFull { .. }) => Ok(WriterReport::NotPrepared),

@@ -2,7 +2,7 @@
 //! timestamps.
 //!
 //! The index is in memory while the segment grows, and in two small files after it is sealed. The
-//! files are derived: if one is missing or damaged, the segment is scanned.
+//! files are derived: if one is missing or damaged, the segment is scanned. They are read on first use.
 //!
 //! ```text
 //! .offsets  ├─ "PYRAOFFS" 8 ─┼─ CRC 4 ─┼─ version u16 ─┼─ flags 2 ─┼─ entries 8 ─┼─ segment bytes 8 ─┼─ …
@@ -188,6 +188,17 @@ impl SparseIndex {
         Ok(offsets.and_then(|bytes| decode_facts(&bytes).map(|(facts, _)| facts)))
     }
 
+    /// Reads only the header of an `.offsets` file, so the checksum is not verified.
+    pub(crate) fn read_unverified_facts(
+        disk: &dyn Disk,
+        dir: &Path,
+        name: SegmentName,
+    ) -> Option<SealedFacts> {
+        let mut header = [0; OFFSETS_HEADER_BYTES];
+        disk.open(&name.file(dir, "offsets")).ok()?.read_exact_at(&mut header, 0).ok()?;
+        Some(facts_in_header(&header))
+    }
+
     /// The content of the `.offsets` and the `.times` file.
     pub(crate) fn encode(&self, facts: &SealedFacts) -> (Vec<u8>, Vec<u8>) {
         (self.encode_offsets(facts), self.encode_times())
@@ -215,6 +226,11 @@ impl SparseIndex {
     /// Number of entries.
     pub(crate) fn len(&self) -> usize {
         self.entries.len()
+    }
+
+    /// The memory of the entries.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        size_of_val(self.entries.as_slice())
     }
 
     fn encode_offsets(&self, facts: &SealedFacts) -> Vec<u8> {
@@ -264,14 +280,17 @@ fn set_checksum(mut bytes: Vec<u8>) -> Vec<u8> {
 /// Decodes the facts in an `.offsets` file, and its number of entries.
 fn decode_facts(offsets: &[u8]) -> Option<(SealedFacts, usize)> {
     let count = read_entry_count(offsets, OFFSETS_MAGIC, VERSION, OFFSETS_HEADER_BYTES, 16)?;
-    let facts = SealedFacts {
+    Some((facts_in_header(offsets), count))
+}
+
+fn facts_in_header(offsets: &[u8]) -> SealedFacts {
+    SealedFacts {
         segment_bytes: u64_at(offsets, 24),
         next_offset: Offset(u64_at(offsets, 32)),
         last_lsn: Lsn(u64_at(offsets, 40)),
         last_epoch: LeaderEpoch(u64_at(offsets, 48) as u32),
         has_sessions: offsets[14] & 1 != 0,
-    };
-    Some((facts, count))
+    }
 }
 
 /// The version in a complete header.

@@ -32,7 +32,7 @@ pub use raw::{
     batch_max_timestamp, decode_raw_records,
 };
 pub use rewrite::{rewrite_batch, with_append_time};
-pub use single::find_record;
+pub use single::{find_record, may_have_keys};
 pub use validation::{BATCH_RECORDS_BYTES_MAX, RecordsSummary, validate_records};
 
 /// The attribute bit of a record that is a delta.

@@ -2,10 +2,11 @@
 
 use crate::balance::TOLERANCE;
 use crate::evacuation::{Absences, Obstacle, Obstacles};
-use crate::layout::Layout;
+use crate::layout::{Layout, PartitionLoad};
 use bytesize::ByteSize;
 use pyralog_directory::Directory;
 use pyralog_model::NodeNumber;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 pub(crate) fn name(directory: &Directory, node: NodeNumber) -> String {
@@ -43,7 +44,9 @@ fn of_node(layout: &Layout<'_>, absences: &Absences, node: NodeNumber) -> Option
     let directory = layout.directory;
     let is_leaving = |id| directory.partition_move(id).is_some_and(|it| it.from.contains(&node));
     let left = layout.partitions.iter().filter(|it| it.nodes.contains(&node) || is_leaving(it.id));
-    let (count, name) = (left.count(), name(directory, node));
+    let left: Vec<_> = left.collect();
+    let (count, name) = (left.len(), name(directory, node));
+    let work = format!("{} left{}", partitions(count), estimate(layout, &left).unwrap_or_default());
     let remove = format!("remove it with `pyralog node remove {name}`");
     if directory.is_drained(node) {
         return Some(match count {
@@ -52,7 +55,7 @@ fn of_node(layout: &Layout<'_>, absences: &Absences, node: NodeNumber) -> Option
             ),
             0 if layout.is_up(node) => format!("node {name} is drained; stop it, and {remove}"),
             0 => format!("node {name} is drained; {remove}"),
-            _ => format!("draining node {name}: {} left", partitions(count)),
+            _ => format!("draining node {name}: {work}"),
         });
     }
     let silence = time(*layout.observed.silences.get(&node)?);
@@ -62,7 +65,7 @@ fn of_node(layout: &Layout<'_>, absences: &Absences, node: NodeNumber) -> Option
         }
         (false, _) if count == 0 => return None,
         (true, _) => {
-            format!("repairing the copies of dead node {name}: {} left", partitions(count))
+            format!("repairing the copies of dead node {name}: {work}")
         }
         (false, Some(after)) => {
             format!(
@@ -75,6 +78,28 @@ fn of_node(layout: &Layout<'_>, absences: &Absences, node: NodeNumber) -> Option
              cluster set repair_after=15m`"
         ),
     })
+}
+
+/// The time for a new replica of each partition, if all nodes that have them send at `copy_rate`.
+fn estimate(layout: &Layout<'_>, left: &[&PartitionLoad]) -> Option<String> {
+    let (mut bytes, mut senders) = (0, BTreeSet::<NodeNumber>::new());
+    for partition in left {
+        let holders = earlier_nodes(layout, partition);
+        senders.extend(holders.iter().filter(|node| layout.is_up(**node)));
+        let receiver = partition.nodes.iter().find(|node| !holders.contains(node));
+        bytes += receiver.map_or(partition.bytes, |node| layout.missing_bytes(partition, *node));
+    }
+    let rate = layout.directory.settings().copy_rate.saturating_mul(senders.len() as u64);
+    let minutes = bytes.checked_div(rate)? / 60;
+    let (bytes, time) = (ByteSize(bytes).display().si(), time(Duration::from_secs(minutes * 60)));
+    (minutes > 0).then(|| format!("; their {bytes} take at least {time} at copy_rate"))
+}
+
+/// The nodes of a partition before its move.
+fn earlier_nodes<'a>(layout: &Layout<'a>, partition: &PartitionLoad) -> &'a [NodeNumber] {
+    let moved = layout.directory.partition_move(partition.id).map(|change| &change.from);
+    let placed = || layout.directory.placement(partition.id).map(|it| &it.replicas);
+    moved.or_else(placed).map_or(&[], Vec::as_slice)
 }
 
 pub(crate) fn of_obstacles(directory: &Directory, obstacles: &Obstacles) -> Vec<String> {
@@ -132,11 +157,8 @@ pub(crate) fn of_reassigned(directory: &Directory) -> Option<String> {
 pub(crate) fn of_moves(layout: &Layout<'_>) -> Option<String> {
     let moving = || layout.partitions.iter().filter(|partition| partition.is_changing);
     let missing = moving().flat_map(|partition| {
-        let change = layout.directory.partition_move(partition.id);
-        let placed = layout.directory.placement(partition.id).map(|it| &it.replicas);
-        let before = change.map(|change| &change.from).or(placed);
-        let new =
-            partition.nodes.iter().filter(move |node| before.is_some_and(|it| !it.contains(node)));
+        let before = earlier_nodes(layout, partition);
+        let new = partition.nodes.iter().filter(move |node| !before.contains(node));
         new.map(move |node| layout.missing_bytes(partition, *node))
     });
     let (count, bytes) = (moving().count(), ByteSize(missing.sum()).display().si());

@@ -60,6 +60,8 @@ pub struct PyramidArguments {
     pub shen_settings: ShenSettings,
     /// How long the state of an idle producer is retained.
     pub producer_id_expiration: Duration,
+    /// The number of threads that run programs.
+    pub program_threads: usize,
     /// How long a keyed or durable actor stays in memory without a message.
     pub actor_idle_timeout: Duration,
     /// Sends the HTTP requests of durable actors.
@@ -175,10 +177,13 @@ pub(crate) fn pyramid_child(
         messaging: node.messaging.clone(),
         durable: durable.clone(),
         queries: Arc::new(QueriesOfPrograms(queries.clone())),
+        threads: arguments.program_threads,
         clock: Arc::clone(&node.clock),
         entropy: Arc::clone(&node.entropy),
     });
     let programs_in_sql: Arc<dyn ProgramFunctions> = Arc::new(ProgramsInSql(programs.clone()));
+    // Other replicas send as much as clients do, or more.
+    let replica_threads = arguments.kafka_settings.threads_max;
     let kafka = KafkaMetrics::default();
     let mut doors = kafka_children(KafkaArguments {
         listeners: arguments.kafka_listeners,
@@ -194,7 +199,7 @@ pub(crate) fn pyramid_child(
         postgres_children(PostgresArguments { listener, access, queries: queries.clone(), entropy })
     }));
     let column_files = ColumnFiles::new(ColumnFileArguments {
-        shen: shen.clone(),
+        shen: shen.for_scans(),
         queries: queries.clone(),
         transactions: transactions.clone(),
         disk: Arc::clone(&node.disk),
@@ -215,7 +220,7 @@ pub(crate) fn pyramid_child(
     });
     let queries_arguments = QueryEngineArguments {
         queries: queries.clone(),
-        shen: shen.for_all_nodes(),
+        shen: shen.for_all_nodes().for_scans(),
         pharaoh: pharaoh.clone(),
         system: Arc::new(system),
         transactions: transactions.clone(),
@@ -227,7 +232,7 @@ pub(crate) fn pyramid_child(
     };
     let store_options =
         (arguments.log_options, arguments.cleanup_options, arguments.key_index_settings);
-    let replica_links = ReplicaLinks::new(&node.links, pharaoh.hub().clone());
+    let replica_links = ReplicaLinks::new(&node.links, pharaoh.hub().clone(), replica_threads);
     let backups = arguments.tier.map(|options| {
         let (clock, entropy) = (Arc::clone(&node.clock), Arc::clone(&node.entropy));
         Backups::new(BackupArguments {

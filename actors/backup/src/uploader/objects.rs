@@ -6,6 +6,7 @@ use futures::TryStreamExt;
 use pyralog_bugs::ClusterBug;
 use pyralog_log::ReplicaBatch;
 use pyralog_model::{ApiError, ErrorCode, LeaderEpoch, Offset};
+use pyralog_partition::ReaderPool;
 use pyralog_tier::{BuiltObject, MergeLimits, ObjectBuilder, ObjectEntry, TierManifest};
 use std::ops::Range;
 use std::time::Duration;
@@ -70,7 +71,9 @@ impl Uploader {
         let read = self
             .served
             .store
-            .read_log(log, move |log| log.read_for_backup(from, bytes_max))
+            .read_log_on(ReaderPool::Background, log, move |log| {
+                log.read_for_backup(from, bytes_max)
+            })
             .await?;
         let lacks_tombstones = log.tombstones_removed_below()
             > from.max(round.tombstones_removed_below)

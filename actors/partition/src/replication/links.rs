@@ -15,7 +15,7 @@ use super::inbox::ReplicaInbox;
 use super::outbox::{Outbox, Urgency, lock};
 use super::replica::ReplicaEvent;
 use crate::circles::link_endpoint;
-use crate::store::AppendObserver;
+use crate::store::{AppendObserver, TurnThread};
 use futures::poll;
 use pyralog_behaviour::ChildSpec;
 use pyralog_cluster::{Links, PeerStream, ServiceFuture, StreamService, StreamServiceId};
@@ -29,6 +29,7 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock, Weak};
 use std::task::Poll;
 use std::time::Duration;
 use tokio::io::BufReader;
+use tokio::runtime::Handle;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 
@@ -64,6 +65,9 @@ struct SharedLinks {
     /// The number of the last stream from each peer. Earlier streams end.
     inbound: Mutex<HashMap<StoreId, u64>>,
     copy_rate: CopyRate,
+    /// The threads of the readers. Each ends with its last stream.
+    threads: Mutex<Vec<Weak<TurnThread>>>,
+    threads_max: usize,
 }
 
 /// Another node, as a receiver.
@@ -108,7 +112,8 @@ impl Drop for Deliveries {
 
 impl ReplicaLinks {
     /// Offers the service to other nodes. Streams are opened when [`replication_child`] runs.
-    pub fn new(links: &Links, hub: DirectoryHub) -> ReplicaLinks {
+    /// Up to `threads_max` threads read the streams of other nodes.
+    pub fn new(links: &Links, hub: DirectoryHub, threads_max: usize) -> ReplicaLinks {
         let shared = ReplicaLinks(Arc::new(SharedLinks {
             links: links.clone(),
             hub,
@@ -119,6 +124,8 @@ impl ReplicaLinks {
             receive_memory: Arc::new(Semaphore::new(RECEIVE_BYTES_MAX)),
             inbound: Mutex::default(),
             copy_rate: CopyRate::default(),
+            threads: Mutex::default(),
+            threads_max,
         }));
         links.serve_streams(StreamServiceId::Replication, Arc::new(shared.clone()));
         shared
@@ -308,6 +315,19 @@ impl StreamService for ReplicaLinks {
         let links = self.clone();
         Box::pin(async move { links.read_frames(stream).await })
     }
+
+    /// A new thread while there are few, and otherwise the one with the fewest streams.
+    fn runtime(&self) -> Option<Arc<dyn AsRef<Handle> + Send + Sync>> {
+        let mut threads = lock(&self.0.threads);
+        threads.retain(|thread| thread.strong_count() > 0);
+        if threads.len() < self.0.threads_max
+            && let Ok(started) = TurnThread::for_replicas().map(Arc::new)
+        {
+            threads.push(Arc::downgrade(&started));
+            return Some(started);
+        }
+        Some(threads.iter().min_by_key(|thread| thread.strong_count())?.upgrade()?)
+    }
 }
 
 /// The child that connects to the other nodes.
@@ -410,7 +430,7 @@ mod tests {
             entropy: Arc::new(RealEntropy),
         };
         let links = Links::simulated(settings, Arc::new(PanickingNetwork(counter)));
-        let replicas = ReplicaLinks::new(&links, hub);
+        let replicas = ReplicaLinks::new(&links, hub, 1);
         let children =
             vec![link_child(LinkArguments { links, listener: None }), replication_child(&replicas)];
         let _root = Supervisor::start("node", SupervisorSpec::one_for_one(children), clock, None)

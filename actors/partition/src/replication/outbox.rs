@@ -53,6 +53,8 @@ struct SendQueue {
     bytes: usize,
     /// The task will write within [`DELAY`].
     is_timer_set: bool,
+    /// A frame was delayed since the timer last fired.
+    has_new_delayed: bool,
 }
 
 struct FrameWriter {
@@ -86,6 +88,7 @@ impl Outbox {
         if queue.is_connected {
             queue.bytes += frame.bytes();
             queue.frames.push_back(frame);
+            queue.has_new_delayed |= urgency == Urgency::Delayed;
             if urgency == Urgency::Delayed && !std::mem::replace(&mut queue.is_timer_set, true) {
                 drop(queue);
                 self.has_delayed.notify_one();
@@ -149,10 +152,21 @@ impl Outbox {
     async fn end_delays(&self) -> std::convert::Infallible {
         loop {
             self.has_delayed.notified().await;
-            tokio::time::sleep(DELAY).await;
-            lock(&self.queue).is_timer_set = false;
-            self.flush();
+            // The timer runs on while frames are delayed, because each start wakes this task once more.
+            loop {
+                tokio::time::sleep(DELAY).await;
+                if !self.keep_timer() {
+                    break;
+                }
+                self.flush();
+            }
         }
+    }
+
+    fn keep_timer(&self) -> bool {
+        let mut queue = lock(&self.queue);
+        queue.is_timer_set = std::mem::take(&mut queue.has_new_delayed);
+        queue.is_timer_set
     }
 
     fn poll_write_all(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -462,6 +462,7 @@ impl Replica {
             }
             MemberEffect::Lead { epoch } => {
                 self.leads = Some(epoch);
+                self.arguments.log.set_follower(false);
                 if !self.is_isolated {
                     self.begin_service(epoch, server);
                 }

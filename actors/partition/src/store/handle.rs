@@ -8,7 +8,7 @@ use super::key_index::{
     ColdKeySource, FoundRecord, KeyIndexJob, KeyIndexes, KeyLookup, KeyLookupError,
 };
 use super::metrics::{StoreGauges, StoreMetrics};
-use super::reader_threads::ReadJob;
+use super::reader_threads::{ReadJob, ReaderPool};
 use super::retention_time::{ClusterTime, RetentionTimeSource};
 use super::scrub_thread::ScrubJob;
 use super::segment_writer_thread::{CleanupTask, SegmentWriterJob};
@@ -47,6 +47,7 @@ pub struct StoreHandle {
     pub(super) unsynced_committer: Arc<SharedCommitter>,
     pub(super) writer_jobs: SyncSender<SegmentWriterJob>,
     pub(super) reads: mpsc::Sender<Option<ReadJob>>,
+    pub(super) background_reads: mpsc::Sender<Option<ReadJob>>,
     /// Lookups of keys have their own threads, because a scan can take long.
     pub(super) key_lookups: mpsc::Sender<Option<ReadJob>>,
     pub(super) scrubs: SyncSender<ScrubJob>,
@@ -106,7 +107,7 @@ impl StoreHandle {
         Ok(CommitSlot { committer: Arc::clone(committer), slot })
     }
 
-    /// Leaves all commits to the threads of the committers, so that other threads go on if the disk hangs.
+    /// Keeps the threads of clients from committing, so that they go on if the disk hangs.
     pub fn delegate_commits(&self, is_delegated: bool) {
         self.committer.set_delegated(is_delegated);
         self.unsynced_committer.set_delegated(is_delegated);
@@ -135,6 +136,11 @@ impl StoreHandle {
     /// Has the appends of `queue_received` committed.
     pub(crate) fn commit_received(&self) {
         self.committer.commit_received();
+    }
+
+    /// For how long a thread has not read the messages of other replicas, because it commits.
+    pub(crate) fn replica_turn_age(&self) -> Duration {
+        self.committer.replica_turn_age()
     }
 
     /// The durability of the log that the request concerns.
@@ -365,7 +371,8 @@ impl StoreHandle {
         from: Offset,
         bytes_max: usize,
     ) -> Result<LogReadResult, LogError> {
-        self.read_isolated(log, from, bytes_max, Isolation::ReadCommitted).await
+        self.read_isolated(log, from, bytes_max, Isolation::ReadCommitted, ReaderPool::Foreground)
+            .await
     }
 
     /// Like `read`, up to the end that `isolation` names.
@@ -375,12 +382,14 @@ impl StoreHandle {
         from: Offset,
         bytes_max: usize,
         isolation: Isolation,
+        pool: ReaderPool,
     ) -> Result<LogReadResult, LogError> {
         let read = move |log: &PartitionLog| log.read_isolated(from, bytes_max, isolation);
+        log.note_reader();
         if log.is_in_memory(from) {
             return read(log);
         }
-        self.read_log(log, read).await
+        self.read_log_on(pool, log, read).await
     }
 
     /// The first batch that ends after `from` and has a record at `time` or later, in
@@ -489,8 +498,22 @@ impl StoreHandle {
         log: &Arc<PartitionLog>,
         read: impl Fn(&PartitionLog) -> Result<T, LogError> + Send + 'static,
     ) -> Result<T, LogError> {
+        self.read_log_on(ReaderPool::Foreground, log, read).await
+    }
+
+    /// Like `read_log`, on a thread of this pool.
+    pub async fn read_log_on<T: Send + 'static>(
+        &self,
+        pool: ReaderPool,
+        log: &Arc<PartitionLog>,
+        read: impl Fn(&PartitionLog) -> Result<T, LogError> + Send + 'static,
+    ) -> Result<T, LogError> {
+        let threads = match pool {
+            ReaderPool::Foreground => &self.reads,
+            ReaderPool::Background => &self.background_reads,
+        };
         let (log, findings) = (Arc::clone(log), self.findings.clone());
-        self.run_on_reader(&self.reads, move || findings.check_read(&log, || read(&log))).await
+        self.run_on_reader(threads, move || findings.check_read(&log, || read(&log))).await
     }
 
     async fn run_on_reader<T: Send + 'static>(

@@ -1,4 +1,4 @@
-//! A few threads for reads that may touch the disk, so that a slow disk does not block the
+//! Threads for reads that may touch the disk, so that a slow disk does not block the
 //! threads of the async runtime.
 
 use pyralog_disk::OwnedThread;
@@ -6,6 +6,15 @@ use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex};
 use tokio::sync::mpsc;
+
+/// The threads that run a read. The pools have the same size.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReaderPool {
+    /// For consumers, and for replicas that acknowledgements wait for.
+    Foreground,
+    /// For repair, SQL and uploads, which could keep any number of threads busy.
+    Background,
+}
 
 /// A read that sends its own response.
 pub(crate) type ReadJob = Box<dyn FnOnce() + Send>;

@@ -13,12 +13,15 @@
 //! So does everything while the disk is slow, and everything in a cluster with several Pyramids:
 //! if the disk hangs, the connections must still tell their clients about the other leaders.
 //!
+//! A thread that receives from other replicas takes turns in a cluster, too. It has no clients, and the
+//! messages that arrive during its sync then need no wake-up of their own.
+//!
 //! A thread reads nothing during its sync. Reading would split the group in two and add wake-ups. On
 //! two cores that was no faster.
 
 use super::commit_queue::{COMMIT_GROUP_REQUESTS, CommitQueue, QueuedCommitGroup, QueuedRequest};
 use pyralog_disk::HealthLatch;
-use pyralog_env::Clock;
+use pyralog_env::{Clock, MonotonicTime};
 use std::cell::RefCell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -32,6 +35,8 @@ const _: () = assert!(COMMIT_QUEUE_MAX <= COMMIT_GROUP_REQUESTS);
 
 /// The most bytes that a thread commits in its own turn.
 const TURN_BYTES_MAX: usize = 256 << 10;
+/// The same for a thread of replicas. Larger groups are a sign of load, under which it should go on reading.
+const REPLICA_TURN_BYTES_MAX: usize = 32 << 10;
 /// A commit that takes this long is slow. A turn waits this long for another thread that commits.
 const TURN_COMMIT_MAX: Duration = Duration::from_millis(1);
 /// After this many slow commits in a row, turns do not commit, because the connections of the thread
@@ -80,8 +85,10 @@ struct CommitterState {
     /// The committer's thread has work.
     is_thread_called: bool,
     is_thread_waiting: bool,
-    /// Only the committer's thread commits.
+    /// The threads of clients do not commit.
     is_delegated: bool,
+    /// When the running turn of a thread of replicas began.
+    replica_turn_began: Option<MonotonicTime>,
     /// Appends of followers wait for `commit_received`.
     has_received: bool,
     /// The thread ends: `Some(true)` for a clean stop. The queue takes no further request.
@@ -91,6 +98,14 @@ struct CommitterState {
 impl CommitterState {
     fn is_disk_quick(&self) -> bool {
         self.slow_commits < SLOW_COMMITS_MAX
+    }
+
+    fn fits_turn(&self, role: TurnRole) -> bool {
+        let bytes_max = match role {
+            TurnRole::Clients => TURN_BYTES_MAX,
+            TurnRole::Replicas => REPLICA_TURN_BYTES_MAX,
+        };
+        self.queue.bytes() <= bytes_max && self.is_disk_quick()
     }
 }
 
@@ -110,6 +125,7 @@ impl SharedCommitter {
             is_thread_called: false,
             is_thread_waiting: false,
             is_delegated: false,
+            replica_turn_began: None,
             has_received: false,
             stop: None,
         };
@@ -137,12 +153,12 @@ impl SharedCommitter {
             return;
         }
         state.queue.push(request);
-        if !CommitTurns::request(self) {
+        if !CommitTurns::request(self, TurnRole::Clients) {
             self.call_thread(state);
         }
     }
 
-    /// While this is set, a turn only collects its group and calls the committer's thread.
+    /// While this is set, a turn for clients only collects its group and calls the committer's thread.
     pub(crate) fn set_delegated(&self, is_delegated: bool) {
         self.state().is_delegated = is_delegated;
     }
@@ -157,12 +173,21 @@ impl SharedCommitter {
         state.stop.is_none()
     }
 
-    /// Calls the committer's thread if `queue_received` has queued anything.
-    pub(crate) fn commit_received(&self) {
+    /// Has the appends of `queue_received` committed: in the turn of this thread, or by the committer's thread.
+    pub(crate) fn commit_received(self: &Arc<SharedCommitter>) {
         let mut state = self.state();
-        if std::mem::take(&mut state.has_received) {
+        let may_take_turn = state.committer.is_some() && state.fits_turn(TurnRole::Replicas);
+        if std::mem::take(&mut state.has_received)
+            && !(may_take_turn && CommitTurns::request(self, TurnRole::Replicas))
+        {
             self.call_thread(state);
         }
+    }
+
+    /// For how long a thread of replicas has not read its streams, because it commits.
+    pub(crate) fn replica_turn_age(&self) -> Duration {
+        let began = self.state().replica_turn_began;
+        began.map_or(Duration::ZERO, |began| self.clock.monotonic().since(began))
     }
 
     /// Ends the committer's thread after the requests that are queued.
@@ -203,22 +228,22 @@ impl SharedCommitter {
     }
 
     /// Commits what is queued on this thread if that is quick, else calls the committer's thread.
-    fn take_turn(&self) {
+    fn take_turn(&self, role: TurnRole) {
         let mut state = self.state();
-        if state.is_delegated {
+        if role == TurnRole::Clients && state.is_delegated {
             return self.call_thread(state);
         }
-        if state.committer.is_none() && state.is_disk_quick() {
+        if role == TurnRole::Clients && state.committer.is_none() && state.is_disk_quick() {
             // The present commit is probably as quick as the last ones.
             state.waiting += 1;
             let returned = self.committer_returned.wait_timeout(state, TURN_COMMIT_MAX);
             state = returned.unwrap_or_else(PoisonError::into_inner).0;
             state.waiting -= 1;
         }
-        let bytes = state.queue.bytes();
-        let is_small = bytes <= TURN_BYTES_MAX && state.is_disk_quick();
+        let (bytes, is_small) = (state.queue.bytes(), state.fits_turn(role));
         let committer = state.committer.take_if(|committer| is_small && committer.has_room(bytes));
         let Some(mut committer) = committer else { return self.call_thread(state) };
+        state.replica_turn_began = (role == TurnRole::Replicas).then(|| self.clock.monotonic());
         let group = state.queue.take_group();
         drop(state);
         let is_quick = self.commit(&mut *committer, group);
@@ -245,7 +270,7 @@ impl SharedCommitter {
 
     fn return_committer(&self, committer: Box<dyn GroupCommitter>, is_quick: Option<bool>) {
         let mut state = self.state();
-        state.committer = Some(committer);
+        (state.committer, state.replica_turn_began) = (Some(committer), None);
         match is_quick {
             Some(true) => state.slow_commits = 0,
             Some(false) => state.slow_commits = state.slow_commits.saturating_add(1),
@@ -255,11 +280,15 @@ impl SharedCommitter {
             // The first of them may not take it.
             self.committer_returned.notify_all();
         }
+        if state.is_thread_called {
+            self.call_thread(state);
+        }
     }
 
     fn call_thread(&self, mut state: MutexGuard<'_, CommitterState>) {
         state.is_thread_called = true;
-        if std::mem::take(&mut state.is_thread_waiting) {
+        // During a turn, the thread would wake only to wait for the committer.
+        if state.committer.is_some() && std::mem::take(&mut state.is_thread_waiting) {
             // The thread would wake only to wait for the lock.
             drop(state);
             self.thread_called.notify_one();
@@ -279,9 +308,16 @@ thread_local! {
     static TURNS: RefCell<Option<CommitTurns>> = const { RefCell::new(None) };
 }
 
+/// Whose appends a thread receives.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum TurnRole {
+    Clients,
+    Replicas,
+}
+
 /// The commit turns of a thread.
-#[derive(Default)]
 struct CommitTurns {
+    role: TurnRole,
     requested: Arc<Notify>,
     /// Committers with requests of this thread.
     committers: Vec<Arc<SharedCommitter>>,
@@ -290,10 +326,12 @@ struct CommitTurns {
 }
 
 impl CommitTurns {
-    /// Requests a turn with this committer. Returns false if this thread takes no turns.
-    fn request(committer: &Arc<SharedCommitter>) -> bool {
+    /// Requests a turn with this committer. Returns false if this thread takes no turns in this role.
+    fn request(committer: &Arc<SharedCommitter>, role: TurnRole) -> bool {
         TURNS.with_borrow_mut(|turns| {
-            let Some(turns) = turns else { return false };
+            let Some(turns) = turns.as_mut().filter(|turns| turns.role == role) else {
+                return false;
+            };
             turns.requests += 1;
             if !turns.committers.iter().any(|known| Arc::ptr_eq(known, committer)) {
                 turns.committers.push(Arc::clone(committer));
@@ -307,8 +345,17 @@ impl CommitTurns {
 /// Takes the commit turns of this thread, for ever. Must run on a runtime with a single thread,
 /// which then commits small appends itself instead of waking the committer's thread.
 pub async fn take_commit_turns() {
+    take_turns_as(TurnRole::Clients).await;
+}
+
+pub(super) async fn take_turns_as(role: TurnRole) {
     let requested = Arc::new(Notify::new());
-    let turns = CommitTurns { requested: Arc::clone(&requested), ..CommitTurns::default() };
+    let turns = CommitTurns {
+        role,
+        requested: Arc::clone(&requested),
+        committers: Vec::new(),
+        requests: 0,
+    };
     TURNS.set(Some(turns));
     let _end = EndOfTurns;
     loop {
@@ -321,7 +368,7 @@ pub async fn take_commit_turns() {
         });
         // Appends that need no sync do not wait for those that do.
         committers.sort_by_key(|committer| committer.syncs);
-        committers.iter().for_each(|committer| committer.take_turn());
+        committers.iter().for_each(|committer| committer.take_turn(role));
     }
 }
 

@@ -211,6 +211,10 @@ impl DiskFile for WatchedFile {
         self.watch.run(|| self.file.sync_all())
     }
 
+    fn release_pages(&self, position: u64, bytes: u64) {
+        self.file.release_pages(position, bytes);
+    }
+
     fn start_writing(&self, position: u64, bytes: u64) {
         self.watch.run(|| self.file.start_writing(position, bytes));
     }

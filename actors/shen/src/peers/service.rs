@@ -56,7 +56,7 @@ impl PeerService {
     /// The service of this node.
     pub fn new(shen: &Shen) -> PeerService {
         PeerService {
-            shen: shen.for_own_partitions(),
+            shen: shen.for_own_partitions().for_scans(),
             requests: Arc::new(Semaphore::new(REQUESTS_MAX)),
             waiting: Arc::new(Semaphore::new(WAITING_MAX)),
             received_bytes: Arc::new(Semaphore::new(RECEIVED_BYTES_MAX)),

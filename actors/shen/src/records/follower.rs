@@ -2,7 +2,7 @@
 
 use super::{ReadResponse, Records};
 use pyralog_model::{ApiError, Isolation, Offset, PartitionId};
-use pyralog_partition::{FollowerPartition, Watermarks};
+use pyralog_partition::{FollowerPartition, ReaderPool, Watermarks};
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -45,7 +45,11 @@ impl Follower {
         bytes_max: usize,
         isolation: Isolation,
     ) -> Result<ReadResponse, ApiError> {
-        let read = self.0.store.read_isolated(&self.0.log, from, bytes_max, isolation).await?;
+        let read = self
+            .0
+            .store
+            .read_isolated(&self.0.log, from, bytes_max, isolation, ReaderPool::Foreground)
+            .await?;
         Ok(ReadResponse::new(read, self.watermarks()))
     }
 }

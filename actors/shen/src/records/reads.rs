@@ -125,7 +125,11 @@ impl Records {
         bytes_max: usize,
     ) -> Result<ReadResponse, ApiError> {
         if !has_cold_records(served, from) {
-            match served.store.read_isolated(&served.log, from, bytes_max, self.isolation).await {
+            match served
+                .store
+                .read_isolated(&served.log, from, bytes_max, self.isolation, self.reader_pool)
+                .await
+            {
                 // The records have just left the disk.
                 Err(_) if has_cold_records(served, from) => {}
                 read => return Ok(ReadResponse::new(read?, served.watermarks())),

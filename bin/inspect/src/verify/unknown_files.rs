@@ -20,6 +20,7 @@ const KNOWN_FILES: [(&str, &[&str]); 3] = [
             "restored",
             "lane",
             "clock",
+            "scrub",
             "epoch-floors",
             "epoch-floors.new",
             "meta.redb",

@@ -1,6 +1,6 @@
 //! `pyralog config check`: shows and validates the configuration.
 
-use crate::config::{ConfigSettingRow, NodeSettings};
+use crate::config::{ConfigSettingRow, MachineShares, NodeSettings};
 use crate::node_flags::NodeFlags;
 use clap::Subcommand;
 use pyralog_client::flags::{OutputFlag, OutputFormat};
@@ -25,8 +25,11 @@ pub fn check(flags: &NodeFlags, format: OutputFormat) -> Result<(), Failure> {
     let cells = |row: &ConfigSettingRow| {
         vec![row.key.clone(), or_dash(row.value.as_ref()), row.origin.clone()]
     };
-    format
-        .print(&rows, || output::table(&["key", "value", "from"], &[], rows.iter().map(cells)))?;
+    let table = || output::table(&["key", "value", "from"], &[], rows.iter().map(cells));
+    format.print(&rows, table)?;
+    if matches!(format, OutputFormat::Table) && flags.roles().pyramid {
+        output::print_note(&describe_threads(configuration.machine().shares()));
+    }
     let settings = NodeSettings::of(&configuration, flags.roles());
     settings.check()?;
     // Checks that depend on the role or on the host are only warnings without --role: the
@@ -41,4 +44,15 @@ pub fn check(flags: &NodeFlags, format: OutputFormat) -> Result<(), Failure> {
         output::print_note(&format!("warning: {warning}"));
     }
     Ok(())
+}
+
+fn describe_threads(shares: MachineShares) -> String {
+    let MachineShares {
+        runtime_threads, connection_threads, write_threads, reader_threads, ..
+    } = shares;
+    format!(
+        "threads: {runtime_threads} each for actors, SQL and programs; {connection_threads} for Kafka \
+         connections; {write_threads} for large writes; {reader_threads} readers each for consumers, \
+         scans and keys"
+    )
 }

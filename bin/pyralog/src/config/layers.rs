@@ -1,5 +1,6 @@
 //! Combines the configuration sources: defaults, file, environment and flags.
 
+use super::machine::{BUDGET_KEYS, MachineSize};
 use super::value::{ConfigValue, RawConfigValue};
 use super::{ConfigError, ConfigKey, ConfigSection, ErrorLocation, KEYS, file};
 use pyralog_directory::Roles;
@@ -10,6 +11,8 @@ use std::path::{Path, PathBuf};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SettingOrigin {
     Default,
+    /// A default that follows from the size of the machine.
+    Machine,
     /// The defaults of `pyralog dev`.
     Dev,
     File(PathBuf, usize),
@@ -23,6 +26,7 @@ impl fmt::Display for SettingOrigin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             SettingOrigin::Default => f.write_str("default"),
+            SettingOrigin::Machine => f.write_str("machine"),
             SettingOrigin::Dev => f.write_str("dev"),
             SettingOrigin::File(path, line) => write!(f, "{}:{line}", path.display()),
             SettingOrigin::Variable(name) => f.write_str(name),
@@ -109,6 +113,7 @@ impl ConfigLayers {
             let key = self.key_of_assignment(name)?;
             configuration.put_text(key, text, SettingOrigin::Program, ErrorLocation::Whole)?;
         }
+        configuration.fit_to_machine()?;
         Ok(configuration)
     }
 
@@ -154,6 +159,50 @@ impl MergedConfig {
             .iter()
             .find(|setting| setting.key.section == section && setting.key.name == name)
             .expect("every key of the table has a setting")
+    }
+
+    /// The configured size of the machine, or else the detected one.
+    pub fn machine(&self) -> MachineSize {
+        let value = |name| &self.get(ConfigSection::Pyramid, name).value;
+        let mut machine = None;
+        let mut detected = || *machine.get_or_insert_with(MachineSize::detect);
+        MachineSize {
+            cores: match value("cores") {
+                ConfigValue::Count(cores) => *cores as usize,
+                _ => detected().cores,
+            },
+            memory_bytes: match value("memory") {
+                ConfigValue::Bytes(bytes) => *bytes,
+                _ => detected().memory_bytes,
+            },
+        }
+    }
+
+    /// Sets the size of the machine, and raises the budgets that no source has set.
+    fn fit_to_machine(&mut self) -> Result<(), ConfigError> {
+        let machine = self.machine();
+        let mebibytes = |bytes: u64| format!("{}MiB", bytes >> 20);
+        let mut derived = vec![
+            ("cores", machine.cores.min(1_024).to_string()),
+            ("memory", mebibytes(machine.memory_bytes)),
+        ];
+        derived.retain(|(name, _)| self.get(ConfigSection::Pyramid, name).raw_text.is_empty());
+        let factor = machine.shares().budget_factor;
+        for name in BUDGET_KEYS.into_iter().filter(|_| factor > 1) {
+            if let Setting {
+                value: ConfigValue::Bytes(bytes),
+                origin: SettingOrigin::Default,
+                ..
+            } = self.get(ConfigSection::Pyramid, name)
+            {
+                derived.push((name, mebibytes(bytes * factor)));
+            }
+        }
+        for (name, text) in derived {
+            let key = self.get(ConfigSection::Pyramid, name).key;
+            self.put_text(key, &text, SettingOrigin::Machine, ErrorLocation::Whole)?;
+        }
+        Ok(())
     }
 
     fn defaults() -> MergedConfig {

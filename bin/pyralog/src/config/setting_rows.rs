@@ -10,7 +10,7 @@ pub struct ConfigSettingRow {
     pub key: String,
     /// The value as it was given, or `null`.
     pub value: Option<String>,
-    /// Origin of the value: `default`, a file with line, a variable or a flag.
+    /// Origin of the value: `default`, `machine`, a file with line, a variable or a flag.
     pub origin: String,
     /// Always `null`, because all keys are supported. Scripts may still read the field.
     pub takes_effect_with: Option<&'static str>,
@@ -43,7 +43,10 @@ impl MergedConfig {
             .iter()
             .filter(|setting| ours(setting.key.section))
             .filter(|setting| {
-                !matches!(setting.origin, SettingOrigin::Default | SettingOrigin::Dev)
+                !matches!(
+                    setting.origin,
+                    SettingOrigin::Default | SettingOrigin::Machine | SettingOrigin::Dev
+                )
             })
             .filter_map(|setting| Some((setting.into(), ignored_reason(setting.key, roles)?)))
             .collect()

@@ -11,7 +11,8 @@ mod tier;
 use super::kafka_listener::{KafkaListener, split_address};
 use super::layers::SettingOrigin;
 use super::{
-    ConfigError, ConfigLayers, ConfigSection, ConfigSettingRow, ConfigValue, MergedConfig,
+    ConfigError, ConfigLayers, ConfigSection, ConfigSettingRow, ConfigValue, MachineShares,
+    MergedConfig,
 };
 use pyralog_directory::{FeatureLevel, Roles};
 use pyralog_durable::OutboundHosts;
@@ -54,6 +55,7 @@ pub struct NodeSettings {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PyramidSettings {
+    pub shares: MachineShares,
     pub listen_addr: String,
     pub advertised: Option<(String, u16)>,
     pub kafka_listeners: Vec<KafkaListener>,
@@ -61,6 +63,7 @@ pub struct PyramidSettings {
     pub shards: u32,
     pub segment_bytes: u64,
     pub segment_cache_bytes: u64,
+    pub segment_index_memory_bytes: u64,
     pub open_files_max: u64,
     pub message_bytes_max: u64,
     pub replication_factor: u64,
@@ -71,6 +74,7 @@ pub struct PyramidSettings {
     pub auto_create_logs: bool,
     pub partitions_default: u32,
     pub kafka_request_bytes_max: u64,
+    pub kafka_memory_bytes: u64,
     pub kafka_connections_max: u64,
     pub kafka_connections_per_address_max: u64,
     pub producer_id_expiration: Duration,
@@ -94,7 +98,8 @@ pub struct PyramidSettings {
     pub column_files_delay: Duration,
     pub idle_priority: bool,
     pub scrub_interval: Duration,
-    pub scrub_bytes_per_second: u64,
+    /// `None` if it follows from the stored bytes.
+    pub scrub_bytes_per_second: Option<u64>,
     pub compaction_bytes_per_second_max: u64,
     pub compaction_memory_bytes: u64,
     pub key_index_memory_bytes: u64,
@@ -170,6 +175,7 @@ impl PyramidSettings {
         let election_timeout = Duration::from_millis(keys.number("raft_election_timeout_ms"));
         let heartbeat_interval = Duration::from_millis(keys.number("raft_heartbeat_interval_ms"));
         PyramidSettings {
+            shares: keys.configuration.machine().shares(),
             election_timeout,
             // The first releases accepted any interval and did not use it.
             heartbeat_interval: heartbeat_interval.min(election_timeout / 3),
@@ -181,6 +187,7 @@ impl PyramidSettings {
             shards: u32::try_from(keys.number("shards")).expect("the table caps it"),
             segment_bytes: keys.number("segment_size"),
             segment_cache_bytes: keys.number("segment_cache_size"),
+            segment_index_memory_bytes: keys.number("segment_index_memory"),
             open_files_max: keys.number("open_files"),
             message_bytes_max: keys.number("max_message_bytes"),
             replication_factor: keys.number("replication_factor"),
@@ -189,6 +196,7 @@ impl PyramidSettings {
             partitions_default: u32::try_from(keys.number("default_partitions"))
                 .expect("the table caps it"),
             kafka_request_bytes_max: keys.number("kafka_request_size_max"),
+            kafka_memory_bytes: keys.number("kafka_memory"),
             kafka_connections_max: keys.number("kafka_connections_max"),
             kafka_connections_per_address_max: keys.number("kafka_connections_per_address_max"),
             producer_id_expiration: keys.duration("producer_id_expiration"),
@@ -214,7 +222,7 @@ impl PyramidSettings {
             column_files_delay: keys.duration("column_files_delay"),
             idle_priority: keys.switch("idle_priority"),
             scrub_interval: keys.duration("scrub_interval"),
-            scrub_bytes_per_second: keys.number("scrub_rate"),
+            scrub_bytes_per_second: keys.configured_number("scrub_rate"),
             compaction_bytes_per_second_max: keys.number("compaction_rate"),
             compaction_memory_bytes: keys.number("compaction_memory"),
             key_index_memory_bytes: keys.number("key_index_memory"),
@@ -318,7 +326,11 @@ impl SectionValues<'_> {
     fn configured_number(&self, name: &str) -> Option<u64> {
         let setting = self.configuration.get(self.section, name);
         match setting.value {
-            ConfigValue::Count(number) if setting.origin != SettingOrigin::Default => Some(number),
+            ConfigValue::Count(number) | ConfigValue::Bytes(number)
+                if setting.origin != SettingOrigin::Default =>
+            {
+                Some(number)
+            }
             _ => None,
         }
     }

@@ -72,6 +72,7 @@ fn every_key_is_documented() {
          are not safe. A file may contain both sections. Unknown keys and invalid values are errors, which\n\
          show their line. An empty environment variable counts as not set. If the key needs a value, the node\n\
          logs a warning.\n\n\
+         The defaults of memory are for a small machine. They [grow](sizing.md#large-machines) with `cores` and `memory`.\n\n\
          A node with `--role obelisk` reads `[obelisk]`, and its flags set keys of that section. All other nodes\n\
          take name, data directory and addresses from `[pyramid]`. A node with both roles reads from `[obelisk]`\n\
          only the keys that `[pyramid]` does not have, and its Obelisk listens on `link_addr`.\n\n\

@@ -220,6 +220,12 @@ impl DiskFile for PooledFile {
         self.sync(true)
     }
 
+    fn release_pages(&self, position: u64, bytes: u64) {
+        if let Some(file) = &*self.open.read().expect("no one panics in a file") {
+            file.release_pages(position, bytes);
+        }
+    }
+
     /// A closed file has nothing to write.
     fn start_writing(&self, position: u64, bytes: u64) {
         if let Some(file) = &*self.open.read().expect("no one panics in a file") {

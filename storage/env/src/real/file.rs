@@ -77,6 +77,10 @@ impl DiskFile for RealFile {
     /// On Linux, `POSIX_FADV_DONTNEED` starts writing dirty pages without waiting for them. It
     /// drops only pages that are already clean.
     fn start_writing(&self, position: u64, bytes: u64) {
+        self.release_pages(position, bytes);
+    }
+
+    fn release_pages(&self, position: u64, bytes: u64) {
         let Some(bytes) = NonZeroU64::new(bytes) else { return };
         let _ = fadvise(&self.file, position, Some(bytes), Advice::DontNeed);
     }

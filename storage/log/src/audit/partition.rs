@@ -5,7 +5,9 @@ use super::derived_files::DerivedFiles;
 use super::segments::{AuditedSegment, ExpectedSegment};
 use super::wal::{WalTail, WalTailFrame};
 use super::{AuditRequest, Auditor, KeyIndexDirectory};
-use crate::paths::{self, KEYS_DIR, NEW_RESERVATION_FILE, RESERVATION_FILE, SegmentName};
+use crate::paths::{
+    self, KEYS_DIR, NEW_RESERVATION_FILE, RESERVATION_FILE, SUMMARY_FILE, SegmentName,
+};
 use crate::reservation_file::read_copies;
 use crate::resume_snapshot::{RESUME_EXTENSION, ResumeSnapshot};
 use crate::sessions::{PartitionFiles, SNAPSHOT_EXTENSION, SessionTable};
@@ -123,7 +125,8 @@ impl Auditor<'_> {
                 // The key index is checked by `storage/index`.
                 None if entry.is_dir && entry.name == KEYS_DIR => has_keys = true,
                 None if !entry.is_dir
-                    && [RESERVATION_FILE, NEW_RESERVATION_FILE].contains(&&*entry.name) => {}
+                    && [RESERVATION_FILE, NEW_RESERVATION_FILE, SUMMARY_FILE]
+                        .contains(&&*entry.name) => {}
                 _ => self.report_unknown_file(&dir.join(&entry.name)),
             }
         }

@@ -65,11 +65,12 @@ impl Committer {
         let targets = self.direct_write_targets(&group);
         let mut direct_writes: Vec<DirectWrite<'_>> =
             targets.iter().filter_map(|log| DirectWrite::begin(log, &mut group)).collect();
-        DirectWrite::write_all(&mut direct_writes, self.options.write_threads);
+        DirectWrite::write_all(&mut direct_writes, &self.helpers, self.options.write_threads);
         if !group.frames.is_empty() {
             let written = self.write_to_wal(group.frames, group.bytes);
             self.respond(group.pending, written, responses);
         }
+        DirectWrite::sync_all(&mut direct_writes, &self.helpers, self.syncs_max);
         for write in direct_writes {
             let (pending, written) = self.finish_direct_write(write);
             self.respond(pending, written, responses);

@@ -3,14 +3,14 @@
 //!
 //! Syncing a growing file is slower than overwriting the WAL, but for large writes the difference
 //! is small. Writeback of all segments starts first, then the rest of the group is written to the
-//! WAL, and then the segments are synced.
+//! WAL, and then the segments are synced concurrently.
 
 use super::{CommitGroup, Committer, PendingResponse};
-use crate::LogError;
 use crate::durable::SyncProof;
 use crate::partition_log::PartitionLog;
 use crate::segment_file_writer::SegmentFileWriter;
-use crate::segment_writer::{WriterTask, for_each_in_parallel};
+use crate::segment_writer::WriterTask;
+use crate::{HelperThreads, LogError};
 use pyralog_model::PartitionId;
 use std::collections::BTreeMap;
 use std::sync::{Arc, MutexGuard};
@@ -22,6 +22,7 @@ pub(super) struct DirectWrite<'a> {
     file_writer: MutexGuard<'a, SegmentFileWriter>,
     group: CommitGroup,
     written: Option<Result<(), LogError>>,
+    synced: Option<Result<SyncProof, LogError>>,
 }
 
 /// Direct writes since the last checkpoint. Recovery has to verify all of these bytes.
@@ -40,21 +41,36 @@ impl<'a> DirectWrite<'a> {
     ) -> Option<DirectWrite<'a>> {
         let file_writer = log.try_lock_file_writer()?;
         let group = group.take_partition(log.id());
-        Some(DirectWrite { log, file_writer, group, written: None })
+        Some(DirectWrite { log, file_writer, group, written: None, synced: None })
     }
 
     /// Writes the parts to their segments. One thread copies only about a gigabyte a second into the page cache.
-    pub(super) fn write_all(writes: &mut [DirectWrite<'_>], threads_max: usize) {
+    pub(super) fn write_all(
+        writes: &mut [DirectWrite<'_>],
+        helpers: &HelperThreads,
+        threads_max: usize,
+    ) {
         let parts = writes
             .iter_mut()
             .map(|it| (it.log, &mut *it.file_writer, &mut it.group.frames, &mut it.written));
-        for_each_in_parallel(
-            threads_max,
-            parts.collect(),
-            |(log, file_writer, frames, written)| {
-                *written = Some(file_writer.write_direct(log, frames));
-            },
-        );
+        helpers.for_each(threads_max, parts.collect(), |(log, file_writer, frames, written)| {
+            *written = Some(file_writer.write_direct(log, frames));
+        });
+    }
+
+    /// Syncs the parts that were written, and shows them to readers.
+    pub(super) fn sync_all(
+        writes: &mut [DirectWrite<'_>],
+        helpers: &HelperThreads,
+        threads_max: usize,
+    ) {
+        let parts = writes.iter_mut().map(|it| {
+            let written = it.written.take().expect("write_all comes first");
+            (it.log, &mut *it.file_writer, &it.group.frames, written, &mut it.synced)
+        });
+        helpers.for_each(threads_max, parts.collect(), |(log, writer, frames, written, synced)| {
+            *synced = Some(written.and_then(|()| writer.sync_direct(log, frames)));
+        });
     }
 }
 
@@ -92,15 +108,13 @@ impl Committer {
         (fits && is_tail_small).then(|| Arc::clone(&partition.log))
     }
 
-    /// Syncs a direct write.
+    /// Counts a direct write, and requests a checkpoint if one is due.
     pub(super) fn finish_direct_write(
         &mut self,
         write: DirectWrite<'_>,
     ) -> (Vec<PendingResponse>, Result<SyncProof, LogError>) {
-        let DirectWrite { log, mut file_writer, group, written } = write;
-        let synced = written
-            .expect("write_all comes first")
-            .and_then(|()| file_writer.sync_direct(log, &group.frames));
+        let DirectWrite { log, group, synced, .. } = write;
+        let synced = synced.expect("sync_all comes first");
         if synced.is_ok() {
             self.partitions.get_mut(&log.id()).expect("the partition is open").counted_bytes = 0;
             self.counts.direct_writes += 1;

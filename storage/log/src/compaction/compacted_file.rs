@@ -99,9 +99,11 @@ impl<'a> CompactedFile<'a> {
             has_sessions: !sessions.is_empty(),
         };
         // This also syncs the directory, and with it the name of the segment.
-        self.log.files().write_derived_files(self.name, sessions, &self.extent.index, &facts)?;
+        let index = self.extent.index.growing().clone();
+        self.log.files().write_derived_files(self.name, sessions, &index, &facts)?;
         let CompactedFile { log, name, path, file, extent, last_lsn, .. } = self;
         let segment = Arc::new(Segment::new(name, path, file, log.store, extent));
+        segment.seal_index(index, facts, &log.disk, &log.cache);
         Ok(SegmentReplacement {
             entry,
             segment,

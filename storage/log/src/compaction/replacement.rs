@@ -60,7 +60,7 @@ impl SegmentWriter {
             return Err(LogError::NotOpen(log.id()));
         }
         // The lock prevents truncation, sealing and a move of the start.
-        let file_writer = log.lock_file_writer();
+        let mut file_writer = log.lock_file_writer();
         let mutation = file_writer.mutation;
         let Some(range) = log.view(|view| segment_range(view, &replacement.sources)) else {
             return Ok(ReplacementOutcome::SourcesChanged);
@@ -84,6 +84,8 @@ impl SegmentWriter {
             view.segments.splice(range.start..end, [Arc::clone(&replacement.segment)]).collect()
         });
         log.retire_segments(old);
+        file_writer.segments_without_row += 1;
+        file_writer.update_summary(log)?;
         Ok(ReplacementOutcome::Done)
     }
 

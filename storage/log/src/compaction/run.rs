@@ -136,7 +136,7 @@ impl CompactionRun<'_> {
     ) -> Result<(), LogError> {
         let old = 0..=self.now.earliest.0.saturating_sub_unsigned(retention_ms);
         sources.iter().try_for_each(|segment| {
-            let segment_ms = segment.extent(|extent| extent.index.max_timestamp);
+            let segment_ms = segment.extent(|extent| extent.index.max_timestamp());
             segment.walk(segment.base(), |header, batch| {
                 self.count_read(header.frame_bytes())?;
                 if let Some(ProducerFrame::Marker(marker, offset)) =

@@ -100,6 +100,7 @@ impl PartitionLog {
     pub(crate) fn record_end_at_open(&self) {
         let end = self.end();
         self.cleanup().end_at_open = end;
+        self.update_view(|view| view.keyless_from = end);
     }
 
     /// True if nothing was appended since the store was opened.
@@ -217,7 +218,7 @@ impl PartitionLog {
                     base: segment.base(),
                     end: extent.end,
                     bytes: extent.bytes - SEGMENT_HEADER_BYTES as u64,
-                    max_timestamp: extent.index.max_timestamp,
+                    max_timestamp: extent.index.max_timestamp(),
                     first_timestamp: extent.first_timestamp,
                     is_sealed: index < sealed || segment.is_compacted(),
                 })
@@ -269,7 +270,7 @@ impl PartitionLog {
     /// If a segment cannot be read.
     pub(crate) fn load_record_times_before(&self, end: Offset) -> Result<bool, LogError> {
         let mut segments = self.sealed_segments_to(end);
-        segments.retain(|segment| !segment.extent(|extent| extent.index.has_record_times));
+        segments.retain(|segment| !segment.extent(|extent| extent.index.has_record_times()));
         segments.iter().try_for_each(|segment| segment.load_record_times())?;
         Ok(!segments.is_empty())
     }
@@ -339,8 +340,8 @@ impl PartitionLog {
             return Ok(());
         }
         let sessions = files.sessions_after(first.base(), removed)?;
-        let (index, bytes, next_offset, last_epoch) = last
-            .extent(|extent| (extent.index.clone(), extent.bytes, extent.end, extent.last_epoch));
+        let (index, bytes) = last.with_index(|index, bytes| (index.clone(), bytes))?;
+        let (next_offset, last_epoch) = last.extent(|extent| (extent.end, extent.last_epoch));
         let facts = SealedFacts {
             segment_bytes: bytes,
             next_offset,

@@ -1,5 +1,5 @@
-//! Opens one partition. Sealed segments are opened by their indexes, and the last segment is
-//! scanned.
+//! Opens one partition. Sealed segments are opened by their summary or their indexes, and the last
+//! segment is scanned.
 
 mod active;
 mod compacted;
@@ -12,9 +12,10 @@ use crate::mutation::LogMutation;
 use crate::partition_log::{LogView, PartitionLog};
 use crate::paths::SegmentName;
 use crate::reservation_file::{Reservation, ReservationFile};
+use crate::sealed_summary::{SealedRow, SealedSummary, read_summary};
 use crate::segment::{
-    SEGMENT_HEADER_BYTES, Segment, SegmentExtent, SegmentScan, SegmentScanRequest, encode_header,
-    has_header, scan,
+    SEGMENT_HEADER_BYTES, Segment, SegmentExtent, SegmentIndex, SegmentScan, SegmentScanRequest,
+    encode_header, has_header, scan,
 };
 use crate::segment_file_writer::{SegmentFileWriter, remove_segments_before};
 use crate::segment_writer::ignore_disk_full;
@@ -89,6 +90,9 @@ impl PartitionOpener<'_> {
             let what = format!("offsets {}..{end} are missing", checkpoint.log_start);
             return Err(self.corrupt(&dir, end, what));
         }
+        let active = names.last().filter(|last| last.compaction_number == 0);
+        let sealed = &names[..names.len() - usize::from(active.is_some())];
+        let summary = read_summary(self.files(id, &dir), sealed, file_writer.mutation)?;
         let mut sessions = SessionTable::default();
         for (index, &name) in names.iter().enumerate() {
             let is_last = index + 1 == names.len();
@@ -97,13 +101,13 @@ impl PartitionOpener<'_> {
                 return Err(self.corrupt(&dir, name.base, what));
             }
             let found = match manifest.segment_at(name.base) {
-                Some(entry) => self.open_compacted(id, &dir, entry)?,
+                Some(entry) => self.open_compacted(id, &dir, entry, &summary)?,
                 None if is_last => {
                     sessions = self.sessions_after(id, &dir, first, &view.segments)?;
                     sessions.begin_segment(name.base);
                     self.open_active(id, &dir, name.base, known, file_writer.lsn, &mut sessions)?
                 }
-                None => self.open_sealed(id, &dir, name)?,
+                None => self.open_sealed(id, &dir, name, &summary)?,
             };
             report.torn_tails += u64::from(found.torn);
             end = found.segment.extent(|extent| extent.end);
@@ -112,6 +116,9 @@ impl PartitionOpener<'_> {
                 (file_writer.lsn, file_writer.epoch) = (found.last_lsn, found.last_epoch);
             }
             file_writer.resume_position = found.resume_position;
+            let row = found.segment.sealed_row();
+            file_writer.segments_without_row +=
+                usize::from(row.is_some_and(|row| summary.get(&name) != Some(&row)));
             view.segments.push(Arc::new(found.segment));
         }
         if end < pending.end_after_truncations(checkpoint.next_offset, checkpoint.lsn) {
@@ -227,15 +234,15 @@ impl PartitionOpener<'_> {
         id: PartitionId,
         dir: &Path,
         name: SegmentName,
+        summary: &SealedSummary,
     ) -> Result<OpenedSegment, LogError> {
         let path = name.file(dir, "segment");
         let file = self.open_file(&path)?;
         let len = file.len().map_err(io_error("cannot measure", &path))?;
-        let index = SparseIndex::read_files(&**self.disk, dir, name)?;
         let matches_file =
             |facts: &SealedFacts| facts.segment_bytes == len && facts.last_lsn.0 < u64::MAX;
-        if let Some((index, facts)) = index.filter(|(_, facts)| matches_file(facts)) {
-            return Ok(self.segment_from_index(name, path, file, index, &facts));
+        if let Some(row) = self.find_row(dir, name, summary, matches_file)? {
+            return Ok(self.segment_from_row(path, file, row));
         }
         // A sealed segment was synced completely, so damage is corruption.
         let request = self.scan_request(id, &file, &path, name.base, len, Lsn::default());
@@ -243,18 +250,33 @@ impl PartitionOpener<'_> {
         Ok(self.segment_from_scan(name, path, file, scanned))
     }
 
-    fn segment_from_index(
+    /// The facts about a sealed segment from the summary, or else from its index files.
+    fn find_row(
         &self,
+        dir: &Path,
         name: SegmentName,
+        summary: &SealedSummary,
+        matches_file: impl Fn(&SealedFacts) -> bool,
+    ) -> Result<Option<SealedRow>, LogError> {
+        if let Some(row) = summary.get(&name).filter(|row| matches_file(&row.facts)) {
+            return Ok(Some(*row));
+        }
+        let index = SparseIndex::read_files(&**self.disk, dir, name)?;
+        let index = index.filter(|(_, facts)| matches_file(facts));
+        Ok(index.map(|(index, facts)| SealedRow::of(name, &index, facts)))
+    }
+
+    fn segment_from_row(
+        &self,
         path: PathBuf,
         file: Arc<dyn DiskFile>,
-        index: SparseIndex,
-        facts: &SealedFacts,
+        row: SealedRow,
     ) -> OpenedSegment {
-        let (last_lsn, last_epoch) = (facts.last_lsn, facts.last_epoch);
-        let (bytes, end) = (facts.segment_bytes, facts.next_offset);
+        let SealedFacts { segment_bytes: bytes, next_offset: end, last_lsn, last_epoch, .. } =
+            row.facts;
+        let index = SegmentIndex::sealed(row, self.disk, &self.options.segment_cache, None);
         let extent = SegmentExtent { bytes, end, last_epoch, first_timestamp: None, index };
-        let segment = Segment::new(name, path, file, self.store, extent);
+        let segment = Segment::new(row.name, path, file, self.store, extent);
         OpenedSegment { segment, last_lsn, last_epoch, torn: false, resume_position: 0 }
     }
 

@@ -38,7 +38,7 @@ impl Segment {
     /// The last indexed position whose frame has an epoch of at most `epoch`. The first position if
     /// there is none.
     fn last_entry_in_epoch(&self, epoch: LeaderEpoch, end: u64) -> Result<u64, LogError> {
-        let positions = self.extent(|extent| extent.index.positions());
+        let positions = self.with_index(|index, _| index.positions())?;
         let mut cursor = FrameCursor::new(&*self.file, &self.path, self.store(), end, 0);
         let (mut within, mut after) = (0, positions.len());
         while within < after {
@@ -55,7 +55,7 @@ impl Segment {
     /// The frame that contains `offset`, or the next frame if compaction has removed it. There must
     /// be one.
     pub(crate) fn frame_containing(&self, offset: Offset) -> Result<FrameHeader, LogError> {
-        let (end, start) = self.extent(|extent| (extent.bytes, extent.index.position_of(offset)));
+        let (end, start) = self.with_index(|index, end| (end, index.position_of(offset)))?;
         let mut cursor = FrameCursor::for_read(self, end, 0);
         let mut position = start.unwrap_or(SEGMENT_HEADER_BYTES as u64);
         loop {
@@ -75,8 +75,9 @@ impl Segment {
 
     /// The last frame. The segment must not be empty.
     pub(crate) fn last_frame(&self) -> Result<FrameHeader, LogError> {
-        let (end, positions) = self.extent(|extent| (extent.bytes, extent.index.positions()));
-        let mut position = positions.last().copied().unwrap_or(SEGMENT_HEADER_BYTES as u64);
+        let (end, last) =
+            self.with_index(|index, end| (end, index.position_of(Offset(u64::MAX))))?;
+        let mut position = last.unwrap_or(SEGMENT_HEADER_BYTES as u64);
         let mut cursor = FrameCursor::for_read(self, end, 0);
         loop {
             let header = self.frame_at(&mut cursor, position)?;
@@ -104,7 +105,7 @@ impl Segment {
         from: Offset,
         mut visit: impl FnMut(&FrameHeader, &Bytes) -> Result<ControlFlow<()>, LogError>,
     ) -> Result<(), LogError> {
-        let (end, start) = self.extent(|extent| (extent.bytes, extent.index.position_of(from)));
+        let (end, start) = self.with_index(|index, end| (end, index.position_of(from)))?;
         let mut cursor = FrameCursor::for_read(self, end, WINDOW_BYTES);
         let mut position = start.unwrap_or(SEGMENT_HEADER_BYTES as u64);
         while position < end {

@@ -29,7 +29,7 @@ impl Segment {
         look: impl FnOnce(StoredBatch<'_>) -> T,
     ) -> Result<Option<T>, LogError> {
         let (range, extent_bytes) =
-            self.extent(|extent| (extent.index.byte_range_of(offset, extent.bytes), extent.bytes));
+            self.with_index(|index, end| (index.byte_range_of(offset, end), end))?;
         let mapped = self.mapped(&range, extent_bytes, cache);
         let read;
         let frames = match mapped.as_ref().and_then(|mapped| mapped.mapping.as_ref()) {

@@ -2,7 +2,7 @@
 //! that was never acknowledged, or damage to acknowledged frames.
 
 use super::cursor::FrameCursor;
-use super::{SEGMENT_HEADER_BYTES, Segment, SegmentExtent};
+use super::{SEGMENT_HEADER_BYTES, Segment, SegmentExtent, SegmentIndex};
 use crate::error::io_error;
 use crate::frame::{FRAME_HEADER_BYTES, magic_positions};
 use crate::resume_snapshot::ResumeSnapshot;
@@ -63,7 +63,7 @@ impl SegmentScan {
             end: next_offset,
             last_epoch,
             first_timestamp: Some(first_timestamp),
-            index: resume.index,
+            index: SegmentIndex::Resident(resume.index),
         };
         let synced_before = segment_bytes;
         (SegmentScan { extent, last_lsn, last_epoch, synced_before, torn: false }, resume.sessions)

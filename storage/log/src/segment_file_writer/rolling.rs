@@ -66,12 +66,16 @@ impl SegmentFileWriter {
         self.write_sessions(log, active.name)?;
         index.write_files(&*log.disk, &log.dir, active.name, &facts)?;
         self.start_segment(log)?;
-        remove_if_present(log, &active.name.file(&log.dir, RESUME_EXTENSION))
+        active.seal_index(index, facts, &log.disk, &log.cache);
+        remove_if_present(log, &active.name.file(&log.dir, RESUME_EXTENSION))?;
+        self.segments_without_row += 1;
+        self.update_summary(log)
     }
 
     /// The index of the active segment in its present state, and the facts that are stored with it.
     pub(crate) fn index_and_facts(&self, active: &Segment) -> (SparseIndex, SealedFacts) {
-        let (index, last_epoch) = active.extent(|extent| (extent.index.clone(), extent.last_epoch));
+        let (index, last_epoch) =
+            active.extent(|extent| (extent.index.growing().clone(), extent.last_epoch));
         let facts = SealedFacts {
             segment_bytes: self.position,
             next_offset: self.end,

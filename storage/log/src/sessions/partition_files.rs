@@ -37,7 +37,11 @@ impl PartitionFiles<'_> {
     ) -> Result<SessionTable, LogError> {
         let mut newest = None;
         for (index, segment) in sealed.iter().enumerate().rev() {
-            newest = self.sessions_after_segment(segment)?.map(|kept| (kept, index + 1));
+            let kept = match segment.sealed_row() {
+                Some(row) => self.read_snapshot(row.name, &row.facts)?,
+                None => self.sessions_after_segment(segment)?,
+            };
+            newest = kept.map(|kept| (kept, index + 1));
             if newest.is_some() {
                 break;
             }
@@ -121,6 +125,7 @@ impl PartitionFiles<'_> {
         self.disk.sync_dir(self.dir).map_err(sync_error(self.dir))
     }
 
+    /// The sessions as of the end of a segment, if all of its derived files are intact.
     pub(crate) fn sessions_after_segment(
         &self,
         segment: &Segment,

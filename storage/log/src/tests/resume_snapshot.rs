@@ -27,7 +27,7 @@ fn open(store: &TestStore) -> (Vec<RecoveredPartition>, u64) {
         Some(RecoveredPartition {
             bytes: extent.bytes,
             first_timestamp: extent.first_timestamp,
-            index: extent.index,
+            index: extent.index.growing().clone(),
             sessions: log.view(|view| view.sessions.clone()),
             bounds: log.bounds(),
             epoch: log.last_epoch(),

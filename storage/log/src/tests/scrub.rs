@@ -2,7 +2,7 @@
 
 use super::audit::compacted::{compacted, keyed_and_sealed};
 use super::sessions::in_session;
-use super::test_store::{P, TestStore, batch, small};
+use super::test_store::{P, STORE, TestStore, batch, pyramid, small};
 use crate::*;
 use pyralog_env::Disk;
 use pyralog_model::{Finding, Offset, Severity};
@@ -183,4 +183,38 @@ fn scrub_skips_segments_that_are_compacted_meanwhile() {
     assert_eq!(scrubber.step(&store.logs, 700).findings, []);
     assert_eq!(store.logs[&P].delete_retired_segments().unwrap(), 0);
     assert_eq!(pass(&mut scrubber, &store, 700).findings, []);
+}
+
+fn continued(store: &TestStore) -> Scrubber {
+    scrubber(store).with_saved_position(&pyramid(), STORE)
+}
+
+#[test]
+fn scrub_continues_after_restarts_and_finds_earlier_damage_again() {
+    let mut store = TestStore::new(small());
+    store.append_batches(0..120, 3_000);
+    store.finish();
+    let (first, last) = (store.file(".segment", 0), store.file(".segment", 10));
+    [&first, &last].iter().for_each(|path| store.disk.flip_bit(path, 900, 2).unwrap());
+    // Each process reads a little more than two segments. One of them is the first one.
+    let damaged = |_| {
+        let findings = continued(&store).step(&store.logs, 70_000).findings;
+        Vec::from_iter(findings.into_iter().map(|finding| finding.path))
+    };
+    let found = Vec::from_iter((0..10).map(damaged));
+    assert!(found.iter().all(|paths| paths[0] == first), "{found:?}");
+    let starts = found.iter().position(|paths| paths.contains(&last));
+    assert!(starts.is_some_and(|starts| starts > 3), "{found:?}");
+}
+
+#[test]
+fn scrub_begins_again_after_a_complete_pass_and_without_an_intact_position() {
+    let store = sealed();
+    let segments = |store| pass(&mut continued(store), store, 10_000).segments;
+    assert_eq!((segments(&store), segments(&store)), (2, 2));
+    continued(&store).step(&store.logs, 40_000);
+    assert_eq!(segments(&store), 1);
+    continued(&store).step(&store.logs, 40_000);
+    store.disk.flip_bit(&pyramid().join("scrub"), 30, 0).unwrap();
+    assert_eq!(segments(&store), 2);
 }

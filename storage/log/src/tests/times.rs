@@ -48,6 +48,7 @@ fn store_with(time_of: fn(i64) -> i64) -> TestStore {
         let old = index.with_times_from(&times).unwrap();
         old.write_files(&store.disk, &dir, name, &facts).unwrap();
     }
+    store.disk.remove_file(&dir.join(paths::SUMMARY_FILE)).unwrap();
     store.disk.sync_dir(&dir).unwrap();
     store.reboot(1)
 }

@@ -130,6 +130,7 @@ pub(crate) fn prepare_file(
     number: u32,
     file_bytes: usize,
     sync_directory: bool,
+    unsynced_bytes_max: usize,
 ) -> Result<(), LogError> {
     let path = paths::wal_file(pyramid, number);
     let exists = disk.exists(&path).map_err(io_error("cannot look at", &path))?;
@@ -143,7 +144,7 @@ pub(crate) fn prepare_file(
     if exists {
         disk.remove_file(&path).map_err(io_error("cannot remove", &path))?;
     }
-    let written = write_zeros(disk, &path, store, file_bytes);
+    let written = write_zeros(disk, &path, store, file_bytes, unsynced_bytes_max);
     if written.is_err() {
         // A partial file is useless and takes space.
         let _ = disk.remove_file(&path);
@@ -165,14 +166,19 @@ fn write_zeros(
     path: &Path,
     store: StoreId,
     file_bytes: usize,
+    unsynced_bytes_max: usize,
 ) -> Result<(), LogError> {
     let file = disk.create(path).map_err(io_error("cannot create", path))?;
-    let mut position = PAGE_BYTES;
+    let (mut position, mut synced) = (PAGE_BYTES, PAGE_BYTES);
     while position < file_bytes {
         let chunk = ZEROS.len().min(file_bytes - position);
         file.write_all_at(&ZEROS[..chunk], position as u64)
             .map_err(io_error("cannot write", path))?;
         position += chunk;
+        if position - synced >= unsynced_bytes_max {
+            file.sync_data().map_err(io_error("cannot sync", path))?;
+            synced = position;
+        }
     }
     file.write_all_at(&header_page(store, file_bytes), 0)
         .map_err(io_error("cannot write", path))?;

@@ -66,6 +66,17 @@ fn a_node_is_repaired_only_after_repair_after() {
 }
 
 #[test]
+fn a_long_repair_names_its_time() {
+    let mut cluster = with_log(&[""; 3], 20, 3);
+    cluster.sizes.values_mut().for_each(|bytes| *bytes = 1_000_000_000_000);
+    cluster.kill(NodeNumber(2));
+    cluster.pass_repair_time();
+    let expected = "repairing the copies of dead node p2: 20 partitions left; their 20.0 TB take at \
+                    least 27h 46m at copy_rate";
+    assert_eq!(cluster.plan().notes[0], expected);
+}
+
+#[test]
 fn repair_waits_when_it_could_do_harm() {
     let dead = |racks: &[&str], nodes: &[u32]| {
         let mut cluster = with_log(racks, 20, 3);

@@ -102,6 +102,7 @@ pub async fn start(folder: &Path, sockets: &Sockets) -> Result<NodeTree> {
                 log_settings: LogSettings::default(),
             },
             producer_id_expiration: Duration::from_secs(3600),
+            program_threads: 1,
             actor_idle_timeout: Duration::from_secs(60),
             outbound: Arc::new(pyralog_durable::HttpClient::default()),
             // Mutated requests can make a group wait for members, so these times are short.

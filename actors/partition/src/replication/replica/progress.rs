@@ -101,8 +101,8 @@ impl Replica {
         let Some(due) = self.progress.tick_due.take_if(|due| *due <= Instant::now()) else {
             return false;
         };
-        if due.elapsed() >= self.tick_interval() / 2 {
-            // This process was paused, not the other copies.
+        if due.elapsed().max(self.arguments.store.replica_turn_age()) >= self.tick_interval() / 2 {
+            // This process was paused, or its disk keeps it from reading what the other copies have sent.
             self.progress.waits_for = None;
         }
         true

@@ -4,6 +4,7 @@ use super::{Replica, ReplicaArguments, ReplicaEvent};
 use crate::partition::PartitionMessage;
 use crate::replication::copy_rate::CopyRate;
 use crate::replication::{EpochSample, ReplicaRecords};
+use crate::store::ReaderPool;
 use pyralog_log::{LogError, PartitionLog, ReplicaBatch};
 use pyralog_model::{LeaderEpoch, Offset, StoreId};
 use pyralog_ouroboros::{Chunk, LogEnd, MemberEvent, Ticket};
@@ -30,7 +31,8 @@ impl Replica {
         // The next copy appends the chunk at once. With its frame headers, it must fit one WAL file.
         let wal_share = u32::try_from(self.arguments.store.wal_file_bytes / 4).unwrap_or(u32::MAX);
         let bytes_max = bytes_max.min(READ_BYTES_MAX).min(wal_share);
-        if !self.chain.contains(&ticket.follower()) {
+        let is_learner = !self.chain.contains(&ticket.follower());
+        if is_learner {
             self.arguments.log.keep_tombstones_for(TOMBSTONE_HOLD);
             if let Some(rate) = self.rate_for(ticket.follower(), offsets.start) {
                 self.read_at_rate(ticket, offsets, bytes_max, rate);
@@ -53,13 +55,16 @@ impl Replica {
         }
         let (log, store, links, actor) =
             (Arc::clone(log), store.clone(), links.clone(), actor.clone());
+        // While the next epoch is prepared, writes wait for the learner.
+        let is_repair = is_learner && self.member.is_in_chain();
+        let pool = if is_repair { ReaderPool::Background } else { ReaderPool::Foreground };
         tokio::spawn(async move {
             let memory = match memory {
                 Some(memory) => memory,
                 None => links.reserve(ticket.follower(), bytes_max).await,
             };
-            let read = store.read_log(&log, move |log| read_chunk(log, offsets.clone(), bytes_max));
-            send_chunk(&actor, ticket, read.await, memory);
+            let read = move |log: &PartitionLog| read_chunk(log, offsets.clone(), bytes_max);
+            send_chunk(&actor, ticket, store.read_log_on(pool, &log, read).await, memory);
         });
         None
     }
@@ -103,8 +108,8 @@ impl Replica {
                 drop(turn);
                 drop(links.reserve(ticket.follower(), bytes_max).await);
             };
-            let read =
-                store.read_log(&log, move |log| read_chunk(log, offsets.clone(), bytes_max)).await;
+            let read = move |log: &PartitionLog| read_chunk(log, offsets.clone(), bytes_max);
+            let read = store.read_log_on(ReaderPool::Background, &log, read).await;
             if let Ok(chunk) = &read {
                 links.copy_rate().charge(chunk.bytes, rate);
             }

@@ -114,6 +114,7 @@ impl Replica {
         if self.has_missed_tombstones {
             return Ok(());
         }
+        self.arguments.log.set_follower(true);
         let may_use_reserve = self.may_use_reserve();
         for append in self.position.appends(batches)? {
             let append = AppendRequest { may_use_reserve, ..append };

@@ -70,6 +70,10 @@ impl PartitionKeyIndex {
     ) -> Result<Offset, KeyLookupError> {
         let mut fed_end = self.fed_end.lock().unwrap_or_else(PoisonError::into_inner);
         while *fed_end < until && may_continue() {
+            if let Some(end) = self.log.keyless_end(*fed_end) {
+                *fed_end = end.max(*fed_end);
+                break;
+            }
             let batches = self.read(*fed_end)?;
             // Without a batch, the remaining records were deleted meanwhile, or are not committed.
             let end = batches.last().map_or(self.log.bounds().0, StoredRecords::end).max(*fed_end);

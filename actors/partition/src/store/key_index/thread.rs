@@ -12,7 +12,7 @@ use crate::store::stop_signal::StopSignal;
 use crate::store::write_watch;
 use pyralog_bugs::ClusterBug;
 use pyralog_index::{CompletedIndexTask, IndexError, IndexTask, KeyEntry};
-use pyralog_log::{LogError, for_each_in_parallel};
+use pyralog_log::{HelperThreads, LogError};
 use pyralog_model::Offset;
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -50,6 +50,7 @@ pub(crate) struct KeyIndexThread {
 impl KeyIndexThread {
     pub(crate) fn run(self, queue: Receiver<KeyIndexJob>) {
         write_watch::ignore_this_thread();
+        let helpers = HelperThreads::new("pyralog-keys", self.threads());
         let mut batches_seen = None;
         while !self.stop.is_sent() {
             let reply = match queue.recv_timeout(POLL_INTERVAL) {
@@ -63,7 +64,7 @@ impl KeyIndexThread {
                 continue;
             }
             batches_seen = Some(batches);
-            if catch_unwind(AssertUnwindSafe(|| self.update_all())).is_err() {
+            if catch_unwind(AssertUnwindSafe(|| self.update_all(&helpers))).is_err() {
                 tracing::error!("the key index thread panicked; please report it with the log");
             }
             if let Some(reply) = reply {
@@ -72,9 +73,9 @@ impl KeyIndexThread {
         }
     }
 
-    fn update_all(&self) {
+    fn update_all(&self, helpers: &HelperThreads) {
         let slots = self.indexes.all_slots();
-        for_each_in_parallel(self.threads(), slots.iter().collect(), |slot| {
+        helpers.for_each(self.threads(), slots.iter().collect(), |slot| {
             write_watch::ignore_this_thread();
             if !self.stop.is_sent() {
                 self.update(slot);
@@ -100,7 +101,12 @@ impl KeyIndexThread {
             false => self.remove_unused_files(slot),
         };
         match updated {
-            Ok(()) => slot.succeeded(),
+            Ok(()) => {
+                slot.succeeded();
+                // The index is the last reader of a follower's records.
+                let read_end = slot.opened().map(|index| index.fed_end());
+                slot.log.release_pages_before(read_end.unwrap_or_else(|| slot.log.bounds().1));
+            }
             // The partition is being closed, or the store is stopping.
             Err(_) if self.should_stop(slot) => {}
             Err(error) => {

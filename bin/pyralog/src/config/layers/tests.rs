@@ -204,3 +204,20 @@ fn ignored_settings_have_a_reason() {
     assert_eq!(reason("obelisk.counter_file_size"), None);
     assert_eq!(reason("pyramid.pharaoh_endpoints"), None);
 }
+
+#[test]
+fn budgets_follow_the_machine_unless_they_are_set() {
+    let read = |text: &str| {
+        let file = file(&format!("[pyramid]\nquery_memory = '1GB'\n{text}"));
+        let layers = ConfigLayers { file: Some(file.path().to_owned()), ..ConfigLayers::default() };
+        layers.read().unwrap()
+    };
+    let large = read("cores = 64\nmemory = '256GiB'");
+    assert_eq!(large.get(ConfigSection::Pyramid, "kafka_memory").origin, SettingOrigin::Machine);
+    let large = NodeSettings::of(&large, Roles::BOTH).pyramid.unwrap();
+    assert_eq!((large.kafka_memory_bytes, large.query_memory_bytes), (4 << 30, 1_000_000_000));
+    assert_eq!(large.shares.reader_threads, 32);
+    let small = read("cores = 2");
+    assert_eq!(small.get(ConfigSection::Pyramid, "kafka_memory").origin, SettingOrigin::Default);
+    assert_eq!(small.get(ConfigSection::Pyramid, "memory").origin, SettingOrigin::Machine);
+}

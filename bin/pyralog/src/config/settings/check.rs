@@ -3,6 +3,7 @@
 use super::{NodeSettings, ObeliskSettings, PyramidSettings};
 use crate::config::{ConfigError, ErrorLocation};
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 /// Minimum size of the counter file: one memory-mapped window.
@@ -18,6 +19,7 @@ const LEASE_TERM_MAX: Duration = Duration::from_secs(3600);
 const KAFKA_REQUEST_BYTES_MIN: u64 = 17 << 20;
 /// The size of a Kafka request is a signed 32-bit integer.
 const KAFKA_REQUEST_BYTES_MAX: u64 = i32::MAX as u64;
+const KAFKA_MEMORY_BYTES: RangeInclusive<u64> = 32 << 20..=1 << 40;
 
 /// Minimum rate of compaction in bytes per second.
 const COMPACTION_RATE_MIN: u64 = 1 << 20;
@@ -217,6 +219,11 @@ impl PyramidSettings {
             "choose from 17MiB to 2147483647 bytes",
         )?;
         require(
+            KAFKA_MEMORY_BYTES.contains(&self.kafka_memory_bytes),
+            format!("kafka_memory is {} bytes", self.kafka_memory_bytes),
+            "choose from 32MiB to 1TiB: a response can have 32 MiB",
+        )?;
+        require(
             self.query_memory_bytes >= QUERY_MEMORY_BYTES_MIN,
             format!("query_memory is {} bytes", self.query_memory_bytes),
             "choose 16MiB or more: sorting a few thousand rows needs that much",
@@ -237,7 +244,7 @@ impl PyramidSettings {
             "choose a duration like \"5m\"",
         )?;
         require(
-            self.scrub_bytes_per_second > 0,
+            self.scrub_bytes_per_second != Some(0),
             "scrub_rate is 0 bytes".into(),
             "to disable scans, set scrub_interval to 0s",
         )?;

@@ -4,8 +4,9 @@
 use super::{OpenedSegment, PartitionOpener};
 use crate::error::io_error;
 use crate::paths::SegmentName;
+use crate::sealed_summary::SealedSummary;
 use crate::segment::{encode_compacted_header, has_header, scan};
-use crate::sparse_index::SparseIndex;
+use crate::sparse_index::SealedFacts;
 use crate::{CompactedSegment, CompactionManifest, LogError, SessionTable};
 use pyralog_model::{Lsn, Offset, PartitionId};
 use std::path::Path;
@@ -56,6 +57,7 @@ impl PartitionOpener<'_> {
         id: PartitionId,
         dir: &Path,
         entry: &CompactedSegment,
+        summary: &SealedSummary,
     ) -> Result<OpenedSegment, LogError> {
         let name = entry.name();
         let path = name.file(dir, "segment");
@@ -65,12 +67,10 @@ impl PartitionOpener<'_> {
             let what = format!("it has {len} bytes instead of {}", entry.bytes);
             return Err(self.corrupt(&path, entry.base, what));
         }
-        let index = SparseIndex::read_files(&**self.disk, dir, name)?;
-        let matches_file = |facts: &crate::sparse_index::SealedFacts| {
-            facts.segment_bytes == len && facts.next_offset == entry.end
-        };
-        if let Some((index, facts)) = index.filter(|(_, facts)| matches_file(facts)) {
-            return Ok(self.segment_from_index(name, path, file, index, &facts));
+        let matches_file =
+            |facts: &SealedFacts| facts.segment_bytes == len && facts.next_offset == entry.end;
+        if let Some(row) = self.find_row(dir, name, summary, matches_file)? {
+            return Ok(self.segment_from_row(path, file, row));
         }
         if !has_header(&*file, &path, &encode_compacted_header(self.store, id, entry))? {
             return Err(self.corrupt(&path, entry.base, "its header is damaged".into()));

@@ -180,6 +180,7 @@ fn pyramid_arguments(
             log_settings: LogSettings { segment_bytes: SEGMENT_BYTES, ..LogSettings::default() },
         },
         producer_id_expiration: Duration::from_secs(24 * 3_600),
+        program_threads: 1,
         // An idle actor is loaded from its log again.
         actor_idle_timeout: Duration::from_millis(700),
         outbound: Arc::new(EchoService::new(SimEntropy::new(entropy.next_u64()))),
