@@ -4,13 +4,17 @@ import argparse
 import tempfile
 from pathlib import Path
 
-from . import delays, readers, threads
+from . import application, delays, large_node, readers, threads
 from .run import Run
 
 PARTS = {
     "slow-syncs": delays.slow_syncs,
     "slow-links": delays.slow_links,
     "threads": threads.measure,
+    "slow-reads": large_node.slow_reads,
+    "cold-start": large_node.cold_start,
+    "application": lambda run: application.measure(run, 12),
+    "wide-application": lambda run: application.measure(run, 10_000),
 }
 PARTS_WITH_OTHER = {"consume": readers.consume, "latency": readers.latency}
 
@@ -22,13 +26,14 @@ def main() -> None:
     parser.add_argument("parts", nargs="*", metavar="PART", help=f"of {', '.join(parts)}")
     parser.add_argument("--other", default="", metavar="HOST:PORT")
     parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--seconds", type=int, default=60, help="of a round of an application")
     given = parser.parse_intermixed_args()
     if unknown := set(given.parts) - set(parts if given.other else PARTS):
         parser.error(f"these parts are unknown, or need --other: {', '.join(unknown)}")
     for part in given.parts or PARTS:
         with tempfile.TemporaryDirectory() as folder:
             print(f"--- {part}", flush=True)
-            run = Run(given.binary, Path(folder), range(given.rounds), given.other)
+            run = Run(given.binary, Path(folder), range(given.rounds), given.seconds, given.other)
             parts[part](run)
             run.print()
 

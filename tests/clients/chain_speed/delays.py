@@ -1,8 +1,6 @@
 """Three copies with slow syncs, and with a delay between the nodes."""
 
 import os
-import subprocess
-from pathlib import Path
 
 from nodes import Node, three_pyramids
 
@@ -11,13 +9,8 @@ from .run import BATCHES, SINGLE, Run, temporary_log
 
 
 def slow_syncs(run: Run) -> None:
-    library, source = run.folder / "slow_sync.so", Path(__file__).with_name("slow_sync.c")
-    subprocess.run(
-        ["cc", "-shared", "-fPIC", "-Wall", "-Werror", "-o", library, source], check=True
-    )
-
     def prepare(pyramid: Node) -> None:
-        pyramid.environment = {**os.environ, "LD_PRELOAD": str(library)}
+        pyramid.environment = run.preloading("slow_sync")
 
     with (
         three_pyramids(run.binary, run.folder, prepare) as pyramids,

@@ -55,6 +55,7 @@ class Run:
     binary: str
     folder: Path
     rounds: range
+    seconds: int
     other: str
     figures: dict[str, list[float]] = field(default_factory=dict)
 
@@ -64,6 +65,14 @@ class Run:
         return json.loads(
             subprocess.check_output([*command, f"--log={log.name}", *flags], timeout=TIMEOUT_S)
         )
+
+    def preloading(self, name: str) -> dict[str, str]:
+        """An environment with one of the C libraries of this folder."""
+        library, source = self.folder / f"{name}.so", Path(__file__).with_name(f"{name}.c")
+        subprocess.run(
+            ["cc", "-shared", "-fPIC", "-Wall", "-Werror", "-o", library, source], check=True
+        )
+        return {**os.environ, "LD_PRELOAD": str(library)}
 
     def note(self, name: str, figure: float) -> float:
         self.figures.setdefault(name, []).append(figure)

@@ -11,6 +11,7 @@ from .run import BATCHES, SMALL_BATCHES, Run, temporary_log
 
 THREADS = {
     "pyralog-kafka": "connections",
+    "pyralog-replica": "replica streams",
     "pyralog": "links and actors",
     "pyralog-commit": "committer",
     "pyralog-segment": "segment writer",
