@@ -114,7 +114,12 @@ impl PyramidProcesses {
 
     /// Like `spawn`, for a data directory that was restored from a backup.
     pub fn spawn_restored(&mut self, at: usize) -> Result<()> {
-        self.pyramids[at] = Some(self.plans[at].clone().argument("--restored").spawn()?);
+        self.spawn_with(at, "--restored")
+    }
+
+    /// Like `spawn`, with a further argument for this start.
+    pub fn spawn_with(&mut self, at: usize, argument: &str) -> Result<()> {
+        self.pyramids[at] = Some(self.plans[at].clone().argument(argument).spawn()?);
         Ok(())
     }
 

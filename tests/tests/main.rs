@@ -14,6 +14,7 @@ mod copy_faults;
 mod created_again;
 mod dev;
 mod disk_full;
+mod disks;
 mod elastic;
 mod exactly_once;
 mod examples;

@@ -56,6 +56,8 @@ pub enum CallServiceId {
     MissedRecoveries = 29,
     /// The stores that answer a node: `pyralog_pharaoh`.
     LinkedStores = 30,
+    /// The disks of a Pyramid: `pyralog_shen`.
+    Disks = 31,
 }
 
 /// A service that has connections of its own, so that its data does not delay other calls.
@@ -72,6 +74,8 @@ pub enum StreamServiceId {
     QueryTasks = 5,
     /// The stages and rows of a join that runs on several nodes: `pyralog_query`.
     QueryShuffles = 6,
+    /// Like `Replication`, for a share of the partitions.
+    ReplicationShare = 7,
 }
 
 impl From<CallServiceId> for u16 {

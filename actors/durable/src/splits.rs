@@ -111,7 +111,7 @@ impl DurableNode {
             (0..shards).filter_map(|shard| view.stored_sizes(self.log.partition(shard)?.id()));
         let stored: u64 = sizes.map(|it| it.total_bytes()).sum();
         let needed = stored / 10 * (1 + 5 * u64::from((total / shards).max(1).ilog2()));
-        let free = view.storage_space().await?.free_bytes;
+        let free = view.free_bytes_for_records().await?;
         if needed <= free {
             return Ok(());
         }

@@ -55,8 +55,8 @@ pub async fn metrics(context: HttpContext) -> Response {
 
 /// `None` on an Obelisk, and if the disk does not answer.
 pub async fn free_bytes(context: &HttpContext) -> Option<u64> {
-    let space = timeout(DISK_TIMEOUT, context.shen.as_ref()?.view().storage_space()).await;
-    Some(space.ok()?.ok()?.free_bytes)
+    let free_bytes = context.shen.as_ref()?.view().free_bytes_of_data_directory();
+    timeout(DISK_TIMEOUT, free_bytes).await.ok()?.ok()
 }
 
 #[rustfmt::skip]

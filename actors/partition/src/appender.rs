@@ -302,7 +302,7 @@ impl PartitionAppender {
         let durability = self.log.durability();
         let mut has_waited = false;
         loop {
-            let slot = self.store.reserve(durability).await?;
+            let slot = self.store.reserve(&self.log).await?;
             // The durable bound of ids may have expired during a wait.
             if let Some(ids) = self.ids().and_then(|ids| ids.prepare()) {
                 drop(slot);

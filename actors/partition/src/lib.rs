@@ -35,8 +35,8 @@ mod store;
 
 pub use appender::{AppendHold, AppendResponse, HeldEnd, PartitionAppender, PendingAppend};
 pub use circles::{
-    Circles, CirclesArguments, PartitionLeader, SMALL_CLUSTER_PYRAMIDS, earlier_stores_of,
-    groups_file, is_replicated, mark_restored, stores_of,
+    Circles, CirclesArguments, LostReplicas, PartitionLeader, SMALL_CLUSTER_PYRAMIDS,
+    earlier_stores_of, groups_file, is_replicated, mark_restored, stores_of,
 };
 pub use follower_partition::FollowerPartition;
 pub use min_in_sync::{min_in_sync, minimum_lowered_by_removal};
@@ -50,7 +50,7 @@ pub use served_partition::{
 pub use services::{EpochLabelSource, PartitionServices, ScarabIdSource};
 pub use store::{
     CleanupMetrics, CleanupOptions, ClusterTime, ColdKeyRequest, ColdKeySource, CommitSlot,
-    FoundRecord, HighWatermark, KeyIndexMetrics, KeyIndexSettings, KeyLookup, KeyLookupError,
-    LatencyBucket, ReaderPool, Store, StoreArguments, StoreGauges, StoreHandle, StoreMessage,
-    StoreMetrics, TurnThread, take_commit_turns,
+    DiskSpace, FoundRecord, HighWatermark, KeyIndexMetrics, KeyIndexSettings, KeyLookup,
+    KeyLookupError, LatencyBucket, ReaderPool, Store, StoreArguments, StoreGauges, StoreHandle,
+    StoreMessage, StoreMetrics, TurnThread, take_commit_turns,
 };

@@ -4,7 +4,7 @@ use crate::appender::PartitionAppender;
 use crate::services::PartitionServices;
 use crate::store::{HighWatermark, StartRequest, StoreHandle};
 use pyralog_directory::{Directory, LogEntry};
-use pyralog_log::{CommitterRequest, PartitionGeneration, PartitionLog};
+use pyralog_log::{PartitionGeneration, PartitionLog};
 use pyralog_model::{ApiError, ErrorCode, Isolation, LeaderEpoch, LogName, LogSettings, Offset};
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
@@ -163,7 +163,7 @@ impl ServedPartition {
         };
         self.appender.pause().await;
         self.appender.close();
-        if self.store.submit(CommitterRequest::Barrier).await.is_ok() {
+        if self.store.pass_barrier(&self.log).await.is_ok() {
             committed.reaches(self.log.end()).await;
         }
     }
@@ -237,7 +237,7 @@ impl ServedPartition {
                 .await
                 .is_err()
             && *self.deletion_delays.borrow() == DeletionDelay::ThenRefuse
-            && !self.store.gauges.is_disk_full()
+            && !self.store.is_disk_full(&self.log)
             && !self.appender.has_full_copy()
         {
             let message = "a restore point needs these records, and deletions have ended its last attempt; \

@@ -6,8 +6,8 @@ use pyralog_disk::{DiskHealth, HealthLatch};
 use pyralog_env::sim::{SimClock, SimDisk};
 use pyralog_env::{Clock, Disk, ReserveDisk, WallMillis};
 use pyralog_log::{
-    AppendRequest, CommitterRequest, CommitterResponse, LogError, LogOptions, PartitionLog,
-    ScarabIds, record_dirs,
+    AppendRequest, CommitterRequest, CommitterResponse, JournalFolder, LogError, LogOptions,
+    PartitionLog, ScarabIds, has_records,
 };
 use pyralog_model::{
     BatchBuilder, BatchHeader, Durability, LeaderEpoch, Offset, PartitionId, StoreId,
@@ -26,6 +26,8 @@ use tokio::task::JoinHandle;
 mod cleanup;
 #[path = "store/commit_turns.rs"]
 mod commit_turns;
+#[path = "store/journals.rs"]
+mod journals;
 #[path = "store/key_index.rs"]
 mod key_index;
 #[path = "store/partition_deletion.rs"]
@@ -42,6 +44,7 @@ struct StoreFixture {
     options: LogOptions,
     cleanup: CleanupOptions,
     key_index: KeyIndexSettings,
+    further_journals: Vec<JournalFolder>,
 }
 
 struct RunningStore {
@@ -77,7 +80,15 @@ impl StoreFixture {
         let cleanup =
             CleanupOptions { interval: Duration::from_secs(3_600), ..CleanupOptions::default() };
         let (health, key_index) = (HealthLatch::default(), KeyIndexSettings::default());
-        StoreFixture { disk, clock, health, options, cleanup, key_index }
+        StoreFixture {
+            disk,
+            clock,
+            health,
+            options,
+            cleanup,
+            key_index,
+            further_journals: Vec::new(),
+        }
     }
 
     async fn start(&self) -> Result<RunningStore, SpawnErr> {
@@ -86,8 +97,8 @@ impl StoreFixture {
 
     /// Like `start`, with the reserve of a node, which records cannot use.
     async fn start_with_reserve(&self) -> Result<RunningStore, SpawnErr> {
-        let records = record_dirs(Path::new("/data/pyramid"));
-        let disk = ReserveDisk::new(Arc::new(self.disk.clone()), Path::new("/data"), records);
+        let disk =
+            ReserveDisk::new(Arc::new(self.disk.clone()), Path::new("/data"), &[], has_records);
         self.start_on(Arc::new(disk)).await
     }
 
@@ -97,6 +108,7 @@ impl StoreFixture {
             disk,
             clock: Arc::clone(&self.clock) as Arc<dyn Clock>,
             pyramid: PathBuf::from("/data/pyramid"),
+            further_journals: self.further_journals.clone(),
             store: StoreId(9),
             options: self.options.clone(),
             cleanup: self.cleanup,

@@ -3,6 +3,7 @@
 //! | table | a row is |
 //! |---|---|
 //! | `sys.nodes` | a node of the cluster |
+//! | `sys.disks` | a disk of a Pyramid |
 //! | `sys.logs` | a log |
 //! | `sys.log_settings` | a setting of a log |
 //! | `sys.partitions` | a partition of a log |
@@ -32,6 +33,7 @@ mod actors;
 mod column_files;
 mod config;
 mod counters;
+mod disks;
 mod durable_actors;
 mod group_offsets;
 mod groups;
@@ -96,8 +98,9 @@ pub struct SystemSchema {
 }
 
 /// All tables, in the order in which they are listed.
-static TABLES: [&SystemTableDefinition; 19] = [
+static TABLES: [&SystemTableDefinition; 20] = [
     &nodes::NODES,
+    &disks::DISKS,
     &logs::LOGS,
     &logs::LOG_SETTINGS,
     &partitions::PARTITIONS,

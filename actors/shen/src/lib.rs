@@ -42,6 +42,7 @@ pub use peers::{
 };
 pub use pyralog_log::{ActiveProducer, RetentionTime};
 pub use pyralog_ouroboros::{is_epoch_gap, last_epoch_before_gap};
+pub use pyralog_partition::DiskSpace;
 pub use pyralog_partition::{AppendResponse, FoundRecord, PendingAppend, Watermarks};
 pub use records::{
     BatchRefusal, FindKey, Follower, HiddenBatches, InterruptedTransaction, Leadership,
@@ -55,6 +56,6 @@ pub use tier::{
     UploadState,
 };
 pub use view::{
-    BrokerAddress, ClusterView, LogMetadata, PartitionCopies, PartitionReplicas, ReplicaChange,
-    ReplicaState, StorageSpace,
+    BrokerAddress, ClusterView, DiskReport, LogMetadata, PartitionCopies, PartitionReplicas,
+    ReplicaChange, ReplicaState,
 };

@@ -134,6 +134,7 @@ impl TestMachine {
             None => (Arc::new(self.disk.clone()), Path::new("/data")),
         };
         let arguments = StoreArguments {
+            further_journals: Vec::new(),
             disk,
             clock: Arc::new(RealClock::default()),
             pyramid: folder.join("pyramid"),

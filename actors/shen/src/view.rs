@@ -1,6 +1,7 @@
 //! What this node knows about the cluster: logs, nodes, and the replicas of partitions. Nothing here
 //! changes the cluster.
 
+mod disks;
 mod log_metadata;
 mod nodes;
 mod own_store;
@@ -8,9 +9,9 @@ mod partitions;
 mod readiness;
 mod replica_states;
 
+pub use disks::DiskReport;
 pub use log_metadata::LogMetadata;
 pub use nodes::BrokerAddress;
-pub use own_store::StorageSpace;
 pub(crate) use partitions::LEADER_CHECK_INTERVAL;
 pub use partitions::{PartitionCopies, ReplicaChange};
 pub(crate) use replica_states::{CopyOffsets, NodeCopies};

@@ -52,6 +52,9 @@ pub enum DataDirectoryError {
         path.display()
     )]
     OtherCluster { path: PathBuf, found: ClusterId, expected: ClusterId },
+    /// A disk of the node cannot be used.
+    #[error("{} {problem}", path.display())]
+    WrongDisk { path: PathBuf, problem: String },
     #[error("{} is not a directory; choose another --data-dir", path.display())]
     NotADirectory {
         /// The configured path. One of its parents may be a file too.

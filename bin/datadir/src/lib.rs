@@ -5,23 +5,33 @@
 //! DIR/node.toml    identity, see `node_file`
 //! DIR/pyramid/…    data of the Pyramid
 //! DIR/obelisk/…    data of the Obelisk
+//! DIR/journals/…   further journals of the Pyramid
+//! DISK/…           a further disk: `LOCK`, `disk.toml` and `journals`
 //! ```
 //!
 //! Opening takes the lock, reads or creates the identity, and durably increments the boot number
 //! before anything else starts. Everything that carries a boot number can therefore be attributed
 //! to one start.
 
+mod checked_file;
+mod disk_file;
+mod disk_plan;
+mod disk_table;
 mod error;
 mod node_file;
 mod temporary;
 
+pub use disk_plan::{DiskPlan, DiskRequest};
+pub use disk_table::{DISKS_MAX, DiskTable};
 pub use error::DataDirectoryError;
 pub use node_file::NodeFile;
 pub use node_file::host_name;
 pub use temporary::TemporaryDirectory;
 
+use disk_file::DiskFile;
 use pyralog_directory::{FeatureLevel, Roles};
 use pyralog_env::{DirectoryLock, Disk, Entropy, LockError};
+use pyralog_log::JournalFolder;
 use pyralog_model::{BootNumber, ClusterId, NodeNumber, StartToken, StoreId};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -35,7 +45,9 @@ pub struct DataDirectory {
     node: NodeFile,
     was_clean: bool,
     was_accepted_here: bool,
-    _lock: DirectoryLock,
+    /// `None` for a node without the Pyramid role.
+    disks: Option<DiskPlan>,
+    locks: Vec<DirectoryLock>,
 }
 
 /// What the configuration says about the node. A data directory must agree with it.
@@ -49,6 +61,8 @@ pub struct ExpectedIdentity {
     pub cluster: Option<ClusterId>,
     /// Create a new cluster if none is configured.
     pub creates_cluster: bool,
+    /// `None` for a node without the Pyramid role, which leaves its disks alone.
+    pub disks: Option<DiskRequest>,
 }
 
 impl DataDirectory {
@@ -56,7 +70,7 @@ impl DataDirectory {
     ///
     /// # Errors
     /// Fails if another process uses the directory, if its format is too new, if it belongs to
-    /// another node or cluster, or on I/O errors.
+    /// another node or cluster, if its disks are not the known ones, or on I/O errors.
     pub fn open(
         disk: Arc<dyn Disk>,
         path: &Path,
@@ -69,6 +83,11 @@ impl DataDirectory {
             io::ErrorKind::AlreadyExists => fail(io::ErrorKind::NotADirectory.into()),
             _ => fail(error),
         })?;
+        if path.join(disk_file::NAME).exists() {
+            let problem =
+                "is a further disk of a node, and no data directory; correct --data-dir".into();
+            return Err(DataDirectoryError::WrongDisk { path: path.to_owned(), problem });
+        }
         // Check this before taking the lock, which rewrites the lock file.
         let lock_is_original = DirectoryLock::is_original(path);
         let lock = DirectoryLock::acquire(path).map_err(|error| match error {
@@ -83,6 +102,9 @@ impl DataDirectory {
             Some(node) => node.check_identity(path, expected)?,
             None => NodeFile::create(expected, entropy),
         };
+        // A refused start must not count: the boot number would reach that of a newer disk.
+        let plan = |request| DiskPlan::new(&*disk, path, &node, request);
+        let disks = expected.disks.as_ref().map(plan).transpose()?;
         // Earlier versions did not store the identity of the file. Use the lock file instead.
         let was_accepted_here = *node.accepted_here.get_or_insert(lock_is_original);
         if node.cluster.is_none() && expected.creates_cluster {
@@ -95,7 +117,60 @@ impl DataDirectory {
         node.clean = false;
         node.write(&*disk, path)?;
         let path = path.to_owned();
-        Ok(DataDirectory { path, disk, node, was_clean, was_accepted_here, _lock: lock })
+        Ok(DataDirectory {
+            path,
+            disk,
+            node,
+            was_clean,
+            was_accepted_here,
+            disks,
+            locks: vec![lock],
+        })
+    }
+
+    /// The journals of the disks that this start gives up.
+    pub fn lost_journals(&self) -> &[u32] {
+        self.disks.as_ref().map_or(&[], |plan| &plan.lost_journals)
+    }
+
+    /// The journals other than the first one.
+    pub fn further_journals(&self) -> Vec<JournalFolder> {
+        self.disks.iter().flat_map(|plan| plan.table.further_journals(&self.path)).collect()
+    }
+
+    /// Locks the further disks, creates new journals, and forgets the lost ones. Call it after the loss of their
+    /// replicas is recorded, and before the store starts.
+    ///
+    /// # Errors
+    /// Another process uses a disk, or it cannot be written.
+    pub fn attach_disks(&mut self) -> Result<(), DataDirectoryError> {
+        let create = |path: &Path| {
+            create_durably(&*self.disk, path).map_err(DataDirectoryError::io("create", path))
+        };
+        for path in self.disks.iter().flat_map(|plan| plan.table.disk_paths()) {
+            create(&path)?;
+            self.locks.push(DirectoryLock::acquire(&path)?);
+        }
+        self.further_journals().iter().try_for_each(|journal| create(&journal.path()))?;
+        self.mark(false)
+    }
+
+    /// Writes the boot number and `clean` to the disks, and then to `node.toml`.
+    fn mark(&mut self, clean: bool) -> Result<(), DataDirectoryError> {
+        let mut node = NodeFile { clean, ..self.node.clone() };
+        let table = self.disks.as_ref().map(|plan| plan.table.clone());
+        if let Some(mut table) = table.filter(|table| *table != DiskTable::default()) {
+            for entry in &mut table.disks {
+                (entry.boot, entry.clean) = (node.boot.0, clean);
+                let (store_id, number) = (node.store.to_string(), entry.number());
+                DiskFile { store_id, number, boot: entry.boot, clean }
+                    .write(&*self.disk, &entry.path)?;
+            }
+            node.storage = Some(table);
+            node.format_version =
+                node.format_version.max(node_file::format_version(FeatureLevel::JOURNALS));
+        }
+        self.replace(node)
     }
 
     /// The directory.
@@ -176,8 +251,7 @@ impl DataDirectory {
 
     /// Marks a clean shutdown. This must be the last write.
     pub fn mark_clean(&mut self) -> Result<(), DataDirectoryError> {
-        self.node.clean = true;
-        self.node.write(&*self.disk, &self.path)
+        self.mark(true)
     }
 }
 
@@ -208,5 +282,7 @@ fn create_durably(disk: &dyn Disk, path: &Path) -> io::Result<()> {
     changed.iter().try_for_each(|parent| disk.sync_dir(parent))
 }
 
+#[cfg(test)]
+mod disk_tests;
 #[cfg(test)]
 mod tests;

@@ -14,6 +14,7 @@
 //! file_identity = "ab…/12/34…"
 //!                        # identity of this file in the file system, which differs
 //!                        # for a copy; empty until the cluster has accepted a start
+//! [storage]              # further journals and disks, if there are any: see `disk_table`
 //! checksum = "89abcdef"  # CRC-32C of all lines above
 //! ```
 //!
@@ -23,14 +24,12 @@
 //! The file is replaced atomically: a new file is written and synced, renamed over the old one,
 //! and the directory is synced. After a power failure either the old or the new file exists.
 
-use super::{DataDirectoryError, ExpectedIdentity};
+use super::{DataDirectoryError, DiskTable, ExpectedIdentity, checked_file};
 use pyralog_directory::{FeatureLevel, Roles};
-use pyralog_env::{Disk, DiskFile, Entropy, file_identity};
+use pyralog_env::{Disk, Entropy, file_identity};
 use pyralog_model::{BootNumber, ClusterId, NodeNumber, StartToken, StoreId};
 use serde::{Deserialize, Serialize};
-use std::io;
 use std::path::Path;
-use std::sync::Arc;
 
 /// The newest version that this program can read.
 pub const FORMAT_VERSION: u32 = format_version(FeatureLevel::LATEST);
@@ -40,13 +39,10 @@ pub(super) const fn format_version(level: FeatureLevel) -> u32 {
     4 + level.0 as u32
 }
 
-const NAME: &str = "node.toml";
-const NEXT_NAME: &str = "node.toml.new";
+pub(super) const NAME: &str = "node.toml";
 /// Earlier releases refuse an unknown field. They accept a comment, and their start removes it.
 const EPOCH_FLOORS_LINE: &str = "# The last start has kept pyramid/epoch-floors current.";
 
-/// Larger files are rejected.
-const BYTES_MAX: u64 = 64 * 1024;
 /// Maximum number of unanswered start tokens.
 const START_TOKENS_MAX: usize = 16;
 
@@ -72,6 +68,8 @@ pub struct NodeFile {
     /// True if the cluster has accepted a start from this directory, and it was neither copied nor
     /// restored since. `None` if an earlier version wrote the file.
     pub accepted_here: Option<bool>,
+    /// `None` for a node that has always had one journal.
+    pub storage: Option<DiskTable>,
     /// False if the release that wrote the file does not know `pyramid/epoch-floors`.
     pub(super) knows_epoch_floors: bool,
 }
@@ -89,6 +87,7 @@ struct NodeToml {
     clean: bool,
     start_tokens: Vec<String>,
     file_identity: Option<String>,
+    storage: Option<DiskTable>,
 }
 
 /// Parsed first, to distinguish newer formats from damage.
@@ -115,6 +114,7 @@ impl NodeFile {
             clean: true,
             start_tokens: Vec::new(),
             accepted_here: Some(false),
+            storage: None,
             knows_epoch_floors: true,
         }
     }
@@ -170,15 +170,7 @@ impl NodeFile {
     pub fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<NodeFile>, DataDirectoryError> {
         let path = dir.join(NAME);
         let damaged = |reason: String| DataDirectoryError::Damaged { path: path.clone(), reason };
-        let text = match read_text(disk, &path) {
-            Ok(text) => text,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-                return Err(damaged(error.to_string()));
-            }
-            Err(error) => return Err(DataDirectoryError::io("read", &path)(error)),
-        };
-        let text = verify_checksum(&text).map_err(damaged)?;
+        let Some(text) = &checked_file::read(disk, &path)? else { return Ok(None) };
         let version: VersionOnly =
             toml::from_str(text).map_err(|error| damaged(error.message().to_owned()))?;
         if version.format_version > FORMAT_VERSION {
@@ -207,19 +199,21 @@ impl NodeFile {
             store: written.store_id.parse().map_err(identity)?,
             boot: BootNumber(written.boot),
             clean: written.clean,
+            storage: written.storage,
             knows_epoch_floors: text.contains(EPOCH_FLOORS_LINE),
         }))
     }
 
     /// Replaces the file in `dir`. The file is durable on return.
     pub(super) fn write(&self, disk: &dyn Disk, dir: &Path) -> Result<(), DataDirectoryError> {
-        let (path, next) = (dir.join(NAME), dir.join(NEXT_NAME));
-        let fail = DataDirectoryError::io("write", &path);
-        let file = create_anew(disk, &next).map_err(&fail)?;
+        checked_file::replace(disk, dir, NAME, |next| self.text(next))
+    }
+
+    fn text(&self, next: &Path) -> String {
         // Renaming keeps the identity of the file. If it cannot be determined, the node counts as
         // copied and waits for the cluster at the next start.
         let identity = match self.accepted_here {
-            Some(true) => file_identity(&next).unwrap_or_default(),
+            Some(true) => file_identity(next).unwrap_or_default(),
             Some(false) | None => String::new(),
         };
         let written = NodeToml {
@@ -232,61 +226,12 @@ impl NodeFile {
             clean: self.clean,
             start_tokens: self.start_tokens.iter().map(|t| format!("{:032x}", t.0)).collect(),
             file_identity: Some(identity),
+            storage: self.storage.clone(),
         };
-        let mut text = toml::to_string(&written).expect("plain fields have a TOML form");
+        let text = toml::to_string(&written).expect("plain fields have a TOML form");
         // A required field follows the comment, so damage cannot hide a line unnoticed.
-        text = text.replacen("\nboot = ", &format!("\n{EPOCH_FLOORS_LINE}\nboot = "), 1);
-        text.push_str(&checksum_line(&text));
-        let replace = || {
-            file.write_all_at(text.as_bytes(), 0)?;
-            file.sync_all()?;
-            disk.rename(&next, &path)?;
-            disk.sync_dir(dir)
-        };
-        replace().map_err(fail)
+        text.replacen("\nboot = ", &format!("\n{EPOCH_FLOORS_LINE}\nboot = "), 1)
     }
-}
-
-fn checksum_line(above: &str) -> String {
-    format!("checksum = \"{:08x}\"\n", crc_fast::crc32_iscsi(above.as_bytes()))
-}
-
-/// Verifies the checksum, if there is one, and returns the text above it.
-fn verify_checksum(text: &str) -> Result<&str, String> {
-    let last = text.trim_end().rfind('\n').map_or(0, |newline| newline + 1);
-    let (above, line) = text.split_at(last);
-    if !line.starts_with("checksum = ") {
-        return Ok(text);
-    }
-    match line == checksum_line(above) {
-        true => Ok(above),
-        false => {
-            Err("its checksum is wrong; if you have edited the file, remove the checksum line"
-                .into())
-        }
-    }
-}
-
-/// Creates a new file. After a power failure an unfinished one may still exist.
-fn create_anew(disk: &dyn Disk, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
-    if disk.exists(path)? {
-        disk.remove_file(path)?;
-    }
-    disk.create(path)
-}
-
-fn read_text(disk: &dyn Disk, path: &Path) -> io::Result<String> {
-    let file = disk.open(path)?;
-    let len = file.len()?;
-    if len > BYTES_MAX {
-        return Err(io::Error::new(
-            io::ErrorKind::InvalidData,
-            format!("{len} bytes are too many"),
-        ));
-    }
-    let mut bytes = vec![0; usize::try_from(len).expect("at most 64 KiB")];
-    file.read_exact_at(&mut bytes, 0)?;
-    String::from_utf8(bytes).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }
 
 /// Replaces `{host}` and `{store}`. With `{store}`, a machine that has lost its disk returns under a new

@@ -11,6 +11,7 @@
 //! Unreadable files are reported as findings, and verification continues.
 
 mod directories;
+mod disks;
 mod progress;
 mod report;
 mod tiers;
@@ -31,6 +32,9 @@ pub struct VerifyArguments {
     /// Data directory
     #[arg(value_name = "DIR")]
     pub directory: PathBuf,
+    /// The folders of its further disks, comma-separated [default: those of the last start, except for a copy]
+    #[arg(long, value_delimiter = ',', value_name = "DIRS")]
+    pub disks: Vec<PathBuf>,
     /// Output format
     #[arg(short = 'o', long = "output", default_value = "table", value_name = "FORMAT")]
     pub format: OutputFormat,
@@ -50,9 +54,9 @@ pub fn run(arguments: &VerifyArguments) -> Result<(), Failure> {
         let help = "specify the node's --data-dir";
         return Err(Failure::new(FailureStatus::NotFound, message).help(help));
     }
-    refuse_if_in_use(dir)?;
+    [dir].into_iter().chain(&arguments.disks).try_for_each(|dir| refuse_if_in_use(dir))?;
     let mut report = VerifyReport::new(dir);
-    let boot = verify(dir, &mut report);
+    let boot = verify(dir, &arguments.disks, &mut report);
     // A node that was started in the meantime has changed the files.
     refuse_if_in_use(dir)?;
     if boot.is_some() && boot != NodeFile::read(&ReadOnlyDisk, dir).ok().flatten().map(boot_number)
@@ -87,7 +91,7 @@ fn refuse_if_in_use(dir: &Path) -> Result<(), Failure> {
 
 /// Verifies all parts in the order of their dependencies. Returns the boot number, if it can be
 /// read.
-fn verify(dir: &Path, report: &mut VerifyReport) -> Option<BootNumber> {
+fn verify(dir: &Path, disks: &[PathBuf], report: &mut VerifyReport) -> Option<BootNumber> {
     let node = match NodeFile::read(&ReadOnlyDisk, dir) {
         Ok(Some(node)) => Some(node),
         Ok(None) => {
@@ -114,10 +118,16 @@ fn verify(dir: &Path, report: &mut VerifyReport) -> Option<BootNumber> {
         return None;
     };
     report.store = Some(store);
-    let progress = VerifyProgress::shown(dir);
+    let further = node.iter().flat_map(|node| disks::further_journals(dir, node, disks, report));
+    let journals =
+        Vec::from_iter([dir.join("pyramid")].into_iter().chain(further.map(|it| it.path())));
+    let progress = VerifyProgress::shown(&journals);
     let directories = directories::verify(dir, node.as_ref(), report);
     tiers::obelisk(dir, store, directories.missing_arena, report);
-    tiers::pyramid(dir, store, directories.placed_partitions.as_ref(), report, &progress);
+    tiers::pyramid(dir, store, report);
+    for journal in journals.iter().filter(|journal| journal.exists()) {
+        tiers::journal(journal, store, directories.placed_partitions.as_ref(), report, &progress);
+    }
     progress.clear();
     node.map(boot_number)
 }

@@ -23,6 +23,7 @@
 
 mod config;
 mod credentials;
+mod data_directory;
 mod embedding;
 mod listeners;
 mod node;

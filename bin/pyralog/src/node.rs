@@ -426,6 +426,7 @@ fn pyramid_arguments(
         ..LogSettings::default()
     };
     PyramidArguments {
+        further_journals: options.data_directory.further_journals(),
         log_options: LogOptions {
             segment_bytes: pyramid.segment_bytes,
             segment_cache: Arc::new(

@@ -2,6 +2,7 @@
 //! set keys of `[obelisk]` if the node is only an Obelisk, otherwise of `[pyramid]`.
 
 use crate::config::{ConfigLayers, process_environment};
+use crate::data_directory::LostDisks;
 use crate::telemetry::LogFormat;
 use clap::{Args, ValueEnum};
 use pyralog_directory::Roles;
@@ -27,6 +28,9 @@ pub struct NodeFlags {
     /// Data directory
     #[arg(long, value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
+    /// A folder on each further disk for records, comma-separated
+    #[arg(long, value_name = "DIRS")]
+    pub disks: Option<String>,
     /// Name of the node
     #[arg(long, value_name = "NAME")]
     pub node_id: Option<String>,
@@ -81,6 +85,12 @@ pub struct NodeFlags {
     /// Accept a data directory that was restored from a backup; the newer original must be lost
     #[arg(long)]
     pub restored: bool,
+    /// Give up a further disk; its replicas are copied again from other nodes
+    #[arg(long, value_delimiter = ',', value_name = "DIRS")]
+    pub lost_disk: Vec<PathBuf>,
+    /// Also give up the partitions whose only copy was on that disk; they begin again without records
+    #[arg(long, requires = "lost_disk")]
+    pub accept_data_loss: bool,
     /// Format of the log on standard error [env: PYRALOG_LOG_FORMAT] [default: text]
     #[arg(long, value_name = "FORMAT")]
     pub log_format: Option<LogFormat>,
@@ -102,6 +112,9 @@ impl NodeFlags {
             role: if more.role.is_empty() { self.role } else { more.role },
             config: more.config.or(self.config),
             data_dir: more.data_dir.or(self.data_dir),
+            disks: more.disks.or(self.disks),
+            lost_disk: [self.lost_disk, more.lost_disk].concat(),
+            accept_data_loss: more.accept_data_loss || self.accept_data_loss,
             node_id: more.node_id.or(self.node_id),
             host: more.host.or(self.host),
             listen_addr: more.listen_addr.or(self.listen_addr),
@@ -127,6 +140,10 @@ impl NodeFlags {
         }
     }
 
+    pub fn lost_disks(&self) -> LostDisks {
+        LostDisks { paths: self.lost_disk.clone(), accepts_data_loss: self.accept_data_loss }
+    }
+
     /// The roles of the node: both, unless `--role` is given.
     pub fn roles(&self) -> Roles {
         let has = |role| self.role.is_empty() || self.role.contains(&role);
@@ -148,6 +165,7 @@ impl NodeFlags {
             |path: &Option<PathBuf>| path.as_ref().map(|path| path.to_string_lossy().into_owned());
         let flags = [
             ("data_dir", path(&self.data_dir)),
+            ("disks", self.disks.clone()),
             ("node_id", self.node_id.clone()),
             ("host", self.host.clone()),
             ("listen_addr", self.listen_addr.clone()),

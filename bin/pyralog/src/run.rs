@@ -21,6 +21,7 @@ pub fn node(flags: NodeFlags) -> Result<(), Failure> {
         temporary: false,
         debug_faults: flags.debug_faults,
         restored: flags.restored,
+        lost_disks: flags.lost_disks(),
         end_with: flags.end_with,
     })
 }
@@ -38,6 +39,11 @@ pub fn dev(flags: NodeFlags, random_ports: bool, demo: bool) -> Result<(), Failu
         let message = "--demo needs a node without logins";
         return Err(Failure::new(FailureStatus::Usage, message)
             .help("omit --secure, and listen on loopback or add --insecure"));
+    }
+    if flags.data_dir.is_none() && settings.pyramid.as_ref().is_some_and(|it| !it.disks.is_empty())
+    {
+        let message = "further disks need a data directory that stays";
+        return Err(Failure::new(FailureStatus::Usage, message).help("add --data-dir"));
     }
     let temporary = match flags.data_dir {
         Some(_) => None,
@@ -57,6 +63,7 @@ pub fn dev(flags: NodeFlags, random_ports: bool, demo: bool) -> Result<(), Failu
         temporary: temporary.is_some(),
         debug_faults: flags.debug_faults,
         restored: flags.restored,
+        lost_disks: flags.lost_disks(),
         end_with: flags.end_with,
     };
     let outcome = in_runtime(parameters);

@@ -149,6 +149,12 @@ pub enum ClusterBug {
     /// A query does not pin the compacted partitions that it reads.
     /// Test: `pins::a_snapshot_keeps_its_keys_until_it_is_dropped`
     QueryTakesNoPins,
+    /// A journal does not learn the epoch floor of the other journals.
+    /// Test: `journals::a_new_log_begins_above_the_epochs_of_other_journals`
+    EachJournalHasOwnFloor,
+    /// The replicas of a lost disk begin as if they had never had records.
+    /// Test: `disks::a_lost_only_copy_needs_consent_and_begins_a_later_epoch`
+    LostDiskLooksEmpty,
 }
 
 impl ClusterBug {

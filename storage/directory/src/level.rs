@@ -79,6 +79,8 @@ impl FeatureLevel {
     pub const CALL_CYCLES: FeatureLevel = FeatureLevel(7);
     /// The level from which the shards of durable actors can be split.
     pub const SPLIT_SHARDS: FeatureLevel = FeatureLevel(7);
+    /// A node that supports this level can have several journals. The level need not be raised.
+    pub const JOURNALS: FeatureLevel = FeatureLevel(7);
     /// The key under which a node advertises its level, beside its addresses.
     pub const KEY: &str = "level";
 

@@ -14,7 +14,7 @@
 //! ```
 //!
 //! Another program may take the space of the removed reserve. So a second, smaller file is kept for the
-//! next start.
+//! next start. Each further disk of a node has its own reserve.
 
 use crate::disk::is_disk_full;
 use crate::{Disk, DiskEntry, DiskFile, FileMapping, WallMillis};
@@ -36,48 +36,63 @@ const START_RESERVE_NAME: &str = "start-reserve";
 #[derive(Debug)]
 pub struct ReserveDisk {
     disk: Arc<dyn Disk>,
-    reserve: Arc<Reserve>,
+    /// The first one is for all paths outside the folders of the others.
+    reserves: Vec<Arc<Reserve>>,
+    has_records: fn(&Path) -> bool,
 }
 
 #[derive(Debug)]
 struct Reserve {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
-    /// Directories that contain records.
-    record_dirs: Vec<PathBuf>,
     exists: AtomicBool,
     /// Held while the file is created or removed.
     changing: Mutex<()>,
 }
 
 impl ReserveDisk {
-    /// Creates the disk. The reserve file is created in `data_dir` when records are first
-    /// written.
-    pub fn new(disk: Arc<dyn Disk>, data_dir: &Path, record_dirs: Vec<PathBuf>) -> ReserveDisk {
-        let reserve = Arc::new(Reserve {
-            disk: Arc::clone(&disk),
-            dir: data_dir.to_owned(),
-            record_dirs,
-            exists: AtomicBool::new(false),
-            changing: Mutex::new(()),
-        });
-        ReserveDisk { disk, reserve }
+    /// Creates the disk. The reserve file of `data_dir`, or of the folder of a further disk, is created when records
+    /// are first written there. `has_records` gets the path of a file below that folder.
+    pub fn new(
+        disk: Arc<dyn Disk>,
+        data_dir: &Path,
+        further_disks: &[PathBuf],
+        has_records: fn(&Path) -> bool,
+    ) -> ReserveDisk {
+        let reserve = |dir: &Path| {
+            Arc::new(Reserve {
+                disk: Arc::clone(&disk),
+                dir: dir.to_owned(),
+                exists: AtomicBool::new(false),
+                changing: Mutex::new(()),
+            })
+        };
+        let dirs = [data_dir].into_iter().chain(further_disks.iter().map(PathBuf::as_path));
+        let reserves = dirs.map(reserve).collect();
+        ReserveDisk { disk, reserves, has_records }
     }
 
     /// Frees the space that was kept for a start, if the start needs it.
     pub fn make_room_for_start(&self) {
-        let dir = &self.reserve.dir;
-        if !self.disk.exists(&dir.join(RESERVE_NAME)).unwrap_or(false)
-            && self.disk.free_bytes(dir).is_ok_and(|free| free < START_RESERVE_BYTES)
-        {
-            // An earlier start may have used it.
-            let _ = self.disk.remove_file(&dir.join(START_RESERVE_NAME));
+        for Reserve { dir, .. } in self.reserves.iter().map(Arc::as_ref) {
+            if !self.disk.exists(&dir.join(RESERVE_NAME)).unwrap_or(false)
+                && self.disk.free_bytes(dir).is_ok_and(|free| free < START_RESERVE_BYTES)
+            {
+                // An earlier start may have used it.
+                let _ = self.disk.remove_file(&dir.join(START_RESERVE_NAME));
+            }
         }
     }
 
+    fn reserve_of(&self, path: &Path) -> &Arc<Reserve> {
+        let further = self.reserves[1..].iter().find(|reserve| path.starts_with(&reserve.dir));
+        further.unwrap_or(&self.reserves[0])
+    }
+
     fn wrap(&self, path: &Path, file: Arc<dyn DiskFile>) -> Arc<dyn DiskFile> {
-        let has_records = self.reserve.record_dirs.iter().any(|dir| path.starts_with(dir));
-        Arc::new(ReserveFile { file, reserve: Arc::clone(&self.reserve), has_records })
+        let reserve = Arc::clone(self.reserve_of(path));
+        let has_records = path.strip_prefix(&reserve.dir).is_ok_and(self.has_records);
+        Arc::new(ReserveFile { file, reserve, has_records })
     }
 }
 
@@ -142,11 +157,11 @@ impl Reserve {
 
 impl Disk for ReserveDisk {
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
-        self.reserve.with_reserve_room(|| self.disk.create_dir_all(path))
+        self.reserve_of(path).with_reserve_room(|| self.disk.create_dir_all(path))
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
-        let file = self.reserve.with_reserve_room(|| self.disk.create(path))?;
+        let file = self.reserve_of(path).with_reserve_room(|| self.disk.create(path))?;
         Ok(self.wrap(path, file))
     }
 
@@ -167,15 +182,15 @@ impl Disk for ReserveDisk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.reserve.with_reserve_room(|| self.disk.rename(from, to))
+        self.reserve_of(to).with_reserve_room(|| self.disk.rename(from, to))
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
-        self.reserve.with_reserve_room(|| self.disk.remove_file(path))
+        self.reserve_of(path).with_reserve_room(|| self.disk.remove_file(path))
     }
 
     fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
-        self.reserve.with_reserve_room(|| self.disk.remove_dir_all(path))
+        self.reserve_of(path).with_reserve_room(|| self.disk.remove_dir_all(path))
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
@@ -268,11 +283,11 @@ mod tests {
     fn disks() -> (SimDisk, ReserveDisk) {
         let disk = SimDisk::new(1);
         disk.create_dir_all(Path::new("/data/logs")).unwrap();
-        let reserve = ReserveDisk::new(
-            Arc::new(disk.clone()),
-            Path::new(DATA),
-            vec![Path::new(DATA).join("logs")],
-        );
+        disk.create_dir_all(Path::new("/second/logs")).unwrap();
+        let has_records = |path: &Path| path.starts_with("logs");
+        let further = ["/second".into()];
+        let reserve =
+            ReserveDisk::new(Arc::new(disk.clone()), Path::new(DATA), &further, has_records);
         (disk, reserve)
     }
 
@@ -320,6 +335,19 @@ mod tests {
         assert!(is_full(own.write_all_at(&[1; 8192], 0)));
         reserve.make_room_for_start();
         own.write_all_at(&[1; 8192], 0).unwrap();
+    }
+
+    #[test]
+    fn each_disk_has_its_own_reserve() {
+        let (disk, reserve) = disks();
+        for path in ["/data/logs/segment", "/second/logs/segment"] {
+            reserve.create(Path::new(path)).unwrap().write_all_at(&[1; 4096], 4096).unwrap();
+        }
+        let own = reserve.create(Path::new("/second/meta")).unwrap();
+        disk.set_capacity(disk.used_bytes());
+        own.write_all_at(&[1; 4096], 0).unwrap();
+        let exists = |path| disk.exists(Path::new(path)).unwrap();
+        assert_eq!((exists("/data/reserve"), exists("/second/reserve")), (true, false));
     }
 
     #[test]

@@ -9,7 +9,7 @@
 use crate::tests::sessions::in_session;
 use crate::tests::test_store::{MemoryCheckpoints, P, STORE, TestStore, batch, pyramid, small};
 use crate::tests::transactions::store_with_transactions;
-use crate::{LogOptions, Scrubber, SessionState, paths};
+use crate::{LogOptions, Scrubber, SessionState, paths, replica_list};
 use pyralog_env::sim::SimDisk;
 use pyralog_env::{Disk, MonotonicTime};
 use pyralog_model::{
@@ -97,6 +97,12 @@ fn the_format_of_resume_snapshots_is_unchanged() {
         let log = store.logs[&P].clone();
         assert!(log.lock_file_writer().resume_position > 1_800 && log.session_count() == 1);
     }
+}
+
+#[test]
+fn the_format_of_replica_lists_is_unchanged() {
+    let partitions = [P, PartitionId::new(1 << 40, 9)].into();
+    assert_matches_fixture("v1.replicas", &replica_list::encode(&partitions, STORE, 3));
 }
 
 #[test]

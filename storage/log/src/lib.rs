@@ -47,6 +47,7 @@ mod fixtures;
 mod follower;
 mod frame;
 mod helper_threads;
+mod journal;
 mod keyed_crc;
 mod little_endian;
 mod mutation;
@@ -55,6 +56,7 @@ mod partition_log;
 mod paths;
 mod recovery;
 mod replica_batch;
+mod replica_list;
 mod reservation_file;
 mod resume_snapshot;
 mod retention;
@@ -89,15 +91,16 @@ pub use error::LogError;
 pub use follower::FollowerPosition;
 pub use frame::{FrameHeader, FrameKind};
 pub use helper_threads::HelperThreads;
+pub use journal::{JOURNALS_DIR, JOURNALS_MAX, JournalFolder, has_partition, has_records};
 pub use mutation::LogMutation;
 pub use options::LogOptions;
 pub use partition_log::{
     ActiveProducer, LogReadResult, PartitionLog, PartitionPin, PartitionSizes, ReplicaMarks,
     ReplicaRead, StoredBatch,
 };
-pub use paths::record_dirs;
 pub use recovery::{RecoveredStore, RecoveryReport, recover};
 pub use replica_batch::ReplicaBatch;
+pub use replica_list::ReplicaList;
 pub use retention::{RetentionAction, retention_action, should_seal};
 pub use retention_clock::{RetentionClock, RetentionTime};
 pub use scrub::{ScrubReport, Scrubber};

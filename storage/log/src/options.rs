@@ -10,6 +10,8 @@ use std::time::Duration;
 /// The layout of a store and the limits of its operations.
 #[derive(Debug, Clone)]
 pub struct LogOptions {
+    /// The position of this journal among those of its store. Its partitions remember it.
+    pub journal: usize,
     /// Length of each WAL file in bytes. A multiple of 4,096.
     pub wal_file_bytes: usize,
     /// Maximum number of WAL files. Also limits the tails in memory.
@@ -70,6 +72,7 @@ pub struct LogOptions {
 impl Default for LogOptions {
     fn default() -> LogOptions {
         LogOptions {
+            journal: 0,
             wal_file_bytes: 32 << 20,
             wal_files_max: 8,
             wal_direct: true,

@@ -30,6 +30,7 @@ pub use pins::PartitionPin;
 pub use replication::ReplicaRead;
 pub use transactions::ActiveProducer;
 
+use crate::LogOptions;
 use crate::epoch_floors::range_of;
 use crate::error::io_error;
 use crate::mutation::ActiveMutation;
@@ -81,6 +82,7 @@ pub struct PartitionLog {
     durability_state: DurabilityState,
     page_cache_use: PageCacheUse,
     pub(crate) cache: Arc<SegmentCache>,
+    journal: usize,
 }
 
 /// The state that readers see.
@@ -198,12 +200,18 @@ impl PartitionLog {
             durability_state: DurabilityState::default(),
             page_cache_use: PageCacheUse::default(),
             cache: Arc::default(),
+            journal: 0,
         }
     }
 
-    /// Uses a cache of mapped segments that several logs share.
-    pub(crate) fn with_segment_cache(self, cache: &Arc<SegmentCache>) -> PartitionLog {
-        PartitionLog { cache: Arc::clone(cache), ..self }
+    /// Joins the journal with these options, and uses its cache of segments.
+    pub(crate) fn in_journal(self, options: &LogOptions) -> PartitionLog {
+        PartitionLog { cache: Arc::clone(&options.segment_cache), journal: options.journal, ..self }
+    }
+
+    /// The [`LogOptions::journal`] of the journal that has this log.
+    pub fn journal(&self) -> usize {
+        self.journal
     }
 
     /// Gives the log the durability that its reservation file states.

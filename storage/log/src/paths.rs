@@ -1,9 +1,12 @@
-//! The names of files and directories under `DIR/pyramid`. They consist of numbers and fixed words.
+//! The names of files and directories in a journal. They consist of numbers and fixed words.
 //! Numbers in file names are padded with zeros, so that listings are sorted. Text from users never
 //! becomes a path.
 
 use pyralog_model::{LogNumber, Offset, PartitionId};
 use std::path::{Path, PathBuf};
+
+pub(crate) const WAL_DIR: &str = "wal";
+pub(crate) const LOGS_DIR: &str = "logs";
 
 /// Suffix of the directory of a deleted log or partition until its files are removed.
 pub(crate) const DELETED_SUFFIX: &str = ".deleted";
@@ -15,7 +18,7 @@ pub(crate) const KEYS_DIR: &str = "keys";
 pub(crate) const SUMMARY_FILE: &str = "sealed";
 
 pub(crate) fn wal_dir(pyramid: &Path) -> PathBuf {
-    pyramid.join("wal")
+    pyramid.join(WAL_DIR)
 }
 
 pub(crate) fn wal_file(pyramid: &Path, number: u32) -> PathBuf {
@@ -25,11 +28,6 @@ pub(crate) fn wal_file(pyramid: &Path, number: u32) -> PathBuf {
 /// The number of a WAL file.
 pub(crate) fn wal_number(path: &Path) -> Option<u32> {
     path.file_stem()?.to_str()?.parse().ok()
-}
-
-/// The directories whose files contain records.
-pub fn record_dirs(pyramid: &Path) -> Vec<PathBuf> {
-    vec![wal_dir(pyramid), logs_dir(pyramid)]
 }
 
 /// The directory for frames of damaged partitions.
@@ -48,7 +46,7 @@ pub(crate) fn deferred_frames_partition(name: &str) -> Option<PartitionId> {
 }
 
 pub(crate) fn logs_dir(pyramid: &Path) -> PathBuf {
-    pyramid.join("logs")
+    pyramid.join(LOGS_DIR)
 }
 
 pub(crate) fn log_dir(pyramid: &Path, log: LogNumber) -> PathBuf {

@@ -182,7 +182,7 @@ impl SegmentWriter {
         self.raise_epochs(&[log], &[], last)
     }
 
-    /// Makes these open and damaged partitions skip `count` epochs after the highest one of the node.
+    /// Like `raise_epoch` for several open and damaged partitions.
     ///
     /// # Errors
     /// An error of the disk.
@@ -190,17 +190,22 @@ impl SegmentWriter {
         &mut self,
         logs: &[Arc<PartitionLog>],
         damaged: &[PartitionId],
-        count: u32,
+        last: LeaderEpoch,
     ) -> Result<(), LogError> {
-        let logs = Vec::from_iter(logs.iter().map(Arc::as_ref));
-        if !logs.is_empty() || !damaged.is_empty() {
-            let known = logs
-                .iter()
-                .map(|log| log.highest_epoch())
-                .fold(self.wal.epoch_floor, LeaderEpoch::max);
-            self.raise_epochs(&logs, damaged, LeaderEpoch(known.0.saturating_add(count)))?;
-        }
-        Ok(())
+        self.raise_epochs(&Vec::from_iter(logs.iter().map(Arc::as_ref)), damaged, last)
+    }
+
+    /// New partitions begin above this epoch.
+    pub fn epoch_floor(&self) -> LeaderEpoch {
+        self.wal.epoch_floor
+    }
+
+    /// Raises the floor to that of another journal of the store.
+    ///
+    /// # Errors
+    /// An error of the disk.
+    pub fn adopt_epoch_floor(&mut self, floor: LeaderEpoch) -> Result<(), LogError> {
+        if floor > self.wal.epoch_floor { self.raise_epochs(&[], &[], floor) } else { Ok(()) }
     }
 
     fn raise_epochs(

@@ -17,7 +17,7 @@ use pyralog_durable::{
 use pyralog_env::{Clock, Disk, Entropy};
 use pyralog_groups::{ClusterGroups, GroupSettings, Groups, Transactions, groups_child};
 use pyralog_kafka::{KafkaArguments, KafkaMetrics, KafkaSettings, kafka_children};
-use pyralog_log::LogOptions;
+use pyralog_log::{JournalFolder, LogOptions};
 use pyralog_messaging::Messaging;
 use pyralog_model::{LogNumber, NodeName, StoreId};
 use pyralog_partition::{
@@ -50,6 +50,8 @@ const RESTART_PERIOD: Duration = Duration::from_secs(10);
 
 /// The settings of the Pyramid on this node.
 pub struct PyramidArguments {
+    /// The journals other than `DIR/pyramid`.
+    pub further_journals: Vec<JournalFolder>,
     /// Sizes and limits of log files.
     pub log_options: LogOptions,
     /// Retention, compaction and checksum scans.
@@ -246,7 +248,7 @@ pub(crate) fn pyramid_child(
         })
     });
     let mut children = vec![
-        store_child(node, store_options, &gauges),
+        store_child(node, arguments.further_journals, store_options, &gauges),
         ChildSpec::supervisor("circles", |_| SupervisorSpec::dynamic()),
         ChildSpec::supervisor("partitions", |_| SupervisorSpec::dynamic()),
         coordination_child(node, registry, services, (replica_links.clone(), circles)),
@@ -273,6 +275,7 @@ pub(crate) fn pyramid_child(
 
 fn store_child(
     node: &Arc<NodeContext>,
+    further_journals: Vec<JournalFolder>,
     (options, cleanup, key_index): (LogOptions, CleanupOptions, KeyIndexSettings),
     gauges: &Arc<StoreGauges>,
 ) -> ChildSpec {
@@ -287,6 +290,7 @@ fn store_child(
                 ..options.clone()
             },
             pyramid,
+            further_journals: further_journals.clone(),
             store: node.store,
             cleanup,
             key_index,

@@ -1,11 +1,11 @@
-//! Pyramids that return from a backup, or without their file of Raft groups.
+//! Pyramids that return from a backup, or without a disk or their file of Raft groups.
 
 use super::{Cluster, EVENTUALLY};
 use crate::replica_changes::is_settled;
 use pyralog_tests::kafka::KafkaClient;
 use pyralog_tests::programs::{ProgramClient, success};
-use pyralog_tests::pyramids::PYRAMIDS;
-use pyralog_tests::replicated_log::LOG;
+use pyralog_tests::pyramids::{PYRAMIDS, PyramidProcesses};
+use pyralog_tests::replicated_log::{LOG, ReplicatedLogClient};
 use pyralog_tests::{http, wait};
 use rustix::process::Signal;
 use serde_json::json;
@@ -69,6 +69,43 @@ fn a_backup_and_a_copy_that_is_behind_wait_for_the_complete_one() {
     cluster.nodes.restart(2).unwrap();
     cluster.wait_in_sync(PYRAMIDS);
     cluster.wait_logged(0, "it is from a backup");
+    cluster.nodes.kill(2).unwrap();
+    cluster.check_records(end);
+}
+
+#[test]
+fn a_lost_disk_and_a_copy_that_is_behind_wait_for_the_complete_one() {
+    let folder = tempfile::tempdir().unwrap();
+    let disk = folder.path().join("second");
+    let nodes = PyramidProcesses::start_with(folder.path(), PYRAMIDS, |at, plan| match at {
+        0 => plan.argument(format!("--disks={}", disk.display())),
+        _ => plan,
+    });
+    let nodes = nodes.unwrap();
+    // This log gets the first disk.
+    ProgramClient(nodes.http(0)).create_log("kept", 1);
+    let has_first = || nodes.data_dir(0).join("pyramid/logs/1/0").exists();
+    assert!(wait::holds(EVENTUALLY, has_first));
+    let client = ReplicatedLogClient::create(&nodes, &[]).unwrap();
+    let mut cluster = Cluster { nodes, client, folder };
+    cluster.wait_in_sync(PYRAMIDS);
+    cluster.nodes.kill(1).unwrap();
+    let end = cluster.append(20, b"acknowledged");
+    cluster.nodes.kill(0).unwrap();
+    cluster.nodes.kill(2).unwrap();
+    assert!(disk.join("journals/1/logs/2/0").exists());
+    fs::remove_dir_all(&disk).unwrap();
+
+    cluster.nodes.spawn(1).unwrap();
+    cluster.nodes.spawn_with(0, &format!("--lost-disk={}", disk.display())).unwrap();
+    cluster.wait_logged(0, "a disk is given up");
+    assert!(cluster.client.start(Duration::from_secs(3)).is_err(), "an empty log is served");
+    // The node remembers the loss.
+    cluster.nodes.kill(0).unwrap();
+    cluster.nodes.spawn(0).unwrap();
+    cluster.nodes.restart(2).unwrap();
+    cluster.wait_in_sync(PYRAMIDS);
+    cluster.wait_logged(0, "was on a lost disk");
     cluster.nodes.kill(2).unwrap();
     cluster.check_records(end);
 }

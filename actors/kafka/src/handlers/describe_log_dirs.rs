@@ -1,4 +1,4 @@
-//! DescribeLogDirs: the data directory of this node, and the size of its partitions.
+//! DescribeLogDirs: the disks of this node, and the size of their partitions.
 
 use crate::context::KafkaContext;
 use crate::handlers::partition_id;
@@ -6,7 +6,7 @@ use crate::kafka_errors::{NONE, kafka_error};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::{MalformedRequest, TopicPartitions, WireArray, WireWriter};
-use pyralog_shen::{LogMetadata, StorageSpace};
+use pyralog_shen::{DiskSpace, LogMetadata};
 use std::collections::BTreeSet;
 
 /// Kafka's value for an unknown number of bytes.
@@ -26,18 +26,20 @@ pub(crate) async fn handle(
     context: &KafkaContext,
     request: &KafkaRequest,
 ) -> Result<KafkaResponse, CloseReason> {
-    let requested = read(request)?;
+    read(request)?;
     let mut out = WireWriter::new(request.is_flexible(), 256 + 2 * request.body.len());
     out.i32(0); // throttle time
     let space = async {
         request.authorize_cluster().map_err(|(code, _)| code)?;
-        context.view().storage_space().await.map_err(|error| kafka_error(error.code))
+        context.view().own_disks().await.map_err(|error| kafka_error(error.code))
     };
     match space.await {
-        Ok(directory) => {
+        Ok(disks) => {
             write_error(request.version, NONE, &mut out);
-            out.count(1);
-            write_directory(context, request.version, directory, requested, &mut out);
+            out.count(disks.len());
+            for disk in disks.into_iter().enumerate() {
+                write_directory(context, request.version, disk, read(request)?, &mut out);
+            }
         }
         Err(error) => {
             write_error(request.version, error, &mut out);
@@ -57,7 +59,7 @@ fn write_error(version: i16, error: i16, out: &mut WireWriter) {
 fn write_directory(
     context: &KafkaContext,
     version: i16,
-    directory: StorageSpace,
+    (disk, directory): (usize, DiskSpace),
     requested: RequestedPartitions<'_>,
     out: &mut WireWriter,
 ) {
@@ -66,7 +68,7 @@ fn write_directory(
     match requested {
         None => {
             let logs = context.view().logs();
-            let sizes = |log| partition_sizes(context, log, 0..log.partitions as i32);
+            let sizes = |log| partition_sizes(context, disk, log, 0..log.partitions as i32);
             let mut found: Vec<_> = logs.iter().map(|log| (log, sizes(log))).collect();
             // Clients merge the answers of all nodes.
             found.retain(|(_, sizes)| !sizes.is_empty());
@@ -81,7 +83,7 @@ fn write_directory(
                 let mut partitions: Vec<i32> = topic.partitions.collect();
                 partitions.sort_unstable();
                 partitions.dedup();
-                let sizes = partition_sizes(context, &log, partitions.into_iter());
+                let sizes = partition_sizes(context, disk, &log, partitions.into_iter());
                 if !sizes.is_empty() {
                     found.push((log, sizes));
                 }
@@ -97,14 +99,17 @@ fn write_directory(
     out.end_struct();
 }
 
-/// The sizes of the partitions that this node stores.
+/// The sizes of the partitions that this node stores on a disk.
 fn partition_sizes(
     context: &KafkaContext,
+    disk: usize,
     log: &LogMetadata,
     partitions: impl Iterator<Item = i32>,
 ) -> PartitionBytes {
     let size = |index: i32| {
-        let sizes = context.view().stored_sizes(partition_id(Some(log), index)?)?;
+        let is_on_disk = |id: &_| context.view().stored_disk(*id) == Some(disk);
+        let sizes =
+            context.view().stored_sizes(partition_id(Some(log), index).filter(is_on_disk)?)?;
         Some((index, sizes.total_bytes() as i64))
     };
     partitions.filter_map(size).collect()

@@ -113,6 +113,7 @@ impl LoadedStore {
     async fn start(&self, without: Option<DesignChoice>) -> RunningStore {
         let gauges = Arc::new(StoreGauges::default());
         let arguments = StoreArguments {
+            further_journals: Vec::new(),
             disk: DesignChoice::disk(without),
             clock: Arc::new(RealClock::new()),
             pyramid: self.dir.path().join("pyramid"),

@@ -92,7 +92,10 @@ impl Circles {
     pub fn lacks_space(&self, id: PartitionId) -> bool {
         let is_refused =
             matches!(self.obstacles().get(&id), Some(ReplicaObstacle::WriteRefused(_)));
-        is_refused && self.registry().store().is_some_and(|store| store.gauges.is_disk_full())
+        is_refused
+            && self.registry().store().is_some_and(|store| {
+                store.partition(id).is_some_and(|log| store.is_disk_full(&log))
+            })
     }
 
     fn replica_obstacle(&self, id: PartitionId) -> Option<String> {

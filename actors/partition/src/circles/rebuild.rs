@@ -41,7 +41,7 @@ impl RebuildCause {
 impl fmt::Display for RebuildCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            RebuildCause::Restored => f.write_str("it is from a backup"),
+            RebuildCause::Restored => f.write_str("it is from a backup, or was on a lost disk"),
             RebuildCause::MissedTombstones => f.write_str("it has missed deletions of keys"),
             RebuildCause::GivenUp => f.write_str("`pyralog node recover` has chosen another copy"),
             RebuildCause::Unusable(damage) | RebuildCause::Damaged(damage) => {

@@ -1,4 +1,4 @@
-//! A store that has lost data: it was restored from a backup, or its file of Raft groups is gone.
+//! A store that has lost data: it was restored from a backup, or a disk or its file of Raft groups is gone.
 //!
 //! The other stores believe that it has what it once acknowledged. So it must not act as if it had:
 //! - It votes in a circle only after enough other stores have told what they know (`admission.rs`).
@@ -42,7 +42,7 @@ impl Circles {
     pub(crate) async fn check_restore(&self) -> io::Result<bool> {
         self.0.restore.loaded.get_or_try_init(|| self.load_restore_state()).await?;
         let is_current = self.hub().state() == DirectoryCopyState::Following;
-        if self.restore_state().partitions == Affected::All {
+        if !self.restore_state().partitions.is_empty() {
             self.replace_missing_copies().await.map_err(io::Error::other)?;
         }
         if self.restore_state().is_pending() && is_current {
@@ -83,10 +83,10 @@ impl Circles {
         let read =
             move || io::Result::Ok((RestoreState::read(&*disk, &file)?, disk.exists(&file)?));
         let (state, has_groups_file) = tokio::task::spawn_blocking(read).await??;
-        if state.partitions == Affected::All {
-            self.skip_epochs_of_single_copies().await.map_err(io::Error::other)?;
-        }
-        self.0.restore.is_known.store(!state.partitions.is_empty(), Ordering::Release);
+        self.skip_epochs_of_single_copies(&state.partitions).await.map_err(io::Error::other)?;
+        // The loss of a disk says nothing about the age of the data directory.
+        let is_old = state.has_lost_groups || state.skipped_boots > 0;
+        self.0.restore.is_known.store(is_old && !state.partitions.is_empty(), Ordering::Release);
         *self.0.restore.state.write().unwrap_or_else(PoisonError::into_inner) = state;
         if !has_groups_file && (self.has_replicated_records() || self.is_witness()) {
             tracing::warn!(
@@ -103,16 +103,19 @@ impl Circles {
     }
 
     /// The partitions with one copy go on from the backup. They may have used later epochs since.
-    async fn skip_epochs_of_single_copies(&self) -> Result<(), LogError> {
+    async fn skip_epochs_of_single_copies(
+        &self,
+        affected: &Affected<PartitionId>,
+    ) -> Result<(), LogError> {
         let (directory, Some(store)) = (self.hub().directory(), self.registry().store()) else {
             return Ok(());
         };
-        let single =
-            store.partition_ids().into_iter().filter(|id| !self.is_shared(&directory, *id));
-        self.skip_epochs(&store, single.collect()).await
+        let mut single = store.partition_ids();
+        single.retain(|id| affected.contains(id) && !self.is_shared(&directory, *id));
+        self.skip_epochs(&store, single).await
     }
 
-    /// A partition with one copy that was created after the backup has lost all its records.
+    /// A partition with one copy that was created after the backup, or was on a lost disk, has lost all its records.
     async fn replace_missing_copies(&self) -> Result<(), LogError> {
         let directory = self.hub().directory();
         let (Some(store), Some(node)) =
@@ -123,6 +126,7 @@ impl Circles {
         let (stored, mut created) = (BTreeSet::from_iter(store.partition_ids()), Vec::new());
         for id in partitions_on(&directory, node.number) {
             if !stored.contains(&id)
+                && self.restore_state().partitions.contains(&id)
                 && store.damage(id).is_none()
                 && !self.is_shared(&directory, id)
                 && directory.log_restore(id.log).is_none()

@@ -1,11 +1,11 @@
-//! Streams between the copies of partitions. A node has one stream to each other node for what it
-//! sends. All partitions share it.
+//! Streams between the copies of partitions. A node has up to eight streams to each other node for what it
+//! sends. Each partition uses one of them: see `stream_share`.
 //!
 //! ```text
 //!   Replica ──▶ outbox of the peer ──▶ stream ──▶ reader ──▶ inbox of the replica
 //! ```
 //!
-//! A message that cannot be sent is dropped. When there is a new stream, the replicas on both sides
+//! A message that cannot be sent is dropped. When there is a new stream, its replicas on both sides
 //! get [`MemberEvent::Connected`], and begin again.
 
 use super::ReplicaMessage;
@@ -14,24 +14,28 @@ use super::frame::ReplicaFrame;
 use super::inbox::ReplicaInbox;
 use super::outbox::{Outbox, Urgency, lock};
 use super::replica::ReplicaEvent;
+use super::stream_share::{STREAMS_MAX, StreamShare, slot_of};
 use crate::circles::link_endpoint;
 use crate::store::{AppendObserver, TurnThread};
 use futures::poll;
 use pyralog_behaviour::ChildSpec;
-use pyralog_cluster::{Links, PeerStream, ServiceFuture, StreamService, StreamServiceId};
+use pyralog_cluster::{
+    LinkRefusal, Links, PeerStream, ServiceFuture, StreamError, StreamService, StreamServiceId,
+};
 use pyralog_directory::Directory;
 use pyralog_model::{PartitionId, StoreId};
 use pyralog_ouroboros::{MemberEvent, MemberMessage};
 use pyralog_pharaoh::DirectoryHub;
 use std::collections::{BTreeMap, HashMap};
 use std::pin::pin;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock, Weak};
 use std::task::Poll;
 use std::time::Duration;
-use tokio::io::BufReader;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
-use tokio::task::JoinSet;
+use tokio::task::{JoinError, JoinSet};
 
 /// Records that wait to be sent to one peer, in bytes.
 const SEND_BYTES_MAX: usize = 64 << 20;
@@ -57,13 +61,13 @@ struct SharedLinks {
     hub: DirectoryHub,
     partitions: RwLock<HashMap<PartitionId, Arc<ReplicaInbox>>>,
     peers: Mutex<BTreeMap<StoreId, Arc<Peer>>>,
-    /// The peers with messages for the next flush.
-    unflushed: Mutex<Vec<Arc<Peer>>>,
+    /// The outboxes with messages for the next flush.
+    unflushed: Mutex<Vec<Arc<Outbox>>>,
     peer_added: Notify,
     /// A permit for each byte of received records.
     receive_memory: Arc<Semaphore>,
-    /// The number of the last stream from each peer. Earlier streams end.
-    inbound: Mutex<HashMap<StoreId, u64>>,
+    /// For each peer and slot, the number of the last stream. Earlier streams end.
+    inbound: Mutex<HashMap<StoreId, [u64; STREAMS_MAX]>>,
     copy_rate: CopyRate,
     /// The threads of the readers. Each ends with its last stream.
     threads: Mutex<Vec<Weak<TurnThread>>>,
@@ -73,7 +77,10 @@ struct SharedLinks {
 /// Another node, as a receiver.
 struct Peer {
     store: StoreId,
-    outbox: Outbox,
+    /// One for each stream.
+    outboxes: Vec<Arc<Outbox>>,
+    /// The number of them that are used. An earlier release accepts only one stream.
+    streams: AtomicUsize,
     /// A permit for each byte of records.
     memory: Arc<Semaphore>,
 }
@@ -127,7 +134,14 @@ impl ReplicaLinks {
             threads: Mutex::default(),
             threads_max,
         }));
-        links.serve_streams(StreamServiceId::Replication, Arc::new(shared.clone()));
+        for (service, has_header) in
+            [(StreamServiceId::Replication, false), (StreamServiceId::ReplicationShare, true)]
+        {
+            links.serve_streams(
+                service,
+                Arc::new(InboundStreams { links: shared.clone(), has_header }),
+            );
+        }
         shared
     }
 
@@ -159,24 +173,26 @@ impl ReplicaLinks {
         urgency: Urgency,
     ) {
         let peer = self.peer(to);
-        peer.outbox.queue(ReplicaFrame { partition, message }.encode(), urgency);
+        let share = StreamShare::of(partition, peer.streams.load(Ordering::Acquire));
+        let outbox = &peer.outboxes[share.index];
+        outbox.queue(ReplicaFrame { partition, message }.encode(), urgency);
         if urgency == Urgency::NextFlush {
             let mut unflushed = lock(&self.0.unflushed);
-            if !unflushed.iter().any(|known| known.store == to) {
-                unflushed.push(peer);
+            if !unflushed.iter().any(|known| Arc::ptr_eq(known, outbox)) {
+                unflushed.push(Arc::clone(outbox));
             }
         }
     }
 
     /// Sends the queued messages, on this thread if that is quick.
     pub(super) fn flush(&self) {
-        let peers = std::mem::take(&mut *lock(&self.0.unflushed));
-        peers.iter().for_each(|peer| peer.outbox.flush());
+        let outboxes = std::mem::take(&mut *lock(&self.0.unflushed));
+        outboxes.iter().for_each(|outbox| outbox.flush());
     }
 
     /// Leaves the queued messages to the tasks of the streams, which combine those of many actors.
     pub(super) fn flush_soon(&self) {
-        lock(&self.0.unflushed).drain(..).for_each(|peer| peer.outbox.flush_soon());
+        lock(&self.0.unflushed).drain(..).for_each(|outbox| outbox.flush_soon());
     }
 
     /// Memory for records to this peer, if it is free.
@@ -201,7 +217,10 @@ impl ReplicaLinks {
             self.0.peer_added.notify_one();
             Arc::new(Peer {
                 store,
-                outbox: Outbox::default(),
+                outboxes: (0..StreamShare::count_for(self.0.threads_max))
+                    .map(|_| Arc::default())
+                    .collect(),
+                streams: AtomicUsize::new(1),
                 memory: Arc::new(Semaphore::new(SEND_BYTES_MAX)),
             })
         });
@@ -209,54 +228,101 @@ impl ReplicaLinks {
     }
 
     /// There is a new stream to or from this peer.
-    fn connected(&self, store: StoreId) {
+    fn connected(&self, store: StoreId, share: StreamShare) {
         let partitions = self.0.partitions.read().unwrap_or_else(PoisonError::into_inner);
-        for inbox in partitions.values() {
+        for (_, inbox) in partitions.iter().filter(|(id, _)| share.has_slot(slot_of(**id))) {
             inbox.deliver(ReplicaEvent::Member(MemberEvent::Connected(store)));
         }
     }
 
-    /// Keeps a stream to the peer.
+    /// Keeps streams to the peer. If it accepts only one, the next attempt asks again, because it may be upgraded.
     async fn keep_connected(self, peer: Arc<Peer>) {
         let mut interval = RECONNECT_INTERVAL_MIN;
         loop {
-            // A node that was removed is not dialled any more.
-            let is_listed =
-                |directory: &Arc<Directory>| directory.node_of_store(peer.store).is_some();
-            let _ = self.0.hub.watch().wait_for(is_listed).await;
-            if let Some(stream) = self.connect(&peer).await {
-                interval = RECONNECT_INTERVAL_MIN;
-                tracing::info!(store = %peer.store, "connected to a node with copies");
-                let error = peer.outbox.serve(stream, || self.connected(peer.store)).await;
-                tracing::info!(store = %peer.store, %error, "the connection to a node with copies ended");
+            if peer.outboxes.len() > 1 {
+                self.keep_shares_connected(&peer).await;
             }
-            tokio::time::sleep(interval).await;
-            interval = (interval * 2).min(RECONNECT_INTERVAL_MAX);
+            peer.streams.store(1, Ordering::Release);
+            self.connect_once(&peer, StreamShare::ALL, &mut interval).await;
         }
     }
 
-    async fn connect(&self, peer: &Peer) -> Option<PeerStream> {
-        let endpoint = link_endpoint(&self.0.hub.directory(), peer.store)?;
-        match self.0.links.open_stream(&endpoint, StreamServiceId::Replication).await {
-            // Another node may have taken over the address.
-            Ok(stream) => (stream.peer().store == peer.store).then_some(stream),
-            Err(error) => {
-                tracing::debug!(store = %peer.store, %error, "cannot connect to a node with copies");
-                None
-            }
+    /// Returns if the peer does not offer several streams.
+    async fn keep_shares_connected(&self, peer: &Arc<Peer>) {
+        peer.streams.store(peer.outboxes.len(), Ordering::Release);
+        let mut tasks = JoinSet::new();
+        for share in StreamShare::all(peer.outboxes.len()) {
+            let (links, peer, mut interval) =
+                (self.clone(), Arc::clone(peer), RECONNECT_INTERVAL_MIN);
+            tasks.spawn(
+                async move { while links.connect_once(&peer, share, &mut interval).await {} },
+            );
         }
+        if let Some(Err(Ok(panic))) =
+            tasks.join_next().await.map(|it| it.map_err(JoinError::try_into_panic))
+        {
+            std::panic::resume_unwind(panic);
+        }
+        tasks.shutdown().await;
+    }
+
+    /// Serves a stream until it ends, and pauses. Returns false if the peer does not offer its service.
+    async fn connect_once(&self, peer: &Peer, share: StreamShare, interval: &mut Duration) -> bool {
+        // A node that was removed is not dialled any more.
+        let is_listed = |directory: &Arc<Directory>| directory.node_of_store(peer.store).is_some();
+        let _ = self.0.hub.watch().wait_for(is_listed).await;
+        let (store, stream) = (peer.store, share.index);
+        let is_offered = match self.connect(store, share).await {
+            Ok(connected) => {
+                *interval = RECONNECT_INTERVAL_MIN;
+                tracing::info!(%store, stream, "connected to a node with copies");
+                let error =
+                    peer.outboxes[stream].serve(connected, || self.connected(store, share)).await;
+                tracing::info!(%store, stream, %error, "the connection to a node with copies ended");
+                true
+            }
+            Err(error) => {
+                tracing::debug!(%store, stream, %error, "cannot connect to a node with copies");
+                error != StreamError::Refused(LinkRefusal::NoSuchService)
+            }
+        };
+        tokio::time::sleep(*interval).await;
+        *interval = (*interval * 2).min(RECONNECT_INTERVAL_MAX);
+        is_offered
+    }
+
+    async fn connect(&self, store: StoreId, share: StreamShare) -> Result<PeerStream, StreamError> {
+        let unreachable = |cause: &str| StreamError::Unreachable(cause.to_owned());
+        let endpoint = link_endpoint(&self.0.hub.directory(), store)
+            .ok_or_else(|| unreachable("it has no address"))?;
+        let service = match share {
+            StreamShare::ALL => StreamServiceId::Replication,
+            _ => StreamServiceId::ReplicationShare,
+        };
+        let mut stream = self.0.links.open_stream(&endpoint, service).await?;
+        if stream.peer().store != store {
+            return Err(unreachable("another node has its address"));
+        }
+        if share != StreamShare::ALL {
+            let sent = stream.write_all(&share.encode()).await.and(stream.flush().await);
+            sent.map_err(|error| unreachable(&error.to_string()))?;
+        }
+        Ok(stream)
     }
 
     /// Passes the messages of a stream to the partitions.
-    async fn read_frames(&self, stream: PeerStream) {
+    async fn read_frames(&self, stream: PeerStream, share: StreamShare) {
         let store = stream.peer().store;
         let number = {
             let mut inbound = lock(&self.0.inbound);
             let last = inbound.entry(store).or_default();
-            *last += 1;
-            *last
+            let number = last.iter().max().unwrap_or(&0) + 1;
+            (0..STREAMS_MAX)
+                .filter(|slot| share.has_slot(*slot))
+                .for_each(|slot| last[slot] = number);
+            number
         };
-        self.connected(store);
+        self.connected(store, share);
         let mut reader = BufReader::with_capacity(BUFFER_BYTES, stream);
         let mut deliveries = Deliveries::default();
         loop {
@@ -268,7 +334,7 @@ impl ReplicaLinks {
                     return;
                 }
             };
-            if lock(&self.0.inbound).get(&store) != Some(&number) {
+            if lock(&self.0.inbound)[&store][slot_of(frame.partition)] != number {
                 return;
             }
             self.deliver(store, frame, &mut deliveries).await;
@@ -310,17 +376,30 @@ impl ReplicaLinks {
     }
 }
 
-impl StreamService for ReplicaLinks {
-    fn serve(&self, stream: PeerStream) -> ServiceFuture<()> {
-        let links = self.clone();
-        Box::pin(async move { links.read_frames(stream).await })
+struct InboundStreams {
+    links: ReplicaLinks,
+    /// A stream begins with its share. Otherwise it carries all partitions.
+    has_header: bool,
+}
+
+impl StreamService for InboundStreams {
+    fn serve(&self, mut stream: PeerStream) -> ServiceFuture<()> {
+        let (links, has_header) = (self.links.clone(), self.has_header);
+        Box::pin(async move {
+            let mut header = StreamShare::ALL.encode();
+            if (!has_header || stream.read_exact(&mut header).await.is_ok())
+                && let Some(share) = StreamShare::decode(header)
+            {
+                links.read_frames(stream, share).await;
+            }
+        })
     }
 
     /// A new thread while there are few, and otherwise the one with the fewest streams.
     fn runtime(&self) -> Option<Arc<dyn AsRef<Handle> + Send + Sync>> {
-        let mut threads = lock(&self.0.threads);
+        let mut threads = lock(&self.links.0.threads);
         threads.retain(|thread| thread.strong_count() > 0);
-        if threads.len() < self.0.threads_max
+        if threads.len() < self.links.0.threads_max
             && let Ok(started) = TurnThread::for_replicas().map(Arc::new)
         {
             threads.push(Arc::downgrade(&started));
@@ -337,7 +416,7 @@ pub fn replication_child(links: &ReplicaLinks) -> ChildSpec {
         let observed = links.clone();
         context.vitals().refresh_with(move |vitals| {
             let peers = lock(&observed.0.peers);
-            let connected = peers.values().filter(|peer| peer.outbox.is_connected()).count();
+            let connected = peers.values().filter(|peer| peer.outboxes[0].is_connected()).count();
             vitals.set_detail("nodes", peers.len().to_string());
             vitals.set_detail("connected", connected.to_string());
         });

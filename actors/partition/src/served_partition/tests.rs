@@ -69,6 +69,7 @@ impl TestPartition {
     async fn start(services: PartitionServices, scarab_ids: bool) -> TestPartition {
         let disk = SimDisk::new(5);
         let arguments = StoreArguments {
+            further_journals: Vec::new(),
             disk: Arc::new(disk.clone()),
             clock: Arc::new(RealClock::default()),
             pyramid: PathBuf::from("/data/pyramid"),

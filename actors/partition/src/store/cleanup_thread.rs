@@ -77,6 +77,7 @@ pub(crate) enum CleanupJob {
 }
 
 pub(crate) struct CleanupThread {
+    pub(crate) journal: usize,
     pub(crate) queue: Receiver<CleanupJob>,
     pub(crate) stop: Arc<StopSignal>,
     pub(crate) partitions: Arc<RwLock<BTreeMap<PartitionId, Arc<PartitionLog>>>>,
@@ -101,7 +102,7 @@ impl CleanupThread {
     pub(crate) fn run(mut self) {
         write_watch::ignore_this_thread();
         self.run_passes();
-        if self.health.failure().is_none() {
+        if self.keeps_time() && self.health.failure().is_none() {
             self.time.save();
         }
     }
@@ -129,7 +130,9 @@ impl CleanupThread {
     }
 
     fn run_pass(&mut self) {
-        self.check_clock();
+        if self.keeps_time() {
+            self.check_clock();
+        }
         let logs = self.logs();
         self.retry_delays.retain(&logs);
         self.expired_at.set(self.clock.monotonic());
@@ -154,7 +157,12 @@ impl CleanupThread {
                 dirty_millionths = dirty.millionths.max(dirty_millionths);
             }
         }
-        self.gauges.cleanup.set_dirty_millionths(dirty_millionths);
+        self.gauges.cleanup.set_dirty_millionths(self.journal, dirty_millionths);
+    }
+
+    /// The node has one retention clock, which the first journal saves.
+    fn keeps_time(&self) -> bool {
+        self.journal == 0
     }
 
     /// Logs once when the wall clock has jumped, because old records stay meanwhile.
@@ -174,7 +182,7 @@ impl CleanupThread {
 
     fn logs(&self) -> Vec<Arc<PartitionLog>> {
         let partitions = self.partitions.read().expect("no one panics holding this");
-        partitions.values().cloned().collect()
+        partitions.values().filter(|log| log.journal() == self.journal).cloned().collect()
     }
 
     fn should_stop(&self) -> bool {
@@ -205,7 +213,9 @@ impl CleanupThread {
             return;
         }
         self.expired_at.set(self.clock.monotonic());
-        self.time.save_if_due();
+        if self.keeps_time() {
+            self.time.save_if_due();
+        }
         for log in self.logs() {
             if self.should_stop() {
                 return;
@@ -244,7 +254,7 @@ impl CleanupThread {
     fn remove_expired(&self, log: &Arc<PartitionLog>) -> Result<(), LogError> {
         let (start, end) = log.bounds();
         // On a full disk, an open transaction cannot end until retention has freed space.
-        let below = if self.gauges.is_disk_full() { end } else { log.stable_end() };
+        let below = if self.gauges.is_disk_full(self.journal) { end } else { log.stable_end() };
         let action = retention_action(log, self.time.now().earliest, below);
         let Some(action) = action.filter(|action| action.start > start) else { return Ok(()) };
         let request = StartRequest { start: action.start, reply: None };

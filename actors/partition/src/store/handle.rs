@@ -2,12 +2,16 @@
 
 use super::cleanup_thread::CleanupJob;
 use super::commit_queue::QueuedRequest;
+use super::disks::StoreLayout;
+use super::epoch_floor::NodeEpochFloor;
 use super::findings::DamageFindings;
 use super::high_watermark::HighWatermark;
+use super::journal::Journal;
 use super::key_index::{
     ColdKeySource, FoundRecord, KeyIndexJob, KeyIndexes, KeyLookup, KeyLookupError,
 };
 use super::metrics::{StoreGauges, StoreMetrics};
+use super::placement::Placement;
 use super::reader_threads::{ReadJob, ReaderPool};
 use super::retention_time::{ClusterTime, RetentionTimeSource};
 use super::scrub_thread::ScrubJob;
@@ -15,6 +19,7 @@ use super::segment_writer_thread::{CleanupTask, SegmentWriterJob};
 use super::shared_committer::SharedCommitter;
 use super::start_requests::StartHandlers;
 use super::write_watch::WriteWatch;
+use super::{DamagedPartitions, Partitions};
 use bytes::Bytes;
 use pyralog_disk::{DiskHealth, HealthLatch};
 use pyralog_env::{Clock, Disk};
@@ -25,33 +30,28 @@ use pyralog_log::{
 use pyralog_model::{Durability, Isolation, LeaderEpoch, LogNumber, Offset, PartitionId};
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::path::Path;
 use std::sync::mpsc::{SyncSender, TrySendError};
-use std::sync::{Arc, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
 
-type Partitions = BTreeMap<PartitionId, Arc<PartitionLog>>;
 /// After a full disk, a copy may take part again when so many bytes are free: room for the next WAL
 /// file and segments.
 pub(super) const ROOM_BYTES_MIN: u64 = 64 << 20;
-
-type DamagedPartitions = BTreeMap<PartitionId, LogError>;
 
 /// A store as its users see it. Clones share it. The handle outlives the store's actor: then
 /// everything fails with `Closed` or `Failed`, except reads of records in memory.
 #[derive(Clone)]
 pub struct StoreHandle {
-    pub(super) committer: Arc<SharedCommitter>,
-    /// The committer of logs with a durability below `fsync`.
-    pub(super) unsynced_committer: Arc<SharedCommitter>,
-    pub(super) writer_jobs: SyncSender<SegmentWriterJob>,
+    pub(super) journals: Arc<[Journal]>,
+    pub(super) layout: Arc<StoreLayout>,
+    pub(super) placement: Arc<Mutex<Placement>>,
+    pub(super) epoch_floor: NodeEpochFloor,
     pub(super) reads: mpsc::Sender<Option<ReadJob>>,
     pub(super) background_reads: mpsc::Sender<Option<ReadJob>>,
     /// Lookups of keys have their own threads, because a scan can take long.
     pub(super) key_lookups: mpsc::Sender<Option<ReadJob>>,
     pub(super) scrubs: SyncSender<ScrubJob>,
-    pub(super) cleanup_jobs: SyncSender<CleanupJob>,
     pub(super) key_index_jobs: SyncSender<KeyIndexJob>,
     pub(super) key_indexes: Arc<KeyIndexes>,
     pub(super) partitions: Arc<RwLock<Partitions>>,
@@ -67,7 +67,6 @@ pub struct StoreHandle {
     pub(super) clock: Arc<dyn Clock>,
     pub(super) time: Arc<RetentionTimeSource>,
     pub(super) disk: Arc<dyn Disk>,
-    pub(super) directory: Arc<Path>,
 }
 
 /// A reserved place in the queue of a committer.
@@ -97,32 +96,63 @@ impl CommitSlot {
 
 /// Appends and other requests to the committers.
 impl StoreHandle {
-    /// Waits for a place in the queue of the committer for logs of this durability.
-    pub async fn reserve(&self, durability: Durability) -> Result<CommitSlot, LogError> {
-        let committer = match durability {
-            Durability::Fsync => &self.committer,
-            Durability::PageCache | Durability::Memory => &self.unsynced_committer,
-        };
+    /// Waits for a place in the queue of this log's committer.
+    pub async fn reserve(&self, log: &PartitionLog) -> Result<CommitSlot, LogError> {
+        self.reserve_at(self.journal_of(log).committer_for(log.durability())).await
+    }
+
+    async fn reserve_at(&self, committer: &Arc<SharedCommitter>) -> Result<CommitSlot, LogError> {
         let slot = committer.reserve().await.ok_or_else(|| self.closed())?;
         Ok(CommitSlot { committer: Arc::clone(committer), slot })
     }
 
     /// Keeps the threads of clients from committing, so that they go on if the disk hangs.
     pub fn delegate_commits(&self, is_delegated: bool) {
-        self.committer.set_delegated(is_delegated);
-        self.unsynced_committer.set_delegated(is_delegated);
+        for journal in self.journals.iter() {
+            journal.committer.set_delegated(is_delegated);
+            journal.unsynced_committer.set_delegated(is_delegated);
+        }
     }
 
-    /// Queues a request and waits for the response.
+    /// Queues a request and waits for the response. A barrier passes all journals.
     pub async fn submit(&self, request: CommitterRequest) -> Result<CommitterResponse, LogError> {
-        let slot = self.reserve(self.durability_of(&request)).await?;
-        slot.submit(request, None).await.map_err(|_| self.closed())
+        let committer = match &request {
+            CommitterRequest::Open(log) => self.journal_of(log).committer_for(log.durability()),
+            CommitterRequest::Append(AppendRequest { partition, .. })
+            | CommitterRequest::Truncate { partition, .. }
+            | CommitterRequest::Close(partition) => {
+                let durability = self.partition(*partition).map(|log| log.durability());
+                self.journal_of_id(*partition)
+                    .committer_for(durability.unwrap_or(Durability::Fsync))
+            }
+            CommitterRequest::Barrier => {
+                for journal in &self.journals[1..] {
+                    self.submit_to(&journal.committer, CommitterRequest::Barrier).await?;
+                }
+                &self.journals[0].committer
+            }
+        };
+        self.submit_to(committer, request).await
+    }
+
+    /// Waits until the earlier synced appends of this log's journal are decided.
+    pub(crate) async fn pass_barrier(&self, log: &PartitionLog) -> Result<(), LogError> {
+        self.submit_to(&self.journal_of(log).committer, CommitterRequest::Barrier).await.map(drop)
+    }
+
+    async fn submit_to(
+        &self,
+        committer: &Arc<SharedCommitter>,
+        request: CommitterRequest,
+    ) -> Result<CommitterResponse, LogError> {
+        self.reserve_at(committer).await?.submit(request, None).await.map_err(|_| self.closed())
     }
 
     /// Queues the append of a follower. It may wait for `commit_received`, so that the records of many
     /// partitions share a commit group.
     pub(crate) fn queue_received(
         &self,
+        log: &PartitionLog,
         append: AppendRequest,
         durable: &Arc<HighWatermark>,
         memory: Option<OwnedSemaphorePermit>,
@@ -130,30 +160,32 @@ impl StoreHandle {
         let (request, high_watermark) =
             (CommitterRequest::Append(append), Some(Arc::clone(durable)));
         let queued = QueuedRequest { request, high_watermark, reply: None, _permit: memory };
-        self.committer.queue_received(queued).then_some(()).ok_or_else(|| self.closed())
+        let is_queued = self.journal_of(log).committer.queue_received(queued);
+        is_queued.then_some(()).ok_or_else(|| self.closed())
     }
 
     /// Has the appends of `queue_received` committed.
     pub(crate) fn commit_received(&self) {
-        self.committer.commit_received();
+        self.journals.iter().for_each(|journal| journal.committer.commit_received());
     }
 
     /// For how long a thread has not read the messages of other replicas, because it commits.
     pub(crate) fn replica_turn_age(&self) -> Duration {
-        self.committer.replica_turn_age()
+        let ages = self.journals.iter().map(|journal| journal.committer.replica_turn_age());
+        ages.max().unwrap_or_default()
     }
 
-    /// The durability of the log that the request concerns.
-    fn durability_of(&self, request: &CommitterRequest) -> Durability {
-        let id = match request {
-            CommitterRequest::Open(log) => return log.durability(),
-            CommitterRequest::Append(append) => append.partition,
-            CommitterRequest::Truncate { partition, .. } | CommitterRequest::Close(partition) => {
-                *partition
-            }
-            CommitterRequest::Barrier => return Durability::Fsync,
-        };
-        self.partition(id).map_or(Durability::Fsync, |log| log.durability())
+    fn journal_of(&self, log: &PartitionLog) -> &Journal {
+        &self.journals[log.journal()]
+    }
+
+    /// The first journal stands in for a partition that the store does not have.
+    fn journal_of_id(&self, id: PartitionId) -> &Journal {
+        &self.journals[self.placement().journal_of(id).unwrap_or(0)]
+    }
+
+    fn placement(&self) -> MutexGuard<'_, Placement> {
+        self.placement.lock().expect("no one panics holding this")
     }
 }
 
@@ -202,14 +234,40 @@ impl StoreHandle {
             }
             None => {}
         }
-        let created =
-            self.run_on_writer(|reply| SegmentWriterJob::Create(id, durability, reply)).await?;
+        let journal = self.place(id, durability).await?;
+        let create = |reply| SegmentWriterJob::Create(id, durability, reply);
+        let created = self.run_on_writer(journal, create).await?;
         let mut partitions = self.write_partitions();
         let log = partitions.entry(id).or_insert_with(|| Arc::clone(&created));
         if log.durability() != durability {
             *log = created;
         }
         Ok(Arc::clone(log))
+    }
+
+    /// The journal for a replica. Logs in memory are in the first one, which has their budget.
+    async fn place(&self, id: PartitionId, durability: Durability) -> Result<&Journal, LogError> {
+        let chosen = match self.journals.len() == 1 || durability == Durability::Memory {
+            true => self.placement().assign(id, 0),
+            false => {
+                let free = Vec::from_iter(self.disks().await?.iter().map(|disk| disk.free_bytes));
+                let mut placement = self.placement();
+                let journal = placement.choose(id.log, &free);
+                placement.assign(id, journal)
+            }
+        };
+        Ok(&self.journals[chosen])
+    }
+
+    /// Call this after a journal has raised the epoch floor. A full disk delays it until the next change or start.
+    async fn save_epoch_floor(&self) -> Result<(), LogError> {
+        if self.journals.len() == 1 {
+            return Ok(());
+        }
+        match self.run_on_writer(&self.journals[0], SegmentWriterJob::AdoptEpochFloor).await {
+            Err(LogError::DiskFull { .. }) => Ok(()),
+            saved => saved,
+        }
     }
 
     /// Makes the next generations of a partition begin above this epoch, also after a restart.
@@ -221,8 +279,9 @@ impl StoreHandle {
         if log.highest_epoch() >= last {
             return Ok(());
         }
-        let log = Arc::clone(log);
-        self.run_on_writer(|reply| SegmentWriterJob::RaiseEpoch(log, last, reply)).await
+        let raise = |reply| SegmentWriterJob::RaiseEpoch(Arc::clone(log), last, reply);
+        self.run_on_writer(self.journal_of(log), raise).await?;
+        self.save_epoch_floor().await
     }
 
     /// Makes these open and damaged partitions skip `count` epochs after the highest one of the node.
@@ -231,9 +290,26 @@ impl StoreHandle {
         ids: &[PartitionId],
         count: u32,
     ) -> Result<(), LogError> {
-        let logs = ids.iter().filter_map(|id| self.partition(*id)).collect();
-        let damaged = ids.iter().copied().filter(|id| self.partition(*id).is_none()).collect();
-        self.run_on_writer(|reply| SegmentWriterJob::SkipEpochs(logs, damaged, count, reply)).await
+        let (mut highest, mut by_journal) =
+            (self.epoch_floor.get(), BTreeMap::<_, (Vec<_>, Vec<_>)>::new());
+        for &id in ids {
+            let journal = self.placement().journal_of(id).unwrap_or(0);
+            let (logs, damaged) = by_journal.entry(journal).or_default();
+            match self.partition(id) {
+                Some(log) => {
+                    highest = highest.max(log.highest_epoch());
+                    logs.push(log);
+                }
+                None => damaged.push(id),
+            }
+        }
+        let last = LeaderEpoch(highest.0.saturating_add(count));
+        for (journal, (logs, damaged)) in by_journal {
+            let skip = |reply| SegmentWriterJob::SkipEpochs(logs, damaged, last, reply);
+            self.run_on_writer(&self.journals[journal], skip).await?;
+            self.save_epoch_floor().await?;
+        }
+        Ok(())
     }
 
     /// Raises [`PartitionLog::tombstones_removed_below`] durably, because the source of this replica
@@ -246,9 +322,8 @@ impl StoreHandle {
         if log.tombstones_removed_below() >= below {
             return Ok(());
         }
-        let log = Arc::clone(log);
-        self.run_on_writer(|reply| SegmentWriterJob::RaiseTombstonesRemoved(log, below, reply))
-            .await
+        let raise = |reply| SegmentWriterJob::RaiseTombstonesRemoved(Arc::clone(log), below, reply);
+        self.run_on_writer(self.journal_of(log), raise).await
     }
 
     /// Closes the partitions of a log for good and removes their files.
@@ -269,7 +344,15 @@ impl StoreHandle {
             Ok(())
         };
         self.run_on_reader(&self.reads, close).await?;
-        self.run_on_writer(|reply| SegmentWriterJob::Delete(log, closed, reply)).await
+        // A journal without partitions of the log may have the checkpoints of earlier ones.
+        let mut deleted = Ok(());
+        for (index, journal) in self.journals.iter().enumerate() {
+            let own = closed.extract_if(.., |log| log.journal() == index).collect();
+            let delete = |reply| SegmentWriterJob::Delete(log, own, reply);
+            deleted = deleted.and(self.run_on_writer(journal, delete).await);
+        }
+        self.placement().remove_log(log);
+        deleted.and(self.save_epoch_floor().await)
     }
 
     /// Deletes one partition of a log, also if it is damaged. Its users must have stopped.
@@ -293,9 +376,11 @@ impl StoreHandle {
             Ok(())
         };
         self.run_on_reader(&self.reads, close).await?;
-        let deleted =
-            self.run_on_writer(|reply| SegmentWriterJob::DeletePartition(id, log, reply)).await;
+        let delete = |reply| SegmentWriterJob::DeletePartition(id, log, reply);
+        let deleted = self.run_on_writer(self.journal_of_id(id), delete).await;
+        let deleted = deleted.and(self.save_epoch_floor().await);
         if deleted.is_ok() {
+            self.placement().remove(id);
             self.write_partitions().remove(&id);
             self.findings.remove(id);
         }
@@ -319,8 +404,8 @@ impl StoreHandle {
         log: &Arc<PartitionLog>,
         start: Offset,
     ) -> Result<Offset, LogError> {
-        let log = Arc::clone(log);
-        self.run_on_writer(|reply| SegmentWriterJob::MoveStart(log, start, reply)).await
+        let move_start = |reply| SegmentWriterJob::MoveStart(Arc::clone(log), start, reply);
+        self.run_on_writer(self.journal_of(log), move_start).await
     }
 
     /// Like [`StoreHandle::move_start`]. If no record remains, their segment is removed, too. Returns
@@ -333,7 +418,8 @@ impl StoreHandle {
         let action = RetentionAction { start, seal: start >= log.end() };
         let (task, of_log) = (CleanupTask::Expire(action), Arc::clone(log));
         let (earlier_start, earlier_bytes) = (log.bounds().0, log.sizes().segment_bytes);
-        self.run_on_writer(|reply| SegmentWriterJob::Cleanup(of_log, task, reply)).await?;
+        let expire = |reply| SegmentWriterJob::Cleanup(of_log, task, reply);
+        self.run_on_writer(self.journal_of(log), expire).await?;
         let (start, bytes) = (log.bounds().0, log.sizes().segment_bytes);
         let offsets = start.0.saturating_sub(earlier_start.0);
         self.gauges.cleanup.expired(offsets, earlier_bytes.saturating_sub(bytes));
@@ -342,10 +428,11 @@ impl StoreHandle {
 
     async fn run_on_writer<T>(
         &self,
+        journal: &Journal,
         job: impl FnOnce(oneshot::Sender<Result<T, LogError>>) -> SegmentWriterJob,
     ) -> Result<T, LogError> {
         let (reply, result) = oneshot::channel();
-        self.send(&self.writer_jobs, job(reply)).await?;
+        self.send(&journal.writer_jobs, job(reply)).await?;
         result.await.map_err(|_| self.closed())?
     }
 
@@ -470,28 +557,6 @@ impl StoreHandle {
         self.key_indexes.find(partition, lookup)
     }
 
-    /// Bytes that may still be written to the store's file system.
-    pub async fn free_bytes(&self) -> Result<u64, LogError> {
-        let (disk, pyramid) = (Arc::clone(&self.disk), Arc::clone(&self.directory));
-        let free_bytes = move || {
-            disk.free_bytes(&pyramid).map_err(|error| LogError::Io {
-                what: "cannot read the free space at",
-                path: pyramid.to_path_buf(),
-                cause: error.to_string(),
-            })
-        };
-        self.run_on_reader(&self.reads, free_bytes).await
-    }
-
-    /// True if the disk has room for more than a few records. The committer then learns that too.
-    pub(crate) async fn has_room(&self) -> bool {
-        let has_room = self.free_bytes().await.is_ok_and(|free| free >= ROOM_BYTES_MIN);
-        if has_room && self.gauges.is_disk_full() {
-            let _ = self.submit(CommitterRequest::Barrier).await;
-        }
-        has_room
-    }
-
     /// Runs a read of one log on a reader thread. Damage that it meets becomes a finding.
     pub async fn read_log<T: Send + 'static>(
         &self,
@@ -516,7 +581,7 @@ impl StoreHandle {
         self.run_on_reader(threads, move || findings.check_read(&log, || read(&log))).await
     }
 
-    async fn run_on_reader<T: Send + 'static>(
+    pub(super) async fn run_on_reader<T: Send + 'static>(
         &self,
         threads: &mpsc::Sender<Option<ReadJob>>,
         read: impl FnOnce() -> Result<T, LogError> + Send + 'static,
@@ -535,7 +600,9 @@ impl StoreHandle {
     /// Starts a cleanup pass soon, because the settings of a log have changed. If the queue is
     /// full, a pass follows anyway.
     pub fn wake_cleanup(&self) {
-        let _ = self.cleanup_jobs.try_send(CleanupJob::SettingsChanged);
+        for journal in self.journals.iter() {
+            let _ = journal.cleanup_jobs.try_send(CleanupJob::SettingsChanged);
+        }
     }
 
     /// Runs a cleanup pass over all partitions, and returns when it is done.
@@ -543,9 +610,12 @@ impl StoreHandle {
     /// # Errors
     /// `Closed` if the store stops before.
     pub async fn run_cleanup(&self) -> Result<(), LogError> {
-        let (reply, done) = oneshot::channel();
-        self.send(&self.cleanup_jobs, CleanupJob::RunPass(reply)).await?;
-        done.await.map_err(|_| self.closed())
+        for journal in self.journals.iter() {
+            let (reply, done) = oneshot::channel();
+            self.send(&journal.cleanup_jobs, CleanupJob::RunPass(reply)).await?;
+            done.await.map_err(|_| self.closed())?;
+        }
+        Ok(())
     }
 
     /// Turns the key index of a partition on or off.
@@ -605,7 +675,7 @@ impl StoreHandle {
         self.write_watch.time_since_sync()
     }
 
-    /// The median time of a sync in the last commits. Zero before the first few commits.
+    /// The median time of a sync in the last commits of the slowest journal. Zero before the first few commits.
     pub fn recent_sync_time(&self) -> Duration {
         self.write_watch.recent_sync_time()
     }
@@ -625,11 +695,6 @@ impl StoreHandle {
 }
 
 impl StoreHandle {
-    /// The directory with all files of the store: `DIR/pyramid`.
-    pub fn directory(&self) -> &Path {
-        &self.directory
-    }
-
     /// Whether this store may still acknowledge writes.
     pub fn health(&self) -> &HealthLatch {
         &self.health

@@ -2,8 +2,10 @@
 //! actor.
 
 use pyralog_index::IndexTaskKind;
-use pyralog_log::{CommitterCounts, CompactionReport, ScrubReport, UnsyncedCommitterCounts};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use pyralog_log::{
+    CommitterCounts, CompactionReport, JOURNALS_MAX, ScrubReport, UnsyncedCommitterCounts,
+};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// Upper bounds of the buckets of commit latency, in microseconds.
@@ -23,6 +25,8 @@ const BUCKETS_MICROS: [u64; 14] = [
     409_600,
     u64::MAX,
 ];
+
+const _: () = assert!(JOURNALS_MAX <= u64::BITS as usize);
 
 /// A bucket of the histogram of commit latency.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,7 +64,7 @@ pub struct StoreMetrics {
     pub commit_micros: u64,
     /// Commits by latency.
     pub commit_buckets: Vec<LatencyBucket>,
-    /// True while the disk has no room for segments.
+    /// True while a disk has no room for segments.
     pub disk_full: bool,
     /// Partitions that the last start could not open.
     pub partitions_damaged: u64,
@@ -133,32 +137,51 @@ pub struct StoreGauges {
     duplicates: AtomicU64,
     sequences_refused: AtomicU64,
     commit_micros: AtomicU64,
-    disk_full: AtomicBool,
+    /// A bit for each journal.
+    journals: AtomicU64,
+    disk_full: AtomicU64,
     partitions_damaged: AtomicU64,
     scrub_bytes: AtomicU64,
     scrub_passes: AtomicU64,
     scrub_damages: AtomicU64,
-    ended_clean: AtomicBool,
+    ended_clean: AtomicU64,
     buckets: [AtomicU64; BUCKETS_MICROS.len()],
     pub(crate) cleanup: CleanupGauges,
     pub(crate) key_index: KeyIndexGauges,
 }
 
 impl StoreGauges {
-    pub(crate) fn committed(&self, counts: CommitterCounts, took: Duration) {
-        set(&self.rounds, counts.rounds);
-        set(&self.direct_writes, counts.direct_writes);
-        set(&self.batches, counts.batches);
-        set(&self.batch_bytes, counts.batch_bytes);
+    /// Forgets the state of an earlier start of the store.
+    pub(crate) fn opened(&self, journals: usize) {
+        set(&self.journals, (0..journals).map(|journal| 1 << journal).sum());
+        set(&self.disk_full, 0);
+        set(&self.ended_clean, 0);
+        set(&self.memory_log_bytes, 0);
+    }
+
+    pub(crate) fn committed(
+        &self,
+        before: CommitterCounts,
+        after: CommitterCounts,
+        took: Duration,
+    ) {
+        add(&self.rounds, after.rounds - before.rounds);
+        add(&self.direct_writes, after.direct_writes - before.direct_writes);
+        add(&self.batches, after.batches - before.batches);
+        add(&self.batch_bytes, after.batch_bytes - before.batch_bytes);
         let micros = micros(took);
         add(&self.commit_micros, micros);
         add(&self.buckets[BUCKETS_MICROS.partition_point(|bound| *bound < micros)], 1);
     }
 
-    pub(crate) fn committed_unsynced(&self, counts: UnsyncedCommitterCounts) {
-        set(&self.unsynced_batches, counts.batches);
-        set(&self.unsynced_batch_bytes, counts.batch_bytes);
-        set(&self.memory_log_bytes, counts.memory_bytes);
+    pub(crate) fn committed_unsynced(
+        &self,
+        before: UnsyncedCommitterCounts,
+        after: UnsyncedCommitterCounts,
+    ) {
+        add(&self.unsynced_batches, after.batches - before.batches);
+        add(&self.unsynced_batch_bytes, after.batch_bytes - before.batch_bytes);
+        add(&self.memory_log_bytes, after.memory_bytes.wrapping_sub(before.memory_bytes));
     }
 
     pub(crate) fn refused(&self) {
@@ -179,25 +202,29 @@ impl StoreGauges {
         add(&self.scrub_damages, step.findings.len() as u64);
     }
 
-    pub(crate) fn is_disk_full(&self) -> bool {
-        self.disk_full.load(Ordering::Relaxed)
+    pub(crate) fn is_disk_full(&self, journal: usize) -> bool {
+        get(&self.disk_full) & 1 << journal != 0
     }
 
-    pub(crate) fn set_disk_full(&self, full: bool) {
-        self.disk_full.store(full, Ordering::Relaxed);
+    pub(crate) fn set_disk_full(&self, journal: usize, full: bool) {
+        match full {
+            true => self.disk_full.fetch_or(1 << journal, Ordering::Relaxed),
+            false => self.disk_full.fetch_and(!(1 << journal), Ordering::Relaxed),
+        };
     }
 
     pub(crate) fn set_partitions_damaged(&self, partitions: usize) {
         set(&self.partitions_damaged, partitions as u64);
     }
 
-    pub(crate) fn ended_clean(&self) {
-        self.ended_clean.store(true, Ordering::Release);
+    pub(crate) fn ended_clean(&self, journal: usize) {
+        self.ended_clean.fetch_or(1 << journal, Ordering::Release);
     }
 
     /// True if the store stopped with all records in synced segments.
     pub fn has_ended_clean(&self) -> bool {
-        self.ended_clean.load(Ordering::Acquire)
+        let ended = self.ended_clean.load(Ordering::Acquire);
+        ended != 0 && ended == get(&self.journals)
     }
 
     /// Batches acknowledged with a sync.
@@ -224,7 +251,7 @@ impl StoreGauges {
             sequences_refused: get(&self.sequences_refused),
             commit_micros: get(&self.commit_micros),
             commit_buckets: buckets.map(bucket).collect(),
-            disk_full: self.disk_full.load(Ordering::Relaxed),
+            disk_full: get(&self.disk_full) != 0,
             partitions_damaged: get(&self.partitions_damaged),
             scrub_bytes: get(&self.scrub_bytes),
             scrub_passes: get(&self.scrub_passes),
@@ -245,7 +272,17 @@ pub(crate) struct CleanupGauges {
     records: AtomicU64,
     micros_last: AtomicU64,
     given_up: AtomicU64,
-    dirty_millionths_max: AtomicU64,
+    dirty_millionths_max: JournalValues,
+}
+
+/// A value for each journal.
+#[derive(Debug)]
+struct JournalValues([AtomicU64; JOURNALS_MAX]);
+
+impl Default for JournalValues {
+    fn default() -> JournalValues {
+        JournalValues([const { AtomicU64::new(0) }; JOURNALS_MAX])
+    }
 }
 
 impl CleanupGauges {
@@ -266,8 +303,8 @@ impl CleanupGauges {
         add(&self.given_up, 1);
     }
 
-    pub(crate) fn set_dirty_millionths(&self, millionths: u32) {
-        set(&self.dirty_millionths_max, u64::from(millionths));
+    pub(crate) fn set_dirty_millionths(&self, journal: usize, millionths: u32) {
+        set(&self.dirty_millionths_max.0[journal], u64::from(millionths));
     }
 
     fn snapshot(&self) -> CleanupMetrics {
@@ -280,7 +317,8 @@ impl CleanupGauges {
             compacted_records: get(&self.records),
             compaction_micros_last: get(&self.micros_last),
             given_up: get(&self.given_up),
-            dirty_millionths_max: get(&self.dirty_millionths_max) as u32,
+            dirty_millionths_max: self.dirty_millionths_max.0.iter().map(get).max().unwrap_or(0)
+                as u32,
         }
     }
 }

@@ -4,11 +4,12 @@
 //! It creates, replaces and removes the files of partitions. The threads of the committers also
 //! create segments, when they write directly to them.
 
+use super::epoch_floor::NodeEpochFloor;
 use pyralog_disk::HealthLatch;
 use pyralog_env::{Clock, MonotonicTime};
 use pyralog_log::{
-    LogError, PartitionLog, ReplacementOutcome, RetentionAction, SegmentReplacement, SegmentWriter,
-    WriterReport, WriterTask,
+    LogError, PartitionLog, ReplacementOutcome, ReplicaList, RetentionAction, SegmentReplacement,
+    SegmentWriter, WriterReport, WriterTask,
 };
 use pyralog_model::{Durability, LeaderEpoch, LogNumber, Offset, PartitionId};
 use std::collections::{BTreeMap, VecDeque};
@@ -29,8 +30,10 @@ pub(crate) enum SegmentWriterJob {
     Stop,
     /// Makes the next generations of a partition begin above this epoch.
     RaiseEpoch(Arc<PartitionLog>, LeaderEpoch, Reply<()>),
-    /// Skips epochs of open partitions and of damaged ones.
-    SkipEpochs(Vec<Arc<PartitionLog>>, Vec<PartitionId>, u32, Reply<()>),
+    /// The same for open partitions and for damaged ones.
+    SkipEpochs(Vec<Arc<PartitionLog>>, Vec<PartitionId>, LeaderEpoch, Reply<()>),
+    /// Saves the epoch floor of the node in this journal.
+    AdoptEpochFloor(Reply<()>),
     /// Raises the end of the removed tombstones of a partition.
     RaiseTombstonesRemoved(Arc<PartitionLog>, Offset, Reply<()>),
     /// Creates the directory of a partition.
@@ -67,7 +70,10 @@ const CREATIONS_MAX: usize = 256;
 const MARKS_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) struct SegmentWriterThread {
+    pub(crate) journal: usize,
     pub(crate) writer: SegmentWriter,
+    pub(crate) list: Option<ReplicaList>,
+    pub(crate) epoch_floor: NodeEpochFloor,
     pub(crate) queue: Receiver<SegmentWriterJob>,
     pub(crate) reports: SyncSender<WriterReport>,
     pub(crate) health: HealthLatch,
@@ -106,9 +112,12 @@ impl SegmentWriterThread {
                 Ok(SegmentWriterJob::RaiseEpoch(log, last, reply)) => {
                     let _ = reply.send(self.change(|writer| writer.raise_epoch(&log, last)));
                 }
-                Ok(SegmentWriterJob::SkipEpochs(logs, damaged, count, reply)) => {
-                    let _ = reply
-                        .send(self.change(|writer| writer.skip_epochs(&logs, &damaged, count)));
+                Ok(SegmentWriterJob::SkipEpochs(logs, damaged, last, reply)) => {
+                    let _ =
+                        reply.send(self.change(|writer| writer.skip_epochs(&logs, &damaged, last)));
+                }
+                Ok(SegmentWriterJob::AdoptEpochFloor(reply)) => {
+                    _ = reply.send(self.adopt_epoch_floor())
                 }
                 Ok(SegmentWriterJob::RaiseTombstonesRemoved(log, below, reply)) => {
                     let raised =
@@ -122,11 +131,12 @@ impl SegmentWriterThread {
                     let _ = reply.send(self.change(|writer| run_cleanup_task(writer, &log, task)));
                 }
                 Ok(SegmentWriterJob::Delete(log, partitions, reply)) => {
-                    let _ = reply.send(self.change(|writer| writer.delete_log(log, &partitions)));
+                    let deleted = self.change(|writer| writer.delete_log(log, &partitions));
+                    let _ = reply.send(deleted.map(|()| self.unlist(|id| id.log == log)));
                 }
                 Ok(SegmentWriterJob::DeletePartition(id, log, reply)) => {
-                    let log = log.as_deref();
-                    let _ = reply.send(self.change(|writer| writer.delete_partition(id, log)));
+                    let deleted = self.change(|writer| writer.delete_partition(id, log.as_deref()));
+                    let _ = reply.send(deleted.map(|()| self.unlist(|other| other == id)));
                 }
                 Err(RecvTimeoutError::Timeout) => {}
                 Ok(SegmentWriterJob::Stop) | Err(RecvTimeoutError::Disconnected) => return,
@@ -154,7 +164,16 @@ impl SegmentWriterThread {
             partitions.push((id, durability));
             replies.push(reply);
         }
-        let results = self.change(|writer| writer.create_partitions(&partitions));
+        let results = self.adopt_epoch_floor().and_then(|()| {
+            let mut list = self.list.take();
+            let created = self.change(|writer| {
+                list.iter_mut()
+                    .try_for_each(|list| list.add(partitions.iter().map(|(id, _)| *id)))?;
+                writer.create_partitions(&partitions)
+            });
+            self.list = list;
+            created
+        });
         let results = results.unwrap_or_else(|error| vec![Err(error); partitions.len()]);
         for (created, reply) in results.into_iter().zip(replies) {
             created.iter().filter(|_| self.is_alone).for_each(|log| log.set_original());
@@ -163,9 +182,22 @@ impl SegmentWriterThread {
         next_job
     }
 
+    fn adopt_epoch_floor(&mut self) -> Result<(), LogError> {
+        let floor = self.epoch_floor.clone();
+        self.change(|writer| floor.give_to(writer))
+    }
+
+    fn unlist(&mut self, is_deleted: impl Fn(PartitionId) -> bool) {
+        if let Some(list) = &mut self.list {
+            list.remove_if(is_deleted);
+        }
+    }
+
     fn save_marks(&mut self) {
         let partitions = self.partitions.read().expect("no one panics holding this");
-        let logs: Vec<_> = partitions.values().cloned().collect();
+        let logs = Vec::from_iter(
+            partitions.values().filter(|log| log.journal() == self.journal).cloned(),
+        );
         drop(partitions);
         // `change` reports a failure. On a full disk, the older marks stay valid.
         let _ = self.change(|writer| writer.save_marks(&logs));
@@ -211,6 +243,7 @@ impl SegmentWriterThread {
             return Err(LogError::Failed { cause });
         }
         let changed = change(&mut self.writer);
+        self.epoch_floor.include(&self.writer);
         if let Err(LogError::Failed { cause }) = &changed {
             self.writer.fail(cause.clone());
             self.health.fail(cause);

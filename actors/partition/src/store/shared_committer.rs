@@ -24,6 +24,7 @@ use pyralog_disk::HealthLatch;
 use pyralog_env::{Clock, MonotonicTime};
 use std::cell::RefCell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
@@ -44,6 +45,7 @@ const TURN_COMMIT_MAX: Duration = Duration::from_millis(1);
 const SLOW_COMMITS_MAX: u32 = 3;
 /// The most times that a thread looks for further requests before its turn.
 const READ_PASSES_MAX: usize = 4;
+const NO_TURN: u64 = u64::MAX;
 
 /// Commits groups of requests.
 pub(crate) trait GroupCommitter: Send {
@@ -69,6 +71,10 @@ pub(crate) struct SharedCommitter {
     thread_called: Condvar,
     /// Wakes threads that wait for the committer.
     committer_returned: Condvar,
+    /// When the running turn of a thread of replicas began, in nanoseconds, or `NO_TURN`.
+    replica_turn_began: AtomicU64,
+    /// Appends of followers wait for `commit_received`.
+    has_received: AtomicBool,
     syncs: bool,
     clock: Arc<dyn Clock>,
     health: HealthLatch,
@@ -87,10 +93,6 @@ struct CommitterState {
     is_thread_waiting: bool,
     /// The threads of clients do not commit.
     is_delegated: bool,
-    /// When the running turn of a thread of replicas began.
-    replica_turn_began: Option<MonotonicTime>,
-    /// Appends of followers wait for `commit_received`.
-    has_received: bool,
     /// The thread ends: `Some(true)` for a clean stop. The queue takes no further request.
     stop: Option<bool>,
 }
@@ -125,8 +127,6 @@ impl SharedCommitter {
             is_thread_called: false,
             is_thread_waiting: false,
             is_delegated: false,
-            replica_turn_began: None,
-            has_received: false,
             stop: None,
         };
         SharedCommitter {
@@ -134,6 +134,8 @@ impl SharedCommitter {
             slots: Arc::new(Semaphore::new(COMMIT_QUEUE_MAX)),
             thread_called: Condvar::new(),
             committer_returned: Condvar::new(),
+            replica_turn_began: AtomicU64::new(NO_TURN),
+            has_received: AtomicBool::new(false),
             syncs,
             clock,
             health,
@@ -168,26 +170,29 @@ impl SharedCommitter {
         let mut state = self.state();
         if state.stop.is_none() {
             state.queue.push(request);
-            state.has_received = true;
+            self.has_received.store(true, Ordering::Release);
         }
         state.stop.is_none()
     }
 
     /// Has the appends of `queue_received` committed: in the turn of this thread, or by the committer's thread.
     pub(crate) fn commit_received(self: &Arc<SharedCommitter>) {
-        let mut state = self.state();
+        if !self.has_received.swap(false, Ordering::AcqRel) {
+            return;
+        }
+        let state = self.state();
         let may_take_turn = state.committer.is_some() && state.fits_turn(TurnRole::Replicas);
-        if std::mem::take(&mut state.has_received)
-            && !(may_take_turn && CommitTurns::request(self, TurnRole::Replicas))
-        {
+        if !(may_take_turn && CommitTurns::request(self, TurnRole::Replicas)) {
             self.call_thread(state);
         }
     }
 
     /// For how long a thread of replicas has not read its streams, because it commits.
     pub(crate) fn replica_turn_age(&self) -> Duration {
-        let began = self.state().replica_turn_began;
-        began.map_or(Duration::ZERO, |began| self.clock.monotonic().since(began))
+        match self.replica_turn_began.load(Ordering::Relaxed) {
+            NO_TURN => Duration::ZERO,
+            began => self.clock.monotonic().since(MonotonicTime(began)),
+        }
     }
 
     /// Ends the committer's thread after the requests that are queued.
@@ -243,7 +248,9 @@ impl SharedCommitter {
         let (bytes, is_small) = (state.queue.bytes(), state.fits_turn(role));
         let committer = state.committer.take_if(|committer| is_small && committer.has_room(bytes));
         let Some(mut committer) = committer else { return self.call_thread(state) };
-        state.replica_turn_began = (role == TurnRole::Replicas).then(|| self.clock.monotonic());
+        if role == TurnRole::Replicas {
+            self.replica_turn_began.store(self.clock.monotonic().0, Ordering::Relaxed);
+        }
         let group = state.queue.take_group();
         drop(state);
         let is_quick = self.commit(&mut *committer, group);
@@ -270,7 +277,8 @@ impl SharedCommitter {
 
     fn return_committer(&self, committer: Box<dyn GroupCommitter>, is_quick: Option<bool>) {
         let mut state = self.state();
-        (state.committer, state.replica_turn_began) = (Some(committer), None);
+        self.replica_turn_began.store(NO_TURN, Ordering::Relaxed);
+        state.committer = Some(committer);
         match is_quick {
             Some(true) => state.slow_commits = 0,
             Some(false) => state.slow_commits = state.slow_commits.saturating_add(1),
@@ -368,7 +376,10 @@ pub(super) async fn take_turns_as(role: TurnRole) {
         });
         // Appends that need no sync do not wait for those that do.
         committers.sort_by_key(|committer| committer.syncs);
-        committers.iter().for_each(|committer| committer.take_turn(role));
+        // The syncs of several journals must overlap, so this thread runs only one of them.
+        let own = committers.iter().position(|it| it.syncs).map_or(committers.len(), |at| at + 1);
+        committers[own..].iter().for_each(|committer| committer.call_thread(committer.state()));
+        committers[..own].iter().for_each(|committer| committer.take_turn(role));
     }
 }
 

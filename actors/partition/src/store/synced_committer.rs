@@ -29,6 +29,7 @@ const LAST_RESERVE_DIVISOR: usize = 8;
 const SMALL_BYTES_MAX: usize = 16 << 10;
 
 pub(crate) struct SyncedGroupCommitter {
+    pub(crate) journal: usize,
     pub(crate) committer: Committer,
     /// Tasks that the segment writer does not have yet.
     pub(crate) writer_tasks: Vec<WriterTask>,
@@ -67,13 +68,13 @@ impl SyncedGroupCommitter {
             false => self.committer.step_staged(requests, Some(&|| observers.notify())),
         };
         let took = self.clock.monotonic() - before;
-        self.gauges.committed(self.committer.counts(), took);
         let counts = self.committer.counts();
+        self.gauges.committed(counts_before, counts, took);
         let syncs = counts.rounds + counts.direct_writes
             - counts_before.rounds
             - counts_before.direct_writes;
         if let Some(each) = u32::try_from(syncs).ok().and_then(|syncs| took.checked_div(syncs)) {
-            self.write_watch.add_sync(each);
+            self.write_watch.add_sync(self.journal, each);
         }
         self.log_disk_full_change(&responses);
         responses
@@ -101,9 +102,9 @@ impl SyncedGroupCommitter {
         let bytes: usize = requests.iter().map(request_bytes).sum();
         let last_reserve = self.committer.wal_file_bytes() / LAST_RESERVE_DIVISOR;
         if self.committer.has_room(bytes + if bytes > SMALL_BYTES_MAX { last_reserve } else { 0 }) {
-            let before = self.clock.monotonic();
+            let (before, counts) = (self.clock.monotonic(), self.committer.counts());
             let responses = self.committer.step_in_reserve(requests);
-            self.gauges.committed(self.committer.counts(), self.clock.monotonic() - before);
+            self.gauges.committed(counts, self.committer.counts(), self.clock.monotonic() - before);
             responses
         } else if requests.len() > 1 {
             requests.into_iter().flat_map(|it| self.commit_in_reserve(vec![it])).collect()
@@ -125,7 +126,7 @@ impl SyncedGroupCommitter {
     }
 
     fn may_be_full(&self, now: MonotonicTime) -> bool {
-        self.gauges.is_disk_full()
+        self.gauges.is_disk_full(self.journal)
             || self.refused_at.is_some_and(|at| now.since(at) < STAGING_PAUSE)
     }
 
@@ -185,14 +186,16 @@ impl SyncedGroupCommitter {
         if is_refusing == self.is_refusing {
             return;
         }
+        let path = self.directory.display();
         match is_refusing {
             true => tracing::warn!(
+                %path,
                 "the disk is full: appends are refused, reads go on; free some space"
             ),
-            false => tracing::info!("the disk has room again: appends are accepted"),
+            false => tracing::info!(%path, "the disk has room again: appends are accepted"),
         }
         self.is_refusing = is_refusing;
-        self.gauges.set_disk_full(is_refusing || self.writer_stalled.is_some());
+        self.gauges.set_disk_full(self.journal, is_refusing || self.writer_stalled.is_some());
     }
 
     fn on_writer_report(&mut self, report: WriterReport) {
@@ -201,7 +204,7 @@ impl SyncedGroupCommitter {
             WriterReport::Released(_) | WriterReport::Checkpointed => None,
             _ => self.writer_stalled.take(),
         };
-        self.gauges.set_disk_full(self.is_refusing || self.writer_stalled.is_some());
+        self.gauges.set_disk_full(self.journal, self.is_refusing || self.writer_stalled.is_some());
         self.committer.on_writer_report(report);
         self.report_failure();
     }
@@ -272,7 +275,7 @@ impl GroupCommitter for SyncedGroupCommitter {
     fn stop(&mut self, clean: bool) {
         self.check_health();
         if clean && self.committer.failure().is_none() && self.finish() {
-            self.gauges.ended_clean();
+            self.gauges.ended_clean(self.journal);
         }
     }
 }

@@ -31,8 +31,9 @@ impl UnsyncedGroupCommitter {
 impl GroupCommitter for UnsyncedGroupCommitter {
     fn commit(&mut self, group: QueuedCommitGroup) {
         self.check_health();
+        let before = self.committer.counts();
         let responses = self.committer.step(group.requests);
-        self.gauges.committed_unsynced(self.committer.counts());
+        self.gauges.committed_unsynced(before, self.committer.counts());
         if let Some(cause) = self.committer.failure() {
             self.health.fail(cause);
         }

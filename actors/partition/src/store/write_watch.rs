@@ -11,12 +11,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
-/// The most operations that are watched at a time. Further ones are younger than these.
+/// The most operations that are watched at a time, for each journal. Further ones are younger than these.
 const SLOTS: usize = 32;
 /// The value of a slot without an operation.
 const FREE: u64 = u64::MAX;
 /// The typical time of a sync is the median of this many commits.
 const RECENT_SYNCS: usize = 15;
+/// The syncs of a journal no longer count if another journal has synced this much later.
+const IDLE_JOURNAL_TIME: Duration = Duration::from_secs(10);
 
 thread_local! {
     static IS_WATCHED: Cell<bool> = const { Cell::new(true) };
@@ -33,7 +35,12 @@ pub(crate) fn ignore_this_thread() {
 pub(crate) struct WriteWatch {
     clock: Arc<dyn Clock>,
     /// When each unfinished operation began, in nanoseconds.
-    began: [AtomicU64; SLOTS],
+    began: Vec<AtomicU64>,
+    journals: Vec<RecentSyncs>,
+}
+
+#[derive(Debug, Default)]
+struct RecentSyncs {
     /// The durations of the last syncs in nanoseconds, as a ring.
     sync_nanos: [AtomicU64; RECENT_SYNCS],
     syncs: AtomicUsize,
@@ -51,13 +58,11 @@ impl Drop for RunningWrite<'_> {
 }
 
 impl WriteWatch {
-    pub(crate) fn new(clock: Arc<dyn Clock>) -> WriteWatch {
+    pub(crate) fn new(clock: Arc<dyn Clock>, journals: usize) -> WriteWatch {
         WriteWatch {
             clock,
-            began: [const { AtomicU64::new(FREE) }; SLOTS],
-            sync_nanos: Default::default(),
-            syncs: AtomicUsize::new(0),
-            synced_at: AtomicU64::new(0),
+            began: (0..SLOTS * journals).map(|_| AtomicU64::new(FREE)).collect(),
+            journals: (0..journals).map(|_| RecentSyncs::default()).collect(),
         }
     }
 
@@ -70,24 +75,29 @@ impl WriteWatch {
     }
 
     /// Adds the duration of a commit that has synced.
-    pub(crate) fn add_sync(&self, took: Duration) {
-        let index = self.syncs.fetch_add(1, Ordering::Relaxed) % RECENT_SYNCS;
+    pub(crate) fn add_sync(&self, journal: usize, took: Duration) {
+        let recent = &self.journals[journal];
+        let index = recent.syncs.fetch_add(1, Ordering::Relaxed) % RECENT_SYNCS;
         let nanos = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
-        self.sync_nanos[index].store(nanos, Ordering::Relaxed);
-        self.synced_at.store(self.clock.monotonic().0, Ordering::Relaxed);
+        recent.sync_nanos[index].store(nanos, Ordering::Relaxed);
+        recent.synced_at.store(self.clock.monotonic().0, Ordering::Relaxed);
     }
 
     /// The time since the last commit that has synced. `None` before the first one.
     pub(crate) fn time_since_sync(&self) -> Option<Duration> {
-        let at = self.synced_at.load(Ordering::Relaxed);
-        (at > 0).then(|| self.clock.monotonic().since(MonotonicTime(at)))
+        let at = self.last_sync();
+        (at.0 > 0).then(|| self.clock.monotonic().since(at))
     }
 
-    /// The median of the recent syncs. Zero until more than half of them have happened.
+    /// The median of the recent syncs of the slowest journal. Zero until more than half of them have happened.
     pub(crate) fn recent_sync_time(&self) -> Duration {
-        let mut nanos = self.sync_nanos.each_ref().map(|nanos| nanos.load(Ordering::Relaxed));
-        nanos.sort_unstable();
-        Duration::from_nanos(nanos[RECENT_SYNCS / 2])
+        let last = self.last_sync();
+        let active = self.journals.iter().filter(|it| last.since(it.last()) < IDLE_JOURNAL_TIME);
+        active.map(RecentSyncs::median).max().unwrap_or_default()
+    }
+
+    fn last_sync(&self) -> MonotonicTime {
+        self.journals.iter().map(RecentSyncs::last).max().unwrap_or(MonotonicTime(0))
     }
 
     fn run<T>(&self, write: impl FnOnce() -> T) -> T {
@@ -101,6 +111,18 @@ impl WriteWatch {
             slot.compare_exchange(FREE, now, Ordering::Relaxed, Ordering::Relaxed).is_ok()
         };
         self.began.iter().find(take).map(RunningWrite)
+    }
+}
+
+impl RecentSyncs {
+    fn last(&self) -> MonotonicTime {
+        MonotonicTime(self.synced_at.load(Ordering::Relaxed))
+    }
+
+    fn median(&self) -> Duration {
+        let mut nanos = self.sync_nanos.each_ref().map(|nanos| nanos.load(Ordering::Relaxed));
+        nanos.sort_unstable();
+        Duration::from_nanos(nanos[RECENT_SYNCS / 2])
     }
 }
 
@@ -241,7 +263,7 @@ mod tests {
     #[test]
     fn the_oldest_unfinished_write_gives_the_age() {
         let clock = Arc::new(SimClock::new(WallMillis(0)));
-        let watch = WriteWatch::new(Arc::clone(&clock) as Arc<dyn Clock>);
+        let watch = WriteWatch::new(Arc::clone(&clock) as Arc<dyn Clock>, 1);
         let first = watch.begin();
         clock.advance(Duration::from_secs(2));
         watch.run(|| {
@@ -255,12 +277,25 @@ mod tests {
 
     #[test]
     fn a_few_slow_syncs_are_not_typical() {
-        let watch = WriteWatch::new(Arc::new(SimClock::new(WallMillis(0))));
+        let watch = WriteWatch::new(Arc::new(SimClock::new(WallMillis(0))), 1);
         let (quick, slow) = (Duration::from_millis(1), Duration::from_millis(100));
-        (0..RECENT_SYNCS).for_each(|_| watch.add_sync(quick));
-        (0..RECENT_SYNCS / 2).for_each(|_| watch.add_sync(slow));
+        (0..RECENT_SYNCS).for_each(|_| watch.add_sync(0, quick));
+        (0..RECENT_SYNCS / 2).for_each(|_| watch.add_sync(0, slow));
         assert_eq!(watch.recent_sync_time(), quick);
-        watch.add_sync(slow);
+        watch.add_sync(0, slow);
         assert_eq!(watch.recent_sync_time(), slow);
+    }
+
+    #[test]
+    fn a_slow_journal_counts_until_it_is_idle() {
+        let clock = Arc::new(SimClock::new(WallMillis(0)));
+        let watch = WriteWatch::new(Arc::clone(&clock) as Arc<dyn Clock>, 2);
+        let (quick, slow) = (Duration::from_millis(1), Duration::from_millis(100));
+        (0..RECENT_SYNCS).for_each(|_| watch.add_sync(1, slow));
+        (0..RECENT_SYNCS).for_each(|_| watch.add_sync(0, quick));
+        assert_eq!(watch.recent_sync_time(), slow);
+        clock.advance(IDLE_JOURNAL_TIME);
+        watch.add_sync(0, quick);
+        assert_eq!(watch.recent_sync_time(), quick);
     }
 }

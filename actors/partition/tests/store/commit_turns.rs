@@ -54,7 +54,7 @@ async fn the_committer_finishes_the_requests_of_a_thread_that_ends() {
     let store = running.store.clone();
     let submit_and_end = move || {
         connection_runtime().block_on(async move {
-            let slot = store.reserve(Durability::Fsync).await.unwrap();
+            let slot = store.reserve(&writer.log).await.unwrap();
             slot.submit(request, None)
         })
     };
@@ -73,7 +73,7 @@ async fn a_thread_goes_on_during_the_sync_of_a_delegated_request() {
     disk.set_sync_time(Duration::from_secs(3));
     let submit = move || {
         connection_runtime().block_on(async move {
-            let slot = store.reserve(Durability::Fsync).await.unwrap();
+            let slot = store.reserve(&writer.log).await.unwrap();
             store.delegate_commits(true);
             let mut response = slot.submit(request, None);
             let early = timeout(Duration::from_millis(100), &mut response).await;

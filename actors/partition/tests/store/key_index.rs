@@ -372,6 +372,7 @@ async fn single_batches_are_read_from_mapped_segments() {
     fixture.options.segment_cache = Arc::clone(&cache);
     fixture.options.open_files_max = 2;
     let arguments = StoreArguments {
+        further_journals: Vec::new(),
         disk: Arc::new(pyralog_env::RealDisk),
         clock: Arc::clone(&fixture.clock) as Arc<dyn Clock>,
         pyramid: dir.path().join("pyramid"),

@@ -51,7 +51,7 @@ impl SpillFolder {
 
     /// The files may take half of the free space, so that logs can still grow.
     pub(super) async fn files(&self, shen: &Shen) -> Result<Arc<DiskManager>> {
-        let free_bytes = shen.view().storage_space().await.map_or(0, |space| space.free_bytes);
+        let free_bytes = shen.view().free_bytes_of_data_directory().await.unwrap_or(0);
         let mut shared = self.files.lock().unwrap_or_else(PoisonError::into_inner);
         let files = match shared.upgrade() {
             Some(files) => files,

@@ -3,16 +3,7 @@
 use super::ClusterView;
 use pyralog_log::{PartitionSizes, RetentionTime};
 use pyralog_model::{ApiError, PartitionId};
-use std::path::PathBuf;
-
-/// The directory with the records of this node.
-#[derive(Debug, Clone)]
-pub struct StorageSpace {
-    /// Its path.
-    pub path: PathBuf,
-    /// Bytes that may still be written there.
-    pub free_bytes: u64,
-}
+use pyralog_partition::DiskSpace;
 
 impl ClusterView {
     /// True if this node has the partition and could not open it.
@@ -31,10 +22,26 @@ impl ClusterView {
         self.registry.store().map(|store| store.retention_time())
     }
 
-    /// The directory with the records of this node, and its free space.
-    pub async fn storage_space(&self) -> Result<StorageSpace, ApiError> {
+    /// The disks of this node. The first one has the data directory.
+    pub async fn own_disks(&self) -> Result<Vec<DiskSpace>, ApiError> {
         let store = self.registry.store().ok_or_else(|| ApiError::unavailable("the store"))?;
-        let free_bytes = store.free_bytes().await?;
-        Ok(StorageSpace { path: store.directory().to_owned(), free_bytes })
+        Ok(store.disks().await?)
+    }
+
+    /// The position in [`ClusterView::own_disks`] of the disk with this node's copy of a partition.
+    pub fn stored_disk(&self, partition: PartitionId) -> Option<usize> {
+        let store = self.registry.store()?;
+        Some(store.disk_of(&*store.partition(partition)?))
+    }
+
+    /// The free bytes on the disk of the data directory.
+    pub async fn free_bytes_of_data_directory(&self) -> Result<u64, ApiError> {
+        Ok(self.own_disks().await?.first().map_or(0, |disk| disk.free_bytes))
+    }
+
+    /// The free bytes on all disks of this node.
+    pub async fn free_bytes_for_records(&self) -> Result<u64, ApiError> {
+        let disks = self.own_disks().await?.into_iter().filter(|disk| !disk.shares_space);
+        Ok(disks.map(|disk| disk.free_bytes).fold(0, u64::saturating_add))
     }
 }

@@ -3,7 +3,7 @@
 use indicatif::{ProgressBar, ProgressStyle};
 use pyralog_env::{Disk, ReadOnlyDisk};
 use std::io::{self, IsTerminal};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// A progress bar that counts bytes.
 #[derive(Debug)]
@@ -11,13 +11,13 @@ pub(super) struct VerifyProgress(ProgressBar);
 
 impl VerifyProgress {
     /// Shows a progress bar on standard error if that is a terminal. Its length is the size of all
-    /// files below `dir/pyramid`.
-    pub(super) fn shown(dir: &Path) -> VerifyProgress {
+    /// files of the journals.
+    pub(super) fn shown(journals: &[PathBuf]) -> VerifyProgress {
         if !io::stderr().is_terminal() {
             return VerifyProgress(ProgressBar::hidden());
         }
         let style = ProgressStyle::with_template("{bar:30} {bytes}/{total_bytes} {eta:.dim}");
-        let bar = ProgressBar::new(bytes_below(&dir.join("pyramid")));
+        let bar = ProgressBar::new(journals.iter().map(|dir| bytes_below(dir)).sum());
         VerifyProgress(bar.with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar())))
     }
 

@@ -72,7 +72,13 @@ impl VerifyReport {
 
     pub(super) fn add_log_audit(&mut self, mut log: AuditReport) {
         self.findings.append(&mut log.findings);
-        self.log = log;
+        self.log.files += log.files;
+        self.log.bytes += log.bytes;
+        self.log.partitions += log.partitions;
+        self.log.segments += log.segments;
+        self.log.frames += log.frames;
+        self.log.records += log.records;
+        self.log.rounds += log.rounds;
     }
 
     pub(super) fn add_key_audit(&mut self, mut keys: KeyAuditReport) {

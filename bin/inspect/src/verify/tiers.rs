@@ -113,14 +113,8 @@ fn restore_file(path: &Path, report: &mut VerifyReport) {
     }
 }
 
-/// Verifies all files with records.
-pub(super) fn pyramid(
-    dir: &Path,
-    store: StoreId,
-    placed: Option<&BTreeSet<PartitionId>>,
-    report: &mut VerifyReport,
-    progress: &VerifyProgress,
-) {
+/// Verifies the files of the Pyramid that belong to no journal.
+pub(super) fn pyramid(dir: &Path, store: StoreId, report: &mut VerifyReport) {
     let pyramid = dir.join("pyramid");
     if !pyramid.exists() {
         return;
@@ -129,10 +123,20 @@ pub(super) fn pyramid(
     saved_time(&pyramid.join("clock"), store, report);
     circles(&pyramid.join("groups.redb"), report);
     restore_file(&pyramid.join("restored"), report);
-    let checkpoints = checkpoints(&pyramid, report);
+}
+
+/// Verifies all files with records in the folder of a journal.
+pub(super) fn journal(
+    folder: &Path,
+    store: StoreId,
+    placed: Option<&BTreeSet<PartitionId>>,
+    report: &mut VerifyReport,
+    progress: &VerifyProgress,
+) {
+    let checkpoints = checkpoints(folder, report);
     let request = AuditRequest {
         disk: &ReadOnlyDisk,
-        pyramid: &pyramid,
+        pyramid: folder,
         store,
         checkpoints: checkpoints.as_ref(),
         placed,

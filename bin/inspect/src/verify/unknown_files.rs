@@ -8,7 +8,19 @@ use std::path::Path;
 
 /// Known names per folder. The audit of the log checks `pyramid/wal`, `logs` and `damaged`.
 const KNOWN_FILES: [(&str, &[&str]); 3] = [
-    ("", &["LOCK", "node.toml", "agreed", "obelisk", "pyramid", "reserve", "start-reserve"]),
+    (
+        "",
+        &[
+            "LOCK",
+            "node.toml",
+            "agreed",
+            "journals",
+            "obelisk",
+            "pyramid",
+            "reserve",
+            "start-reserve",
+        ],
+    ),
     // Versions before the first release wrote `obelisk/directory.redb`. The module `directories`
     // reports it if the Obelisk cannot start with it.
     ("obelisk", &["groups.redb", "directory.redb", "arena", "lane"]),
@@ -38,7 +50,10 @@ pub(super) fn find_unknown_files(dir: &Path, report: &mut VerifyReport) {
     for (folder, known) in KNOWN_FILES {
         let dir = dir.join(folder);
         let Ok(entries) = ReadOnlyDisk.list(&dir) else { continue };
-        for entry in entries.iter().filter(|entry| !known.contains(&entry.name.as_str())) {
+        let is_known = |name: &str| {
+            known.contains(&name) || folder == "pyramid" && name.starts_with("replicas-")
+        };
+        for entry in entries.iter().filter(|entry| !is_known(&entry.name)) {
             let complete_name = entry.name.strip_suffix(".new");
             let (message, advice) = if complete_name.is_some_and(|name| known.contains(&name)) {
                 (

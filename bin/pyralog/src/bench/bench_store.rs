@@ -8,7 +8,7 @@ use pyralog_log::{
     AppendRequest, CommitterRequest, CommitterResponse, LogOptions, PartitionGeneration,
     PartitionLog, ScarabIds,
 };
-use pyralog_model::{BatchHeader, LeaderEpoch, Offset, PartitionId, StoreId};
+use pyralog_model::{BatchHeader, LeaderEpoch, Offset, StoreId};
 use pyralog_partition::{
     CleanupOptions, KeyIndexSettings, Store, StoreArguments, StoreHandle, StoreMessage,
 };
@@ -36,6 +36,7 @@ impl BenchStore {
         RealDisk.create_dir_all(dir).map_err(Failure::failed)?;
         let clock: Arc<dyn Clock> = Arc::new(RealClock::new());
         let arguments = StoreArguments {
+            further_journals: Vec::new(),
             disk: Arc::new(RealDisk),
             clock: Arc::clone(&clock),
             pyramid: dir.join("pyramid"),
@@ -65,17 +66,20 @@ impl BenchStore {
 
 /// An open partition and its next offset.
 pub struct BenchPartition {
-    id: PartitionId,
+    pub log: Arc<PartitionLog>,
     generation: u64,
     end: Offset,
 }
 
 impl BenchPartition {
     pub async fn open(store: &StoreHandle, log: Arc<PartitionLog>) -> Result<Self, Failure> {
-        let id = log.id();
-        match store.submit(CommitterRequest::Open(log)).await.map_err(Failure::failed)? {
+        match store
+            .submit(CommitterRequest::Open(Arc::clone(&log)))
+            .await
+            .map_err(Failure::failed)?
+        {
             CommitterResponse::Opened(PartitionGeneration { generation, end, .. }) => {
-                Ok(BenchPartition { id, generation, end })
+                Ok(BenchPartition { log, generation, end })
             }
             other => Err(Failure::failed(format!("the partition could not be opened: {other:?}"))),
         }
@@ -85,7 +89,7 @@ impl BenchPartition {
     pub fn append(&mut self, batches: Vec<(BatchHeader, Bytes)>) -> CommitterRequest {
         let base = self.end;
         self.end = base.plus(batches.iter().map(|(header, _)| header.offset_count()).sum());
-        let (partition, generation) = (self.id, self.generation);
+        let (partition, generation) = (self.log.id(), self.generation);
         let epoch = LeaderEpoch(1);
         let append = AppendRequest {
             partition,

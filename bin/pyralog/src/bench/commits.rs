@@ -194,7 +194,7 @@ impl TaskPartitions {
         let mut waiting = Vec::with_capacity(self.partitions.len());
         for partition in &mut self.partitions {
             let append = partition.append(vec![batch.clone()]);
-            let slot = self.store.reserve(Durability::Fsync).await.map_err(Failure::failed)?;
+            let slot = self.store.reserve(&partition.log).await.map_err(Failure::failed)?;
             waiting.push((clock.monotonic(), slot.submit(append, None)));
         }
         for (submitted, response) in waiting {

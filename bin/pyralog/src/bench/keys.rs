@@ -124,7 +124,7 @@ async fn fill(
         (from..until).for_each(|n| batch.push(0, Some(&key(n)), Some(&value), &[]));
         let batch = batch.finish().ok_or_else(|| Failure::failed("an empty batch"))?;
         let append = partition.append(split_produced_batches(batch).map_err(Failure::failed)?);
-        let slot = store.reserve(Durability::Fsync).await.map_err(Failure::failed)?;
+        let slot = store.reserve(&partition.log).await.map_err(Failure::failed)?;
         pending.push(slot.submit(append, None));
         if pending.len() == 256 || until == keys {
             for appended in pending.drain(..) {

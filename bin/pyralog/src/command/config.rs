@@ -48,11 +48,16 @@ pub fn check(flags: &NodeFlags, format: OutputFormat) -> Result<(), Failure> {
 
 fn describe_threads(shares: MachineShares) -> String {
     let MachineShares {
-        runtime_threads, connection_threads, write_threads, reader_threads, ..
+        runtime_threads,
+        connection_threads,
+        write_threads,
+        reader_threads,
+        journals,
+        ..
     } = shares;
     format!(
         "threads: {runtime_threads} each for actors, SQL and programs; {connection_threads} for Kafka \
          connections; {write_threads} for large writes; {reader_threads} readers each for consumers, \
-         scans and keys"
+         scans and keys; {journals} each for commits, segments and cleanup, or one for each disk"
     )
 }

@@ -1,6 +1,7 @@
 //! The table of all configuration keys: section, type, default, description and whether the key is
 //! supported yet.
 
+use pyralog_log::JOURNALS_MAX;
 use pyralog_shen::{SHARDS_DEFAULT, SHARDS_MAX};
 use std::fmt;
 
@@ -50,6 +51,8 @@ pub enum ValueKind {
     Listeners,
     /// A path.
     Path,
+    /// A list of paths; comma-separated outside a file.
+    Paths,
     /// A size: `"1GB"` is 10⁹ bytes, `"1GiB"` 2³⁰, a bare number bytes.
     Bytes,
     /// A duration: `"24h"`, `"90s"`.
@@ -76,6 +79,7 @@ impl ValueKind {
             }
             ValueKind::Listeners => "a list like [\"host=0.0.0.0:19092/localhost:19092\"]".into(),
             ValueKind::Path => "a path".into(),
+            ValueKind::Paths => "a list of paths like [\"/nvme1/pyralog\"]".into(),
             ValueKind::Bytes => "a size like \"1GB\" (10^9 bytes) or \"1GiB\" (2^30)".into(),
             ValueKind::Duration => "a duration like \"24h\" or \"90s\"".into(),
             ValueKind::Switch => "true or false".into(),
@@ -146,6 +150,8 @@ pub static KEYS: &[ConfigKey] = &[
     pyramid("node_id", ValueKind::Text, "", "Name of the node. `{host}` stands for the host name, and `{store}` for the id of the data directory. Not set: the name stored in the data directory, otherwise the host name. A Pyramid without the Obelisk role adds `-pyramid` to the host name."),
     pyramid("listen_addr", ValueKind::Address, "127.0.0.1:9092", "Listen address for Kafka clients. With 127.0.0.1 the node also listens on [::1], since `localhost` may mean either."),
     pyramid("data_dir", ValueKind::Path, "pyralog-data", "Data directory. It is created if necessary, and only one process can use it at a time."),
+    pyramid("disks", ValueKind::Paths, "", "A folder on each further disk for records, up to 31. New replicas are spread over them and the data directory."),
+    pyramid("journals", ValueKind::Count(1, JOURNALS_MAX as u64), "", "Number of journals, each with its own write-ahead log and threads. It never decreases, and each disk has at least one. Not set: one for eight cores, but an upgraded node with one disk keeps its single journal."),
     pyramid("cores", ValueKind::Count(1, 1_024), "", "Number of cores for which the node plans its threads and budgets. Not set: those of the machine or container."),
     pyramid("memory", ValueKind::Bytes, "", "Memory for which the node plans its budgets. It is no limit. Not set: that of the machine or container."),
     pyramid("segment_size", ValueKind::Bytes, "1GB", "Maximum size of a segment of a new log. A full segment is sealed and a new one is started."),
@@ -207,9 +213,9 @@ pub static KEYS: &[ConfigKey] = &[
     pyramid("idle_priority", ValueKind::Switch, "false", "Gives queries and programs only the processor time that nothing else on the machine wants. They then starve beside a busy process."),
     pyramid("scrub_interval", ValueKind::Duration, "168h", "Interval between checksum scans of all sealed segments, which find damage while a backup still exists. `0s` disables them."),
     pyramid("scrub_rate", ValueKind::Bytes, "", "Maximum read rate of checksum scans, per second. Not set: what a scan needs to end within `scrub_interval`, from 10MB to 200MB."),
-    pyramid("compaction_rate", ValueKind::Bytes, "64MiB", "Maximum read and write rate of compaction, per second."),
+    pyramid("compaction_rate", ValueKind::Bytes, "64MiB", "Maximum read and write rate of compaction, per second and disk."),
     pyramid("key_index_memory", ValueKind::Bytes, "256MiB", "Memory for the key index: three quarters cache index files, one quarter holds the newest keys. Durable actors get an eighth of the cache."),
-    pyramid("compaction_memory", ValueKind::Bytes, "64MiB", "Memory for the keys of a partition during compaction. With more keys, compaction needs several passes."),
+    pyramid("compaction_memory", ValueKind::Bytes, "64MiB", "Memory for the keys of partitions during compaction, divided among the journals. With more keys, compaction needs several passes."),
     pyramid("open_files", ValueKind::Count(64, 1_000_000), "4096", "Maximum number of open segment files. It is also limited to half of the process's open file limit."),
     pyramid("tier_url", ValueKind::Text, "", "Bucket for backups and tiered logs: `s3://BUCKET/PREFIX`, `gs://…`, `az://…` or a folder. Give all Pyramids the same one."),
     pyramid("tier_endpoint", ValueKind::Text, "", "URL of the server of the bucket. Not set: that of the cloud."),

@@ -1,5 +1,7 @@
 //! The size of the machine, and the numbers of threads and the budgets of memory that follow from it.
 
+use pyralog_datadir::DISKS_MAX;
+use pyralog_log::JOURNALS_MAX;
 use std::fs;
 use std::path::Path;
 
@@ -10,6 +12,8 @@ const UNIT_MEMORY_BYTES: u64 = 16 << 30;
 const UNITS_MAX: u64 = 64;
 /// A disk gains nothing from more concurrent reads.
 const READER_THREADS_MAX: usize = 64;
+/// More journals would split the commit groups.
+const CORES_PER_JOURNAL: usize = 8;
 
 /// The keys whose default is for one unit of the machine.
 pub(super) const BUDGET_KEYS: [&str; 6] = [
@@ -39,6 +43,8 @@ pub struct MachineShares {
     pub write_threads: usize,
     /// In each pool of readers.
     pub reader_threads: usize,
+    /// The default number of journals. It leaves room for one on each disk that may be added.
+    pub journals: usize,
     /// Multiplies the defaults of [`BUDGET_KEYS`].
     pub budget_factor: u64,
 }
@@ -59,6 +65,7 @@ impl MachineSize {
             connection_threads: half,
             write_threads: half,
             reader_threads: half.clamp(2, READER_THREADS_MAX),
+            journals: (self.cores / CORES_PER_JOURNAL).clamp(1, JOURNALS_MAX - DISKS_MAX),
             budget_factor: units.clamp(1, UNITS_MAX),
         }
     }
@@ -104,6 +111,7 @@ mod tests {
         assert_eq!(threads(1), [1, 1, 1, 2]);
         assert_eq!(threads(2), [2, 1, 1, 2]);
         assert_eq!(threads(64), [64, 32, 32, 32]);
+        assert_eq!([2, 15, 64, 1_024].map(|cores| shares(cores, 8).journals), [1, 1, 8, 32]);
     }
 
     #[test]

@@ -56,6 +56,10 @@ pub struct NodeSettings {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PyramidSettings {
     pub shares: MachineShares,
+    /// The folders of further disks.
+    pub disks: Vec<PathBuf>,
+    /// `None` if it follows from the machine.
+    pub journals: Option<usize>,
     pub listen_addr: String,
     pub advertised: Option<(String, u16)>,
     pub kafka_listeners: Vec<KafkaListener>,
@@ -176,6 +180,8 @@ impl PyramidSettings {
         let heartbeat_interval = Duration::from_millis(keys.number("raft_heartbeat_interval_ms"));
         PyramidSettings {
             shares: keys.configuration.machine().shares(),
+            disks: keys.list("disks").into_iter().map(PathBuf::from).collect(),
+            journals: keys.configured_number("journals").map(|count| count as usize),
             election_timeout,
             // The first releases accepted any interval and did not use it.
             heartbeat_interval: heartbeat_interval.min(election_timeout / 3),

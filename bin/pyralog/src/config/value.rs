@@ -45,6 +45,11 @@ impl ConfigValue {
             (ValueKind::Hosts, RawConfigValue::List(items)) => {
                 return hosts(items.iter().map(String::as_str));
             }
+            (ValueKind::Paths, RawConfigValue::List(items))
+                if !items.iter().any(String::is_empty) =>
+            {
+                return Ok(ConfigValue::List(items.clone()));
+            }
             (ValueKind::Services, RawConfigValue::List(items)) => {
                 return services(items.iter().map(String::as_str));
             }
@@ -56,6 +61,7 @@ impl ConfigValue {
                 ValueKind::Text
                 | ValueKind::Address
                 | ValueKind::Path
+                | ValueKind::Paths
                 | ValueKind::Addresses
                 | ValueKind::Host
                 | ValueKind::Hosts
@@ -73,6 +79,7 @@ impl ConfigValue {
         match kind {
             ValueKind::Addresses => addresses(items()),
             ValueKind::Hosts => hosts(items()),
+            ValueKind::Paths => Ok(ConfigValue::List(items().map(str::to_owned).collect())),
             ValueKind::Services => services(items()),
             ValueKind::Listeners => listeners(items()),
             _ if text.is_empty() => Ok(ConfigValue::Unset),

@@ -2,6 +2,7 @@
 
 use super::{NodeError, NodeLaunch, Pyralog};
 use crate::config::{ConfigLayers, NodeSettings, process_environment};
+use crate::data_directory::LostDisks;
 use crate::listeners::{AddressHelp, Listeners};
 use pyralog_datadir::{NodeFile, host_name};
 use pyralog_directory::Roles;
@@ -36,6 +37,7 @@ pub struct PyralogBuilder {
     random_ports: bool,
     debug_faults: bool,
     restored: bool,
+    lost_disks: LostDisks,
     start_timeout: Duration,
 }
 
@@ -49,6 +51,7 @@ impl PyralogBuilder {
             random_ports: false,
             debug_faults: false,
             restored: false,
+            lost_disks: LostDisks::default(),
             start_timeout: START_TIMEOUT,
         }
     }
@@ -102,6 +105,18 @@ impl PyralogBuilder {
         PyralogBuilder { restored, ..self }
     }
 
+    /// Gives up a disk of the setting `disks`. Its replicas are copied again from other nodes.
+    pub fn lost_disk(mut self, folder: impl Into<PathBuf>) -> PyralogBuilder {
+        self.lost_disks.paths.push(folder.into());
+        self
+    }
+
+    /// Also gives up the partitions whose only copy was on a lost disk. They begin again without records.
+    pub fn accept_data_loss(mut self, accepts: bool) -> PyralogBuilder {
+        self.lost_disks.accepts_data_loss = accepts;
+        self
+    }
+
     /// Sets how long `start` waits for the cluster after the data is recovered. The default is 30 s.
     pub fn start_timeout(self, start_timeout: Duration) -> PyralogBuilder {
         PyralogBuilder { start_timeout, ..self }
@@ -129,8 +144,16 @@ impl PyralogBuilder {
             settings.name.get_or_insert_with(|| format!("{}-{suffix:06x}", host_name()));
         }
         let listeners = Listeners::bind(&settings, self.random_ports, AddressHelp::Builder)?;
-        let (debug_faults, restored) = (self.debug_faults, self.restored);
-        let launch = NodeLaunch { settings: &settings, config, listeners, debug_faults, restored };
+        let (debug_faults, restored, lost_disks) =
+            (self.debug_faults, self.restored, self.lost_disks.clone());
+        let launch = NodeLaunch {
+            settings: &settings,
+            config,
+            listeners,
+            debug_faults,
+            restored,
+            lost_disks,
+        };
         let node = launch.start().await?;
         let ready = node.wait_for(|progress| match &progress.outcome {
             Some(outcome) => Some(outcome.clone()),

@@ -3,13 +3,13 @@
 use super::{EmbeddedNode, NodeError, Pyralog};
 use crate::config::NodeSettings;
 use crate::credentials::NodeCredentials;
+use crate::data_directory::{LostDisks, open_data_directory};
 use crate::listeners::Listeners;
 use crate::node::{NodeExit, NodeStartOptions, RunningNode};
-use pyralog_datadir::{DataDirectory, DataDirectoryError, ExpectedIdentity};
+use pyralog_datadir::{DataDirectory, DataDirectoryError};
 use pyralog_directory::{Directory, FeatureLevel};
-use pyralog_env::{Clock, Disk, Entropy, RealClock, RealDisk, RealEntropy, ReserveDisk};
+use pyralog_env::{Clock, Entropy, RealClock, RealEntropy};
 use pyralog_http::Readiness;
-use pyralog_log::record_dirs;
 use pyralog_model::{ClusterId, StartToken};
 use pyralog_pharaoh::NodeMembership;
 use pyralog_query::ConfigRow;
@@ -33,6 +33,7 @@ pub(crate) struct NodeLaunch<'a> {
     pub debug_faults: bool,
     /// The data directory was restored from a backup, and the original is lost.
     pub restored: bool,
+    pub lost_disks: LostDisks,
 }
 
 /// How far a node has come.
@@ -52,17 +53,13 @@ impl NodeLaunch<'_> {
     /// Starts the supervision tree, and a task that joins the cluster and later stops the node.
     /// Returns when the listeners accept connections, which is before the node is ready.
     pub(crate) async fn start(self) -> Result<Pyralog, Failure> {
-        let NodeLaunch { settings, config, listeners, debug_faults, restored } = self;
+        let NodeLaunch { settings, config, listeners, debug_faults, restored, lost_disks } = self;
         let permit = NODE_OF_PROCESS.try_acquire().map_err(|_| {
             Failure::failed("this process runs a node already, and can have only one")
                 .help("stop the first node, or run the second one in another process")
         })?;
         let credentials = NodeCredentials::read(settings, &RealClock::new(), &RealEntropy)?;
-        let records = record_dirs(&settings.data_dir.join("pyramid"));
-        let disk = ReserveDisk::new(Arc::new(RealDisk), &settings.data_dir, records);
-        disk.make_room_for_start();
-        let disk: Arc<dyn Disk> = Arc::new(disk);
-        let mut data = open_data_directory(settings, Arc::clone(&disk))?;
+        let (mut data, disk) = open_data_directory(settings, &lost_disks)?;
         let earlier_tokens = data.node().start_tokens.clone();
         let token = data.add_start_token(StartToken(RealEntropy.next_u128()))?;
         let readiness = watch::Sender::new(Readiness::Starting);
@@ -103,21 +100,6 @@ impl NodeLaunch<'_> {
         tokio::spawn(Arc::clone(&node.names).follow_reports(reports));
         Ok(Pyralog(Arc::new(node)))
     }
-}
-
-fn open_data_directory(
-    settings: &NodeSettings,
-    disk: Arc<dyn Disk>,
-) -> Result<DataDirectory, Failure> {
-    // If there are several Obelisks, their first leader creates the cluster.
-    let creates_cluster = settings.obelisk.is_some() && settings.pharaoh_endpoints.is_empty();
-    let (name, cluster, roles) = (settings.name.clone(), settings.cluster, settings.roles());
-    let expected = ExpectedIdentity { name, roles, cluster, creates_cluster };
-    let data = DataDirectory::open(disk, &settings.data_dir, &expected, &RealEntropy)?;
-    if !data.was_clean() {
-        tracing::info!(boot = data.boot().0, "the last shutdown was not clean; recovering");
-    }
-    Ok(data)
 }
 
 /// The feature level that a release must support to use the data directory.

@@ -3,6 +3,7 @@
 
 use crate::build_info::UNOPTIMISED_NOTICE;
 use crate::config::NodeSettings;
+use crate::data_directory::LostDisks;
 use crate::demo::{self, PyramidAddresses};
 use crate::embedding::{NodeError, NodeLaunch, Pyralog};
 use crate::greeting::{next_steps, server_flag};
@@ -36,6 +37,7 @@ pub struct RunParameters {
     pub debug_faults: bool,
     /// The data directory was restored from a backup, and the original is lost.
     pub restored: bool,
+    pub lost_disks: LostDisks,
     /// Shut down when this parent process exits.
     pub end_with: Option<u32>,
 }
@@ -52,6 +54,7 @@ pub async fn run_node(parameters: RunParameters) -> Result<(), Failure> {
         listeners: Listeners::bind(settings, parameters.random_ports, AddressHelp::Flags)?,
         debug_faults: parameters.debug_faults,
         restored: parameters.restored,
+        lost_disks: parameters.lost_disks.clone(),
     };
     let node = tokio::select! {
         started = launch.start() => started?,

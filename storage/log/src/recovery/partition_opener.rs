@@ -152,7 +152,7 @@ impl PartitionOpener<'_> {
         let LogOptions { segment_bytes, segment_bytes_by_log, .. } = self.options;
         let segment_bytes = *segment_bytes_by_log.get(&id.log).unwrap_or(segment_bytes);
         let log = PartitionLog::new(id, self.store, disk, dir, segment_bytes, file_writer, view)
-            .with_segment_cache(&self.options.segment_cache);
+            .in_journal(self.options);
         log.set_first_dirty_offset(manifest.first_dirty_offset);
         log.locate_cut_transactions();
         Ok(match reservation_file {
@@ -178,7 +178,7 @@ impl PartitionOpener<'_> {
             LogView { log_start: offset, end: offset, last_epoch: epoch, ..LogView::default() };
         let (disk, bytes) = (Arc::clone(self.disk), self.options.segment_bytes);
         let log = PartitionLog::new(id, self.store, disk, dir, bytes, file_writer, view);
-        Ok(log.with_reservation_file(reservation_file))
+        Ok(log.in_journal(self.options).with_reservation_file(reservation_file))
     }
 
     /// Removes a last segment whose header never became durable. It has no frames, because they are

@@ -129,7 +129,7 @@ fn a_restored_node_skips_the_epochs_of_all_its_ranges() {
     create_with_record(&mut store, other, 1);
     store = raise_and_reboot(store, other, 100_000);
     assert_eq!(store.logs[&P].highest_epoch().0, 0, "an older empty partition has jumped");
-    store.writer.skip_epochs(&[store.logs[&P].clone()], &[], 100_000).unwrap();
+    store.writer.skip_epochs(&[store.logs[&P].clone()], &[], LeaderEpoch(200_000)).unwrap();
     store = store.reboot(1);
     assert_eq!([P, other].map(|id| store.logs[&id].highest_epoch().0), [200_000, 100_000]);
 }
@@ -159,7 +159,7 @@ fn a_damaged_partition_jumps_only_if_it_is_named() {
     }
     store = while_damaged(store, &ids, |store| {
         store.writer.raise_epoch(&store.logs[&P], LeaderEpoch(100_000)).unwrap();
-        store.writer.skip_epochs(&[], &ids[..1], 100_000).unwrap();
+        store.writer.skip_epochs(&[], &ids[..1], LeaderEpoch(200_000)).unwrap();
     });
     assert_eq!(ids.map(|id| store.logs[&id].highest_epoch().0), [200_000, 1]);
 }

@@ -27,7 +27,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 /// The counts of faults and operations. A long series of runs must have each of them.
-pub const FAULT_COUNTS: [&str; 29] = [
+pub const FAULT_COUNTS: [&str; 30] = [
     "faults: kills",
     "faults: killed actors",
     "faults: power cuts",
@@ -44,6 +44,7 @@ pub const FAULT_COUNTS: [&str; 29] = [
     "faults: outages of the Obelisk",
     "faults: flipped bits",
     "faults: restores",
+    "faults: lost disks",
     "faults: lost nodes",
     "faults: outages during slow heartbeats",
     "operations: rolling restarts",

@@ -84,6 +84,7 @@ pub async fn start(folder: &Path, sockets: &Sockets) -> Result<NodeTree> {
             },
         }),
         pyramid: Some(PyramidArguments {
+            further_journals: Vec::new(),
             small_cluster_pyramids: 1,
             tier: None,
             timing: ElectionTiming {

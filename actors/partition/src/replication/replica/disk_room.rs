@@ -121,8 +121,8 @@ impl Replica {
 
     /// Tells `then` whether the disk has room. The disk may hang, so the caller does not wait for it.
     fn with_room(&self, then: impl FnOnce(bool) + Send + 'static) {
-        let store = self.arguments.store.clone();
-        tokio::spawn(async move { then(store.has_room().await) });
+        let (store, log) = (self.arguments.store.clone(), self.arguments.log.clone());
+        tokio::spawn(async move { then(store.has_room(&log).await) });
     }
 
     fn if_room(&self, then: impl FnOnce() + Send + 'static) {
@@ -130,7 +130,7 @@ impl Replica {
     }
 
     fn is_disk_full(&self) -> bool {
-        self.arguments.store.gauges.is_disk_full()
+        self.arguments.store.is_disk_full(&self.arguments.log)
     }
 
     /// Other learners would use up the reserve.

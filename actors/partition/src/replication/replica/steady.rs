@@ -118,7 +118,8 @@ impl Replica {
         let may_use_reserve = self.may_use_reserve();
         for append in self.position.appends(batches)? {
             let append = AppendRequest { may_use_reserve, ..append };
-            self.arguments.store.queue_received(append, &self.durable, memory.take())?;
+            let (store, log) = (&self.arguments.store, &self.arguments.log);
+            store.queue_received(log, append, &self.durable, memory.take())?;
         }
         Ok(())
     }

@@ -103,7 +103,7 @@ impl ClusterView {
         if self.disk_hang().is_some() {
             return None;
         }
-        let free_bytes = timeout(REPORT_TIMEOUT, self.storage_space()).await.ok()?.ok()?.free_bytes;
+        let free_bytes = timeout(REPORT_TIMEOUT, self.free_bytes_for_records()).await.ok()?.ok()?;
         let size = |id: PartitionId| Some((id, self.stored_sizes(id)?.total_bytes()));
         Some(NodeReport {
             free_bytes,

@@ -78,6 +78,7 @@ impl ClusterView {
     /// Answers the planner, and the questions of other nodes about it.
     pub(crate) fn offer_planner_services(&self, links: &Links) {
         self.offer_reports(links);
+        self.offer_disks(links);
         let state = self.planner.clone();
         links.answer(move |NotesRequest| ready(state.notes()));
     }

@@ -2,6 +2,7 @@
 
 use super::{NodeSettings, ObeliskSettings, PyramidSettings};
 use crate::config::{ConfigError, ErrorLocation};
+use pyralog_directory::FeatureLevel;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -41,6 +42,12 @@ impl NodeSettings {
         if let Some(pyramid) = &self.pyramid {
             pyramid.check()?;
             pyramid.tier.check()?;
+            require(
+                self.feature_level >= FeatureLevel::JOURNALS
+                    || pyramid.disks.is_empty() && pyramid.journals.is_none_or(|count| count == 1),
+                format!("disks and journals need feature level {}", FeatureLevel::JOURNALS),
+                "remove them or feature_level_max: earlier releases cannot open a node with several journals",
+            )?;
             if let Some(path) = &pyramid.outbound_secrets_file {
                 pyralog_durable::OutboundSecrets::read(path)
                     .map_err(|cause| ConfigError::new(cause, ErrorLocation::Whole))?;

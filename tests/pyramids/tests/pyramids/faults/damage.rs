@@ -23,6 +23,7 @@ pub async fn destroy_one_node(cluster: &Rc<Cluster>) {
     let node = free_pyramid(cluster).expect("no fault is in effect");
     match cluster.random.below(10) {
         0..=2 => flip_bit(cluster, &node).await,
+        3..=4 if node.has_further_disk() => lose_disk(cluster, &node).await,
         3..=7 => restore(cluster, &node).await,
         _ => replace(cluster, &node).await,
     }
@@ -56,13 +57,32 @@ async fn flip_bit(cluster: &Rc<Cluster>, node: &Node) {
 }
 
 async fn restore(cluster: &Rc<Cluster>, node: &Rc<Node>) {
-    let random = &cluster.random;
     if !node.has_backup() {
         node.stop().await;
         node.back_up();
         node.start();
         wait_until_whole(cluster).await;
     }
+    lose_data(cluster, node, || {
+        count("faults: restores");
+        node.restore();
+        cluster.watch_deletions(node);
+    })
+    .await;
+}
+
+async fn lose_disk(cluster: &Rc<Cluster>, node: &Rc<Node>) {
+    lose_data(cluster, node, || {
+        if node.lose_disk() {
+            count("faults: lost disks");
+        }
+    })
+    .await;
+}
+
+/// `lose` runs while the node has no power.
+async fn lose_data(cluster: &Rc<Cluster>, node: &Rc<Node>, lose: impl FnOnce()) {
+    let random = &cluster.random;
     node.is_claimed.set(true);
     cluster.has_damage.set(true);
     // Without this node, the last records are only on the disk that is lost and on one other.
@@ -76,9 +96,7 @@ async fn restore(cluster: &Rc<Cluster>, node: &Rc<Node>) {
         Some(other) => Some(Outage::begin(cluster, other, false).await),
         None => None,
     };
-    count("faults: restores");
-    node.restore();
-    cluster.watch_deletions(node);
+    lose();
     node.start();
     node.is_claimed.set(false);
     if let Some(outage) = behind {

@@ -4,6 +4,7 @@
 
 use pyralog_env::sim::SimDisk;
 use pyralog_env::{Disk, DiskEntry, DiskFile};
+use pyralog_log::{JournalFolder, has_partition};
 use pyralog_model::PartitionId;
 use std::collections::BTreeMap;
 use std::io::{self, BufRead};
@@ -209,10 +210,36 @@ impl Disk for NodeDisk {
 }
 
 impl NodeDisk {
+    /// Creates the folder of a journal. The folders of all disks of a node are in one simulated disk.
+    pub fn add_journal(&self, number: u32) -> JournalFolder {
+        let disk = format!("/disk{number}").into();
+        let journal = JournalFolder { number, disk, shares_space: true };
+        self.files.create_dir_all(&journal.path()).expect("the disk works");
+        journal
+            .path()
+            .ancestors()
+            .for_each(|dir| self.files.sync_dir(dir).expect("the disk works"));
+        journal
+    }
+
+    pub fn destroy_journal(&self, journal: &JournalFolder) {
+        let is_lost = |id| has_partition(&self.files, &journal.path(), id).expect("the disk works");
+        self.state().stored.retain(|id, _| !is_lost(*id));
+        self.files.remove_dir_all(&journal.disk).expect("the disk works");
+        self.files.sync_dir(Path::new("/")).expect("the disk works");
+    }
+
     /// The files of the sealed segments of a partition, with their lengths.
     pub fn sealed_segments(&self, partition: PartitionId) -> Vec<(PathBuf, u64)> {
-        let directory = PathBuf::from(format!("/data/pyramid/logs/{partition}"));
-        let mut entries = self.files.list(&directory).unwrap_or_default();
+        let disks = self.files.list(Path::new("/")).unwrap_or_default();
+        let mut directories = disks.iter().map(|disk| match disk.name.strip_prefix("disk") {
+            Some(number) => {
+                PathBuf::from(format!("/disk{number}/journals/{number}/logs/{partition}"))
+            }
+            None => PathBuf::from(format!("/data/pyramid/logs/{partition}")),
+        });
+        let found = directories.find_map(|it| Some((self.files.list(&it).ok()?, it)));
+        let Some((mut entries, directory)) = found else { return Vec::new() };
         entries.retain(|entry| entry.name.ends_with(".segment"));
         entries.pop();
         entries.into_iter().map(|entry| (directory.join(entry.name), entry.len)).collect()

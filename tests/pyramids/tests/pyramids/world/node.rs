@@ -6,7 +6,9 @@ use super::{BucketClient, Network, NodeDisk, NodeProcess, ProcessPhase};
 use crate::random::Random;
 use crate::report::note;
 use pyralog_env::Disk;
+use pyralog_log::JournalFolder;
 use pyralog_model::{ClusterId, NodeNumber, StartToken, StoreId};
+use pyralog_partition::LostReplicas;
 use pyralog_pharaoh::NodeMembership;
 use std::cell::{Cell, RefCell};
 use std::fmt;
@@ -29,6 +31,8 @@ pub struct NodeFile {
     tokens: Vec<StartToken>,
     /// The node is started with `--restored` until the cluster accepts it.
     pub is_restored: bool,
+    /// Each one has its own disk.
+    pub further_journals: Vec<JournalFolder>,
 }
 
 impl NodeFile {
@@ -71,6 +75,7 @@ impl Node {
                 .sync_dir(directory.parent().expect("it is no root"))
                 .expect("the disk works");
         }
+        let journals = if host == OBELISK_HOST { 1 } else { 1 + random.below(4) as u32 };
         let file = NodeFile {
             // Logs show the host in the last digits. The other digits are random.
             store: StoreId(
@@ -81,6 +86,7 @@ impl Node {
             number: None,
             tokens: Vec::new(),
             is_restored: false,
+            further_journals: (1..journals).map(|number| disk.add_journal(number)).collect(),
         };
         Node {
             host,
@@ -194,6 +200,37 @@ impl Node {
         let (disk, file) = self.backup.borrow().clone().expect("there is a backup");
         self.disks.borrow_mut().push(disk.copy(self.random.seed()));
         *self.file.lock().unwrap() = NodeFile { is_restored: true, ..file };
+    }
+
+    pub fn has_further_disk(&self) -> bool {
+        !self.file.lock().unwrap().further_journals.is_empty()
+    }
+
+    /// Replaces a further disk by an empty one, as `--lost-disk` does. The process must have ended. Returns false, without a
+    /// change, if that needs `--accept-data-loss`.
+    pub fn lose_disk(&self) -> bool {
+        let (mut file, disk) = (self.file.lock().unwrap(), self.disk());
+        let mut remaining = file.further_journals.clone();
+        let next_number =
+            remaining.iter().map(|it| it.number + 1).max().expect("it has a further disk");
+        let lost = remaining.remove(self.random.below(remaining.len()));
+        let pyramid = Path::new(DATA_DIRECTORY).join("pyramid");
+        let replicas =
+            LostReplicas::find(&disk.files, &pyramid, file.store, &[lost.number], &remaining);
+        let replicas = replicas.expect("the other disks work");
+        if !replicas.only_copies.is_empty() {
+            return false;
+        }
+        note(format_args!(
+            "{self} loses {} with {} replicas",
+            lost.disk.display(),
+            replicas.count()
+        ));
+        replicas.record(&disk.files).expect("the other disks work");
+        disk.destroy_journal(&lost);
+        remaining.push(disk.add_journal(next_number));
+        file.further_journals = remaining;
+        true
     }
 
     fn end_process(&self, has_power: bool) {

@@ -154,6 +154,7 @@ fn pyramid_arguments(
     kafka: TcpListener,
 ) -> PyramidArguments {
     PyramidArguments {
+        further_journals: start.file.lock().unwrap().further_journals.clone(),
         log_options: LogOptions {
             wal_file_bytes: 64 << 10,
             direct_write_bytes_min: [600, 16 << 10][entropy.next_u64() as usize % 2],
@@ -207,6 +208,11 @@ fn pyramid_arguments(
         small_cluster_pyramids: 4,
         kafka_listeners: Arc::new([kafka]),
         tier: start.bucket.clone().map(tier_options),
-        kafka_settings: KafkaSettings { auto_create_logs: false, ..KafkaSettings::default() },
+        kafka_settings: KafkaSettings {
+            auto_create_logs: false,
+            // Also the number of streams to each other node.
+            threads_max: [1, 1, 2, 4][entropy.next_u64() as usize % 4],
+            ..KafkaSettings::default()
+        },
     }
 }

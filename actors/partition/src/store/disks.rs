@@ -1,0 +1,112 @@
+//! The disks of a store, their journals and their space.
+
+use super::StoreHandle;
+use super::handle::ROOM_BYTES_MIN;
+use pyralog_log::{JournalFolder, LogError, PartitionLog};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// Where the journals are. The first disk is that of the data directory.
+#[derive(Debug)]
+pub(super) struct StoreLayout {
+    /// The folder of each journal, and the position of its disk.
+    pub(super) journals: Vec<(PathBuf, usize)>,
+    disks: Vec<DiskFolder>,
+}
+
+#[derive(Debug)]
+struct DiskFolder {
+    path: PathBuf,
+    shares_space: bool,
+}
+
+/// The state of a disk.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DiskSpace {
+    /// `DIR/pyramid`, or the folder of a further disk.
+    pub path: PathBuf,
+    /// Bytes that may still be written there.
+    pub free_bytes: u64,
+    /// An earlier disk is on the same file system.
+    pub shares_space: bool,
+    /// The disk refuses new records.
+    pub is_full: bool,
+    /// The number of its journals.
+    pub journals: usize,
+}
+
+impl StoreLayout {
+    pub(super) fn new(pyramid: &Path, further: &[JournalFolder]) -> StoreLayout {
+        let mut journals = vec![(pyramid.to_owned(), 0)];
+        let mut disks = vec![DiskFolder { path: pyramid.to_owned(), shares_space: false }];
+        for journal in further {
+            let known = match pyramid.parent() == Some(&journal.disk) {
+                true => Some(0),
+                false => disks.iter().position(|disk| disk.path == journal.disk),
+            };
+            journals.push((journal.path(), known.unwrap_or(disks.len())));
+            if known.is_none() {
+                let shares_space = journal.shares_space;
+                disks.push(DiskFolder { path: journal.disk.clone(), shares_space });
+            }
+        }
+        StoreLayout { journals, disks }
+    }
+
+    pub(super) fn disk_count(&self) -> usize {
+        self.disks.len()
+    }
+
+    pub(super) fn journals_on(&self, disk: usize) -> impl Iterator<Item = usize> {
+        (0..self.journals.len()).filter(move |journal| self.journals[*journal].1 == disk)
+    }
+}
+
+impl StoreHandle {
+    /// The state of each disk. The first one has the data directory.
+    pub async fn disks(&self) -> Result<Vec<DiskSpace>, LogError> {
+        let mut disks = Vec::new();
+        for (index, disk) in self.layout.disks.iter().enumerate() {
+            disks.push(DiskSpace {
+                path: disk.path.clone(),
+                free_bytes: self.free_bytes(&disk.path).await?,
+                shares_space: disk.shares_space,
+                is_full: self.layout.journals_on(index).any(|it| self.gauges.is_disk_full(it)),
+                journals: self.layout.journals_on(index).count(),
+            });
+        }
+        Ok(disks)
+    }
+
+    /// The position of a log's disk in [`StoreHandle::disks`].
+    pub fn disk_of(&self, log: &PartitionLog) -> usize {
+        self.layout.journals[log.journal()].1
+    }
+
+    /// True while the disk of this log refuses new records.
+    pub(crate) fn is_disk_full(&self, log: &PartitionLog) -> bool {
+        self.gauges.is_disk_full(log.journal())
+    }
+
+    /// True if the disk of this log has room for more than a few records. Its committer then learns that too.
+    pub(crate) async fn has_room(&self, log: &PartitionLog) -> bool {
+        let free = self.free_bytes(&self.layout.journals[log.journal()].0).await;
+        let has_room = free.is_ok_and(|free| free >= ROOM_BYTES_MIN);
+        if has_room && self.is_disk_full(log) {
+            let _ = self.pass_barrier(log).await;
+        }
+        has_room
+    }
+
+    async fn free_bytes(&self, path: &Path) -> Result<u64, LogError> {
+        let (disk, path) = (Arc::clone(&self.disk), path.to_owned());
+        let free_bytes = move || {
+            disk.free_bytes(&path).map_err(|error| LogError::Io {
+                what: "cannot read the free space at",
+                path,
+                cause: error.to_string(),
+            })
+        };
+        self.run_on_reader(&self.reads, free_bytes).await
+    }
+}

@@ -1,0 +1,143 @@
+//! A node with two disks: a second disk for existing data, a lost one and a full one.
+
+use kafka_protocol::messages::DescribeLogDirsRequest;
+use pyralog_tests::batch::{PlainRecord, encode};
+use pyralog_tests::binary;
+use pyralog_tests::kafka::{KafkaClient, code};
+use pyralog_tests::node::{NodePlan, READY_TIMEOUT};
+use pyralog_tests::programs::ProgramClient;
+use pyralog_tests::volume::{Volume, require_volumes};
+use serde_json::json;
+use std::fs;
+use std::path::Path;
+
+fn with_disk(plan: &NodePlan, disk: &Path) -> NodePlan {
+    plan.clone().argument(format!("--disks={}", disk.display()))
+}
+
+fn produce(client: &mut KafkaClient, log: &str, partition: i32, bytes: usize) -> i16 {
+    client.produce(log, partition, encode(&[PlainRecord::value(vec![7; bytes])])).unwrap().code
+}
+
+/// Creates a log with a record in each of its two partitions.
+fn create(plan: &NodePlan, log: &str) -> KafkaClient {
+    let mut client = KafkaClient::connect(plan.kafka()).unwrap();
+    assert_eq!(client.create(log, 2).unwrap(), code::NONE);
+    assert_eq!([0, 1].map(|partition| produce(&mut client, log, partition, 10)), [code::NONE; 2]);
+    client
+}
+
+/// The partitions of a log on each disk, as Kafka's tools see them.
+fn partitions_by_disk(client: &mut KafkaClient, log: &str) -> Vec<Vec<i32>> {
+    let response = client.call(4, &DescribeLogDirsRequest::default().with_topics(None)).unwrap();
+    let disks = response.results.into_iter().map(|disk| {
+        let topics = disk.topics.into_iter().filter(|topic| topic.name.as_str() == log);
+        topics.flat_map(|topic| topic.partitions).map(|it| it.partition_index).collect()
+    });
+    disks.collect()
+}
+
+/// The log of a node that does not start.
+fn refusal(plan: &NodePlan) -> String {
+    let mut node = plan.spawn().unwrap();
+    assert!(!node.wait_end(READY_TIMEOUT).unwrap().success());
+    node.stderr()
+}
+
+#[test]
+fn a_node_with_records_gets_a_second_disk() {
+    let folder = tempfile::tempdir().unwrap();
+    let (single, disk) =
+        (NodePlan::new(&folder.path().join("data"), folder.path()), folder.path().join("second"));
+    let node = single.start().unwrap();
+    create(&single, "old");
+    node.kill().unwrap();
+
+    let plan = with_disk(&single, &disk);
+    let node = plan.start().unwrap();
+    let mut client = create(&plan, "new");
+    assert_eq!(partitions_by_disk(&mut client, "old"), [vec![0, 1], vec![]]);
+    assert!(partitions_by_disk(&mut client, "new").iter().all(|partitions| partitions.len() == 1));
+    let query = "SELECT path, journals, replicas, is_full FROM sys.disks WHERE path LIKE '%second' AND bytes > 0";
+    assert_eq!(ProgramClient(plan.http()).sql(query), json!([[disk, 1, 1, false]]));
+    node.kill().unwrap();
+
+    assert!(refusal(&single).contains("is not in --disks"));
+    let node = plan.start().unwrap();
+    let counts = "SELECT (SELECT count(*) FROM old), (SELECT count(*) FROM new)";
+    assert_eq!(ProgramClient(plan.http()).sql(counts), json!([[2, 2]]));
+    node.stop().unwrap();
+    let verified = binary::run(["verify", plan.data_dir.to_str().unwrap(), "-o", "json"]);
+    let report: serde_json::Value = serde_json::from_str(&verified.stdout).unwrap();
+    assert_eq!((&report["findings"], &report["partitions"]), (&json!([]), &json!(4)), "{report}");
+}
+
+#[test]
+fn a_lost_only_copy_needs_consent_and_begins_a_later_epoch() {
+    let folder = tempfile::tempdir().unwrap();
+    let (single, disk) =
+        (NodePlan::new(&folder.path().join("data"), folder.path()), folder.path().join("second"));
+    let plan = with_disk(&single, &disk);
+    let node = plan.start().unwrap();
+    let mut client = create(&plan, "log");
+    let disks = partitions_by_disk(&mut client, "log");
+    let (kept, lost) = (disks[0][0], disks[1][0]);
+    node.kill().unwrap();
+    fs::remove_dir_all(&disk).unwrap();
+    fs::create_dir(&disk).unwrap();
+
+    assert!(refusal(&plan).contains("is empty"));
+    let replaced = plan.clone().argument(format!("--lost-disk={}", disk.display()));
+    let message = refusal(&replaced);
+    assert!(message.contains(&format!("the only copy of log/{lost}")), "{message}");
+    let node = replaced.argument("--accept-data-loss").start().unwrap();
+    let mut client = KafkaClient::connect(plan.kafka()).unwrap();
+    assert_eq!(
+        [kept, lost].map(|partition| client.read_all("log", partition).unwrap().len()),
+        [1, 0]
+    );
+    assert_eq!(produce(&mut client, "log", lost, 10), code::NONE);
+    node.kill().unwrap();
+
+    let _node = plan.start().unwrap();
+    let mut client = KafkaClient::connect(plan.kafka()).unwrap();
+    let epochs = client.partitions("log").unwrap();
+    // Consumers and coordinators see the loss by the gap in the epochs.
+    assert_eq!(
+        [kept, lost].map(|partition| epochs[partition as usize].epoch >= 100_000),
+        [false, true]
+    );
+    assert_eq!(client.read_all("log", lost).unwrap().len(), 1);
+}
+
+#[test]
+#[ignore = "needs root and loop devices"]
+fn a_full_disk_refuses_only_its_own_records() {
+    require_volumes();
+    let folder = tempfile::tempdir().unwrap();
+    let mut volume = Volume::create(folder.path(), 400 << 20).unwrap();
+    let second = tempfile::tempdir().unwrap();
+    let mut small = Volume::create(second.path(), 300 << 20).unwrap();
+    let plan = with_disk(
+        &NodePlan::new(&volume.path().join("data"), folder.path()),
+        &small.path().join("disk"),
+    );
+    let node = plan.start().unwrap();
+    let mut client = create(&plan, "log");
+    let disks = partitions_by_disk(&mut client, "log");
+    let (other, full) = (disks[0][0], disks[1][0]);
+    let mut codes = (0..400).map(|_| produce(&mut client, "log", full, 900_000));
+    assert_eq!(codes.find(|code| *code != code::NONE), Some(code::KAFKA_STORAGE_ERROR));
+    assert_eq!(
+        [10, 900_000].map(|bytes| produce(&mut client, "log", other, bytes)),
+        [code::NONE; 2]
+    );
+    let query = "SELECT is_full FROM sys.disks ORDER BY free_bytes";
+    assert_eq!(ProgramClient(plan.http()).sql(query), json!([[true], [false]]));
+    let mut client = create(&plan, "later");
+    assert_eq!(partitions_by_disk(&mut client, "later"), [vec![0, 1], vec![]]);
+    assert!(client.read_all("log", full).unwrap().len() > 100);
+    node.kill().unwrap();
+    small.unmount().unwrap();
+    volume.unmount().unwrap();
+}
