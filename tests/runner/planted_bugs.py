@@ -3,13 +3,14 @@
 import re
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 from . import machine, nextest, tools
 from .nextest import Outcome, Test
-from .paths import REPOSITORY
 from .results import Results, excerpt, has_missed_only_time_limits
 
-SOURCE = REPOSITORY / "storage/bugs/src/lib.rs"
+# Like cargo, the runner finds the workspace by its working directory.
+SOURCE = Path("storage/bugs/src/lib.rs")
 VARIANT = re.compile(r"(?:^    /// Test: `(\S+)`\n)?^    (\w+),$", re.MULTILINE)
 
 

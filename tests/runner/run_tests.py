@@ -74,7 +74,8 @@ def main() -> int:
     profile = "full" if is_full() else "soak" if "PYRALOG_SOAK" in os.environ else "default"
     results = Results(selection.targets, profile)
     # Each run of all tests checks that each bug names one.
-    bugs = planted_bugs.tests_of_bugs(tests) if given.bugs or not given.words else {}
+    checks_bugs = given.bugs or (not given.words and planted_bugs.SOURCE.exists())
+    bugs = planted_bugs.tests_of_bugs(tests) if checks_bugs else {}
     if given.bugs:
         planted_bugs.run({bug: bugs[bug] for bug in given.words or bugs}, results)
         return results.finish()

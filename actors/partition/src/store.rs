@@ -33,6 +33,7 @@ mod key_index;
 mod metrics;
 mod placement;
 mod reader_threads;
+mod reads;
 mod recovery;
 mod retention_time;
 mod scrub_thread;

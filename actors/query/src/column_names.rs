@@ -5,7 +5,7 @@
 //! `n_2`.
 
 use crate::syntax::{self, is_star, normalized};
-use crate::visiting::rewrite;
+use crate::visiting::{rewrite, rewrite_own_expressions};
 use datafusion::arrow::datatypes::{FieldRef, Schema, SchemaRef};
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast::{
@@ -57,6 +57,33 @@ fn name_query(query: &mut Query) {
         let alias = Ident::with_quote('"', other.unwrap_or_default());
         *item = SelectItem::ExprWithAlias { expr: expr.clone(), alias };
     }
+    let mut planned_names = BTreeSet::new();
+    for item in &mut select.projection {
+        if let SelectItem::UnnamedExpr(expr) = item
+            && text_with_short_subqueries(expr).is_some_and(|name| !planned_names.insert(name))
+        {
+            let alias = syntax::quoted(&expr.to_string());
+            *item = SelectItem::ExprWithAlias { expr: syntax::take(expr), alias };
+        }
+    }
+}
+
+/// DataFusion names a subquery by its column alone, and a test of a subquery without it. `None` without a subquery.
+fn text_with_short_subqueries(expression: &Expr) -> Option<String> {
+    let (mut short, mut has_subquery) = (expression.clone(), false);
+    rewrite_own_expressions(&mut short, |part| {
+        let name = match part {
+            Expr::Subquery(query) => syntax::first_select(&query.body)
+                .and_then(|select| select.projection.first().map(name_of))
+                .unwrap_or_default()
+                .to_lowercase(),
+            Expr::Exists { .. } => "EXISTS".to_owned(),
+            Expr::InSubquery { expr, .. } => format!("{expr} IN"),
+            _ => return,
+        };
+        (*part, has_subquery) = (syntax::text(&name), true);
+    });
+    has_subquery.then(|| short.to_string())
 }
 
 /// Gives an expression its SQL text as an alias where DataFusion fails without one.

@@ -24,7 +24,11 @@ def filled_log(run: Run, node: Node, partitions: int, megabytes: int) -> Log:
     settings = {"pyralog.keys": "false"}
     node.request("/v1/logs", {"name": "large", "partitions": partitions, "settings": settings})
     log = Log("large", node.kafka)
-    flags = [f"--partitions={partitions}", "--batch-bytes=65536", f"--total-bytes={megabytes}000000"]
+    flags = [
+        f"--partitions={partitions}",
+        "--batch-bytes=65536",
+        f"--total-bytes={megabytes}000000",
+    ]
     run.bench("produce", log, flags)
     node.stop()
     return log

@@ -7,12 +7,10 @@ use super::epoch_floor::NodeEpochFloor;
 use super::findings::DamageFindings;
 use super::high_watermark::HighWatermark;
 use super::journal::Journal;
-use super::key_index::{
-    ColdKeySource, FoundRecord, KeyIndexJob, KeyIndexes, KeyLookup, KeyLookupError,
-};
+use super::key_index::{ColdKeySource, KeyIndexJob, KeyIndexes};
 use super::metrics::{StoreGauges, StoreMetrics};
 use super::placement::Placement;
-use super::reader_threads::{ReadJob, ReaderPool};
+use super::reader_threads::ReadJob;
 use super::retention_time::{ClusterTime, RetentionTimeSource};
 use super::scrub_thread::ScrubJob;
 use super::segment_writer_thread::{CleanupTask, SegmentWriterJob};
@@ -20,16 +18,14 @@ use super::shared_committer::SharedCommitter;
 use super::start_requests::StartHandlers;
 use super::write_watch::WriteWatch;
 use super::{DamagedPartitions, Partitions};
-use bytes::Bytes;
 use pyralog_disk::{DiskHealth, HealthLatch};
 use pyralog_env::{Clock, Disk};
 use pyralog_log::{
-    AppendRequest, CommitterRequest, CommitterResponse, LogError, LogReadResult, PartitionLog,
-    RetentionAction, RetentionTime, ScrubReport,
+    AppendRequest, CommitterRequest, CommitterResponse, LogError, PartitionLog, RetentionAction,
+    RetentionTime, ScrubReport,
 };
-use pyralog_model::{Durability, Isolation, LeaderEpoch, LogNumber, Offset, PartitionId};
+use pyralog_model::{Durability, LeaderEpoch, LogNumber, Offset, PartitionId};
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::sync::mpsc::{SyncSender, TrySendError};
 use std::sync::{Arc, Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
@@ -449,152 +445,6 @@ impl StoreHandle {
     }
 }
 
-/// Reads.
-impl StoreHandle {
-    /// Reads whole batches: at once if they are in memory, else on a reader thread.
-    pub async fn read(
-        &self,
-        log: &Arc<PartitionLog>,
-        from: Offset,
-        bytes_max: usize,
-    ) -> Result<LogReadResult, LogError> {
-        self.read_isolated(log, from, bytes_max, Isolation::ReadCommitted, ReaderPool::Foreground)
-            .await
-    }
-
-    /// Like `read`, up to the end that `isolation` names.
-    pub async fn read_isolated(
-        &self,
-        log: &Arc<PartitionLog>,
-        from: Offset,
-        bytes_max: usize,
-        isolation: Isolation,
-        pool: ReaderPool,
-    ) -> Result<LogReadResult, LogError> {
-        let read = move |log: &PartitionLog| log.read_isolated(from, bytes_max, isolation);
-        log.note_reader();
-        if log.is_in_memory(from) {
-            return read(log);
-        }
-        self.read_log_on(pool, log, read).await
-    }
-
-    /// The first batch that ends after `from` and has a record at `time` or later, in
-    /// milliseconds.
-    pub async fn batch_at_time(
-        &self,
-        log: &Arc<PartitionLog>,
-        time: i64,
-        from: Offset,
-    ) -> Result<Option<Bytes>, LogError> {
-        self.read_log(log, move |log| log.batch_at_time(time, from)).await
-    }
-
-    /// The first batch that has the greatest timestamp of the log. `None` if no batch has a
-    /// timestamp.
-    pub async fn newest_batch(&self, log: &Arc<PartitionLog>) -> Result<Option<Bytes>, LogError> {
-        self.read_log(log, move |log| log.newest_batch()).await
-    }
-
-    /// The epoch of the first record.
-    pub async fn first_epoch(
-        &self,
-        log: &Arc<PartitionLog>,
-    ) -> Result<Option<LeaderEpoch>, LogError> {
-        self.read_log(log, move |log| log.first_epoch()).await
-    }
-
-    /// The greatest epoch up to `epoch` that has records, and the offset after them.
-    pub async fn epoch_end(
-        &self,
-        log: &Arc<PartitionLog>,
-        epoch: LeaderEpoch,
-    ) -> Result<Option<(LeaderEpoch, Offset)>, LogError> {
-        self.read_log(log, move |log| log.end_offset_for_epoch(epoch)).await
-    }
-
-    /// The records of each lookup, newest first.
-    ///
-    /// # Errors
-    /// `NoIndex` for a partition without an index; `NotIndexed` if a range is not indexed yet and
-    /// cannot be scanned in time; errors of reading.
-    pub async fn find(
-        &self,
-        lookups: Vec<(PartitionId, KeyLookup)>,
-    ) -> Result<Vec<Vec<FoundRecord>>, KeyLookupError> {
-        let indexes = Arc::clone(&self.key_indexes);
-        let find_all = move || {
-            let found = lookups.iter().map(|(partition, lookup)| indexes.find(*partition, lookup));
-            Ok(found.collect::<Result<Vec<_>, KeyLookupError>>())
-        };
-        self.run_on_reader(&self.key_lookups, find_all).await?
-    }
-
-    /// The offsets before the log start that may have a key, newest first. A range is one record, or is
-    /// not indexed. Call it after `find`, which brings the index up to date.
-    ///
-    /// # Errors
-    /// `NoIndex`; errors of the index files.
-    pub async fn cold_candidates(
-        &self,
-        id: PartitionId,
-        lookup: KeyLookup,
-    ) -> Result<Vec<Range<Offset>>, KeyLookupError> {
-        let indexes = Arc::clone(&self.key_indexes);
-        self.run_on_reader(&self.key_lookups, move || Ok(indexes.cold_candidates(id, &lookup)))
-            .await?
-    }
-
-    /// Like [`StoreHandle::find`], on the calling thread. Blocks on the disk.
-    ///
-    /// # Errors
-    /// As `find`.
-    pub fn find_blocking(
-        &self,
-        partition: PartitionId,
-        lookup: &KeyLookup,
-    ) -> Result<Vec<FoundRecord>, KeyLookupError> {
-        self.key_indexes.find(partition, lookup)
-    }
-
-    /// Runs a read of one log on a reader thread. Damage that it meets becomes a finding.
-    pub async fn read_log<T: Send + 'static>(
-        &self,
-        log: &Arc<PartitionLog>,
-        read: impl Fn(&PartitionLog) -> Result<T, LogError> + Send + 'static,
-    ) -> Result<T, LogError> {
-        self.read_log_on(ReaderPool::Foreground, log, read).await
-    }
-
-    /// Like `read_log`, on a thread of this pool.
-    pub async fn read_log_on<T: Send + 'static>(
-        &self,
-        pool: ReaderPool,
-        log: &Arc<PartitionLog>,
-        read: impl Fn(&PartitionLog) -> Result<T, LogError> + Send + 'static,
-    ) -> Result<T, LogError> {
-        let threads = match pool {
-            ReaderPool::Foreground => &self.reads,
-            ReaderPool::Background => &self.background_reads,
-        };
-        let (log, findings) = (Arc::clone(log), self.findings.clone());
-        self.run_on_reader(threads, move || findings.check_read(&log, || read(&log))).await
-    }
-
-    pub(super) async fn run_on_reader<T: Send + 'static>(
-        &self,
-        threads: &mpsc::Sender<Option<ReadJob>>,
-        read: impl FnOnce() -> Result<T, LogError> + Send + 'static,
-    ) -> Result<T, LogError> {
-        let (reply, result) = oneshot::channel();
-        let job: ReadJob = Box::new(move || {
-            let _ = reply.send(read());
-        });
-        threads.send(Some(job)).await.map_err(|_| self.closed())?;
-        result.await.map_err(|_| self.closed())?
-    }
-}
-
 /// Cleanup: retention, compaction, key indexes and scrubs.
 impl StoreHandle {
     /// Starts a cleanup pass soon, because the settings of a log have changed. If the queue is
@@ -722,7 +572,7 @@ impl StoreHandle {
     }
 
     /// The error for a thread that has ended.
-    fn closed(&self) -> LogError {
+    pub(super) fn closed(&self) -> LogError {
         match self.health.get() {
             DiskHealth::Failed { cause } => LogError::Failed { cause },
             DiskHealth::Good => LogError::Closed,

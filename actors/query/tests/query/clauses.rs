@@ -36,6 +36,14 @@ async fn result_columns_have_unique_names() {
         ),
         ("SELECT scarab_id(), scarab_id()", vec!["scarab_id()", "scarab_id()_2"]),
         (
+            "SELECT (SELECT count(*) WHERE true), (SELECT count(*) WHERE false)",
+            vec!["(SELECT count(*) WHERE true)", "(SELECT count(*) WHERE false)"],
+        ),
+        (
+            "SELECT EXISTS (SELECT 1), EXISTS (SELECT 2), 1 IN (SELECT 1), 1 IN (SELECT 2)",
+            vec!["EXISTS (SELECT 1)", "EXISTS (SELECT 2)", "1 IN (SELECT 1)", "1 IN (SELECT 2)"],
+        ),
+        (
             "SELECT 1 AS _offset_2, _offset, _offset FROM events",
             vec!["_offset_2", "_offset", "_offset_3"],
         ),

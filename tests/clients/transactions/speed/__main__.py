@@ -26,7 +26,7 @@ def main() -> None:
             clusters.callback(cluster.destroy)
             return cluster.running()[0].kafka
 
-        run = Run(given.binary, Path(folder), range(given.rounds), "")
+        run = Run(given.binary, Path(folder), range(given.rounds), seconds=0, other="")
         address = start(given.binary)
         latency.one_record(run, address)
         latency.many_partitions(run, address)
