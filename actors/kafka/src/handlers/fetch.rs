@@ -10,6 +10,7 @@
 //! them. The first batch may begin before the requested offset, and may be larger than the limits:
 //! otherwise a consumer could never get past it. Batches without any requested record are left out.
 
+mod append_watch;
 mod cold_reads;
 mod pass;
 mod quota_turn;
@@ -26,23 +27,17 @@ pub(crate) use request::{
 };
 
 use crate::context::{ConnectionAddresses, KafkaContext};
-use crate::handlers::partition_id;
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
+use append_watch::AppendWatch;
 use cold_reads::ColdReads;
-use futures::future::{FutureExt, select_all};
 use pass::FetchPass;
-use pyralog_model::{Offset, PartitionId};
-use pyralog_shen::{Leadership, Records};
 use quota_turn::QuotaTurn;
 use racks::RackRouting;
 use read_ahead::ReadAhead;
-use request::ReadableLog;
 use response::FetchResponse;
 use session::FetchSession;
-use std::collections::BTreeMap;
 use std::time::Duration;
-use tokio::sync::watch::Receiver;
 use tokio::time::Instant;
 
 /// The longest wait, whatever the client requests.
@@ -57,8 +52,6 @@ const LARGE_REQUEST_WAIT_MAX: Duration = Duration::from_millis(100);
 /// delay, a fetch for many bytes would read all partitions after each new record.
 const APPEND_BATCHING_DELAY: Duration = Duration::from_millis(5);
 
-/// The delay before the next pass when the actor of a partition has stopped.
-const PARTITION_RESTART_DELAY: Duration = Duration::from_millis(50);
 /// How often a waiting fetch looks at the rights and the quota of its user.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(600);
 
@@ -68,13 +61,14 @@ pub(crate) struct FetchState {
     session: Option<FetchSession>,
     ahead: ReadAhead,
     turn: QuotaTurn,
+    watch: AppendWatch,
 }
 
 pub(crate) async fn handle(
     context: &KafkaContext,
     addresses: ConnectionAddresses,
     request: &KafkaRequest,
-    FetchState { session, ahead, turn }: &mut FetchState,
+    FetchState { session, ahead, turn, watch }: &mut FetchState,
 ) -> Result<KafkaResponse, CloseReason> {
     let mut fetch = FetchRequest::read(request)?;
     let mut session = match session::apply(session, context, request, &mut fetch) {
@@ -104,22 +98,27 @@ pub(crate) async fn handle(
     (fetch.bytes_min, fetch.bytes_max) =
         (fetch.bytes_min.min(quota_bytes.div_ceil(2)), fetch.bytes_max.min(quota_bytes));
     let routing = RackRouting::new(context, addresses, &fetch);
-    let (mut watch, mut cold) = (AppendWatch::default(), ColdReads::default());
+    let mut cold = ColdReads::default();
     let bytes_min = fetch.bytes_min.min(fetch.bytes_max);
     loop {
         let logs: Vec<_> =
             fetch.topics.iter().map(|topic| topic.key.readable_log(context, request)).collect();
-        if fetch.max_wait_ms > 0 {
-            // Before the pass, so that a record that is appended during the pass ends the wait.
-            watch.mark_seen(&fetch, &logs, &routing);
-        }
+        watch.begin_pass();
         let response =
             FetchResponse::start(context, addresses, request, &fetch, session.as_deref_mut());
-        let pass =
-            FetchPass::run(context, request, (&fetch, logs), &routing, &mut cold, ahead, response)
-                .await;
+        let pass = FetchPass::run(
+            context,
+            request,
+            (&fetch, logs),
+            &routing,
+            (&mut cold, watch),
+            ahead,
+            response,
+        )
+        .await;
         if pass.must_respond || pass.bytes >= bytes_min || Instant::now() >= deadline {
             turn.end(&request.caller, pass.bytes);
+            watch.end_fetch(context);
             if pass.bytes >= read_ahead::BYTES_MIN {
                 // The reads ahead start before this task is busy with the socket.
                 tokio::task::yield_now().await;
@@ -137,72 +136,6 @@ pub(crate) async fn handle(
         }
         if has_some {
             tokio::time::sleep_until((Instant::now() + APPEND_BATCHING_DELAY).min(deadline)).await;
-        }
-    }
-}
-
-/// The partitions of a fetch that this node leads or follows.
-#[derive(Default)]
-struct AppendWatch(BTreeMap<PartitionId, WatchedPartition>);
-
-struct WatchedPartition {
-    /// `None` for a follower.
-    leadership: Option<Leadership>,
-    /// A change means that a record was appended.
-    high_watermark: Receiver<Offset>,
-}
-
-impl AppendWatch {
-    /// Marks the present high watermarks as seen. Only later ones end a wait.
-    fn mark_seen(&mut self, fetch: &FetchRequest, logs: &[ReadableLog<'_>], routing: &RackRouting) {
-        for (topic, log) in fetch.topics.iter().zip(logs) {
-            let Ok((log, records)) = log else { continue };
-            for partition in &topic.partitions {
-                if let Some(id) = partition_id(Some(log), partition.index) {
-                    self.mark_partition_seen(records, routing, id);
-                }
-            }
-        }
-    }
-
-    fn mark_partition_seen(&mut self, records: &Records, routing: &RackRouting, id: PartitionId) {
-        if let Some(watched) = self.0.get_mut(&id)
-            && watched.leadership.as_ref().is_some_and(Leadership::is_current)
-        {
-            watched.high_watermark.borrow_and_update();
-            return;
-        }
-        self.0.remove(&id);
-        let (leadership, mut high_watermark) = match (records.leadership(id), records.watch(id)) {
-            (Ok(leadership), Ok(high_watermark)) => (Some(leadership), high_watermark),
-            _ => match routing.follower(records, id) {
-                Some(follower) => (None, follower.watch()),
-                None => return,
-            },
-        };
-        high_watermark.borrow_and_update();
-        self.0.insert(id, WatchedPartition { leadership, high_watermark });
-    }
-
-    /// Waits until a high watermark changes, this node ceases to lead a partition, or the deadline
-    /// has passed.
-    async fn wait(&mut self, deadline: Instant) {
-        if self.0.is_empty() {
-            return tokio::time::sleep_until(deadline).await;
-        }
-        let leaderships: Vec<_> =
-            self.0.values().filter_map(|one| one.leadership.clone()).collect();
-        let changes = self.0.values_mut().map(|one| one.high_watermark.changed().boxed());
-        let has_stopped = async {
-            tokio::select! {
-                (changed, ..) = select_all(changes) => changed.is_err(),
-                () = Leadership::wait_until_one_ends(&leaderships) => true,
-            }
-        };
-        if let Ok(true) = tokio::time::timeout_at(deadline, has_stopped).await {
-            // If the partition's actor only restarts, the next pass finds the new one.
-            let next_pass = Instant::now() + PARTITION_RESTART_DELAY;
-            tokio::time::sleep_until(next_pass.min(deadline)).await;
         }
     }
 }

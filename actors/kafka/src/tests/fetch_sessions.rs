@@ -120,3 +120,36 @@ async fn a_consumer_goes_on_without_a_session_while_others_have_the_memory() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_consumer_of_many_partitions_misses_no_record() {
+    let harness = Harness::start().await;
+    let mut producer = harness.with_log("flights", 70).await;
+    let mut client = harness.connect().await;
+    let mut positions = Vec::from_iter((0..70).map(|index| (index, 0)));
+    let mut fetch = async |positions: &[(i32, i64)], wait_ms| {
+        let request = request(positions).with_session_epoch(-1).with_max_wait_ms(wait_ms);
+        let mut partitions = client.call(12, &request).await.responses.remove(0).partitions;
+        partitions.retain(|it| it.error_code != 0 || !it.records.as_ref().unwrap().is_empty());
+        Vec::from_iter(partitions.iter().map(|it| (it.partition_index, it.error_code)))
+    };
+    for round in 0..9 {
+        for _ in 0..3 {
+            assert_eq!(fetch(&positions, 0).await, []);
+        }
+        let partition = round % 3 * 30;
+        let record = produce("flights", partition, -1, Some(batch(&["a"])));
+        let found = match round % 2 {
+            0 => {
+                producer.call(10, &record).await;
+                fetch(&positions, 0).await
+            }
+            _ => tokio::join!(fetch(&positions, 60_000), producer.call(10, &record)).0,
+        };
+        assert_eq!(found, [(partition, 0)]);
+        assert_eq!(fetch(&positions, 0).await, found, "only the client moves its position");
+        positions[partition as usize].1 += 1;
+    }
+    positions[7].1 = 1;
+    assert_eq!(fetch(&positions, 0).await, [(7, 1)]);
+}

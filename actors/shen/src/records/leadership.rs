@@ -5,8 +5,10 @@ use pyralog_bugs::ClusterBug;
 use pyralog_env::MonotonicTime;
 use pyralog_model::{ApiError, ErrorCode, Offset, PartitionId};
 use pyralog_partition::{PartitionRegistry, ServedPartition, min_in_sync};
+use std::borrow::Borrow;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 /// When a node starts or fails, many partitions change together. They are looked at together.
@@ -36,14 +38,14 @@ impl Leadership {
 
     /// Waits until the leadership is over.
     pub async fn ended(&self) {
-        Leadership::wait_until_one_ends(std::slice::from_ref(self)).await;
+        Leadership::wait_until_one_ends(&[self]).await;
     }
 
     /// Waits until one of these leaderships is over.
-    pub async fn wait_until_one_ends(leaderships: &[Leadership]) {
+    pub async fn wait_until_one_ends(leaderships: &[impl Borrow<Leadership> + Sync]) {
         let Some(first) = leaderships.first() else { return std::future::pending().await };
-        let mut changes = first.registry.watch();
-        while leaderships.iter().all(Leadership::is_current) {
+        let mut changes = first.borrow().registry.watch();
+        while leaderships.iter().all(|one| one.borrow().is_current()) {
             if changes.changed().await.is_err() {
                 return;
             }
@@ -68,6 +70,11 @@ impl Records {
     /// This node does not lead the partition.
     pub fn leadership(&self, id: PartitionId) -> Result<Leadership, ApiError> {
         Ok(self.leadership_of(id, &self.view.served(id)?))
+    }
+
+    /// Changes when this node begins or ceases to lead a partition, and at some other times.
+    pub fn watch_leaders(&self) -> watch::Receiver<u64> {
+        self.view.registry.watch()
     }
 
     fn leadership_of(&self, id: PartitionId, partition: &Arc<ServedPartition>) -> Leadership {

@@ -1,5 +1,6 @@
 //! One pass over the partitions of a fetch. What is read goes directly into the response.
 
+use super::append_watch::AppendWatch;
 use super::cold_reads::ColdReads;
 use super::racks::RackRouting;
 use super::read_ahead::ReadAhead;
@@ -58,7 +59,7 @@ impl<'a> FetchPass<'a> {
         request: &KafkaRequest,
         (fetch, logs): (&'a FetchRequest, Vec<ReadableLog<'_>>),
         routing: &RackRouting,
-        cold: &mut ColdReads,
+        (cold, watch): (&mut ColdReads, &mut AppendWatch),
         ahead: &'a mut ReadAhead,
         response: FetchResponse<'a>,
     ) -> FetchPass<'a> {
@@ -79,7 +80,16 @@ impl<'a> FetchPass<'a> {
                     let id = partition_id(Some(log), partition.index);
                     Ok((id.ok_or_else(|| context.unknown_log(NOT_LEADER_OR_FOLLOWER))?, *records))
                 });
-                let fetched = pass.fetch_partition(context, routing, cold, partition, found).await;
+                let kept =
+                    found.ok().and_then(|(id, records)| watch.mark_seen(records, routing, id));
+                let fetched = match kept
+                    .filter(|kept| routing.keeps_client() && is_at_end(partition, kept))
+                {
+                    watermarks @ Some(_) => {
+                        FetchedPartition { watermarks, ..FetchedPartition::default() }
+                    }
+                    None => pass.fetch_partition(context, routing, cold, partition, found).await,
+                };
                 pass.bytes += fetched.bytes;
                 pass.must_respond |= fetched.is_urgent();
                 let fetched = FetchedPartition { id: found.ok().map(|(id, _)| id), ..fetched };
@@ -250,6 +260,12 @@ impl FetchedPartition {
         let end = self.watermarks.map_or(0, |watermarks| watermarks.end(isolation).0 as i64);
         self.error == NONE && offset < end
     }
+}
+
+/// True if the client has all records, and its request has no error.
+fn is_at_end(partition: &FetchPartition, watermarks: &Watermarks) -> bool {
+    partition.offset == watermarks.high.0 as i64
+        && check_leader_epoch(partition.leader_epoch, watermarks).is_ok()
 }
 
 /// Compares the leader epoch that a client knows, or −1, with that of the partition.

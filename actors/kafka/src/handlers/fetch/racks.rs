@@ -39,6 +39,11 @@ impl RackRouting {
         self.has_rack.then(|| records.follower(id))?
     }
 
+    /// True if a leader sends the client to no other replica.
+    pub(super) fn keeps_client(&self) -> bool {
+        self.in_client_rack.is_empty()
+    }
+
     /// The replica to which the leader sends the client.
     pub(super) fn preferred_read_replica(
         &self,
