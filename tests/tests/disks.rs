@@ -89,7 +89,7 @@ fn a_lost_only_copy_needs_consent_and_begins_a_later_epoch() {
     assert!(refusal(&plan).contains("is empty"));
     let replaced = plan.clone().argument(format!("--lost-disk={}", disk.display()));
     let message = refusal(&replaced);
-    assert!(message.contains(&format!("the only copy of log/{lost}")), "{message}");
+    assert!(message.contains(&format!("the only complete copy of log/{lost}")), "{message}");
     let node = replaced.argument("--accept-data-loss").start().unwrap();
     let mut client = KafkaClient::connect(plan.kafka()).unwrap();
     assert_eq!(
@@ -140,4 +140,37 @@ fn a_full_disk_refuses_only_its_own_records() {
     node.kill().unwrap();
     small.unmount().unwrap();
     volume.unmount().unwrap();
+}
+
+#[test]
+#[ignore = "needs root and loop devices"]
+fn a_small_volume_gets_only_the_journals_that_fit() {
+    require_volumes();
+    let folder = tempfile::tempdir().unwrap();
+    let mut volume = Volume::create(folder.path(), 300 << 20).unwrap();
+    let plan = NodePlan::new(&volume.path().join("data"), folder.path());
+    let with = |setting: &str| {
+        let file = folder.path().join("pyralog.toml");
+        fs::write(&file, format!("[pyramid]\n{setting}")).unwrap();
+        plan.clone().argument(format!("--config={}", file.display()))
+    };
+    assert!(refusal(&with("journals = 8")).contains("each new journal needs 96 MiB"));
+    let node = with("cores = 64").start().unwrap();
+    assert_eq!(ProgramClient(plan.http()).sql("SELECT journals FROM sys.disks"), json!([[1]]));
+    node.kill().unwrap();
+    volume.unmount().unwrap();
+}
+
+#[test]
+fn an_unreachable_disk_hides_no_other_one() {
+    let folder = tempfile::tempdir().unwrap();
+    let disk = folder.path().join("second");
+    let plan = with_disk(&NodePlan::new(&folder.path().join("data"), folder.path()), &disk);
+    let node = plan.start().unwrap();
+    fs::rename(&disk, folder.path().join("unmounted")).unwrap();
+    let query = "SELECT free_bytes IS NULL FROM sys.disks ORDER BY path";
+    assert_eq!(ProgramClient(plan.http()).sql(query), json!([[false], [true]]));
+    let mut client = create(&plan, "log");
+    assert_eq!(partitions_by_disk(&mut client, "log"), [vec![0, 1], vec![]]);
+    node.kill().unwrap();
 }

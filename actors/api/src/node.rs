@@ -128,6 +128,9 @@ pub struct RecoveredPartition {
 pub struct OtherCopy {
     /// The name of its node.
     pub node: String,
-    /// The offset after its last record. `null` if the node does not answer.
+    /// The offset after its last record. `null` if the node does not answer, or has lost the copy.
     pub end: Option<u64>,
+    /// The node answers.
+    #[serde(default)]
+    pub up: bool,
 }

@@ -112,8 +112,11 @@ pub async fn recover(
 }
 
 fn describe_recovered(partition: RecoverablePartition) -> RecoveredPartition {
-    let other =
-        |copy: ReplicaState| OtherCopy { node: copy.name.0, end: copy.end.map(|end| end.0) };
+    let other = |copy: ReplicaState| OtherCopy {
+        node: copy.name.0,
+        end: copy.end.map(|end| end.0),
+        up: copy.up,
+    };
     RecoveredPartition {
         log: partition.log.name.as_str().to_owned(),
         partition: partition.partition.partition.0,

@@ -52,5 +52,5 @@ pub use store::{
     CleanupMetrics, CleanupOptions, ClusterTime, ColdKeyRequest, ColdKeySource, CommitSlot,
     DiskSpace, FoundRecord, HighWatermark, KeyIndexMetrics, KeyIndexSettings, KeyLookup,
     KeyLookupError, LatencyBucket, ReaderPool, Store, StoreArguments, StoreGauges, StoreHandle,
-    StoreMessage, StoreMetrics, TurnThread, take_commit_turns,
+    StoreMessage, StoreMetrics, TurnThread, readers_for, take_commit_turns,
 };

@@ -110,6 +110,9 @@ impl Actor for Partition {
         let directory = hub.directory();
         let durability = directory.log_by_number(id.log).map(|log| log.settings.durability);
         let durability = durability.ok_or("the log of this partition is not in the directory")?;
+        if directory.partition_move(*id).is_some() {
+            store.place_arriving(*id).await?;
+        }
         let log = store.create_partition(*id, durability).await?;
         // After a recovery, this skips the epochs that the lost copies may have used.
         let below = u32::try_from(arguments.first_generation.saturating_sub(1))?;

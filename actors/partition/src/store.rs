@@ -252,6 +252,11 @@ fn is_disk_full(error: &(dyn std::error::Error + Send + Sync + 'static)) -> bool
     matches!(log, Some(LogError::DiskFull { .. })) || meta.is_some_and(MetaError::is_disk_full)
 }
 
+/// The threads in each pool of readers, if the cores call for `threads`.
+pub fn readers_for(threads: usize, disks: usize) -> usize {
+    if disks == 1 { threads } else { threads.max(disks * READERS_PER_DISK) }
+}
+
 /// Recovers the data directory and starts the threads.
 fn open(arguments: StoreArguments) -> Result<StoreState, OpenError> {
     let layout = StoreLayout::new(&arguments.pyramid, &arguments.further_journals);
@@ -302,10 +307,7 @@ fn open(arguments: StoreArguments) -> Result<StoreState, OpenError> {
     ));
     let (scrubs, scrub_queue) = sync_channel(SCRUB_QUEUE_MAX);
     let (key_index_jobs, key_index_queue) = sync_channel(KEY_INDEX_QUEUE_MAX);
-    let reader_threads = match layout.disk_count() {
-        1 => options.reader_threads,
-        disks => options.reader_threads.max(disks * READERS_PER_DISK),
-    };
+    let reader_threads = readers_for(options.reader_threads, layout.disk_count());
     let mut readers = Vec::new();
     let mut start_readers = || {
         let (jobs, threads) = reader_threads::start(reader_threads)?;

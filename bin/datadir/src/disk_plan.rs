@@ -3,6 +3,7 @@
 //! A disk is known by its `disk.toml`, so its mount point may change.
 
 use super::disk_file::DiskFile;
+use super::disk_room::{DEFAULT_JOURNAL_BYTES, JOURNAL_BYTES_MIN, check_room};
 use super::disk_table::{DISKS_MAX, DiskEntry};
 use super::{DataDirectoryError, DiskTable, NodeFile, node_file};
 use pyralog_env::Disk;
@@ -26,6 +27,54 @@ pub struct DiskRequest {
     pub lost: Vec<PathBuf>,
 }
 
+impl DiskRequest {
+    /// The checks that need no `node.toml`.
+    ///
+    /// # Errors
+    /// A folder is repeated or nested, or a limit is exceeded.
+    pub fn check_paths(&self, data_dir: &Path) -> Result<(), DataDirectoryError> {
+        if let Some(path) = self.folders.get(DISKS_MAX - 1) {
+            return Err(refuse(
+                path,
+                format!(
+                    "is one disk too many: a node has at most {DISKS_MAX}, with its data directory"
+                ),
+            ));
+        }
+        let mut earlier = vec![(data_dir, resolve(data_dir))];
+        if let Some(path) = self.lost.iter().find(|path| resolve(path) == earlier[0].1) {
+            return Err(refuse(
+                path,
+                "is the data directory, which cannot be given up alone; start a new node with empty disks",
+            ));
+        }
+        for path in &self.folders {
+            if path.to_str().is_none_or(|text| text.len() > PATH_BYTES_MAX) {
+                return Err(refuse(
+                    path,
+                    format!("must be UTF-8 of at most {PATH_BYTES_MAX} bytes; choose another path"),
+                ));
+            }
+            if path.exists() && !path.is_dir() {
+                return Err(refuse(path, "is not a directory; correct --disks"));
+            }
+            let real = resolve(path);
+            let overlaps = |(_, other): &&(&Path, PathBuf)| {
+                real.starts_with(other) || other.starts_with(&real)
+            };
+            if let Some((name, other)) = earlier.iter().find(overlaps) {
+                let relation = if real == *other { "are the same folder" } else { "are nested" };
+                return Err(refuse(
+                    path,
+                    format!("and {} {relation}; give each disk its own folder", name.display()),
+                ));
+            }
+            earlier.push((path, real));
+        }
+        Ok(())
+    }
+}
+
 /// The disks of this start.
 #[derive(Debug)]
 pub struct DiskPlan {
@@ -46,13 +95,22 @@ impl DiskPlan {
         node: &NodeFile,
         request: &DiskRequest,
     ) -> Result<DiskPlan, DataDirectoryError> {
-        check_paths(data_dir, request)?;
+        request.check_paths(data_dir)?;
+        let is_lost = |path: &Path| request.lost.iter().any(|lost| resolve(lost) == resolve(path));
         let mut table = node.storage.clone().unwrap_or_default();
+        let first_new = table.next_journal;
         check_journals(disk, data_dir, &table.journals)?;
         let (mut missing, mut new) = (std::mem::take(&mut table.disks), Vec::new());
         for path in &request.folders {
-            match identify(disk, path, node)? {
-                Some(entry) if request.lost.contains(&entry.path) => {
+            match identify(disk, path, node).map_err(|error| error.of_further_disk(path))? {
+                Some(entry) if is_lost(&entry.path) && entry.path != *path => {
+                    let problem = format!(
+                        "has the intact disk that was at {}; --lost-disk takes the path at which the last start has found the lost one",
+                        entry.path.display()
+                    );
+                    return Err(refuse(path, problem));
+                }
+                Some(entry) if is_lost(&entry.path) => {
                     return Err(refuse(
                         path,
                         "is intact, and named by --lost-disk; to give it up, remove it from --disks, and otherwise omit --lost-disk",
@@ -75,10 +133,17 @@ impl DiskPlan {
                 None => new.push(path),
             }
         }
-        if let Some(entry) = missing.iter().find(|entry| !request.lost.contains(&entry.path)) {
+        if let Some(entry) = missing.iter().find(|entry| !is_lost(&entry.path)) {
             let (problem, step) = match (new.contains(&&entry.path), entry.path.exists()) {
+                (false, _) if request.folders.contains(&entry.path) => (
+                    "is missing, and another one has taken its path",
+                    "add its new path to --disks",
+                ),
                 (false, _) => ("is not in --disks", "add it"),
                 (true, false) => ("is missing", "mount it"),
+                (true, true) if entry.path.join(JOURNALS_DIR).exists() => {
+                    ("has no disk.toml", "put that file back")
+                }
                 (true, true) => ("is empty", "mount it"),
             };
             let path = entry.path.display();
@@ -89,7 +154,11 @@ impl DiskPlan {
                 ),
             ));
         }
-        for path in request.lost.iter().filter(|path| missing.iter().all(|it| it.path != **path)) {
+        for path in request
+            .lost
+            .iter()
+            .filter(|path| missing.iter().all(|it| resolve(&it.path) != resolve(path)))
+        {
             tracing::warn!(path = %path.display(), "--lost-disk has no effect: this is no disk of the node");
         }
         for path in new {
@@ -104,9 +173,19 @@ impl DiskPlan {
         }
         let may_grow =
             node.storage.is_some() || !table.disks.is_empty() || !data_dir.join("pyramid").exists();
-        let wanted =
-            request.journals.unwrap_or(if may_grow { request.journals_default } else { 1 });
-        (table.journal_count()..wanted).for_each(|_| table.add_journal());
+        (table.journal_count()..request.journals.unwrap_or(1)).for_each(|_| table.add_journal());
+        check_room(disk, data_dir, &table, first_new, JOURNAL_BYTES_MIN)?;
+        while request.journals.is_none()
+            && may_grow
+            && table.journal_count() < request.journals_default
+        {
+            let mut larger = table.clone();
+            larger.add_journal();
+            if check_room(disk, data_dir, &larger, first_new, DEFAULT_JOURNAL_BYTES).is_err() {
+                break;
+            }
+            table = larger;
+        }
         let count = table.journal_count();
         if count > JOURNALS_MAX {
             return Err(refuse(
@@ -142,15 +221,18 @@ fn identify<'a>(
     }
     let Some(file) = DiskFile::read(disk, path)? else { return Ok(None) };
     if file.store_id != node.store.to_string() {
-        return Err(refuse(
-            path,
-            "belongs to another data directory; check --data-dir, or empty the folder to use it here",
-        ));
+        let problem = match node.boot.0 {
+            0 => "belongs to a node, but the data directory is new; check --data-dir and its mount",
+            _ => "belongs to another data directory; check --data-dir and the mounts",
+        };
+        return Err(refuse(path, problem));
     }
-    let mut entries = node.storage.iter().flat_map(|table| &table.disks);
-    let Some(entry) = entries.find(|entry| entry.number() == file.number) else { return Ok(None) };
+    let Some(table) = &node.storage else { return Ok(None) };
+    let Some(entry) = table.disks.iter().find(|entry| entry.number() == file.number) else {
+        return Ok(None);
+    };
     let is_older = (file.boot, file.clean) < (entry.boot, entry.clean);
-    if !is_older && file.boot <= node.boot.0 {
+    if !is_older && file.boot <= table.accepted_boot {
         return check_journals(disk, path, &entry.journals).map(|()| Some(entry));
     }
     let age = if is_older { "older" } else { "newer" };
@@ -183,47 +265,6 @@ fn check_journals(disk: &dyn Disk, dir: &Path, expected: &[u32]) -> Result<(), D
                 "is a journal that this node has given up, or does not know; check the disk, and empty it to use it again",
             ));
         }
-    }
-    Ok(())
-}
-
-fn check_paths(data_dir: &Path, request: &DiskRequest) -> Result<(), DataDirectoryError> {
-    if let Some(path) = request.folders.get(DISKS_MAX - 1) {
-        return Err(refuse(
-            path,
-            format!(
-                "is one disk too many: a node has at most {DISKS_MAX}, with its data directory"
-            ),
-        ));
-    }
-    let mut earlier = vec![(data_dir, resolve(data_dir))];
-    if let Some(path) = request.lost.iter().find(|path| resolve(path) == earlier[0].1) {
-        return Err(refuse(
-            path,
-            "is the data directory, which cannot be given up alone; start a new node with empty disks",
-        ));
-    }
-    for path in &request.folders {
-        if path.to_str().is_none_or(|text| text.len() > PATH_BYTES_MAX) {
-            return Err(refuse(
-                path,
-                format!("must be UTF-8 of at most {PATH_BYTES_MAX} bytes; choose another path"),
-            ));
-        }
-        if path.exists() && !path.is_dir() {
-            return Err(refuse(path, "is not a directory; correct --disks"));
-        }
-        let real = resolve(path);
-        let overlaps =
-            |(_, other): &&(&Path, PathBuf)| real.starts_with(other) || other.starts_with(&real);
-        if let Some((name, other)) = earlier.iter().find(overlaps) {
-            let relation = if real == *other { "are the same folder" } else { "are nested" };
-            return Err(refuse(
-                path,
-                format!("and {} {relation}; give each disk its own folder", name.display()),
-            ));
-        }
-        earlier.push((path, real));
     }
     Ok(())
 }

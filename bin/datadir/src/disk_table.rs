@@ -3,6 +3,7 @@
 //! ```toml
 //! [storage]
 //! next_journal = 4       # numbers are never used again
+//! accepted_boot = 12     # the last start that has passed the checks; no `disk.toml` is newer
 //! journals = [2]         # DIR/journals/2; the first journal is DIR/pyramid
 //!
 //! [[storage.disks]]
@@ -26,7 +27,8 @@ pub const DISKS_MAX: usize = 32;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DiskTable {
-    next_journal: u32,
+    pub(super) next_journal: u32,
+    pub(super) accepted_boot: u64,
     /// Those in the data directory.
     pub(super) journals: Vec<u32>,
     pub(super) disks: Vec<DiskEntry>,
@@ -49,7 +51,7 @@ impl DiskEntry {
 
 impl Default for DiskTable {
     fn default() -> DiskTable {
-        DiskTable { next_journal: 1, journals: Vec::new(), disks: Vec::new() }
+        DiskTable { next_journal: 1, accepted_boot: 0, journals: Vec::new(), disks: Vec::new() }
     }
 }
 
@@ -64,7 +66,7 @@ impl DiskTable {
         let further = self.disks.iter().map(|disk| (disk.path.as_path(), &disk.journals));
         let (mut folders, mut devices) = (Vec::new(), Vec::new());
         for (path, journals) in [(data_dir, &self.journals)].into_iter().chain(further) {
-            let device = std::fs::metadata(path).ok().map(|metadata| metadata.dev());
+            let device = file_system_of(path).map(|(_, device)| device);
             let shares_space = device.is_some() && devices.contains(&device);
             devices.push(device);
             let folder = |&number| JournalFolder { number, disk: path.to_owned(), shares_space };
@@ -96,4 +98,10 @@ impl DiskTable {
         self.next_journal += 1;
         self.next_journal - 1
     }
+}
+
+/// The nearest folder that exists, and its device.
+pub(super) fn file_system_of(path: &Path) -> Option<(&Path, u64)> {
+    let mut folders = path.ancestors().chain([Path::new(".")]);
+    folders.find_map(|above| Some((above, above.metadata().ok()?.dev())))
 }

@@ -133,6 +133,34 @@ fn a_disk_from_another_time_is_refused() {
     machine.replace("a", "stopped");
     machine.replace("data", "old data");
     machine.assert_refused(&["a"], &[], "a", "is newer");
+    // These starts end before the disks are attached, as when the only copy needs consent.
+    for disks in [Some(DiskRequest { lost: vec![machine.path("a")], ..Default::default() }), None] {
+        let expected = ExpectedIdentity { disks, ..Default::default() };
+        DataDirectory::open(Arc::new(RealDisk), &machine.path("data"), &expected, &RealEntropy)
+            .unwrap();
+        machine.assert_refused(&["a"], &[], "a", "is newer");
+    }
+}
+
+#[test]
+fn a_refusal_never_advises_to_give_up_an_intact_disk() {
+    let machine = Machine::with_disks(&["a", "b"]);
+    machine.replace("a", "b");
+    machine.assert_refused(&["a", "b"], &[], "a", "another one has taken its path");
+    machine.assert_refused(&["a"], &["b"], "a", "has the intact disk that was at");
+    assert_eq!(machine.start(&["a"], &["data/../a"]).unwrap().lost_journals(), [1]);
+    fs::remove_dir_all(machine.path("data")).unwrap();
+    let message = machine.start(&["a"], &[]).unwrap_err().to_string();
+    assert!(message.contains("the data directory is new"), "{message}");
+}
+
+#[test]
+fn an_unreadable_disk_names_the_next_step() {
+    let machine = Machine::with_disks(&["a"]);
+    fs::write(machine.path("a/disk.toml"), "?").unwrap();
+    machine.assert_refused(&["a"], &["a"], "a", "remove it from --disks");
+    fs::remove_file(machine.path("a/disk.toml")).unwrap();
+    machine.assert_refused(&["a"], &[], "a", "has no disk.toml");
 }
 
 #[test]

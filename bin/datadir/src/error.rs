@@ -86,6 +86,26 @@ fn remedy(error: &io::Error) -> &'static str {
 }
 
 impl DataDirectoryError {
+    /// The same cause, with the advice for the further disk in this folder.
+    pub(super) fn of_further_disk(self, folder: &Path) -> DataDirectoryError {
+        let cause = match self {
+            Self::Damaged { path, reason } => format!("{} is damaged: {reason}", path.display()),
+            Self::Denied { .. } => {
+                "the user that runs the node lacks permission (chown)".to_owned()
+            }
+            Self::Io { operation, path, source } => {
+                format!("cannot {operation} {}: {source}", path.display())
+            }
+            Self::Lock(error @ LockError::Io { .. }) => error.to_string(),
+            other => return other,
+        };
+        let problem = format!(
+            "cannot be used: {cause}; repair it, or remove it from --disks and give up its replicas with --lost-disk {}",
+            folder.display()
+        );
+        DataDirectoryError::WrongDisk { path: folder.to_owned(), problem }
+    }
+
     pub(super) fn io(
         operation: &'static str,
         path: &Path,

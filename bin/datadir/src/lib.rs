@@ -16,6 +16,7 @@
 mod checked_file;
 mod disk_file;
 mod disk_plan;
+mod disk_room;
 mod disk_table;
 mod error;
 mod node_file;
@@ -102,7 +103,6 @@ impl DataDirectory {
             Some(node) => node.check_identity(path, expected)?,
             None => NodeFile::create(expected, entropy),
         };
-        // A refused start must not count: the boot number would reach that of a newer disk.
         let plan = |request| DiskPlan::new(&*disk, path, &node, request);
         let disks = expected.disks.as_ref().map(plan).transpose()?;
         // Earlier versions did not store the identity of the file. Use the lock file instead.
@@ -147,11 +147,23 @@ impl DataDirectory {
         let create = |path: &Path| {
             create_durably(&*self.disk, path).map_err(DataDirectoryError::io("create", path))
         };
-        for path in self.disks.iter().flat_map(|plan| plan.table.disk_paths()) {
-            create(&path)?;
-            self.locks.push(DirectoryLock::acquire(&path)?);
+        let paths = Vec::from_iter(self.disks.iter().flat_map(|plan| plan.table.disk_paths()));
+        for path in &paths {
+            let lock = create(path).and_then(|()| Ok(DirectoryLock::acquire(path)?));
+            self.locks.push(lock.map_err(|error| error.of_further_disk(path))?);
         }
-        self.further_journals().iter().try_for_each(|journal| create(&journal.path()))?;
+        let journals = self.further_journals();
+        journals.iter().try_for_each(|journal| create(&journal.path()))?;
+        for path in
+            paths.iter().filter(|it| journals.iter().any(|of| of.shares_space && of.disk == **it))
+        {
+            tracing::warn!(path = %path.display(), "this disk is on the file system of another one; is it mounted?");
+        }
+        let mut node = self.node.clone();
+        if let Some(table) = node.storage.as_mut().filter(|_| self.disks.is_some()) {
+            table.accepted_boot = node.boot.0;
+        }
+        self.replace(node)?;
         self.mark(false)
     }
 
@@ -160,11 +172,13 @@ impl DataDirectory {
         let mut node = NodeFile { clean, ..self.node.clone() };
         let table = self.disks.as_ref().map(|plan| plan.table.clone());
         if let Some(mut table) = table.filter(|table| *table != DiskTable::default()) {
+            table.accepted_boot = node.boot.0;
             for entry in &mut table.disks {
                 (entry.boot, entry.clean) = (node.boot.0, clean);
                 let (store_id, number) = (node.store.to_string(), entry.number());
                 DiskFile { store_id, number, boot: entry.boot, clean }
-                    .write(&*self.disk, &entry.path)?;
+                    .write(&*self.disk, &entry.path)
+                    .map_err(|error| error.of_further_disk(&entry.path))?;
             }
             node.storage = Some(table);
             node.format_version =

@@ -10,9 +10,6 @@ use pyralog_text::failure::{Failure, FailureStatus};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// The most partitions that a message names.
-const NAMES_MAX: usize = 10;
-
 /// The disks that the operator gives up at this start.
 #[derive(Debug, Clone, Default)]
 pub struct LostDisks {
@@ -47,7 +44,11 @@ pub fn open_data_directory(
     Ok((data, disk))
 }
 
-fn disk_request(settings: &NodeSettings, lost: &LostDisks) -> Result<Option<DiskRequest>, Failure> {
+/// `None` for a node without the Pyramid role.
+pub fn disk_request(
+    settings: &NodeSettings,
+    lost: &LostDisks,
+) -> Result<Option<DiskRequest>, Failure> {
     let Some(pyramid) = &settings.pyramid else {
         let refusal = Failure::new(FailureStatus::Usage, "only a Pyramid has further disks");
         return if lost.paths.is_empty() {
@@ -83,20 +84,45 @@ fn give_up_replicas(
     let lost = LostReplicas::find(disk, &pyramid, data.store(), data.lost_journals(), &remaining);
     let lost = lost.map_err(failed)?;
     if !lost.only_copies.is_empty() {
-        let mut names = lost.only_copies[..lost.only_copies.len().min(NAMES_MAX)].join(", ");
-        if lost.only_copies.len() > NAMES_MAX {
-            names += &format!(" and {} more", lost.only_copies.len() - NAMES_MAX);
-        }
-        let message = format!("the lost disk had the only copy of {names}");
+        let names = names_by_log(&lost.only_copies);
+        let message = format!("the lost disk may have had the only complete copy of {names}");
         if !accepts_data_loss {
             return Err(Failure::failed(message).help(
-                "mount the disk again, or add --accept-data-loss to begin these partitions without records",
+                "mount the disk again, or add --accept-data-loss; partitions without another copy then begin \
+                 without records, and `pyralog log restore` can save those that a bucket has",
             ));
         }
-        tracing::warn!("{message}; these partitions begin again without records");
+        tracing::warn!("{message}; those without another copy begin again without records");
     }
     lost.record(disk).map_err(failed)?;
     let replicas = lost.count() - lost.only_copies.len();
     tracing::warn!(replicas, "a disk is given up; its replicas are copied again from other nodes");
     Ok(())
+}
+
+/// Names each log, because the loss of one partition of `__programs` matters as much as that of many others.
+fn names_by_log(partitions: &[String]) -> String {
+    let log_of = |name: &'_ String| name.split('/').next().unwrap_or_default().to_owned();
+    let describe = |of_log: &[String]| {
+        let (log, count) = (log_of(&of_log[0]), of_log.len());
+        let name =
+            if count == 1 { of_log[0].clone() } else { format!("{count} partitions of {log}") };
+        match log.as_str() {
+            "__groups" => name + " (offsets of consumer groups, and transactions)",
+            "__actors" => name + " (durable actors)",
+            "__programs" => name + " (deployed programs)",
+            _ => name,
+        }
+    };
+    Vec::from_iter(partitions.chunk_by(|a, b| log_of(a) == log_of(b)).map(describe)).join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn each_log_with_a_lost_copy_is_named() {
+        let many = (0..20).map(|number| format!("rides/{number}"));
+        let names = super::names_by_log(&Vec::from_iter(many.chain(["__programs/0".to_owned()])));
+        assert_eq!(names, "20 partitions of rides, __programs/0 (deployed programs)");
+    }
 }

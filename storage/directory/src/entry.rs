@@ -160,6 +160,9 @@ pub struct PartitionMove {
 }
 
 impl PartitionMove {
+    /// A Pyramid puts the new replica on a disk with at least this share of the free space of each other one.
+    pub const FREE_SHARE_MIN: f64 = 0.75;
+
     /// The earlier nodes, as long as they are needed.
     pub fn earlier_nodes(&self) -> &[NodeNumber] {
         if self.has_arrived { &[] } else { &self.from }

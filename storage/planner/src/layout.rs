@@ -1,10 +1,10 @@
 //! The nodes of all partitions as they will be when the running and the planned moves have ended.
 
 use crate::circles::{CircleCounts, NodeSet, set_of};
-use crate::observations::Observations;
+use crate::observations::{DiskUse, Observations};
 use crate::plan::PlannedChange;
 use crate::racks::Racks;
-use pyralog_directory::Directory;
+use pyralog_directory::{Directory, PartitionMove};
 use pyralog_model::{Durability, NodeNumber, PartitionId};
 use std::collections::BTreeMap;
 
@@ -31,6 +31,7 @@ pub(crate) struct NodeLoad {
     replicas: u32,
     incoming: u32,
     incoming_large: u32,
+    incoming_bytes: u64,
 }
 
 #[derive(Debug, Clone)]
@@ -141,7 +142,7 @@ impl<'a> Layout<'a> {
         let missing = self.missing_bytes(partition, receiver);
         let node = self.node_mut(receiver);
         (node.is_busy, node.bytes) = (true, node.bytes + missing);
-        node.incoming += 1;
+        (node.incoming, node.incoming_bytes) = (node.incoming + 1, node.incoming_bytes + missing);
         node.incoming_large += u32::from(partition.bytes >= LARGE_BYTES);
     }
 
@@ -156,9 +157,18 @@ impl<'a> Layout<'a> {
 
     /// True if the node has room for this many more partitions and bytes.
     pub(crate) fn has_room(&self, node: NodeNumber, partitions: u32, bytes: u64) -> bool {
-        let node = &self.nodes[&node];
-        node.replicas + partitions <= self.observed.partitions_max
-            && (node.bytes + bytes) as f64 <= node.capacity * DISK_SHARE_MAX
+        let load = &self.nodes[&node];
+        load.replicas + partitions <= self.observed.partitions_max
+            && (load.bytes + bytes) as f64 <= load.capacity * DISK_SHARE_MAX
+            && self.fits_one_disk(node, bytes)
+    }
+
+    /// True if these bytes fit on whichever disk the node chooses for them.
+    fn fits_one_disk(&self, node: NodeNumber, added: u64) -> bool {
+        self.observed.emptiest_disks.get(&node).is_none_or(|&DiskUse { free_bytes, bytes }| {
+            let kept_free = (free_bytes as f64 + bytes as f64) * (1.0 - DISK_SHARE_MAX);
+            added as f64 <= free_bytes as f64 * PartitionMove::FREE_SHARE_MIN - kept_free
+        })
     }
 
     /// The weight that each receiving node has when the loads are equal.
@@ -193,13 +203,16 @@ impl<'a> Layout<'a> {
         let (after, weight) = (partition.with(old, new), partition.weight());
         self.circles.remove(&partition.nodes);
         self.circles.add(&after);
+        let incoming = self.node_mut(new).incoming_bytes + self.missing_bytes(&partition, new);
+        let fits = self.fits_one_disk(new, incoming);
         let giver = self.node_mut(old);
         (giver.weight, giver.replicas, giver.is_busy) =
             (giver.weight - weight, giver.replicas - 1, true);
         let receiver = self.node_mut(new);
         (receiver.weight, receiver.replicas) = (receiver.weight + weight, receiver.replicas + 1);
         let is_small = partition.bytes < LARGE_BYTES;
-        if receiver.incoming < INCOMING_MAX
+        if fits
+            && receiver.incoming < INCOMING_MAX
             && (is_small || receiver.incoming_large < INCOMING_LARGE_MAX)
         {
             self.changes.push(PlannedChange {

@@ -31,6 +31,6 @@ mod racks;
 #[cfg(test)]
 mod tests;
 
-pub use observations::{NodeReport, Observations};
+pub use observations::{DiskUse, NodeReport, Observations};
 pub use placement::{PlacementRequest, place};
 pub use plan::{Plan, PlannedChange, plan};

@@ -121,7 +121,7 @@ pub(crate) fn of_obstacles(directory: &Directory, obstacles: &Obstacles) -> Vec<
                 name(directory, *node)
             ),
             Obstacle::NoRoom => {
-                "the other nodes would be more than 85 % full, or have too many partitions; add a Pyramid".to_owned()
+                "the other nodes or one of their disks would be more than 85 % full, or have too many partitions; add a Pyramid".to_owned()
             }
         };
         format!("{} cannot leave node {}: {reason}", partitions(*count), name(directory, *node))

@@ -111,6 +111,40 @@ fn a_lost_disk_and_a_copy_that_is_behind_wait_for_the_complete_one() {
 }
 
 #[test]
+fn a_partition_whose_disks_are_all_lost_can_be_recovered() {
+    let folder = tempfile::tempdir().unwrap();
+    let root = folder.path().to_owned();
+    let disk = |at: usize| root.join(format!("second-{at}"));
+    let nodes = PyramidProcesses::start_with(folder.path(), PYRAMIDS, |at, plan| {
+        plan.argument(format!("--disks={}", disk(at).display()))
+    });
+    let nodes = nodes.unwrap();
+    // This log gets the first disks.
+    let client = ReplicatedLogClient::create(&nodes, &[]).unwrap();
+    let has_first = |at| nodes.data_dir(at).join("pyramid/logs/1/0").exists();
+    assert!(wait::holds(EVENTUALLY, || (0..PYRAMIDS).all(has_first)));
+    ProgramClient(nodes.http(0)).create_log("lost", 1);
+    let is_placed = |at| disk(at).join("journals/1/logs/2/0").exists();
+    assert!(wait::holds(EVENTUALLY, || (0..PYRAMIDS).all(is_placed)));
+    let mut cluster = Cluster { nodes, client, folder };
+    let count = |cluster: &Cluster| {
+        ProgramClient(cluster.nodes.http(0))
+            .wait_for_rows("SELECT count(*) FROM lost", &serde_json::json!([[0]]))
+    };
+    count(&cluster);
+    for at in 0..PYRAMIDS {
+        cluster.nodes.kill(at).unwrap();
+        fs::remove_dir_all(disk(at)).unwrap();
+    }
+    for at in 0..PYRAMIDS {
+        cluster.nodes.spawn_with(at, &format!("--lost-disk={}", disk(at).display())).unwrap();
+    }
+    let recover = || cluster.run(0, &["node", "recover", "pyramid-1", "--accept-data-loss"]).stdout;
+    assert!(wait::holds(EVENTUALLY, || recover().contains("lost/0")), "{}", cluster.nodes.tails());
+    count(&cluster);
+}
+
+#[test]
 fn a_cluster_goes_on_from_the_backups_of_all_nodes() {
     let mut cluster = Cluster::start(&[]);
     // The second restore must go on above the epochs that the first one has skipped.

@@ -2,7 +2,7 @@
 
 use crate::context::KafkaContext;
 use crate::handlers::partition_id;
-use crate::kafka_errors::{NONE, kafka_error};
+use crate::kafka_errors::{KAFKA_STORAGE_ERROR, NONE, kafka_error};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::{MalformedRequest, TopicPartitions, WireArray, WireWriter};
@@ -63,7 +63,7 @@ fn write_directory(
     requested: RequestedPartitions<'_>,
     out: &mut WireWriter,
 ) {
-    out.error_code(NONE);
+    out.error_code(if directory.free_bytes.is_some() { NONE } else { KAFKA_STORAGE_ERROR });
     out.string(&directory.path.display().to_string());
     match requested {
         None => {
@@ -94,7 +94,11 @@ fn write_directory(
     }
     if version >= 4 {
         out.i64(UNKNOWN_BYTES); // size of the volume
-        out.i64(i64::try_from(directory.free_bytes).unwrap_or(i64::MAX));
+        out.i64(
+            directory
+                .free_bytes
+                .map_or(UNKNOWN_BYTES, |free| i64::try_from(free).unwrap_or(i64::MAX)),
+        );
     }
     out.end_struct();
 }

@@ -2,6 +2,7 @@
 
 use super::restore_file::{Affected, RestoreState};
 use super::{earlier_stores_of, groups_file, partitions_on, stores_of};
+use crate::min_in_sync;
 use pyralog_bugs::ClusterBug;
 use pyralog_directory::Directory;
 use pyralog_env::Disk;
@@ -17,7 +18,7 @@ use std::path::{Path, PathBuf};
 pub struct LostReplicas {
     pyramid: PathBuf,
     partitions: BTreeSet<PartitionId>,
-    /// The names of the partitions whose records no other node may have.
+    /// The names of the partitions with acknowledged records that no other node may have.
     pub only_copies: Vec<String>,
 }
 
@@ -90,5 +91,8 @@ impl LostReplicas {
 }
 
 fn is_only_copy(directory: &Directory, store: StoreId, id: PartitionId) -> bool {
-    stores_of(directory, id) == [store] || earlier_stores_of(directory, id) == [store]
+    let stores = [stores_of(directory, id), earlier_stores_of(directory, id)];
+    // With a minimum of one, the other copies may be behind, or still be arriving.
+    stores.iter().any(|it| *it == [store])
+        || (stores.iter().any(|it| it.contains(&store)) && min_in_sync(directory, id) == 1)
 }

@@ -11,7 +11,7 @@ use crate::StoreHandle;
 use pyralog_bugs::ClusterBug;
 use pyralog_directory::Directory;
 use pyralog_log::LogError;
-use pyralog_model::{BootNumber, LeaderEpoch, PartitionId};
+use pyralog_model::{BootNumber, LeaderEpoch, Offset, PartitionId};
 use pyralog_ouroboros::{CircleNumber, epoch_after_gap};
 use pyralog_pharaoh::DirectoryCopyState;
 use std::collections::BTreeSet;
@@ -58,7 +58,9 @@ impl Circles {
                 shared.contains(number) || !stores.contains(&self.0.store)
             });
             let circles = circles.into_keys().collect();
+            let emptied = self.emptied_copies();
             self.change_restore_state(|state| {
+                state.emptied = emptied;
                 state.partitions.narrow(partitions);
                 state.circles.narrow(circles);
             })
@@ -154,11 +156,28 @@ impl Circles {
         Ok(())
     }
 
-    /// True if the partition was ever recovered, or if this process has found its only copy in an old data directory.
+    /// The partitions with one copy that have had no record since their loss.
+    fn emptied_copies(&self) -> BTreeSet<PartitionId> {
+        let mut ids = self.restore_state().emptied.clone();
+        ids.extend(&*self.0.restore.single_copies.read().unwrap_or_else(PoisonError::into_inner));
+        let store = self.registry().store();
+        ids.retain(|id| {
+            store
+                .as_ref()
+                .and_then(|it| it.partition(*id))
+                .is_some_and(|log| log.end() == Offset::ZERO)
+        });
+        ids
+    }
+
+    /// True if the partition was ever recovered, if this process has found its only copy in an old data directory, or if
+    /// such a loss has emptied it.
     /// Its epoch does not show that, because a new partition gets the epochs of its node.
     pub fn has_gone_back(&self, id: PartitionId) -> bool {
+        let was_emptied = self.restore_state().emptied.contains(&id);
         let restored = self.0.restore.single_copies.read();
-        restored.unwrap_or_else(PoisonError::into_inner).contains(&id)
+        was_emptied
+            || restored.unwrap_or_else(PoisonError::into_inner).contains(&id)
             || self.was_recovered_after(id, LeaderEpoch(0))
     }
 

@@ -35,8 +35,10 @@ pub(super) struct RestoreState {
     pub(super) has_lost_groups: bool,
     /// Circles whose stores were all restored, while a partition moves from or to them. The other circle of such a
     /// partition may learn that only after a restart. Earlier releases ignore this field.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) restored_together: BTreeSet<CircleNumber>,
+    /// Partitions with one copy that the loss has left without records. Nothing else tells them from new ones. Earlier
+    /// releases ignore this field.
+    pub(super) emptied: BTreeSet<PartitionId>,
 }
 
 /// Partitions or circles that a loss concerns.
@@ -127,7 +129,10 @@ impl RestoreState {
     }
 
     fn encode(&self) -> Vec<u8> {
-        let body = postcard::to_stdvec(&(VERSION, self)).expect("plain data can be encoded");
+        let mut body = postcard::to_stdvec(&(VERSION, self)).expect("plain data can be encoded");
+        // Empty sets at the end are left out. Each is one byte.
+        let is_empty = [self.emptied.is_empty(), self.restored_together.is_empty()];
+        body.truncate(body.len() - is_empty.into_iter().take_while(|it| *it).count());
         [&crc32_iscsi(&body).to_le_bytes()[..], &body].concat()
     }
 
@@ -136,9 +141,9 @@ impl RestoreState {
         if u32::from_le_bytes(*crc) != crc32_iscsi(body) {
             return None;
         }
-        // The zero is an empty last field, if the file lacks it.
+        // The zeros are the empty sets that the file may lack.
         let (version, state) =
-            postcard::from_bytes::<(u8, RestoreState)>(&[body, &[0]].concat()).ok()?;
+            postcard::from_bytes::<(u8, RestoreState)>(&[body, &[0, 0]].concat()).ok()?;
         (version == VERSION).then_some(state)
     }
 }
@@ -181,7 +186,10 @@ mod tests {
         state.partitions.narrow(BTreeSet::from([PartitionId::new(7, 2)]));
         let bytes = state.encode();
         assert_eq!(bytes[4..], [1, 5, 1, 1, 7, 2, 0, 1]);
-        assert_eq!(RestoreState::decode(&bytes), Some(state));
+        assert_eq!(RestoreState::decode(&bytes).as_ref(), Some(&state));
+        state.emptied.insert(PartitionId::new(8, 3));
+        assert_eq!(state.encode()[4..], [1, 5, 1, 1, 7, 2, 0, 1, 0, 1, 8, 3]);
+        assert_eq!(RestoreState::decode(&state.encode()), Some(state));
         for bit in 0..bytes.len() * 8 {
             let mut damaged = bytes.clone();
             damaged[bit / 8] ^= 1 << (bit % 8);

@@ -2,7 +2,9 @@
 
 use super::StoreHandle;
 use super::handle::ROOM_BYTES_MIN;
+use pyralog_directory::PartitionMove;
 use pyralog_log::{JournalFolder, LogError, PartitionLog};
+use pyralog_model::PartitionId;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -25,8 +27,8 @@ struct DiskFolder {
 pub struct DiskSpace {
     /// `DIR/pyramid`, or the folder of a further disk.
     pub path: PathBuf,
-    /// Bytes that may still be written there.
-    pub free_bytes: u64,
+    /// Bytes that may still be written there. `None` if a further disk cannot be reached.
+    pub free_bytes: Option<u64>,
     /// An earlier disk is on the same file system.
     pub shares_space: bool,
     /// The disk refuses new records.
@@ -67,15 +69,33 @@ impl StoreHandle {
     pub async fn disks(&self) -> Result<Vec<DiskSpace>, LogError> {
         let mut disks = Vec::new();
         for (index, disk) in self.layout.disks.iter().enumerate() {
+            let free_bytes = self.free_bytes(&disk.path).await;
             disks.push(DiskSpace {
-                path: disk.path.clone(),
-                free_bytes: self.free_bytes(&disk.path).await?,
+                path: std::path::absolute(&disk.path).unwrap_or_else(|_| disk.path.clone()),
+                free_bytes: if index == 0 { Some(free_bytes?) } else { free_bytes.ok() },
                 shares_space: disk.shares_space,
                 is_full: self.layout.journals_on(index).any(|it| self.gauges.is_disk_full(it)),
                 journals: self.layout.journals_on(index).count(),
             });
         }
         Ok(disks)
+    }
+
+    /// Chooses the journal of a replica that a move brings. Call it before `create_partition`.
+    pub(crate) async fn place_arriving(&self, id: PartitionId) -> Result<(), LogError> {
+        self.place(id, PartitionMove::FREE_SHARE_MIN).await.map(drop)
+    }
+
+    /// The journal of a replica. A new one needs a disk with this share of the most free space.
+    pub(super) async fn place(&self, id: PartitionId, share_min: f64) -> Result<usize, LogError> {
+        if self.journals.len() == 1 {
+            return Ok(self.placement().assign(id, 0));
+        }
+        let disks = self.disks().await?;
+        let free = Vec::from_iter(disks.iter().map(|disk| disk.free_bytes.unwrap_or(0)));
+        let mut placement = self.placement();
+        let journal = placement.choose(id.log, &free, share_min);
+        Ok(placement.assign(id, journal))
     }
 
     /// The position of a log's disk in [`StoreHandle::disks`].

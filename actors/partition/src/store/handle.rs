@@ -9,7 +9,7 @@ use super::high_watermark::HighWatermark;
 use super::journal::Journal;
 use super::key_index::{ColdKeySource, KeyIndexJob, KeyIndexes};
 use super::metrics::{StoreGauges, StoreMetrics};
-use super::placement::Placement;
+use super::placement::{FREE_SHARE_MIN, Placement};
 use super::reader_threads::ReadJob;
 use super::retention_time::{ClusterTime, RetentionTimeSource};
 use super::scrub_thread::ScrubJob;
@@ -180,7 +180,7 @@ impl StoreHandle {
         &self.journals[self.placement().journal_of(id).unwrap_or(0)]
     }
 
-    fn placement(&self) -> MutexGuard<'_, Placement> {
+    pub(super) fn placement(&self) -> MutexGuard<'_, Placement> {
         self.placement.lock().expect("no one panics holding this")
     }
 }
@@ -230,7 +230,11 @@ impl StoreHandle {
             }
             None => {}
         }
-        let journal = self.place(id, durability).await?;
+        let journal = &self.journals[match durability {
+            // The first journal has the budget of the logs in memory.
+            Durability::Memory => self.placement().assign(id, 0),
+            _ => self.place(id, FREE_SHARE_MIN).await?,
+        }];
         let create = |reply| SegmentWriterJob::Create(id, durability, reply);
         let created = self.run_on_writer(journal, create).await?;
         let mut partitions = self.write_partitions();
@@ -239,20 +243,6 @@ impl StoreHandle {
             *log = created;
         }
         Ok(Arc::clone(log))
-    }
-
-    /// The journal for a replica. Logs in memory are in the first one, which has their budget.
-    async fn place(&self, id: PartitionId, durability: Durability) -> Result<&Journal, LogError> {
-        let chosen = match self.journals.len() == 1 || durability == Durability::Memory {
-            true => self.placement().assign(id, 0),
-            false => {
-                let free = Vec::from_iter(self.disks().await?.iter().map(|disk| disk.free_bytes));
-                let mut placement = self.placement();
-                let journal = placement.choose(id.log, &free);
-                placement.assign(id, journal)
-            }
-        };
-        Ok(&self.journals[chosen])
     }
 
     /// Call this after a journal has raised the epoch floor. A full disk delays it until the next change or start.

@@ -4,8 +4,8 @@ use super::handle::ROOM_BYTES_MIN;
 use pyralog_model::{LogNumber, PartitionId};
 use std::collections::BTreeMap;
 
-/// A disk gets no new replicas while another one has more than this many times its free space.
-const FREE_SPACE_RATIO_MAX: u64 = 4;
+/// A disk gets a replica of a new partition only if it has this share of the free space of each other one.
+pub(super) const FREE_SHARE_MIN: f64 = 0.25;
 
 /// Journals and disks are given by their positions.
 #[derive(Debug)]
@@ -46,9 +46,14 @@ impl Placement {
     }
 
     /// Spreads each log over the disks with room, and then over their journals.
-    pub(super) fn choose(&self, log: LogNumber, free_bytes_of_disk: &[u64]) -> usize {
+    pub(super) fn choose(
+        &self,
+        log: LogNumber,
+        free_bytes_of_disk: &[u64],
+        share_min: f64,
+    ) -> usize {
         let most = free_bytes_of_disk.iter().copied().max().unwrap_or(0);
-        let enough = (most / FREE_SPACE_RATIO_MAX).max(ROOM_BYTES_MIN).min(most);
+        let enough = ((most as f64 * share_min) as u64).max(ROOM_BYTES_MIN).min(most);
         let mut on_disk = vec![(0, 0); free_bytes_of_disk.len()];
         let mut in_journal = vec![0; self.disk_of_journal.len()];
         self.of_log(log).for_each(|(_, journal)| in_journal[journal] += 1);
@@ -77,7 +82,7 @@ mod tests {
 
     fn place(placement: &mut Placement, log: u64, partitions: u32, free: &[u64]) -> Vec<usize> {
         let place = |partition| {
-            let journal = placement.choose(LogNumber(log), free);
+            let journal = placement.choose(LogNumber(log), free, FREE_SHARE_MIN);
             placement.assign(PartitionId::new(log, partition), journal)
         };
         (0..partitions).map(place).collect()
@@ -104,6 +109,13 @@ mod tests {
         assert_eq!(place(&mut placement, 1, 2, &[GIB, 5 * GIB]), [1, 1]);
         assert_eq!(place(&mut placement, 2, 2, &[60 << 20, 70 << 20]), [1, 1]);
         assert_eq!(place(&mut placement, 3, 2, &[9, 0]), [0, 0]);
+    }
+
+    #[test]
+    fn a_replica_with_records_needs_one_of_the_emptiest_disks() {
+        let (placement, free) = (Placement::new(vec![0, 1]), [GIB, 2 * GIB]);
+        let shares = [FREE_SHARE_MIN, pyralog_directory::PartitionMove::FREE_SHARE_MIN];
+        assert_eq!(shares.map(|share| placement.choose(LogNumber(1), &free, share)), [0, 1]);
     }
 
     #[test]

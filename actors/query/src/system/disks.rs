@@ -19,7 +19,7 @@ pub static DISKS: SystemTableDefinition = SystemTableDefinition {
         ("journals", Number, "the journals on the disk"),
         ("replicas", Number, "the copies of partitions on the disk"),
         ("bytes", Number, "the size of their records"),
-        ("free_bytes", Number, "the free space of the file system"),
+        ("free_bytes", Number, "the free space of the file system; NULL if it cannot be reached"),
         ("is_full", Boolean, "true while the disk refuses new records"),
     ],
     read,
@@ -46,7 +46,7 @@ fn row(node: NodeNumber, disk: Option<&DiskReport>) -> Row {
         optional_number(disk.map(|disk| disk.journals)),
         optional_number(disk.map(|disk| disk.replicas)),
         optional_number(disk.map(|disk| disk.bytes)),
-        optional_number(disk.map(|disk| disk.free_bytes)),
+        optional_number(disk.and_then(|disk| disk.free_bytes)),
         disk.map(|disk| disk.is_full).into(),
     ]
 }

@@ -117,7 +117,12 @@ impl Administration {
             let up = self.answering_pyramids().await;
             let directory = self.view.hub.directory();
             let here = self.view.own_copies(log).offsets.into_iter().map(|(id, _)| id);
-            let replicated = here.filter(|id| is_replicated(&directory, *id));
+            let lost = self
+                .view
+                .own_partitions()
+                .into_iter()
+                .filter(|id| log.is_none_or(|log| id.log == log) && self.is_from_backup(*id));
+            let replicated = here.chain(lost).filter(|id| is_replicated(&directory, *id));
             let (stuck, others): (BTreeSet<_>, BTreeSet<_>) = replicated.partition(|id| {
                 self.waits_for_lost_nodes(*id, &up) || self.view.is_ahead_of_leader(*id)
             });
@@ -181,6 +186,10 @@ impl Administration {
         }
     }
 
+    fn is_from_backup(&self, id: PartitionId) -> bool {
+        self.view.circles.as_ref().is_some_and(|all| all.is_from_backup(id))
+    }
+
     fn waits_for_lost_nodes(&self, id: PartitionId, up: &BTreeSet<NodeNumber>) -> bool {
         let Some(copies) = self.view.partition_copies(id) else { return false };
         let directory = self.view.hub.directory();
@@ -224,24 +233,30 @@ impl Administration {
     fn recoverable(&self, replicas: PartitionReplicas) -> Option<RecoverablePartition> {
         let (directory, here, id) =
             (self.view.hub.directory(), self.view.node(), replicas.partition);
-        let copy = self.view.registry.store()?.partition(id)?;
+        let copy = self.view.registry.store()?.partition(id);
+        let is_from_backup = self.is_from_backup(id);
+        // A copy that was on a lost disk is the last resort.
+        if copy.is_none()
+            && (!is_from_backup || replicas.replicas.iter().any(|it| it.end.is_some()))
+        {
+            return None;
+        }
         let (placement, copies) = (directory.placement(id)?, self.view.partition_copies(id)?);
         let earlier = directory.partition_move(id).map_or(&[][..], |change| change.earlier_nodes());
         let knows_this_start =
             self.view.circles.as_ref().is_some_and(|all| all.knows_this_start(id));
         let is_known = knows_this_start || earlier == [here];
-        let is_from_backup = self.view.circles.as_ref().is_some_and(|all| all.is_from_backup(id));
         let has_copy = placement.replicas.contains(&here) || earlier.contains(&here);
         let is_recoverable = has_copy && is_replicated(&directory, id);
         is_recoverable.then(|| RecoverablePartition {
             log: replicas.log,
             partition: id,
-            end: copy.end(),
+            end: copy.as_ref().map_or(Offset::ZERO, |copy| copy.end()),
             was_in_sync: copies.in_sync.contains(&here) && is_known && !is_from_backup,
             is_ahead_of_leader: self.view.is_ahead_of_leader(id),
             others: replicas.replicas.into_iter().filter(|other| other.node != here).collect(),
             generation: placement.generation,
-            epoch: copy.highest_epoch().max(copies.epoch.unwrap_or_default()),
+            epoch: copy.map(|copy| copy.highest_epoch()).max(copies.epoch).unwrap_or_default(),
         })
     }
 }

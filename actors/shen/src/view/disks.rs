@@ -22,8 +22,8 @@ pub struct DiskReport {
     pub replicas: u64,
     /// The size of their records.
     pub bytes: u64,
-    /// Bytes that may still be written.
-    pub free_bytes: u64,
+    /// Bytes that may still be written. `None` if the disk cannot be reached.
+    pub free_bytes: Option<u64>,
     /// The disk refuses new records.
     pub is_full: bool,
 }
@@ -40,15 +40,18 @@ impl NodeRequest for DisksRequest {
 impl ClusterView {
     /// The disks of each Pyramid. `None` for one that does not answer, or runs an earlier release.
     pub async fn disks(&self) -> Vec<(NodeNumber, Option<Vec<DiskReport>>)> {
-        let ask = async |node| match node == self.node() {
+        let nodes = Vec::from_iter(self.directory().pyramids().map(|node| node.number));
+        let answers = join_all(Vec::from_iter(nodes.iter().map(|node| self.disks_of(*node)))).await;
+        nodes.into_iter().zip(answers).collect()
+    }
+
+    pub(crate) async fn disks_of(&self, node: NodeNumber) -> Option<Vec<DiskReport>> {
+        match node == self.node() {
             true => self.disk_reports().await,
             false => {
                 self.pharaoh.pyramid_link(node)?.request(DisksRequest, ANSWER_TIMEOUT).await.ok()?
             }
-        };
-        let nodes = Vec::from_iter(self.directory().pyramids().map(|node| node.number));
-        let answers = join_all(Vec::from_iter(nodes.iter().map(|node| ask(*node)))).await;
-        nodes.into_iter().zip(answers).collect()
+        }
     }
 
     pub(crate) fn offer_disks(&self, links: &Links) {

@@ -36,12 +36,12 @@ impl ClusterView {
 
     /// The free bytes on the disk of the data directory.
     pub async fn free_bytes_of_data_directory(&self) -> Result<u64, ApiError> {
-        Ok(self.own_disks().await?.first().map_or(0, |disk| disk.free_bytes))
+        Ok(self.own_disks().await?.first().and_then(|disk| disk.free_bytes).unwrap_or(0))
     }
 
     /// The free bytes on all disks of this node.
     pub async fn free_bytes_for_records(&self) -> Result<u64, ApiError> {
         let disks = self.own_disks().await?.into_iter().filter(|disk| !disk.shares_space);
-        Ok(disks.map(|disk| disk.free_bytes).fold(0, u64::saturating_add))
+        Ok(disks.filter_map(|disk| disk.free_bytes).fold(0, u64::saturating_add))
     }
 }

@@ -63,8 +63,9 @@ pub fn describe(node: &str, response: &RecoverNodeResponse) -> String {
 }
 
 fn row(partition: &RecoveredPartition) -> Vec<String> {
-    let other = |OtherCopy { node, end }: &OtherCopy| match end {
+    let other = |OtherCopy { node, end, up }: &OtherCopy| match end {
         Some(end) => format!("{node} (end {end})"),
+        None if *up => format!("{node} (no copy)"),
         None => format!("{node} (down)"),
     };
     vec![
@@ -86,20 +87,25 @@ mod tests {
 
     #[test]
     fn a_longer_copy_is_named() {
-        let other = |node: &str, end| OtherCopy { node: node.to_owned(), end };
+        let other = |node: &str, end| OtherCopy { node: node.to_owned(), end, up: node != "d" };
         let partition = RecoveredPartition {
             log: "__actors".to_owned(),
             partition: 0,
             end: 7,
             was_in_sync: false,
             is_ahead_of_leader: false,
-            others: vec![other("b", Some(9)), other("c", Some(7)), other("d", None)],
+            others: vec![
+                other("b", Some(9)),
+                other("c", Some(7)),
+                other("d", None),
+                other("e", None),
+            ],
         };
         let text =
             describe("a", &RecoverNodeResponse { recovered: false, partitions: vec![partition] });
         let advice: Vec<&str> = text.lines().filter(|line| line.contains("more records")).collect();
         assert_eq!(advice, ["b is up and has more records."]);
         assert!(text.contains("lose their last commands"), "{text}");
-        assert!(text.contains("b (end 9), c (end 7), d (down)"), "{text}");
+        assert!(text.contains("b (end 9), c (end 7), d (down), e (no copy)"), "{text}");
     }
 }

@@ -24,14 +24,20 @@ pub(super) fn further_journals(
     let mut journals = match DiskPlan::new(&ReadOnlyDisk, dir, node, &request) {
         Ok(plan) => plan.table.further_journals(dir),
         Err(error) => {
-            let finding = Finding::new(Severity::Damage, dir.join("node.toml"), error.to_string());
+            // The rest of the message is advice for a start.
+            let message = error.to_string();
+            let cause = message.split(';').next().unwrap_or_default();
+            let finding = Finding::new(Severity::Damage, dir.join("node.toml"), cause);
             report
                 .add(finding.advice("no further journal is verified; name all disks with --disks"));
             return Vec::new();
         }
     };
     // The plan adds journals for a new disk.
-    journals.retain(|journal| journal.path().is_dir());
+    for journal in journals.extract_if(.., |journal| !journal.path().is_dir()) {
+        let finding = Finding::new(Severity::Note, journal.disk, "is no disk of this node");
+        report.add(finding.advice("check --disks"));
+    }
     for journal in &journals {
         let pyramid = dir.join("pyramid");
         match ReplicaList::read(&ReadOnlyDisk, &pyramid, node.store, journal.number) {

@@ -1,9 +1,11 @@
 //! `pyralog config check`: shows and validates the configuration.
 
 use crate::config::{ConfigSettingRow, MachineShares, NodeSettings};
+use crate::data_directory::{LostDisks, disk_request};
 use crate::node_flags::NodeFlags;
 use clap::Subcommand;
 use pyralog_client::flags::{OutputFlag, OutputFormat};
+use pyralog_partition::readers_for;
 use pyralog_text::failure::Failure;
 use pyralog_text::output::{self, or_dash};
 
@@ -27,11 +29,17 @@ pub fn check(flags: &NodeFlags, format: OutputFormat) -> Result<(), Failure> {
     };
     let table = || output::table(&["key", "value", "from"], &[], rows.iter().map(cells));
     format.print(&rows, table)?;
-    if matches!(format, OutputFormat::Table) && flags.roles().pyramid {
-        output::print_note(&describe_threads(configuration.machine().shares()));
-    }
     let settings = NodeSettings::of(&configuration, flags.roles());
+    if let (OutputFormat::Table, Some(pyramid)) = (format, &settings.pyramid) {
+        let (disks, mut shares) = (1 + pyramid.disks.len(), pyramid.shares);
+        shares.journals = pyramid.journals.unwrap_or(shares.journals).max(disks);
+        shares.reader_threads = readers_for(shares.reader_threads, disks);
+        output::print_note(&describe_threads(shares));
+    }
     settings.check()?;
+    if let Some(disks) = disk_request(&settings, &LostDisks::default())? {
+        disks.check_paths(&settings.data_dir)?;
+    }
     // Checks that depend on the role or on the host are only warnings without --role: the
     // configuration may be for a node on another host.
     let mut warnings = settings.warnings();
@@ -58,6 +66,6 @@ fn describe_threads(shares: MachineShares) -> String {
     format!(
         "threads: {runtime_threads} each for actors, SQL and programs; {connection_threads} for Kafka \
          connections; {write_threads} for large writes; {reader_threads} readers each for consumers, \
-         scans and keys; {journals} each for commits, segments and cleanup, or one for each disk"
+         scans and keys; {journals} each for commits, segments and cleanup"
     )
 }

@@ -248,7 +248,11 @@ impl NodeLifecycle {
         let failure = match exit {
             NodeExit::StorageFailed => {
                 Failure::new(FailureStatus::StorageFailed, "the store failed (storage-failed)")
-                    .help("check the disk; the next start recovers all acknowledged records")
+                    .help(match self.data.node().storage.iter().all(|it| it.disk_paths().is_empty()) {
+                        true => "check the disk; the next start recovers all acknowledged records",
+                        false => "check the disk that the log above names; the next start recovers all acknowledged records, \
+                                  or gives up that disk with --lost-disk",
+                    })
             }
             NodeExit::TooManyRestarts => Failure::failed(
                 "the root supervisor gave up after too many restarts; see the log above",

@@ -1,7 +1,7 @@
 //! A cluster whose moves take time. One round stands for ten seconds.
 
 use crate::circles::CircleCounts;
-use crate::{NodeReport, Observations, PlacementRequest, Plan, place, plan};
+use crate::{DiskUse, NodeReport, Observations, PlacementRequest, Plan, place, plan};
 use pyralog_directory::{
     Directory, DirectoryCommand, FeatureLevel, PartitionAssignment, PropertyChange, ReplicaExchange,
 };
@@ -18,6 +18,7 @@ pub(super) struct Cluster {
     pub(super) directory: Directory,
     pub(super) sizes: BTreeMap<PartitionId, u64>,
     pub(super) disks: BTreeMap<NodeNumber, u64>,
+    pub(super) emptiest_disks: BTreeMap<NodeNumber, DiskUse>,
     pub(super) silences: BTreeMap<NodeNumber, Duration>,
     /// The planner does not reach these nodes, but their circles do.
     pub(super) cut_off: BTreeSet<NodeNumber>,
@@ -32,6 +33,7 @@ impl Cluster {
             directory: Directory::default(),
             sizes: BTreeMap::new(),
             disks: BTreeMap::new(),
+            emptiest_disks: BTreeMap::new(),
             silences: BTreeMap::new(),
             cut_off: BTreeSet::new(),
             moved: 0,
@@ -131,6 +133,7 @@ impl Cluster {
 
     pub(super) fn plan(&self) -> Plan {
         let mut observed = Observations {
+            emptiest_disks: self.emptiest_disks.clone(),
             silences: self.silences.clone(),
             partitions_max: 20_000,
             ..Default::default()

@@ -101,6 +101,18 @@ fn repair_waits_when_it_could_do_harm() {
 }
 
 #[test]
+fn the_moves_to_a_node_with_several_disks_fit_on_one_of_them() {
+    let draining = |free_bytes| {
+        let mut cluster = with_log(&[""; 2], 20, 1);
+        cluster.emptiest_disks.insert(NodeNumber(2), crate::DiskUse { free_bytes, bytes: 0 });
+        cluster.set(PropertyChange::Drained(NodeNumber(1), true));
+        cluster
+    };
+    check_waits(&mut draining(GIB), "85 % full");
+    assert_eq!(draining(6 * GIB).plan().changes.len(), 3);
+}
+
+#[test]
 fn a_drained_node_that_pauses_keeps_its_replicas_until_the_new_ones_are_complete() {
     let mut cluster = with_log(&[""; 4], 8, 3);
     let giver = NodeNumber(1);

@@ -4,7 +4,7 @@ use crate::view::ClusterView;
 use futures::future::join_all;
 use pyralog_cluster::{CallServiceId, Links, NodeRequest};
 use pyralog_model::{NodeNumber, PartitionId};
-use pyralog_planner::{NodeReport, Observations};
+use pyralog_planner::{DiskUse, NodeReport, Observations};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -34,6 +34,8 @@ pub(super) struct Observer {
     has_answered: BTreeSet<NodeNumber>,
     /// When a node last began to answer.
     joined_at: Option<Instant>,
+    /// The last answers of the nodes with several disks.
+    emptiest_disks: BTreeMap<NodeNumber, DiskUse>,
 }
 
 impl Observer {
@@ -43,8 +45,19 @@ impl Observer {
         let nodes: Vec<NodeNumber> = directory.pyramids().map(|node| node.number).collect();
         let up = view.pyramids_up();
         let ask = async |node: &NodeNumber| Some((*node, view.report_of(*node).await?));
-        let reports: BTreeMap<_, _> =
-            join_all(up.iter().map(ask)).await.into_iter().flatten().collect();
+        let disks = join_all(Vec::from_iter(up.iter().map(|node| view.disks_of(*node))));
+        let (reports, disks) = tokio::join!(join_all(up.iter().map(ask)), disks);
+        let reports: BTreeMap<_, _> = reports.into_iter().flatten().collect();
+        for (node, disks) in up.iter().zip(disks) {
+            let Some(disks) = disks else { continue };
+            match disks.iter().max_by_key(|disk| disk.free_bytes).filter(|_| disks.len() > 1) {
+                Some(disk) => self.emptiest_disks.insert(
+                    *node,
+                    DiskUse { free_bytes: disk.free_bytes.unwrap_or(0), bytes: disk.bytes },
+                ),
+                None => self.emptiest_disks.remove(node),
+            };
+        }
         if reports.keys().any(|node| !self.answering.contains(node)) {
             self.joined_at = Some(asked_at);
         }
@@ -64,6 +77,7 @@ impl Observer {
         };
         Observations {
             reports,
+            emptiest_disks: self.emptiest_disks.clone(),
             silences: self
                 .silent_since
                 .iter()
