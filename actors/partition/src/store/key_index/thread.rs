@@ -25,6 +25,8 @@ use tokio::sync::oneshot;
 
 /// How often the thread checks for new records.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// A pass looks at each partition. So the interval grows by that much for this many of them.
+const PARTITIONS_PER_INTERVAL: usize = 1_000;
 /// How long an index is left alone after an error.
 const RETRY_INTERVAL: Duration = Duration::from_secs(15);
 /// Memory for building files, in bytes. The threads divide it.
@@ -53,7 +55,8 @@ impl KeyIndexThread {
         let helpers = HelperThreads::new("pyralog-keys", self.threads());
         let mut batches_seen = None;
         while !self.stop.is_sent() {
-            let reply = match queue.recv_timeout(POLL_INTERVAL) {
+            let intervals = 1 + self.indexes.read_slots().len() / PARTITIONS_PER_INTERVAL;
+            let reply = match queue.recv_timeout(POLL_INTERVAL * intervals as u32) {
                 Ok(KeyIndexJob::Update(reply)) => Some(reply),
                 Err(RecvTimeoutError::Timeout) => None,
                 Ok(KeyIndexJob::Stop) | Err(RecvTimeoutError::Disconnected) => return,
