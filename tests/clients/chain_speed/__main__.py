@@ -12,6 +12,8 @@ PARTS = {
     "slow-links": delays.slow_links,
     "threads": threads.measure,
     "slow-reads": large_node.slow_reads,
+    "slow-disks": large_node.slow_disks,
+    "many-cores": large_node.many_cores,
     "cold-start": large_node.cold_start,
     "application": lambda run: application.measure(run, 12),
     "wide-application": lambda run: application.measure(run, 10_000),
@@ -26,7 +28,7 @@ def main() -> None:
     parser.add_argument("parts", nargs="*", metavar="PART", help=f"of {', '.join(parts)}")
     parser.add_argument("--other", default="", metavar="HOST:PORT")
     parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--seconds", type=int, default=60, help="of a round of an application")
+    parser.add_argument("--seconds", type=int, default=60, help="of a round with librdkafka")
     given = parser.parse_intermixed_args()
     if unknown := set(given.parts) - set(parts if given.other else PARTS):
         parser.error(f"these parts are unknown, or need --other: {', '.join(unknown)}")

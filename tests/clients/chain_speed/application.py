@@ -47,6 +47,11 @@ def measure(run: Run, partitions: int) -> None:
         temporary_log(run.other or pyramids[0].kafka, 3, partitions) as log,
         ProcessPoolExecutor(1, get_context("spawn")) as pool,
     ):
+
+        def produce_requests() -> float:
+            counts = 'pyralog_kafka_request_seconds_count{api="Produce"}'
+            return 0 if run.other else sum(pyramid.metric(counts) for pyramid in pyramids)
+
         os.sync()
         settings = {"group.id": log.name, "enable.auto.commit": False}
         consumer = Consumer({"bootstrap.servers": log.leader, **settings})
@@ -54,12 +59,15 @@ def measure(run: Run, partitions: int) -> None:
         sent = pool.submit(produce, log, WARM_UP_S + len(run.rounds) * run.seconds)
         delays_ms(consumer, WARM_UP_S * RECORDS_PER_SECOND)
         for _ in run.rounds:
-            before = sum(pyramid.processor_s() for pyramid in pyramids)
+            before, earlier = sum(pyramid.processor_s() for pyramid in pyramids), produce_requests()
             delays = delays_ms(consumer, run.seconds * RECORDS_PER_SECOND)
             used = sum(pyramid.processor_s() for pyramid in pyramids) - before
             percentiles = statistics.quantiles(delays, n=100)
             if not run.other:
                 run.note("three nodes: µs for a record", 1e6 * used / len(delays))
+                run.note(
+                    "three nodes: µs for a produce", 1e6 * used / (produce_requests() - earlier)
+                )
             run.note("p50 in ms", percentiles[49])
             run.note("p99 in ms", percentiles[98])
             run.note("longest delay in ms", max(delays))

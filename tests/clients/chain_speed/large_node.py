@@ -1,15 +1,18 @@
-"""One node that plans for 64 cores, or stores 20 TB."""
+"""One node that plans for 64 cores, has eight disks, or stores 20 TB."""
 
 import os
 import struct
+import tempfile
 import time
 import tomllib
 from pathlib import Path
 
+from confluent_kafka import Producer
 from crc32c import crc32c
-from nodes import Node, single_node
+from nodes import TIMEOUT_S, Node, single_node, wait_until
+from ports import free_addresses
 
-from .run import Log, Run
+from .run import Log, Run, temporary_log
 
 CONSUMERS = 32
 PARTITIONS = 100
@@ -51,6 +54,73 @@ def slow_reads(run: Run) -> None:
             run.note("64 cores ÷ 2", rate(64) / rate(2))
 
 
+def produced_megabytes_per_second(log: Log, partitions: int, seconds: float) -> float:
+    """Counts the acknowledgements after the first third of the time."""
+    settings = {"linger.ms": 100, "queue.buffering.max.kbytes": 64_000}
+    producer = Producer({"bootstrap.servers": log.leader, **settings})
+    began, sent = time.monotonic(), 0
+    acknowledged: list[tuple[float, int]] = []
+    for end in began + seconds / 3, began + seconds:
+        while time.monotonic() < end:
+            try:
+                producer.produce(log.name, bytes(10_000), partition=sent % partitions)
+                sent += 1
+            except BufferError:
+                producer.poll(0.01)
+        acknowledged.append((time.monotonic(), sent - len(producer)))
+    assert producer.flush(TIMEOUT_S) == 0
+    (first, earlier), (last, later) = acknowledged
+    return (later - earlier) / 100 / (last - first)
+
+
+def slow_disks(run: Run) -> None:
+    """librdkafka writes 64 partitions to disks of 10 MB/s."""
+
+    def rate(disks: int) -> float:
+        with tempfile.TemporaryDirectory(dir=run.folder) as folder:
+            node = Node(run.binary, folder, "disk-0", "obelisk,pyramid", free_addresses(3))
+            further = ",".join(f"{folder}/disk-{number}" for number in range(1, disks))
+            node.command += [f"--disks={further}"] if further else []
+            try:
+                # The first start writes the files of the WALs.
+                with temporary_log(node.start().kafka, 1, 64) as log:
+                    node.stop()
+                    node.environment = run.preloading("slow_disks")
+                    node.start()
+                    megabytes = produced_megabytes_per_second(log, 64, run.seconds)
+            finally:
+                node.kill()
+        return run.note(f"{disks} disks: MB/s", megabytes)
+
+    for _ in run.rounds:
+        run.note("8 disks ÷ 1", rate(8) / rate(1))
+
+
+def thread_times(node: Node) -> list[int]:
+    threads = Path(f"/proc/{node.pid}/task").iterdir()
+    return [int((thread / "schedstat").read_text().split()[0]) for thread in threads]
+
+
+def many_cores(run: Run) -> None:
+    """64 connections write 64 partitions. A thread with a large share would limit a large machine."""
+    flags = ["--partitions=64", "--connections=64", "--batch-bytes=65536", "--seconds=4"]
+
+    def microseconds(cores: int) -> float:
+        with tempfile.TemporaryDirectory(dir=run.folder) as folder:
+            node = Node(run.binary, folder, "node", "obelisk,pyramid", free_addresses(3))
+            node.environment = {**os.environ, "PYRALOG_PYRAMID_CORES": str(cores)}
+            try:
+                with temporary_log(node.start().kafka, 1, 64) as log:
+                    records, times = run.bench("produce", log, flags)["records"], thread_times(node)
+            finally:
+                node.kill()
+        run.note(f"cores={cores}: share of the busiest thread", max(times) / sum(times))
+        return run.note(f"cores={cores}: µs for a record", sum(times) / 1000 / records)
+
+    for _ in run.rounds:
+        run.note("64 cores ÷ 2", microseconds(64) / microseconds(2))
+
+
 def sparse_file(path: Path, length: int, start: bytes = b"") -> None:
     path.write_bytes(start)
     os.truncate(path, length)
@@ -83,7 +153,13 @@ def cold_start(run: Run) -> None:
         filled_log(run, node, PARTITIONS, 20)
 
         def ends() -> list[int]:
-            return [one["high_watermark"] for one in node.request("/v1/logs/large")["partitions"]]
+            def served() -> list[int]:
+                partitions = node.request("/v1/logs/large")["partitions"]
+                found = [one["high"] for one in partitions if one["high"] is not None]
+                return found if len(found) == PARTITIONS else []
+
+            wait_until(served, "all partitions are served")
+            return served()
 
         node.start()
         real_ends = ends()
@@ -98,7 +174,7 @@ def cold_start(run: Run) -> None:
             Path("/proc/sys/vm/drop_caches").write_text("3")
             began = time.monotonic()
             node.start()
-            run.note("seconds until the node is ready", time.monotonic() - began)
             assert ends() == [end + SEGMENTS_PER_PARTITION * SEGMENT_RECORDS for end in real_ends]
+            run.note("seconds until all partitions are served", time.monotonic() - began)
             run.note("peak memory in MB", node.peak_memory_mb())
             node.stop()
