@@ -22,7 +22,7 @@ use futures::{StreamExt, stream};
 use pyralog_behaviour::Vitals;
 use pyralog_bugs::ClusterBug;
 use pyralog_directory::{Directory, DirectoryCommand};
-use pyralog_model::{LeaderEpoch, LogNumber, PartitionId, PartitionNumber, StoreId};
+use pyralog_model::{LeaderEpoch, LogNumber, Offset, PartitionId, PartitionNumber, StoreId};
 use pyralog_ouroboros::{CircleNumber, Destination, PartitionRow, TableCommand};
 use pyralog_pharaoh::{CALL_TIMEOUT, ObeliskRequest};
 use ractor::ActorProcessingErr;
@@ -147,10 +147,15 @@ impl MovesTask {
 
     /// A partition that was given other nodes before it had a row needs one to leave.
     fn enter_first_circle(&self, partition: &ChangingPartition, steps: &mut MoveSteps) {
-        let epoch = LeaderEpoch(1);
+        // A new partition begins above the epochs that its node has used for deleted ones.
+        let is_new = |epoch: &LeaderEpoch| {
+            let log = self.circles.registry().store().and_then(|it| it.partition(partition.id));
+            let is_empty = log.is_some_and(|log| log.end() == Offset::ZERO);
+            *epoch == LeaderEpoch(1) || is_empty && self.circle.has_lost_votes.get().is_none()
+        };
         if partition.generation == 2
             && self.circle.leads()
-            && self.circles.next_epoch(partition.id) == Some(epoch)
+            && let Some(epoch) = self.circles.next_epoch(partition.id).filter(is_new)
         {
             let (partition, eligible) = (partition.id, partition.from.clone());
             let enter = TableCommand::Enter { partition, generation: 1, epoch, eligible };
@@ -472,7 +477,6 @@ impl Circles {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use pyralog_model::Offset;
     use pyralog_ouroboros::{ChainMember, MemberIncarnation};
 
     fn stores(numbers: &[u128]) -> Vec<StoreId> {
