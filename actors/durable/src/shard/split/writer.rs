@@ -11,8 +11,8 @@ use std::collections::HashSet;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// A batch takes no further record once it has this size.
-const BATCH_BYTES: usize = 1 << 20;
+/// A batch takes no further record once it has this size, or that of a segment.
+const BATCH_BYTES: u64 = 1 << 20;
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// The records between two calls of `flush` or `flush_if_full` are stored together or not at all.
@@ -44,7 +44,8 @@ impl<'a> SplitWriter<'a> {
     }
 
     pub(super) async fn flush_if_full(&mut self) -> Result<(), ApiError> {
-        if self.batch.bytes() >= BATCH_BYTES { self.flush().await } else { Ok(()) }
+        let bytes_max = BATCH_BYTES.min(self.shard.node.settings.segment_bytes);
+        if self.batch.bytes() as u64 >= bytes_max { self.flush().await } else { Ok(()) }
     }
 
     /// Waits while the disk is full, because a new attempt of the whole step would write everything again.
