@@ -53,6 +53,7 @@ use pyralog_shen::SHARDS_DEFAULT;
 use ractor::{Actor, ActorProcessingErr, ActorRef, ActorStatus, RpcReplyPort, SupervisionEvent};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -82,9 +83,10 @@ pub fn durable_child(actors: &DurableActors) -> ChildSpec {
 }
 
 fn shard_child(actors: DurableActors, number: u32) -> ChildSpec {
+    let has_failed_start = Arc::new(AtomicBool::new(false));
     ChildSpec::new(number.to_string(), "shard", move |context| {
-        let arguments =
-            ShardArguments { node: Arc::clone(&actors.0), number, vitals: context.vitals() };
+        let (node, has_failed_start) = (Arc::clone(&actors.0), Arc::clone(&has_failed_start));
+        let arguments = ShardArguments { node, number, vitals: context.vitals(), has_failed_start };
         Actor::spawn_linked(None, ShardActor, arguments, context.supervisor())
     })
     .backoff(BACKOFF)
@@ -125,6 +127,8 @@ struct ShardArguments {
     node: Arc<DurableNode>,
     number: u32,
     vitals: Vitals,
+    /// The last start has failed. It outlasts the restarts of the actor.
+    has_failed_start: Arc<AtomicBool>,
 }
 
 struct ShardActor;
@@ -164,6 +168,7 @@ struct Shard {
     vitals: Vitals,
     actor: ActorRef<ShardMessage>,
     run: u64,
+    has_failed_start: Arc<AtomicBool>,
 }
 
 impl Actor for ShardActor {
@@ -220,11 +225,12 @@ impl ShardState {
     }
 
     fn begin_run(&mut self, actor: ActorRef<ShardMessage>, log: ShardLog) -> Result<(), ApiError> {
-        let ShardArguments { node, number, vitals } = &self.arguments;
+        let ShardArguments { node, number, vitals, has_failed_start } = &self.arguments;
         self.runs += 1;
         let (node, vitals) = (Arc::clone(node), vitals.clone());
         let layout = ShardLayout::first(SHARDS_DEFAULT);
-        let shard = Shard { node, number: *number, layout, vitals, actor, run: self.runs };
+        let (run, has_failed_start) = (self.runs, Arc::clone(has_failed_start));
+        let shard = Shard { node, number: *number, layout, vitals, actor, run, has_failed_start };
         shard.vitals.set_state("loading");
         let listing =
             ActorListing { name: shard_name(*number), kind: "shard".to_owned(), signature: None };
@@ -339,6 +345,7 @@ impl Shard {
     async fn commit(mut self, log: &ShardLog) -> Result<(), ApiError> {
         self.layout = self.or_refuse(Box::pin(self.settle(log))).await?;
         let (committer, commits) = self.or_refuse(ShardCommitter::start(&self, log)).await?;
+        self.has_failed_start.store(false, Ordering::Relaxed);
         if self.node.log.shards() > Some(self.layout.shards) {
             let _step = split::report_step(&self, "outputs", "delivers its last outputs");
             self.notify(RunEvent::Sealing(self.layout, commits));
@@ -365,7 +372,7 @@ impl Shard {
         split::resolve_layout(self, log).await
     }
 
-    /// If a step of the start fails, callers get its error for some time.
+    /// If two starts in a row fail, callers get its error for some time.
     async fn or_refuse<T>(
         &self,
         step: impl Future<Output = Result<T, ApiError>>,
@@ -374,8 +381,11 @@ impl Shard {
             Ok(value) => return Ok(value),
             Err(error) => error,
         };
-        self.notify(RunEvent::Refuses(error.clone()));
-        sleep(START_FAILURE_TIME).await;
+        // During a failover one start can fail because the epoch ends. The next one succeeds.
+        if self.has_failed_start.swap(true, Ordering::Relaxed) {
+            self.notify(RunEvent::Refuses(error.clone()));
+            sleep(START_FAILURE_TIME).await;
+        }
         Err(error)
     }
 
