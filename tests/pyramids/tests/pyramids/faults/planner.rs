@@ -69,8 +69,13 @@ pub async fn add_node(cluster: &Rc<Cluster>) {
     overlap(cluster).await;
     count("planner: new nodes");
     let is_used = |directory: &Directory| {
+        // Balancing skips the partitions that an operator has reassigned.
+        let is_balanced = |node| {
+            directory.partitions_of(node).count() <= 1
+                || directory.partitions_of(node).all(|(id, _)| directory.reassigned().contains(&id))
+        };
         directory.partitions_of(new).next().is_some()
-            || directory.partition_counts().values().all(|count| *count <= 1)
+            || directory.partition_counts().into_keys().all(is_balanced)
     };
     if is_needed {
         wait_for_directory(cluster, "the new node has a replica", is_used).await;
