@@ -68,6 +68,8 @@ def the_last_whole_point_is_kept_and_restored(site: Site) -> None:
     log.write(10)
     take_point(old)
     refuse_writes_below(proxy, old.prefix + "catalogs/")
+    # A point needs a new catalog only after a change.
+    old.run("counter", "create", "tickets")
     for _ in range(3):
         log.write(10)
         log.wait_uploaded()
