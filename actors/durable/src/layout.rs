@@ -5,13 +5,13 @@
 //! *child* `p + n`:
 //!
 //! ```text
-//!  parent  runs ─▶ delivers its outbox ─▶ sealed ──────────────▶ removes the moved timers ─▶ runs with 2n
-//!  child   waits ───────────────────────────────▶ copies them ─▶ runs with 2n
+//!  parent  runs ─▶ delivers its outbox ─▶ sealed ─▶ keeps a copy ─▶ removes the moved timers ─▶ runs with 2n
+//!  child   waits ─────────────────────────────────▶ copies them ──▶ runs with 2n
 //! ```
 //!
 //! Each step ends with one commit of a [`ShardLayout`], so a shard repeats an interrupted step. A parent needs
-//! only its child, and the targets of its outbox. It keeps the records of the moved actors for some days, because a
-//! restore can take the child back to before its copy.
+//! only its child, and the targets of its outbox. It keeps the moved actors, messages and timers for some days,
+//! because a restore can take the child back to before its copy.
 
 use pyralog_model::LeaderEpoch;
 use serde::{Deserialize, Serialize};
@@ -97,6 +97,10 @@ impl ShardOrigin {
     pub(crate) fn of(shard: u32, first_shards: u32) -> Option<ShardOrigin> {
         let shards = first_shards << (shard / first_shards).checked_ilog2()?;
         Some(ShardOrigin { parent: shard - shards, shards })
+    }
+
+    pub(crate) fn child(self) -> u32 {
+        self.parent + self.shards
     }
 
     pub(crate) fn step(self, parent: ShardLayout) -> ChildStep {

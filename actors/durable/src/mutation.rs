@@ -22,6 +22,8 @@ pub enum DurableMutation {
     EpochIsNotInherited,
     /// A child copies from a parent that still runs.
     CopiedBeforeSeal,
+    /// A parent keeps no copy of the messages and timers that have moved.
+    MovedMailIsNotKept,
     /// A swept bucket lacks the timers that were added during its sweep.
     SweepMissesNewTimers,
 }

@@ -26,6 +26,8 @@
 //!  shard/parked/<actor>/<n>   8 Messages     one of them
 //!  shard/parked              13 ParkedCount  the parked messages of all actors
 //!  shard/layout              14 Layout       how far the shard is split
+//!  shard/moved/<child>/<key>                 a record of the messages and timers that a child began with
+//!  shard/moved/<child>       4 or 14         these are being written, or are whole
 //! ```
 //!
 //! A group commit is one batch, which is stored entirely or not at all. It has the snapshots and
@@ -64,6 +66,7 @@ pub(crate) const START_KEY: &str = "shard/start";
 pub(crate) const LOSS_KEY: &str = "shard/loss";
 pub(crate) const LAYOUT_KEY: &str = "shard/layout";
 pub(crate) const INBOX_KEY: &str = "shard/inbox";
+pub(crate) const MOVED_KEY_PREFIX: &str = "shard/moved/";
 pub(crate) const PARKED_KEY: &str = "shard/parked";
 pub(crate) const TIMERS_KEY: &str = "shard/timers";
 /// The header of an `Outputs` record with an optional timestamp for each output, in postcard. Earlier

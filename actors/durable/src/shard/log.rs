@@ -126,7 +126,7 @@ impl<P: Deref<Target = InternalPartition> + Sync> ShardLog<P> {
         }
     }
 
-    pub(super) async fn timers(&self) -> Result<TimerIndex, ApiError> {
+    pub(crate) async fn timers(&self) -> Result<TimerIndex, ApiError> {
         match self.last(TIMERS_KEY).await? {
             Some(ShardRecord::Timers(index)) => Ok(index),
             Some(_) => Err(malformed("the index of the timers has another type")),

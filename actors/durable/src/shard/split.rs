@@ -1,6 +1,7 @@
 //! The steps of a [split](crate::layout) in which a shard has no committer, and serves nobody.
 
 mod copies;
+mod moved_mail;
 mod owners;
 mod removal;
 mod writer;
@@ -85,14 +86,14 @@ impl ShardSplit<'_> {
         writer.remove_records(|key, _| Ok(key != LOSS_KEY)).await?;
         if step_of(parent) == ChildStep::Copy {
             self.copy_loss(&source, &mut writer).await?;
-            copies::copy_to_child(shard, &source, origin, &mut writer).await?;
+            copies::copy_to_child(shard, &source, origin, &mut writer, |_| true).await?;
         } else {
-            copies::copy_actors(shard, &source, layout.shards, &mut writer, is_actor_record)
-                .await?;
-            tracing::warn!(
-                shard = shard.number,
-                "a shard has lost all its commits, messages and timers; its actors are as before its split, if its parent still has them"
-            );
+            copies::copy_actors(&source, origin, &mut writer, is_actor_record).await?;
+            let rest = match moved_mail::restore(&source, shard.number, &mut writer).await? {
+                true => "its actors, messages and timers are as at its split",
+                false => "its parent no longer has a whole copy from the split",
+            };
+            tracing::warn!(shard = shard.number, "a shard has lost all its commits; {rest}");
             ShardLoss { from_ms: 0, until_ms: shard.now() }.push(writer.batch());
         }
         // The outbox need not search the copied records.
@@ -123,7 +124,14 @@ impl ShardSplit<'_> {
     /// cut the ranges of the index into as many parts.
     async fn finish_as_parent(&self, sealed: ShardLayout) -> Result<ShardLayout, ApiError> {
         let shard = self.shard;
-        self.wait_for("child", shard.number + sealed.shards, |stored| stored).await?;
+        let origin = ShardOrigin { parent: shard.number, shards: sealed.shards };
+        shard.notify(RunEvent::Refuses(refusal(shard)));
+        if !shard.node.mutation.is(DurableMutation::MovedMailIsNotKept) {
+            let _step = report_step(shard, "keep", "keeps a copy of the moved timers and messages");
+            let child_layout = ShardRecord::Layout(sealed.of_child(origin));
+            moved_mail::save(shard, self.log, origin, child_layout).await?;
+        }
+        self.wait_for("child", origin.child(), |stored| stored).await?;
         let _step =
             report_step(shard, "removal", "removes the timers and messages that have moved");
         let layout = sealed.doubled(removal::due_ms(shard));
@@ -135,7 +143,7 @@ impl ShardSplit<'_> {
         };
         writer.remove_records(is_parked_elsewhere).await?;
         let source = shard.node.shard_log(shard.number)?;
-        copies::replace_timers(shard, &source, layout.shards, &mut writer).await?;
+        copies::replace_timers(&source, shard.number, layout.shards, &mut writer).await?;
         writer.put(PARKED_KEY, &ShardRecord::ParkedCount(owners.parked_in(shard.number)));
         writer.put(LAYOUT_KEY, &ShardRecord::Layout(layout));
         writer.flush().await.map(|()| layout)

@@ -18,6 +18,7 @@ use pyralog_messaging::{BodyFormat, Envelope};
 use pyralog_model::{ApiError, BatchBuilder, CleanupPolicy, ErrorCode, LeaderEpoch};
 use pyralog_pharaoh::simulated::SimBehaviour;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -413,6 +414,54 @@ async fn a_child_that_has_lost_its_split_copies_again_and_reports_the_loss() {
     node.kill().await;
 }
 
+/// The children lose all their commits after two splits. Also returns the timers of the family after that.
+async fn mail_of_lost_children(mutation: Option<DurableMutation>) -> (TestNode, u64) {
+    let (node, keys) = (start(&machine(mutation)).await, family("blocked"));
+    for key in &keys {
+        node.step(key, Step::Remind { delay_ms: 3_600_000, number: 999 }).await;
+        node.step(key, Step::Remind { delay_ms: 3_600_000, number: 998 }).await;
+    }
+    node.step("sender", Step::Tell(keys.clone(), 0..MANY / 2)).await;
+    let has_parked = async || {
+        node.records(ACTORS_LOG).await.iter().any(|it| it.key.as_deref() == Some(b"shard/parked"))
+    };
+    eventually("parked messages", has_parked).await;
+    node.step("sender", Step::Tell(keys.clone(), MANY / 2..MANY)).await;
+    node.actors.remove_kind("counter");
+    node.split(64).await;
+    for child in [48, 32, 16] {
+        let mut batch = BatchBuilder::new();
+        batch.push(0, Some(LAYOUT_KEY.as_bytes()), None, &[]);
+        let log = node.actors.0.log.wait_until_led(child).await;
+        log.append(vec![batch.finish().unwrap()]).await.unwrap();
+    }
+    node.pyramid.store.run_cleanup().await.unwrap();
+    node.kill_shards().await;
+    node.wait_for_split(64).await;
+    node.actors.host::<Counter>().await.unwrap();
+    node.create_log("gate", 1, &[]).await;
+    let mut timers = 0;
+    for shard in [0, 16, 32, 48] {
+        let index = node.actors.0.shard_log(shard).unwrap().timers().await.unwrap();
+        timers += index.len();
+    }
+    (node, timers)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_child_that_has_lost_its_split_gets_its_messages_and_timers_again() {
+    let (node, timers) = mail_of_lost_children(None).await;
+    assert_eq!(timers, 8);
+    for key in &family("blocked") {
+        assert_eq!(node.counted(key, MANY).await, (MANY, MANY));
+    }
+    node.expect_waiting(0, 8).await;
+    node.kill().await;
+    let (node, timers) = mail_of_lost_children(Some(DurableMutation::MovedMailIsNotKept)).await;
+    assert_eq!(timers, 2);
+    node.kill().await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_parent_removes_the_moved_actors_later() {
     let mut machine = machine(None);
@@ -420,8 +469,17 @@ async fn a_parent_removes_the_moved_actors_later() {
     let (node, keys) = (start(&machine).await, family("a"));
     for key in &keys {
         node.step(key, Step::Count(0)).await;
+        node.step(key, Step::Remind { delay_ms: 3_600_000, number: 999 }).await;
     }
     node.split(64).await;
+    let copies = async || {
+        let records = node.records(ACTORS_LOG).await.into_iter();
+        let last: BTreeMap<_, _> = records.map(|it| (it.key.unwrap(), it.value)).collect();
+        let moved = last.into_iter().filter(|(key, _)| key.starts_with(b"shard/moved/"));
+        Vec::from_iter(moved.map(|(_, value)| value))
+    };
+    assert!(!copies().await.is_empty());
+    eventually("the removal of mail", async || copies().await.iter().all(Option::is_none)).await;
     for (key, shard) in keys.iter().zip([0, 16, 32, 48]) {
         let holders = async || {
             let mut holders = Vec::new();

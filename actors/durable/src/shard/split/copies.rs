@@ -14,57 +14,50 @@ use crate::shard::Shard;
 use futures::TryStreamExt;
 use pyralog_model::ApiError;
 
+/// Copies the messages and timers of the child, and those of its other records that `is_wanted` accepts.
 pub(super) async fn copy_to_child(
-    child: &Shard,
+    shard: &Shard,
     source: &SourceLog,
     origin: ShardOrigin,
     writer: &mut SplitWriter<'_>,
+    is_wanted: fn(&str) -> bool,
 ) -> Result<(), ApiError> {
-    let shards = origin.shards * 2;
-    let parked = copy_actors(child, source, shards, writer, |_| true).await?;
-    let inbox = copy_inbox(child, source, origin, writer).await?;
-    replace_timers(child, source, shards, writer).await?;
+    let parked = copy_actors(source, origin, writer, is_wanted).await?;
+    let inbox = copy_inbox(shard, source, origin, writer).await?;
+    replace_timers(source, origin.child(), origin.shards * 2, writer).await?;
     writer.put(INBOX_KEY, &ShardRecord::Inbox(inbox));
     writer.put(PARKED_KEY, &ShardRecord::ParkedCount(parked));
     Ok(())
 }
 
-/// Returns the number of parked messages. Records keep their timestamps, which say when they expire.
+/// Returns the number of parked messages.
 pub(super) async fn copy_actors(
-    child: &Shard,
     source: &SourceLog,
-    shards: u32,
+    origin: ShardOrigin,
     writer: &mut SplitWriter<'_>,
     is_wanted: fn(&str) -> bool,
 ) -> Result<u64, ApiError> {
-    let (mut owners, mut pages) = (RecordOwners::new(shards), source.pages());
+    let (mut owners, mut pages) = (RecordOwners::new(origin.shards * 2), source.pages());
     while let Some(page) = pages.try_next().await? {
-        for (key, record) in page {
-            let value = record.value.as_deref();
-            if owners.shard_of(&key, value)? != Some(child.number) || !is_wanted(&key) {
-                continue;
+        for (key, record) in page.iter().filter(|(key, _)| is_wanted(key)) {
+            if owners.shard_of(key, record.value.as_deref())? == Some(origin.child()) {
+                writer.put_copy(key, record)?;
+                writer.flush_if_full().await?;
             }
-            match value {
-                Some(value) if matches!(ShardRecord::decode(value)?, ShardRecord::Delta { .. }) => {
-                    writer.batch().push_delta(record.timestamp, key.as_bytes(), value);
-                }
-                _ => writer.batch().push(record.timestamp, Some(key.as_bytes()), value, &[]),
-            }
-            writer.flush_if_full().await?;
         }
     }
-    Ok(owners.parked_in(child.number))
+    Ok(owners.parked_in(origin.child()))
 }
 
 /// The messages keep their queues and their order, and get new numbers.
 async fn copy_inbox(
-    child: &Shard,
+    shard: &Shard,
     source: &SourceLog,
     origin: ShardOrigin,
     writer: &mut SplitWriter<'_>,
 ) -> Result<InboxIndex, ApiError> {
     let old = source.inbox().await?;
-    let mut new = match child.node.mutation.is(DurableMutation::SourcesAreNotInherited) {
+    let mut new = match shard.node.mutation.is(DurableMutation::SourcesAreNotInherited) {
         true => InboxIndex::default(),
         false => old.of_child(origin.parent),
     };
@@ -76,7 +69,7 @@ async fn copy_inbox(
             for (number, message) in source.chunk_from(queue, first).await? {
                 from = number + 1;
                 if old.first_waiting(queue, number) == Some(number)
-                    && StoredMessage::shard(&message, origin.shards * 2)? == child.number
+                    && StoredMessage::shard(&message, origin.shards * 2)? == origin.child()
                 {
                     copied.push((new.push(queue), message));
                 }
@@ -93,11 +86,11 @@ async fn copy_inbox(
     Ok(new)
 }
 
-/// Writes the timers of `shard` into free slots. So a parent, which is its own source, can begin again until
+/// Writes the timers of shard `number` into free slots. So a parent, which is its own source, can begin again until
 /// the new index is stored.
 pub(super) async fn replace_timers(
-    shard: &Shard,
     source: &SourceLog,
+    number: u32,
     shards: u32,
     writer: &mut SplitWriter<'_>,
 ) -> Result<(), ApiError> {
@@ -111,7 +104,7 @@ pub(super) async fn replace_timers(
         while let Some(found) = parts.try_next().await? {
             let mut kept = Vec::new();
             for (timer, message) in found {
-                if StoredMessage::shard(&message, shards)? == shard.number {
+                if StoredMessage::shard(&message, shards)? == number {
                     kept.push((timer, message));
                 }
             }

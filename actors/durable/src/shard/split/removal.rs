@@ -1,13 +1,15 @@
 //! Removes the records of the actors that have moved to a child, while their parent runs.
 
+use super::moved_mail;
 use super::owners::owner_hash;
-use crate::record::{LAYOUT_KEY, ShardRecord};
+use crate::record::{LAYOUT_KEY, MOVED_KEY_PREFIX, ShardRecord};
 use crate::shard::Shard;
 use crate::shard::committer::{Commit, OwnRecord};
 use crate::shard::dispatcher::TurnContext;
 use futures::TryStreamExt;
 use pyralog_model::ApiError;
 use std::collections::BTreeSet;
+use std::iter::successors;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -39,15 +41,24 @@ pub(in crate::shard) async fn remove_moved_actors(context: &TurnContext) {
 
 async fn remove(TurnContext { shard, log, commits, .. }: &TurnContext) -> Result<(), ApiError> {
     let has_moved = |hash| hash % u64::from(shard.layout.shards) != u64::from(shard.number);
+    let remove_keys = async |keys: BTreeSet<String>| {
+        let own_records = keys.into_iter().map(|key| OwnRecord { key, value: None }).collect();
+        commits.commit_or_fail(Commit { own_records, ..Commit::default() }).await
+    };
+    // From here on, no child takes the rest of a copy for the whole.
+    let first = shard.node.first_shards()?.max(shard.number + 1);
+    let earlier = successors(Some(shard.layout.shards / 2), |shards| Some(shards / 2));
+    let children = earlier.take_while(|shards| *shards >= first).map(|it| shard.number + it);
+    remove_keys(children.map(moved_mail::state_key).collect()).await?;
     let mut pages = log.pages();
     while let Some(page) = pages.try_next().await? {
-        let moved = page
-            .into_iter()
-            .filter(|(key, it)| it.value.is_some() && owner_hash(key).is_some_and(has_moved));
+        let moved = page.into_iter().filter(|(key, it)| {
+            it.value.is_some()
+                && (key.starts_with(MOVED_KEY_PREFIX) || owner_hash(key).is_some_and(has_moved))
+        });
         let keys: BTreeSet<String> = moved.map(|(key, _)| key).collect();
         if !keys.is_empty() {
-            let own_records = keys.into_iter().map(|key| OwnRecord { key, value: None }).collect();
-            commits.commit_or_fail(Commit { own_records, ..Commit::default() }).await?;
+            remove_keys(keys).await?;
         }
     }
     let value = Some(ShardRecord::Layout(shard.layout.after_removal()).encode());
