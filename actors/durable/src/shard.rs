@@ -53,7 +53,6 @@ use pyralog_shen::SHARDS_DEFAULT;
 use ractor::{Actor, ActorProcessingErr, ActorRef, ActorStatus, RpcReplyPort, SupervisionEvent};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -62,6 +61,8 @@ use tokio::time::{sleep, timeout};
 const MAILBOX: MailboxLimits = MailboxLimits { messages_max: 2_048, bytes_max: 16 << 20 };
 /// A shard that cannot start answers its callers with the error for this time, and then restarts.
 const START_FAILURE_TIME: Duration = Duration::from_secs(1);
+/// How often a shard repeats its barrier while too few copies are in sync.
+const COPIES_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a shard waits for a change of leader after a failed append. An append may fail a moment
 /// before this node learns that it was deposed.
 const DEPOSITION_TIMEOUT: Duration = Duration::from_millis(100);
@@ -83,10 +84,9 @@ pub fn durable_child(actors: &DurableActors) -> ChildSpec {
 }
 
 fn shard_child(actors: DurableActors, number: u32) -> ChildSpec {
-    let has_failed_start = Arc::new(AtomicBool::new(false));
     ChildSpec::new(number.to_string(), "shard", move |context| {
-        let (node, has_failed_start) = (Arc::clone(&actors.0), Arc::clone(&has_failed_start));
-        let arguments = ShardArguments { node, number, vitals: context.vitals(), has_failed_start };
+        let arguments =
+            ShardArguments { node: Arc::clone(&actors.0), number, vitals: context.vitals() };
         Actor::spawn_linked(None, ShardActor, arguments, context.supervisor())
     })
     .backoff(BACKOFF)
@@ -127,8 +127,6 @@ struct ShardArguments {
     node: Arc<DurableNode>,
     number: u32,
     vitals: Vitals,
-    /// The last start has failed. It outlasts the restarts of the actor.
-    has_failed_start: Arc<AtomicBool>,
 }
 
 struct ShardActor;
@@ -168,7 +166,6 @@ struct Shard {
     vitals: Vitals,
     actor: ActorRef<ShardMessage>,
     run: u64,
-    has_failed_start: Arc<AtomicBool>,
 }
 
 impl Actor for ShardActor {
@@ -225,12 +222,11 @@ impl ShardState {
     }
 
     fn begin_run(&mut self, actor: ActorRef<ShardMessage>, log: ShardLog) -> Result<(), ApiError> {
-        let ShardArguments { node, number, vitals, has_failed_start } = &self.arguments;
+        let ShardArguments { node, number, vitals } = &self.arguments;
         self.runs += 1;
         let (node, vitals) = (Arc::clone(node), vitals.clone());
         let layout = ShardLayout::first(SHARDS_DEFAULT);
-        let (run, has_failed_start) = (self.runs, Arc::clone(has_failed_start));
-        let shard = Shard { node, number: *number, layout, vitals, actor, run, has_failed_start };
+        let shard = Shard { node, number: *number, layout, vitals, actor, run: self.runs };
         shard.vitals.set_state("loading");
         let listing =
             ActorListing { name: shard_name(*number), kind: "shard".to_owned(), signature: None };
@@ -345,7 +341,6 @@ impl Shard {
     async fn commit(mut self, log: &ShardLog) -> Result<(), ApiError> {
         self.layout = self.or_refuse(Box::pin(self.settle(log))).await?;
         let (committer, commits) = self.or_refuse(ShardCommitter::start(&self, log)).await?;
-        self.has_failed_start.store(false, Ordering::Relaxed);
         if self.node.log.shards() > Some(self.layout.shards) {
             let _step = split::report_step(&self, "outputs", "delivers its last outputs");
             self.notify(RunEvent::Sealing(self.layout, commits));
@@ -362,17 +357,27 @@ impl Shard {
     /// Commits the barrier, and returns the layout.
     async fn settle(&self, log: &ShardLog) -> Result<ShardLayout, ApiError> {
         if !self.node.mutation.is(DurableMutation::ReadBeforeBarrier) {
-            let mut batch = BatchBuilder::new();
-            if let Some(loss) = ShardLoss::report(&log.partition, self.now()).await? {
-                loss.push(&mut batch);
+            let loss = ShardLoss::report(&log.partition, self.now()).await?;
+            loop {
+                let mut batch = BatchBuilder::new();
+                loss.iter().for_each(|loss| loss.push(&mut batch));
+                ShardRecord::Start.push(&mut batch, self.now(), START_KEY);
+                match log.append(&mut batch).await {
+                    // After a failover, another copy is often about to be in sync.
+                    Err(error) if error.code == ErrorCode::NotEnoughReplicas => {
+                        self.vitals.set_state("waiting");
+                        self.vitals.set_last_error(&error.message);
+                        self.notify(RunEvent::Refuses(error));
+                        sleep(COPIES_CHECK_INTERVAL).await;
+                    }
+                    result => break result?,
+                }
             }
-            ShardRecord::Start.push(&mut batch, self.now(), START_KEY);
-            log.append(&mut batch).await?;
         }
         split::resolve_layout(self, log).await
     }
 
-    /// If two starts in a row fail, callers get its error for some time.
+    /// If a step of the start fails, callers get its error for some time.
     async fn or_refuse<T>(
         &self,
         step: impl Future<Output = Result<T, ApiError>>,
@@ -381,11 +386,8 @@ impl Shard {
             Ok(value) => return Ok(value),
             Err(error) => error,
         };
-        // During a failover one start can fail because the epoch ends. The next one succeeds.
-        if self.has_failed_start.swap(true, Ordering::Relaxed) {
-            self.notify(RunEvent::Refuses(error.clone()));
-            sleep(START_FAILURE_TIME).await;
-        }
+        self.notify(RunEvent::Refuses(error.clone()));
+        sleep(START_FAILURE_TIME).await;
         Err(error)
     }
 

@@ -126,8 +126,10 @@ fn actors_move_when_a_node_is_killed_or_paused() {
     let partitions = |asked: &NodePlan, log| KafkaClient::connect(asked.kafka())?.partitions(log);
     let transfers = Customers::during(&plans.each_ref().map(NodePlan::http), |customers| {
         for round in 0..if is_full_run() { 30 } else { 3 } {
+            // A node that has just returned may still see itself in sync.
             let is_in_sync = |log| {
-                partitions(&plans[0], log).is_ok_and(|all| all.iter().all(|it| it.in_sync == 3))
+                let mut views = plans.iter().map(|asked| partitions(asked, log));
+                views.all(|view| view.is_ok_and(|all| all.iter().all(|it| it.in_sync == 3)))
             };
             assert!(wait::holds(READY_TIMEOUT, || is_in_sync("__actors") && is_in_sync("ledger")));
             customers.wait_for_answers(50);

@@ -107,6 +107,12 @@ fn groups_actors_and_programs_wait_while_their_logs_refuse_writes() {
     assert!(wait::holds(EVENTUALLY, || commit(kafka, 1) == Some(code::NOT_COORDINATOR)));
     let refusal = next("second").unwrap().json().unwrap();
     assert_eq!(refusal["error"]["remedy"], "retry", "{refusal}");
+    // A shard that has got a new leader starts as soon as the copy is back, and not after a restart.
+    let waiting = "kind = 'shard' AND state = 'waiting' AND restarts = 0";
+    client.wait_for_rows(
+        &format!("SELECT count(*) > 0 FROM sys.actors WHERE {waiting}"),
+        &json!([[true]]),
+    );
     assert_refused(client.try_deploy("q", "(defn one [] 1)"), "not-enough-replicas", "is 3");
     client.produce("in", [json!({ "value": "a" }), json!({ "value": "b" })]).unwrap();
 
