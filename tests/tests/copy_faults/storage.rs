@@ -165,6 +165,7 @@ fn the_other_copies_take_over_from_a_leader_whose_disk_hangs() {
     let mut waiting = KafkaClient::connect(cluster.nodes.kafka(0)).unwrap();
     waiting.send_produce(LOG, 0, encode(&[PlainRecord::value("hangs")])).unwrap();
     cluster.wait_logged(0, "the disk does not answer");
+    assert_eq!(waiting.receive_produced().unwrap().code, code::NOT_LEADER_OR_FOLLOWER);
     cluster.client.go_on();
     // The leader has sent the unanswered record on before its own write, so the other copies keep it.
     assert_eq!(cluster.append(1, b"after"), end + 2);

@@ -12,7 +12,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::task::JoinHandle;
-use tokio::time::{Timeout, timeout};
+use tokio::time::{Timeout, sleep, timeout};
 
 /// How long an append waits for a copy that is missing.
 const COPIES_TIMEOUT: Duration = Duration::from_secs(30);
@@ -66,6 +66,8 @@ enum CommitAlarm {
     Unset(Offset),
     Set(Pin<Box<Timeout<oneshot::Receiver<()>>>>),
     Over,
+    /// This node's write is late. The future ends if the partition gets another leader meanwhile.
+    Late(AllCopies),
 }
 
 impl CommitAlarm {
@@ -75,6 +77,9 @@ impl CommitAlarm {
         response: &oneshot::Receiver<CommitterResponse>,
         context: &mut Context<'_>,
     ) -> Poll<()> {
+        if let CommitAlarm::Late(_) = self {
+            return Poll::Ready(());
+        }
         if let CommitAlarm::Unset(end) = *self
             && response.is_empty()
             && let Some(alarm) = committed.alarm_at(end)
@@ -86,6 +91,26 @@ impl CommitAlarm {
         }
         *self = CommitAlarm::Over;
         Poll::Ready(())
+    }
+
+    /// A disk that hangs gives no response, but its node loses the partition.
+    fn poll_deposition(
+        &mut self,
+        committed: &Arc<HighWatermark>,
+        context: &mut Context<'_>,
+    ) -> Poll<ApiError> {
+        loop {
+            if let CommitAlarm::Late(deposition) = self {
+                return deposition.0.as_mut().poll(context).map(|_| led_elsewhere());
+            }
+            let committed = Arc::clone(committed);
+            *self = CommitAlarm::Late(AllCopies(Box::pin(async move {
+                // A disk that works gives a more exact answer, such as that it is full.
+                sleep(SLEEP_MAX).await;
+                committed.reaches(Offset(u64::MAX)).await;
+                Ok(())
+            })));
+        }
     }
 }
 
@@ -190,7 +215,10 @@ impl Future for PendingAppend {
                     if let Some(committed) = committed {
                         ready!(alarm.poll(committed, response, context));
                     }
-                    let response = ready!(Pin::new(response).poll(context));
+                    let Poll::Ready(response) = Pin::new(response).poll(context) else {
+                        let Some(committed) = committed else { return Poll::Pending };
+                        return alarm.poll_deposition(committed, context).map(Err);
+                    };
                     match appended(response) {
                         Ok(appended) => appended,
                         Err(error) => return Poll::Ready(Err(error)),
@@ -209,11 +237,7 @@ impl Future for PendingAppend {
 async fn wait_for_copies(committed: Arc<HighWatermark>, end: Offset) -> Result<(), ApiError> {
     match timeout(COPIES_TIMEOUT, committed.reaches(end)).await {
         Ok(true) => Ok(()),
-        Ok(false) => Err(ApiError::new(
-            ErrorCode::Elsewhere,
-            "another node takes the writes of this partition now; it may or may not have the \
-             records. Send them again",
-        )),
+        Ok(false) => Err(led_elsewhere()),
         Err(_) => Err(ApiError::new(
             ErrorCode::Timeout,
             "not all copies of the partition have the records in time; they may still become \
@@ -237,6 +261,12 @@ fn appended(
         Ok(other) => unreachable!("an Append was answered by {other:?}"),
         Err(_) => Err(unknown_outcome()),
     }
+}
+
+fn led_elsewhere() -> ApiError {
+    let message = "another node takes the writes of this partition now; it may or may not have the \
+                   records. Send them again";
+    ApiError::new(ErrorCode::Elsewhere, message)
 }
 
 fn unknown_outcome() -> ApiError {
