@@ -27,7 +27,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 /// The counts of faults and operations. A long series of runs must have each of them.
-pub const FAULT_COUNTS: [&str; 30] = [
+pub const FAULT_COUNTS: [&str; 31] = [
     "faults: kills",
     "faults: killed actors",
     "faults: power cuts",
@@ -41,6 +41,7 @@ pub const FAULT_COUNTS: [&str; 30] = [
     "faults: delays",
     "faults: hung disks",
     "faults: slow disks",
+    "faults: full disks",
     "faults: outages of the Obelisk",
     "faults: flipped bits",
     "faults: restores",
@@ -118,7 +119,7 @@ pub async fn disturb(cluster: &Rc<Cluster>) {
 }
 
 fn random_fault(cluster: &Rc<Cluster>) -> LocalBoxFuture<'_, ()> {
-    match cluster.random.below(if cluster.shape.has_bucket { 38 } else { 28 }) {
+    match cluster.random.below(if cluster.shape.has_bucket { 41 } else { 31 }) {
         0..=10 => machines::short_outage(cluster).boxed_local(),
         11 => machines::cut_all_power(cluster).boxed_local(),
         12..=13 => machines::cut_one_way(cluster).boxed_local(),
@@ -130,7 +131,8 @@ fn random_fault(cluster: &Rc<Cluster>) -> LocalBoxFuture<'_, ()> {
         21..=22 => operations::resize(cluster).boxed_local(),
         23 => operations::create_log(cluster).boxed_local(),
         24..=27 => actors::kill_actor(cluster).boxed_local(),
-        28..=31 => tier::stop_bucket(cluster).boxed_local(),
+        28..=30 => machines::fill_disk(cluster).boxed_local(),
+        31..=34 => tier::stop_bucket(cluster).boxed_local(),
         _ => tier::interrupt_request(cluster).boxed_local(),
     }
 }

@@ -126,6 +126,20 @@ pub async fn short_outage(cluster: &Rc<Cluster>) {
     outage.end(cluster).await;
 }
 
+/// The node keeps running, because these runs have no reserve for a start.
+pub async fn fill_disk(cluster: &Cluster) {
+    let Some(node) = free_pyramid(cluster) else { return };
+    let Some(folder) = node.any_further_disk() else { return };
+    count("faults: full disks");
+    note(format_args!("{} of {node} is full", folder.display()));
+    node.is_claimed.set(true);
+    node.disk().set_full_folder(Some(folder));
+    last_a_while(cluster).await;
+    note(format_args!("{node} has room again"));
+    node.disk().set_full_folder(None);
+    node.is_claimed.set(false);
+}
+
 /// The nodes start again in any order.
 pub async fn cut_all_power(cluster: &Cluster) {
     count("faults: power cuts of all nodes");

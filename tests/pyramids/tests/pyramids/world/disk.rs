@@ -1,4 +1,4 @@
-//! The disk of a node: a simulated disk that takes time, can hang, and knows which records of the
+//! The disk of a node: a simulated disk that takes time, can hang or be full, and knows which records of the
 //! workload were synced on it. It finds their marks in the bytes that are written, so it does not
 //! depend on what the node reports.
 
@@ -52,6 +52,8 @@ struct DiskState {
     sync_time: Duration,
     /// The faults that make the disk hang.
     hangs: u32,
+    /// No file below this folder can be created or grow.
+    full_folder: Option<PathBuf>,
     synced: RecordEnds,
     /// Like `synced`, without the replicas that the node has deleted.
     stored: RecordEnds,
@@ -104,6 +106,17 @@ impl NodeDisk {
         self.shared.1.notify_all();
     }
 
+    pub fn set_full_folder(&self, folder: Option<PathBuf>) {
+        self.state().full_folder = folder;
+    }
+
+    fn check_room(&self, path: &Path) -> io::Result<()> {
+        match self.state().full_folder.as_ref().is_some_and(|folder| path.starts_with(folder)) {
+            true => Err(io::ErrorKind::StorageFull.into()),
+            false => Ok(()),
+        }
+    }
+
     pub fn slow_down(&self, time: Duration) {
         self.state().sync_time += time;
     }
@@ -128,8 +141,9 @@ impl NodeDisk {
         self.working();
     }
 
-    fn wrap(&self, file: Arc<dyn DiskFile>, is_durable: bool) -> Arc<dyn DiskFile> {
-        Arc::new(NodeFile { disk: self.clone(), file, is_durable, written: Mutex::default() })
+    fn wrap(&self, path: &Path, file: Arc<dyn DiskFile>, is_durable: bool) -> Arc<dyn DiskFile> {
+        let (disk, path) = (self.clone(), path.to_owned());
+        Arc::new(NodeFile { disk, path, file, is_durable, written: Mutex::default() })
     }
 }
 
@@ -157,19 +171,23 @@ fn partition_of_directory(path: &Path) -> Option<PartitionId> {
 
 impl Disk for NodeDisk {
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
+        if !self.files.exists(path)? {
+            self.check_room(path)?;
+        }
         self.working().create_dir_all(path)
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
-        Ok(self.wrap(self.working().create(path)?, false))
+        self.check_room(path)?;
+        Ok(self.wrap(path, self.working().create(path)?, false))
     }
 
     fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
-        Ok(self.wrap(self.files.open(path)?, false))
+        Ok(self.wrap(path, self.files.open(path)?, false))
     }
 
     fn open_durable(&self, path: &Path) -> io::Result<Option<Arc<dyn DiskFile>>> {
-        Ok(self.files.open_durable(path)?.map(|file| self.wrap(file, true)))
+        Ok(self.files.open_durable(path)?.map(|file| self.wrap(path, file, true)))
     }
 
     fn exists(&self, path: &Path) -> io::Result<bool> {
@@ -205,7 +223,7 @@ impl Disk for NodeDisk {
     }
 
     fn free_bytes(&self, path: &Path) -> io::Result<u64> {
-        self.files.free_bytes(path)
+        self.check_room(path).map_or(Ok(0), |()| self.files.free_bytes(path))
     }
 }
 
@@ -249,6 +267,7 @@ impl NodeDisk {
 #[derive(Debug)]
 struct NodeFile {
     disk: NodeDisk,
+    path: PathBuf,
     file: Arc<dyn DiskFile>,
     /// A write is durable when it returns.
     is_durable: bool,
@@ -257,6 +276,10 @@ struct NodeFile {
 }
 
 impl NodeFile {
+    fn check_room_up_to(&self, end: u64) -> io::Result<()> {
+        if end > self.file.len()? { self.disk.check_room(&self.path) } else { Ok(()) }
+    }
+
     fn on_synced(&self) {
         let mut state = self.disk.state();
         for (partition, end) in std::mem::take(&mut *self.written.lock().unwrap()) {
@@ -280,6 +303,7 @@ impl DiskFile for NodeFile {
             true => self.disk.wait_for_sync(),
             false => _ = self.disk.working(),
         }
+        self.check_room_up_to(position + bytes.len() as u64)?;
         self.file.write_all_at(bytes, position)?;
         find_marks(bytes, &mut self.written.lock().unwrap());
         if self.is_durable {
@@ -290,6 +314,7 @@ impl DiskFile for NodeFile {
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.disk.working();
+        self.check_room_up_to(len)?;
         self.file.set_len(len)
     }
 

@@ -12,7 +12,7 @@ use pyralog_partition::LostReplicas;
 use pyralog_pharaoh::NodeMembership;
 use std::cell::{Cell, RefCell};
 use std::fmt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -204,6 +204,11 @@ impl Node {
 
     pub fn has_further_disk(&self) -> bool {
         !self.file.lock().unwrap().further_journals.is_empty()
+    }
+
+    /// The folder of one of the further disks.
+    pub fn any_further_disk(&self) -> Option<PathBuf> {
+        self.random.pick(&self.file.lock().unwrap().further_journals).map(|journal| journal.disk)
     }
 
     /// Replaces a further disk by an empty one, as `--lost-disk` does. The process must have ended. Returns false, without a
