@@ -94,7 +94,7 @@ impl PeriodicJob for MissedRecoveriesJob {
 impl Transactions {
     pub(super) fn recovery_children(&self) -> [ChildSpec; 2] {
         let own = ChildSpec::job("recoveries", "recoveries", self, |this| async move {
-            let changes = this.shen.records().watch_recoveries();
+            let changes = this.shen.records().watch_leaders();
             RecoveriesJob(this, changes)
         });
         let create = |this| std::future::ready(MissedRecoveriesJob(this));

@@ -343,7 +343,8 @@ impl ControllerTask {
             let deleted = logs.filter(|log| directory.log_by_number(*log).is_none());
             (missing, deleted.collect::<BTreeSet<LogNumber>>())
         });
-        let lowest = if missing.is_empty() { LeaderEpoch(1) } else { self.first_epoch(directory) };
+        let lowest =
+            if missing.is_empty() { LeaderEpoch(1) } else { self.circles.first_epoch(directory) };
         let enter = missing.into_iter().map(|partition| self.enter(directory, partition, lowest));
         let delete = deleted.into_iter().map(|log| TableCommand::Delete { log });
         let abandon: Vec<TableCommand> = self.circle.table.read(|table| {
@@ -358,17 +359,6 @@ impl ControllerTask {
         });
         let commands: Vec<TableCommand> = enter.chain(delete).chain(abandon).collect();
         self.propose_all(commands).await
-    }
-
-    /// A new log begins above the epochs of deleted ones, because it may have the name of one. Only a higher
-    /// epoch makes a consumer check its position.
-    fn first_epoch(&self, directory: &Directory) -> LeaderEpoch {
-        let is_deleted = |log: LogNumber| {
-            log < directory.next_log_number() && directory.log_by_number(log).is_none()
-        };
-        let circles = self.circles.circles_with_replicas();
-        let deleted = circles.iter().map(|circle| circle.table.deleted_epoch(is_deleted)).max();
-        LeaderEpoch(deleted.unwrap_or_default().0 + 1)
     }
 
     /// The command for a partition without a row. It is new, or all stores have lost the table.

@@ -157,6 +157,7 @@ impl MovesTask {
             && self.circle.leads()
             && let Some(epoch) = self.circles.next_epoch(partition.id).filter(is_new)
         {
+            let epoch = epoch.max(self.circles.first_epoch(&self.circles.hub().directory()));
             let (partition, eligible) = (partition.id, partition.from.clone());
             let enter = TableCommand::Enter { partition, generation: 1, epoch, eligible };
             steps.enter.push((Arc::clone(&self.circle), enter));

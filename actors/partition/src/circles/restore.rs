@@ -11,7 +11,7 @@ use crate::StoreHandle;
 use pyralog_bugs::ClusterBug;
 use pyralog_directory::Directory;
 use pyralog_log::LogError;
-use pyralog_model::{BootNumber, LeaderEpoch, Offset, PartitionId};
+use pyralog_model::{BootNumber, LeaderEpoch, LogNumber, Offset, PartitionId};
 use pyralog_ouroboros::{CircleNumber, epoch_after_gap};
 use pyralog_pharaoh::DirectoryCopyState;
 use std::collections::BTreeSet;
@@ -179,6 +179,17 @@ impl Circles {
         was_emptied
             || restored.unwrap_or_else(PoisonError::into_inner).contains(&id)
             || self.was_recovered_after(id, LeaderEpoch(0))
+    }
+
+    /// A new log begins above the epochs of deleted ones, because it may have the name of one. Only a higher
+    /// epoch makes a consumer check its position.
+    pub(super) fn first_epoch(&self, directory: &Directory) -> LeaderEpoch {
+        let is_deleted = |log: LogNumber| {
+            log < directory.next_log_number() && directory.log_by_number(log).is_none()
+        };
+        let circles = self.circles_with_replicas();
+        let deleted = circles.iter().map(|circle| circle.table.deleted_epoch(is_deleted)).max();
+        LeaderEpoch(deleted.unwrap_or_default().0 + 1)
     }
 
     /// The epoch with which a partition enters a circle that has lost its table. The actor of the partition may not run

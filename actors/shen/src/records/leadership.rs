@@ -72,7 +72,7 @@ impl Records {
         Ok(self.leadership_of(id, &self.view.served(id)?))
     }
 
-    /// Changes when this node begins or ceases to lead a partition, and at some other times.
+    /// Changes when this node begins or ceases to lead a partition, when one is recovered, and at some other times.
     pub fn watch_leaders(&self) -> watch::Receiver<u64> {
         self.view.registry.watch()
     }

@@ -16,7 +16,6 @@ use pyralog_ouroboros::is_epoch_gap;
 use pyralog_partition::ServedPartition;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
 use tokio::time::timeout;
 
 /// Longer than the first attempt to reach all coordinators.
@@ -57,11 +56,6 @@ pub struct InterruptedTransaction {
 }
 
 impl Records {
-    /// Changes when a partition may need one of the two steps.
-    pub fn watch_recoveries(&self) -> watch::Receiver<u64> {
-        self.view.registry.watch()
-    }
-
     /// The partitions whose recovery this leader has not told the consumer groups yet.
     pub fn recovered_partitions(&self) -> Vec<RecoveredPartition> {
         let recovered = self.view.registry.all().into_iter().filter(|it| self.must_announce(it));
