@@ -1,4 +1,4 @@
-//! A node with two disks: a second disk for existing data, a lost one and a full one.
+//! A node with two disks: a second disk for existing data, a lost one, an old one and a full one.
 
 use kafka_protocol::messages::DescribeLogDirsRequest;
 use pyralog_tests::batch::{PlainRecord, encode};
@@ -7,9 +7,12 @@ use pyralog_tests::kafka::{KafkaClient, code};
 use pyralog_tests::node::{NodePlan, READY_TIMEOUT};
 use pyralog_tests::programs::ProgramClient;
 use pyralog_tests::volume::{Volume, require_volumes};
+use pyralog_tests::wait;
+use rustix::process::Signal;
 use serde_json::json;
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 
 fn with_disk(plan: &NodePlan, disk: &Path) -> NodePlan {
     plan.clone().argument(format!("--disks={}", disk.display()))
@@ -108,6 +111,57 @@ fn a_lost_only_copy_needs_consent_and_begins_a_later_epoch() {
         [false, true]
     );
     assert_eq!(client.read_all("log", lost).unwrap().len(), 1);
+}
+
+#[test]
+fn a_snapshot_of_one_disk_from_the_last_run_needs_restored() {
+    let folder = tempfile::tempdir().unwrap();
+    let (disk, snapshot) = (folder.path().join("second"), folder.path().join("snapshot"));
+    let plan = with_disk(&NodePlan::new(&folder.path().join("data"), folder.path()), &disk);
+    let node = plan.start().unwrap();
+    let mut client = create(&plan, "log");
+    let partition = partitions_by_disk(&mut client, "log")[1][0];
+    node.signal(Signal::STOP).unwrap();
+    assert!(Command::new("cp").arg("-a").args([&disk, &snapshot]).status().unwrap().success());
+    node.signal(Signal::CONT).unwrap();
+    let count = |path: &Path| fs::read(path).unwrap()[16];
+    let before = count(&snapshot.join("journals/1/progress"));
+    assert_eq!(produce(&mut client, "log", partition, 10), code::NONE);
+    let copy = plan.data_dir.join("pyramid/progress-1");
+    assert!(wait::holds(READY_TIMEOUT, || count(&copy) > before));
+    node.kill().unwrap();
+    fs::remove_dir_all(&disk).unwrap();
+    fs::rename(&snapshot, &disk).unwrap();
+
+    for _ in 0..2 {
+        assert!(refusal(&plan).contains("second is older than the data directory"));
+    }
+    let _node = plan.clone().argument("--restored").start().unwrap();
+    let mut client = KafkaClient::connect(plan.kafka()).unwrap();
+    assert_eq!(client.read_all("log", partition).unwrap().len(), 1);
+}
+
+#[test]
+fn a_loss_stays_known_if_the_start_that_accepts_it_is_killed() {
+    let folder = tempfile::tempdir().unwrap();
+    let disk = folder.path().join("second");
+    let single = NodePlan::new(&folder.path().join("data"), folder.path());
+    let plan = with_disk(&single, &disk);
+    let node = plan.start().unwrap();
+    let lost = partitions_by_disk(&mut create(&plan, "log"), "log")[1][0];
+    node.kill().unwrap();
+    fs::remove_dir_all(&disk).unwrap();
+
+    let accepting = single.clone().argument(format!("--lost-disk={}", disk.display()));
+    let node = accepting.argument("--accept-data-loss").spawn().unwrap();
+    let folder = single.data_dir.join(format!("pyramid/logs/1/{lost}"));
+    assert!(wait::holds(READY_TIMEOUT, || folder.exists()));
+    node.kill().unwrap();
+
+    let _node = single.start().unwrap();
+    let mut client = KafkaClient::connect(plan.kafka()).unwrap();
+    assert!(wait::holds(READY_TIMEOUT, || produce(&mut client, "log", lost, 10) == code::NONE));
+    assert!(client.partitions("log").unwrap()[lost as usize].epoch >= 100_000);
 }
 
 #[test]

@@ -259,12 +259,12 @@ pub fn readers_for(threads: usize, disks: usize) -> usize {
 
 /// Recovers the data directory and starts the threads.
 fn open(arguments: StoreArguments) -> Result<StoreState, OpenError> {
-    let layout = StoreLayout::new(&arguments.pyramid, &arguments.further_journals);
+    let layout = Arc::new(StoreLayout::new(&arguments.pyramid, &arguments.further_journals));
     let StoreArguments { clock, pyramid, store, options, health, gauges, vitals, .. } =
         arguments.clone();
     let write_watch = Arc::new(WriteWatch::new(Arc::clone(&clock), layout.journals.len()));
     let (disk, watch) = (Arc::clone(&arguments.disk), Arc::clone(&write_watch));
-    let watched: Arc<dyn Disk> = Arc::new(WatchedDisk { disk, watch });
+    let watched: Arc<dyn Disk> = Arc::new(WatchedDisk { disk, watch, layout: Arc::clone(&layout) });
     // There may be more segments than a process may have open files.
     let disk: Arc<dyn Disk> =
         Arc::new(PooledDisk::new(Arc::clone(&watched), options.open_files_max));
@@ -345,7 +345,7 @@ fn open(arguments: StoreArguments) -> Result<StoreState, OpenError> {
         vitals,
         handle: StoreHandle {
             journals: journals.into(),
-            layout: Arc::new(layout),
+            layout,
             placement: Arc::new(Mutex::new(recovered.placement)),
             epoch_floor: context.epoch_floor,
             reads,

@@ -112,10 +112,8 @@ impl RunningNode {
         let arguments = node_arguments(&options, tier);
         let start = arguments.registration.clone();
         let tree = start_node(arguments).await.map_err(|error| {
-            Failure::failed(format!("cannot start the node: {error}")).help(format!(
-                "nothing was changed; the data directory is {}",
-                options.data_directory.path().display()
-            ))
+            Failure::failed(format!("cannot start the node: {error}"))
+                .help(format!("the data directory is {}", options.data_directory.path().display()))
         })?;
         let pharaoh_endpoints = options.settings.pharaoh_endpoints.clone();
         let (restored, was_clean) = (options.restored, options.data_directory.was_clean());

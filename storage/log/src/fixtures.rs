@@ -9,7 +9,7 @@
 use crate::tests::sessions::in_session;
 use crate::tests::test_store::{MemoryCheckpoints, P, STORE, TestStore, batch, pyramid, small};
 use crate::tests::transactions::store_with_transactions;
-use crate::{LogOptions, Scrubber, SessionState, paths, replica_list};
+use crate::{LogOptions, Scrubber, SessionState, journal_progress, paths, replica_list};
 use pyralog_env::sim::SimDisk;
 use pyralog_env::{Disk, MonotonicTime};
 use pyralog_model::{
@@ -100,7 +100,8 @@ fn the_format_of_resume_snapshots_is_unchanged() {
 }
 
 #[test]
-fn the_format_of_replica_lists_is_unchanged() {
+fn the_formats_about_further_journals_are_unchanged() {
+    assert_matches_fixture("v1.progress", &journal_progress::encode(1 << 40, STORE, 3));
     let partitions = [P, PartitionId::new(1 << 40, 9)].into();
     assert_matches_fixture("v1.replicas", &replica_list::encode(&partitions, STORE, 3));
 }

@@ -48,6 +48,7 @@ mod follower;
 mod frame;
 mod helper_threads;
 mod journal;
+mod journal_progress;
 mod keyed_crc;
 mod little_endian;
 mod mutation;
@@ -92,6 +93,7 @@ pub use follower::FollowerPosition;
 pub use frame::{FrameHeader, FrameKind};
 pub use helper_threads::HelperThreads;
 pub use journal::{JOURNALS_DIR, JOURNALS_MAX, JournalFolder, has_partition, has_records};
+pub use journal_progress::JournalProgress;
 pub use mutation::LogMutation;
 pub use options::LogOptions;
 pub use partition_log::{

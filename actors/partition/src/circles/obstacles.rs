@@ -44,7 +44,8 @@ impl Circles {
     /// Why this store's replica makes no progress, or delays the others.
     pub fn obstacle(&self, id: PartitionId) -> Option<String> {
         if let Some(hang) = self.disk_hang() {
-            return Some(format!("its disk has not answered for {} s", hang.as_secs()));
+            let name = self.name_of_hung_disk();
+            return Some(format!("its {name} has not answered for {} s", hang.as_secs()));
         }
         let Some(circle) = self.circle_of(id) else {
             return Some("it cannot start the Raft group of the partition; see its log".to_owned());

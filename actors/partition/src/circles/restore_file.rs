@@ -9,6 +9,7 @@
 use crc_fast::crc32_iscsi;
 use pyralog_bugs::ClusterBug;
 use pyralog_env::Disk;
+use pyralog_log::JournalProgress;
 use pyralog_model::PartitionId;
 use pyralog_ouroboros::CircleNumber;
 use serde::{Deserialize, Serialize};
@@ -169,7 +170,8 @@ pub fn mark_restored(disk: &dyn Disk, groups_file: &Path) -> io::Result<()> {
     if disk.exists(groups_file)? {
         disk.remove_file(groups_file)?;
     }
-    groups_file.parent().map_or(Ok(()), |folder| disk.sync_dir(folder))
+    // This also syncs the folder.
+    groups_file.parent().map_or(Ok(()), |folder| JournalProgress::forget_all(disk, folder))
 }
 
 fn path_beside(groups_file: &Path) -> PathBuf {

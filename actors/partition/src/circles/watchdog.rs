@@ -23,12 +23,20 @@ impl Circles {
         (hangs && !ClusterBug::HungDiskStays.is_planted()).then_some(age)
     }
 
+    /// `disk`, with its folder if the node has several.
+    pub(super) fn name_of_hung_disk(&self) -> String {
+        let store = self.registry().store();
+        let path = store.as_ref().and_then(|store| store.slowest_of_disks());
+        path.map_or("disk".to_owned(), |path| format!("disk of {}", path.display()))
+    }
+
     /// Returns true if the disk hangs, and logs each change of that.
     pub(super) fn check_disk(&self) -> bool {
         let hangs = self.disk_hang().is_some();
         match (self.0.did_disk_hang.swap(hangs, Ordering::AcqRel), hangs) {
             (false, true) => {
-                tracing::error!("the disk does not answer; other nodes take over the partitions")
+                let name = self.name_of_hung_disk();
+                tracing::error!("the {name} does not answer; other nodes take over the partitions")
             }
             (true, false) => tracing::info!("the disk answers again"),
             _ => {}

@@ -59,6 +59,11 @@ impl StoreLayout {
         self.disks.len()
     }
 
+    /// The position of the disk that has this file.
+    pub(super) fn disk_at(&self, path: &Path) -> usize {
+        self.disks.iter().position(|disk| path.starts_with(&disk.path)).unwrap_or(0)
+    }
+
     pub(super) fn journals_on(&self, disk: usize) -> impl Iterator<Item = usize> {
         (0..self.journals.len()).filter(move |journal| self.journals[*journal].1 == disk)
     }
@@ -79,6 +84,12 @@ impl StoreHandle {
             });
         }
         Ok(disks)
+    }
+
+    /// The folder of the disk with the oldest unfinished write. `None` if the store has only one disk.
+    pub(crate) fn slowest_of_disks(&self) -> Option<&Path> {
+        let disks = Some(&self.layout.disks).filter(|disks| disks.len() > 1)?;
+        Some(&disks[self.write_watch.disk_of_oldest_write()].path)
     }
 
     /// Chooses the journal of a replica that a move brings. Call it before `create_partition`.

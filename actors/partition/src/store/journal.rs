@@ -15,7 +15,7 @@ use super::unsynced_committer::UnsyncedGroupCommitter;
 use super::write_watch::WriteWatch;
 use pyralog_disk::{HealthLatch, OwnedThread};
 use pyralog_env::{Clock, Disk};
-use pyralog_log::{Committer, ReplicaList, SegmentWriter, UnsyncedCommitter};
+use pyralog_log::{Committer, JournalProgress, ReplicaList, SegmentWriter, UnsyncedCommitter};
 use pyralog_model::Durability;
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -61,6 +61,8 @@ pub(super) struct RecoveredJournal {
     pub(super) writer: SegmentWriter,
     /// The first journal needs none, because it is never lost alone.
     pub(super) list: Option<ReplicaList>,
+    /// Only a journal on a further disk has one.
+    pub(super) progress: Option<JournalProgress>,
     pub(super) cleanup: CleanupOptions,
 }
 
@@ -118,6 +120,9 @@ impl Journal {
             journal,
             writer: recovered.writer,
             list: recovered.list,
+            progress: recovered.progress,
+            write_watch: Arc::clone(&context.write_watch),
+            counted_syncs: 0,
             epoch_floor: context.epoch_floor.clone(),
             queue: writer_queue,
             reports,

@@ -8,7 +8,8 @@ use super::{CleanupOptions, DamagedPartitions, OpenError, Partitions, StoreArgum
 use pyralog_checkpoints::MetaCheckpointStore;
 use pyralog_env::Disk;
 use pyralog_log::{
-    HelperThreads, JournalFolder, LogError, LogOptions, RecoveryReport, ReplicaList,
+    HelperThreads, JournalFolder, JournalProgress, LogError, LogOptions, RecoveryReport,
+    ReplicaList,
 };
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -29,12 +30,15 @@ pub(super) fn recover_journals(
     layout: &StoreLayout,
     (disk, pooled): (&Arc<dyn Disk>, &Arc<dyn Disk>),
 ) -> Result<RecoveredJournals, OpenError> {
+    let mut progress = vec![None];
+    for (journal, (_, disk_index)) in arguments.further_journals.iter().zip(&layout.journals[1..]) {
+        check_not_emptied(&**disk, arguments, journal)?;
+        let is_on_further_disk = *disk_index > 0;
+        progress.push(is_on_further_disk.then(|| check_age(disk, arguments, journal)).transpose()?);
+    }
     let recover = |index: usize| -> Result<_, OpenError> {
         let (directory, options) =
             (&layout.journals[index].0, log_options(arguments, layout, index));
-        if let Some(further) = index.checked_sub(1) {
-            check_not_emptied(&**disk, arguments, &arguments.further_journals[further])?;
-        }
         disk.create_dir_all(directory)?;
         let checkpoints =
             MetaCheckpointStore::open(Arc::clone(disk), &directory.join("meta.redb"))?;
@@ -76,6 +80,7 @@ pub(super) fn recover_journals(
         let open_list = |number| {
             ReplicaList::open(Arc::clone(disk), &arguments.pyramid, arguments.store, number, ids)
         };
+        progress[index].iter_mut().try_for_each(JournalProgress::advance)?;
         all.epoch_floor.include(&recovered.writer);
         all.partitions.extend(recovered.partitions);
         all.damaged.extend(recovered.damaged);
@@ -89,6 +94,7 @@ pub(super) fn recover_journals(
             unsynced_committer: recovered.unsynced_committer,
             writer: recovered.writer,
             list: number.map(open_list).transpose()?,
+            progress: progress[index].take(),
             cleanup: cleanup_options(arguments, layout, index),
         });
     }
@@ -111,6 +117,19 @@ fn check_not_emptied(
         return Err(format!("{path} had {replicas} replicas, and its files are gone; restore them, or give up the disk with --lost-disk").into());
     }
     Ok(())
+}
+
+/// Recovery would take a snapshot of one disk for that disk after a power failure.
+fn check_age(
+    disk: &Arc<dyn Disk>,
+    arguments: &StoreArguments,
+    journal: &JournalFolder,
+) -> Result<JournalProgress, OpenError> {
+    let progress =
+        JournalProgress::read(Arc::clone(disk), &arguments.pyramid, arguments.store, journal)?;
+    let Some(age) = progress.mismatch() else { return Ok(progress) };
+    let path = journal.disk.display();
+    Err(format!("{path} is {age} than the data directory; if one of them was rolled back to a snapshot, start once with --restored").into())
 }
 
 /// The journals divide the budgets of the node.

@@ -5,11 +5,12 @@
 //! create segments, when they write directly to them.
 
 use super::epoch_floor::NodeEpochFloor;
+use super::write_watch::WriteWatch;
 use pyralog_disk::HealthLatch;
 use pyralog_env::{Clock, MonotonicTime};
 use pyralog_log::{
-    LogError, PartitionLog, ReplacementOutcome, ReplicaList, RetentionAction, SegmentReplacement,
-    SegmentWriter, WriterReport, WriterTask,
+    JournalProgress, LogError, PartitionLog, ReplacementOutcome, ReplicaList, RetentionAction,
+    SegmentReplacement, SegmentWriter, WriterReport, WriterTask,
 };
 use pyralog_model::{Durability, LeaderEpoch, LogNumber, Offset, PartitionId};
 use std::collections::{BTreeMap, VecDeque};
@@ -73,6 +74,10 @@ pub(crate) struct SegmentWriterThread {
     pub(crate) journal: usize,
     pub(crate) writer: SegmentWriter,
     pub(crate) list: Option<ReplicaList>,
+    pub(crate) progress: Option<JournalProgress>,
+    pub(crate) write_watch: Arc<WriteWatch>,
+    /// The syncs of the journal when its progress was last advanced.
+    pub(crate) counted_syncs: usize,
     pub(crate) epoch_floor: NodeEpochFloor,
     pub(crate) queue: Receiver<SegmentWriterJob>,
     pub(crate) reports: SyncSender<WriterReport>,
@@ -144,6 +149,7 @@ impl SegmentWriterThread {
             self.run_tasks();
             if self.clock.monotonic().since(self.marks_saved_at) >= MARKS_INTERVAL {
                 self.save_marks();
+                self.advance_progress();
             }
         }
     }
@@ -202,6 +208,17 @@ impl SegmentWriterThread {
         // `change` reports a failure. On a full disk, the older marks stay valid.
         let _ = self.change(|writer| writer.save_marks(&logs));
         self.marks_saved_at = self.clock.monotonic();
+    }
+
+    fn advance_progress(&mut self) {
+        let syncs = self.write_watch.syncs_of(self.journal);
+        if std::mem::replace(&mut self.counted_syncs, syncs) != syncs
+            && let Some(mut progress) = self.progress.take()
+        {
+            // `change` reports a failure.
+            let _ = self.change(|_| progress.advance());
+            self.progress = Some(progress);
+        }
     }
 
     /// Runs the committers' tasks until none is left or the disk is full.

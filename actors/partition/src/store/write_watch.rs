@@ -3,6 +3,7 @@
 //! The store uses its disk through a [`WatchedDisk`]. Each operation that changes the disk holds a
 //! slot with the time at which it began, whichever thread runs it. Reading the slots takes no lock.
 
+use super::disks::StoreLayout;
 use pyralog_env::{Clock, Disk, DiskEntry, DiskFile, FileMapping, MonotonicTime, WallMillis};
 use std::cell::Cell;
 use std::io;
@@ -34,9 +35,16 @@ pub(crate) fn ignore_this_thread() {
 #[derive(Debug)]
 pub(crate) struct WriteWatch {
     clock: Arc<dyn Clock>,
-    /// When each unfinished operation began, in nanoseconds.
-    began: Vec<AtomicU64>,
+    slots: Vec<WriteSlot>,
     journals: Vec<RecentSyncs>,
+}
+
+#[derive(Debug)]
+struct WriteSlot {
+    /// When the unfinished operation began, in nanoseconds.
+    began: AtomicU64,
+    /// The position of its disk.
+    disk: AtomicUsize,
 }
 
 #[derive(Debug, Default)]
@@ -59,9 +67,10 @@ impl Drop for RunningWrite<'_> {
 
 impl WriteWatch {
     pub(crate) fn new(clock: Arc<dyn Clock>, journals: usize) -> WriteWatch {
+        let free = |_| WriteSlot { began: AtomicU64::new(FREE), disk: AtomicUsize::new(0) };
         WriteWatch {
             clock,
-            began: (0..SLOTS * journals).map(|_| AtomicU64::new(FREE)).collect(),
+            slots: (0..SLOTS * journals).map(free).collect(),
             journals: (0..journals).map(|_| RecentSyncs::default()).collect(),
         }
     }
@@ -70,8 +79,14 @@ impl WriteWatch {
     pub(crate) fn oldest_write_age(&self) -> Duration {
         // The time is taken first, so that a pause of this thread adds nothing to the age.
         let now = self.clock.monotonic();
-        let oldest = self.began.iter().map(|slot| slot.load(Ordering::Relaxed)).min();
+        let oldest = self.slots.iter().map(|slot| slot.began.load(Ordering::Relaxed)).min();
         now.since(MonotonicTime(oldest.unwrap_or(FREE).min(now.0)))
+    }
+
+    /// The position of that operation's disk.
+    pub(crate) fn disk_of_oldest_write(&self) -> usize {
+        let oldest = self.slots.iter().min_by_key(|slot| slot.began.load(Ordering::Relaxed));
+        oldest.map_or(0, |slot| slot.disk.load(Ordering::Relaxed))
     }
 
     /// Adds the duration of a commit that has synced.
@@ -81,6 +96,11 @@ impl WriteWatch {
         let nanos = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
         recent.sync_nanos[index].store(nanos, Ordering::Relaxed);
         recent.synced_at.store(self.clock.monotonic().0, Ordering::Relaxed);
+    }
+
+    /// How many commits of a journal have synced.
+    pub(crate) fn syncs_of(&self, journal: usize) -> usize {
+        self.journals[journal].syncs.load(Ordering::Relaxed)
     }
 
     /// The time since the last commit that has synced. `None` before the first one.
@@ -100,17 +120,19 @@ impl WriteWatch {
         self.journals.iter().map(RecentSyncs::last).max().unwrap_or(MonotonicTime(0))
     }
 
-    fn run<T>(&self, write: impl FnOnce() -> T) -> T {
-        let _running = IS_WATCHED.get().then(|| self.begin());
+    fn run<T>(&self, disk: usize, write: impl FnOnce() -> T) -> T {
+        let _running = IS_WATCHED.get().then(|| self.begin(disk));
         write()
     }
 
-    fn begin(&self) -> Option<RunningWrite<'_>> {
+    fn begin(&self, disk: usize) -> Option<RunningWrite<'_>> {
         let now = self.clock.monotonic().0;
-        let take = |slot: &&AtomicU64| {
-            slot.compare_exchange(FREE, now, Ordering::Relaxed, Ordering::Relaxed).is_ok()
+        let take = |slot: &&WriteSlot| {
+            slot.began.compare_exchange(FREE, now, Ordering::Relaxed, Ordering::Relaxed).is_ok()
         };
-        self.began.iter().find(take).map(RunningWrite)
+        let slot = self.slots.iter().find(take)?;
+        slot.disk.store(disk, Ordering::Relaxed);
+        Some(RunningWrite(&slot.began))
     }
 }
 
@@ -131,35 +153,42 @@ impl RecentSyncs {
 pub(crate) struct WatchedDisk {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) watch: Arc<WriteWatch>,
+    pub(super) layout: Arc<StoreLayout>,
 }
 
 #[derive(Debug)]
 struct WatchedFile {
     file: Arc<dyn DiskFile>,
     watch: Arc<WriteWatch>,
+    disk: usize,
 }
 
 impl WatchedDisk {
-    fn watched(&self, file: Arc<dyn DiskFile>) -> Arc<dyn DiskFile> {
-        Arc::new(WatchedFile { file, watch: Arc::clone(&self.watch) })
+    fn run<T>(&self, path: &Path, write: impl FnOnce() -> T) -> T {
+        self.watch.run(self.layout.disk_at(path), write)
+    }
+
+    fn watched(&self, path: &Path, file: Arc<dyn DiskFile>) -> Arc<dyn DiskFile> {
+        let (watch, disk) = (Arc::clone(&self.watch), self.layout.disk_at(path));
+        Arc::new(WatchedFile { file, watch, disk })
     }
 }
 
 impl Disk for WatchedDisk {
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
-        self.watch.run(|| self.disk.create_dir_all(path))
+        self.run(path, || self.disk.create_dir_all(path))
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
-        self.watch.run(|| self.disk.create(path)).map(|file| self.watched(file))
+        self.run(path, || self.disk.create(path)).map(|file| self.watched(path, file))
     }
 
     fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
-        self.disk.open(path).map(|file| self.watched(file))
+        self.disk.open(path).map(|file| self.watched(path, file))
     }
 
     fn open_durable(&self, path: &Path) -> io::Result<Option<Arc<dyn DiskFile>>> {
-        Ok(self.disk.open_durable(path)?.map(|file| self.watched(file)))
+        Ok(self.disk.open_durable(path)?.map(|file| self.watched(path, file)))
     }
 
     fn exists(&self, path: &Path) -> io::Result<bool> {
@@ -171,11 +200,11 @@ impl Disk for WatchedDisk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.watch.run(|| self.disk.rename(from, to))
+        self.run(from, || self.disk.rename(from, to))
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
-        self.watch.run(|| self.disk.remove_file(path))
+        self.run(path, || self.disk.remove_file(path))
     }
 
     /// This is not watched, because it can take long for a large directory on a healthy disk.
@@ -184,7 +213,7 @@ impl Disk for WatchedDisk {
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        self.watch.run(|| self.disk.sync_dir(dir))
+        self.run(dir, || self.disk.sync_dir(dir))
     }
 
     fn free_bytes(&self, path: &Path) -> io::Result<u64> {
@@ -210,27 +239,27 @@ impl DiskFile for WatchedFile {
     }
 
     fn write_all_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
-        self.watch.run(|| self.file.write_all_at(bytes, position))
+        self.watch.run(self.disk, || self.file.write_all_at(bytes, position))
     }
 
     fn rewrite_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
-        self.watch.run(|| self.file.rewrite_at(bytes, position))
+        self.watch.run(self.disk, || self.file.rewrite_at(bytes, position))
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.watch.run(|| self.file.set_len(len))
+        self.watch.run(self.disk, || self.file.set_len(len))
     }
 
     fn allocate(&self, bytes: u64) -> io::Result<()> {
-        self.watch.run(|| self.file.allocate(bytes))
+        self.watch.run(self.disk, || self.file.allocate(bytes))
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.watch.run(|| self.file.sync_data())
+        self.watch.run(self.disk, || self.file.sync_data())
     }
 
     fn sync_all(&self) -> io::Result<()> {
-        self.watch.run(|| self.file.sync_all())
+        self.watch.run(self.disk, || self.file.sync_all())
     }
 
     fn release_pages(&self, position: u64, bytes: u64) {
@@ -238,7 +267,7 @@ impl DiskFile for WatchedFile {
     }
 
     fn start_writing(&self, position: u64, bytes: u64) {
-        self.watch.run(|| self.file.start_writing(position, bytes));
+        self.watch.run(self.disk, || self.file.start_writing(position, bytes));
     }
 
     fn map(&self) -> io::Result<Option<Arc<dyn FileMapping>>> {
@@ -264,12 +293,14 @@ mod tests {
     fn the_oldest_unfinished_write_gives_the_age() {
         let clock = Arc::new(SimClock::new(WallMillis(0)));
         let watch = WriteWatch::new(Arc::clone(&clock) as Arc<dyn Clock>, 1);
-        let first = watch.begin();
+        let first = watch.begin(3);
         clock.advance(Duration::from_secs(2));
-        watch.run(|| {
+        watch.run(5, || {
             clock.advance(Duration::from_secs(1));
             assert_eq!(watch.oldest_write_age(), Duration::from_secs(3));
+            assert_eq!(watch.disk_of_oldest_write(), 3);
             drop(first);
+            assert_eq!(watch.disk_of_oldest_write(), 5);
             assert_eq!(watch.oldest_write_age(), Duration::from_secs(1));
         });
         assert_eq!(watch.oldest_write_age(), Duration::ZERO);

@@ -51,7 +51,8 @@ pub(super) fn find_unknown_files(dir: &Path, report: &mut VerifyReport) {
         let dir = dir.join(folder);
         let Ok(entries) = ReadOnlyDisk.list(&dir) else { continue };
         let is_known = |name: &str| {
-            known.contains(&name) || folder == "pyramid" && name.starts_with("replicas-")
+            let is_about_journal = name.starts_with("replicas-") || name.starts_with("progress-");
+            known.contains(&name) || folder == "pyramid" && is_about_journal
         };
         for entry in entries.iter().filter(|entry| !is_known(&entry.name)) {
             let complete_name = entry.name.strip_suffix(".new");

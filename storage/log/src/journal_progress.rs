@@ -1,0 +1,175 @@
+//! The file `progress` of a journal on a further disk, and its copy `progress-N` in the first journal. They show that
+//! one of the two disks was rolled back to a snapshot from the same run of the node.
+//!
+//! ```text
+//!   ├─ "PYRAPRG1" 8 ─┼─ CRC-32C 4 ─┼─ journal 4 ─┼─ count 8 ─┤      little-endian
+//! ```
+//!
+//! The CRC covers the rest, and is keyed by the store. The count grows while the journal commits. Each value is synced in
+//! the journal, and then in the copy. So the journal is at most one ahead, and never behind.
+
+use crate::JournalFolder;
+use crate::LogError;
+use crate::derived_file::read_derived_file;
+use crate::error::{io_error, sync_error};
+use crate::keyed_crc::keyed_crc;
+use crate::little_endian::{u32_at, u64_at};
+use crate::segment_writer::ignore_disk_full;
+use pyralog_env::Disk;
+use pyralog_model::StoreId;
+use std::cmp::Ordering;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+const MAGIC: [u8; 8] = *b"PYRAPRG1";
+const FILE_BYTES: usize = 24;
+const COPY_PREFIX: &str = "progress-";
+
+/// The count of one journal.
+#[derive(Debug)]
+pub struct JournalProgress {
+    disk: Arc<dyn Disk>,
+    /// The journal's file, and the copy.
+    paths: [PathBuf; 2],
+    store: StoreId,
+    journal: u32,
+    count: u64,
+    /// Both files have `count`.
+    is_stored: bool,
+    age: Ordering,
+}
+
+impl JournalProgress {
+    /// Reads both files, and changes nothing. One that is missing or damaged takes the count of the other.
+    ///
+    /// # Errors
+    /// A disk cannot be read.
+    pub fn read(
+        disk: Arc<dyn Disk>,
+        pyramid: &Path,
+        store: StoreId,
+        folder: &JournalFolder,
+    ) -> Result<JournalProgress, LogError> {
+        let journal = folder.number;
+        let paths =
+            [folder.path().join("progress"), pyramid.join(format!("{COPY_PREFIX}{journal}"))];
+        let count_in = |path| -> Result<_, LogError> {
+            Ok(read_derived_file(&*disk, path)?.and_then(|bytes| decode(&bytes, store, journal)))
+        };
+        let (own, copy) = (count_in(&paths[0])?, count_in(&paths[1])?);
+        let age = match own.zip(copy) {
+            Some((own, copy)) if own != copy.saturating_add(1) => own.cmp(&copy),
+            _ => Ordering::Equal,
+        };
+        let count = own.or(copy).unwrap_or(0);
+        Ok(JournalProgress { disk, paths, store, journal, count, is_stored: false, age })
+    }
+
+    /// How the journal differs from the data directory: `older` or `newer`. `None` if both are from one time.
+    pub fn mismatch(&self) -> Option<&'static str> {
+        self.age.is_ne().then_some(if self.age.is_lt() { "older" } else { "newer" })
+    }
+
+    /// Raises the count durably. On a full disk it stays.
+    ///
+    /// # Errors
+    /// Another error of a disk.
+    pub fn advance(&mut self) -> Result<(), LogError> {
+        assert!(self.age.is_eq(), "the journal must not be used");
+        ignore_disk_full(self.write().and_then(|()| {
+            (self.count, self.is_stored) = (self.count + 1, false);
+            self.write()
+        }))
+    }
+
+    /// Removes all copies, so that the next start accepts journals of any age.
+    ///
+    /// # Errors
+    /// An error of the disk.
+    pub fn forget_all(disk: &dyn Disk, pyramid: &Path) -> io::Result<()> {
+        for entry in disk.list(pyramid)?.iter().filter(|it| it.name.starts_with(COPY_PREFIX)) {
+            disk.remove_file(&pyramid.join(&entry.name))?;
+        }
+        disk.sync_dir(pyramid)
+    }
+
+    fn write(&mut self) -> Result<(), LogError> {
+        if self.is_stored {
+            return Ok(());
+        }
+        let bytes = encode(self.count, self.store, self.journal);
+        for path in &self.paths {
+            let is_new = !self.disk.exists(path).map_err(io_error("cannot look at", path))?;
+            let file = if is_new { self.disk.create(path) } else { self.disk.open(path) };
+            let file = file.map_err(io_error("cannot open", path))?;
+            file.write_all_at(&bytes, 0).map_err(io_error("cannot write", path))?;
+            file.sync_data().map_err(sync_error(path))?;
+            if let Some(folder) = path.parent().filter(|_| is_new) {
+                self.disk.sync_dir(folder).map_err(sync_error(folder))?;
+            }
+        }
+        self.is_stored = true;
+        Ok(())
+    }
+}
+
+pub(crate) fn encode(count: u64, store: StoreId, journal: u32) -> Vec<u8> {
+    let body = [&journal.to_le_bytes()[..], &count.to_le_bytes()].concat();
+    [&MAGIC[..], &keyed_crc(store, &[&body]).to_le_bytes(), &body].concat()
+}
+
+fn decode(bytes: &[u8], store: StoreId, journal: u32) -> Option<u64> {
+    let bytes = bytes.get(..FILE_BYTES)?;
+    let is_valid = bytes[..8] == MAGIC
+        && u32_at(bytes, 8) == keyed_crc(store, &[&bytes[12..]])
+        && u32_at(bytes, 12) == journal;
+    is_valid.then(|| u64_at(bytes, 16))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pyralog_env::sim::SimDisk;
+
+    fn read(disk: &SimDisk) -> JournalProgress {
+        let folder = JournalFolder { number: 1, disk: "/disk".into(), shares_space: false };
+        for dir in [&folder.path(), Path::new("/data")] {
+            disk.create_dir_all(dir).unwrap();
+            dir.ancestors().for_each(|dir| disk.sync_dir(dir).unwrap());
+        }
+        JournalProgress::read(Arc::new(disk.clone()), Path::new("/data"), StoreId(5), &folder)
+            .unwrap()
+    }
+
+    #[test]
+    fn no_power_cut_looks_like_a_rollback() {
+        for seed in 0..300 {
+            let disk = SimDisk::new(seed);
+            for cut in [seed % 30, seed / 10, seed % 7] {
+                let mut progress = read(&disk);
+                assert_eq!(progress.mismatch(), None, "seed {seed}");
+                disk.arm_crash_at(cut);
+                assert!((0..30).any(|_| progress.advance().is_err()));
+                disk.crash(seed);
+            }
+            assert_eq!(read(&disk).mismatch(), None, "seed {seed}");
+        }
+    }
+
+    #[test]
+    fn a_rollback_of_either_disk_is_noticed_until_it_is_accepted() {
+        for (file, age) in [(0, "older"), (1, "newer")] {
+            let disk = SimDisk::new(1);
+            let mut progress = read(&disk);
+            progress.advance().unwrap();
+            let path = progress.paths[file].clone();
+            let snapshot = disk.read_file(&path).unwrap();
+            (0..=file).for_each(|_| progress.advance().unwrap());
+            disk.open(&path).unwrap().write_all_at(&snapshot, 0).unwrap();
+            assert_eq!(read(&disk).mismatch(), Some(age));
+            JournalProgress::forget_all(&disk, Path::new("/data")).unwrap();
+            assert_eq!(read(&disk).mismatch(), None);
+        }
+    }
+}
