@@ -237,6 +237,11 @@ pub fn check_error_code(code: i16, log: &str, partition: i32) -> Result<(), Fail
     Err(Failure::failed(format!("request for partition {partition} of '{log}' failed: {name}")))
 }
 
+/// True if [`check_error_code`] has found that another node leads the partition.
+pub fn is_leader_change(failure: &Failure) -> bool {
+    failure.message().contains(&format!("{:?}", kafka_protocol::ResponseError::NotLeaderOrFollower))
+}
+
 /// Converts the name of a log to the codec's type.
 pub fn topic_name(log: &str) -> TopicName {
     StrBytes::from_string(log.to_owned()).into()

@@ -6,6 +6,7 @@ mod report;
 
 use super::produce::{self, ProduceBench};
 use super::{LatencyHistogram, ThroughputReport};
+use crate::kafka_client::is_leader_change;
 use crate::signals::ShutdownSignals;
 use clap::Args;
 use cluster::ComparedCluster;
@@ -53,6 +54,7 @@ const RECORD_BYTES: u32 = 1_000;
 /// A rate is steady when this many steps in a row exceed the best earlier one by no more than [`STEADY_RATIO`].
 const STEADY_STEPS: usize = 3;
 const STEADY_RATIO: f64 = 1.02;
+const REPEATS_MAX: usize = 3;
 
 const LOADS: [CompareLoad; 4] = [
     CompareLoad { name: "1 producer", connections: 1, batch_bytes: RECORD_BYTES, in_flight: 1 },
@@ -161,20 +163,46 @@ async fn compare_application(
     }
     for cluster in clusters.iter().filter(|_| arguments.warm_up > 0) {
         print_note(&format!("application: warming up {}", cluster.bootstrap));
-        application::measure(cluster, arguments.warm_up * STEADY_STEPS as u64).await?;
+        let seconds = arguments.warm_up * STEADY_STEPS as u64;
+        with_steady_leaders(async || application::measure(cluster, seconds).await).await?;
     }
     let mut delays = [LatencyHistogram::default(), LatencyHistogram::default()];
     for round in 1..=arguments.rounds {
         print_note(&format!("application: round {round} of {}", arguments.rounds));
         for (cluster, delays) in clusters.iter().zip(&mut delays) {
             rustix::fs::sync();
-            delays.add(&application::measure(cluster, arguments.seconds).await?);
+            let round = async || application::measure(cluster, arguments.seconds).await;
+            delays.add(&with_steady_leaders(round).await?);
         }
     }
     Ok(ComparedApplication::new(&delays))
 }
 
+/// Repeats a round that a change of leader has ended. A new log may move to its preferred leaders after some seconds.
+async fn with_steady_leaders<T>(
+    mut round: impl AsyncFnMut() -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    for _ in 0..REPEATS_MAX {
+        match round().await {
+            Err(failure) if is_leader_change(&failure) => {
+                print_note(&format!("the round is repeated: {}", failure.message()));
+            }
+            result => return result,
+        }
+    }
+    round().await
+}
+
 async fn measure(
+    arguments: &CompareBench,
+    load: &CompareLoad,
+    cluster: &mut ComparedCluster,
+    seconds: u64,
+) -> Result<ThroughputReport, Failure> {
+    with_steady_leaders(async || measure_once(arguments, load, cluster, seconds).await).await
+}
+
+async fn measure_once(
     arguments: &CompareBench,
     load: &CompareLoad,
     cluster: &mut ComparedCluster,
@@ -209,6 +237,19 @@ async fn measure(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn only_a_change_of_leader_repeats_a_round() {
+        for (codes, rounds, succeeds) in
+            [([6, 6, 0, 0, 0], 3, true), ([6, 56, 0, 0, 0], 2, false), ([6; 5], 4, false)]
+        {
+            let mut rest = codes.iter();
+            let round =
+                async || crate::kafka_client::check_error_code(*rest.next().unwrap(), "a", 0);
+            let result = with_steady_leaders(round).await;
+            assert_eq!((codes.len() - rest.len(), result.is_ok()), (rounds, succeeds));
+        }
+    }
 
     #[test]
     fn a_rate_is_steady_after_three_steps_without_a_gain() {
