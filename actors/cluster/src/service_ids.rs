@@ -75,7 +75,7 @@ pub enum StreamServiceId {
     /// The stages and rows of a join that runs on several nodes: `pyralog_query`.
     QueryShuffles = 6,
     /// Like `Replication`, for a share of the partitions.
-    ReplicationShare = 7,
+    ReplicationSlots = 7,
 }
 
 impl From<CallServiceId> for u16 {

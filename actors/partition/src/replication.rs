@@ -21,7 +21,7 @@ mod links;
 mod outbox;
 mod replica;
 mod replicated_start;
-mod stream_share;
+mod stream_slots;
 
 pub(crate) use inbox::OwnedReplica;
 pub use links::{ReplicaLinks, replication_child};

@@ -1,5 +1,5 @@
 //! Streams between the copies of partitions. A node has up to eight streams to each other node for what it
-//! sends. Each partition uses one of them: see `stream_share`.
+//! sends. Each partition uses one of them: see `stream_slots`.
 //!
 //! ```text
 //!   Replica ──▶ outbox of the peer ──▶ stream ──▶ reader ──▶ inbox of the replica
@@ -14,7 +14,7 @@ use super::frame::ReplicaFrame;
 use super::inbox::ReplicaInbox;
 use super::outbox::{Outbox, Urgency, lock};
 use super::replica::ReplicaEvent;
-use super::stream_share::{STREAMS_MAX, StreamShare, slot_of};
+use super::stream_slots::{STREAMS_MAX, StreamSlots, slot_of};
 use crate::circles::link_endpoint;
 use crate::store::{AppendObserver, TurnThread};
 use futures::poll;
@@ -135,7 +135,7 @@ impl ReplicaLinks {
             threads_max,
         }));
         for (service, has_header) in
-            [(StreamServiceId::Replication, false), (StreamServiceId::ReplicationShare, true)]
+            [(StreamServiceId::Replication, false), (StreamServiceId::ReplicationSlots, true)]
         {
             links.serve_streams(
                 service,
@@ -173,8 +173,8 @@ impl ReplicaLinks {
         urgency: Urgency,
     ) {
         let peer = self.peer(to);
-        let share = StreamShare::of(partition, peer.streams.load(Ordering::Acquire));
-        let outbox = &peer.outboxes[share.index];
+        let slots = StreamSlots::of(partition, peer.streams.load(Ordering::Acquire));
+        let outbox = &peer.outboxes[slots.index];
         outbox.queue(ReplicaFrame { partition, message }.encode(), urgency);
         if urgency == Urgency::NextFlush {
             let mut unflushed = lock(&self.0.unflushed);
@@ -217,7 +217,7 @@ impl ReplicaLinks {
             self.0.peer_added.notify_one();
             Arc::new(Peer {
                 store,
-                outboxes: (0..StreamShare::count_for(self.0.threads_max))
+                outboxes: (0..StreamSlots::count_for(self.0.threads_max))
                     .map(|_| Arc::default())
                     .collect(),
                 streams: AtomicUsize::new(1),
@@ -228,9 +228,9 @@ impl ReplicaLinks {
     }
 
     /// There is a new stream to or from this peer.
-    fn connected(&self, store: StoreId, share: StreamShare) {
+    fn connected(&self, store: StoreId, slots: StreamSlots) {
         let partitions = self.0.partitions.read().unwrap_or_else(PoisonError::into_inner);
-        for (_, inbox) in partitions.iter().filter(|(id, _)| share.has_slot(slot_of(**id))) {
+        for (_, inbox) in partitions.iter().filter(|(id, _)| slots.has_slot(slot_of(**id))) {
             inbox.deliver(ReplicaEvent::Member(MemberEvent::Connected(store)));
         }
     }
@@ -240,22 +240,22 @@ impl ReplicaLinks {
         let mut interval = RECONNECT_INTERVAL_MIN;
         loop {
             if peer.outboxes.len() > 1 {
-                self.keep_shares_connected(&peer).await;
+                self.keep_streams_connected(&peer).await;
             }
             peer.streams.store(1, Ordering::Release);
-            self.connect_once(&peer, StreamShare::ALL, &mut interval).await;
+            self.connect_once(&peer, StreamSlots::ALL, &mut interval).await;
         }
     }
 
     /// Returns if the peer does not offer several streams.
-    async fn keep_shares_connected(&self, peer: &Arc<Peer>) {
+    async fn keep_streams_connected(&self, peer: &Arc<Peer>) {
         peer.streams.store(peer.outboxes.len(), Ordering::Release);
         let mut tasks = JoinSet::new();
-        for share in StreamShare::all(peer.outboxes.len()) {
+        for slots in StreamSlots::all(peer.outboxes.len()) {
             let (links, peer, mut interval) =
                 (self.clone(), Arc::clone(peer), RECONNECT_INTERVAL_MIN);
             tasks.spawn(
-                async move { while links.connect_once(&peer, share, &mut interval).await {} },
+                async move { while links.connect_once(&peer, slots, &mut interval).await {} },
             );
         }
         if let Some(Err(Ok(panic))) =
@@ -267,17 +267,17 @@ impl ReplicaLinks {
     }
 
     /// Serves a stream until it ends, and pauses. Returns false if the peer does not offer its service.
-    async fn connect_once(&self, peer: &Peer, share: StreamShare, interval: &mut Duration) -> bool {
+    async fn connect_once(&self, peer: &Peer, slots: StreamSlots, interval: &mut Duration) -> bool {
         // A node that was removed is not dialled any more.
         let is_listed = |directory: &Arc<Directory>| directory.node_of_store(peer.store).is_some();
         let _ = self.0.hub.watch().wait_for(is_listed).await;
-        let (store, stream) = (peer.store, share.index);
-        let is_offered = match self.connect(store, share).await {
+        let (store, stream) = (peer.store, slots.index);
+        let is_offered = match self.connect(store, slots).await {
             Ok(connected) => {
                 *interval = RECONNECT_INTERVAL_MIN;
                 tracing::info!(%store, stream, "connected to a node with copies");
                 let error =
-                    peer.outboxes[stream].serve(connected, || self.connected(store, share)).await;
+                    peer.outboxes[stream].serve(connected, || self.connected(store, slots)).await;
                 tracing::info!(%store, stream, %error, "the connection to a node with copies ended");
                 true
             }
@@ -291,38 +291,38 @@ impl ReplicaLinks {
         is_offered
     }
 
-    async fn connect(&self, store: StoreId, share: StreamShare) -> Result<PeerStream, StreamError> {
+    async fn connect(&self, store: StoreId, slots: StreamSlots) -> Result<PeerStream, StreamError> {
         let unreachable = |cause: &str| StreamError::Unreachable(cause.to_owned());
         let endpoint = link_endpoint(&self.0.hub.directory(), store)
             .ok_or_else(|| unreachable("it has no address"))?;
-        let service = match share {
-            StreamShare::ALL => StreamServiceId::Replication,
-            _ => StreamServiceId::ReplicationShare,
+        let service = match slots {
+            StreamSlots::ALL => StreamServiceId::Replication,
+            _ => StreamServiceId::ReplicationSlots,
         };
         let mut stream = self.0.links.open_stream(&endpoint, service).await?;
         if stream.peer().store != store {
             return Err(unreachable("another node has its address"));
         }
-        if share != StreamShare::ALL {
-            let sent = stream.write_all(&share.encode()).await.and(stream.flush().await);
+        if slots != StreamSlots::ALL {
+            let sent = stream.write_all(&slots.encode()).await.and(stream.flush().await);
             sent.map_err(|error| unreachable(&error.to_string()))?;
         }
         Ok(stream)
     }
 
     /// Passes the messages of a stream to the partitions.
-    async fn read_frames(&self, stream: PeerStream, share: StreamShare) {
+    async fn read_frames(&self, stream: PeerStream, slots: StreamSlots) {
         let store = stream.peer().store;
         let number = {
             let mut inbound = lock(&self.0.inbound);
             let last = inbound.entry(store).or_default();
             let number = last.iter().max().unwrap_or(&0) + 1;
             (0..STREAMS_MAX)
-                .filter(|slot| share.has_slot(*slot))
+                .filter(|slot| slots.has_slot(*slot))
                 .for_each(|slot| last[slot] = number);
             number
         };
-        self.connected(store, share);
+        self.connected(store, slots);
         let mut reader = BufReader::with_capacity(BUFFER_BYTES, stream);
         let mut deliveries = Deliveries::default();
         loop {
@@ -378,7 +378,7 @@ impl ReplicaLinks {
 
 struct InboundStreams {
     links: ReplicaLinks,
-    /// A stream begins with its share. Otherwise it carries all partitions.
+    /// A stream begins with its slots. Otherwise it carries all partitions.
     has_header: bool,
 }
 
@@ -386,11 +386,11 @@ impl StreamService for InboundStreams {
     fn serve(&self, mut stream: PeerStream) -> ServiceFuture<()> {
         let (links, has_header) = (self.links.clone(), self.has_header);
         Box::pin(async move {
-            let mut header = StreamShare::ALL.encode();
+            let mut header = StreamSlots::ALL.encode();
             if (!has_header || stream.read_exact(&mut header).await.is_ok())
-                && let Some(share) = StreamShare::decode(header)
+                && let Some(slots) = StreamSlots::decode(header)
             {
-                links.read_frames(stream, share).await;
+                links.read_frames(stream, slots).await;
             }
         })
     }

@@ -16,11 +16,11 @@ use tokio::time::Instant;
 
 /// The delay before the next pass when the actor of a partition has stopped.
 const PARTITION_RESTART_DELAY: Duration = Duration::from_millis(50);
-/// A watch of fewer partitions ends with its fetch, and keeps no offsets.
-const KEPT_PARTITIONS_MIN: usize = 64;
-/// The log start and the epoch can change without a notification. The kept ones are at most this old.
-const KEEP_MAX: Duration = Duration::from_secs(1);
-/// What a kept partition takes of the memory for sessions.
+/// A watch of fewer partitions ends with its fetch, and caches no offsets.
+const CACHED_PARTITIONS_MIN: usize = 64;
+/// The log start and the epoch can change without a notification. The cached ones are at most this old.
+const CACHE_AGE_MAX: Duration = Duration::from_secs(1);
+/// What a cached partition takes of the memory for sessions.
 const PARTITION_BYTES: usize = 256;
 
 /// The partitions of a fetch that this node leads or follows.
@@ -31,7 +31,7 @@ pub(super) struct AppendWatch {
     pass: u64,
     /// Changes when this node begins or ceases to lead a partition.
     leaders: Option<Receiver<u64>>,
-    /// When the kept offsets were last discarded.
+    /// When the cached offsets were last discarded.
     refreshed_at: Option<Instant>,
     /// `Some` while the watch is kept between fetches.
     memory: Option<OwnedSemaphorePermit>,
@@ -53,7 +53,7 @@ impl AppendWatch {
         self.pass += 1;
         let has_new_leaders =
             self.leaders.as_ref().is_some_and(|it| it.has_changed().unwrap_or(true));
-        if has_new_leaders || self.refreshed_at.is_none_or(|at| at.elapsed() >= KEEP_MAX) {
+        if has_new_leaders || self.refreshed_at.is_none_or(|at| at.elapsed() >= CACHE_AGE_MAX) {
             self.leaders.iter_mut().for_each(Receiver::mark_unchanged);
             self.refreshed_at = Some(Instant::now());
             self.partitions.values_mut().for_each(|watched| watched.offsets = None);
@@ -61,7 +61,7 @@ impl AppendWatch {
     }
 
     /// Call this before a pass reads a partition, so that a record that is appended meanwhile ends the wait. Returns
-    /// the offsets of a kept partition.
+    /// the offsets of a cached partition.
     pub(super) fn mark_seen(
         &mut self,
         records: &Records,
@@ -97,7 +97,7 @@ impl AppendWatch {
     pub(super) fn end_fetch(&mut self, context: &KafkaContext) {
         self.forget_unnamed();
         self.memory = None;
-        if self.partitions.len() >= KEPT_PARTITIONS_MIN {
+        if self.partitions.len() >= CACHED_PARTITIONS_MIN {
             self.memory =
                 context.try_acquire_session_memory(self.partitions.len() * PARTITION_BYTES);
         }

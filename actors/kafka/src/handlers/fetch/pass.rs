@@ -80,10 +80,10 @@ impl<'a> FetchPass<'a> {
                     let id = partition_id(Some(log), partition.index);
                     Ok((id.ok_or_else(|| context.unknown_log(NOT_LEADER_OR_FOLLOWER))?, *records))
                 });
-                let kept =
+                let cached =
                     found.ok().and_then(|(id, records)| watch.mark_seen(records, routing, id));
-                let fetched = match kept
-                    .filter(|kept| routing.keeps_client() && is_at_end(partition, kept))
+                let fetched = match cached
+                    .filter(|cached| routing.keeps_client() && is_at_end(partition, cached))
                 {
                     watermarks @ Some(_) => {
                         FetchedPartition { watermarks, ..FetchedPartition::default() }

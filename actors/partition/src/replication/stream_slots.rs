@@ -9,26 +9,26 @@ use pyralog_model::PartitionId;
 pub(super) const STREAMS_MAX: usize = 8;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct StreamShare {
+pub(super) struct StreamSlots {
     pub(super) index: usize,
     count: usize,
 }
 
-impl StreamShare {
-    /// The share of an only stream.
-    pub(super) const ALL: StreamShare = StreamShare { index: 0, count: 1 };
+impl StreamSlots {
+    /// The slots of an only stream.
+    pub(super) const ALL: StreamSlots = StreamSlots { index: 0, count: 1 };
 
     /// The number of streams of a node with this many threads for them. It divides the slots evenly.
     pub(super) fn count_for(threads: usize) -> usize {
         1 << threads.clamp(1, STREAMS_MAX).ilog2()
     }
 
-    pub(super) fn all(count: usize) -> impl Iterator<Item = StreamShare> {
-        (0..count).map(move |index| StreamShare { index, count })
+    pub(super) fn all(count: usize) -> impl Iterator<Item = StreamSlots> {
+        (0..count).map(move |index| StreamSlots { index, count })
     }
 
-    pub(super) fn of(partition: PartitionId, count: usize) -> StreamShare {
-        StreamShare { index: slot_of(partition) % count, count }
+    pub(super) fn of(partition: PartitionId, count: usize) -> StreamSlots {
+        StreamSlots { index: slot_of(partition) % count, count }
     }
 
     pub(super) fn has_slot(self, slot: usize) -> bool {
@@ -39,9 +39,9 @@ impl StreamShare {
         [self.index as u8, self.count as u8]
     }
 
-    pub(super) fn decode(bytes: [u8; 2]) -> Option<StreamShare> {
+    pub(super) fn decode(bytes: [u8; 2]) -> Option<StreamSlots> {
         let [index, count] = bytes.map(usize::from);
-        (index < count && count <= STREAMS_MAX).then_some(StreamShare { index, count })
+        (index < count && count <= STREAMS_MAX).then_some(StreamSlots { index, count })
     }
 }
 
@@ -55,21 +55,21 @@ mod tests {
 
     #[test]
     fn exactly_one_stream_has_each_partition() {
-        let counts = [0, 1, 2, 3, 4, 7, 8, 32].map(StreamShare::count_for);
+        let counts = [0, 1, 2, 3, 4, 7, 8, 32].map(StreamSlots::count_for);
         assert_eq!(counts, [1, 1, 2, 2, 4, 4, 8, 8]);
         for (count, partition) in
             counts.into_iter().flat_map(|count| (0..9).map(move |it| (count, it)))
         {
             let id = PartitionId::new(5, partition);
-            let carriers = StreamShare::all(count).filter(|share| share.has_slot(slot_of(id)));
-            assert_eq!(Vec::from_iter(carriers), [StreamShare::of(id, count)]);
+            let carriers = StreamSlots::all(count).filter(|slots| slots.has_slot(slot_of(id)));
+            assert_eq!(Vec::from_iter(carriers), [StreamSlots::of(id, count)]);
         }
     }
 
     #[test]
     fn the_header_stays_and_is_checked() {
-        let share = StreamShare::of(PartitionId::new(5, 2), 4);
-        assert_eq!((share.encode(), StreamShare::decode([3, 4])), ([3, 4], Some(share)));
-        assert_eq!([[0, 0], [4, 4], [0, 9]].map(StreamShare::decode), [None; 3]);
+        let slots = StreamSlots::of(PartitionId::new(5, 2), 4);
+        assert_eq!((slots.encode(), StreamSlots::decode([3, 4])), ([3, 4], Some(slots)));
+        assert_eq!([[0, 0], [4, 4], [0, 9]].map(StreamSlots::decode), [None; 3]);
     }
 }
