@@ -2,15 +2,18 @@
 
     rolling_upgrade.py EARLIER_BINARY BINARY [--without-transactions]
 
+The new release plans for eight cores, so it asks for several streams. Then each Pyramid gets a disk.
 Fails if a record is lost, doubled or reordered, or if a partition acknowledges nothing for a second.
 If the earlier release has no transactions, they must be refused until the last node is upgraded.
 """
 
+import os
 import sys
 import tempfile
 import threading
 import time
 from functools import partial
+from pathlib import Path
 
 from confluent_kafka import Consumer, KafkaError, Message, Producer, TopicPartition
 from nodes import TIMEOUT_S, Node, three_pyramids, wait_until
@@ -82,9 +85,18 @@ def upgrade(node: Node, binary: str, load: Load) -> float:
     load.longest_gap_s = 0.0
     node.stop()
     node.command[0] = binary
+    if node.obelisk:
+        node.environment = {**os.environ, "PYRALOG_PYRAMID_CORES": "8"}
     node.start()
     time.sleep(1)
     return load.longest_gap_s
+
+
+def check_new_disks(pyramids: list[Node]) -> None:
+    pyramids[0].request("/v1/logs", {"name": "later", "partitions": PARTITIONS})
+    for pyramid in pyramids:
+        disk = Path(f"{pyramid.data}-disk")
+        wait_until(lambda: list(disk.glob("journals/*/logs/*/*")), f"a replica in {disk}")
 
 
 def main(earlier: str, binary: str, *flags: str) -> None:
@@ -103,6 +115,10 @@ def main(earlier: str, binary: str, *flags: str) -> None:
                 check_readers(pyramids, ["plain"])
             gaps_s.append(upgrade(pyramid, binary, load))
         check_upgraded_cluster(pyramids)
+        for pyramid in pyramids:
+            pyramid.command.append(f"--disks={pyramid.data}-disk")
+            gaps_s.append(upgrade(pyramid, binary, load))
+        check_new_disks(pyramids)
         load.stopped.set()
         load.join(2 * TIMEOUT_S)
         assert not load.errors, load.errors[:5]

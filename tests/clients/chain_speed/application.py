@@ -48,9 +48,14 @@ def measure(run: Run, partitions: int) -> None:
         ProcessPoolExecutor(1, get_context("spawn")) as pool,
     ):
 
-        def produce_requests() -> float:
-            counts = 'pyralog_kafka_request_seconds_count{api="Produce"}'
-            return 0 if run.other else sum(pyramid.metric(counts) for pyramid in pyramids)
+        def produces() -> tuple[float, float]:
+            """The number of requests, and the seconds until their answers."""
+            name = 'pyralog_kafka_request_seconds_{}{{api="Produce"}}'
+            nodes = [] if run.other else pyramids
+            count, seconds = (
+                sum(node.metric(name.format(part)) for node in nodes) for part in ["count", "sum"]
+            )
+            return count, seconds
 
         os.sync()
         settings = {"group.id": log.name, "enable.auto.commit": False}
@@ -59,15 +64,15 @@ def measure(run: Run, partitions: int) -> None:
         sent = pool.submit(produce, log, WARM_UP_S + len(run.rounds) * run.seconds)
         delays_ms(consumer, WARM_UP_S * RECORDS_PER_SECOND)
         for _ in run.rounds:
-            before, earlier = sum(pyramid.processor_s() for pyramid in pyramids), produce_requests()
+            before, earlier = sum(pyramid.processor_s() for pyramid in pyramids), produces()
             delays = delays_ms(consumer, run.seconds * RECORDS_PER_SECOND)
             used = sum(pyramid.processor_s() for pyramid in pyramids) - before
             percentiles = statistics.quantiles(delays, n=100)
             if not run.other:
                 run.note("three nodes: µs for a record", 1e6 * used / len(delays))
-                run.note(
-                    "three nodes: µs for a produce", 1e6 * used / (produce_requests() - earlier)
-                )
+                count, seconds = (now - then for now, then in zip(produces(), earlier))
+                run.note("three nodes: µs for a produce", 1e6 * used / count)
+                run.note("ms until a produce is answered", 1000 * seconds / count)
             run.note("p50 in ms", percentiles[49])
             run.note("p99 in ms", percentiles[98])
             run.note("longest delay in ms", max(delays))
