@@ -104,13 +104,14 @@ impl DurableNode {
         Ok(layout.shards == shards && !layout.is_sealed)
     }
 
-    /// Each doubling copies half of the records. A further tenth is for the indexes and for other writes.
+    /// Each doubling copies half of the records to the child, and the parent writes all timers again. These can be
+    /// nearly all its records. A further tenth is for the indexes and for other writes.
     pub(crate) async fn check_room(&self, total: u32) -> Result<(), ApiError> {
         let (view, shards) = (self.shen.view(), self.shards()?);
         let sizes =
             (0..shards).filter_map(|shard| view.stored_sizes(self.log.partition(shard)?.id()));
         let stored: u64 = sizes.map(|it| it.total_bytes()).sum();
-        let needed = stored / 10 * (1 + 5 * u64::from((total / shards).max(1).ilog2()));
+        let needed = stored / 10 * (1 + 15 * u64::from((total / shards).max(1).ilog2()));
         let free = view.free_bytes_for_records().await?;
         if needed <= free {
             return Ok(());
