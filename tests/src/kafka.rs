@@ -235,12 +235,23 @@ impl KafkaClient {
 
     /// Sends a batch with `acks=all`.
     pub fn send_produce(&mut self, name: &str, partition: i32, batch: Vec<u8>) -> Result<()> {
+        self.send_with_acks(-1, name, partition, batch)
+    }
+
+    /// Like `send_produce`, with any value of `acks`.
+    pub fn send_with_acks(
+        &mut self,
+        acks: i16,
+        name: &str,
+        partition: i32,
+        batch: Vec<u8>,
+    ) -> Result<()> {
         let data =
             PartitionProduceData::default().with_index(partition).with_records(Some(batch.into()));
         let topic =
             TopicProduceData::default().with_name(topic(name)).with_partition_data(vec![data]);
         let request = ProduceRequest::default()
-            .with_acks(-1)
+            .with_acks(acks)
             .with_timeout_ms(30_000)
             .with_topic_data(vec![topic]);
         self.send(PRODUCE, &request)

@@ -158,12 +158,22 @@ fn a_hung_write_to_a_single_copy_stops_no_other_connection() {
 #[test]
 #[ignore = "needs root and loop devices"]
 fn the_other_copies_take_over_from_a_leader_whose_disk_hangs() {
+    hang_during_append(-1);
+}
+
+#[test]
+#[ignore = "needs root and loop devices"]
+fn a_producer_that_waits_only_for_a_hung_leader_is_sent_elsewhere() {
+    hang_during_append(1);
+}
+
+fn hang_during_append(acks: i16) {
     let (volume, mut cluster) = start_on_volume();
     let end = cluster.append(3, b"before");
 
     let frozen = Frozen::new(volume.path());
     let mut waiting = KafkaClient::connect(cluster.nodes.kafka(0)).unwrap();
-    waiting.send_produce(LOG, 0, encode(&[PlainRecord::value("hangs")])).unwrap();
+    waiting.send_with_acks(acks, LOG, 0, encode(&[PlainRecord::value("hangs")])).unwrap();
     cluster.wait_logged(0, "the disk does not answer");
     assert_eq!(waiting.receive_produced().unwrap().code, code::NOT_LEADER_OR_FOLLOWER);
     cluster.client.go_on();

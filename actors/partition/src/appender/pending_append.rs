@@ -40,8 +40,9 @@ pub struct PendingAppend {
     log_start: Offset,
     durability: Durability,
     append_time: Option<i64>,
-    /// The end of the records that all copies have. `None` if the append does not wait for it.
+    /// The end of the records that all copies have. `None` if there is only one copy.
     committed: Option<Arc<HighWatermark>>,
+    waits_for_copies: bool,
     /// Counts the bytes as in flight until the append is decided.
     _admitted: OwnedSemaphorePermit,
 }
@@ -151,7 +152,7 @@ impl PendingAppend {
 
     /// Only waits until the records are durable on the node that takes the writes.
     pub fn without_copies(self) -> PendingAppend {
-        PendingAppend { committed: None, ..self }
+        PendingAppend { waits_for_copies: false, ..self }
     }
 
     /// An append on another node.
@@ -177,8 +178,15 @@ impl PendingAppend {
         (log_start, durability): (Offset, Durability),
         admitted: OwnedSemaphorePermit,
     ) -> PendingAppend {
-        let (append_time, committed) = (None, None);
-        PendingAppend { state, log_start, durability, append_time, committed, _admitted: admitted }
+        PendingAppend {
+            state,
+            log_start,
+            durability,
+            append_time: None,
+            committed: None,
+            waits_for_copies: true,
+            _admitted: admitted,
+        }
     }
 
     /// Sets the timestamp that the server gave the records. A retry has none, because the records
@@ -199,7 +207,7 @@ impl Future for PendingAppend {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         loop {
-            let PendingAppend { state, committed, .. } = &mut *self;
+            let PendingAppend { state, committed, waits_for_copies, .. } = &mut *self;
             let appended = match state {
                 PendingState::Stored(appended) => *appended,
                 PendingState::Replicating(base_offset, all_copies) => {
@@ -212,7 +220,7 @@ impl Future for PendingAppend {
                     return Poll::Ready(appended.unwrap_or_else(|_| Err(unknown_outcome())));
                 }
                 PendingState::Queued(response, alarm) => {
-                    if let Some(committed) = committed {
+                    if let Some(committed) = committed.as_ref().filter(|_| *waits_for_copies) {
                         ready!(alarm.poll(committed, response, context));
                     }
                     let Poll::Ready(response) = Pin::new(response).poll(context) else {
@@ -225,7 +233,8 @@ impl Future for PendingAppend {
                     }
                 }
             };
-            let Some(committed) = self.committed.take().filter(|it| it.get() < appended.end) else {
+            let committed = committed.take().filter(|_| *waits_for_copies);
+            let Some(committed) = committed.filter(|it| it.get() < appended.end) else {
                 return Poll::Ready(Ok(self.response(appended.base)));
             };
             let all_copies = wait_for_copies(committed, appended.end);
