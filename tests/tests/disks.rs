@@ -4,7 +4,7 @@ use kafka_protocol::messages::DescribeLogDirsRequest;
 use pyralog_tests::batch::{PlainRecord, encode};
 use pyralog_tests::binary;
 use pyralog_tests::kafka::{KafkaClient, code};
-use pyralog_tests::node::{NodePlan, READY_TIMEOUT};
+use pyralog_tests::node::{NodePlan, READY_TIMEOUT, ServerProcess};
 use pyralog_tests::programs::ProgramClient;
 use pyralog_tests::volume::{Volume, require_volumes};
 use pyralog_tests::wait;
@@ -121,24 +121,59 @@ fn a_snapshot_of_one_disk_from_the_last_run_needs_restored() {
     let node = plan.start().unwrap();
     let mut client = create(&plan, "log");
     let partition = partitions_by_disk(&mut client, "log")[1][0];
-    node.signal(Signal::STOP).unwrap();
-    assert!(Command::new("cp").arg("-a").args([&disk, &snapshot]).status().unwrap().success());
-    node.signal(Signal::CONT).unwrap();
+    let take_snapshot = |node: &ServerProcess| {
+        node.signal(Signal::STOP).unwrap();
+        assert!(Command::new("cp").arg("-a").args([&disk, &snapshot]).status().unwrap().success());
+        node.signal(Signal::CONT).unwrap();
+    };
+    take_snapshot(&node);
     let count = |path: &Path| fs::read(path).unwrap()[16];
     let before = count(&snapshot.join("journals/1/progress"));
     assert_eq!(produce(&mut client, "log", partition, 10), code::NONE);
     let copy = plan.data_dir.join("pyramid/progress-1");
     assert!(wait::holds(READY_TIMEOUT, || count(&copy) > before));
     node.kill().unwrap();
-    fs::remove_dir_all(&disk).unwrap();
-    fs::rename(&snapshot, &disk).unwrap();
+    let swap = || {
+        let between = folder.path().join("between");
+        for (from, to) in [(&disk, &between), (&snapshot, &disk), (&between, &snapshot)] {
+            fs::rename(from, to).unwrap();
+        }
+    };
 
-    for _ in 0..2 {
-        assert!(refusal(&plan).contains("second is older than the data directory"));
-    }
+    swap();
+    assert!(refusal(&plan).contains("second is older than the data directory"));
+    let verified = binary::run(["verify", plan.data_dir.to_str().unwrap()]);
+    assert!(verified.stdout.contains("is older"), "{}", verified.stdout);
+    // The refusal has changed nothing, so the current disk is still accepted.
+    swap();
+    let node = plan.start().unwrap();
+    let mut client = KafkaClient::connect(plan.kafka()).unwrap();
+    assert_eq!(client.read_all("log", partition).unwrap().len(), 2);
+
+    fs::remove_dir_all(&snapshot).unwrap();
+    take_snapshot(&node);
+    assert_eq!(produce(&mut client, "log", partition, 10), code::NONE);
+    node.stop().unwrap();
+    swap();
+    assert!(refusal(&plan).contains("with --restored"));
     let _node = plan.clone().argument("--restored").start().unwrap();
     let mut client = KafkaClient::connect(plan.kafka()).unwrap();
-    assert_eq!(client.read_all("log", partition).unwrap().len(), 1);
+    assert_eq!(client.read_all("log", partition).unwrap().len(), 2);
+}
+
+#[test]
+fn a_further_disk_counts_the_commits_of_the_data_directory() {
+    let folder = tempfile::tempdir().unwrap();
+    let disk = folder.path().join("second");
+    let plan = with_disk(&NodePlan::new(&folder.path().join("data"), folder.path()), &disk);
+    let _node = plan.start().unwrap();
+    let mut client = create(&plan, "log");
+    let partition = partitions_by_disk(&mut client, "log")[0][0];
+    let count = || fs::read(disk.join("journals/1/progress")).unwrap()[16];
+    let before = count();
+    let writes =
+        || produce(&mut client, "log", partition, 10) == code::NONE && count() > before + 1;
+    assert!(wait::holds(READY_TIMEOUT, writes));
 }
 
 #[test]

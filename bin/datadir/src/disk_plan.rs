@@ -7,7 +7,8 @@ use super::disk_room::{DEFAULT_JOURNAL_BYTES, JOURNAL_BYTES_MIN, check_room};
 use super::disk_table::{DISKS_MAX, DiskEntry};
 use super::{DataDirectoryError, DiskTable, NodeFile, node_file};
 use pyralog_env::Disk;
-use pyralog_log::{JOURNALS_DIR, JOURNALS_MAX};
+use pyralog_log::{JOURNALS_DIR, JOURNALS_MAX, JournalFolder, JournalProgress};
+use std::cmp::Ordering;
 use std::path::{Path, PathBuf};
 
 /// The paths of all disks must fit into `node.toml`.
@@ -25,6 +26,8 @@ pub struct DiskRequest {
     pub journals_default: usize,
     /// The absolute paths of disks that the operator gives up.
     pub lost: Vec<PathBuf>,
+    /// The disks may be from different moments of the last run.
+    pub is_restored: bool,
 }
 
 impl DiskRequest {
@@ -102,7 +105,8 @@ impl DiskPlan {
         check_journals(disk, data_dir, &table.journals)?;
         let (mut missing, mut new) = (std::mem::take(&mut table.disks), Vec::new());
         for path in &request.folders {
-            match identify(disk, path, node).map_err(|error| error.of_further_disk(path))? {
+            let found = identify(disk, (data_dir, path), node, request.is_restored);
+            match found.map_err(|error| error.of_further_disk(path))? {
                 Some(entry) if is_lost(&entry.path) && entry.path != *path => {
                     let problem = format!(
                         "has the intact disk that was at {}; --lost-disk takes the path at which the last start has found the lost one",
@@ -210,8 +214,9 @@ impl DiskPlan {
 /// The entry of the disk in this folder. `None` if the table has none.
 fn identify<'a>(
     disk: &dyn Disk,
-    path: &Path,
+    (data_dir, path): (&Path, &Path),
     node: &'a NodeFile,
+    is_restored: bool,
 ) -> Result<Option<&'a DiskEntry>, DataDirectoryError> {
     if path.join(node_file::NAME).exists() {
         return Err(refuse(
@@ -231,18 +236,30 @@ fn identify<'a>(
     let Some(entry) = table.disks.iter().find(|entry| entry.number() == file.number) else {
         return Ok(None);
     };
-    let is_older = (file.boot, file.clean) < (entry.boot, entry.clean);
-    if !is_older && file.boot <= table.accepted_boot {
+    let is_from_last_run = (entry.boot..=table.accepted_boot).contains(&file.boot);
+    let age = if !is_from_last_run {
+        file.boot.cmp(&entry.boot)
+    } else if is_restored {
+        Ordering::Equal
+    } else if (file.boot, file.clean) < (entry.boot, entry.clean) {
+        Ordering::Less
+    } else {
+        let journal = JournalFolder { number: file.number, disk: path.into(), shares_space: false };
+        JournalProgress::compare(disk, &data_dir.join("pyramid"), node.store, &journal)
+            .map_err(|error| DataDirectoryError::io("read", path)(std::io::Error::other(error)))?
+    };
+    if age.is_eq() {
         return check_journals(disk, path, &entry.journals).map(|()| Some(entry));
     }
-    let age = if is_older { "older" } else { "newer" };
-    Err(refuse(
-        path,
-        format!(
-            "is {age} than the data directory; restore all disks from one backup, or remove it from --disks and give up its replicas with --lost-disk {}",
+    let age = if age.is_lt() { "older" } else { "newer" };
+    let step = match is_from_last_run {
+        true => "mount the current disks, or accept a snapshot by one start with --restored".into(),
+        false => format!(
+            "restore all disks from one backup, or remove it from --disks and give up its replicas with --lost-disk {}",
             entry.path.display()
         ),
-    ))
+    };
+    Err(refuse(path, format!("is {age} than the data directory; {step}")))
 }
 
 /// The folder must have these journals, and no files of others.

@@ -22,8 +22,9 @@ pub struct LostDisks {
 pub fn open_data_directory(
     settings: &NodeSettings,
     lost: &LostDisks,
+    is_restored: bool,
 ) -> Result<(DataDirectory, Arc<dyn Disk>), Failure> {
-    let disks = disk_request(settings, lost)?;
+    let disks = disk_request(settings, lost)?.map(|it| DiskRequest { is_restored, ..it });
     let further = disks.as_ref().map_or(&[][..], |request| &request.folders);
     let disk = ReserveDisk::new(Arc::new(RealDisk), &settings.data_dir, further, has_records);
     disk.make_room_for_start();
@@ -68,6 +69,7 @@ pub fn disk_request(
         journals: pyramid.journals,
         journals_default: if may_have_several { pyramid.shares.journals } else { 1 },
         lost: absolute(&lost.paths)?,
+        is_restored: false,
     }))
 }
 

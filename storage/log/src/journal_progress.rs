@@ -1,11 +1,11 @@
-//! The file `progress` of a journal on a further disk, and its copy `progress-N` in the first journal. They show that
+//! The file `progress` in the first journal of a further disk, and its copy `progress-N` in the first journal. They show that
 //! one of the two disks was rolled back to a snapshot from the same run of the node.
 //!
 //! ```text
 //!   ├─ "PYRAPRG1" 8 ─┼─ CRC-32C 4 ─┼─ journal 4 ─┼─ count 8 ─┤      little-endian
 //! ```
 //!
-//! The CRC covers the rest, and is keyed by the store. The count grows while the journal commits. Each value is synced in
+//! The CRC covers the rest, and is keyed by the store. The count grows while the store commits. Each value is synced in
 //! the journal, and then in the copy. So the journal is at most one ahead, and never behind.
 
 use crate::JournalFolder;
@@ -37,11 +37,10 @@ pub struct JournalProgress {
     count: u64,
     /// Both files have `count`.
     is_stored: bool,
-    age: Ordering,
 }
 
 impl JournalProgress {
-    /// Reads both files, and changes nothing. One that is missing or damaged takes the count of the other.
+    /// Changes nothing. A file that is missing or damaged takes the count of the other.
     ///
     /// # Errors
     /// A disk cannot be read.
@@ -51,24 +50,25 @@ impl JournalProgress {
         store: StoreId,
         folder: &JournalFolder,
     ) -> Result<JournalProgress, LogError> {
-        let journal = folder.number;
-        let paths =
-            [folder.path().join("progress"), pyramid.join(format!("{COPY_PREFIX}{journal}"))];
-        let count_in = |path| -> Result<_, LogError> {
-            Ok(read_derived_file(&*disk, path)?.and_then(|bytes| decode(&bytes, store, journal)))
-        };
-        let (own, copy) = (count_in(&paths[0])?, count_in(&paths[1])?);
-        let age = match own.zip(copy) {
-            Some((own, copy)) if own != copy.saturating_add(1) => own.cmp(&copy),
-            _ => Ordering::Equal,
-        };
-        let count = own.or(copy).unwrap_or(0);
-        Ok(JournalProgress { disk, paths, store, journal, count, is_stored: false, age })
+        let [own, copy] = read_counts(&*disk, pyramid, store, folder)?;
+        let (paths, count) = (paths_of(pyramid, folder), own.or(copy).unwrap_or(0));
+        Ok(JournalProgress { disk, paths, store, journal: folder.number, count, is_stored: false })
     }
 
-    /// How the journal differs from the data directory: `older` or `newer`. `None` if both are from one time.
-    pub fn mismatch(&self) -> Option<&'static str> {
-        self.age.is_ne().then_some(if self.age.is_lt() { "older" } else { "newer" })
+    /// `Less` if the journal is older than the data directory, and `Greater` if it is newer.
+    ///
+    /// # Errors
+    /// A disk cannot be read.
+    pub fn compare(
+        disk: &dyn Disk,
+        pyramid: &Path,
+        store: StoreId,
+        folder: &JournalFolder,
+    ) -> Result<Ordering, LogError> {
+        Ok(match read_counts(disk, pyramid, store, folder)? {
+            [Some(own), Some(copy)] if own != copy.saturating_add(1) => own.cmp(&copy),
+            _ => Ordering::Equal,
+        })
     }
 
     /// Raises the count durably. On a full disk it stays.
@@ -76,7 +76,6 @@ impl JournalProgress {
     /// # Errors
     /// Another error of a disk.
     pub fn advance(&mut self) -> Result<(), LogError> {
-        assert!(self.age.is_eq(), "the journal must not be used");
         ignore_disk_full(self.write().and_then(|()| {
             (self.count, self.is_stored) = (self.count + 1, false);
             self.write()
@@ -114,6 +113,20 @@ impl JournalProgress {
     }
 }
 
+fn paths_of(pyramid: &Path, folder: &JournalFolder) -> [PathBuf; 2] {
+    [folder.path().join("progress"), pyramid.join(format!("{COPY_PREFIX}{}", folder.number))]
+}
+
+fn read_counts(
+    disk: &dyn Disk,
+    pyramid: &Path,
+    store: StoreId,
+    folder: &JournalFolder,
+) -> Result<[Option<u64>; 2], LogError> {
+    let [own, copy] = paths_of(pyramid, folder).map(|path| read_derived_file(disk, &path));
+    Ok([own?, copy?].map(|bytes| decode(&bytes?, store, folder.number)))
+}
+
 pub(crate) fn encode(count: u64, store: StoreId, journal: u32) -> Vec<u8> {
     let body = [&journal.to_le_bytes()[..], &count.to_le_bytes()].concat();
     [&MAGIC[..], &keyed_crc(store, &[&body]).to_le_bytes(), &body].concat()
@@ -132,14 +145,21 @@ mod tests {
     use super::*;
     use pyralog_env::sim::SimDisk;
 
+    fn folder() -> JournalFolder {
+        JournalFolder { number: 1, disk: "/disk".into(), shares_space: false }
+    }
+
     fn read(disk: &SimDisk) -> JournalProgress {
-        let folder = JournalFolder { number: 1, disk: "/disk".into(), shares_space: false };
-        for dir in [&folder.path(), Path::new("/data")] {
+        for dir in [&folder().path(), Path::new("/data")] {
             disk.create_dir_all(dir).unwrap();
             dir.ancestors().for_each(|dir| disk.sync_dir(dir).unwrap());
         }
-        JournalProgress::read(Arc::new(disk.clone()), Path::new("/data"), StoreId(5), &folder)
+        JournalProgress::read(Arc::new(disk.clone()), Path::new("/data"), StoreId(5), &folder())
             .unwrap()
+    }
+
+    fn age(disk: &SimDisk) -> Ordering {
+        JournalProgress::compare(disk, Path::new("/data"), StoreId(5), &folder()).unwrap()
     }
 
     #[test]
@@ -148,18 +168,17 @@ mod tests {
             let disk = SimDisk::new(seed);
             for cut in [seed % 30, seed / 10, seed % 7] {
                 let mut progress = read(&disk);
-                assert_eq!(progress.mismatch(), None, "seed {seed}");
                 disk.arm_crash_at(cut);
                 assert!((0..30).any(|_| progress.advance().is_err()));
                 disk.crash(seed);
+                assert_eq!(age(&disk), Ordering::Equal, "seed {seed}");
             }
-            assert_eq!(read(&disk).mismatch(), None, "seed {seed}");
         }
     }
 
     #[test]
     fn a_rollback_of_either_disk_is_noticed_until_it_is_accepted() {
-        for (file, age) in [(0, "older"), (1, "newer")] {
+        for (file, expected) in [(0, Ordering::Less), (1, Ordering::Greater)] {
             let disk = SimDisk::new(1);
             let mut progress = read(&disk);
             progress.advance().unwrap();
@@ -167,9 +186,9 @@ mod tests {
             let snapshot = disk.read_file(&path).unwrap();
             (0..=file).for_each(|_| progress.advance().unwrap());
             disk.open(&path).unwrap().write_all_at(&snapshot, 0).unwrap();
-            assert_eq!(read(&disk).mismatch(), Some(age));
+            assert_eq!(age(&disk), expected);
             JournalProgress::forget_all(&disk, Path::new("/data")).unwrap();
-            assert_eq!(read(&disk).mismatch(), None);
+            assert_eq!(age(&disk), Ordering::Equal);
         }
     }
 }

@@ -61,7 +61,7 @@ pub(super) struct RecoveredJournal {
     pub(super) writer: SegmentWriter,
     /// The first journal needs none, because it is never lost alone.
     pub(super) list: Option<ReplicaList>,
-    /// Only a journal on a further disk has one.
+    /// Only the first journal of a further disk has one.
     pub(super) progress: Option<JournalProgress>,
     pub(super) cleanup: CleanupOptions,
 }
@@ -121,8 +121,8 @@ impl Journal {
             writer: recovered.writer,
             list: recovered.list,
             progress: recovered.progress,
-            write_watch: Arc::clone(&context.write_watch),
-            counted_syncs: 0,
+            gauges: Arc::clone(gauges),
+            counted_batches: 0,
             epoch_floor: context.epoch_floor.clone(),
             queue: writer_queue,
             reports,

@@ -232,6 +232,10 @@ impl StoreGauges {
         get(&self.batches)
     }
 
+    pub(crate) fn all_batches(&self) -> u64 {
+        get(&self.batches) + get(&self.unsynced_batches)
+    }
+
     /// The present values.
     pub fn snapshot(&self) -> StoreMetrics {
         let unsynced_batches = get(&self.unsynced_batches);

@@ -30,15 +30,12 @@ pub(super) fn recover_journals(
     layout: &StoreLayout,
     (disk, pooled): (&Arc<dyn Disk>, &Arc<dyn Disk>),
 ) -> Result<RecoveredJournals, OpenError> {
-    let mut progress = vec![None];
-    for (journal, (_, disk_index)) in arguments.further_journals.iter().zip(&layout.journals[1..]) {
-        check_not_emptied(&**disk, arguments, journal)?;
-        let is_on_further_disk = *disk_index > 0;
-        progress.push(is_on_further_disk.then(|| check_age(disk, arguments, journal)).transpose()?);
-    }
     let recover = |index: usize| -> Result<_, OpenError> {
         let (directory, options) =
             (&layout.journals[index].0, log_options(arguments, layout, index));
+        if let Some(further) = index.checked_sub(1) {
+            check_not_emptied(&**disk, arguments, &arguments.further_journals[further])?;
+        }
         disk.create_dir_all(directory)?;
         let checkpoints =
             MetaCheckpointStore::open(Arc::clone(disk), &directory.join("meta.redb"))?;
@@ -80,7 +77,6 @@ pub(super) fn recover_journals(
         let open_list = |number| {
             ReplicaList::open(Arc::clone(disk), &arguments.pyramid, arguments.store, number, ids)
         };
-        progress[index].iter_mut().try_for_each(JournalProgress::advance)?;
         all.epoch_floor.include(&recovered.writer);
         all.partitions.extend(recovered.partitions);
         all.damaged.extend(recovered.damaged);
@@ -94,7 +90,7 @@ pub(super) fn recover_journals(
             unsynced_committer: recovered.unsynced_committer,
             writer: recovered.writer,
             list: number.map(open_list).transpose()?,
-            progress: progress[index].take(),
+            progress: open_progress(disk, arguments, layout, index)?,
             cleanup: cleanup_options(arguments, layout, index),
         });
     }
@@ -119,17 +115,20 @@ fn check_not_emptied(
     Ok(())
 }
 
-/// Recovery would take a snapshot of one disk for that disk after a power failure.
-fn check_age(
+/// `None` unless the journal is the first one of a further disk.
+fn open_progress(
     disk: &Arc<dyn Disk>,
     arguments: &StoreArguments,
-    journal: &JournalFolder,
-) -> Result<JournalProgress, OpenError> {
-    let progress =
-        JournalProgress::read(Arc::clone(disk), &arguments.pyramid, arguments.store, journal)?;
-    let Some(age) = progress.mismatch() else { return Ok(progress) };
-    let path = journal.disk.display();
-    Err(format!("{path} is {age} than the data directory; if one of them was rolled back to a snapshot, start once with --restored").into())
+    layout: &StoreLayout,
+    journal: usize,
+) -> Result<Option<JournalProgress>, LogError> {
+    if journal == 0 || layout.journals_on(layout.journals[journal].1).next() != Some(journal) {
+        return Ok(None);
+    }
+    let folder = &arguments.further_journals[journal - 1];
+    let mut progress =
+        JournalProgress::read(Arc::clone(disk), &arguments.pyramid, arguments.store, folder)?;
+    progress.advance().map(|()| Some(progress))
 }
 
 /// The journals divide the budgets of the node.

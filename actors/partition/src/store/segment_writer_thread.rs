@@ -5,7 +5,7 @@
 //! create segments, when they write directly to them.
 
 use super::epoch_floor::NodeEpochFloor;
-use super::write_watch::WriteWatch;
+use super::metrics::StoreGauges;
 use pyralog_disk::HealthLatch;
 use pyralog_env::{Clock, MonotonicTime};
 use pyralog_log::{
@@ -75,9 +75,9 @@ pub(crate) struct SegmentWriterThread {
     pub(crate) writer: SegmentWriter,
     pub(crate) list: Option<ReplicaList>,
     pub(crate) progress: Option<JournalProgress>,
-    pub(crate) write_watch: Arc<WriteWatch>,
-    /// The syncs of the journal when its progress was last advanced.
-    pub(crate) counted_syncs: usize,
+    pub(crate) gauges: Arc<StoreGauges>,
+    /// The batches of the whole store when the progress was last advanced.
+    pub(crate) counted_batches: u64,
     pub(crate) epoch_floor: NodeEpochFloor,
     pub(crate) queue: Receiver<SegmentWriterJob>,
     pub(crate) reports: SyncSender<WriterReport>,
@@ -211,12 +211,13 @@ impl SegmentWriterThread {
     }
 
     fn advance_progress(&mut self) {
-        let syncs = self.write_watch.syncs_of(self.journal);
-        if std::mem::replace(&mut self.counted_syncs, syncs) != syncs
+        let batches = self.gauges.all_batches();
+        if std::mem::replace(&mut self.counted_batches, batches) != batches
             && let Some(mut progress) = self.progress.take()
         {
-            // `change` reports a failure.
-            let _ = self.change(|_| progress.advance());
+            if let Err(error) = self.change(|_| progress.advance()) {
+                tracing::warn!(%error, "a rollback of a disk may go unnoticed; check the disk");
+            }
             self.progress = Some(progress);
         }
     }

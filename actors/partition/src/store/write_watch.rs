@@ -98,11 +98,6 @@ impl WriteWatch {
         recent.synced_at.store(self.clock.monotonic().0, Ordering::Relaxed);
     }
 
-    /// How many commits of a journal have synced.
-    pub(crate) fn syncs_of(&self, journal: usize) -> usize {
-        self.journals[journal].syncs.load(Ordering::Relaxed)
-    }
-
     /// The time since the last commit that has synced. `None` before the first one.
     pub(crate) fn time_since_sync(&self) -> Option<Duration> {
         let at = self.last_sync();

@@ -59,7 +59,7 @@ impl NodeLaunch<'_> {
                 .help("stop the first node, or run the second one in another process")
         })?;
         let credentials = NodeCredentials::read(settings, &RealClock::new(), &RealEntropy)?;
-        let (mut data, disk) = open_data_directory(settings, &lost_disks)?;
+        let (mut data, disk) = open_data_directory(settings, &lost_disks, restored)?;
         let earlier_tokens = data.node().start_tokens.clone();
         let token = data.add_start_token(StartToken(RealEntropy.next_u128()))?;
         let readiness = watch::Sender::new(Readiness::Starting);
