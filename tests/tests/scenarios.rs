@@ -100,7 +100,7 @@ scenarios! { tiering
         upload_requests, excluded_log, deletion_without_bucket, archived_counters,
         restored_twice, damaged_point, restore_warnings, repaired_backup, read_only_bucket,
         reused_name, stopped_uploads, start_without_bucket, archived_moves, archived_in_turn, archived_actors,
-        unconfirmed_copy, archived_replacement,
+        unconfirmed_copy, archived_replacement, forgotten_upload,
         reused_epochs;
     "needs namespaces and faketime": restored_time;
     "needs namespaces and Node": store_azure, wrong_key_azure, renewed_key;

@@ -68,8 +68,8 @@ pub struct Backups {
     pub(crate) upload_memory: Semaphore,
     pub(crate) partition_turns: Semaphore,
     pub(crate) unknown_manifests: watch::Sender<UnknownManifests>,
-    /// Held while this node writes a catalog.
-    pub(crate) catalog_turn: Mutex<()>,
+    /// Held while this node writes a catalog. It has the directory of the last search for manifests.
+    pub(crate) catalog_turn: Mutex<Arc<Directory>>,
     /// The lost commits of groups that the catalog is known to have.
     pub(crate) saved_losses: Mutex<pyralog_directory::LostCommits>,
     /// The last deletions that this process has seen, in milliseconds since 1970.

@@ -156,7 +156,8 @@ impl Backups {
         is_expired: &(dyn Fn(LogNumber) -> bool + Sync),
     ) -> Result<(), ApiError> {
         self.tier.connection().await?;
-        let _turn = self.catalog_turn.lock().await;
+        let mut searched = self.catalog_turn.lock().await;
+        self.find_manifests_without_uploader(&mut searched).await?;
         for _ in 0..COMMIT_ATTEMPTS {
             let newest = self.catalog_to_continue(conflicts).await?;
             let (directory, now_ms) = (self.directory(), self.clock.wall().0);

@@ -3,11 +3,12 @@
 use crate::backoff::{AWAITED_PAUSE_MAX, next_pause};
 use crate::backups::Backups;
 use pyralog_behaviour::{JobPause, JobResult, PeriodicJob, Vitals};
-use pyralog_directory::{BackupCommand, BucketId, KnownManifest};
-use pyralog_model::{ApiError, PartitionId};
+use pyralog_directory::{BackupCommand, BucketId, Directory, KnownManifest, LogEntry};
+use pyralog_model::{ApiError, Durability, PartitionId};
 use pyralog_tier::TierManifest;
 use ractor::ActorProcessingErr;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ptr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -62,16 +63,44 @@ impl Backups {
         is_known
     }
 
-    /// A restore takes the manifests of a log whose uploads are stopped only if the catalog knows them. So a restore
-    /// point must not overtake the job of this file.
-    pub(crate) async fn add_manifests_of_stopped_logs(&self) -> Result<(), ApiError> {
-        let is_stopped = |(_, id): &(BucketId, PartitionId)| {
-            self.directory().log_by_number(id.log).is_some_and(|log| !log.settings.is_backed_up())
-        };
-        let is_missing = || self.unknown_manifests.borrow().keys().any(is_stopped);
-        while is_missing() {
-            self.add_known_manifests().await?;
+    /// Looks in the bucket for the manifests of logs whose uploads are disabled, and tells the directory. A restore takes
+    /// only those that the catalog knows, and such a log has no uploader that would report them again after a crash.
+    ///
+    /// `searched` is the directory of the last search.
+    pub(crate) async fn find_manifests_without_uploader(
+        &self,
+        searched: &mut Arc<Directory>,
+    ) -> Result<(), ApiError> {
+        let directory = self.directory();
+        // Each change of a log gives it a new entry, also if a later change undoes it.
+        let is_searched =
+            |log: &LogEntry| searched.log_by_number(log.number).is_some_and(|it| ptr::eq(it, log));
+        let mut ids: Vec<PartitionId> = directory
+            .logs()
+            .filter(|log| log.settings.durability == Durability::Fsync)
+            .filter(|log| !log.settings.is_backed_up() && !is_searched(log))
+            .flat_map(LogEntry::partition_ids)
+            .filter(|id| directory.known_manifest(*id).is_none())
+            .collect();
+        if !ids.is_empty() {
+            let (bucket, logs) = (self.tier.connection().await?, self.folder().logs().await?);
+            ids.retain(|id| logs.contains(&id.log) && directory.log_restore(id.log).is_none());
+            let mut found = BTreeSet::new();
+            for id in ids {
+                let manifests = self.folder().partition(id).manifests();
+                // Obelisks that have lost changes can give out the number of a log again.
+                if let (Some(manifest), _) = manifests.newest_readable().await?
+                    && self.follows_directory(&manifest.directory).await?
+                    && !self.make_known(bucket, id, &manifest)
+                {
+                    found.insert((bucket, id));
+                }
+            }
+            while self.unknown_manifests.borrow().keys().any(|it| found.contains(it)) {
+                self.add_known_manifests().await?;
+            }
         }
+        *searched = directory;
         Ok(())
     }
 

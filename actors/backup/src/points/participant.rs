@@ -141,7 +141,6 @@ impl PointParticipant {
         Ok(match (stage, step) {
             (_, AttemptStep::Prepare) => {
                 let led = self.backups.shen.view().backed_up(None);
-                self.backups.add_manifests_of_stopped_logs().await?;
                 let ids = led.iter().map(|served| served.log.id()).collect();
                 (Prepared(led), AttemptResponse::Prepared(ids))
             }

@@ -82,6 +82,7 @@ SCENARIOS: dict[str, Callable[[Site], None]] = {
     "damaged-point": partial_backups.a_damaged_point_leaves_the_earlier_ones,
     "restore-warnings": partial_backups.restores_say_what_they_lack,
     "repaired-backup": partial_backups.a_verification_repairs_a_backup,
+    "forgotten-upload": partial_backups.a_crash_forgets_no_first_upload,
     "stopped-uploads": partial_backups.records_outlast_the_end_of_their_uploads,
     "reused-name": partial_backups.a_name_is_reused_during_an_outage,
     "read-only-bucket": partial_backups.cold_reads_need_no_writes,

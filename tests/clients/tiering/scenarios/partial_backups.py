@@ -1,8 +1,10 @@
 """The bucket lacks a part of the cluster, or takes no writes."""
 
+import os
+import signal
 import time
 
-from scenario.checks import equal
+from scenario.checks import equal, eventually
 from scenario.site import Site
 
 from .. import kafka
@@ -11,6 +13,7 @@ from ..known_log import KnownLog
 from ..log import BACKED_UP, Log
 from ..servers.folder import Folder
 from ..servers.gcs import Blob, Gcs
+from ..servers.proxy import Proxy, down, healthy
 from ..servers.web import Request
 from .lost_files import damage
 from .outages import cold_log
@@ -120,6 +123,27 @@ def a_name_is_reused_during_an_outage(site: Site) -> None:
     cluster.run("backup", "now")
     cluster.run("log", "restore", "rides", "--as=earlier", until)
     equal(cluster.sql("SELECT count(*) FROM earlier"), ["3"])
+
+
+def a_crash_forgets_no_first_upload(site: Site) -> None:
+    old = Cluster(site, store := Proxy(site.folder))
+    log = Log(old, "rides").create({"scarab.ids": "false"})
+    take_point(old)
+    os.kill(old.obelisk.pid, signal.SIGSTOP)
+    old.request("POST", "/v1/logs/rides/records", {"value": "first"})
+    eventually(lambda: old.objects(log.prefix), lambda names: "manifests" in str(names), "an upload")
+    old.kill("pyramid-1")
+    old.obelisk.kill()
+    store.fault = down
+    old.obelisk.start()
+    old.start("pyramid-1")
+    log.alter(NOT_COPIED)
+    store.fault = healthy
+    take_point(old)
+    old.destroy()
+    cluster = Cluster(site, store)
+    cluster.run("restore", "--from", old.id)
+    equal(cluster.sql("SELECT count(_value) FROM rides"), ["1"])
 
 
 def records_outlast_the_end_of_their_uploads(site: Site) -> None:
