@@ -25,9 +25,7 @@ pub(crate) fn replace_derived_file(
     path: &Path,
     bytes: &[u8],
 ) -> Result<Arc<dyn DiskFile>, LogError> {
-    if disk.exists(path).map_err(io_error("cannot look at", path))? {
-        disk.remove_file(path).map_err(io_error("cannot remove", path))?;
-    }
+    remove_if_exists(disk, path)?;
     let file = disk.create(path).map_err(io_error("cannot create", path))?;
     file.write_all_at(bytes, 0).map_err(io_error("cannot write", path))?;
     Ok(file)
@@ -43,4 +41,13 @@ pub(crate) fn read_derived_file(disk: &dyn Disk, path: &Path) -> Result<Option<V
     let mut bytes = vec![0; usize::try_from(len).unwrap_or(usize::MAX).min(FILE_BYTES_MAX)];
     // An unreadable sector is treated like other damage.
     Ok(file.read_exact_at(&mut bytes, 0).is_ok().then_some(bytes))
+}
+
+/// Returns true if there was such a file.
+pub(crate) fn remove_if_exists(disk: &dyn Disk, path: &Path) -> Result<bool, LogError> {
+    let exists = disk.exists(path).map_err(io_error("cannot look at", path))?;
+    if exists {
+        disk.remove_file(path).map_err(io_error("cannot remove", path))?;
+    }
+    Ok(exists)
 }

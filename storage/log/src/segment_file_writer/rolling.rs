@@ -1,8 +1,9 @@
 //! Seals a full segment and creates its successor.
 
 use super::SegmentFileWriter;
-use super::segment_files::{remove_if_present, remove_segment_files};
+use super::segment_files::remove_segment_files;
 use crate::LogError;
+use crate::derived_file::remove_if_exists;
 use crate::error::{io_error, sync_error};
 use crate::mutation::LogMutation;
 use crate::partition_log::PartitionLog;
@@ -67,7 +68,7 @@ impl SegmentFileWriter {
         index.write_files(&*log.disk, &log.dir, active.name, &facts)?;
         self.start_segment(log)?;
         active.seal_index(index, facts, &log.disk, &log.cache);
-        remove_if_present(log, &active.name.file(&log.dir, RESUME_EXTENSION))?;
+        remove_if_exists(&*log.disk, &active.name.file(&log.dir, RESUME_EXTENSION))?;
         self.segments_without_row += 1;
         self.update_summary(log)
     }
@@ -113,7 +114,7 @@ impl SegmentFileWriter {
             Err(error) => {
                 // The previous segment will grow past this offset. A file that stays, or reappears
                 // after a power failure, would then overlap it.
-                remove_if_present(log, &path)?;
+                remove_if_exists(&*log.disk, &path)?;
                 log.disk.sync_dir(&log.dir).map_err(sync_error(&log.dir))?;
                 return Err(error);
             }

@@ -1,6 +1,7 @@
 //! Removes the files of segments.
 
 use crate::LogError;
+use crate::derived_file::remove_if_exists;
 use crate::error::{io_error, sync_error};
 use crate::partition_log::PartitionLog;
 use crate::paths::SegmentName;
@@ -17,7 +18,7 @@ pub(super) const INDEX_EXTENSIONS: [&str; 4] =
 /// Removes a segment and its derived files. The caller syncs the directory.
 pub(crate) fn remove_segment_files(log: &PartitionLog, name: SegmentName) -> Result<(), LogError> {
     for extension in INDEX_EXTENSIONS.iter().chain(&["segment"]) {
-        remove_if_present(log, &name.file(&log.dir, extension))?;
+        remove_if_exists(&*log.disk, &name.file(&log.dir, extension))?;
     }
     Ok(())
 }
@@ -50,11 +51,4 @@ pub(crate) fn remove_segments_before(
         true => disk.sync_dir(dir).map_err(sync_error(dir)),
         false => Ok(()),
     }
-}
-
-pub(super) fn remove_if_present(log: &PartitionLog, path: &Path) -> Result<(), LogError> {
-    if log.disk.exists(path).map_err(io_error("cannot look at", path))? {
-        log.disk.remove_file(path).map_err(io_error("cannot remove", path))?;
-    }
-    Ok(())
 }

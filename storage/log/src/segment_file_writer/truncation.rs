@@ -1,7 +1,8 @@
 //! Truncates a partition.
 
 use super::SegmentFileWriter;
-use super::segment_files::{INDEX_EXTENSIONS, remove_if_present, remove_segment_files};
+use super::segment_files::{INDEX_EXTENSIONS, remove_segment_files};
+use crate::derived_file::remove_if_exists;
 use crate::error::io_error;
 use crate::partition_log::PartitionLog;
 use crate::{Frame, FrameHeader, LogError};
@@ -92,7 +93,7 @@ impl SegmentFileWriter {
         // the same length, so its old indexes must go.
         if let Some(active) = &self.active {
             for extension in INDEX_EXTENSIONS {
-                remove_if_present(log, &active.name.file(&log.dir, extension))?;
+                remove_if_exists(&*log.disk, &active.name.file(&log.dir, extension))?;
             }
             log.disk.sync_dir(&log.dir).map_err(io_error("cannot sync", &log.dir))?;
         }

@@ -1,6 +1,7 @@
 //! Creates a WAL file. It is filled under a temporary name, so a file with a number is always complete.
 
 use super::{PAGE_BYTES, header_page};
+use crate::derived_file::remove_if_exists;
 use crate::error::io_error;
 use crate::mutation::LogMutation;
 use crate::{LogError, LogOptions, paths};
@@ -118,13 +119,4 @@ impl<'a> NewWalFile<'a> {
 /// Frees the space of a file that the last run has not completed.
 pub(crate) fn remove_unfinished_file(disk: &dyn Disk, pyramid: &Path) -> Result<(), LogError> {
     remove_if_exists(disk, &paths::new_wal_file(pyramid)).map(drop)
-}
-
-/// Returns true if there was such a file.
-fn remove_if_exists(disk: &dyn Disk, path: &Path) -> Result<bool, LogError> {
-    let exists = disk.exists(path).map_err(io_error("cannot look at", path))?;
-    if exists {
-        disk.remove_file(path).map_err(io_error("cannot remove", path))?;
-    }
-    Ok(exists)
 }
