@@ -13,6 +13,7 @@ mod ids;
 mod json_bytes;
 mod lease;
 mod log;
+mod mirror;
 mod node;
 mod obelisk;
 mod program;
@@ -64,6 +65,11 @@ pub use lease::{
 pub use log::{
     AlterLogRequest, ColumnDescription, CreateLogRequest, DeleteLogResponse, LogDescription,
     LogList, LogSummary, NewLog, PartitionDescription, SchemaDescription, ValidatedLog,
+};
+pub use mirror::{
+    CreateMirrorRequest, MirrorList, MirrorPlan, MirrorStatus, MirroredGroup, MirroredLogStatus,
+    MirroredPartition, PlannedLog, PromoteMirrorRequest, ResumeMirrorRequest, VerifyMirrorRequest,
+    VerifyMirrorResponse,
 };
 pub use node::{
     DrainNodeResponse, LevelResponse, NodeList, NodeSummary, OtherCopy, RecoverNodeRequest,

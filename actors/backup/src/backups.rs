@@ -7,7 +7,7 @@ use crate::known_manifests::{KnownManifestsJob, UnknownManifests};
 use crate::options::{TierOptions, UPLOAD_BUFFERS};
 use crate::points::{PointCoordinator, PointHandles, participant_child};
 use crate::restore::TakeOverJob;
-use crate::workers::BackupWorkers;
+use crate::workers::workers_child;
 use pyralog_behaviour::{ChildSpec, PeriodicJob, SupervisorSpec};
 use pyralog_bucket::{ClusterFolder, ColdReader, PartitionFolder};
 use pyralog_directory::{Directory, DirectoryVersion, HistoryMatch};
@@ -126,14 +126,14 @@ impl Backups {
     pub fn child(self: &Arc<Self>) -> ChildSpec {
         let mut children = vec![
             self.job("connection", ConnectionJob::new),
-            BackupWorkers::child(self, "uploads", Backups::run_uploads),
+            workers_child(self, "uploads", Backups::run_uploads),
             self.job("known-manifests", KnownManifestsJob),
             self.job("catalog", CatalogJob::new),
             self.task("deletion-times", Backups::run_deletion_times),
             participant_child(self),
             self.job("point-coordinator", PointCoordinator::new),
             self.task("cold-keys", Backups::run_cold_keys),
-            BackupWorkers::child(self, "restores", Backups::run_restores),
+            workers_child(self, "restores", Backups::run_restores),
             self.job("restore-take-overs", TakeOverJob::new),
         ];
         if self.options.key_source.is_some() {

@@ -238,6 +238,7 @@ impl Backups {
 fn has_same_entries(one: &Directory, other: &Directory) -> bool {
     one.logs().eq(other.logs())
         && one.known_manifests() == other.known_manifests()
+        && one.mirrors() == other.mirrors()
         && one.lost_commits() == other.lost_commits()
         && one.log_restores().count() == other.log_restores().count()
         && counter_floors(one).eq(counter_floors(other))

@@ -24,10 +24,9 @@ pub(crate) use take_over::TakeOverJob;
 
 use crate::backoff::{AWAITED_PAUSE_MAX, next_pause};
 use crate::backups::Backups;
-use crate::workers::BackupWorkers;
 use futures::FutureExt;
 use futures::future::join_all;
-use pyralog_behaviour::{ChildSpec, Vitals};
+use pyralog_behaviour::{ChildSpec, DynamicChildren, Vitals};
 use pyralog_directory::{
     BackupCommand, Directory, FeatureLevel, FilledPartition, LogEntry, RestoreSource, RestoreStage,
 };
@@ -66,7 +65,7 @@ struct PartitionRestore<'a> {
 impl Backups {
     pub(crate) async fn run_restores(
         self: Arc<Self>,
-        workers: BackupWorkers,
+        workers: DynamicChildren,
     ) -> Result<(), ActorProcessingErr> {
         let (mut directories, mut running) = (self.shen.view().watch_directory(), BTreeSet::new());
         let turns = Arc::new(Semaphore::new(CONCURRENT_PARTITIONS));

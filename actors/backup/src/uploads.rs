@@ -2,9 +2,8 @@
 
 use crate::backups::Backups;
 use crate::uploader::run_uploader;
-use crate::workers::BackupWorkers;
 use futures::FutureExt;
-use pyralog_behaviour::ChildSpec;
+use pyralog_behaviour::{ChildSpec, DynamicChildren};
 use pyralog_directory::Directory;
 use pyralog_model::PartitionId;
 use pyralog_partition::ServedPartition;
@@ -21,7 +20,7 @@ const SETTLE_TIME: Duration = Duration::from_millis(10);
 impl Backups {
     pub(crate) async fn run_uploads(
         self: Arc<Self>,
-        workers: BackupWorkers,
+        workers: DynamicChildren,
     ) -> Result<(), ActorProcessingErr> {
         let (mut leaders, mut directories) =
             (self.registry.watch(), self.shen.view().watch_directory());

@@ -58,6 +58,8 @@ pub enum CallServiceId {
     LinkedStores = 30,
     /// The disks of a Pyramid: `pyralog_shen`.
     Disks = 31,
+    /// The mirrored partitions that a Pyramid leads, and orders for them: `pyralog_mirror`.
+    Mirrors = 32,
 }
 
 /// A service that has connections of its own, so that its data does not delay other calls.

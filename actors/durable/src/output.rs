@@ -88,6 +88,9 @@ impl ActorOutput {
                 ),
             };
         };
+        if let Err(error) = shen.view().directory().check_not_mirrored(&log.name) {
+            return refuse(error.code, error.message);
+        }
         let bytes_max = batch_bytes_max(&log.settings);
         if log.internal {
             refuse(ErrorCode::LogNameInvalid, format!("'{name}' is one of the cluster's own logs"))

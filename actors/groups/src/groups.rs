@@ -153,6 +153,21 @@ impl Groups {
         results(self.call(&group, GroupRequest::Commit(commit)).await?)
     }
 
+    /// Stores offsets that a mirror has read at its source. It leaves out a group that has had a member here, and
+    /// each partition for which a client has committed here.
+    pub async fn copy_offsets(&self, group: &str, offsets: Vec<OffsetToCommit>) -> GroupResult<()> {
+        self.ensure_coordinator(group).await?;
+        let commit = CommitOffsets {
+            group: group.to_owned(),
+            generation: -1,
+            member: String::new(),
+            instance: None,
+            offsets,
+        };
+        self.admit_commit(&commit).await?;
+        results(self.call(group, GroupRequest::CopyOffsets(commit)).await?)?.into_iter().collect()
+    }
+
     /// Like `commit`, but the offsets stay pending until the transaction ends.
     pub async fn commit_in_transaction(
         &self,

@@ -75,7 +75,7 @@ impl Lowering {
                 from: stored.offset,
                 at_ms: stored.at_ms,
             });
-            Some(StoredOffset { offset, leader_epoch: -1, ..stored.clone() })
+            Some(stored.clone().lowered_to(offset))
         };
         for ((group, partition), stored) in committed {
             if let Some(value) = lower(group, partition, stored) {

@@ -159,6 +159,14 @@ pub struct StoredOffset {
 }
 
 impl StoredOffset {
+    /// The `leader_epoch` of an offset that a mirror has copied. Clients see -1.
+    pub const COPIED: i32 = i32::MIN;
+
+    /// The same commit with a lower offset, whose epoch is unknown.
+    pub fn lowered_to(self, offset: i64) -> StoredOffset {
+        StoredOffset { offset, leader_epoch: self.leader_epoch.min(-1), ..self }
+    }
+
     pub(crate) fn new(committed: CommittedOffset, at_ms: i64, log: LogNumber) -> StoredOffset {
         let CommittedOffset { offset, leader_epoch, metadata } = committed;
         StoredOffset { offset, leader_epoch, metadata, at_ms, log: Some(log) }
@@ -176,6 +184,7 @@ impl StoredOffset {
 
     pub(crate) fn into_committed(self) -> CommittedOffset {
         let StoredOffset { offset, leader_epoch, metadata, .. } = self;
+        let leader_epoch = if leader_epoch == StoredOffset::COPIED { -1 } else { leader_epoch };
         CommittedOffset { offset, leader_epoch, metadata }
     }
 }

@@ -22,6 +22,7 @@ mod admin;
 mod assignment;
 mod consumer;
 mod context;
+mod copied_offsets;
 mod group;
 mod input;
 mod loading;
@@ -133,6 +134,7 @@ impl GroupCoordinator {
             GroupRequest::CheckFetchingMember(member) => self.check_fetch(caller, &member),
             GroupRequest::Leave(leave) => self.leave(caller, leave),
             GroupRequest::Commit(commit) => self.commit(caller, commit),
+            GroupRequest::CopyOffsets(commit) => self.copy_offsets(caller, commit),
             GroupRequest::CommitInTransaction { commit, producer, transaction } => {
                 self.commit_in_transaction(caller, commit, producer, transaction);
             }

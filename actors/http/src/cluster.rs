@@ -33,24 +33,33 @@ pub async fn describe(context: HttpContext) -> Json<ClusterResponse> {
     let actor_warnings = context.durable.as_ref().map(|actors| actors.warnings_with(show));
     let actor_warnings = OptionFuture::from(actor_warnings);
     let late_tables = OptionFuture::from(context.queries.as_ref().map(Queries::late_tables));
-    let (partitions, planner, backup, actor_warnings, late_tables, cut_off) = match &context.shen {
-        // The replicas are missing only while the node stops.
-        Some(shen) => {
-            tokio::join!(
-                async { shen.view().replicas(None).await.ok() },
-                describe_planner(shen),
-                backups::summary(shen),
-                actor_warnings,
-                late_tables,
-                context.pharaoh.pyramids_cut_off()
-            )
-        }
-        None => Default::default(),
-    };
+    let mirror_warnings = OptionFuture::from(context.mirrors.as_ref().map(|it| it.warnings()));
+    let (partitions, planner, backup, actor_warnings, late_tables, mirror_warnings, cut_off) =
+        match &context.shen {
+            // The replicas are missing only while the node stops.
+            Some(shen) => {
+                tokio::join!(
+                    async { shen.view().replicas(None).await.ok() },
+                    describe_planner(shen),
+                    backups::summary(shen),
+                    actor_warnings,
+                    late_tables,
+                    mirror_warnings,
+                    context.pharaoh.pyramids_cut_off()
+                )
+            }
+            None => Default::default(),
+        };
     let warnings =
         |shen: &Shen| warnings::of(&shen.view().directory(), &shen.view().pyramids_down());
-    let warnings =
-        context.shen.iter().map(warnings).chain(actor_warnings).chain(late_tables).flatten();
+    let warnings = context
+        .shen
+        .iter()
+        .map(warnings)
+        .chain(actor_warnings)
+        .chain(late_tables)
+        .chain(mirror_warnings)
+        .flatten();
     let days_left = context
         .access
         .trust()

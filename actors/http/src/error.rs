@@ -93,7 +93,13 @@ fn status_of_code(code: ErrorCode) -> StatusCode {
         | ErrorCode::LeaseLost
         | ErrorCode::TierUnsupported
         | ErrorCode::TierDiverged
+        | ErrorCode::LogMirrored
+        | ErrorCode::MirrorExists
+        | ErrorCode::MirrorDiverged
+        | ErrorCode::MirrorGap
+        | ErrorCode::SourceActive
         | ErrorCode::Fenced => StatusCode::CONFLICT,
+        ErrorCode::MirrorNotFound => StatusCode::NOT_FOUND,
         ErrorCode::OffsetOutOfRange => StatusCode::RANGE_NOT_SATISFIABLE,
         ErrorCode::RecordTooLarge => StatusCode::PAYLOAD_TOO_LARGE,
         ErrorCode::Overloaded => StatusCode::TOO_MANY_REQUESTS,
@@ -103,6 +109,7 @@ fn status_of_code(code: ErrorCode) -> StatusCode {
         ErrorCode::QueryOutOfMemory
         | ErrorCode::QueryFailed
         | ErrorCode::SchemaNotFound
+        | ErrorCode::SourceInvalid
         | ErrorCode::ProgramFault => StatusCode::UNPROCESSABLE_ENTITY,
         ErrorCode::ActorFailed => StatusCode::BAD_GATEWAY,
         ErrorCode::Timeout | ErrorCode::QueryOutOfTime => StatusCode::GATEWAY_TIMEOUT,
@@ -112,6 +119,7 @@ fn status_of_code(code: ErrorCode) -> StatusCode {
         | ErrorCode::DirectoryDiverged
         | ErrorCode::NotEnoughReplicas
         | ErrorCode::TierUnavailable
+        | ErrorCode::SourceUnavailable
         | ErrorCode::StorageFailed => StatusCode::SERVICE_UNAVAILABLE,
         ErrorCode::Unauthenticated => StatusCode::UNAUTHORIZED,
         ErrorCode::PeerRefused | ErrorCode::Forbidden | ErrorCode::TlsRequired => {

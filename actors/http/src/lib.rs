@@ -31,6 +31,7 @@ mod ids;
 mod leases;
 mod logs;
 mod metrics;
+mod mirrors;
 mod nodes;
 mod obelisks;
 mod programs;

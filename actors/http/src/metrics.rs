@@ -2,6 +2,7 @@
 //! so there is no registry of metrics that must be updated.
 
 mod lag;
+mod mirrors;
 mod replicas;
 mod requests;
 mod tier;
@@ -45,6 +46,7 @@ pub async fn metrics(context: HttpContext) -> Response {
     replicas::write_replicas(&context, &mut page).await;
     lag::write_group_lags(&context, &mut page).await;
     write_transactions(&context, &mut page).await;
+    context.mirrors.iter().for_each(|all| mirrors::write(all, &mut page));
     if let Some(tree) = context.tree.get() {
         write_actors(&tree.snapshot(SNAPSHOT_TIMEOUT).await, &mut page);
     }

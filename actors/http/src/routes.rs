@@ -5,8 +5,8 @@ use crate::context::HttpContext;
 use crate::error::HttpError;
 use crate::permission::{Permission, check_permission};
 use crate::{
-    actors, backups, cluster, console, counters, groups, health, ids, leases, logs, metrics, nodes,
-    obelisks, programs, records, revocations, rules, sql, status, triggers, users,
+    actors, backups, cluster, console, counters, groups, health, ids, leases, logs, metrics,
+    mirrors, nodes, obelisks, programs, records, revocations, rules, sql, status, triggers, users,
 };
 use axum::extract::DefaultBodyLimit;
 use axum::http::{Method, StatusCode, Uri};
@@ -71,6 +71,14 @@ fn routes(context: &HttpContext) -> Vec<Route> {
         ("/v1/logs/{name}/backup/verify", post(backups::verify), OnCluster(Alter)),
         ("/v1/logs/{name}/backup/cut", post(backups::cut), OnCluster(Alter)),
         ("/v1/logs/{name}/restore", post(backups::restore_log), OnCluster(Alter)),
+        ("/v1/mirrors", get(mirrors::list), OnCluster(Describe)),
+        ("/v1/mirrors", post(mirrors::create), OnCluster(Alter)),
+        ("/v1/mirrors/{name}", get(mirrors::status), OnCluster(Describe)),
+        ("/v1/mirrors/{name}", delete(mirrors::delete), OnCluster(Alter)),
+        ("/v1/mirrors/{name}/pause", post(mirrors::pause), OnCluster(Alter)),
+        ("/v1/mirrors/{name}/resume", post(mirrors::resume), OnCluster(Alter)),
+        ("/v1/mirrors/{name}/promote", post(mirrors::promote), OnCluster(Alter)),
+        ("/v1/mirrors/{name}/verify", post(mirrors::verify), OnCluster(Alter)),
         ("/v1/backup", get(backups::status), OnCluster(Describe)),
         ("/v1/backup/clusters", get(backups::list), OnCluster(Describe)),
         ("/v1/backup/upload", post(backups::upload), OnCluster(Alter)),
@@ -176,7 +184,7 @@ async fn not_found(uri: Uri) -> HttpError {
          /v1/counters/{{name}}, /v1/groups, /v1/groups/{{name}}, /v1/groups/{{name}}/offsets, \
          /v1/sql, /v1/actors, /v1/actors/{{name}}, /v1/programs, /v1/programs/{{name}}, \
          /v1/triggers, /v1/backup, /v1/users, /v1/rules, /v1/quotas, /v1/tokens, /v1/revocations, \
-         /v1/leases, /v1/lanes, /v1/restarts, /v1/shards, /v1/waiting/{{name}}, /v1/debug/kill, \
+         /v1/mirrors, /v1/leases, /v1/lanes, /v1/restarts, /v1/shards, /v1/waiting/{{name}}, /v1/debug/kill, \
          /livez, /readyz, /startupz and /metrics",
         uri.path()
     );

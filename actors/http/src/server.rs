@@ -18,6 +18,7 @@ use pyralog_env::Clock;
 use pyralog_groups::Groups;
 use pyralog_listener::{ConnectionLimits, Listener};
 use pyralog_messaging::Messaging;
+use pyralog_mirror::Mirrors;
 use pyralog_pharaoh::Pharaoh;
 use pyralog_programs::Programs;
 use pyralog_query::Queries;
@@ -66,6 +67,8 @@ pub struct HttpArguments {
     pub programs: Option<Programs>,
     /// The backups. `None` on a node without a bucket.
     pub backups: Option<Arc<Backups>>,
+    /// The mirrors. `None` on an Obelisk.
+    pub mirrors: Option<Arc<Mirrors>>,
     /// The supervision tree. It is set after the start, because it contains this actor.
     pub tree: Arc<OnceLock<SupervisionTree>>,
     /// Constant properties of the node.

@@ -63,6 +63,7 @@ impl TestServer {
                 Arc::new(RealEntropy),
             ),
             backups: None,
+            mirrors: None,
             listener: Arc::new(TcpListener::bind("127.0.0.1:0").unwrap()),
             pharaoh,
             shen: None,

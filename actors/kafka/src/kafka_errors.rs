@@ -109,6 +109,7 @@ pub(crate) fn kafka_error(code: ErrorCode) -> i16 {
         // Retriable in Kafka, because a batch may have been damaged in transit.
         ErrorCode::RecordCorrupt => CORRUPT_MESSAGE,
         ErrorCode::KeyMissing => INVALID_RECORD,
+        ErrorCode::LogMirrored => POLICY_VIOLATION,
         ErrorCode::TimestampInvalid => INVALID_TIMESTAMP,
         ErrorCode::FormatUnsupported => UNSUPPORTED_FOR_MESSAGE_FORMAT,
         ErrorCode::ProducerUnknown => UNKNOWN_PRODUCER_ID,
@@ -168,6 +169,13 @@ pub(crate) fn kafka_error(code: ErrorCode) -> i16 {
         | ErrorCode::QueryOutOfMemory
         | ErrorCode::QueryOutOfTime
         | ErrorCode::SchemaNotFound
+        | ErrorCode::MirrorNotFound
+        | ErrorCode::MirrorExists
+        | ErrorCode::MirrorDiverged
+        | ErrorCode::MirrorGap
+        | ErrorCode::SourceUnavailable
+        | ErrorCode::SourceInvalid
+        | ErrorCode::SourceActive
         | ErrorCode::KeyNotFound
         | ErrorCode::KeyIndexOff
         | ErrorCode::LeaseLost

@@ -11,7 +11,7 @@
 use crate::client_library::ClientLibrary;
 use crate::request_validation::validate_body;
 use crate::supported_apis::{SupportedApi, supported_api};
-use crate::wire::{MalformedRequest, WireReader};
+use crate::wire::{MalformedMessage, WireReader};
 use bytes::Bytes;
 use kafka_protocol::messages::ApiKey;
 use kafka_protocol::protocol::Decodable;
@@ -22,7 +22,7 @@ use thiserror::Error;
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub(crate) enum CloseReason {
     #[error(transparent)]
-    Malformed(#[from] MalformedRequest),
+    Malformed(#[from] MalformedMessage),
     /// The codec could not decode a request that was validated.
     #[error("malformed request: {0}")]
     Undecodable(String),

@@ -14,7 +14,7 @@
 
 pub(crate) mod schemas;
 
-use crate::wire::{MalformedRequest, WireReader};
+use crate::wire::{MalformedMessage, WireReader};
 
 /// Decoded elements may take this many times the bytes received, plus
 /// [`DECODED_SLACK_BYTES`].
@@ -60,7 +60,7 @@ pub(crate) fn validate_body(
     version: i16,
     body: &[u8],
     flexible: bool,
-) -> Result<(), MalformedRequest> {
+) -> Result<(), MalformedMessage> {
     let mut validator = RequestValidator {
         reader: WireReader::new(body, flexible),
         version,
@@ -80,7 +80,7 @@ struct RequestValidator<'a> {
 }
 
 impl RequestValidator<'_> {
-    fn validate_struct(&mut self, fields: &'static [FieldSchema]) -> Result<(), MalformedRequest> {
+    fn validate_struct(&mut self, fields: &'static [FieldSchema]) -> Result<(), MalformedMessage> {
         for field in fields {
             if (field.min_version..=field.max_version).contains(&self.version) {
                 self.validate_field(&field.field_type)?;
@@ -88,12 +88,12 @@ impl RequestValidator<'_> {
         }
         self.tagged_fields += self.reader.skip_tagged_fields()?;
         if self.tagged_fields > TAGGED_FIELDS_MAX {
-            return Err(MalformedRequest("too many tagged fields"));
+            return Err(MalformedMessage("too many tagged fields"));
         }
         Ok(())
     }
 
-    fn validate_field(&mut self, field_type: &FieldType) -> Result<(), MalformedRequest> {
+    fn validate_field(&mut self, field_type: &FieldType) -> Result<(), MalformedMessage> {
         match field_type {
             FieldType::FixedSize(bytes) => drop(self.reader.take(*bytes)?),
             FieldType::String => drop(self.reader.string()?),
@@ -136,12 +136,12 @@ impl RequestValidator<'_> {
         Ok(())
     }
 
-    fn validate_numbers(&mut self, count: usize) -> Result<(), MalformedRequest> {
+    fn validate_numbers(&mut self, count: usize) -> Result<(), MalformedMessage> {
         self.count_elements(count, size_of::<i32>())?;
         self.reader.take(4 * count).map(drop)
     }
 
-    fn validate_strings(&mut self, count: usize) -> Result<(), MalformedRequest> {
+    fn validate_strings(&mut self, count: usize) -> Result<(), MalformedMessage> {
         self.count_elements(count, size_of::<&str>())?;
         (0..count).try_for_each(|_| self.reader.string().map(drop))
     }
@@ -151,7 +151,7 @@ impl RequestValidator<'_> {
         count: usize,
         element_bytes: usize,
         fields: &'static [FieldSchema],
-    ) -> Result<(), MalformedRequest> {
+    ) -> Result<(), MalformedMessage> {
         self.count_elements(count, element_bytes)?;
         (0..count).try_for_each(|_| self.validate_struct(fields))
     }
@@ -160,14 +160,14 @@ impl RequestValidator<'_> {
         &mut self,
         count: usize,
         element_bytes: usize,
-    ) -> Result<(), MalformedRequest> {
+    ) -> Result<(), MalformedMessage> {
         // Every element has at least one byte on the wire.
         if count > self.reader.remaining() {
-            return Err(MalformedRequest("more elements than bytes"));
+            return Err(MalformedMessage("more elements than bytes"));
         }
         self.decoded_bytes += count * element_bytes;
         if self.decoded_bytes > self.decoded_bytes_max {
-            return Err(MalformedRequest("too many tiny elements"));
+            return Err(MalformedMessage("too many tiny elements"));
         }
         Ok(())
     }

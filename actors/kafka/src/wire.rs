@@ -6,9 +6,8 @@
 //! thousands of topics) are read and written here, field by field.
 
 mod array;
-mod reader;
 mod writer;
 
 pub(crate) use array::{TopicPartitions, WireArray, WireElement};
-pub(crate) use reader::{MalformedRequest, WireReader};
+pub(crate) use pyralog_wire::{MalformedMessage, WireReader};
 pub(crate) use writer::WireWriter;

@@ -200,6 +200,7 @@ impl ObeliskShared {
             | DirectoryCommand::ExchangeReplicas { .. }
             | DirectoryCommand::Backup(_)
             | DirectoryCommand::Access(_)
+            | DirectoryCommand::Mirror(_)
             | DirectoryCommand::ForgetNode { .. } => {
                 self.check_level(&command).await?;
                 if let DirectoryCommand::ForgetNode { number } = &command {

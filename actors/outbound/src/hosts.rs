@@ -45,7 +45,7 @@ impl OutboundHosts {
 
     /// True if the node may connect to this address of a name. Whoever controls the name could otherwise
     /// reach the node's own machine, or the metadata service of its cloud.
-    pub(crate) fn allows_address(&self, name: &str, address: IpAddr) -> bool {
+    pub fn allows_address(&self, name: &str, address: IpAddr) -> bool {
         let address = address.to_canonical();
         let (host, is_link_local): (Host, bool) = match address {
             IpAddr::V4(it) => (Host::Ipv4(it), it.is_link_local() || it.octets()[0] == 0),

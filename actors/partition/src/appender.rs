@@ -15,6 +15,7 @@
 //! its log.
 
 mod hold;
+mod mirrored;
 mod offset_allocator;
 mod pending_append;
 mod producer_sequences;
@@ -44,7 +45,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
-use transactions::{InFlightTransactions, MarkerDecision, TransactionStep};
+use transactions::{AppendKind, InFlightTransactions, MarkerDecision};
 
 /// Bytes of appends that one partition may have in flight.
 const IN_FLIGHT_BYTES_MAX: usize = 32 << 20;
@@ -236,7 +237,7 @@ impl PartitionAppender {
         consent: Option<TransactionId>,
     ) -> impl Future<Output = Result<PendingAppend, ApiError>> {
         let is_transactional = batches.iter().any(|(header, _)| header.is_transactional());
-        self.queue(batches, is_transactional.then_some(TransactionStep::Batch(consent)))
+        self.queue(batches, is_transactional.then_some(AppendKind::Batch(consent)))
     }
 
     /// Like `append`, for a coordinator's decisions of transactions. A full disk takes them too.
@@ -244,7 +245,7 @@ impl PartitionAppender {
         &self,
         batches: Vec<(BatchHeader, Bytes)>,
     ) -> impl Future<Output = Result<PendingAppend, ApiError>> {
-        self.queue(batches, Some(TransactionStep::Decisions))
+        self.queue(batches, Some(AppendKind::Decisions))
     }
 
     /// True unless the producer has an open transaction here.
@@ -257,7 +258,7 @@ impl PartitionAppender {
         &self,
         marker: TransactionMarker,
     ) -> Result<PendingAppend, ApiError> {
-        self.queue(vec![marker.encode()], Some(TransactionStep::Marker(marker))).await
+        self.queue(vec![marker.encode()], Some(AppendKind::Marker(marker))).await
     }
 
     /// Aborts a transaction that no coordinator knows, if it still begins at `first`. Its id is unknown, so
@@ -275,17 +276,17 @@ impl PartitionAppender {
             coordinator,
             outcome: TransactionOutcome::Abort,
         };
-        self.queue(vec![marker.encode()], Some(TransactionStep::OrphanMarker(marker, first))).await
+        self.queue(vec![marker.encode()], Some(AppendKind::OrphanMarker(marker, first))).await
     }
 
     async fn queue(
         &self,
         mut batches: Vec<(BatchHeader, Bytes)>,
-        step: Option<TransactionStep>,
+        step: Option<AppendKind>,
     ) -> Result<PendingAppend, ApiError> {
         self.check_copies()?;
         let session_batch = match step {
-            None | Some(TransactionStep::Batch(_)) => session_batch(&batches)?,
+            None | Some(AppendKind::Batch(_)) => session_batch(&batches)?,
             Some(_) => None,
         };
         let bytes: usize = batches.iter().map(|(_, batch)| batch.len()).sum();
@@ -380,7 +381,7 @@ impl PartitionAppender {
         slot: CommitSlot,
         batches: &mut Vec<(BatchHeader, Bytes)>,
         session_batch: Option<SessionBatch>,
-        step: Option<TransactionStep>,
+        step: Option<AppendKind>,
         has_waited: bool,
     ) -> Result<AppendAttempt, ApiError> {
         let mut state = self.state();
@@ -427,18 +428,22 @@ impl PartitionAppender {
                 }
             }
         }
-        let may_use_reserve = !matches!(step, None | Some(TransactionStep::Batch(_)));
+        let may_use_reserve =
+            !matches!(step, None | Some(AppendKind::Batch(_) | AppendKind::AtOwnOffsets));
         if !may_use_reserve && self.has_full_copy() {
             session_batch.iter().for_each(|batch| state.in_flight.add_refused(batch));
             let message = "the disk of another copy of this partition is full, and min.insync.replicas \
                            needs that copy; `pyralog status` names its node";
             return Err(ApiError::new(ErrorCode::DiskFull, message));
         }
+        if matches!(step, Some(AppendKind::AtOwnOffsets)) {
+            return self.queue_at_own_offsets(&mut state, slot, std::mem::take(batches));
+        }
         let base_offset = state.offsets.next();
         let marker = match (step, session_batch) {
-            (Some(TransactionStep::Marker(marker)), _) => Some((marker, None)),
-            (Some(TransactionStep::OrphanMarker(marker, first)), _) => Some((marker, Some(first))),
-            (Some(TransactionStep::Batch(consent)), Some(batch)) => {
+            (Some(AppendKind::Marker(marker)), _) => Some((marker, None)),
+            (Some(AppendKind::OrphanMarker(marker, first)), _) => Some((marker, Some(first))),
+            (Some(AppendKind::Batch(consent)), Some(batch)) => {
                 let added = state.transactions.add_batch(
                     &self.log,
                     &SessionBatch { base_offset, ..batch },

@@ -112,6 +112,7 @@ impl FaultCause {
             ErrorCode::ActorNotFound => FaultCause::Actor,
             ErrorCode::LogNameInvalid => FaultCause::LogName,
             ErrorCode::RecordTooLarge
+            | ErrorCode::LogMirrored
             | ErrorCode::KeyMissing
             | ErrorCode::TimestampInvalid
             | ErrorCode::MessageInvalid

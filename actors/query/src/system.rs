@@ -9,6 +9,7 @@
 //! | `sys.partitions` | a partition of a log |
 //! | `sys.replicas` | a copy of a partition |
 //! | `sys.column_files` | a partition that can have column files |
+//! | `sys.mirrors` | a partition that is copied from another cluster |
 //! | `sys.groups` | a consumer group |
 //! | `sys.group_members` | a member of a consumer group |
 //! | `sys.group_offsets` | an offset that a group has committed |
@@ -39,6 +40,7 @@ mod group_offsets;
 mod groups;
 mod help;
 mod logs;
+mod mirrors;
 mod nodes;
 mod partitions;
 mod programs;
@@ -49,6 +51,7 @@ mod transactions;
 mod tests;
 
 pub use config::ConfigRow;
+pub use mirrors::MirrorRows;
 
 use crate::{ColumnFiles, ProgramFunctions};
 use async_trait::async_trait;
@@ -81,6 +84,8 @@ pub struct SystemSources {
     pub durable: Option<DurableActors>,
     /// The column files.
     pub column_files: Option<Arc<ColumnFiles>>,
+    /// The mirrored partitions of all nodes.
+    pub mirrors: Option<MirrorRows>,
     /// The node's configuration.
     pub config: Arc<[ConfigRow]>,
 }
@@ -98,7 +103,7 @@ pub struct SystemSchema {
 }
 
 /// All tables, in the order in which they are listed.
-static TABLES: [&SystemTableDefinition; 20] = [
+static TABLES: [&SystemTableDefinition; 21] = [
     &nodes::NODES,
     &disks::DISKS,
     &logs::LOGS,
@@ -106,6 +111,7 @@ static TABLES: [&SystemTableDefinition; 20] = [
     &partitions::PARTITIONS,
     &replicas::REPLICAS,
     &column_files::COLUMN_FILES,
+    &mirrors::MIRRORS,
     &groups::GROUPS,
     &groups::GROUP_MEMBERS,
     &group_offsets::GROUP_OFFSETS,

@@ -273,7 +273,7 @@ impl LedPartition {
 
     /// True if the partition was recovered or restored after its last record was written.
     pub fn is_just_recovered(&self) -> bool {
-        self.leadership.served().is_ok_and(|served| served.is_just_recovered())
+        self.leadership.is_just_recovered()
     }
 
     /// Like `is_just_recovered`, but false for a new partition of a node that was restored earlier.

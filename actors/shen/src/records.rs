@@ -1,6 +1,6 @@
 //! Appends and reads of records, and the offsets of partitions.
 //!
-//! - `validation`, `record_keys`, `appends`: the way of a batch into a partition.
+//! - `validation`, `record_keys`, `appends`: the way of a batch into a partition. `mirrored`: that of a mirror's batch.
 //! - `reads`, `find_key`: reads of batches and of keys. `following` waits for new records.
 //! - `cold`, `cold_keys`: the same for records that are only in the bucket.
 //! - `follower`: reads from a replica that does not lead.
@@ -21,6 +21,7 @@ mod follower;
 mod following;
 mod hidden;
 mod leadership;
+mod mirrored;
 mod pins;
 mod reader;
 mod reads;

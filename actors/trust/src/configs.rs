@@ -121,6 +121,25 @@ fn without_resumption(mut server: ServerConfig) -> ServerConfig {
 
 /// For a client that trusts the authorities in `ca_pem`, or those of the system.
 pub fn config_for_client(ca_pem: Option<&str>) -> Result<ClientConfig, TrustError> {
+    Ok(client_builder(ca_pem)?.with_no_client_auth())
+}
+
+/// Like `config_for_client`, for a client that presents a certificate.
+pub fn config_for_client_with_certificate(
+    ca_pem: Option<&str>,
+    certificate_pem: &str,
+    key_pem: &str,
+) -> Result<ClientConfig, TrustError> {
+    let key = PrivateKeyDer::from_pem_slice(key_pem.as_bytes()).map_err(|_| {
+        TrustError::File("the key file has no private key in PEM, or one with a password".into())
+    })?;
+    let chain = certificates(certificate_pem.as_bytes(), "the certificate file")?;
+    Ok(client_builder(ca_pem)?.with_client_auth_cert(chain, key)?)
+}
+
+fn client_builder(
+    ca_pem: Option<&str>,
+) -> Result<rustls::ConfigBuilder<ClientConfig, rustls::client::WantsClientCert>, TrustError> {
     let of_system = || {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
@@ -129,5 +148,5 @@ pub fn config_for_client(ca_pem: Option<&str>) -> Result<ClientConfig, TrustErro
     let roots = ca_pem.map_or_else(of_system, |pem| roots(pem.as_bytes(), "the CA file"))?;
     let builder =
         ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions()?;
-    Ok(builder.with_root_certificates(roots).with_no_client_auth())
+    Ok(builder.with_root_certificates(roots))
 }

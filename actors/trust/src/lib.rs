@@ -18,7 +18,9 @@ mod token;
 mod trust;
 
 pub use certificate::{CertificateFacts, is_misspelled_subject};
-pub use configs::{TrustError, certificate_refusal, config_for_client};
+pub use configs::{
+    TrustError, certificate_refusal, config_for_client, config_for_client_with_certificate,
+};
 pub use cookie::{Cookie, CookieError, RotationStep};
 pub use token::{LoginToken, credential_id};
 pub use trust::{LinkConfigs, Trust, TrustSettings};

@@ -32,6 +32,7 @@ pub mod id;
 pub mod lease;
 pub mod log;
 pub mod login;
+pub mod mirror;
 pub mod node;
 pub mod obelisk;
 pub mod produce;

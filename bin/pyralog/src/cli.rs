@@ -26,6 +26,7 @@ use pyralog_client::id::IdArguments;
 use pyralog_client::lease::LeaseCommand;
 use pyralog_client::log::LogCommand;
 use pyralog_client::login::{LoginArguments, TokenArguments};
+use pyralog_client::mirror::MirrorCommand;
 use pyralog_client::node::NodeCommand;
 use pyralog_client::obelisk::ObeliskCommand;
 use pyralog_client::produce::ProduceArguments;
@@ -71,6 +72,9 @@ pub enum CliCommand {
         /// slow stream of flights with a consumer group and a Batuta program
         #[arg(long)]
         demo: bool,
+        /// Copy all topics and groups of the Kafka cluster at this address, which is only read
+        #[arg(long, value_name = "HOST:PORT", conflicts_with_all = ["demo", "nodes"])]
+        mirror: Option<String>,
         /// Run a cluster of this many Obelisks and as many Pyramids, each in its own process
         #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..=5))]
         nodes: Option<u32>,
@@ -160,6 +164,11 @@ pub enum CliCommand {
         #[command(subcommand)]
         command: TriggerCommand,
     },
+    /// Copy topics and groups from Kafka or another cluster, with their offsets
+    Mirror {
+        #[command(subcommand)]
+        command: MirrorCommand,
+    },
     /// Show, complete and check the backup in the bucket
     Backup {
         #[command(subcommand)]
@@ -244,9 +253,9 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
 fn start_logging(cli: &Cli) -> Result<LogFormat, Failure> {
     let (level, format) = match &cli.command {
         None if cli.node.selects_node() => ("info", LogFormat::of_node(cli.node.log_format)?),
-        Some(CliCommand::Dev { node, demo, command: None, .. }) => {
-            // The events of the start would push the text of the demo off the screen.
-            let level = if *demo { "warn" } else { "info" };
+        Some(CliCommand::Dev { node, demo, mirror, command: None, .. }) => {
+            // The events of the start would push the text of the demo or the mirror off the screen.
+            let level = if *demo || mirror.is_some() { "warn" } else { "info" };
             (level, LogFormat::of_node(node.log_format.or(cli.node.log_format))?)
         }
         _ => ("warn", LogFormat::Text),
@@ -294,11 +303,11 @@ fn dispatch(cli: Cli) -> Result<(), Failure> {
         return if node.selects_node() { run::node(node) } else { Err(missing_command()) };
     };
     match command {
-        CliCommand::Dev { node: more, random_ports, demo, nodes, command } => {
+        CliCommand::Dev { node: more, random_ports, demo, mirror, nodes, command } => {
             let flags = node.merge(more);
             match (command, nodes) {
                 (Some(command), _) => command::dev::run(command, flags.data_dir.as_deref()),
-                (None, None) => run::dev(flags, random_ports, demo),
+                (None, None) => run::dev(flags, random_ports, demo, mirror.as_deref()),
                 (None, Some(_)) if flags.secure || flags.host.is_some() => {
                     let message = "`dev --nodes` runs on loopback, without logins";
                     Err(Failure::new(FailureStatus::Usage, message)
@@ -344,6 +353,7 @@ fn dispatch(cli: Cli) -> Result<(), Failure> {
         CliCommand::ClientConfig(arguments) => pyralog_client::client_config::run(&arguments),
         CliCommand::Cluster { command } => pyralog_client::cluster::run(command),
         CliCommand::Trigger { command } => pyralog_client::trigger::run(command),
+        CliCommand::Mirror { command } => pyralog_client::mirror::run(command),
         CliCommand::Backup { command } => pyralog_client::backup::run(command),
         CliCommand::Restore(arguments) => pyralog_client::restore::cluster(arguments),
         CliCommand::Node { command } => pyralog_client::node::run(command),

@@ -24,6 +24,7 @@
 mod config;
 mod credentials;
 mod data_directory;
+mod dev_mirror;
 mod embedding;
 mod listeners;
 mod node;

@@ -462,6 +462,8 @@ fn pyramid_arguments(
         producer_id_expiration: pyramid.producer_id_expiration,
         program_threads: pyramid.shares.runtime_threads,
         actor_idle_timeout: pyramid.actor_idle_timeout,
+        mirror_sources_dir: pyramid.mirror_sources_dir.clone(),
+        mirror_memory_bytes: pyramid.mirror_memory_bytes,
         outbound: Arc::new(pyralog_durable::HttpClient::new(
             pyramid.outbound_hosts.clone(),
             pyramid.outbound_secrets_file.clone(),

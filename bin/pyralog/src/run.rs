@@ -18,6 +18,7 @@ pub fn node(flags: NodeFlags) -> Result<(), Failure> {
         random_ports: false,
         dev: false,
         demo: false,
+        mirror: false,
         temporary: false,
         debug_faults: flags.debug_faults,
         restored: flags.restored,
@@ -27,7 +28,12 @@ pub fn node(flags: NodeFlags) -> Result<(), Failure> {
 }
 
 /// Runs `pyralog dev`: a node with a temporary data directory, unless one is given.
-pub fn dev(flags: NodeFlags, random_ports: bool, demo: bool) -> Result<(), Failure> {
+pub fn dev(
+    flags: NodeFlags,
+    random_ports: bool,
+    demo: bool,
+    mirror: Option<&str>,
+) -> Result<(), Failure> {
     let roles = flags.roles();
     if !(roles.obelisk && roles.pyramid) {
         let message = "`dev` runs both roles in one process";
@@ -35,8 +41,9 @@ pub fn dev(flags: NodeFlags, random_ports: bool, demo: bool) -> Result<(), Failu
             .help("omit --role, or start a node with one role by `pyralog --role ROLE`"));
     }
     let (mut settings, config) = NodeSettings::load(&flags.config_layers(true))?;
-    if demo && settings.is_secure() {
-        let message = "--demo needs a node without logins";
+    if (demo || mirror.is_some()) && settings.is_secure() {
+        let message =
+            format!("--{} needs a node without logins", if demo { "demo" } else { "mirror" });
         return Err(Failure::new(FailureStatus::Usage, message)
             .help("omit --secure, and listen on loopback or add --insecure"));
     }
@@ -54,10 +61,15 @@ pub fn dev(flags: NodeFlags, random_ports: bool, demo: bool) -> Result<(), Failu
         // Use a constant name instead of the host name.
         settings.name.get_or_insert_with(|| "dev".into());
     }
+    if let Some((bootstrap, pyramid)) = mirror.zip(settings.pyramid.as_mut()) {
+        pyramid.mirror_sources_dir =
+            Some(crate::dev_mirror::write_source(&settings.data_dir, bootstrap)?);
+    }
     let parameters = RunParameters {
         settings,
         config,
         random_ports,
+        mirror: mirror.is_some(),
         dev: true,
         demo,
         temporary: temporary.is_some(),

@@ -76,6 +76,7 @@ impl Failure {
                 | ErrorCode::GroupNotFound
                 | ErrorCode::KeyNotFound
                 | ErrorCode::UserNotFound
+                | ErrorCode::MirrorNotFound
                 | ErrorCode::CounterNotFound,
             ) => FailureStatus::NotFound,
             Some(code) => match code.remedy() {

@@ -155,6 +155,18 @@ pub enum ClusterBug {
     /// The replicas of a lost disk begin as if they had never had records.
     /// Test: `disks::a_lost_only_copy_needs_consent_and_begins_a_later_epoch`
     LostDiskLooksEmpty,
+    /// A mirror keeps the producer ids of its source, so a new producer's batches count as duplicates.
+    /// Test: `scenarios::mirroring::new_producers`
+    MirrorKeepsProducers,
+    /// A mirror copies the records of aborted transactions.
+    /// Test: `scenarios::mirroring::stored_forms`
+    MirrorCopiesAborts,
+    /// A mirror goes on after the promotion of a log.
+    /// Test: `scenarios::mirroring::late_records`
+    MirrorIgnoresPromotion,
+    /// A single node does not store that a mirrored log has gaps, so `count(*)` counts offsets after a crash.
+    /// Test: `scenarios::mirroring::gaps_after_a_crash`
+    MirrorSetsNoGapMark,
 }
 
 impl ClusterBug {

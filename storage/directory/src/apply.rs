@@ -166,6 +166,10 @@ impl Directory {
                 check_bytes(command)?;
                 self.check_backup(backup)
             }
+            DirectoryCommand::Mirror(mirror) => {
+                check_bytes(command)?;
+                self.check_mirror_command(mirror).map_err(DirectoryError::Mirror)
+            }
             DirectoryCommand::Access(changes) => {
                 check_bytes(command)?;
                 self.access
@@ -326,6 +330,10 @@ impl Directory {
                 DirectoryOutcome::LogAltered(*number)
             }
             DirectoryCommand::Backup(backup) => self.execute_backup(backup),
+            DirectoryCommand::Mirror(mirror) => {
+                self.execute_mirror_command(mirror);
+                DirectoryOutcome::PropertiesSet
+            }
             DirectoryCommand::Access(changes) => {
                 let index = self.last_index();
                 Arc::make_mut(&mut self.access).apply(index, changes);

@@ -11,6 +11,7 @@ use crate::codec;
 use crate::entry::{PartitionAssignment, Roles};
 use crate::error::DecodeError;
 use crate::level::FeatureLevel;
+use crate::mirrors::MirrorCommand;
 use crate::properties::PropertyChange;
 use pyralog_model::{
     ClusterId, CounterMode, CounterName, CounterNumber, Incarnation, Lane, LeaderEpoch, LogName,
@@ -23,7 +24,7 @@ use std::collections::BTreeMap;
 /// Maximum length of an encoded command in bytes.
 pub(crate) const COMMAND_BYTES_MAX: usize = 64 * 1024;
 /// The newest and the oldest supported version.
-const VERSION: u16 = 14;
+const VERSION: u16 = 15;
 const OLDEST_VERSION: u16 = 2;
 
 /// A change of the directory.
@@ -275,6 +276,8 @@ pub enum DirectoryCommand {
     Backup(BackupCommand),
     /// Changes users, rules or quotas. All changes are made, or none.
     Access(Vec<AccessChange>),
+    /// Changes a mirror or its logs.
+    Mirror(MirrorCommand),
 }
 
 /// New nodes for a partition.
@@ -368,6 +371,7 @@ impl DirectoryCommand {
             }
             DirectoryCommand::Backup(_) => 11,
             DirectoryCommand::Access(_) => 13,
+            DirectoryCommand::Mirror(_) => 15,
             _ => 2,
         }
     }

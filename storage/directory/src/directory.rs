@@ -7,6 +7,7 @@ use crate::entry::{CounterEntry, LaneEntry, LogEntry, NodeEntry, PartitionMove, 
 use crate::history::{CommandHistory, DirectoryVersion, HistoryMatch};
 use crate::lanes::LaneTable;
 use crate::level::FeatureLevel;
+use crate::mirrors::MirrorTable;
 use crate::mutation::ActiveMutation;
 use crate::properties::ClusterProperties;
 use crate::revocations::Revocations;
@@ -46,6 +47,7 @@ pub struct Directory {
     pub(crate) backup: Arc<BackupState>,
     pub(crate) access: Arc<AccessState>,
     pub(crate) revocations: Arc<Revocations>,
+    pub(crate) mirrors: Arc<MirrorTable>,
     pub(crate) lanes: Arc<LaneTable>,
     pub(crate) counters: CounterTable,
     pub(crate) mutation: ActiveMutation,

@@ -167,6 +167,9 @@ pub enum DirectoryError {
     /// A change of users, rules or quotas is invalid.
     #[error(transparent)]
     Access(ApiError),
+    /// A change of a mirror is not possible.
+    #[error(transparent)]
+    Mirror(ApiError),
     /// The node has no role.
     #[error("a node is an Obelisk, a Pyramid or both; choose with --role")]
     NoRole,
@@ -325,7 +328,7 @@ impl From<DirectoryError> for ApiError {
     fn from(error: DirectoryError) -> ApiError {
         let code = match &error {
             DirectoryError::Index { .. } => ErrorCode::Internal,
-            DirectoryError::Access(error) => error.code,
+            DirectoryError::Access(error) | DirectoryError::Mirror(error) => error.code,
             DirectoryError::LogExists(_) => ErrorCode::LogExists,
             DirectoryError::LogNotFound(_) => ErrorCode::LogNotFound,
             DirectoryError::InternalName(_) => ErrorCode::LogNameInvalid,

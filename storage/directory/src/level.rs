@@ -12,7 +12,7 @@
 //! | 4 | the bucket, tiered logs and restores |
 //! | 5 | known manifests; restores that change their node; messages, timers and requests of durable actors; users, rules and quotas |
 //! | 6 | transactions; groups of the consumer protocol; `pyralog.iceberg` |
-//! | 7 | the origins of restored logs; floors of counters after a restore from archives; pages of manifests; missed recoveries; lost commits; revocations; reassigned partitions; split shards |
+//! | 7 | the origins of restored logs; floors of counters after a restore from archives; pages of manifests; missed recoveries; lost commits; revocations; reassigned partitions; split shards; mirrors |
 
 use crate::command::DirectoryCommand;
 use crate::directory::Directory;
@@ -81,6 +81,8 @@ impl FeatureLevel {
     pub const SPLIT_SHARDS: FeatureLevel = FeatureLevel(7);
     /// A node that supports this level can have several journals. The level need not be raised.
     pub const JOURNALS: FeatureLevel = FeatureLevel(7);
+    /// The level that adds mirrors.
+    pub const MIRRORS: FeatureLevel = FeatureLevel(7);
     /// The key under which a node advertises its level, beside its addresses.
     pub const KEY: &str = "level";
 
@@ -132,6 +134,7 @@ impl DirectoryCommand {
             DirectoryCommand::Backup(BackupCommand::RestoreLog { entry, .. }) if entry.settings.has_iceberg_setting() => FeatureLevel::ICEBERG,
             DirectoryCommand::Backup(BackupCommand::RestoreLog { entry, .. }) if entry.settings.first_shards().is_some() => FeatureLevel::SPLIT_SHARDS,
             DirectoryCommand::Backup(command) => command.required_level(),
+            DirectoryCommand::Mirror(_) => FeatureLevel::MIRRORS,
             DirectoryCommand::Access(changes) => changes.iter().map(|it| it.required_level()).fold(FeatureLevel::ACCESS, Ord::max),
             _ if self.settings().is_some_and(LogSettings::is_tiered) => FeatureLevel::BUCKET,
             DirectoryCommand::SetProperties { changes }

@@ -22,6 +22,7 @@ mod lanes;
 mod ledger;
 mod level;
 mod lost_commits;
+mod mirrors;
 mod missed_recoveries;
 mod mutation;
 mod origins;
@@ -57,6 +58,10 @@ pub use ledger::{
 };
 pub use level::FeatureLevel;
 pub use lost_commits::{LostCommits, LostOffsets};
+pub use mirrors::{
+    MIRRORS_MAX, MirrorCommand, MirrorEntry, MirrorStage, MirrorState, MirrorTable, MirroredLog,
+    MirroredLogChange,
+};
 pub use missed_recoveries::{MissedRecoveries, PartitionRecovery, RECOVERIES_PER_COMMAND};
 #[cfg(any(test, debug_assertions))]
 pub use mutation::DirectoryMutation;

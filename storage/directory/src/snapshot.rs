@@ -10,6 +10,7 @@ use crate::error::DecodeError;
 use crate::history::EncodedHistory;
 use crate::lanes::LaneTable;
 use crate::level::FeatureLevel;
+use crate::mirrors::MirrorTable;
 use crate::mutation::ActiveMutation;
 use crate::properties::ClusterProperties;
 use crate::revocations::Revocations;
@@ -47,6 +48,8 @@ const VERSION_WITH_LOST_COMMITS: u16 = 12;
 const VERSION_WITH_REVOCATIONS: u16 = 13;
 /// Version that also has reassigned partitions, while there are any.
 const VERSION_WITH_REASSIGNED: u16 = 14;
+/// Version that also has mirrors, while there are any.
+const VERSION_WITH_MIRRORS: u16 = 15;
 
 /// An encoded directory. Writing uses references to logs and counters, reading owns them.
 #[derive(Debug, Serialize, Deserialize)]
@@ -91,6 +94,12 @@ impl Directory {
                 let with_missed =
                     (&parts, &*self.access, &self.backup.origins, &self.backup.missed);
                 let all = (with_missed, &self.backup.lost_commits, &*self.revocations);
+                if !self.mirrors.mirrors.is_empty() {
+                    return codec::encode(
+                        VERSION_WITH_MIRRORS,
+                        &(all, self.reassigned(), &*self.mirrors),
+                    );
+                }
                 if !self.reassigned().is_empty() {
                     return codec::encode(VERSION_WITH_REASSIGNED, &(all, self.reassigned()));
                 }
@@ -137,7 +146,8 @@ impl Directory {
     /// # Errors
     /// `TooLong` if there are too many bytes; otherwise the first problem of the encoding.
     pub fn restore(bytes: &[u8]) -> Result<Directory, DecodeError> {
-        let version = codec::version(bytes, SNAPSHOT_BYTES_MAX, VERSION..=VERSION_WITH_REASSIGNED)?;
+        let version = codec::version(bytes, SNAPSHOT_BYTES_MAX, VERSION..=VERSION_WITH_MIRRORS)?;
+        let mut mirrors = MirrorTable::default();
         let (mut revocations, mut reassigned) = (Revocations::new(), BTreeSet::new());
         let (mut backup, mut access) = (BackupState::default(), AccessState::default());
         let (first, none) = (FeatureLevel::FIRST, ClusterProperties::default());
@@ -161,6 +171,12 @@ impl Directory {
                 let (parts, state, manifests);
                 let (mut origins, mut missed, mut lost_commits) = Default::default();
                 match version {
+                    VERSION_WITH_MIRRORS => {
+                        let last;
+                        ((parts, state, manifests), access, origins, missed, last) =
+                            codec::decode(bytes)?;
+                        (lost_commits, revocations, reassigned, mirrors) = last;
+                    }
                     VERSION_WITH_REASSIGNED => {
                         let last;
                         ((parts, state, manifests), access, origins, missed, last) =
@@ -198,6 +214,7 @@ impl Directory {
         };
         require(version != VERSION_WITH_MOVES || !moves.is_empty(), "moves without a partition")?;
         let levels = match version {
+            VERSION_WITH_MIRRORS => FeatureLevel::MIRRORS..=FeatureLevel::LATEST,
             VERSION_WITH_REASSIGNED => FeatureLevel::REASSIGNMENTS..=FeatureLevel::LATEST,
             VERSION_WITH_REVOCATIONS => FeatureLevel::REVOCATIONS..=FeatureLevel::LATEST,
             VERSION_WITH_LOST_COMMITS | VERSION_WITH_RECOVERIES => {
@@ -234,6 +251,10 @@ impl Directory {
             "invalid users or rules",
         )?;
         require(version != VERSION_WITH_REASSIGNED || !reassigned.is_empty(), "no reassignment")?;
+        require(
+            (version != VERSION_WITH_MIRRORS || !mirrors.mirrors.is_empty()) && mirrors.is_valid(),
+            "a mirrored log without its mirror",
+        )?;
         properties.reassigned = reassigned;
         body.check()?;
         body.check_moves(&moves)?;
@@ -268,6 +289,7 @@ impl Directory {
             backup: Arc::new(backup),
             access: Arc::new(access),
             revocations: Arc::new(revocations),
+            mirrors: Arc::new(mirrors),
             lanes: Arc::new(LaneTable { clock: body.clock, leased }),
             counters,
             mutation: ActiveMutation::default(),

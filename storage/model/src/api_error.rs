@@ -125,6 +125,14 @@ error_codes! {
     UserNotFound, "user-not-found", GiveUp, "No user has this name.";
     UserExists, "user-exists", GiveUp, "A user of this name exists already.";
     SchemaNotFound, "schema-not-found", GiveUp, "The log `_schemas` has no usable schema for an Avro value or a subject.";
+    LogMirrored, "log-mirrored", GiveUp, "The log is a mirror of another cluster's topic, and is read-only until it is promoted.";
+    MirrorNotFound, "mirror-not-found", GiveUp, "No mirror has this name.";
+    MirrorExists, "mirror-exists", GiveUp, "A mirror of this name exists already.";
+    MirrorDiverged, "mirror-diverged", Repair, "The source no longer has the records that were copied from it.";
+    MirrorGap, "mirror-gap", Repair, "The source has removed records before they were copied.";
+    SourceUnavailable, "source-unavailable", Retry, "The source of a mirror does not answer, or is not ready.";
+    SourceInvalid, "source-invalid", GiveUp, "The file of a source is invalid, or the source refuses its login or a request.";
+    SourceActive, "source-active", GiveUp, "Producers still write to the source, so its logs cannot be promoted.";
 }
 
 impl fmt::Display for ErrorCode {

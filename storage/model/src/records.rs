@@ -21,12 +21,14 @@ use bytes::{Buf, Bytes};
 use thiserror::Error;
 
 mod builder;
+mod mirrored;
 mod raw;
 mod rewrite;
 mod single;
 mod validation;
 
 pub use builder::BatchBuilder;
+pub use mirrored::{as_mirrored, batch_from_offset};
 pub use raw::{
     COMPACTED_BATCH_BYTES_MAX, COMPACTED_BATCH_RECORDS_MAX, RawRecord, RawRecordIter,
     batch_max_timestamp, decode_raw_records,

@@ -3,7 +3,7 @@
 use crate::document::{BucketDocument, TierFormatError, from_postcard};
 use pyralog_directory::{
     AccessState, ClusterSettings, Directory, DirectoryVersion, LogEntry, LogOrigin, LostCommits,
-    Revocations, floor_after_restore,
+    MirrorTable, Revocations, floor_after_restore,
 };
 use pyralog_model::{CounterMode, CounterName, CounterNumber, LeaderEpoch, LogNumber, PartitionId};
 use serde::{Deserialize, Serialize};
@@ -52,6 +52,8 @@ pub struct BackupCatalog {
     pub lost_commits: LostCommits,
     /// The tokens and certificates that are revoked.
     pub revocations: Revocations,
+    /// The mirrors and their logs.
+    pub mirrors: MirrorTable,
 }
 
 /// A log that can still be restored.
@@ -97,6 +99,7 @@ impl BackupCatalog {
             origins: directory.log_origins().clone(),
             lost_commits: directory.lost_commits().clone(),
             revocations: directory.revocations().clone(),
+            mirrors: MirrorTable::clone(directory.mirrors()),
             next_log: directory.next_log_number(),
             settings: directory.settings(),
             logs,
@@ -162,8 +165,8 @@ impl BucketDocument for BackupCatalog {
     }
 
     fn decode_fields(body: &[u8]) -> Result<BackupCatalog, TierFormatError> {
-        // The zeros are empty values for the last eight fields, if a catalog lacks them. Otherwise they are ignored.
-        from_postcard(&[body, &[0; 8]].concat())
+        // The zeros are empty values for the last nine fields, if a catalog lacks them. Otherwise they are ignored.
+        from_postcard(&[body, &[0; 10]].concat())
     }
 
     fn is_consistent(&self) -> bool {

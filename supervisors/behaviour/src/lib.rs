@@ -18,6 +18,7 @@
 //! `supervisor` carries out its decisions.
 
 mod context;
+mod dynamic_children;
 mod job;
 mod observe;
 mod registry;
@@ -31,6 +32,7 @@ mod task;
 mod tree;
 
 pub use context::ChildContext;
+pub use dynamic_children::DynamicChildren;
 pub use job::{JobPause, JobResult, PeriodicJob, run_job};
 pub use observe::{ActorSnapshot, Observe, Vitals};
 pub use reports::{ReportKind, SupervisorReport, SupervisorReports};

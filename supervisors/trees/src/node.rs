@@ -196,6 +196,7 @@ pub async fn start_node_with(
     let groups = handles.as_ref().map(|handles| handles.groups.clone());
     let programs = handles.as_ref().map(|handles| handles.programs.clone());
     let backups = handles.as_ref().and_then(|handles| handles.backups.clone());
+    let mirrors = handles.as_ref().map(|handles| Arc::clone(&handles.mirrors));
     let kafka = handles.as_ref().map(|handles| handles.kafka.clone());
     let queries = handles.map(|handles| handles.queries);
     let additional_metrics = node_metrics(
@@ -217,6 +218,7 @@ pub async fn start_node_with(
         durable: durable.clone(),
         programs,
         backups: backups.clone(),
+        mirrors,
         pharaoh: pharaoh.clone(),
         tree: Arc::clone(&tree_cell),
         node_info: arguments.node_info,

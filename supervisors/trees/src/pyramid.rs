@@ -19,6 +19,7 @@ use pyralog_groups::{ClusterGroups, GroupSettings, Groups, Transactions, groups_
 use pyralog_kafka::{KafkaArguments, KafkaMetrics, KafkaSettings, kafka_children};
 use pyralog_log::{JournalFolder, LogOptions};
 use pyralog_messaging::Messaging;
+use pyralog_mirror::{MirrorArguments, Mirrors};
 use pyralog_model::{LogNumber, NodeName, StoreId};
 use pyralog_partition::{
     Circles, CirclesArguments, CleanupOptions, KeyIndexSettings, PartitionRegistry,
@@ -30,8 +31,8 @@ use pyralog_pharaoh::{DirectoryCopyArguments, Pharaoh, directory_child, read_dir
 use pyralog_postgres::{PostgresArguments, postgres_children};
 use pyralog_programs::{Programs, ProgramsArguments, programs_child};
 use pyralog_query::{
-    ColumnFileArguments, ColumnFileSettings, ColumnFiles, ConfigRow, ProgramFunctions, Queries,
-    QueryEngineArguments, QuerySettings, SystemSchema, SystemSources, queries_child,
+    ColumnFileArguments, ColumnFileSettings, ColumnFiles, ConfigRow, MirrorRows, ProgramFunctions,
+    Queries, QueryEngineArguments, QuerySettings, SystemSchema, SystemSources, queries_child,
 };
 use pyralog_shen::{NodeIdentity, Peers, Shen, ShenSettings};
 use ractor::{Actor, ActorRef, SpawnErr, call_t};
@@ -88,6 +89,10 @@ pub struct PyramidArguments {
     pub kafka_settings: KafkaSettings,
     /// The bucket, if the node has one.
     pub tier: Option<TierOptions>,
+    /// The folder with the files of the sources of mirrors.
+    pub mirror_sources_dir: Option<PathBuf>,
+    /// The memory for the records that mirrors have fetched.
+    pub mirror_memory_bytes: u64,
 }
 
 /// What the actors of a node share.
@@ -117,6 +122,7 @@ pub(crate) struct PyramidHandles {
     pub(crate) queries: Queries,
     pub(crate) programs: Programs,
     pub(crate) backups: Option<Arc<Backups>>,
+    pub(crate) mirrors: Arc<Mirrors>,
     pub(crate) gauges: Arc<StoreGauges>,
     pub(crate) kafka: KafkaMetrics,
 }
@@ -210,6 +216,14 @@ pub(crate) fn pyramid_child(
         entropy: Arc::clone(&node.entropy),
         settings: arguments.column_file_settings,
     });
+    let mirrors = Mirrors::new(MirrorArguments {
+        shen: shen.clone(),
+        groups: groups.clone(),
+        clock: Arc::clone(&node.clock),
+        entropy: Arc::clone(&node.entropy),
+        sources_dir: arguments.mirror_sources_dir,
+        memory_bytes: arguments.mirror_memory_bytes,
+    });
     let system = SystemSchema::new(SystemSources {
         shen: shen.for_all_nodes(),
         pharaoh: pharaoh.clone(),
@@ -218,6 +232,7 @@ pub(crate) fn pyramid_child(
         programs: Some(Arc::clone(&programs_in_sql)),
         durable: Some(durable.clone()),
         column_files: Some(Arc::clone(&column_files)),
+        mirrors: Some(mirror_rows(Arc::clone(&mirrors))),
         config: arguments.config,
     });
     let queries_arguments = QueryEngineArguments {
@@ -265,12 +280,36 @@ pub(crate) fn pyramid_child(
     // They come last, so that their failures close no connection.
     children.push(column_files.child());
     children.extend(backups.as_ref().map(Backups::child));
+    children.push(mirrors.child());
     let intensity =
         RestartIntensity { restarts_max: children.len() as u32, period: RESTART_PERIOD };
     let child = ChildSpec::supervisor("pyramid", move |_| {
         SupervisorSpec::rest_for_one(children.clone()).intensity(intensity)
     });
-    (child, PyramidHandles { shen, groups, durable, queries, programs, backups, gauges, kafka })
+    (
+        child,
+        PyramidHandles {
+            shen,
+            groups,
+            durable,
+            queries,
+            programs,
+            backups,
+            mirrors,
+            gauges,
+            kafka,
+        },
+    )
+}
+
+fn mirror_rows(mirrors: Arc<Mirrors>) -> MirrorRows {
+    Arc::new(move || {
+        let mirrors = Arc::clone(&mirrors);
+        Box::pin(async move {
+            let partitions = mirrors.list().await.into_iter().flat_map(|mirror| mirror.partitions);
+            partitions.map(|partition| serde_json::json!(partition)).collect()
+        })
+    })
 }
 
 fn store_child(

@@ -3,7 +3,7 @@
 
 use crate::group_state::replay;
 use pyralog_directory::Directory;
-use pyralog_groups::{GroupRecord, PendingChange, StoredOffset, TransactionRecord};
+use pyralog_groups::{GroupRecord, PendingChange, TransactionRecord};
 use pyralog_log::{PartitionLog, ReplicaBatch};
 use pyralog_model::{ApiError, BatchBuilder, Offset, PartitionNumber, TransactionOutcome};
 use pyralog_partition::StoreHandle;
@@ -48,7 +48,6 @@ fn lowered(record: GroupRecord, directory: &Directory) -> Option<GroupRecord> {
     let log = directory.log(&partition.topic.parse().ok()?)?.number;
     let offset =
         directory.log_restore(log)?.filled.get(&PartitionNumber(partition.partition))?.end.0 as i64;
-    let value =
-        (stored.offset > offset).then_some(StoredOffset { offset, leader_epoch: -1, ..stored });
+    let value = (stored.offset > offset).then(|| stored.lowered_to(offset));
     value.is_some().then_some(GroupRecord::Offset { group, partition, value })
 }

@@ -3,7 +3,8 @@
 //! Only the logs are those of the restore point, because no value of a counter and no revoked right should return.
 
 use pyralog_directory::{
-    AccessChange, AccessState, BackupCommand, Directory, LogEntry, PropertyChange,
+    AccessChange, AccessState, BackupCommand, Directory, LogEntry, MirrorCommand, MirrorEntry,
+    MirrorState, MirrorTable, MirroredLog, MirroredLogChange, PropertyChange,
     RECOVERIES_PER_COMMAND, floor_after_restore,
 };
 use pyralog_tier::{BackupCatalog, RestorePoint};
@@ -18,6 +19,7 @@ pub(super) enum ListingStep {
     Backup(BackupCommand),
     Properties(Vec<PropertyChange>),
     Access(Vec<AccessChange>),
+    Mirror(MirrorCommand),
 }
 
 /// The steps that the directory lacks. After an interruption, another call gives the rest. `age_ms` is the age
@@ -40,6 +42,7 @@ pub(super) fn missing_steps(
         origins,
         lost_commits,
         revocations,
+        mirrors,
         ..
     } = catalog;
     if !revocations.is_empty() {
@@ -59,6 +62,7 @@ pub(super) fn missing_steps(
             steps.push(ListingStep::Log(Box::new(log)));
         }
     }
+    steps.extend(mirror_commands(directory, &mirrors).into_iter().map(ListingStep::Mirror));
     for (number, origin) in origins {
         if is_reserved(number) && !directory.log_origins().contains_key(&number) {
             steps.push(ListingStep::Backup(RestoreOrigin { number, origin }));
@@ -79,6 +83,22 @@ pub(super) fn missing_steps(
     );
     steps.push(ListingStep::Backup(EndListing));
     steps
+}
+
+/// The mirrors return paused. Their logs may be older than the catalog, so it is unknown when they were last complete.
+fn mirror_commands(directory: &Directory, saved: &MirrorTable) -> Vec<MirrorCommand> {
+    let mut commands = Vec::new();
+    for (mirror, entry) in &saved.mirrors {
+        if !directory.mirrors().mirrors.contains_key(mirror) {
+            let paused = MirrorEntry { state: MirrorState::Paused, ..entry.clone() };
+            commands.push(MirrorCommand::Create(mirror.clone(), paused));
+        }
+        let claims = saved.logs_of(mirror).map(|(name, log)| {
+            (name.clone(), MirroredLogChange::Claim(MirroredLog { complete_ms: 0, ..log.clone() }))
+        });
+        commands.extend(MirrorCommand::for_logs(mirror, claims.collect()));
+    }
+    commands
 }
 
 /// They can be repeated. Denials come first and users last, so no step allows more than the backup does.

@@ -238,6 +238,7 @@ impl Backups {
                 }
                 ListingStep::Backup(command) => admin.change_backup(command).await?,
                 ListingStep::Properties(changes) => admin.set_properties(changes).await?,
+                ListingStep::Mirror(command) => admin.change_mirror(command).await?,
                 ListingStep::Access(changes) => admin.change_access(&changes).await?,
             }
         }

@@ -41,6 +41,8 @@ pub enum GroupRequest {
     Leave(LeaveGroup),
     /// The response is `Results`, when the offsets are durable.
     Commit(CommitOffsets),
+    /// Like `Commit`, for a mirror. The results are those of the offsets that are not left out.
+    CopyOffsets(CommitOffsets),
     /// The response is `Fetched`.
     Fetch(FetchOffsets),
     /// Lists the groups in one of these states. The response is `Listed`.
@@ -80,6 +82,7 @@ impl GroupRequest {
             self,
             GroupRequest::Join(_)
                 | GroupRequest::Commit(_)
+                | GroupRequest::CopyOffsets(_)
                 | GroupRequest::CommitInTransaction { .. }
                 | GroupRequest::Transaction(TransactionRequest::Producer(_))
                 | GroupRequest::Delete(_)

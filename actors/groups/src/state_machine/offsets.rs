@@ -210,7 +210,7 @@ impl CoordinatorContext {
         partitions.cloned().collect()
     }
 
-    fn pending_offset(&self, name: &str, of: &TopicPartition) -> Option<&StoredOffset> {
+    pub(super) fn pending_offset(&self, name: &str, of: &TopicPartition) -> Option<&StoredOffset> {
         self.pending_records().rev().find_map(|record| match record {
             GroupRecord::Offset { group, partition, value } if group == name && partition == of => {
                 value.as_ref()

@@ -24,6 +24,7 @@ async fn server() -> TestServer {
     let system = SystemSources {
         durable: None,
         column_files: None,
+        mirrors: None,
         shen: shen.clone(),
         pharaoh: pharaoh.clone(),
         groups,

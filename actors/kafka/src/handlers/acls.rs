@@ -7,7 +7,7 @@ use crate::handlers::admin::{ErrorMessages, KafkaError, check_change_count};
 use crate::kafka_errors::{INVALID_REQUEST, SECURITY_DISABLED};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
-use crate::wire::{MalformedRequest, WireArray, WireElement, WireReader, WireWriter};
+use crate::wire::{MalformedMessage, WireArray, WireElement, WireReader, WireWriter};
 use pyralog_directory::AccessChange;
 use pyralog_model::{AccessRule, Operation, ResourceType};
 use std::collections::BTreeMap;
@@ -36,7 +36,7 @@ struct Acl<'a> {
 }
 
 impl<'a> WireElement<'a> for Acl<'a> {
-    fn read(reader: &mut WireReader<'a>, _: i16) -> Result<Self, MalformedRequest> {
+    fn read(reader: &mut WireReader<'a>, _: i16) -> Result<Self, MalformedMessage> {
         let acl = Acl {
             resource: reader.i8()?,
             name: reader.nullable_string()?,

@@ -9,7 +9,7 @@ use crate::handlers::configs::{
 use crate::kafka_errors::INVALID_REQUEST;
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
-use crate::wire::{MalformedRequest, WireArray, WireElement, WireReader, WireWriter};
+use crate::wire::{MalformedMessage, WireArray, WireElement, WireReader, WireWriter};
 
 pub(crate) struct AlterConfigsRequest<'a> {
     resources: WireArray<'a, ResourceSettings<'a>>,
@@ -24,7 +24,7 @@ struct ResourceSettings<'a> {
 impl<'a> AlterConfigsRequest<'a> {
     pub(crate) fn read(
         request: &'a KafkaRequest,
-    ) -> Result<AlterConfigsRequest<'a>, MalformedRequest> {
+    ) -> Result<AlterConfigsRequest<'a>, MalformedMessage> {
         let mut reader = request.reader();
         let resources = WireArray::read(&mut reader, request.version)?;
         Ok(AlterConfigsRequest { resources, validate_only: reader.bool()? })
@@ -32,7 +32,7 @@ impl<'a> AlterConfigsRequest<'a> {
 }
 
 impl<'a> WireElement<'a> for ResourceSettings<'a> {
-    fn read(reader: &mut WireReader<'a>, version: i16) -> Result<Self, MalformedRequest> {
+    fn read(reader: &mut WireReader<'a>, version: i16) -> Result<Self, MalformedMessage> {
         let resource = (reader.i8()?, reader.string()?);
         let settings = WireArray::read(reader, version)?;
         reader.skip_tagged_fields()?;

@@ -11,7 +11,7 @@ use crate::kafka_errors::{INVALID_REQUEST, NO_REASSIGNMENT_IN_PROGRESS, NONE, RE
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::{
-    MalformedRequest, TopicPartitions, WireArray, WireElement, WireReader, WireWriter,
+    MalformedMessage, TopicPartitions, WireArray, WireElement, WireReader, WireWriter,
 };
 use pyralog_model::{LogNumber, NodeNumber, PartitionId, PartitionNumber};
 use pyralog_shen::{Administration, LogMetadata};
@@ -32,7 +32,7 @@ struct Reassignment<'a> {
 impl<'a> AlterReassignmentsRequest<'a> {
     pub(crate) fn read(
         request: &'a KafkaRequest,
-    ) -> Result<AlterReassignmentsRequest<'a>, MalformedRequest> {
+    ) -> Result<AlterReassignmentsRequest<'a>, MalformedMessage> {
         let mut reader = request.reader();
         let timeout_ms = reader.i32()?;
         let topics = WireArray::read(&mut reader, request.version)?;
@@ -41,7 +41,7 @@ impl<'a> AlterReassignmentsRequest<'a> {
 }
 
 impl<'a> WireElement<'a> for Reassignment<'a> {
-    fn read(reader: &mut WireReader<'a>, version: i16) -> Result<Self, MalformedRequest> {
+    fn read(reader: &mut WireReader<'a>, version: i16) -> Result<Self, MalformedMessage> {
         let index = reader.i32()?;
         let replicas = WireArray::read_nullable(reader, version)?;
         reader.skip_tagged_fields()?;

@@ -7,7 +7,7 @@ use crate::handlers::admin::{ErrorMessages, KafkaError, check_change_count};
 use crate::kafka_errors::INVALID_REQUEST;
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
-use crate::wire::{MalformedRequest, WireArray, WireElement, WireReader, WireWriter};
+use crate::wire::{MalformedMessage, WireArray, WireElement, WireReader, WireWriter};
 use pyralog_directory::{AccessChange, QuotaKind};
 
 const USER: &str = "user";
@@ -27,14 +27,14 @@ struct QuotaEntry<'a> {
 }
 
 impl<'a> WireElement<'a> for EntityPart<'a> {
-    fn read(reader: &mut WireReader<'a>, _: i16) -> Result<Self, MalformedRequest> {
+    fn read(reader: &mut WireReader<'a>, _: i16) -> Result<Self, MalformedMessage> {
         let part = EntityPart(reader.string()?, reader.nullable_string()?);
         reader.skip_tagged_fields().map(|_| part)
     }
 }
 
 impl<'a> WireElement<'a> for QuotaOperation<'a> {
-    fn read(reader: &mut WireReader<'a>, _: i16) -> Result<Self, MalformedRequest> {
+    fn read(reader: &mut WireReader<'a>, _: i16) -> Result<Self, MalformedMessage> {
         let (key, value, is_removed) =
             (reader.string()?, f64::from_bits(reader.i64()? as u64), reader.bool()?);
         reader.skip_tagged_fields().map(|_| QuotaOperation(key, (!is_removed).then_some(value)))
@@ -42,7 +42,7 @@ impl<'a> WireElement<'a> for QuotaOperation<'a> {
 }
 
 impl<'a> WireElement<'a> for QuotaEntry<'a> {
-    fn read(reader: &mut WireReader<'a>, version: i16) -> Result<Self, MalformedRequest> {
+    fn read(reader: &mut WireReader<'a>, version: i16) -> Result<Self, MalformedMessage> {
         let entry = QuotaEntry {
             entity: WireArray::read(reader, version)?,
             operations: WireArray::read(reader, version)?,

@@ -9,7 +9,7 @@ use crate::context::KafkaContext;
 use crate::handlers::admin::KafkaError;
 use crate::kafka_errors::{INVALID_CONFIG, INVALID_REQUEST, REQUEST_TIMED_OUT};
 use crate::request::KafkaRequest;
-use crate::wire::{MalformedRequest, WireElement, WireReader, WireWriter};
+use crate::wire::{MalformedMessage, WireElement, WireReader, WireWriter};
 use descriptions::{config_type, describe_setting};
 use pyralog_model::SettingRow;
 use pyralog_shen::{Administration, LogMetadata};
@@ -34,7 +34,7 @@ pub(super) struct AlterableConfig<'a> {
 }
 
 impl<'a> WireElement<'a> for AlterableConfig<'a> {
-    fn read(reader: &mut WireReader<'a>, _: i16) -> Result<AlterableConfig<'a>, MalformedRequest> {
+    fn read(reader: &mut WireReader<'a>, _: i16) -> Result<AlterableConfig<'a>, MalformedMessage> {
         let setting = AlterableConfig { key: reader.string()?, value: reader.nullable_string()? };
         reader.skip_tagged_fields()?;
         Ok(setting)

@@ -6,7 +6,7 @@ use crate::handlers::authorized_operations::{if_requested, of_group};
 use crate::kafka_errors::{NONE, TOPIC_AUTHORIZATION_FAILED, group_error};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
-use crate::wire::{MalformedRequest, WireWriter};
+use crate::wire::{MalformedMessage, WireWriter};
 use pyralog_groups::{AssignedTopic, ConsumerGroupDescription, DescribedConsumer};
 use pyralog_model::ResourceType;
 
@@ -15,7 +15,7 @@ const MEMBER_TYPE_SINCE: i16 = 1;
 
 /// The names in the request, and whether it requests authorized operations. Duplicates are removed,
 /// so that the response cannot be many times larger than the groups.
-pub(crate) fn read(request: &KafkaRequest) -> Result<(Vec<&str>, bool), MalformedRequest> {
+pub(crate) fn read(request: &KafkaRequest) -> Result<(Vec<&str>, bool), MalformedMessage> {
     let mut reader = request.reader();
     let mut names = reader.strings()?;
     names.sort_unstable();

@@ -7,7 +7,7 @@ use crate::kafka_errors::{
 };
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
-use crate::wire::{MalformedRequest, WireReader, WireWriter};
+use crate::wire::{MalformedMessage, WireReader, WireWriter};
 use pyralog_groups::{
     ConsumerHeartbeat, ConsumerHeartbeatResult, GroupError, LogVisibility, ServerAssignor, TopicId,
 };
@@ -48,7 +48,7 @@ pub(crate) async fn handle(
 /// Reads the request, and the name of its assignor.
 pub(crate) fn read(
     request: &KafkaRequest,
-) -> Result<(ConsumerHeartbeat, Option<&str>), MalformedRequest> {
+) -> Result<(ConsumerHeartbeat, Option<&str>), MalformedMessage> {
     let (mut reader, caller) = (request.reader(), request.caller.clone());
     let mut heartbeat = ConsumerHeartbeat {
         group: reader.string()?.to_owned(),
@@ -78,8 +78,8 @@ pub(crate) fn read(
 /// Reads a nullable array. The schema has bounded its count.
 fn read_array<T>(
     reader: &mut WireReader<'_>,
-    read: impl Fn(&mut WireReader<'_>) -> Result<T, MalformedRequest>,
-) -> Result<Option<Vec<T>>, MalformedRequest> {
+    read: impl Fn(&mut WireReader<'_>) -> Result<T, MalformedMessage>,
+) -> Result<Option<Vec<T>>, MalformedMessage> {
     let Some(count) = reader.nullable_count()? else { return Ok(None) };
     let mut elements = Vec::with_capacity(count.min(reader.remaining()));
     for _ in 0..count {

@@ -10,7 +10,7 @@ use crate::kafka_errors::{
 };
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
-use crate::wire::{MalformedRequest, WireArray, WireElement, WireReader, WireWriter};
+use crate::wire::{MalformedMessage, WireArray, WireElement, WireReader, WireWriter};
 use std::collections::BTreeSet;
 use tokio::time::Instant;
 
@@ -33,7 +33,7 @@ struct Assignment<'a>(WireArray<'a, i32>);
 impl<'a> CreatePartitionsRequest<'a> {
     pub(crate) fn read(
         request: &'a KafkaRequest,
-    ) -> Result<CreatePartitionsRequest<'a>, MalformedRequest> {
+    ) -> Result<CreatePartitionsRequest<'a>, MalformedMessage> {
         let mut reader = request.reader();
         let topics = WireArray::read(&mut reader, request.version)?;
         let (timeout_ms, validate_only) = (reader.i32()?, reader.bool()?);
@@ -42,7 +42,7 @@ impl<'a> CreatePartitionsRequest<'a> {
 }
 
 impl<'a> WireElement<'a> for TopicToGrow<'a> {
-    fn read(reader: &mut WireReader<'a>, version: i16) -> Result<Self, MalformedRequest> {
+    fn read(reader: &mut WireReader<'a>, version: i16) -> Result<Self, MalformedMessage> {
         let (name, total) = (reader.string()?, reader.i32()?);
         let assignments = WireArray::read_nullable(reader, version)?;
         reader.skip_tagged_fields()?;
@@ -51,7 +51,7 @@ impl<'a> WireElement<'a> for TopicToGrow<'a> {
 }
 
 impl<'a> WireElement<'a> for Assignment<'a> {
-    fn read(reader: &mut WireReader<'a>, version: i16) -> Result<Self, MalformedRequest> {
+    fn read(reader: &mut WireReader<'a>, version: i16) -> Result<Self, MalformedMessage> {
         let nodes = WireArray::read(reader, version)?;
         reader.skip_tagged_fields()?;
         Ok(Assignment(nodes))

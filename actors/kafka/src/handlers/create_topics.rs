@@ -11,7 +11,7 @@ use crate::kafka_errors::{
 };
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
-use crate::wire::{MalformedRequest, WireArray, WireElement, WireReader, WireWriter};
+use crate::wire::{MalformedMessage, WireArray, WireElement, WireReader, WireWriter};
 use futures::stream::{FuturesOrdered, StreamExt};
 use kafka_protocol::messages::TopicName;
 use kafka_protocol::messages::create_topics_response::{
@@ -60,7 +60,7 @@ struct Assignment<'a> {
 impl<'a> CreateTopicsRequest<'a> {
     pub(crate) fn read(
         request: &'a KafkaRequest,
-    ) -> Result<CreateTopicsRequest<'a>, MalformedRequest> {
+    ) -> Result<CreateTopicsRequest<'a>, MalformedMessage> {
         let mut reader = request.reader();
         let topics = WireArray::read(&mut reader, request.version)?;
         let (timeout_ms, validate_only) = (reader.i32()?, reader.bool()?);
@@ -69,7 +69,7 @@ impl<'a> CreateTopicsRequest<'a> {
 }
 
 impl<'a> WireElement<'a> for NewTopic<'a> {
-    fn read(reader: &mut WireReader<'a>, version: i16) -> Result<Self, MalformedRequest> {
+    fn read(reader: &mut WireReader<'a>, version: i16) -> Result<Self, MalformedMessage> {
         let topic = NewTopic {
             name: reader.string()?,
             partitions: reader.i32()?,
@@ -83,7 +83,7 @@ impl<'a> WireElement<'a> for NewTopic<'a> {
 }
 
 impl<'a> WireElement<'a> for Assignment<'a> {
-    fn read(reader: &mut WireReader<'a>, version: i16) -> Result<Self, MalformedRequest> {
+    fn read(reader: &mut WireReader<'a>, version: i16) -> Result<Self, MalformedMessage> {
         let assignment =
             Assignment { partition: reader.i32()?, nodes: WireArray::read(reader, version)? };
         reader.skip_tagged_fields()?;

@@ -4,10 +4,10 @@ use crate::context::KafkaContext;
 use crate::kafka_errors::{NONE, group_error};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
-use crate::wire::{MalformedRequest, WireWriter};
+use crate::wire::{MalformedMessage, WireWriter};
 
 /// The names in the request, sorted and without duplicates.
-pub(crate) fn read(request: &KafkaRequest) -> Result<Vec<&str>, MalformedRequest> {
+pub(crate) fn read(request: &KafkaRequest) -> Result<Vec<&str>, MalformedMessage> {
     let mut names = request.reader().strings()?;
     names.sort_unstable();
     names.dedup();

@@ -9,7 +9,7 @@ use crate::kafka_errors::{
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::{
-    MalformedRequest, TopicPartitions, WireArray, WireElement, WireReader, WireWriter,
+    MalformedMessage, TopicPartitions, WireArray, WireElement, WireReader, WireWriter,
 };
 use pyralog_model::{Offset, PartitionId};
 use pyralog_shen::Records;
@@ -33,7 +33,7 @@ struct PartitionToTrim {
 impl<'a> DeleteRecordsRequest<'a> {
     pub(crate) fn read(
         request: &'a KafkaRequest,
-    ) -> Result<DeleteRecordsRequest<'a>, MalformedRequest> {
+    ) -> Result<DeleteRecordsRequest<'a>, MalformedMessage> {
         let mut reader = request.reader();
         let topics = WireArray::read(&mut reader, request.version)?;
         Ok(DeleteRecordsRequest { topics, timeout_ms: reader.i32()? })
@@ -41,7 +41,7 @@ impl<'a> DeleteRecordsRequest<'a> {
 }
 
 impl WireElement<'_> for PartitionToTrim {
-    fn read(reader: &mut WireReader<'_>, _: i16) -> Result<PartitionToTrim, MalformedRequest> {
+    fn read(reader: &mut WireReader<'_>, _: i16) -> Result<PartitionToTrim, MalformedMessage> {
         let partition = PartitionToTrim { index: reader.i32()?, before: reader.i64()? };
         reader.skip_tagged_fields()?;
         Ok(partition)

@@ -5,7 +5,7 @@ use crate::handlers::admin::{ErrorMessages, KafkaError, deadline, wait_until};
 use crate::kafka_errors::{INVALID_REQUEST, REQUEST_TIMED_OUT, UNKNOWN_TOPIC_ID};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
-use crate::wire::{MalformedRequest, WireArray, WireElement, WireReader, WireWriter};
+use crate::wire::{MalformedMessage, WireArray, WireElement, WireReader, WireWriter};
 use pyralog_shen::{Administration, LogMetadata};
 use std::sync::Arc;
 
@@ -30,7 +30,7 @@ struct TopicToDelete<'a> {
 impl<'a> DeleteTopicsRequest<'a> {
     pub(crate) fn read(
         request: &'a KafkaRequest,
-    ) -> Result<DeleteTopicsRequest<'a>, MalformedRequest> {
+    ) -> Result<DeleteTopicsRequest<'a>, MalformedMessage> {
         let mut reader = request.reader();
         let topics = WireArray::read(&mut reader, request.version)?;
         Ok(DeleteTopicsRequest { topics, timeout_ms: reader.i32()? })
@@ -38,7 +38,7 @@ impl<'a> DeleteTopicsRequest<'a> {
 }
 
 impl<'a> WireElement<'a> for TopicToDelete<'a> {
-    fn read(reader: &mut WireReader<'a>, version: i16) -> Result<Self, MalformedRequest> {
+    fn read(reader: &mut WireReader<'a>, version: i16) -> Result<Self, MalformedMessage> {
         if version < TOPIC_IDS_SINCE {
             return Ok(TopicToDelete { name: Some(reader.string()?), topic_id: NO_TOPIC_ID });
         }

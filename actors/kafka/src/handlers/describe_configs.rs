@@ -10,7 +10,7 @@ use crate::handlers::configs::{
 use crate::kafka_errors::{INVALID_REQUEST, NONE};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
-use crate::wire::{MalformedRequest, WireArray, WireElement, WireReader, WireWriter};
+use crate::wire::{MalformedMessage, WireArray, WireElement, WireReader, WireWriter};
 use kafka_protocol::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
 };
@@ -45,7 +45,7 @@ struct DescribeOptions {
 impl<'a> DescribeConfigsRequest<'a> {
     pub(crate) fn read(
         request: &'a KafkaRequest,
-    ) -> Result<DescribeConfigsRequest<'a>, MalformedRequest> {
+    ) -> Result<DescribeConfigsRequest<'a>, MalformedMessage> {
         let mut reader = request.reader();
         let resources = WireArray::read(&mut reader, request.version)?;
         let options = DescribeOptions {
@@ -57,7 +57,7 @@ impl<'a> DescribeConfigsRequest<'a> {
 }
 
 impl<'a> WireElement<'a> for ResourceToDescribe<'a> {
-    fn read(reader: &mut WireReader<'a>, version: i16) -> Result<Self, MalformedRequest> {
+    fn read(reader: &mut WireReader<'a>, version: i16) -> Result<Self, MalformedMessage> {
         let resource = (reader.i8()?, reader.string()?);
         let keys = WireArray::read_nullable(reader, version)?;
         reader.skip_tagged_fields()?;

@@ -7,7 +7,7 @@ use crate::handlers::authorized_operations::{if_requested, of_group};
 use crate::kafka_errors::{NONE, group_error};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
-use crate::wire::{MalformedRequest, WireWriter};
+use crate::wire::{MalformedMessage, WireWriter};
 use pyralog_groups::{DescribedMember, GroupDescription};
 
 /// The first version with authorized operations.
@@ -15,7 +15,7 @@ const OPERATIONS_SINCE: i16 = 3;
 
 /// The names in the request, sorted and without duplicates, and whether it requests authorized
 /// operations.
-pub(crate) fn read(request: &KafkaRequest) -> Result<(Vec<&str>, bool), MalformedRequest> {
+pub(crate) fn read(request: &KafkaRequest) -> Result<(Vec<&str>, bool), MalformedMessage> {
     let mut reader = request.reader();
     let mut names = reader.strings()?;
     let include_operations = request.version >= OPERATIONS_SINCE && reader.bool()?;

@@ -5,7 +5,7 @@ use crate::handlers::partition_id;
 use crate::kafka_errors::{KAFKA_STORAGE_ERROR, NONE, kafka_error};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
-use crate::wire::{MalformedRequest, TopicPartitions, WireArray, WireWriter};
+use crate::wire::{MalformedMessage, TopicPartitions, WireArray, WireWriter};
 use pyralog_shen::{DiskSpace, LogMetadata};
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ type RequestedPartitions<'a> = Option<WireArray<'a, TopicPartitions<'a, i32>>>;
 /// Partitions and the bytes of each.
 type PartitionBytes = Vec<(i32, i64)>;
 
-pub(crate) fn read(request: &KafkaRequest) -> Result<RequestedPartitions<'_>, MalformedRequest> {
+pub(crate) fn read(request: &KafkaRequest) -> Result<RequestedPartitions<'_>, MalformedMessage> {
     WireArray::read_nullable(&mut request.reader(), request.version)
 }
 

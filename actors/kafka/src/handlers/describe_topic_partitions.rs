@@ -6,7 +6,7 @@ use crate::handlers::metadata::PartitionNodes;
 use crate::kafka_errors::{INVALID_REQUEST, INVALID_TOPIC, LEADER_NOT_AVAILABLE, NONE};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
-use crate::wire::{MalformedRequest, WireWriter};
+use crate::wire::{MalformedMessage, WireWriter};
 use pyralog_model::{LogName, NodeNumber, PartitionId, ResourceType};
 use pyralog_shen::LogMetadata;
 use std::collections::BTreeSet;
@@ -28,7 +28,7 @@ struct PageRequest<'a> {
 type PageTopic = Result<(Arc<LogMetadata>, Range<u32>), i16>;
 
 impl PageRequest<'_> {
-    fn read(request: &KafkaRequest) -> Result<PageRequest<'_>, MalformedRequest> {
+    fn read(request: &KafkaRequest) -> Result<PageRequest<'_>, MalformedMessage> {
         let mut reader = request.reader();
         let count = reader.count()?;
         let mut names = Vec::with_capacity(count.min(reader.remaining()));

@@ -10,7 +10,7 @@ use crate::kafka_errors::{
 };
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
-use crate::wire::{MalformedRequest, TopicPartitions, WireArray, WireWriter};
+use crate::wire::{MalformedMessage, TopicPartitions, WireArray, WireWriter};
 use pyralog_model::PartitionId;
 use pyralog_shen::PartitionCopies;
 use std::time::Duration;
@@ -28,7 +28,7 @@ pub(crate) struct ElectLeadersRequest<'a> {
     timeout_ms: i32,
 }
 
-pub(crate) fn read(request: &KafkaRequest) -> Result<ElectLeadersRequest<'_>, MalformedRequest> {
+pub(crate) fn read(request: &KafkaRequest) -> Result<ElectLeadersRequest<'_>, MalformedMessage> {
     let mut reader = request.reader();
     let election = if request.version >= 1 { reader.i8()? } else { PREFERRED };
     let topics = WireArray::read_nullable(&mut reader, request.version)?;

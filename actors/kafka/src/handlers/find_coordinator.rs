@@ -16,7 +16,7 @@ use crate::kafka_errors::{
 };
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
-use crate::wire::{MalformedRequest, WireWriter};
+use crate::wire::{MalformedMessage, WireWriter};
 use pyralog_groups::{GROUPS_LOG, GroupError, TransactionError};
 use pyralog_model::{ErrorCode, PartitionId};
 use pyralog_shen::BrokerAddress;
@@ -42,7 +42,7 @@ pub(crate) struct FindCoordinatorRequest<'a> {
 impl FindCoordinatorRequest<'_> {
     pub(crate) fn read(
         request: &KafkaRequest,
-    ) -> Result<FindCoordinatorRequest<'_>, MalformedRequest> {
+    ) -> Result<FindCoordinatorRequest<'_>, MalformedMessage> {
         let mut reader = request.reader();
         if request.version < MANY_KEYS_SINCE {
             let keys = vec![reader.string()?];

@@ -4,7 +4,7 @@ use crate::context::KafkaContext;
 use crate::kafka_errors::{NONE, group_error};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
-use crate::wire::{MalformedRequest, WireWriter};
+use crate::wire::{MalformedMessage, WireWriter};
 use pyralog_groups::{GroupError, GroupHeartbeat};
 
 pub(crate) async fn handle(
@@ -28,7 +28,7 @@ pub(crate) async fn handle(
     Ok(KafkaResponse::written(request, &mut out))
 }
 
-pub(crate) fn read(request: &KafkaRequest) -> Result<GroupHeartbeat, MalformedRequest> {
+pub(crate) fn read(request: &KafkaRequest) -> Result<GroupHeartbeat, MalformedMessage> {
     let mut reader = request.reader();
     let group = reader.string()?.to_owned();
     let generation = reader.i32()?;

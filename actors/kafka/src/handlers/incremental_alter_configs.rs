@@ -9,7 +9,7 @@ use crate::handlers::configs::{
 use crate::kafka_errors::{INVALID_CONFIG, INVALID_REQUEST};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
-use crate::wire::{MalformedRequest, WireArray, WireElement, WireReader, WireWriter};
+use crate::wire::{MalformedMessage, WireArray, WireElement, WireReader, WireWriter};
 use pyralog_model::LogSettings;
 
 /// Kafka's codes of operations on a setting.
@@ -38,7 +38,7 @@ struct SettingChange<'a> {
 impl<'a> IncrementalAlterConfigsRequest<'a> {
     pub(crate) fn read(
         request: &'a KafkaRequest,
-    ) -> Result<IncrementalAlterConfigsRequest<'a>, MalformedRequest> {
+    ) -> Result<IncrementalAlterConfigsRequest<'a>, MalformedMessage> {
         let mut reader = request.reader();
         let resources = WireArray::read(&mut reader, request.version)?;
         Ok(IncrementalAlterConfigsRequest { resources, validate_only: reader.bool()? })
@@ -46,7 +46,7 @@ impl<'a> IncrementalAlterConfigsRequest<'a> {
 }
 
 impl<'a> WireElement<'a> for ResourceChanges<'a> {
-    fn read(reader: &mut WireReader<'a>, version: i16) -> Result<Self, MalformedRequest> {
+    fn read(reader: &mut WireReader<'a>, version: i16) -> Result<Self, MalformedMessage> {
         let resource = (reader.i8()?, reader.string()?);
         let changes = WireArray::read(reader, version)?;
         reader.skip_tagged_fields()?;
@@ -55,7 +55,7 @@ impl<'a> WireElement<'a> for ResourceChanges<'a> {
 }
 
 impl<'a> WireElement<'a> for SettingChange<'a> {
-    fn read(reader: &mut WireReader<'a>, _: i16) -> Result<Self, MalformedRequest> {
+    fn read(reader: &mut WireReader<'a>, _: i16) -> Result<Self, MalformedMessage> {
         let (key, operation) = (reader.string()?, reader.i8()?);
         let change = SettingChange { key, operation, value: reader.nullable_string()? };
         reader.skip_tagged_fields()?;

@@ -17,7 +17,7 @@ use crate::handlers::transactions::{NO_PRODUCER, write_producer};
 use crate::kafka_errors::{COORDINATOR_LOAD_IN_PROGRESS, NONE, kafka_error, transaction_error};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
-use crate::wire::{MalformedRequest, WireElement, WireWriter};
+use crate::wire::{MalformedMessage, WireElement, WireWriter};
 use pyralog_groups::{ProducerAction, ProducerRequest, TransactionError};
 use pyralog_model::{
     ApiError, CLUSTER_NAME, ErrorCode, Operation, ProducerEpoch, ProducerId, ResourceType,
@@ -33,7 +33,7 @@ const FENCED_SINCE: i16 = 4;
 /// The transactional id and its request, if the producer has one.
 pub(crate) fn read(
     request: &KafkaRequest,
-) -> Result<Option<(&str, ProducerAction)>, MalformedRequest> {
+) -> Result<Option<(&str, ProducerAction)>, MalformedMessage> {
     let mut reader = request.reader();
     let (name, timeout_ms) = (reader.nullable_string()?, reader.i32()?);
     let previous = if request.version >= 3 {

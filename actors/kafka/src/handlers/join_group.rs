@@ -5,7 +5,7 @@ use crate::context::{ConnectionAddresses, KafkaContext};
 use crate::kafka_errors::{NONE, group_error};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
-use crate::wire::{MalformedRequest, WireWriter};
+use crate::wire::{MalformedMessage, WireWriter};
 use bytes::Bytes;
 use pyralog_groups::{GroupError, JoinGroup, JoinGroupResult};
 use std::time::Duration;
@@ -36,7 +36,7 @@ pub(crate) async fn handle(
 pub(crate) fn read(
     request: &KafkaRequest,
     client_host: &str,
-) -> Result<JoinGroup, MalformedRequest> {
+) -> Result<JoinGroup, MalformedMessage> {
     let (version, mut reader) = (request.version, request.reader());
     let group = reader.string()?.to_owned();
     let session_timeout = milliseconds(reader.i32()?);

@@ -4,7 +4,7 @@ use crate::context::KafkaContext;
 use crate::kafka_errors::{NONE, UNKNOWN_SERVER_ERROR, group_error};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
-use crate::wire::{MalformedRequest, WireWriter};
+use crate::wire::{MalformedMessage, WireWriter};
 use pyralog_groups::{LeaveGroup, LeavingMember};
 
 /// The first version with a list of members, each of which has a result.
@@ -46,7 +46,7 @@ pub(crate) async fn handle(
     Ok(KafkaResponse::written(request, &mut out))
 }
 
-pub(crate) fn read(request: &KafkaRequest) -> Result<LeaveGroup, MalformedRequest> {
+pub(crate) fn read(request: &KafkaRequest) -> Result<LeaveGroup, MalformedMessage> {
     let (version, mut reader) = (request.version, request.reader());
     let group = reader.string()?.to_owned();
     if version < MEMBER_LIST_SINCE {

@@ -4,7 +4,7 @@ use crate::context::KafkaContext;
 use crate::kafka_errors::{NONE, group_error};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
-use crate::wire::{MalformedRequest, WireWriter};
+use crate::wire::{MalformedMessage, WireWriter};
 use pyralog_groups::{GroupState, GroupType};
 
 /// The most bytes of a group in the response, without its name and protocol type.
@@ -18,7 +18,7 @@ pub(crate) struct ListGroupsRequest<'a> {
 }
 
 impl ListGroupsRequest<'_> {
-    pub(crate) fn read(request: &KafkaRequest) -> Result<ListGroupsRequest<'_>, MalformedRequest> {
+    pub(crate) fn read(request: &KafkaRequest) -> Result<ListGroupsRequest<'_>, MalformedMessage> {
         let (version, mut reader) = (request.version, request.reader());
         let mut body = ListGroupsRequest::default();
         if version >= 4 {

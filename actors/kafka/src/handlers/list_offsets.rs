@@ -11,7 +11,7 @@ use crate::kafka_errors::{
 };
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
-use crate::wire::{MalformedRequest, WireReader, WireWriter};
+use crate::wire::{MalformedMessage, WireReader, WireWriter};
 use bytes::Bytes;
 use pyralog_model::{
     BATCH_RECORDS_BYTES_MAX, BatchHeader, Compression, Isolation, Offset, PartitionId,
@@ -90,7 +90,7 @@ pub(crate) async fn handle(
 fn read_partition(
     version: i16,
     reader: &mut WireReader<'_>,
-) -> Result<ListOffsetsPartition, MalformedRequest> {
+) -> Result<ListOffsetsPartition, MalformedMessage> {
     let index = reader.i32()?;
     let leader_epoch = if version >= 4 { reader.i32()? } else { -1 };
     let timestamp = reader.i64()?;

@@ -5,7 +5,7 @@ use crate::handlers::admin::denied_reassignments;
 use crate::kafka_errors::NONE;
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
-use crate::wire::{MalformedRequest, TopicPartitions, WireArray, WireWriter};
+use crate::wire::{MalformedMessage, TopicPartitions, WireArray, WireWriter};
 use pyralog_model::NodeNumber;
 use pyralog_shen::ReplicaChange;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The wanted partitions, by topic. `None` for all.
 type Wanted<'a> = Option<BTreeMap<&'a str, BTreeSet<i32>>>;
 
-pub(crate) fn read(request: &KafkaRequest) -> Result<Wanted<'_>, MalformedRequest> {
+pub(crate) fn read(request: &KafkaRequest) -> Result<Wanted<'_>, MalformedMessage> {
     let mut reader = request.reader();
     reader.i32()?; // timeout
     let topics: Option<WireArray<'_, TopicPartitions<'_, i32>>> =

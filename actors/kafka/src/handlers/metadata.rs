@@ -18,7 +18,7 @@ use crate::kafka_errors::{
 };
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
-use crate::wire::{MalformedRequest, WireWriter};
+use crate::wire::{MalformedMessage, WireWriter};
 use pyralog_model::{ErrorCode, LogName, LogNameError, NodeNumber, PartitionId, ResourceType};
 use pyralog_shen::{CreateLog, LogMetadata, PartitionCopies};
 use std::collections::BTreeSet;
@@ -123,7 +123,7 @@ struct TopicFormat {
 }
 
 impl MetadataRequest<'_> {
-    pub(crate) fn read(request: &KafkaRequest) -> Result<MetadataRequest<'_>, MalformedRequest> {
+    pub(crate) fn read(request: &KafkaRequest) -> Result<MetadataRequest<'_>, MalformedMessage> {
         let version = request.version;
         let mut reader = request.reader();
         let count = reader.nullable_count()?;
@@ -136,7 +136,7 @@ impl MetadataRequest<'_> {
                 Some("") if topic_id != NO_TOPIC_ID => topic_ids.push(topic_id),
                 Some(name) => names.push(name),
                 None if version >= 10 => topic_ids.push(topic_id),
-                None => return Err(MalformedRequest("a topic without a name")),
+                None => return Err(MalformedMessage("a topic without a name")),
             }
             reader.skip_tagged_fields()?;
         }

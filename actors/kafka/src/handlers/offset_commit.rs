@@ -12,7 +12,7 @@ use crate::kafka_errors::{COORDINATOR_LOAD_IN_PROGRESS, NONE, UNKNOWN_SERVER_ERR
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::{
-    MalformedRequest, TopicPartitions, WireArray, WireElement, WireReader, WireWriter,
+    MalformedMessage, TopicPartitions, WireArray, WireElement, WireReader, WireWriter,
 };
 use pyralog_groups::{CommitOffsets, CommittedOffset, Groups, OffsetToCommit, TopicPartition};
 use pyralog_model::{LogNumber, Operation, TransactionId};
@@ -42,7 +42,7 @@ struct OffsetCommitPartition<'a> {
 impl<'a> OffsetCommitRequest<'a> {
     pub(crate) fn read(
         request: &'a KafkaRequest,
-    ) -> Result<OffsetCommitRequest<'a>, MalformedRequest> {
+    ) -> Result<OffsetCommitRequest<'a>, MalformedMessage> {
         let (version, mut reader) = (request.version, request.reader());
         let group = reader.string()?;
         let generation = reader.i32()?;
@@ -57,7 +57,7 @@ impl<'a> OffsetCommitRequest<'a> {
 }
 
 impl<'a> WireElement<'a> for OffsetCommitPartition<'a> {
-    fn read(reader: &mut WireReader<'a>, version: i16) -> Result<Self, MalformedRequest> {
+    fn read(reader: &mut WireReader<'a>, version: i16) -> Result<Self, MalformedMessage> {
         let (index, offset) = (reader.i32()?, reader.i64()?);
         let leader_epoch = if version >= LEADER_EPOCH_SINCE { reader.i32()? } else { -1 };
         let metadata = reader.nullable_string()?.unwrap_or_default();

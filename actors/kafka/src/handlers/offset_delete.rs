@@ -4,7 +4,7 @@ use crate::context::KafkaContext;
 use crate::kafka_errors::{COORDINATOR_LOAD_IN_PROGRESS, NONE, UNKNOWN_SERVER_ERROR, group_error};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
-use crate::wire::{MalformedRequest, TopicPartitions, WireArray, WireElement, WireWriter};
+use crate::wire::{MalformedMessage, TopicPartitions, WireArray, WireElement, WireWriter};
 use pyralog_groups::{GroupError, Groups, TopicPartition};
 use pyralog_model::Operation;
 
@@ -27,7 +27,7 @@ struct DeletionChunk {
 impl<'a> OffsetDeleteRequest<'a> {
     pub(crate) fn read(
         request: &'a KafkaRequest,
-    ) -> Result<OffsetDeleteRequest<'a>, MalformedRequest> {
+    ) -> Result<OffsetDeleteRequest<'a>, MalformedMessage> {
         let mut reader = request.reader();
         let group = reader.string()?;
         let topics = WireArray::read(&mut reader, request.version)?;

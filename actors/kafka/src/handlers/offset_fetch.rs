@@ -17,7 +17,7 @@ use crate::kafka_errors::{
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::{
-    MalformedRequest, TopicPartitions, WireArray, WireElement, WireReader, WireWriter,
+    MalformedMessage, TopicPartitions, WireArray, WireElement, WireReader, WireWriter,
 };
 use pyralog_groups::{
     CommittedOffset, FetchOffsets, FetchingMember, GROUPS_LOG, Groups, PartitionOffset,
@@ -62,7 +62,7 @@ pub(crate) struct OffsetFetchGroup<'a> {
 }
 
 impl<'a> WireElement<'a> for OffsetFetchGroup<'a> {
-    fn read(reader: &mut WireReader<'a>, version: i16) -> Result<Self, MalformedRequest> {
+    fn read(reader: &mut WireReader<'a>, version: i16) -> Result<Self, MalformedMessage> {
         let group = reader.string()?;
         let (member, member_epoch) = match version >= MEMBER_SINCE {
             true => (reader.nullable_string()?, reader.i32()?),
@@ -70,7 +70,7 @@ impl<'a> WireElement<'a> for OffsetFetchGroup<'a> {
         };
         let topics = WireArray::read_nullable(reader, version)?;
         if topics.is_none() && version < 2 {
-            return Err(MalformedRequest("an array that must not be null is null"));
+            return Err(MalformedMessage("an array that must not be null is null"));
         }
         if version >= MANY_GROUPS_SINCE {
             reader.skip_tagged_fields()?;
@@ -82,7 +82,7 @@ impl<'a> WireElement<'a> for OffsetFetchGroup<'a> {
 /// Reads the groups of a request, which is one before version 8, and `require_stable`.
 pub(crate) fn read(
     request: &KafkaRequest,
-) -> Result<(WireArray<'_, OffsetFetchGroup<'_>>, bool), MalformedRequest> {
+) -> Result<(WireArray<'_, OffsetFetchGroup<'_>>, bool), MalformedMessage> {
     let (version, mut reader) = (request.version, request.reader());
     let groups = match version < MANY_GROUPS_SINCE {
         true => WireArray::read_elements(&mut reader, version, 1)?,

@@ -9,7 +9,7 @@ use crate::kafka_errors::{
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::{
-    MalformedRequest, TopicPartitions, WireArray, WireElement, WireReader, WireWriter,
+    MalformedMessage, TopicPartitions, WireArray, WireElement, WireReader, WireWriter,
 };
 use pyralog_model::{LeaderEpoch, Offset, PartitionId};
 use pyralog_shen::Records;
@@ -24,7 +24,7 @@ pub(crate) struct EpochEndPartition {
 }
 
 impl WireElement<'_> for EpochEndPartition {
-    fn read(reader: &mut WireReader<'_>, _: i16) -> Result<EpochEndPartition, MalformedRequest> {
+    fn read(reader: &mut WireReader<'_>, _: i16) -> Result<EpochEndPartition, MalformedMessage> {
         let partition = EpochEndPartition {
             index: reader.i32()?,
             current_leader_epoch: reader.i32()?,
@@ -37,7 +37,7 @@ impl WireElement<'_> for EpochEndPartition {
 
 pub(crate) fn read(
     request: &KafkaRequest,
-) -> Result<WireArray<'_, TopicPartitions<'_, EpochEndPartition>>, MalformedRequest> {
+) -> Result<WireArray<'_, TopicPartitions<'_, EpochEndPartition>>, MalformedMessage> {
     let mut reader = request.reader();
     if request.version >= 3 {
         reader.i32()?; // replica id

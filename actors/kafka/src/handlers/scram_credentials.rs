@@ -8,7 +8,7 @@ use crate::kafka_errors::{
 };
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
-use crate::wire::{MalformedRequest, WireArray, WireElement, WireReader, WireWriter};
+use crate::wire::{MalformedMessage, WireArray, WireElement, WireReader, WireWriter};
 use pyralog_access::verifier_of_salted;
 use pyralog_directory::{AccessChange, ScramMechanism};
 use std::collections::BTreeSet;
@@ -32,14 +32,14 @@ struct Deletion<'a>(CredentialChange<'a>);
 struct Upsertion<'a>(CredentialChange<'a>);
 
 impl<'a> WireElement<'a> for UserName<'a> {
-    fn read(reader: &mut WireReader<'a>, _: i16) -> Result<Self, MalformedRequest> {
+    fn read(reader: &mut WireReader<'a>, _: i16) -> Result<Self, MalformedMessage> {
         let name = reader.string()?;
         reader.skip_tagged_fields().map(|_| UserName(name))
     }
 }
 
 impl<'a> WireElement<'a> for Deletion<'a> {
-    fn read(reader: &mut WireReader<'a>, _: i16) -> Result<Self, MalformedRequest> {
+    fn read(reader: &mut WireReader<'a>, _: i16) -> Result<Self, MalformedMessage> {
         let change =
             CredentialChange { user: reader.string()?, mechanism: reader.i8()?, password: None };
         reader.skip_tagged_fields().map(|_| Deletion(change))
@@ -47,7 +47,7 @@ impl<'a> WireElement<'a> for Deletion<'a> {
 }
 
 impl<'a> WireElement<'a> for Upsertion<'a> {
-    fn read(reader: &mut WireReader<'a>, _: i16) -> Result<Self, MalformedRequest> {
+    fn read(reader: &mut WireReader<'a>, _: i16) -> Result<Self, MalformedMessage> {
         let (user, mechanism, iterations) = (reader.string()?, reader.i8()?, reader.i32()?);
         let (salt, salted) = (
             reader.nullable_bytes()?.unwrap_or_default(),
@@ -105,7 +105,7 @@ pub(crate) async fn alter(
     let deletions: WireArray<'_, Deletion<'_>> = WireArray::read(&mut reader, request.version)?;
     let upsertions: WireArray<'_, Upsertion<'_>> = WireArray::read(&mut reader, request.version)?;
     check_change_count(deletions.len() + upsertions.len())
-        .or(Err(MalformedRequest("more than 10,000 passwords")))?;
+        .or(Err(MalformedMessage("more than 10,000 passwords")))?;
     let mut changes = Vec::with_capacity(deletions.len() + upsertions.len());
     changes.extend(deletions.map(|it| it.0));
     changes.extend(upsertions.map(|it| it.0));

@@ -4,7 +4,7 @@ use crate::context::KafkaContext;
 use crate::kafka_errors::{NONE, REBALANCE_IN_PROGRESS, group_error};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
-use crate::wire::{MalformedRequest, WireWriter};
+use crate::wire::{MalformedMessage, WireWriter};
 use bytes::Bytes;
 use pyralog_groups::{GroupError, SyncGroup};
 
@@ -38,7 +38,7 @@ pub(crate) async fn handle(
 
 /// Reads the request. All strings and bytes are copied: the group keeps them as long as the
 /// generation lasts, and must not keep the memory of the whole request.
-pub(crate) fn read(request: &KafkaRequest) -> Result<SyncGroup, MalformedRequest> {
+pub(crate) fn read(request: &KafkaRequest) -> Result<SyncGroup, MalformedMessage> {
     let (version, mut reader) = (request.version, request.reader());
     let group = reader.string()?.to_owned();
     let generation = reader.i32()?;

@@ -15,7 +15,7 @@ use crate::kafka_errors::{
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::{
-    MalformedRequest, TopicPartitions, WireArray, WireElement, WireReader, WireWriter,
+    MalformedMessage, TopicPartitions, WireArray, WireElement, WireReader, WireWriter,
 };
 use pyralog_groups::{
     Groups, Participant, ProducerAction, ProducerRequest, TransactionError, TransactionResult,
@@ -33,7 +33,7 @@ const NEW_END_SINCE: i16 = 5;
 pub(super) const NO_PRODUCER: ProducerEpoch = ProducerEpoch { id: -1, epoch: -1 };
 
 impl WireElement<'_> for ProducerEpoch {
-    fn read(reader: &mut WireReader<'_>, _: i16) -> Result<ProducerEpoch, MalformedRequest> {
+    fn read(reader: &mut WireReader<'_>, _: i16) -> Result<ProducerEpoch, MalformedMessage> {
         Ok(ProducerEpoch { id: reader.i64()?, epoch: reader.i16()? })
     }
 }
@@ -50,7 +50,7 @@ impl<'a> ProducerCall<'a> {
     fn read(
         request: &'a KafkaRequest,
         addresses: ConnectionAddresses,
-    ) -> Result<(Self, WireReader<'a>), MalformedRequest> {
+    ) -> Result<(Self, WireReader<'a>), MalformedMessage> {
         let mut reader = request.reader();
         let (name, producer) =
             (reader.string()?, ProducerEpoch::read(&mut reader, request.version)?);

@@ -1,13 +1,13 @@
 //! Arrays of a request that are read in place: an element takes no memory, so that a request
 //! with ten thousand topics costs little more than its bytes.
 
-use super::{MalformedRequest, WireReader};
+use super::{MalformedMessage, WireReader};
 use std::marker::PhantomData;
 
 /// An element of a [`WireArray`].
 pub(crate) trait WireElement<'a>: Sized {
     /// Reads an element of a request in `version`.
-    fn read(reader: &mut WireReader<'a>, version: i16) -> Result<Self, MalformedRequest>;
+    fn read(reader: &mut WireReader<'a>, version: i16) -> Result<Self, MalformedMessage>;
 }
 
 /// An iterator over the elements of an array. A clone continues from the same element.
@@ -29,7 +29,7 @@ impl<'a, T: WireElement<'a>> WireArray<'a, T> {
     pub(crate) fn read_nullable(
         reader: &mut WireReader<'a>,
         version: i16,
-    ) -> Result<Option<WireArray<'a, T>>, MalformedRequest> {
+    ) -> Result<Option<WireArray<'a, T>>, MalformedMessage> {
         match reader.nullable_count()? {
             Some(count) => WireArray::read_elements(reader, version, count).map(Some),
             None => Ok(None),
@@ -41,7 +41,7 @@ impl<'a, T: WireElement<'a>> WireArray<'a, T> {
         reader: &mut WireReader<'a>,
         version: i16,
         count: usize,
-    ) -> Result<WireArray<'a, T>, MalformedRequest> {
+    ) -> Result<WireArray<'a, T>, MalformedMessage> {
         let array =
             WireArray { reader: reader.clone(), version, remaining: count, element: PhantomData };
         for _ in 0..count {
@@ -53,7 +53,7 @@ impl<'a, T: WireElement<'a>> WireArray<'a, T> {
 
 impl<'a, T: WireElement<'a>> WireElement<'a> for WireArray<'a, T> {
     /// Reads an array that must not be null.
-    fn read(reader: &mut WireReader<'a>, version: i16) -> Result<Self, MalformedRequest> {
+    fn read(reader: &mut WireReader<'a>, version: i16) -> Result<Self, MalformedMessage> {
         let count = reader.count()?;
         WireArray::read_elements(reader, version, count)
     }
@@ -76,13 +76,13 @@ impl<'a, T: WireElement<'a>> Iterator for WireArray<'a, T> {
 impl<'a, T: WireElement<'a>> ExactSizeIterator for WireArray<'a, T> {}
 
 impl WireElement<'_> for i32 {
-    fn read(reader: &mut WireReader<'_>, _: i16) -> Result<i32, MalformedRequest> {
+    fn read(reader: &mut WireReader<'_>, _: i16) -> Result<i32, MalformedMessage> {
         reader.i32()
     }
 }
 
 impl<'a> WireElement<'a> for &'a str {
-    fn read(reader: &mut WireReader<'a>, _: i16) -> Result<&'a str, MalformedRequest> {
+    fn read(reader: &mut WireReader<'a>, _: i16) -> Result<&'a str, MalformedMessage> {
         reader.string()
     }
 }
@@ -94,7 +94,7 @@ pub(crate) struct TopicPartitions<'a, P> {
 }
 
 impl<'a, P: WireElement<'a>> WireElement<'a> for TopicPartitions<'a, P> {
-    fn read(reader: &mut WireReader<'a>, version: i16) -> Result<Self, MalformedRequest> {
+    fn read(reader: &mut WireReader<'a>, version: i16) -> Result<Self, MalformedMessage> {
         let topic = TopicPartitions {
             name: reader.string()?,
             partitions: WireArray::read(reader, version)?,

@@ -9,9 +9,9 @@ use pyralog_log::{
 use pyralog_model::{ApiError, ErrorCode, Offset, ProducerEpoch, TransactionId, TransactionMarker};
 use std::collections::{BTreeMap, HashMap};
 
-/// The part of an append in a transaction.
+/// An append that is no plain one. Most are part of a transaction.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum TransactionStep {
+pub(super) enum AppendKind {
     /// A batch, with the consent of the coordinator if the caller has asked for it.
     Batch(Option<TransactionId>),
     Marker(TransactionMarker),
@@ -19,6 +19,8 @@ pub(super) enum TransactionStep {
     OrphanMarker(TransactionMarker, Offset),
     /// Records of a coordinator that decide transactions.
     Decisions,
+    /// Batches of a mirror.
+    AtOwnOffsets,
 }
 
 /// The decision about a marker.

@@ -97,7 +97,8 @@ fn read(
     stream::once(rows).try_flatten().boxed()
 }
 
-fn row(columns: &[ColumnDefinition], object: &serde_json::Value) -> Row {
+/// The fields of a JSON object that have the names of these columns.
+pub(super) fn row(columns: &[ColumnDefinition], object: &serde_json::Value) -> Row {
     let cell = |(name, kind, _): &ColumnDefinition| match kind {
         Number => ScalarValue::Int64(object[name].as_i64()),
         _ => object[name].as_str().into(),

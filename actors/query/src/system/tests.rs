@@ -37,6 +37,7 @@ impl Fixture {
         let sources = SystemSources {
             durable: None,
             column_files: None,
+            mirrors: None,
             programs: None,
             shen,
             pharaoh: pharaoh.clone(),

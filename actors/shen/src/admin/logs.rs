@@ -223,6 +223,9 @@ impl Administration {
     ) -> BoxFuture<'_, Result<(), ApiError>> {
         Box::pin(async move {
             let log = self.changeable(number)?;
+            if !self.for_cluster {
+                self.view.directory().check_not_mirrored(&log.name)?;
+            }
             let command = DirectoryCommand::AddPartitions { number, partitions: total };
             self.view.hub.directory().check(&command)?;
             self.check_partitions(total)?;
@@ -272,9 +275,14 @@ impl Administration {
 
     async fn commit(&self, command: DirectoryCommand) -> Result<CreatedObject, ApiError> {
         let (_, created) = self.view.pharaoh.commit(command).await?;
+        self.wait_until_pyramids_follow().await;
+        Ok(created)
+    }
+
+    /// Waits a moment until the other Pyramids know all that this node's copy of the directory has.
+    pub async fn wait_until_pyramids_follow(&self) {
         let change = AwaitedChange { index: self.view.directory().last_index(), log: LogNumber(0) };
         self.wait_for_other_pyramids(change, OTHER_COPIES_TIMEOUT).await;
-        Ok(created)
     }
 
     async fn create(

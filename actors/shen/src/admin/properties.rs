@@ -1,4 +1,4 @@
-//! The settings of the cluster, its users and rules, and drains of nodes.
+//! The settings of the cluster, its users, rules and mirrors, and drains of nodes.
 
 use super::Administration;
 use super::logs::apply_on_trial;
@@ -6,7 +6,8 @@ use super::placement::{COMMAND_BYTES_MAX, undrained_pyramids};
 use super::replicas::PARTITIONS_PER_COMMAND;
 use futures::future::BoxFuture;
 use pyralog_directory::{
-    AccessChange, ClusterSettings, Directory, DirectoryCommand, FeatureLevel, PropertyChange,
+    AccessChange, ClusterSettings, Directory, DirectoryCommand, FeatureLevel, MirrorCommand,
+    PropertyChange,
 };
 use pyralog_model::{ApiError, Durability, ErrorCode, LogName, NodeNumber, PartitionId};
 use std::collections::BTreeMap;
@@ -85,6 +86,18 @@ impl Administration {
                 self.propose(command).await?;
             }
             Ok(())
+        })
+    }
+
+    /// Changes a mirror or its logs.
+    ///
+    /// # Errors
+    /// The directory refuses the command; `not-supported` if a node prevents the feature level.
+    pub fn change_mirror(&self, command: MirrorCommand) -> BoxFuture<'_, Result<(), ApiError>> {
+        Box::pin(async move {
+            let command = DirectoryCommand::Mirror(command);
+            apply_on_trial(&mut Directory::clone(&self.view.directory()), &command)?;
+            self.propose(command).await.map(drop)
         })
     }
 

@@ -1,4 +1,4 @@
-//! Appends. All of them reach the partition through `append_to`.
+//! Appends of clients and of the cluster. All of them reach the partition through `append_to`.
 
 use super::all_nodes::PartitionHost;
 use super::record_keys::{check_keys, check_keys_known};
@@ -183,6 +183,7 @@ impl Records {
     }
 
     fn writable(&self, served: Arc<ServedPartition>) -> Result<Arc<ServedPartition>, ApiError> {
+        self.view.hub.directory().check_not_mirrored(&served.log_name)?;
         check_changeable(&served.log_name, self.for_cluster).map(|()| served)
     }
 

@@ -36,6 +36,11 @@ impl Leadership {
         self.served().is_ok()
     }
 
+    /// True if the partition was recovered or restored after its last record was written.
+    pub fn is_just_recovered(&self) -> bool {
+        self.served().is_ok_and(|served| served.is_just_recovered())
+    }
+
     /// Waits until the leadership is over.
     pub async fn ended(&self) {
         Leadership::wait_until_one_ends(&[self]).await;

@@ -43,6 +43,10 @@ impl Records {
         marker: TransactionMarker,
     ) -> Result<(), ApiError> {
         let served = self.view.served(partition)?;
+        // A mirrored log has refused the records of the transaction, and a marker would take an offset of its source.
+        if self.view.directory().check_not_mirrored(&served.log_name).is_err() {
+            return Ok(());
+        }
         self.check_in_sync(&served)?;
         self.admit_after_recovery(&served, Some(marker.producer.id)).await?;
         served.appender.append_marker(marker).await?.await.map(drop)

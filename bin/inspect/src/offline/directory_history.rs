@@ -1,7 +1,7 @@
 //! Reads a `directory.redb`: its snapshot, its commands, and the resulting directory.
 
 use pyralog_directory::{
-    BackupCommand, Directory, DirectoryCommand, PartitionAssignment, PropertyChange,
+    BackupCommand, Directory, DirectoryCommand, MirrorCommand, PartitionAssignment, PropertyChange,
 };
 use pyralog_env::ReadOnlyDisk;
 use pyralog_meta::{CommandLog, MetaError};
@@ -152,6 +152,13 @@ pub fn describe_command(command: &DirectoryCommand) -> String {
             format!("the planner changes {} of log {}", count(exchanges.len() as u32), number.0)
         }
         DirectoryCommand::Backup(command) => describe_backup(command),
+        DirectoryCommand::Mirror(MirrorCommand::Create(name, _)) => format!("create mirror {name}"),
+        DirectoryCommand::Mirror(MirrorCommand::SetState(name, state)) => {
+            format!("set mirror {name} to {state:?}")
+        }
+        DirectoryCommand::Mirror(MirrorCommand::ChangeLogs(name, changes)) => {
+            format!("change {} of the logs of mirror {name}", changes.len())
+        }
         DirectoryCommand::Access(changes) => {
             changes.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
         }

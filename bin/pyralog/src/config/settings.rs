@@ -83,6 +83,8 @@ pub struct PyramidSettings {
     pub kafka_connections_per_address_max: u64,
     pub producer_id_expiration: Duration,
     pub actor_idle_timeout: Duration,
+    pub mirror_sources_dir: Option<PathBuf>,
+    pub mirror_memory_bytes: u64,
     pub outbound_hosts: OutboundHosts,
     pub outbound_secrets_file: Option<PathBuf>,
     pub group_rebalance_delay: Duration,
@@ -207,6 +209,8 @@ impl PyramidSettings {
             kafka_connections_per_address_max: keys.number("kafka_connections_per_address_max"),
             producer_id_expiration: keys.duration("producer_id_expiration"),
             actor_idle_timeout: keys.duration("actor_idle_timeout"),
+            mirror_sources_dir: keys.path("mirror_sources_dir"),
+            mirror_memory_bytes: keys.number("mirror_memory"),
             outbound_hosts: OutboundHosts::parse(
                 keys.list("outbound_hosts").iter().map(String::as_str),
             )

@@ -5,6 +5,7 @@ use crate::build_info::UNOPTIMISED_NOTICE;
 use crate::config::NodeSettings;
 use crate::data_directory::LostDisks;
 use crate::demo::{self, PyramidAddresses};
+use crate::dev_mirror;
 use crate::embedding::{NodeError, NodeLaunch, Pyralog};
 use crate::greeting::{next_steps, server_flag};
 use crate::listeners::{AddressHelp, Listeners};
@@ -32,6 +33,8 @@ pub struct RunParameters {
     pub dev: bool,
     /// Start the demo before `ready` is printed.
     pub demo: bool,
+    /// Create the mirror of `dev --mirror` before `ready` is printed.
+    pub mirror: bool,
     /// The data directory is removed on exit.
     pub temporary: bool,
     pub debug_faults: bool,
@@ -65,7 +68,9 @@ pub async fn run_node(parameters: RunParameters) -> Result<(), Failure> {
         biased;
         outcome = node.until_stopped() => outcome,
         signal = signals.next() => stop(&node, signal, &mut signals).await.map_err(NodeError),
-        () = greet_when_ready(&parameters, &node) => Ok(()),
+        failure = greet_when_ready(&parameters, &node) => {
+            stop(&node, "the failure of the mirror", &mut signals).await.and(Err(failure)).map_err(NodeError)
+        }
     };
     let Err(NodeError(failure)) = outcome else { return Ok(()) };
     if failure.status == FailureStatus::StorageFailed && node.is_open() {
@@ -74,8 +79,8 @@ pub async fn run_node(parameters: RunParameters) -> Result<(), Failure> {
     Err(failure)
 }
 
-/// Never returns.
-async fn greet_when_ready(parameters: &RunParameters, node: &Pyralog) {
+/// Returns only if the mirror of `dev --mirror` cannot be created.
+async fn greet_when_ready(parameters: &RunParameters, node: &Pyralog) -> Failure {
     if let Ok(cluster) = node.wait_for(|progress| progress.ready_in).await {
         print(&greeting(parameters, node, cluster));
         let is_open_dev = parameters.dev && !parameters.settings.is_secure();
@@ -83,6 +88,13 @@ async fn greet_when_ready(parameters: &RunParameters, node: &Pyralog) {
             let addresses = PyramidAddresses { http: node.http_address(), kafka };
             let commands = match parameters.demo && start_demo(node, addresses).await {
                 true => demo::commands(&server_flag(addresses.http)),
+                false if parameters.mirror => {
+                    match dev_mirror::begin(addresses.http).await {
+                        Ok(plan) => print(&format!("\n{plan}\n")),
+                        Err(failure) => return failure,
+                    }
+                    dev_mirror::commands(&server_flag(addresses.http))
+                }
                 false => first_commands(addresses),
             };
             print(&next_steps(&commands, addresses.http));

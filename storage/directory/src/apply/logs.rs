@@ -192,6 +192,7 @@ impl Directory {
         if let Some(log) = Arc::make_mut(&mut self.logs).remove(&number) {
             Arc::make_mut(&mut self.names).remove(&log.entry.name);
             self.forget_backup_of(number);
+            self.on_log_deleted(&log.entry.name);
             if self.reassigned().iter().any(|partition| partition.log == number) {
                 Arc::make_mut(&mut self.properties).reassigned.retain(|it| it.log != number);
             }

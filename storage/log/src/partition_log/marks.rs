@@ -41,7 +41,7 @@ pub(crate) struct MarkState {
     saved: ReplicaMarks,
     /// The records before this offset are those that the store found when it was opened.
     unchanged_end: Offset,
-    /// The partition has never received batches from another replica, so it needs no marks.
+    /// The partition has never received batches from another replica or cluster, so it needs no marks.
     is_original: bool,
     /// The greatest Scarab id of the last batch at the start and of all later batches. It is not saved.
     last_id: Option<ScarabId>,
@@ -53,6 +53,7 @@ impl MarkState {
         self.current.lsn = self.current.lsn.max(frame.header.lsn);
         self.last_id = self.last_id.max(last_id_of(&frame.header));
         if frame.lacks_records() {
+            self.is_original = false;
             self.current.gaps_end = frame.header.next_offset().max(self.current.gaps_end);
         }
     }

@@ -11,6 +11,7 @@ use super::RecordsError;
 use crate::compression::{CompressionError, decompressing_reader};
 use crate::{BATCH_HEADER_BYTES, BatchHeader, Compression};
 use std::io::{BufRead, BufReader, Read};
+use std::ops::RangeInclusive;
 
 /// Maximum size of the decompressed records of a batch. All readers of batches use this limit.
 pub const BATCH_RECORDS_BYTES_MAX: usize = 64 << 20;
@@ -29,8 +30,8 @@ pub struct RecordsSummary {
     pub first_without_key: Option<i32>,
 }
 
-/// Validates all records of a verified batch without gaps. Compressed records may decompress to
-/// at most `bytes_max` bytes.
+/// Validates all records of a verified batch. If it has fewer records than offsets, their offset deltas
+/// must rise. Compressed records may decompress to at most `bytes_max` bytes.
 ///
 /// # Errors
 /// The first malformed record, or a decompression error.
@@ -57,6 +58,12 @@ pub fn validate_records(
     }
 }
 
+struct ScannedRecord {
+    time_delta: i64,
+    offset_delta: i64,
+    has_key: bool,
+}
+
 /// Scans records field by field.
 struct RecordValidator<R> {
     from: R,
@@ -78,8 +85,13 @@ impl<R: BufRead> RecordValidator<R> {
             min_timestamp: None,
             first_without_key: None,
         };
+        let mut delta_min = 0;
         while self.index < header.record_count {
-            let (time_delta, has_key) = self.record()?;
+            // Each later record needs an offset of its own.
+            let delta_max = header.last_offset_delta - (header.record_count - 1 - self.index);
+            let ScannedRecord { time_delta, offset_delta, has_key } =
+                self.record(delta_min..=i64::from(delta_max))?;
+            delta_min = offset_delta + 1;
             let timestamp = header.base_timestamp.wrapping_add(time_delta);
             facts.max_timestamp = facts.max_timestamp.max(timestamp);
             if timestamp != -1 && facts.min_timestamp.is_none_or(|min| timestamp < min) {
@@ -96,13 +108,14 @@ impl<R: BufRead> RecordValidator<R> {
         }
     }
 
-    /// Scans one record. Returns its timestamp delta and whether it has a key.
-    fn record(&mut self) -> Result<(i64, bool), RecordsError> {
+    /// Scans one record, whose offset delta must be one of `deltas`.
+    fn record(&mut self, deltas: RangeInclusive<i64>) -> Result<ScannedRecord, RecordsError> {
         let length = self.length("record length")?.ok_or(self.malformed("record length"))?;
         let end = self.position + length;
         self.skip(1, end)?; // attributes, which are unused
         let time_delta = self.varlong()?;
-        if self.varlong()? != i64::from(self.index) {
+        let offset_delta = self.varlong()?;
+        if !deltas.contains(&offset_delta) {
             return Err(self.malformed("offset delta"));
         }
         let has_key = self.field("key length", end)?;
@@ -121,7 +134,7 @@ impl<R: BufRead> RecordValidator<R> {
         if self.position != end {
             return Err(self.malformed("record length"));
         }
-        Ok((time_delta, has_key))
+        Ok(ScannedRecord { time_delta, offset_delta, has_key })
     }
 
     /// Skips a length and as many bytes. Returns false if the field is null.

@@ -87,6 +87,8 @@ pub async fn start(folder: &Path, sockets: &Sockets) -> Result<NodeTree> {
             further_journals: Vec::new(),
             small_cluster_pyramids: 1,
             tier: None,
+            mirror_sources_dir: None,
+            mirror_memory_bytes: 1 << 20,
             timing: ElectionTiming {
                 election_timeout: Duration::from_millis(300),
                 heartbeat_interval: Duration::from_millis(100),

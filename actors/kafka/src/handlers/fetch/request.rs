@@ -3,7 +3,7 @@
 use crate::context::KafkaContext;
 use crate::kafka_errors::{NOT_LEADER_OR_FOLLOWER, UNKNOWN_TOPIC_ID};
 use crate::request::KafkaRequest;
-use crate::wire::{MalformedRequest, WireReader, WireWriter};
+use crate::wire::{MalformedMessage, WireReader, WireWriter};
 use bytes::Bytes;
 use pyralog_model::Isolation;
 use pyralog_shen::{LogMetadata, Records};
@@ -58,7 +58,7 @@ impl TopicKey {
     fn read(
         request: &KafkaRequest,
         reader: &mut WireReader<'_>,
-    ) -> Result<TopicKey, MalformedRequest> {
+    ) -> Result<TopicKey, MalformedMessage> {
         Ok(match has_topic_ids(request) {
             true => TopicKey::Id(reader.uuid()?),
             false => TopicKey::Name(request.body.slice_ref(reader.string()?.as_bytes())),
@@ -112,7 +112,7 @@ impl TopicKey {
 }
 
 impl FetchRequest {
-    pub(crate) fn read(request: &KafkaRequest) -> Result<FetchRequest, MalformedRequest> {
+    pub(crate) fn read(request: &KafkaRequest) -> Result<FetchRequest, MalformedMessage> {
         let (version, mut reader) = (request.version, request.reader());
         if version <= 14 {
             reader.i32()?; // replica id
@@ -170,7 +170,7 @@ impl FetchRequest {
     }
 }
 
-pub(crate) fn read_isolation(reader: &mut WireReader<'_>) -> Result<Isolation, MalformedRequest> {
+pub(crate) fn read_isolation(reader: &mut WireReader<'_>) -> Result<Isolation, MalformedMessage> {
     Ok(if reader.i8()? == 0 { Isolation::ReadUncommitted } else { Isolation::ReadCommitted })
 }
 
@@ -181,7 +181,7 @@ pub(super) fn has_topic_ids(request: &KafkaRequest) -> bool {
 fn read_forgotten(
     request: &KafkaRequest,
     reader: &mut WireReader<'_>,
-) -> Result<Vec<ForgottenTopic>, MalformedRequest> {
+) -> Result<Vec<ForgottenTopic>, MalformedMessage> {
     let count = reader.count()?;
     let mut topics = Vec::with_capacity(count.min(reader.remaining()));
     for _ in 0..count {

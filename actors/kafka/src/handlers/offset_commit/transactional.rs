@@ -8,7 +8,7 @@ use crate::kafka_errors::{
 };
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
-use crate::wire::{MalformedRequest, WireArray, WireElement};
+use crate::wire::{MalformedMessage, WireArray, WireElement};
 use pyralog_groups::{ProducerAction, ProducerRequest};
 use pyralog_model::ProducerEpoch;
 
@@ -18,7 +18,7 @@ const ADDS_GROUP_SINCE: i16 = 5;
 /// The transactional id, its producer, and the offsets.
 fn read(
     request: &KafkaRequest,
-) -> Result<(&str, ProducerEpoch, OffsetCommitRequest<'_>), MalformedRequest> {
+) -> Result<(&str, ProducerEpoch, OffsetCommitRequest<'_>), MalformedMessage> {
     let (version, mut reader) = (request.version, request.reader());
     let (name, group) = (reader.string()?, reader.string()?);
     let producer = ProducerEpoch::read(&mut reader, version)?;

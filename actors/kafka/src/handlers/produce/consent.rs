@@ -9,7 +9,7 @@ use crate::context::KafkaContext;
 use crate::handlers::transactions::participant;
 use crate::kafka_errors::{NOT_ENOUGH_REPLICAS, participant_error};
 use crate::request::KafkaRequest;
-use crate::wire::{MalformedRequest, TopicPartitions, WireArray, WireElement, WireReader};
+use crate::wire::{MalformedMessage, TopicPartitions, WireArray, WireElement, WireReader};
 use pyralog_groups::{
     CONSENT_LIFETIME, Participant, ProducerAction, ProducerRequest, TransactionError,
     TransactionResult,
@@ -47,7 +47,7 @@ impl LastConsent {
 struct SentPartition(i32, Option<ProducerEpoch>);
 
 impl WireElement<'_> for SentPartition {
-    fn read(reader: &mut WireReader<'_>, _: i16) -> Result<SentPartition, MalformedRequest> {
+    fn read(reader: &mut WireReader<'_>, _: i16) -> Result<SentPartition, MalformedMessage> {
         let (index, records) = (reader.i32()?, reader.nullable_bytes()?.unwrap_or_default());
         reader.skip_tagged_fields()?;
         let header = BatchHeader::parse(records).ok().filter(BatchHeader::is_transactional);
@@ -63,7 +63,7 @@ impl RequestConsent {
         name: &str,
         mut topics: WireReader<'_>,
         last: &mut LastConsent,
-    ) -> Result<RequestConsent, MalformedRequest> {
+    ) -> Result<RequestConsent, MalformedMessage> {
         let transactions = match request.transactions(context, name) {
             Ok(transactions) => transactions,
             Err(denial) => return Ok(RequestConsent::Denied(denial)),

@@ -154,6 +154,7 @@ fn explain(command: &DirectoryCommand, error: ApiError) -> ApiError {
     let feature = match command {
         DirectoryCommand::CancelMoves { .. } => "cancelling a move",
         DirectoryCommand::Backup(_) => "the bucket",
+        DirectoryCommand::Mirror(_) => "a mirror",
         DirectoryCommand::Access(_) if command.required_level() > FeatureLevel::ACCESS => {
             "a revocation, or a password that SASLprep changes,"
         }

@@ -48,6 +48,11 @@ impl NodeSettings {
                 format!("disks and journals need feature level {}", FeatureLevel::JOURNALS),
                 "remove them or feature_level_max: earlier releases cannot open a node with several journals",
             )?;
+            require(
+                pyramid.mirror_memory_bytes >= 1 << 20,
+                "mirror_memory is less than 1MiB".to_owned(),
+                "the default is 128MiB",
+            )?;
             if let Some(path) = &pyramid.outbound_secrets_file {
                 pyralog_durable::OutboundSecrets::read(path)
                     .map_err(|cause| ConfigError::new(cause, ErrorLocation::Whole))?;

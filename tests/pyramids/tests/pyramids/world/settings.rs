@@ -207,6 +207,8 @@ fn pyramid_arguments(
         timing: TIMING,
         // The runs have too few nodes for the usual limit.
         small_cluster_pyramids: 4,
+        mirror_sources_dir: None,
+        mirror_memory_bytes: 1 << 20,
         kafka_listeners: Arc::new([kafka]),
         tier: start.bucket.clone().map(tier_options),
         kafka_settings: KafkaSettings {

@@ -1,87 +1,108 @@
-//! A reader that checks every length against the bytes that remain.
+//! Reads the primitive types of Kafka's protocol: requests of clients, and responses of a mirror's source.
+//! The reader checks every length against the bytes that remain.
 
 use thiserror::Error;
 
-/// The bytes are not a valid request; the field says why.
+/// The bytes are not a valid message; the field says why.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("malformed request: {0}")]
-pub(crate) struct MalformedRequest(pub &'static str);
+#[error("malformed message: {0}")]
+pub struct MalformedMessage(pub &'static str);
 
 /// The longest string in bytes. The encoding of the older versions allows no more.
 const STRING_BYTES_MAX: i64 = i16::MAX as i64;
 
-/// A cursor over a request.
+/// A cursor over a message.
 #[derive(Clone)]
-pub(crate) struct WireReader<'a> {
+pub struct WireReader<'a> {
     rest: &'a [u8],
     /// Lengths are variable-length integers, as in flexible versions.
     compact: bool,
 }
 
 impl<'a> WireReader<'a> {
-    pub(crate) fn new(bytes: &'a [u8], compact: bool) -> WireReader<'a> {
+    /// `compact` is true for a flexible version.
+    #[inline]
+    pub fn new(bytes: &'a [u8], compact: bool) -> WireReader<'a> {
         WireReader { rest: bytes, compact }
     }
 
-    pub(crate) fn remaining(&self) -> usize {
+    /// The number of unread bytes.
+    #[inline]
+    pub fn remaining(&self) -> usize {
         self.rest.len()
     }
 
-    pub(crate) fn take(&mut self, length: usize) -> Result<&'a [u8], MalformedRequest> {
+    /// The next `length` bytes.
+    #[inline]
+    pub fn take(&mut self, length: usize) -> Result<&'a [u8], MalformedMessage> {
         let (taken, rest) =
-            self.rest.split_at_checked(length).ok_or(MalformedRequest("cut short"))?;
+            self.rest.split_at_checked(length).ok_or(MalformedMessage("cut short"))?;
         self.rest = rest;
         Ok(taken)
     }
 
-    fn bytes<const N: usize>(&mut self) -> Result<[u8; N], MalformedRequest> {
+    fn bytes<const N: usize>(&mut self) -> Result<[u8; N], MalformedMessage> {
         Ok(self.take(N)?.try_into().expect("take gave N bytes"))
     }
 
-    pub(crate) fn i8(&mut self) -> Result<i8, MalformedRequest> {
+    /// An INT8.
+    #[inline]
+    pub fn i8(&mut self) -> Result<i8, MalformedMessage> {
         Ok(i8::from_be_bytes(self.bytes()?))
     }
 
-    pub(crate) fn bool(&mut self) -> Result<bool, MalformedRequest> {
+    /// A BOOLEAN.
+    #[inline]
+    pub fn bool(&mut self) -> Result<bool, MalformedMessage> {
         Ok(self.i8()? != 0)
     }
 
-    pub(crate) fn i16(&mut self) -> Result<i16, MalformedRequest> {
+    /// An INT16.
+    #[inline]
+    pub fn i16(&mut self) -> Result<i16, MalformedMessage> {
         Ok(i16::from_be_bytes(self.bytes()?))
     }
 
-    pub(crate) fn i32(&mut self) -> Result<i32, MalformedRequest> {
+    /// An INT32.
+    #[inline]
+    pub fn i32(&mut self) -> Result<i32, MalformedMessage> {
         Ok(i32::from_be_bytes(self.bytes()?))
     }
 
-    pub(crate) fn i64(&mut self) -> Result<i64, MalformedRequest> {
+    /// An INT64.
+    #[inline]
+    pub fn i64(&mut self) -> Result<i64, MalformedMessage> {
         Ok(i64::from_be_bytes(self.bytes()?))
     }
 
-    pub(crate) fn uuid(&mut self) -> Result<[u8; 16], MalformedRequest> {
+    /// A UUID.
+    #[inline]
+    pub fn uuid(&mut self) -> Result<[u8; 16], MalformedMessage> {
         self.bytes()
     }
 
-    fn unsigned_varint(&mut self) -> Result<u32, MalformedRequest> {
+    fn unsigned_varint(&mut self) -> Result<u32, MalformedMessage> {
         let mut value = 0_u64;
         for shift in [0, 7, 14, 21, 28] {
             let byte = self.bytes::<1>()?[0];
             value |= u64::from(byte & 0x7f) << shift;
             if byte < 0x80 {
                 return u32::try_from(value)
-                    .map_err(|_| MalformedRequest("a variable integer over 32 bits"));
+                    .map_err(|_| MalformedMessage("a variable integer over 32 bits"));
             }
         }
-        Err(MalformedRequest("a variable integer of more than five bytes"))
+        Err(MalformedMessage("a variable integer of more than five bytes"))
     }
 
-    pub(crate) fn nullable_string(&mut self) -> Result<Option<&'a str>, MalformedRequest> {
+    /// A string, or null.
+    #[inline]
+    pub fn nullable_string(&mut self) -> Result<Option<&'a str>, MalformedMessage> {
         let length = match self.compact {
             true => i64::from(self.unsigned_varint()?) - 1,
             false => i64::from(self.i16()?),
         };
         if length > STRING_BYTES_MAX {
-            return Err(MalformedRequest("a string of more than 32,767 bytes"));
+            return Err(MalformedMessage("a string of more than 32,767 bytes"));
         }
         let bytes = match nullable_length(length, "a negative string length")? {
             Some(length) => self.take(length)?,
@@ -89,14 +110,18 @@ impl<'a> WireReader<'a> {
         };
         std::str::from_utf8(bytes)
             .map(Some)
-            .map_err(|_| MalformedRequest("a string that is not UTF-8"))
+            .map_err(|_| MalformedMessage("a string that is not UTF-8"))
     }
 
-    pub(crate) fn string(&mut self) -> Result<&'a str, MalformedRequest> {
-        self.nullable_string()?.ok_or(MalformedRequest("a string that must not be null is null"))
+    /// A string.
+    #[inline]
+    pub fn string(&mut self) -> Result<&'a str, MalformedMessage> {
+        self.nullable_string()?.ok_or(MalformedMessage("a string that must not be null is null"))
     }
 
-    pub(crate) fn nullable_bytes(&mut self) -> Result<Option<&'a [u8]>, MalformedRequest> {
+    /// Bytes, or null.
+    #[inline]
+    pub fn nullable_bytes(&mut self) -> Result<Option<&'a [u8]>, MalformedMessage> {
         let length = self.i32_or_compact()?;
         match nullable_length(length, "a negative byte length")? {
             Some(length) => self.take(length).map(Some),
@@ -105,17 +130,20 @@ impl<'a> WireReader<'a> {
     }
 
     /// The number of elements of an array; `None` for null.
-    pub(crate) fn nullable_count(&mut self) -> Result<Option<usize>, MalformedRequest> {
+    #[inline]
+    pub fn nullable_count(&mut self) -> Result<Option<usize>, MalformedMessage> {
         nullable_length(self.i32_or_compact()?, "a negative element count")
     }
 
     /// The number of elements of an array.
-    pub(crate) fn count(&mut self) -> Result<usize, MalformedRequest> {
-        self.nullable_count()?.ok_or(MalformedRequest("an array that must not be null is null"))
+    #[inline]
+    pub fn count(&mut self) -> Result<usize, MalformedMessage> {
+        self.nullable_count()?.ok_or(MalformedMessage("an array that must not be null is null"))
     }
 
     /// An array of strings.
-    pub(crate) fn strings(&mut self) -> Result<Vec<&'a str>, MalformedRequest> {
+    #[inline]
+    pub fn strings(&mut self) -> Result<Vec<&'a str>, MalformedMessage> {
         let count = self.count()?;
         // Every string has at least one byte on the wire.
         let mut strings = Vec::with_capacity(count.min(self.remaining()));
@@ -126,13 +154,14 @@ impl<'a> WireReader<'a> {
     }
 
     /// Skips the tagged fields of a structure and returns their number.
-    pub(crate) fn skip_tagged_fields(&mut self) -> Result<usize, MalformedRequest> {
+    #[inline]
+    pub fn skip_tagged_fields(&mut self) -> Result<usize, MalformedMessage> {
         if !self.compact {
             return Ok(0);
         }
         let count = self.unsigned_varint()? as usize;
         if count > self.rest.len() / 2 {
-            return Err(MalformedRequest("more tagged fields than bytes"));
+            return Err(MalformedMessage("more tagged fields than bytes"));
         }
         for _ in 0..count {
             self.unsigned_varint()?;
@@ -142,7 +171,7 @@ impl<'a> WireReader<'a> {
         Ok(count)
     }
 
-    fn i32_or_compact(&mut self) -> Result<i64, MalformedRequest> {
+    fn i32_or_compact(&mut self) -> Result<i64, MalformedMessage> {
         match self.compact {
             true => Ok(i64::from(self.unsigned_varint()?) - 1),
             false => Ok(i64::from(self.i32()?)),
@@ -151,10 +180,10 @@ impl<'a> WireReader<'a> {
 }
 
 /// A length where −1 stands for null.
-fn nullable_length(length: i64, negative: &'static str) -> Result<Option<usize>, MalformedRequest> {
+fn nullable_length(length: i64, negative: &'static str) -> Result<Option<usize>, MalformedMessage> {
     match length {
         -1 => Ok(None),
         0.. => Ok(Some(length as usize)),
-        _ => Err(MalformedRequest(negative)),
+        _ => Err(MalformedMessage(negative)),
     }
 }

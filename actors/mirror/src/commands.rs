@@ -1,0 +1,126 @@
+//! Pauses, resumes and deletes mirrors.
+
+use crate::mirror::Mirror;
+use crate::mirrors::Mirrors;
+use crate::orders::MirrorOrder;
+use crate::patterns::{is_selected, matches};
+use pyralog_api::{MirrorStatus, ResumeMirrorRequest};
+use pyralog_directory::{MirrorCommand, MirrorStage, MirrorState, MirroredLogChange};
+use pyralog_model::{ApiError, ErrorCode};
+
+impl Mirrors {
+    /// Stops copying until the mirror is resumed.
+    ///
+    /// # Errors
+    /// There is no such mirror, or the directory cannot be changed.
+    pub async fn pause(&self, name: &str) -> Result<MirrorStatus, ApiError> {
+        self.set_state(name, MirrorState::Paused).await
+    }
+
+    /// Ends a mirror. Its logs stay read-only until they are promoted or deleted.
+    ///
+    /// # Errors
+    /// As `pause`.
+    pub async fn delete(&self, name: &str) -> Result<MirrorStatus, ApiError> {
+        self.set_state(name, MirrorState::Deleted).await
+    }
+
+    /// Ends a pause and the planned promotions that wait, and lets stopped partitions try again.
+    ///
+    /// # Errors
+    /// As `pause`.
+    pub async fn resume(
+        &self,
+        name: &str,
+        request: ResumeMirrorRequest,
+    ) -> Result<MirrorStatus, ApiError> {
+        let mirror = self.mirror(name)?;
+        mirror.check_selection(&request.logs)?;
+        if request.from_scratch {
+            mirror.delete_logs(&request.logs).await?;
+        }
+        let directory = self.node.directory();
+        let selected = || {
+            mirror.logs(&directory).filter(|(log, _)| is_selected(&request.logs, log.name.as_str()))
+        };
+        let planned = selected().filter(|(_, log)| {
+            matches!(log.stage, MirrorStage::Promoting { is_forced: false, .. })
+        });
+        let to = MirrorStage::Mirroring;
+        let changes = planned
+            .map(|(log, it)| (log.name.clone(), MirroredLogChange::Stage { from: it.stage, to }));
+        self.node.change_logs(name, changes.collect()).await?;
+        let lossy =
+            selected().filter(|_| request.accept_data_loss).map(|(log, _)| log.number).collect();
+        mirror.ask_all(MirrorOrder::Resume { lossy }).await.check()?;
+        self.set_state(name, MirrorState::Running).await
+    }
+
+    async fn set_state(&self, name: &str, state: MirrorState) -> Result<MirrorStatus, ApiError> {
+        let mirror = self.mirror(name)?;
+        if mirror.state() != state {
+            self.node
+                .shen
+                .admin()
+                .change_mirror(MirrorCommand::SetState(name.to_owned(), state))
+                .await?;
+        }
+        Ok(mirror.status().await)
+    }
+}
+
+impl Mirror {
+    /// Refuses a pattern that matches no log, which is probably a mistake.
+    pub(crate) fn check_selection(&self, patterns: &[String]) -> Result<(), ApiError> {
+        let directory = self.node.directory();
+        let is_used = |pattern: &String| {
+            directory.mirrors().logs_of(&self.name).any(|(name, _)| matches(pattern, name.as_str()))
+        };
+        patterns.iter().find(|pattern| !is_used(pattern)).map_or(Ok(()), |pattern| {
+            let message = format!(
+                "mirror '{0}' has no log {pattern:?}; `pyralog mirror status {0}` lists its logs",
+                self.name
+            );
+            Err(ApiError::new(ErrorCode::LogNotFound, message))
+        })
+    }
+
+    /// Deletes logs, and lets the mirror create them again. A log that clients may have written is never deleted.
+    async fn delete_logs(&self, patterns: &[String]) -> Result<(), ApiError> {
+        let invalid = |message: String| Err(ApiError::new(ErrorCode::RequestInvalid, message));
+        let directory = self.node.directory();
+        let logs = Vec::from_iter(
+            directory
+                .mirrors()
+                .logs_of(&self.name)
+                .filter(|(name, _)| is_selected(patterns, name.as_str())),
+        );
+        if patterns.is_empty() {
+            return invalid("--from-scratch deletes logs; name them with --log".to_owned());
+        } else if self.state() == MirrorState::Deleted {
+            return invalid(format!(
+                "the mirror is deleted; run `pyralog mirror resume {}` first",
+                self.name
+            ));
+        } else if let Some((name, _)) = logs
+            .iter()
+            .find(|(name, it)| it.stage != MirrorStage::Mirroring && directory.log(name).is_some())
+        {
+            return invalid(format!(
+                "log '{name}' is not mirrored any more; delete it first if it shall be replaced"
+            ));
+        }
+        // These may be the last copies of the records.
+        let metadata = self.metadata(std::time::Duration::ZERO).await?;
+        logs.iter().try_for_each(|(name, _)| metadata.topic(name.as_str()).map(drop))?;
+        for (name, _) in logs {
+            if let Some(log) = directory.log(name) {
+                self.node.shen.admin().delete_log(log.number).await?;
+            }
+            self.node
+                .change_logs(&self.name, vec![(name.clone(), MirroredLogChange::Release)])
+                .await?;
+        }
+        Ok(())
+    }
+}

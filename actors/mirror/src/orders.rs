@@ -1,0 +1,154 @@
+//! The requests about a mirror that Pyramids send to each other.
+
+use crate::group_offsets::list_groups;
+use crate::mirror::Mirror;
+use crate::mirrors::Mirrors;
+use crate::source::lock;
+use futures::future::join_all;
+use pyralog_api::MirroredPartition;
+use pyralog_cluster::{CallServiceId, NodeRequest};
+use pyralog_directory::MirrorStage;
+use pyralog_model::{ApiError, ErrorCode, LogNumber, Offset, PartitionId};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
+
+const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
+const ORDER_TIMEOUT: Duration = Duration::from_secs(15);
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+struct MirrorRequest {
+    mirror: String,
+    order: MirrorOrder,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) enum MirrorOrder {
+    Report,
+    /// Lets stopped partitions try again. Those of `lossy` go on without the records that they lack.
+    Resume {
+        lossy: Vec<LogNumber>,
+    },
+    CopyGroups,
+    /// Confirms the ends of the partitions that are being promoted.
+    Seal,
+}
+
+/// The answer of one Pyramid, or those of all.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct MirrorReport {
+    pub(crate) partitions: Vec<PartitionReport>,
+    pub(crate) sealed: Vec<SealedPartition>,
+    pub(crate) problems: Vec<String>,
+    /// Why a node has not carried out the order.
+    pub(crate) errors: Vec<ApiError>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct PartitionReport {
+    pub(crate) id: PartitionId,
+    pub(crate) complete_ms: i64,
+    pub(crate) status: MirroredPartition,
+}
+
+/// A partition that takes no further batch of its source in this stage.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct SealedPartition {
+    pub(crate) id: PartitionId,
+    pub(crate) stage: MirrorStage,
+    pub(crate) end: Offset,
+}
+
+impl NodeRequest for MirrorRequest {
+    const SERVICE: CallServiceId = CallServiceId::Mirrors;
+    type Response = Result<MirrorReport, ApiError>;
+}
+
+impl Mirrors {
+    pub(crate) fn offer_orders(self: &Arc<Self>) {
+        let mirrors = Arc::downgrade(self);
+        self.node.shen.answer(move |MirrorRequest { mirror, order }| {
+            let mirror = mirrors.upgrade().and_then(|mirrors| mirrors.mirror(&mirror).ok());
+            async move {
+                mirror.ok_or_else(|| ApiError::unavailable("the mirror"))?.carry_out(order).await
+            }
+        });
+    }
+}
+
+impl Mirror {
+    /// Gives an order to all Pyramids that are up.
+    pub(crate) async fn ask_all(&self, order: MirrorOrder) -> MirrorReport {
+        let (shen, mut calls) = (&self.node.shen, Vec::new());
+        let limit =
+            if matches!(order, MirrorOrder::Report) { REPORT_TIMEOUT } else { ORDER_TIMEOUT };
+        for node in shen.view().pyramids_up() {
+            let request = MirrorRequest { mirror: self.name.clone(), order: order.clone() };
+            let answer = async move {
+                match node == shen.view().node() {
+                    true => self.carry_out(request.order).await,
+                    false => shen.ask(node, request).await.flatten(),
+                }
+            };
+            calls.push(async move {
+                let answer = timeout(limit, answer).await;
+                answer
+                    .unwrap_or_else(|_| {
+                        Err(ApiError::new(ErrorCode::Unavailable, "no answer in time"))
+                    })
+                    .map_err(|error| {
+                        let name = self
+                            .node
+                            .directory()
+                            .node(node)
+                            .map(|it| it.name.to_string())
+                            .unwrap_or_default();
+                        ApiError::new(error.code, format!("node {name}: {error}"))
+                    })
+            });
+        }
+        let mut all = MirrorReport::default();
+        for answer in join_all(calls).await {
+            match answer {
+                Ok(report) => {
+                    all.partitions.extend(report.partitions);
+                    all.sealed.extend(report.sealed);
+                    all.problems.extend(report.problems);
+                    all.errors.extend(report.errors);
+                }
+                Err(error) => all.errors.push(error),
+            }
+        }
+        all
+    }
+
+    async fn carry_out(&self, order: MirrorOrder) -> Result<MirrorReport, ApiError> {
+        match order {
+            MirrorOrder::Report => return Ok(self.own_report()),
+            MirrorOrder::Seal => return Ok(self.seal().await),
+            MirrorOrder::Resume { lossy } => {
+                for (id, led) in lock(&self.partitions).iter_mut() {
+                    let has_gap =
+                        led.stop.take().is_some_and(|cause| cause.code == ErrorCode::MirrorGap);
+                    led.progress.accepts_loss |= has_gap && lossy.contains(&id.log);
+                }
+                self.leaders_changed.notify_one();
+            }
+            MirrorOrder::CopyGroups => {
+                let metadata = self.metadata(Duration::from_secs(1)).await?;
+                let mut listing = list_groups(&self.source, &metadata, &self.entry.groups).await;
+                listing.errors.retain(|error| error.code != ErrorCode::NotSupported);
+                self.copy_groups(&metadata, &listing).await?;
+            }
+        }
+        Ok(MirrorReport::default())
+    }
+}
+
+impl MirrorReport {
+    /// Fails if a node has not carried out the order.
+    pub(crate) fn check(&self) -> Result<(), ApiError> {
+        self.errors.first().cloned().map_or(Ok(()), Err)
+    }
+}

@@ -1,0 +1,203 @@
+//! Checks a new mirror against its source, and creates it.
+
+use crate::grants::grant_command;
+use crate::group_offsets::list_groups;
+use crate::mirrors::Mirrors;
+use crate::patterns::matches;
+use crate::source::{AskAcls, OffsetKind, SourceClient, SourceMetadata, source_invalid};
+use crate::topic_settings::settings_of;
+use crate::topics::{SCHEMAS_LOG, chosen_topics, new_log};
+use pyralog_api::{CreateMirrorRequest, MirrorPlan, PlannedLog};
+use pyralog_directory::{MirrorCommand, MirrorEntry, MirrorState};
+use pyralog_model::{ApiError, Durability, ErrorCode, LogName, LogSettings};
+use pyralog_shen::CreateLog;
+use std::collections::BTreeSet;
+
+const NAME_BYTES_MAX: usize = 64;
+const PATTERNS_BYTES_MAX: usize = 16_000;
+const RATE_MIN: u64 = 10_000;
+
+impl Mirrors {
+    /// Creates a mirror, or only checks whether it could. Its logs follow within moments.
+    ///
+    /// # Errors
+    /// The request or the file of the source is invalid, the source does not answer, or a name is taken.
+    pub async fn create(&self, request: CreateMirrorRequest) -> Result<MirrorPlan, ApiError> {
+        check_request(&request)?;
+        let CreateMirrorRequest {
+            name,
+            logs,
+            groups,
+            rate,
+            follow_deletes,
+            replication_factor,
+            settings,
+            check,
+        } = request;
+        let mut entry = MirrorEntry {
+            state: MirrorState::Running,
+            created_ms: self.node.now_ms(),
+            source_cluster: String::new(),
+            logs,
+            groups,
+            rate,
+            follows_deletes: follow_deletes,
+            replication_factor,
+            settings,
+        };
+        self.node
+            .directory()
+            .check_mirror_command(&MirrorCommand::Create(name.clone(), entry.clone()))?;
+        let source = self.node.source(&name, None);
+        let metadata = source.metadata().await?;
+        if metadata.cluster == self.node.shen.view().cluster_id().to_string() {
+            return Err(source_invalid(format!(
+                "{name}.properties names this cluster, which cannot be its own source"
+            )));
+        }
+        entry.source_cluster = metadata.cluster.clone();
+        let mut plan = self.plan(&entry, &source, &metadata).await?;
+        if check {
+            add_grants(&mut plan, &source, &metadata).await;
+        } else {
+            self.node.shen.admin().change_mirror(MirrorCommand::Create(name, entry)).await?;
+        }
+        Ok(plan)
+    }
+
+    async fn plan(
+        &self,
+        entry: &MirrorEntry,
+        source: &SourceClient,
+        metadata: &SourceMetadata,
+    ) -> Result<MirrorPlan, ApiError> {
+        let (directory, mut notes, mut logs) = (self.node.directory(), BTreeSet::new(), Vec::new());
+        let is_taken = |name: &LogName| {
+            directory.log(name).is_some() || directory.check_not_mirrored(name).is_err()
+        };
+        let mut topics = chosen_topics(&entry.logs, metadata, &directory);
+        topics.retain(|(name, _)| name.as_str() != SCHEMAS_LOG || !is_taken(name));
+        if let Some((name, _)) = topics.iter().find(|(name, _)| is_taken(name)) {
+            let message = format!(
+                "there is a log '{name}' already; delete it, or choose other topics with --logs"
+            );
+            return Err(ApiError::new(ErrorCode::LogExists, message));
+        }
+        let names: Vec<&str> = topics.iter().map(|(name, _)| name.as_str()).collect();
+        if metadata.topics.contains_key(SCHEMAS_LOG) && !names.contains(&SCHEMAS_LOG) {
+            notes.insert(format!("{SCHEMAS_LOG} is not copied, because this cluster has its own; the ids of schemas may differ"));
+        }
+        let unused =
+            entry.logs.iter().filter(|pattern| !names.iter().any(|name| matches(pattern, name)));
+        notes.extend(unused.map(|pattern| format!("no topic matches {pattern:?} yet")));
+        let ids = || {
+            topics.iter().flat_map(|(name, topic)| {
+                (0..topic.partitions()).map(move |it| (name.to_string(), it))
+            })
+        };
+        let ids: Vec<_> = ids().collect();
+        let starts = source.offsets(metadata, ids.clone(), OffsetKind::Start).await?;
+        let ends = source.offsets(metadata, ids, OffsetKind::StableEnd).await?;
+        for ((name, topic), settings) in
+            topics.iter().zip(settings_of(source, metadata, &names).await?)
+        {
+            let settings = settings?;
+            let create = CreateLog {
+                validate_only: true,
+                ..new_log(entry, name, topic.partitions(), &settings.copied)
+            };
+            let checked = self.node.shen.admin().create_log(create.clone()).await;
+            checked
+                .map_err(|error| ApiError::new(error.code, format!("topic '{name}': {error}")))?;
+            let length = |number| {
+                ends[&(name.to_string(), number)]
+                    .0
+                    .saturating_sub(starts[&(name.to_string(), number)].0)
+            };
+            notes.extend(settings.refused);
+            logs.push(PlannedLog {
+                name: name.to_string(),
+                partitions: topic.partitions(),
+                offsets: (0..topic.partitions()).map(length).fold(0, u64::saturating_add),
+                settings: create.settings.into_iter().collect(),
+            });
+        }
+        let listing = list_groups(source, metadata, &entry.groups).await;
+        notes.extend(
+            listing
+                .errors
+                .first()
+                .map(|error| format!("the list of groups is incomplete: {error}")),
+        );
+        let groups = listing.groups.into_iter().map(|(_, group)| group.name).collect();
+        Ok(MirrorPlan {
+            source_cluster: metadata.cluster.clone(),
+            logs,
+            groups,
+            grants: Vec::new(),
+            notes: notes.into_iter().collect(),
+        })
+    }
+}
+
+async fn add_grants(plan: &mut MirrorPlan, source: &SourceClient, metadata: &SourceMetadata) {
+    plan.notes.push(
+        "users, rules, quotas, share groups, counters, programs and durable actors are not copied"
+            .to_owned(),
+    );
+    let Some(address) = metadata.brokers.values().next() else { return };
+    match source.call(address, &AskAcls).await.flatten() {
+        Ok(acls) => {
+            for acl in acls {
+                match grant_command(&acl) {
+                    Some(command) => plan.grants.push(command),
+                    None => plan.notes.push(format!(
+                        "no command matches an ACL of {:?} for {:?}",
+                        acl.principal, acl.name
+                    )),
+                }
+            }
+        }
+        Err(error) => plan.notes.push(format!("the ACLs of the source are unknown: {error}")),
+    }
+}
+
+fn check_request(request: &CreateMirrorRequest) -> Result<(), ApiError> {
+    let require = |holds: bool, message: &str| {
+        holds.then_some(()).ok_or_else(|| ApiError::new(ErrorCode::RequestInvalid, message))
+    };
+    // The name becomes part of a path.
+    let is_plain = request.name.bytes().all(|it| it.is_ascii_alphanumeric() || b"-_".contains(&it));
+    require(
+        is_plain && (1..=NAME_BYTES_MAX).contains(&request.name.len()),
+        "the name of a mirror has 1 to 64 letters, digits, '-' and '_'",
+    )?;
+    require(!request.logs.is_empty(), "a mirror needs a pattern for its logs, such as '*'")?;
+    let bytes: usize =
+        request.logs.iter().chain(&request.groups).map(|pattern| pattern.len() + 1).sum();
+    require(
+        bytes <= PATTERNS_BYTES_MAX,
+        "the patterns of a mirror have at most 16,000 bytes together; use '*' in them",
+    )?;
+    require(
+        request.rate.is_none_or(|rate| rate >= RATE_MIN),
+        "the rate must be at least 10KB per second",
+    )?;
+    for pattern in &request.logs {
+        LogName::for_user(&pattern.replace('*', "x")).map_err(|error| {
+            let message =
+                format!("no log can match {pattern:?}, in which only '*' is special: {error}");
+            ApiError::new(ErrorCode::LogNameInvalid, message)
+        })?;
+    }
+    let mut settings = LogSettings::default();
+    for (key, value) in &request.settings {
+        settings
+            .set(key, value)
+            .map_err(|error| ApiError::new(ErrorCode::SettingInvalid, error.to_string()))?;
+    }
+    require(
+        settings.durability == Durability::Fsync,
+        "a mirrored log needs pyralog.durability=fsync",
+    )
+}

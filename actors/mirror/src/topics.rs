@@ -1,0 +1,237 @@
+//! Follows the topics of the source: new ones, new partitions and changed settings. One Pyramid does this.
+
+use crate::mirror::Mirror;
+use crate::orders::MirrorOrder;
+use crate::patterns::matches_any;
+use crate::router::METADATA_INTERVAL;
+use crate::source::{SourceMetadata, SourceTopic};
+use crate::topic_settings::{Settings, settings_of, tombstone_ms};
+use pyralog_behaviour::{JobPause, JobResult, PeriodicJob, Vitals};
+use pyralog_directory::{
+    Directory, MirrorEntry, MirrorStage, MirrorTable, MirroredLog, MirroredLogChange,
+};
+use pyralog_model::{ApiError, LogName};
+use pyralog_shen::CreateLog;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+
+pub(crate) const TOPICS_JOB: &str = "topics";
+/// The log of a schema registry. The values of other logs refer to it.
+pub(crate) const SCHEMAS_LOG: &str = "_schemas";
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
+/// The time in the directory may be behind by this share of `delete.retention.ms`.
+const COMPLETE_SHARE: i64 = 8;
+
+pub(crate) struct TopicsJob {
+    mirror: Arc<Mirror>,
+    directories: watch::Receiver<Arc<Directory>>,
+    /// The mirrors when the last round began.
+    seen: Arc<MirrorTable>,
+}
+
+impl TopicsJob {
+    pub(crate) fn new(mirror: Arc<Mirror>) -> TopicsJob {
+        TopicsJob {
+            directories: mirror.node.shen.view().watch_directory(),
+            mirror,
+            seen: Arc::default(),
+        }
+    }
+}
+
+impl PeriodicJob for TopicsJob {
+    async fn run(&mut self, _: &Vitals) -> JobResult {
+        let (mirror, mut problems) = (&self.mirror, Vec::new());
+        let directory = mirror.node.directory();
+        self.seen = Arc::clone(directory.mirrors());
+        let mut result = Ok(());
+        if mirror.node.is_maintainer() && directory.restoring_from().is_none() {
+            let followed = async {
+                let metadata = mirror.metadata(Duration::ZERO).await?;
+                problems.extend(
+                    mirror
+                        .late_records(&metadata)
+                        .await
+                        .unwrap_or_else(|error| vec![error.message]),
+                );
+                mirror.follow_topics(&metadata, &mut problems).await
+            };
+            result = followed.await.and(mirror.store_complete_times().await);
+            problems.extend(
+                result
+                    .as_ref()
+                    .err()
+                    .map(|error| format!("new topics and settings are not copied: {error}")),
+            );
+        }
+        mirror.set_problems(TOPICS_JOB, problems);
+        Ok(result?)
+    }
+
+    fn pause(&self) -> JobPause {
+        JobPause::AtMost(METADATA_INTERVAL)
+    }
+
+    fn pause_after_error(&self, _: &ractor::ActorProcessingErr, _: Duration) -> JobPause {
+        JobPause::Exactly(RETRY_PAUSE)
+    }
+
+    async fn woken(&mut self) {
+        let seen = Arc::clone(&self.seen);
+        let _ = self.directories.wait_for(|it| it.mirrors().logs.len() < seen.logs.len()).await;
+    }
+}
+
+/// The topics that a mirror with these patterns copies, unless their names are taken.
+pub(crate) fn chosen_topics<'a>(
+    patterns: &[String],
+    metadata: &'a SourceMetadata,
+    directory: &Directory,
+) -> Vec<(LogName, &'a SourceTopic)> {
+    let named = metadata
+        .topics
+        .iter()
+        .filter_map(|(name, topic)| Some((LogName::for_user(name).ok()?, topic)));
+    let is_chosen = |name: &LogName| match name.as_str() {
+        SCHEMAS_LOG => directory.log(name).is_none() || directory.mirrors().logs.contains_key(name),
+        name => matches_any(patterns, name),
+    };
+    named.filter(|(name, topic)| !topic.is_internal && is_chosen(name)).collect()
+}
+
+/// The log that a mirror creates for a topic.
+pub(crate) fn new_log(
+    entry: &MirrorEntry,
+    name: &LogName,
+    partitions: u32,
+    copied: &Settings,
+) -> CreateLog {
+    let mut settings = copied.clone();
+    settings.extend(entry.settings.clone());
+    // After a crash, a log with less durability skips offsets.
+    settings.insert("pyralog.durability".to_owned(), "fsync".to_owned());
+    CreateLog {
+        name: name.clone(),
+        partitions: Some(partitions),
+        replication_factor: entry.replication_factor,
+        settings: settings.into_iter().collect(),
+        schema: None,
+        validate_only: false,
+    }
+}
+
+impl Mirror {
+    /// The failure of one topic becomes a problem, and delays no other one.
+    async fn follow_topics(
+        &self,
+        metadata: &SourceMetadata,
+        problems: &mut Vec<String>,
+    ) -> Result<(), ApiError> {
+        let directory = self.node.directory();
+        let mut topics = chosen_topics(&self.entry.logs, metadata, &directory);
+        topics.retain(|(name, topic)| match directory.mirrors().logs.get(name) {
+            Some(log) if log.mirror == self.name => {
+                log.stage == MirrorStage::Mirroring
+                    && (topic.may_have_id(log.topic_id) || directory.log(name).is_none())
+            }
+            other => {
+                let is_free = directory.log(name).is_none()
+                    && other.is_none_or(|log| !log.stage.is_read_only());
+                if !is_free && name.as_str() != SCHEMAS_LOG {
+                    problems.push(format!(
+                        "topic '{name}' is not copied, because this cluster has a log of that name"
+                    ));
+                }
+                is_free
+            }
+        });
+        let names: Vec<&str> = topics.iter().map(|(name, _)| name.as_str()).collect();
+        for ((name, topic), settings) in
+            topics.iter().zip(settings_of(&self.source, metadata, &names).await?)
+        {
+            let followed = async { self.follow_topic(name, topic, settings?.copied).await };
+            problems.extend(followed.await.err().map(|error| format!("topic '{name}': {error}")));
+        }
+        Ok(())
+    }
+
+    async fn follow_topic(
+        &self,
+        name: &LogName,
+        topic: &SourceTopic,
+        settings: Settings,
+    ) -> Result<(), ApiError> {
+        let (directory, shen) = (self.node.directory(), self.node.shen.for_cluster());
+        let change = |change| self.node.change_logs(&self.name, vec![(name.clone(), change)]);
+        let claimed = directory.mirrors().logs.get(name).filter(|log| log.mirror == self.name);
+        let Some(log) = directory.log(name).filter(|_| claimed.is_some()) else {
+            let create = new_log(&self.entry, name, topic.partitions(), &settings);
+            if claimed.is_some_and(|log| log.stage != MirrorStage::Mirroring) {
+                return Ok(());
+            } else if claimed.is_some_and(|log| !topic.may_have_id(log.topic_id)) {
+                return change(MirroredLogChange::Release).await;
+            } else if claimed.is_none() {
+                shen.admin()
+                    .create_log(CreateLog { validate_only: true, ..create.clone() })
+                    .await?;
+                let (mirror, stage, complete_ms) =
+                    (self.name.clone(), MirrorStage::Mirroring, self.node.now_ms());
+                change(MirroredLogChange::Claim(MirroredLog {
+                    mirror,
+                    stage,
+                    topic_id: topic.id,
+                    settings,
+                    complete_ms,
+                }))
+                .await?;
+            }
+            return shen.admin().create_log(create).await.map(drop);
+        };
+        let Some(claimed) = claimed.filter(|log| log.stage == MirrorStage::Mirroring) else {
+            return Ok(());
+        };
+        if log.partitions < topic.partitions() {
+            shen.admin().add_partitions(log.number, topic.partitions(), false).await?;
+        }
+        if claimed.settings != settings {
+            // Only changes are copied, so that a local change holds until the source changes the same key.
+            let is_new = |(key, value): &(&String, &String)| {
+                claimed.settings.get(*key) != Some(value) && !self.entry.settings.contains_key(*key)
+            };
+            let changed = settings
+                .iter()
+                .filter(is_new)
+                .map(|(key, value)| (key.clone(), Some(value.clone())));
+            let altered = shen.admin().alter_settings(log.number, changed.collect(), false).await;
+            altered.map_err(|error| {
+                ApiError::new(error.code, format!("its new settings do not suit the log: {error}"))
+            })?;
+            change(MirroredLogChange::Settings(settings)).await?;
+        }
+        Ok(())
+    }
+
+    /// Tells later leaders when the logs of compacted topics were last complete.
+    async fn store_complete_times(&self) -> Result<(), ApiError> {
+        let (directory, now_ms) = (self.node.directory(), self.node.now_ms());
+        let is_due = |log: &MirroredLog, time_ms: i64| {
+            let is_old = |kept_ms: i64| time_ms - log.complete_ms > kept_ms / COMPLETE_SHARE;
+            log.stage == MirrorStage::Mirroring && tombstone_ms(&log.settings).is_some_and(is_old)
+        };
+        let due: Vec<_> = self.logs(&directory).filter(|(_, log)| is_due(log, now_ms)).collect();
+        if due.is_empty() {
+            return Ok(());
+        }
+        let reports = self.ask_all(MirrorOrder::Report).await.partitions;
+        let times: BTreeMap<_, _> = reports.into_iter().map(|it| (it.id, it.complete_ms)).collect();
+        let changes = due.into_iter().filter_map(|(log, mirrored)| {
+            let time_ms =
+                log.partition_ids().map(|id| times.get(&id).copied().unwrap_or(0)).min()?;
+            is_due(mirrored, time_ms)
+                .then(|| (log.name.clone(), MirroredLogChange::CompleteAt(time_ms)))
+        });
+        self.node.change_logs(&self.name, changes.collect()).await
+    }
+}

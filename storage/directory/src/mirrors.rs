@@ -1,0 +1,303 @@
+//! Mirrors, and the logs that they copy from other clusters.
+//!
+//! ```text
+//!   claim ──▶ Mirroring ◀──▶ Promoting ──▶ Promoted
+//!                 └───────────────┴──────▶ Deleted, with its log
+//! ```
+//!
+//! A mirror claims a name before it creates the log. So no client can ever write to that log before its promotion.
+//! The entry outlives the log, so that the mirror does not create it again.
+
+use crate::directory::Directory;
+use pyralog_model::{ApiError, ErrorCode, LogName, LogNumber};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The most mirrors of a cluster.
+pub const MIRRORS_MAX: usize = 16;
+/// A change has about 1 KB at most.
+const LOGS_PER_COMMAND: usize = 50;
+
+/// All mirrors of a cluster.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MirrorTable {
+    /// The mirrors, by name.
+    pub mirrors: BTreeMap<String, MirrorEntry>,
+    /// The names that they have claimed.
+    pub logs: BTreeMap<LogName, MirroredLog>,
+}
+
+/// A mirror. Its name is also that of the file with the addresses and the login of its source.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MirrorEntry {
+    /// Whether it copies.
+    pub state: MirrorState,
+    /// When it was created, in milliseconds since 1970.
+    pub created_ms: i64,
+    /// The id of the source cluster.
+    pub source_cluster: String,
+    /// Patterns for the names of topics.
+    pub logs: Vec<String>,
+    /// Patterns for the names of groups.
+    pub groups: Vec<String>,
+    /// The bytes per second that each node may fetch.
+    pub rate: Option<u64>,
+    /// The logs begin where their topics do.
+    pub follows_deletes: bool,
+    /// The replicas of each new partition.
+    pub replication_factor: Option<u16>,
+    /// Settings of new logs, which take precedence over those of the source.
+    pub settings: BTreeMap<String, String>,
+}
+
+/// Whether a mirror copies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum MirrorState {
+    /// It does.
+    Running,
+    /// It waits for an operator.
+    Paused,
+    /// Its entry stays until none of its logs is read-only.
+    Deleted,
+}
+
+/// A name that a mirror has claimed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MirroredLog {
+    /// The name of the mirror.
+    pub mirror: String,
+    /// Who may write to the log.
+    pub stage: MirrorStage,
+    /// The id of the topic. It is all zeros if the source has no ids.
+    pub topic_id: [u8; 16],
+    /// The settings of the topic when they were last copied.
+    pub settings: BTreeMap<String, String>,
+    /// The log has all that the topic had at this time, in milliseconds since 1970. It is raised rarely.
+    pub complete_ms: i64,
+}
+
+/// Who may write to a mirrored log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum MirrorStage {
+    /// Only the mirror.
+    Mirroring,
+    /// Nobody, until all leaders have confirmed their ends.
+    Promoting {
+        /// The source is not asked, and the log gets a gap.
+        is_forced: bool,
+        /// Distinguishes the attempts. It is the time of the request in milliseconds since 1970.
+        since_ms: i64,
+    },
+    /// Clients.
+    Promoted {
+        /// The sum of the ends of all partitions of the topic. `None` after a forced promotion.
+        source_ends: Option<u64>,
+    },
+    /// The log was deleted. A new one with this name is an ordinary log.
+    Deleted,
+}
+
+/// A change of the mirrors. Variants can only be added at the end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum MirrorCommand {
+    /// Adds a mirror.
+    Create(String, MirrorEntry),
+    /// Pauses, resumes or deletes a mirror.
+    SetState(String, MirrorState),
+    /// Changes logs of a mirror. All changes are made, or none.
+    ChangeLogs(String, Vec<(LogName, MirroredLogChange)>),
+}
+
+/// One change in [`MirrorCommand::ChangeLogs`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum MirroredLogChange {
+    /// Adds the entry. No log may have the name, except during the restore of the cluster.
+    Claim(MirroredLog),
+    /// Removes the entry of a deleted log, so that the mirror copies its topic again.
+    Release,
+    /// Replaces [`MirroredLog::settings`].
+    Settings(BTreeMap<String, String>),
+    /// Raises [`MirroredLog::complete_ms`].
+    CompleteAt(i64),
+    /// Changes the stage of a read-only log, unless somebody else has changed it since.
+    Stage {
+        /// The current stage.
+        from: MirrorStage,
+        /// The next stage.
+        to: MirrorStage,
+    },
+}
+
+impl MirrorCommand {
+    /// As many commands as these changes need.
+    pub fn for_logs(
+        mirror: &str,
+        changes: Vec<(LogName, MirroredLogChange)>,
+    ) -> Vec<MirrorCommand> {
+        let command = |chunk: &[_]| MirrorCommand::ChangeLogs(mirror.to_owned(), chunk.to_vec());
+        changes.chunks(LOGS_PER_COMMAND).map(command).collect()
+    }
+}
+
+impl MirrorStage {
+    /// True if clients cannot write.
+    pub fn is_read_only(self) -> bool {
+        matches!(self, MirrorStage::Mirroring | MirrorStage::Promoting { .. })
+    }
+}
+
+impl MirrorTable {
+    /// The mirror with this name.
+    ///
+    /// # Errors
+    /// `mirror-not-found`.
+    pub fn mirror(&self, name: &str) -> Result<&MirrorEntry, ApiError> {
+        self.mirrors.get(name).ok_or_else(|| {
+            let message = format!("there is no mirror '{name}'; `pyralog mirror status` lists all");
+            ApiError::new(ErrorCode::MirrorNotFound, message)
+        })
+    }
+
+    /// The names that a mirror has claimed.
+    pub fn logs_of<'a>(
+        &'a self,
+        mirror: &'a str,
+    ) -> impl Iterator<Item = (&'a LogName, &'a MirroredLog)> {
+        self.logs.iter().filter(move |(_, log)| log.mirror == mirror)
+    }
+
+    pub(crate) fn is_valid(&self) -> bool {
+        self.logs.values().all(|log| self.mirrors.contains_key(&log.mirror))
+    }
+}
+
+impl Directory {
+    /// The mirrors and their logs.
+    pub fn mirrors(&self) -> &Arc<MirrorTable> {
+        &self.mirrors
+    }
+
+    /// The entry of a log that a mirror has created.
+    pub fn mirrored_log(&self, number: LogNumber) -> Option<&MirroredLog> {
+        self.mirrors.logs.get(&self.log_by_number(number)?.name)
+    }
+
+    /// Refuses a log that only its mirror may change.
+    ///
+    /// # Errors
+    /// `log-mirrored`.
+    pub fn check_not_mirrored(&self, name: &LogName) -> Result<(), ApiError> {
+        let Some(log) = self.mirrors.logs.get(name).filter(|log| log.stage.is_read_only()) else {
+            return Ok(());
+        };
+        let message = format!(
+            "log '{name}' is a read-only mirror; write to its source, or run \
+             `pyralog mirror promote {} --log {name}`",
+            log.mirror
+        );
+        Err(ApiError::new(ErrorCode::LogMirrored, message))
+    }
+
+    /// Checks a command, whatever the feature level is.
+    ///
+    /// # Errors
+    /// The mirror exists already or is missing, or a log has changed.
+    pub fn check_mirror_command(&self, command: &MirrorCommand) -> Result<(), ApiError> {
+        match command {
+            MirrorCommand::Create(name, _) if self.mirrors.mirrors.contains_key(name) => {
+                let message = format!(
+                    "there is a mirror '{name}' already; see `pyralog mirror status {name}`"
+                );
+                Err(ApiError::new(ErrorCode::MirrorExists, message))
+            }
+            MirrorCommand::Create(..) if self.mirrors.mirrors.len() >= MIRRORS_MAX => {
+                let message = format!("a cluster has at most {MIRRORS_MAX} mirrors");
+                Err(ApiError::new(ErrorCode::RequestInvalid, message))
+            }
+            MirrorCommand::Create(..) => Ok(()),
+            MirrorCommand::SetState(name, _) => self.mirrors.mirror(name).map(drop),
+            MirrorCommand::ChangeLogs(mirror, changes) => {
+                self.mirrors.mirror(mirror)?;
+                changes
+                    .iter()
+                    .try_for_each(|(name, change)| self.check_log_change(mirror, name, change))
+            }
+        }
+    }
+
+    fn check_log_change(
+        &self,
+        mirror: &str,
+        name: &LogName,
+        change: &MirroredLogChange,
+    ) -> Result<(), ApiError> {
+        let (entry, exists) = (self.mirrors.logs.get(name), self.log(name).is_some());
+        let own = entry.filter(|log| log.mirror == mirror);
+        let is_possible = match change {
+            MirroredLogChange::Claim(log) => {
+                let is_free = entry.is_none_or(|it| own.is_none() && !it.stage.is_read_only());
+                log.mirror == mirror
+                    && !name.is_internal()
+                    && (is_free && !exists || self.restoring_from().is_some())
+            }
+            MirroredLogChange::Release => own.is_some() && !exists,
+            MirroredLogChange::Settings(_) | MirroredLogChange::CompleteAt(_) => own.is_some(),
+            MirroredLogChange::Stage { from, .. } => {
+                from.is_read_only() && own.is_some_and(|log| log.stage == *from)
+            }
+        };
+        let message =
+            || format!("log '{name}' of mirror '{mirror}' was changed meanwhile; try again");
+        is_possible.then_some(()).ok_or_else(|| ApiError::new(ErrorCode::Unavailable, message()))
+    }
+
+    pub(crate) fn execute_mirror_command(&mut self, command: &MirrorCommand) {
+        let MirrorTable { mirrors, logs } = Arc::make_mut(&mut self.mirrors);
+        match command {
+            MirrorCommand::Create(name, entry) => _ = mirrors.insert(name.clone(), entry.clone()),
+            MirrorCommand::SetState(name, state) => {
+                mirrors.get_mut(name).expect("the command was validated").state = *state;
+            }
+            MirrorCommand::ChangeLogs(_, changes) => {
+                for (name, change) in changes {
+                    match (change, logs.get_mut(name)) {
+                        (MirroredLogChange::Claim(log), _) => {
+                            _ = logs.insert(name.clone(), log.clone())
+                        }
+                        (MirroredLogChange::Release, _) => _ = logs.remove(name),
+                        (MirroredLogChange::Settings(settings), Some(log)) => {
+                            log.settings = settings.clone()
+                        }
+                        (MirroredLogChange::CompleteAt(time_ms), Some(log)) => {
+                            log.complete_ms = log.complete_ms.max(*time_ms);
+                        }
+                        (MirroredLogChange::Stage { to, .. }, Some(log)) => log.stage = *to,
+                        // The same command has released the name.
+                        (_, None) => {}
+                    }
+                }
+            }
+        }
+        self.forget_deleted_mirrors();
+    }
+
+    pub(crate) fn on_log_deleted(&mut self, name: &LogName) {
+        if self.check_not_mirrored(name).is_err() {
+            let log = Arc::make_mut(&mut self.mirrors).logs.get_mut(name);
+            log.expect("the log was mirrored").stage = MirrorStage::Deleted;
+            self.forget_deleted_mirrors();
+        }
+    }
+
+    fn forget_deleted_mirrors(&mut self) {
+        let MirrorTable { mirrors, logs } = Arc::make_mut(&mut self.mirrors);
+        let is_needed = |mirror: &str| {
+            logs.iter().any(|(name, log)| {
+                log.mirror == mirror && log.stage.is_read_only() && self.names.contains_key(name)
+            })
+        };
+        mirrors.retain(|name, mirror| mirror.state != MirrorState::Deleted || is_needed(name));
+        logs.retain(|_, log| mirrors.contains_key(&log.mirror));
+    }
+}
