@@ -73,6 +73,13 @@ scenarios! { long_runs
     "soak of 240 minutes: needs namespaces": steady_hour, first_commands;
 }
 
+scenarios! { mirroring
+    "needs namespaces": stored_forms, gaps_after_a_restart, codecs, lost_records, bad_batches,
+        removed_records, following, moving_group, new_producers, late_records, refusals,
+        secure_source, dev_mirror, restored, kills;
+    "soak: needs namespaces": many_kills;
+}
+
 scenarios! { security
     "release check: needs namespaces and the program of an earlier release": upgrade;
     "needs namespaces": migration, rotation, no_rights, programs, revocation, management,

@@ -96,7 +96,7 @@ impl Fetcher {
     }
 
     async fn round(&mut self, routes: &Routes) -> Result<(), ApiError> {
-        let mut connection = match self.connection.take().filter(BrokerConnection::is_usable) {
+        let mut connection = match self.connection.take() {
             Some(connection) => connection,
             None => {
                 // The broker may have restarted, and lost records.

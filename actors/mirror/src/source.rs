@@ -88,9 +88,7 @@ impl SourceClient {
         request: &R,
     ) -> Result<R::Answer, ApiError> {
         let answer = connection.call(request).await?;
-        if connection.is_usable() {
-            lock(&self.idle).insert(connection.address().to_owned(), connection);
-        }
+        lock(&self.idle).insert(connection.address().to_owned(), connection);
         Ok(answer)
     }
 

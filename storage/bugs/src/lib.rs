@@ -164,8 +164,8 @@ pub enum ClusterBug {
     /// A mirror goes on after the promotion of a log.
     /// Test: `scenarios::mirroring::late_records`
     MirrorIgnoresPromotion,
-    /// A single node does not store that a mirrored log has gaps, so `count(*)` counts offsets after a crash.
-    /// Test: `scenarios::mirroring::gaps_after_a_crash`
+    /// A single node does not store that a mirrored log has gaps, so `count(*)` counts offsets after a restart.
+    /// Test: `scenarios::mirroring::gaps_after_a_restart`
     MirrorSetsNoGapMark,
 }
 

@@ -24,6 +24,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(15);
 const RESPONSE_BYTES_MAX: usize = 48 << 20;
 /// This much of a larger response to a fetch is read. It shows which batch is too large.
 const CUT_RESPONSE_BYTES: usize = 16 << 20;
+const SKIP_BYTES: usize = 1 << 20;
 
 pub(crate) struct BrokerConnection {
     stream: Connection,
@@ -32,7 +33,7 @@ pub(crate) struct BrokerConnection {
     /// The versions of each API that the broker has.
     versions: BTreeMap<i16, RangeInclusive<i16>>,
     correlation: i32,
-    /// A response is not read to its end.
+    /// A response is not read to its end. After a failure, the connection must be dropped.
     is_busy: bool,
 }
 
@@ -41,7 +42,8 @@ pub(crate) struct AnnouncedResponse {
     version: i16,
     /// The bytes that will be read.
     pub(crate) bytes: usize,
-    is_cut: bool,
+    /// The bytes after those, which will be dropped.
+    surplus: usize,
 }
 
 impl BrokerConnection {
@@ -75,11 +77,6 @@ impl BrokerConnection {
         &self.address
     }
 
-    /// False after a failure, and if the end of a response was left unread.
-    pub(crate) fn is_usable(&self) -> bool {
-        !self.is_busy
-    }
-
     /// # Errors
     /// `not-supported` if the broker lacks the request; then the connection stays usable.
     pub(crate) async fn call<R: SourceRequest>(
@@ -107,10 +104,12 @@ impl BrokerConnection {
         };
         let length = within_silence(exchange).await.map_err(|error| self.failure(error))? as usize;
         match length > RESPONSE_BYTES_MAX {
-            false => Ok(AnnouncedResponse { version, bytes: length, is_cut: false }),
-            true if R::MAY_BE_CUT => {
-                Ok(AnnouncedResponse { version, bytes: CUT_RESPONSE_BYTES, is_cut: true })
-            }
+            false => Ok(AnnouncedResponse { version, bytes: length, surplus: 0 }),
+            true if R::MAY_BE_CUT => Ok(AnnouncedResponse {
+                version,
+                bytes: CUT_RESPONSE_BYTES,
+                surplus: length - CUT_RESPONSE_BYTES,
+            }),
             true => Err(source_invalid(format!(
                 "{} announces a response of {length} bytes. It is no Kafka broker, or needs another security.protocol",
                 self.address
@@ -123,16 +122,11 @@ impl BrokerConnection {
         request: &R,
         announced: AnnouncedResponse,
     ) -> Result<R::Answer, ApiError> {
-        let AnnouncedResponse { version, bytes, is_cut } = announced;
-        let mut frame = BytesMut::with_capacity(bytes).limit(bytes);
-        while frame.has_remaining_mut() {
-            match within_silence(self.stream.read_buf(&mut frame)).await {
-                Ok(0) => return Err(self.failure(io::ErrorKind::UnexpectedEof.into())),
-                Ok(_) => {}
-                Err(error) => return Err(self.failure(error)),
-            }
+        let AnnouncedResponse { version, bytes, surplus } = announced;
+        let (frame, is_cut) = (self.read(bytes).await?, surplus > 0);
+        for skipped in (0..surplus).step_by(SKIP_BYTES) {
+            self.read(SKIP_BYTES.min(surplus - skipped)).await?;
         }
-        let frame = frame.into_inner().freeze();
         let answer =
             read_response(request, version, self.correlation, &frame, is_cut).map_err(|error| {
                 source_invalid(format!(
@@ -142,8 +136,20 @@ impl BrokerConnection {
                     error.0
                 ))
             })?;
-        self.is_busy = is_cut;
+        self.is_busy = false;
         Ok(answer)
+    }
+
+    async fn read(&mut self, bytes: usize) -> Result<Bytes, ApiError> {
+        let mut buffer = BytesMut::with_capacity(bytes).limit(bytes);
+        while buffer.has_remaining_mut() {
+            match within_silence(self.stream.read_buf(&mut buffer)).await {
+                Ok(0) => return Err(self.failure(io::ErrorKind::UnexpectedEof.into())),
+                Ok(_) => {}
+                Err(error) => return Err(self.failure(error)),
+            }
+        }
+        Ok(buffer.into_inner().freeze())
     }
 
     fn version_for<R: SourceRequest>(&self, request: &R) -> Result<i16, ApiError> {

@@ -53,7 +53,7 @@ impl MarkState {
         self.current.lsn = self.current.lsn.max(frame.header.lsn);
         self.last_id = self.last_id.max(last_id_of(&frame.header));
         if frame.lacks_records() {
-            self.is_original = false;
+            self.is_original &= ClusterBug::MirrorSetsNoGapMark.is_planted();
             self.current.gaps_end = frame.header.next_offset().max(self.current.gaps_end);
         }
     }

@@ -131,7 +131,9 @@ def a_crash_forgets_no_first_upload(site: Site) -> None:
     take_point(old)
     os.kill(old.obelisk.pid, signal.SIGSTOP)
     old.request("POST", "/v1/logs/rides/records", {"value": "first"})
-    eventually(lambda: old.objects(log.prefix), lambda names: "manifests" in str(names), "an upload")
+    eventually(
+        lambda: old.objects(log.prefix), lambda names: "manifests" in str(names), "an upload"
+    )
     old.kill("pyramid-1")
     old.obelisk.kill()
     store.fault = down

@@ -1,0 +1,114 @@
+"""An application moves to the new cluster."""
+
+import threading
+
+from confluent_kafka import Producer
+from nodes import TIMEOUT_S
+from scenario.checks import equal, eventually
+from scenario.site import Site
+from tiering import kafka
+from tiering.cluster import Cluster
+from tiering.log import Log
+
+from .clients import Member, send
+from .mirror import Mirror
+
+
+def committed(cluster: Cluster, group: str) -> list[str]:
+    return cluster.sql(f"SELECT committed FROM sys.group_offsets WHERE group_name = '{group}'")
+
+
+def a_group_neither_skips_nor_repeats(site: Site) -> None:
+    old = Cluster(site, None)
+    Log(old, "orders").create({}, partitions=4)
+    send(old.bootstrap(), "orders", range(100))
+    new = Mirror(site, old.bootstrap(), pyramids=3)
+    new.mirror("create")
+    member = Member(old.bootstrap(), "orders", "shop")
+    processed = member.process(30)
+    new.wait_for_group("shop", "active")
+    processed += member.process(10)
+    member.close()
+    new.wait_for_group("shop", "ready")
+    member = Member(new.bootstrap(), "orders", "shop")
+    send(old.bootstrap(), "orders", range(100, 200))
+    processed += member.process(100)
+    member.close()
+    new.wait_for_group("shop", "moved")
+
+    kafka.commit(old, "orders", "shop", 1)
+    for offset in [0, 5, 10**9]:
+        kafka.commit(old, "orders", "assigned", offset)
+        limited = min(offset, len(kafka.kcat(old, "orders")))
+        eventually(lambda: committed(new, "assigned"), lambda it: it == [str(limited)], "a copy")
+    new.wait_for_group("assigned", "copying")
+    kafka.commit(new, "orders", "assigned", 7)
+    kafka.commit(old, "orders", "assigned", 3)
+    equal(new.mirror("promote"), "promoted orders\n")
+    equal(committed(new, "assigned"), ["7"])
+    send(new.bootstrap(), "orders", range(200, 300))
+    processed += Member(new.bootstrap(), "orders", "shop").process(160)
+    equal(sorted(processed), list(range(300)))
+
+
+def new_producers_lose_nothing(site: Site) -> None:
+    """Two new clusters give out the same producer ids."""
+    old = Cluster(site, None)
+    Log(old, "orders").create({})
+    send(old.bootstrap(), "orders", range(3))
+    new = Mirror(site, old.bootstrap())
+    new.mirror("create")
+    new.wait_for_end("orders/0", 3)
+    old.destroy()
+    new.wait_for("orders/0", state="waiting", lag=None)
+    assert "add --accept-data-loss" in new.refused("promote")
+    assert "last known lag is 0 offsets" in new.mirror("promote", "--accept-data-loss")
+    send(new.bootstrap(), "orders", range(3, 6))
+    new.kill("pyramid-1")
+    new.start("pyramid-1")
+    offsets = [0, 1, 2, *range(2**30 + 3, 2**30 + 6)]
+    equal([int(line.split()[0]) for line in kafka.kcat(new, "orders")], offsets)
+    equal(len(kafka.kcat(new, "orders", "50")), 3)
+    equal(new.sql("SELECT count(*), count(_value) FROM orders"), ["6,6"])
+
+
+def late_records_are_reported_and_not_copied(site: Site) -> None:
+    old = Cluster(site, None)
+    for name in ["orders", "open", "busy"]:
+        Log(old, name).create({})
+    send(old.bootstrap(), "orders", range(3))
+    new = Mirror(site, old.bootstrap())
+    new.mirror("create")
+    new.wait_for_end("orders/0", 3)
+    unfinished = Producer({**kafka.client_settings(old), "transactional.id": "open"})
+    unfinished.init_transactions(TIMEOUT_S)
+    unfinished.begin_transaction()
+    unfinished.produce("open", "undecided")
+    unfinished.flush(TIMEOUT_S)
+    messages: dict[str, str] = {}
+
+    def promote(log: str) -> None:
+        ended = new.run_once("mirror", "promote", "old", f"--log={log}")
+        messages[log] = ended.stdout + ended.stderr
+
+    threads = [threading.Thread(target=promote, args=[log]) for log in ["orders", "open", "busy"]]
+    for thread in threads:
+        thread.start()
+    for thread in threads:
+        while thread.is_alive():
+            send(old.bootstrap(), "busy", [0])
+            thread.join(0.5)
+    assert "promoted orders" in messages["orders"], messages
+    assert "open transaction" in messages["open"] and "stop its producers" in messages["busy"], (
+        messages
+    )
+
+    kafka.commit(old, "orders", "slow", 2)
+    new.wait_for_group("slow", "ready")
+    send(old.bootstrap(), "orders", range(3, 6))
+    send(old.bootstrap(), "busy", [1])
+    new.assert_equals(old, "busy")
+    new.wait_for_group("slow", "blocked")
+    eventually(lambda: new.mirror("status"), lambda it: "after its promotion" in it, "a warning")
+    equal(len(kafka.kcat(new, "orders")), 3)
+    assert "not mirrored any more" in new.refused("resume", "--from-scratch", "--log=orders")
