@@ -41,7 +41,7 @@ scenarios! { analytics
 
 scenarios! { console
     "needs namespaces": pages, monitoring;
-    "needs namespaces and Chromium": tour, failover, markup, logins, backups, access;
+    "needs namespaces and Chromium": tour, failover, markup, logins, backups, mirrors, access;
 }
 
 scenarios! { consumer_protocol

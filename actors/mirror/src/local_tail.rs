@@ -36,11 +36,13 @@ pub(crate) async fn read_tail(
         }
         let decoded = decode_records(&header, &batch, BATCH_RECORDS_BYTES_MAX).map_err(corrupt)?;
         if let Some(record) = decoded.last().transpose().map_err(corrupt)? {
-            tail.last = Some((base.plus(record.offset_delta as u64), record));
+            before = base.plus(record.offset_delta as u64);
+            tail.last = Some((before, record));
             break;
         }
-        before = base;
+        before = base.max(start);
     }
+    tail.known_offsets = end.0 - before.0;
     Ok(tail)
 }
 

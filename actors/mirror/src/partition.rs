@@ -27,6 +27,8 @@ pub(crate) struct LocalTail {
     pub(crate) source_epoch: Option<LeaderEpoch>,
     /// The last record, if it is near the end.
     pub(crate) last: Option<(Offset, Record)>,
+    /// This many offsets before the end are known: `last` is their only record.
+    pub(crate) known_offsets: u64,
 }
 
 /// How compaction may have changed the two sides.
@@ -140,7 +142,7 @@ impl PartitionMirror {
             );
             return Err(ApiError::new(ErrorCode::MirrorGap, message));
         }
-        self.position = start.max(self.tail.last.as_ref().map_or(end, |(offset, _)| *offset));
+        self.position = start.max(Offset(end.0 - self.tail.known_offsets));
         match self.tail.source_epoch.filter(|_| start <= end) {
             Some(epoch) => self.stage = CopyStage::AskingEpoch(epoch),
             None => self.begin_comparison(),
@@ -176,7 +178,7 @@ impl PartitionMirror {
     fn begin_comparison(&mut self) {
         self.stage = CopyStage::Comparing { behind_since_ms: None };
         if self.position >= self.tail.end {
-            (self.stage, self.tail.last) = (CopyStage::Copying, None);
+            (self.stage, self.tail.last, self.tail.known_offsets) = (CopyStage::Copying, None, 0);
         }
     }
 

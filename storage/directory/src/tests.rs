@@ -17,6 +17,7 @@ mod histories;
 mod lanes;
 mod leases;
 mod levels;
+mod mirrors;
 mod moves;
 mod placement;
 mod properties;

@@ -2,7 +2,7 @@
 
 from scenario.runner import main
 
-from . import access, backups, failover, logins, markup, monitoring, pages, tour
+from . import access, backups, failover, logins, markup, mirrors, monitoring, pages, tour
 
 SCENARIOS = {
     "tour": tour.each_view_does_its_job,
@@ -10,6 +10,7 @@ SCENARIOS = {
     "markup": markup.text_stays_text,
     "logins": logins.users_see_what_they_may,
     "access": access.changes_reach_the_node,
+    "mirrors": mirrors.the_view_shows_progress_and_errors,
     "backups": backups.the_view_shows_points_and_errors,
     "pages": pages.pages_have_each_record_once,
     "monitoring": monitoring.dashboard_and_alerts_use_real_metrics,

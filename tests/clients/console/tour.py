@@ -37,6 +37,7 @@ VIEWS = [
     "programs",
     "coordination",
     "backups",
+    "mirrors",
 ]
 DESK = """
 (defactor clerk [count] :durable true

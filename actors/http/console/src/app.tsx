@@ -14,6 +14,7 @@ import { GroupList } from "./groups/list";
 import { logOut, WithLogin } from "./login";
 import { LogList } from "./logs/list";
 import { LogView } from "./logs/log";
+import { MirrorView } from "./mirrors/view";
 import { Overview } from "./overview/view";
 import { Empty } from "./parts/states";
 import { ProgramList } from "./programs/list";
@@ -32,6 +33,7 @@ const SECTIONS = [
   ["programs", "Programs", "M6 3q-6 7 0 14M14 3q6 7 0 14M8 6l4 8M10 10l-2 4"],
   ["coordination", "Coordination", "M7 17l1-11 2-3 2 3 1 11zM4 17h12"],
   ["backups", "Backups", "M2 4h16v4H2zM4 8v9h12V8M8 11h4"],
+  ["mirrors", "Mirrors", "M2 5h5v10H2zM13 5h5v10h-5zM7 10h6M11 8l2 2-2 2"],
   ["access", "Access", "M4 9h12v8H4zM7 9V6a3 3 0 0 1 6 0v3M10 12v2"],
 ];
 
@@ -64,6 +66,8 @@ function View({ path: [section = "", name, tab], user }: { path: string[]; user:
       return <CoordinationView />;
     case "backups":
       return <BackupView />;
+    case "mirrors":
+      return <MirrorView />;
     case "access":
       return <AccessView tab={name} user={user} />;
     default:

@@ -4,12 +4,9 @@ use super::PrometheusPage;
 use pyralog_api::MirroredPartition;
 use pyralog_mirror::Mirrors;
 
-/// Writes nothing in a cluster without mirrors. A mirror has no lag while that of one partition is unknown.
+/// A mirror has no lag while that of one partition is unknown.
 pub(super) fn write(mirrors: &Mirrors, page: &mut PrometheusPage) {
     let all = mirrors.own_progress();
-    if all.is_empty() {
-        return;
-    }
     let name = "pyralog_mirror_partitions";
     page.family(name, "gauge", "Mirrored partitions that this node leads, by state.");
     for mirror in &all {

@@ -200,3 +200,6 @@ fn check_with(code: i16, detail: &str) -> Result<(), ApiError> {
 fn topic_name(partition: &SourcePartition) -> TopicName {
     TopicName(partition.topic.clone().into())
 }
+
+#[cfg(test)]
+mod tests;

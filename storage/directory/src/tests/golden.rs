@@ -120,8 +120,8 @@ const SNAPSHOT: [&str; 20] = [
 fn invalid_encodings_are_rejected() {
     let good = delete(1).encode();
     assert_eq!(
-        DirectoryCommand::decode(&[15, 3, 1]),
-        Err(DecodeError::Version { found: 15, known: 14 }),
+        DirectoryCommand::decode(&[16, 3, 1]),
+        Err(DecodeError::Version { found: 16, known: 15 }),
         "a newer version"
     );
     assert_eq!(
@@ -134,7 +134,7 @@ fn invalid_encodings_are_rejected() {
     assert!(matches!(unknown, Err(DecodeError::Malformed(_))));
     for found in [0, 1] {
         let old = DirectoryCommand::decode(&[found, 0]);
-        assert_eq!(old, Err(DecodeError::Version { found: found.into(), known: 14 }));
+        assert_eq!(old, Err(DecodeError::Version { found: found.into(), known: 15 }));
     }
     assert!(matches!(DirectoryCommand::decode(&good[..2]), Err(DecodeError::Malformed(_))));
     let long = vec![1; 65_537];

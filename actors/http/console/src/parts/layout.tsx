@@ -76,8 +76,8 @@ export function Badge({ tone = "plain", children }: { tone?: Tone; children: Com
 }
 
 const STATE_TONES: [RegExp, Tone][] = [
-  [/^(running|up|stable|serving|leading|following|ready)$/i, "good"],
-  [/fail|down|unreachable|stopped|dead|denied/i, "bad"],
+  [/^(running|up|stable|serving|leading|following|ready|current|promoted)$/i, "good"],
+  [/fail|down|unreachable|stopped|dead|denied|blocked/i, "bad"],
   [/rebalance|reconciling|starting|paused|busy|retrying/i, "warning"],
 ];
 
